@@ -15,8 +15,7 @@ use weft_core::link::handshake::Own;
 use weft_core::link::message::{CALL_BYTES_MAX, FromClient, FromServer, Hello, Purpose};
 use weft_core::site::Member;
 
-use super::server::hear;
-use super::stream::{LinkError, MessageReader, MessageWriter};
+use super::stream::{LinkError, MessageReader, MessageWriter, hear};
 use crate::ports::{Answers, CallError, Calls, PeerError, PeerStream, Peers};
 
 /// The longest that a call takes, connecting included.

@@ -26,7 +26,6 @@ pub mod addresses;
 pub mod calls;
 pub mod client;
 pub mod inward;
-mod pull_session;
 pub mod puller;
 mod serve_follow;
 pub mod serve_pull;

@@ -1,6 +1,8 @@
 //! The channel's side of a pull: a task that keeps it going for ever, whatever happens to the
 //! connection, and hands over what arrives, in order and without repeats.
 
+mod session;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -15,11 +17,11 @@ use weft_core::link::message::{Hello, PROTOCOL, Pull, Purpose};
 use weft_core::scn::Scn;
 
 use super::addresses::{Addresses, Turns};
-use super::pull_session::{EndKind, Ended, PullSession};
 use crate::metrics;
 use crate::pace::Backoff;
 use crate::ports::Peers;
 use crate::pulled::Pulled;
+use session::{EndKind, Ended, PullSession};
 
 /// Messages that may wait for the consumer; their bytes are bounded by the window.
 pub const PULLED_MAX: usize = 1024;
@@ -63,7 +65,7 @@ struct ControlInner {
 }
 
 /// What the consumer asked of the window.
-pub(super) struct Asked {
+struct Asked {
     returned_bytes: u64,
     widen: bool,
 }
@@ -88,7 +90,7 @@ impl PullControl {
     }
 
     /// Waits until something is asked and takes all of it; may be dropped at any point without losing any.
-    pub(super) async fn asked(&self) -> Asked {
+    async fn asked(&self) -> Asked {
         loop {
             let returned_bytes = self.inner.returned.swap(0, Ordering::Relaxed);
             let widen = self.inner.widen.swap(false, Ordering::Relaxed);
@@ -148,25 +150,25 @@ pub fn spawn(peers: Arc<dyn Peers>, config: PullerConfig) -> PullHandle {
 
 /// The consumer is gone: the pull is over.
 #[derive(Debug)]
-pub(super) struct ConsumerGone;
+struct ConsumerGone;
 
 /// The state that outlives connections.
-pub(super) struct Puller {
+struct Puller {
     peers: Arc<dyn Peers>,
-    pub(super) config: PullerConfig,
-    pub(super) incoming: Incoming,
-    pub(super) window: Window,
-    pub(super) output: mpsc::Sender<Pulled>,
-    pub(super) control: PullControl,
+    config: PullerConfig,
+    incoming: Incoming,
+    window: Window,
+    output: mpsc::Sender<Pulled>,
+    control: PullControl,
     /// What the consumer was told last, while frames do not come.
-    pub(super) trouble: Option<Ended>,
+    trouble: Option<Ended>,
     /// The server id in the last `Begins` that was handed over.
-    pub(super) begun: Option<u32>,
+    begun: Option<u32>,
 }
 
 impl Puller {
     /// Does to the window what the consumer asked.
-    pub(super) fn fit_window(&mut self, asked: &Asked) {
+    fn fit_window(&mut self, asked: &Asked) {
         self.window.give_back(asked.returned_bytes);
         if asked.widen {
             self.window.widen();

@@ -19,8 +19,7 @@ use weft_core::scn::Scn;
 use weft_core::time::Micros;
 use weft_core::transaction::RowStamp;
 
-use super::server::hear;
-use super::stream::{LinkError, MessageReader, MessageWriter};
+use super::stream::{LinkError, MessageReader, MessageWriter, hear};
 use super::{SOURCE_SILENT_MAX, SourceHandle};
 use crate::metrics;
 use crate::pace::PROGRESS_EVERY;

@@ -12,7 +12,7 @@ use super::Sources;
 use super::calls::serve_calls;
 use super::serve_follow::serve_follow;
 use super::serve_pull::serve_pull;
-use super::stream::{LinkError, MessageReader, MessageWriter};
+use super::stream::{LinkError, MessageReader, MessageWriter, hear};
 use crate::metrics;
 use crate::pace::DEAD_AFTER;
 use crate::ports::{Answers, Clock};
@@ -156,13 +156,6 @@ pub async fn refuse<R, W>(
         Ok::<(), LinkError>(())
     })
     .await;
-}
-
-/// The client's next message; an error once it has been silent for [`DEAD_AFTER`].
-pub(super) async fn hear<R: AsyncRead + Unpin>(
-    reader: &mut MessageReader<R>,
-) -> Result<FromClient, LinkError> {
-    timeout(DEAD_AFTER, reader.next()).await.unwrap_or(Err(LinkError::Silent(DEAD_AFTER)))
 }
 
 /// The line for the peer and whether the cause may pass; None where nobody listens any more.

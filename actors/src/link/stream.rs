@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 use weft_core::link::codec::{CodecError, Decoder, Encoder, PREAMBLE_BYTES, read_preamble};
 use weft_core::link::handshake::HandshakeRefusal;
-use weft_core::link::message::FromServer;
+use weft_core::link::message::{FromClient, FromServer};
 use weft_core::link::pack::{Packer, Unpacker};
 
 use crate::pace::DEAD_AFTER;
@@ -277,4 +277,11 @@ impl WireEncoder {
         }
         Ok(())
     }
+}
+
+/// The client's next message; an error once it has been silent for [`DEAD_AFTER`].
+pub(super) async fn hear<R: AsyncRead + Unpin>(
+    reader: &mut MessageReader<R>,
+) -> Result<FromClient, LinkError> {
+    timeout(DEAD_AFTER, reader.next()).await.unwrap_or(Err(LinkError::Silent(DEAD_AFTER)))
 }

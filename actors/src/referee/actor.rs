@@ -1,22 +1,20 @@
 //! The referee actor: which keys are in hand.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use ractor::{Actor, ActorProcessingErr, ActorRef};
-use tokio::sync::Semaphore;
-use weft_core::filter::referee::{Answers, Rule};
-use weft_core::instance::InstanceId;
+use weft_core::filter::referee::Answers;
 use weft_core::key_hash::KeyHash;
 
+use super::args::RefereeArgs;
 use super::hearing::{self, Heard};
 use super::message::RefereeMessage;
 pub use super::metrics::RefereeMetrics;
-use crate::binlog::ledger::SharedLedger;
+use super::ports::{Backlog, OpenCase};
 use crate::caught::{Panicked, caught};
 use crate::ports::TargetError;
-use crate::referee::ports::{Arbiter, Backlog, Docket, OpenCase};
 
 /// How often the docket is looked at.
 const TICK: Duration = Duration::from_millis(250);
@@ -25,39 +23,6 @@ const CASES_MAX: usize = 64;
 
 /// Rows that a referee holds at a time, each in a session of its own.
 pub const SESSIONS_MAX: usize = 4;
-
-/// What a referee is made with.
-pub struct RefereeArgs {
-    /// Full name of the instance that decides.
-    pub instance: String,
-    pub id: InstanceId,
-    pub docket: Arc<dyn Docket>,
-    /// Of the same instance.
-    pub ledger: Arc<SharedLedger>,
-    /// By channel.
-    pub rules: BTreeMap<String, ChannelRule>,
-    pub metrics: RefereeMetrics,
-    /// As many rows are held at a time.
-    pub sessions: Semaphore,
-}
-
-/// The rule of one channel.
-#[derive(Clone)]
-pub struct ChannelRule {
-    pub rule: Rule,
-    /// Some: the rule asks a user's program.
-    pub asking: Option<Asking>,
-}
-
-/// How a user's program is asked.
-#[derive(Clone)]
-pub struct Asking {
-    pub arbiter: Arc<dyn Arbiter>,
-    /// Tries after the first.
-    pub retries: u32,
-    /// As many questions at a time.
-    pub permits: Arc<Semaphore>,
-}
 
 pub struct Referee;
 

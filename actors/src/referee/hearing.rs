@@ -8,11 +8,11 @@ use weft_core::filter::referee::{
 use weft_core::key_hash::KeyHash;
 use weft_core::version::Version;
 
-use super::actor::{ChannelRule, RefereeArgs};
+use super::args::{ChannelRule, RefereeArgs};
+use super::ports::{OpenCase, RowHold};
 use crate::binlog::ledger::SharedLedger;
 use crate::pace::Backoff;
 use crate::ports::TargetError;
-use crate::referee::ports::{OpenCase, RowHold};
 
 /// How long the ledger may take to pass the binlog's position while the row is held.
 pub(super) const FENCE_TIMEOUT: Duration = Duration::from_millis(500);

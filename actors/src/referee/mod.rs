@@ -7,6 +7,7 @@
 //! [`replay`] does the same for an operator who wants the other row.
 
 pub mod actor;
+pub mod args;
 mod hearing;
 pub mod message;
 mod metrics;

@@ -24,7 +24,8 @@ use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_core::version::Version;
 
-use super::actor::{Asking, ChannelRule, Referee, RefereeArgs, RefereeMetrics};
+use super::actor::{Referee, RefereeMetrics};
+use super::args::{Asking, ChannelRule, RefereeArgs};
 use super::ports::{Arbiter, ArbiterError, Backlog, Docket, OpenCase, RowHold};
 use crate::binlog::ledger::SharedLedger;
 use crate::ports::TargetError;

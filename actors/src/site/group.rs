@@ -1,5 +1,12 @@
 //! A node's part in the group of its site.
 
+pub(super) mod coordinator;
+mod join;
+mod members;
+pub(super) mod order;
+mod serve;
+mod watching;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
@@ -12,15 +19,15 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use weft_core::site::{GroupId, Member, NodeId, SiteState};
 
-use super::coordinator::GatherFacts;
 use super::log::{Log, value};
 use super::machine::Machine;
 use super::network::Network;
 use super::ports::{BEGIN_LOG_ANEW, RaftDisk};
 use super::shared::Shared;
 use super::timing::Timing;
-use super::{Raft, RaftMetrics, join, members, watch as watching};
+use super::{Raft, RaftMetrics};
 use crate::ports::{Answers, Calls, StoreError};
+use coordinator::GatherFacts;
 
 /// Name of the value on disk that says which group the node is in.
 pub(super) const GROUP: &str = "group";

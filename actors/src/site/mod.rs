@@ -6,27 +6,21 @@
 //! while [`Group::has_lease`]: a node that is cut off, or was stopped, loses its lease before the leader
 //! gives its work to another.
 
-mod coordinator;
 mod directory;
 mod group;
-mod join;
 mod log;
 mod machine;
-mod members;
 mod message;
 mod network;
-mod order;
 pub mod ports;
-mod serve;
 mod shared;
 #[cfg(test)]
 mod tests;
 mod timing;
-mod watch;
 
-pub use coordinator::GatherFacts;
+pub use group::coordinator::GatherFacts;
+pub use group::order::OrderError;
 pub use group::{Group, GroupArgs, GroupError, GroupView, HeardOf, removed_line};
-pub use order::OrderError;
 pub use ports::{BEGIN_LOG_ANEW, DiskChange, RaftDisk};
 pub use timing::Timing;
 

@@ -1,5 +1,7 @@
 //! What the node tells that applies a direction: from the receipt of a transaction to its commit at the target.
 
+mod batch;
+
 use std::borrow::Cow;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -11,11 +13,11 @@ use weft_core::trace::id::{Draw, SpanId, TraceId};
 use weft_core::trace::times::{Apart, moved, sent};
 use weft_core::transaction::{Body, Transaction};
 
-pub use super::batch::BatchTrace;
 use super::recent::Recent;
 use super::{Span, Spans};
 use crate::ports::Clock;
 use crate::pulled::Pulled;
+pub use batch::BatchTrace;
 
 /// What tracing a direction takes.
 pub struct DirectionTraceArgs {
@@ -35,7 +37,7 @@ pub struct DirectionTraceArgs {
 #[derive(Clone, Default)]
 pub struct DirectionTrace(Option<Arc<DirectionTracer>>);
 
-pub(super) struct DirectionTracer {
+struct DirectionTracer {
     pub args: DirectionTraceArgs,
     /// Of the span that stands for the way to the target.
     name: String,
@@ -43,14 +45,14 @@ pub(super) struct DirectionTracer {
 }
 
 #[derive(Default)]
-pub(super) struct State {
+struct State {
     pub passages: Recent<Passage>,
     /// From the sender's clock to this node's, as the last message took it that said when it was sent.
     took_us: Option<i64>,
 }
 
 /// A transaction on its way. Times are by the clock of the source's node.
-pub(super) struct Passage {
+struct Passage {
     pub trace: TraceId,
     /// The span that stands for the whole way.
     pub span: SpanId,
@@ -139,7 +141,7 @@ impl DirectionTrace {
 }
 
 /// Neighbours of one transaction together: the first of them, and the rows of all.
-pub(super) fn by_transaction(units: &[Unit]) -> impl Iterator<Item = (&Unit, usize)> {
+fn by_transaction(units: &[Unit]) -> impl Iterator<Item = (&Unit, usize)> {
     let together = units.chunk_by(|a, b| a.scn.transaction() == b.scn.transaction());
     together.filter_map(|units| Some((units.first()?, units.iter().map(|unit| unit.rows.len()).sum())))
 }

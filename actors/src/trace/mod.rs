@@ -16,9 +16,8 @@
 //! | `batch` | its batch begins | committed: one transaction at the target, of many changes |
 //! | `lock`, `ledger`, `write`, `commit` | | what the batch spends its time with |
 //!
-//! [`source`] tells of the first four, [`direction`] and [`batch`] of the others.
+//! [`source`] tells of the first four, [`direction`] of the others.
 
-mod batch;
 pub mod direction;
 mod recent;
 pub mod source;

@@ -7,7 +7,8 @@ use futures::FutureExt;
 use ractor::Actor;
 use tokio::sync::Semaphore;
 use weft_actors::node::supervisor::{Child, ChildKind};
-use weft_actors::referee::actor::{Asking, ChannelRule, Referee, RefereeArgs, RefereeMetrics, SESSIONS_MAX};
+use weft_actors::referee::actor::{Referee, RefereeMetrics, SESSIONS_MAX};
+use weft_actors::referee::args::{Asking, ChannelRule, RefereeArgs};
 use weft_core::filter::referee::{PureRule, Rule};
 use weft_core::instance::InstanceId;
 

@@ -18,7 +18,7 @@ mod appender;
 mod catalog;
 mod chain;
 mod layout;
-mod open;
+mod mapped;
 mod reader;
 mod recover;
 mod ring;
@@ -26,5 +26,6 @@ mod segment;
 #[cfg(test)]
 mod tests;
 
-pub use open::{BufferOptions, RecoveryReport};
-pub use ring::MmapBuffer;
+pub use mapped::MmapBuffer;
+pub use mapped::open::RecoveryReport;
+pub use ring::BufferOptions;

@@ -6,12 +6,14 @@
 
 use std::fmt::Display;
 
+use weft_core::catalog::CatalogEntry;
 use weft_core::ledger::checkpoint::{Checker, CheckpointError, Loader};
 use weft_core::link::codec::{self, Decoder};
 use weft_core::link::follow::ToFollower;
 use weft_core::link::message::{FromServer, MESSAGE_BYTES_MAX, PROTOCOL};
+use weft_core::scn::Scn;
+use weft_core::time::Micros;
 
-use super::history::{add_entries, keep_stamps};
 use crate::binlog::args::{Reached, ReplicatorArgs};
 use crate::binlog::checkpoint::Checkpoints;
 use crate::binlog::error::CaptureError;
@@ -135,4 +137,15 @@ fn put(args: &ReplicatorArgs, mut parts: SpilledChunks<'_>) -> Result<(), Captur
 
 fn unreadable(cause: impl Display) -> CaptureError {
     CaptureError::Stopped(format!("a copy of the history: {cause}"))
+}
+
+pub(super) fn add_entries(args: &ReplicatorArgs, entries: Vec<CatalogEntry>) -> Result<(), CaptureError> {
+    entries.into_iter().try_for_each(|entry| Ok(args.buffer.add_catalog(entry)?))
+}
+
+pub(super) fn keep_stamps(args: &ReplicatorArgs, stamps: &[(Scn, Micros)]) -> Result<(), CaptureError> {
+    stamps.iter().try_for_each(|(scn, time)| args.store.record_stamp(*scn, *time))?;
+    let greatest = stamps.iter().map(|(_, time)| *time).max().unwrap_or(Micros::ZERO);
+    args.board.update(|status| status.raised_stamp = status.raised_stamp.max(greatest));
+    Ok(())
 }

@@ -12,7 +12,7 @@ use weft_core::stamp;
 use weft_core::time::Micros;
 use weft_core::transaction::{Body, Transaction};
 
-use super::copy::Copy;
+use super::copy::{Copy, add_entries, keep_stamps};
 use crate::binlog::args::{Reached, ReplicatorArgs};
 use crate::binlog::error::CaptureError;
 use crate::binlog::restore::{decode, restore_ledger};
@@ -162,17 +162,6 @@ impl History {
         tell_readers(&self.args);
         Ok(())
     }
-}
-
-pub(super) fn add_entries(args: &ReplicatorArgs, entries: Vec<CatalogEntry>) -> Result<(), CaptureError> {
-    entries.into_iter().try_for_each(|entry| Ok(args.buffer.add_catalog(entry)?))
-}
-
-pub(super) fn keep_stamps(args: &ReplicatorArgs, stamps: &[(Scn, Micros)]) -> Result<(), CaptureError> {
-    stamps.iter().try_for_each(|(scn, time)| args.store.record_stamp(*scn, *time))?;
-    let greatest = stamps.iter().map(|(_, time)| *time).max().unwrap_or(Micros::ZERO);
-    args.board.update(|status| status.raised_stamp = status.raised_stamp.max(greatest));
-    Ok(())
 }
 
 fn open(args: &ReplicatorArgs) -> Result<Option<FollowerHistory>, CaptureError> {

@@ -7,10 +7,10 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use weft_core::site::NodeId;
 
-use super::RaftMetrics;
-use super::group::{Group, GroupView, is_leader};
-use super::message::{Answer, Request};
+use super::{Group, GroupView, is_leader};
 use crate::metrics;
+use crate::site::RaftMetrics;
+use crate::site::message::{Answer, Request};
 
 /// Nothing is due: only news wake the watch.
 const FOR_LONG: Duration = Duration::from_secs(3600);

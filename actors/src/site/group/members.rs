@@ -8,10 +8,10 @@ use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
 use tokio::time::{Instant, timeout};
 use weft_core::site::{Founding, Member, NodeId, SiteCommand};
 
-use super::RaftMetrics;
-use super::group::{Group, is_leader};
-use super::message::{Answer, Declined, Order};
 use super::order::OrderError;
+use super::{Group, is_leader};
+use crate::site::RaftMetrics;
+use crate::site::message::{Answer, Declined, Order};
 
 /// A learner that lacks at most so many entries becomes a voter.
 const ENTRIES_BEHIND_MAX: u64 = 10;

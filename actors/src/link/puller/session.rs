@@ -9,10 +9,10 @@ use tokio::time::{Instant, sleep_until};
 use weft_core::buffer::frame;
 use weft_core::link::message::{FromClient, FromServer};
 
-use super::SOURCE_SILENT_MAX;
-use super::puller::{ConsumerGone, Puller, PullerConfig};
-use super::silence::Silence;
-use super::stream::FRAMES_BYTES;
+use super::{ConsumerGone, Puller, PullerConfig};
+use crate::link::SOURCE_SILENT_MAX;
+use crate::link::silence::Silence;
+use crate::link::stream::FRAMES_BYTES;
 use crate::metrics;
 use crate::pace::KEEPALIVE;
 use crate::ports::{PeerError, PeerStream};

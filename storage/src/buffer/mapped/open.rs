@@ -1,34 +1,22 @@
-//! Opening a buffer, and what it is opened with.
+//! Opening a buffer, and what was found in it.
 
-use std::fmt;
-use std::fs;
-use std::io;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, RwLock};
+use std::{fmt, fs, io};
 
 use weft_actors::ports::BufferError;
 use weft_core::scn::Scn;
 
-use super::appender::Appender;
-use super::catalog::Catalog;
-use super::layout::{META_KIND, Meta, NAME_BYTES_MAX, read_archive};
-use super::recover::{Recovered, recover};
-use super::ring::{MmapBuffer, Ring, Synced};
+use super::{MmapBuffer, Synced};
+use crate::buffer::appender::Appender;
+use crate::buffer::catalog::Catalog;
+use crate::buffer::layout::{META_KIND, Meta, NAME_BYTES_MAX, read_archive};
+use crate::buffer::recover::{Recovered, recover};
+use crate::buffer::ring::{BufferOptions, Ring};
 use crate::data::files::{remove_unfinished, write_atomically};
 use crate::data::records::{self, RecordReader};
 use crate::data::trouble::BEGIN_ANEW;
-
-/// What a buffer is opened with.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BufferOptions {
-    /// Full name of the instance, at most 400 bytes.
-    pub instance: String,
-    /// Bytes that all segments together may take; overdrawn only where one transaction is larger.
-    pub budget_bytes: u64,
-    /// Bytes of a segment; a frame that is longer gets one of its own. At least 4096.
-    pub segment_bytes: u64,
-}
 
 /// What opening found and lost.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -8,8 +8,8 @@ use weft_core::scn::Scn;
 use weft_core::sink::step::{Report, Step};
 use weft_core::time::Micros;
 
-use super::direction::{DirectionTracer, by_transaction};
-use super::{Fact, Span};
+use super::{DirectionTracer, by_transaction};
+use crate::trace::{Fact, Span};
 
 /// Traces the batches of one shard; by default nothing.
 #[derive(Default)]

@@ -8,12 +8,12 @@ use tokio::time::Instant;
 use weft_core::site::founding::{FoundingState, FoundingStep, next_step};
 use weft_core::site::{GroupId, Member, NodeId};
 
-use super::group::{GROUP, Group, HeardOf};
-use super::log::{json, persist};
 use super::members::ASK_REMOVED_EVERY;
-use super::message::{Answer, Order, Request};
 use super::order::OrderError;
-use super::ports::DiskChange;
+use super::{GROUP, Group, HeardOf};
+use crate::site::log::{json, persist};
+use crate::site::message::{Answer, Order, Request};
+use crate::site::ports::DiskChange;
 
 const ASK_MAX: Duration = Duration::from_millis(500);
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);

@@ -6,9 +6,9 @@ use openraft::error::{ClientWriteError, RaftError};
 use tokio::time::{Instant, timeout};
 use weft_core::site::{CommandVerdict, Member, SiteCommand, SiteState};
 
-use super::group::{Group, is_leader};
-use super::message::{Answer, Declined, Order};
-use super::shared::AskError;
+use super::{Group, is_leader};
+use crate::site::message::{Answer, Declined, Order, Request};
+use crate::site::shared::AskError;
 
 /// The longest that one attempt at the leader takes.
 const ATTEMPT_MAX: Duration = Duration::from_secs(2);
@@ -84,7 +84,7 @@ impl Group {
                         answer => Ok(answer),
                     }
                 } else {
-                    shared.ask(&to, super::message::Request::Order(order.clone()), ATTEMPT_MAX).await
+                    shared.ask(&to, Request::Order(order.clone()), ATTEMPT_MAX).await
                 };
                 match answer {
                     Ok(answer) => return Ok(answer),

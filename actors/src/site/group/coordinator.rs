@@ -6,10 +6,10 @@ use std::sync::Arc;
 use tokio::time::timeout;
 use weft_core::site::{CommandVerdict, Facts, Removal, plan, removal};
 
-use super::group::Group;
+use super::Group;
 use super::members::{CHANGE_MAX, HEARD_WITHIN};
-use super::message::{Answer, Declined, Order};
 use crate::metrics;
+use crate::site::message::{Answer, Declined, Order};
 
 /// Says what is known of the site's nodes and instances. Who lives and in which zone is the group's to
 /// say, whatever is filled in here.

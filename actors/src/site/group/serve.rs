@@ -5,10 +5,10 @@ use weft_core::site::contact::Grant;
 use weft_core::site::founding::FoundingState;
 use weft_core::site::{Founding, NodeId};
 
-use super::Types;
-use super::group::{Group, is_leader};
-use super::log::json;
-use super::message::{Answer, Declined, Order, Question, Request};
+use super::{Group, is_leader};
+use crate::site::Types;
+use crate::site::log::json;
+use crate::site::message::{Answer, Declined, Order, Question, Request};
 
 impl Group {
     pub(super) async fn serve(&self, question: Vec<u8>) -> Vec<u8> {

@@ -1,0 +1,212 @@
+//! The buffer as the actors see it: its ring, its appender and its catalog.
+
+pub(super) mod open;
+
+use std::io;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
+
+use weft_actors::ports::{BufferError, EventBuffer, FrameReader};
+use weft_core::buffer::frame;
+use weft_core::buffer::history::HistoryDigest;
+use weft_core::catalog::{CatalogEntry, CatalogId, TableVersion};
+use weft_core::scn::Scn;
+use weft_core::tables::TableName;
+use weft_core::transaction::Transaction;
+
+use super::appender::Appender;
+use super::catalog::Catalog;
+use super::layout::{DATA_AT, INDEX_KIND, SegmentIndex};
+use super::reader::MmapReader;
+use super::ring::Ring;
+use super::segment::Segment;
+use crate::data::files::{sync_directory_of, write_atomically};
+use crate::data::records;
+
+/// Of what other nodes sent.
+const COPIED_AGAIN: &str = "it is copied again";
+
+/// How far the disk has everything.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Synced {
+    /// Every segment before this one is on disk, index file included.
+    pub segment: u64,
+    /// This segment is on disk up to here.
+    pub offset: u64,
+}
+
+/// The event buffer of one instance, in mapped files. See the [module](super) for the layout.
+///
+/// After a panic while appending, nobody knows what the appender had done: whoever appends next panics too, until
+/// the process is started anew and reads the files back. Meanwhile another node of the site captures.
+pub struct MmapBuffer {
+    pub(super) ring: Arc<Ring>,
+    pub(super) appender: Arc<Mutex<Appender>>,
+    pub(super) catalog: Catalog,
+    pub(super) synced: Mutex<Synced>,
+}
+
+impl Drop for MmapBuffer {
+    fn drop(&mut self) {
+        self.shown();
+    }
+}
+
+impl MmapBuffer {
+    /// The ring with everything that was appended. What fails is told to whoever appends or syncs next, and after a panic
+    /// what waited is read from the source again.
+    fn shown(&self) -> &Ring {
+        if self.ring.waits.load(Ordering::Acquire)
+            && let Ok(mut appender) = self.appender.lock()
+        {
+            let _ = appender.write_waiting(&self.ring);
+        }
+        &self.ring
+    }
+
+    fn sync_segments(&self, synced: &mut Synced) -> io::Result<()> {
+        let entries = self.catalog.sync()?;
+        let segments: Vec<Arc<Segment>> = {
+            let all = self.ring.segments();
+            all.iter().filter(|segment| segment.head.number >= synced.segment).cloned().collect()
+        };
+        // Transactions are published whole, so once all of this is down, every index file written
+        // below speaks of transactions that are whole on disk.
+        let mut reached = Vec::with_capacity(segments.len());
+        for segment in &segments {
+            let end = segment.end();
+            let from = if segment.head.number == synced.segment { synced.offset } else { 0 };
+            if end.offset > from {
+                segment.flush(from, end.offset)?;
+            }
+            reached.push(end);
+        }
+        if synced.offset == 0 || segments.len() > 1 {
+            sync_directory_of(&self.ring.directory.join("any"))?;
+        }
+        for (segment, end) in segments.iter().zip(&reached) {
+            if end.sealed {
+                write_index(segment, end.offset, entries)?;
+            }
+            *synced = match end.sealed {
+                true => Synced { segment: segment.head.number + 1, offset: 0 },
+                false => Synced { segment: segment.head.number, offset: end.offset },
+            };
+            if !end.sealed {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Writes the index file of a full segment whose frames are on disk.
+fn write_index(segment: &Segment, end: u64, catalog_entries: u32) -> io::Result<()> {
+    let notes = segment.notes().clone();
+    let index = SegmentIndex {
+        number: segment.head.number,
+        end,
+        catalog_entries,
+        chain: notes.chain_at_end,
+        summary: notes.summary,
+    };
+    let archive = rkyv::to_bytes::<rkyv::rancor::Error>(&index).map_err(io::Error::other)?;
+    let mut file = INDEX_KIND.head().to_vec();
+    records::put(&mut file, &archive)?;
+    write_atomically(&segment.index_path(), &file)
+}
+
+impl EventBuffer for MmapBuffer {
+    fn append(&self, transaction: &Transaction) -> Result<(), BufferError> {
+        let mut appender = self.appender.lock().expect("a panic while appending stops the replicator");
+        appender.append(&self.ring, transaction)
+    }
+
+    fn begin(&self, at: Scn) -> Result<(), BufferError> {
+        let mut appender = self.appender.lock().expect("a panic while appending stops the replicator");
+        appender.begin(&self.ring, at);
+        Ok(())
+    }
+
+    fn append_frame(&self, frame: &[u8]) -> Result<(), BufferError> {
+        match frame::verify(frame) {
+            Ok(prefix) if prefix.frame_bytes == frame.len() => {}
+            Ok(_) => {
+                return Err(self
+                    .ring
+                    .damaged(format!("bytes follow a frame that was copied; {COPIED_AGAIN}")));
+            }
+            Err(error) => {
+                return Err(self.ring.damaged(format!("a frame that was copied: {error}; {COPIED_AGAIN}")));
+            }
+        }
+        let mut appender = self.appender.lock().expect("a panic while appending stops the replicator");
+        appender.append_frame(&self.ring, frame)
+    }
+
+    fn digest(&self, at: Scn) -> Option<HistoryDigest> {
+        self.shown().digest(at)
+    }
+
+    fn clear(&self) -> Result<(), BufferError> {
+        let mut synced = self.synced.lock().expect("nothing panics while it syncs");
+        let mut appender = self.appender.lock().expect("a panic while appending stops the replicator");
+        appender.clear(&self.ring);
+        *synced = Synced::default();
+        self.catalog.clear().map_err(|error| self.ring.write_error(&error))
+    }
+
+    fn begin_behind(&self, at: Scn, history: HistoryDigest) -> Result<(), BufferError> {
+        let mut appender = self.appender.lock().expect("a panic while appending stops the replicator");
+        appender.begin_behind(&self.ring, at, history)
+    }
+
+    fn add_catalog(&self, entry: CatalogEntry) -> Result<(), BufferError> {
+        self.catalog.add(entry)
+    }
+
+    fn catalog(&self) -> Vec<Arc<CatalogEntry>> {
+        self.catalog.all()
+    }
+
+    fn catalog_entry(&self, id: CatalogId) -> Option<Arc<CatalogEntry>> {
+        self.catalog.entry(id)
+    }
+
+    fn newest_table(&self, name: &TableName) -> Option<(CatalogId, Arc<TableVersion>)> {
+        self.catalog.newest_table(name)
+    }
+
+    fn newest(&self) -> Option<Scn> {
+        self.shown().newest()
+    }
+
+    fn oldest(&self) -> Option<Scn> {
+        self.shown().oldest()
+    }
+
+    fn size(&self) -> (u64, u64) {
+        let segments = self.shown().segments();
+        segments.iter().fold((0, 0), |(bytes, transactions), segment| {
+            let held = segment.end().offset - DATA_AT;
+            (bytes + held, transactions + segment.notes().summary.transactions)
+        })
+    }
+
+    fn limit_bytes(&self) -> u64 {
+        self.ring.options.budget_bytes
+    }
+
+    fn reader(&self, after: Scn) -> Result<Box<dyn FrameReader>, BufferError> {
+        self.shown();
+        Ok(Box::new(MmapReader::new(Arc::clone(&self.ring), Arc::clone(&self.appender), after)?))
+    }
+
+    fn sync(&self) -> Result<(), BufferError> {
+        let mut synced = self.synced.lock().expect("nothing panics while it syncs");
+        let mut appender = self.appender.lock().expect("a panic while appending stops the replicator");
+        let written = appender.write_waiting(&self.ring);
+        drop(appender);
+        written.and_then(|()| self.sync_segments(&mut synced)).map_err(|error| self.ring.write_error(&error))
+    }
+}
