@@ -102,7 +102,7 @@ impl UninstallSession {
         match tokio::time::timeout(STATEMENT_TIMEOUT, statement(&mut self.conn)).await {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(error)) => {
-                let fix = fix(Dialect::of(&self.conn), &self.user, &error);
+                let fix = fix(self.conn.dialect(), &self.user, &error);
                 let (address, cause) = (self.address.clone(), cause(&error));
                 Err(UninstallError::Statement { address, what, cause, fix })
             }
@@ -191,7 +191,7 @@ impl UninstallSession {
     ) -> Result<UninstallReport, UninstallError> {
         let position =
             self.run("reading the binlog position", async |conn| consistent_position(conn).await).await?;
-        let dialect = Dialect::of(&self.conn);
+        let dialect = self.conn.dialect();
         Ok(UninstallReport { address: self.address.clone(), dialect, installed, position, inbound })
     }
 }

@@ -8,43 +8,36 @@
 //! | `session` | a shard's session: one step, one answer |
 //! | `ahead` | saves round trips |
 //! | `shape` | the tables as they are there now, checked in every transaction |
-//! | `find` | locks and reads rows by the keys of images |
-//! | `holder` | the row that holds a unique key, as the event that deletes it |
-//! | `row_events` | writes rows by `BINLOG` |
-//! | `write` | writes rows by SQL, where replay cannot |
 //! | `mapping` | which column of the source's goes into which of the target's, and whether it holds the value |
-//! | `kept` | values in columns that the source does not have yet |
 //! | `history` | columns that the target had before |
-//! | `conflicts` | the conflict log |
 //! | `taken` | what is there of what a statement of the source takes away |
-//! | `docket` | the open conflicts in it, and writing the row that a rule wants |
+//! | `docket` | the open conflicts in the conflict log, and writing the row that a rule wants |
 //! | `exact` | rows as SQL literals, to be written again later |
 //! | `sql` | the text of statements by key |
 //! | `errors` | what the server's errors mean |
 //! | `working` | whether a server that does not answer still works for us |
+//! | `notes` | skips and rewinds in the conflict log |
+//! | `metadata_lock` | holds a table's definition for a transaction |
+//! | `values` | values out of row images and answers |
 
 mod ahead;
-mod alike;
-mod conflicts;
 pub mod docket;
 mod errors;
 mod exact;
-mod find;
 pub mod history;
-mod holder;
 mod json;
-mod kept;
 mod lock;
 mod mapping;
+mod metadata_lock;
+mod notes;
 mod recover;
 mod rewind;
-mod row_events;
 mod session;
 mod shape;
 mod sql;
 mod taken;
+mod values;
 mod working;
-mod write;
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -234,7 +227,7 @@ impl Target for ServerTarget {
     }
 
     fn record_skip<'a>(&'a self, scn: Scn, what: &'a str) -> BoxFuture<'a, Result<(), TargetError>> {
-        Box::pin(async move { conflicts::record_skip(&self.options(), scn, what).await })
+        Box::pin(async move { notes::record_skip(&self.options(), scn, what).await })
     }
 }
 

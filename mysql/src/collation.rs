@@ -5,7 +5,6 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use super::ask::Ask;
 use super::conn::Conn;
-use super::dialect::Dialect;
 
 /// Numbers by name.
 pub type CollationIds = HashMap<String, u16>;
@@ -16,7 +15,7 @@ pub type CollationIds = HashMap<String, u16>;
 /// # Errors
 /// The server does not answer.
 pub async fn read(conn: &mut Conn) -> Result<CollationIds, mysql_async::Error> {
-    let collations = Dialect::of(conn).collations();
+    let collations = conn.dialect().collations();
     let ids: Vec<(String, u64)> = conn.query(collations).await?;
     Ok(ids.into_iter().filter_map(|(name, id)| Some((name, u16::try_from(id).ok()?))).collect())
 }

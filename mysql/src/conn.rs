@@ -15,7 +15,7 @@ const ER_OPTION_PREVENTS_STATEMENT: u16 = 1290;
 #[derive(Debug)]
 pub struct Conn {
     driver: mysql_async::Conn,
-    pub(super) dialect: Dialect,
+    dialect: Dialect,
 }
 
 impl Conn {
@@ -24,6 +24,11 @@ impl Conn {
         let mut driver = mysql_async::Conn::new(opts).await?;
         let version: Option<String> = driver.query_first(VERSION).await?;
         Ok(Conn { driver, dialect: Dialect::from(version.unwrap_or_default().as_str()) })
+    }
+
+    /// Of the server at the other end.
+    pub fn dialect(&self) -> Dialect {
+        self.dialect
     }
 
     /// Ends the session as the server expects it.

@@ -1,7 +1,6 @@
 //! Opens sessions, with nothing left to the server's defaults that could change what a statement
 //! does.
 
-use std::fmt;
 use std::io;
 use std::time::Duration;
 
@@ -11,7 +10,7 @@ use weft_actors::ports::SourceError;
 use super::ask::Ask;
 use super::conn::Conn;
 use super::dialect::Dialect;
-use super::tls::Tls;
+pub use super::endpoint::{Endpoint, SessionRole};
 use super::wire::WireSession;
 
 /// Name resolution, handshake and the session's settings, all together.
@@ -21,42 +20,6 @@ const TCP_KEEPALIVE: Duration = Duration::from_secs(10);
 
 /// Of transactions that do not name another.
 const ISOLATION: &str = "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ WRITE";
-
-/// Where a server listens and who Weft is there.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Endpoint {
-    pub host: String,
-    pub port: u16,
-    pub user: String,
-    /// Empty: none.
-    pub password: String,
-    pub tls: Tls,
-}
-
-impl Endpoint {
-    /// `host:port`, for messages.
-    pub fn address(&self) -> String {
-        format!("{}:{}", self.host, self.port)
-    }
-}
-
-impl fmt::Debug for Endpoint {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Endpoint({}@{}, password not shown)", self.user, self.address())
-    }
-}
-
-/// What a session is for: decides its settings.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SessionRole {
-    /// Weft's own small statements, and reading tables.
-    Control,
-    /// A binlog dump: nothing is sent while the reader waits for credit, so writes may stall long.
-    Dump,
-    /// Writes rows that another server checked already: foreign keys are not checked again, values
-    /// that do not fit are errors, and zero is a value like any other.
-    Apply,
-}
 
 /// Why there is no session.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -114,7 +77,7 @@ async fn opened<T>(
 
 async fn open(endpoint: &Endpoint, role: SessionRole) -> Result<Conn, Error> {
     let mut conn = Conn::open(options(endpoint)).await?;
-    let settings = settings(Dialect::of(&conn), role);
+    let settings = settings(conn.dialect(), role);
     conn.query_drop(settings.join("; ")).await?;
     Ok(conn)
 }
@@ -235,6 +198,7 @@ mod tests {
     use mysql_async::ServerError;
 
     use super::*;
+    use crate::tls::Tls;
 
     fn endpoint(port: u16) -> Endpoint {
         Endpoint {

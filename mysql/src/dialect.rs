@@ -2,8 +2,7 @@
 
 use weft_core::flavour::Flavour;
 
-use super::conn::Conn;
-use super::connect::SessionRole;
+use super::endpoint::SessionRole;
 
 /// The query of what a server says of itself. Neither its greeting, which may be that of a proxy before it, nor its
 /// number tells whose it is: MySQL went from 9.7 to 26.7.
@@ -25,11 +24,6 @@ pub struct Dialect {
 }
 
 impl Dialect {
-    /// Of the server at the other end.
-    pub fn of(conn: &Conn) -> Dialect {
-        conn.dialect
-    }
-
     pub fn flavour(self) -> Flavour {
         self.flavour
     }

@@ -12,7 +12,7 @@ use super::binlog_store;
 use super::conn::Conn;
 use super::connect::Endpoint;
 use super::dialect::{Dialect, TAKES_WRITES};
-use super::lane::failed;
+use super::source_error::failed;
 
 /// What the server said, before it is judged.
 struct ServerIdentity {
@@ -32,7 +32,7 @@ struct ServerIdentity {
 /// The GTID position is read after the file position: on MariaDB it may be ahead of it, never behind.
 /// MySQL lists a transaction a moment after it is in the file.
 pub(super) async fn identify(conn: &mut Conn, endpoint: &Endpoint) -> Result<SourceIdentity, SourceError> {
-    let dialect = Dialect::of(conn);
+    let dialect = conn.dialect();
     let answer =
         ask(conn, dialect).await.map_err(|error| failed(endpoint, dialect, "asking who answers", &error))?;
     let address = endpoint.address();
@@ -97,7 +97,7 @@ const ER_SPECIFIC_ACCESS_DENIED: u16 = 1227;
 
 /// The file being written and the position in it; None while the binlog is off.
 pub(super) async fn binlog_position(conn: &mut Conn) -> Result<Option<(String, u64)>, Error> {
-    let position = Dialect::of(conn).position();
+    let position = conn.dialect().position();
     let row: Option<Row> = conn.query_first(position).await?;
     Ok(row.and_then(|row| Some((row.get_opt(0)?.ok()?, row.get_opt(1)?.ok()?))))
 }
@@ -119,7 +119,7 @@ fn parse_written(address: &str, text: &str) -> Result<Vec<Gtid>, SourceError> {
 /// it: where transactions commit all the time, the newest of them may be missing from the GTIDs.
 pub async fn consistent_position(conn: &mut Conn) -> Result<Option<(String, u64, String)>, Error> {
     const TRIES: usize = 10;
-    let dialect = Dialect::of(conn);
+    let dialect = conn.dialect();
     for _ in 0..TRIES {
         let (before, gtid_before) = (binlog_position(conn).await?, gtids(conn).await?);
         let after = binlog_position(conn).await?;
@@ -145,7 +145,7 @@ pub async fn consistent_position(conn: &mut Conn) -> Result<Option<(String, u64,
 
 /// All GTIDs in the binlog, as text.
 pub(super) async fn gtids(conn: &mut Conn) -> Result<String, Error> {
-    let gtids = Dialect::of(conn).gtids();
+    let gtids = conn.dialect().gtids();
     let gtids: Option<String> = conn.query_first(gtids).await?;
     Ok(gtids.unwrap_or_default())
 }

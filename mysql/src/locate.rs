@@ -12,7 +12,6 @@ use weft_core::gtid::GtidPosition;
 use super::ask::Ask;
 use super::conn::Conn;
 use super::connect::Endpoint;
-use super::dialect::Dialect;
 use super::identify::{gtids, parse_gtid};
 use super::lane::Lane;
 use super::stream::{self, ReplicaIds};
@@ -71,7 +70,7 @@ async fn read_binlog(conn: &mut Conn) -> Result<Binlog, mysql_async::Error> {
     let rows: Vec<Row> = conn.query("SHOW BINARY LOGS").await?;
     let file = |row: Row| Some(BinlogFile { name: row.get_opt(0)?.ok()?, size: row.get_opt(1)?.ok()? });
     let files = rows.into_iter().filter_map(file).collect();
-    let purged = match Dialect::of(conn).flavour() {
+    let purged = match conn.dialect().flavour() {
         Flavour::MariaDb => None,
         Flavour::MySql => conn.query_first("SELECT REPLACE(@@GLOBAL.gtid_purged, '\\n', '')").await?,
     };

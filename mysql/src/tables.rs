@@ -17,7 +17,6 @@ use weft_core::key::PRIMARY;
 use super::ask::Ask;
 use super::collation::{CollationIds, KnownCollations};
 use super::conn::Conn;
-use super::dialect::Dialect;
 
 /// Whether a row of `information_schema.TABLES` is a table whose rows are replicated: views have none, and sequences
 /// give out the values of their own instance.
@@ -53,7 +52,7 @@ pub(super) async fn read(
     schema: &str,
     tables: &[&str],
 ) -> Result<Vec<TableRead>, Error> {
-    let dialect = Dialect::of(conn);
+    let dialect = conn.dialect();
     let places = vec!["?"; tables.len()].join(", ");
     let which = format!("TABLE_SCHEMA = ? AND TABLE_NAME IN ({places})");
     let names = std::iter::once(&schema).chain(tables).map(Value::from).collect();

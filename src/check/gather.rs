@@ -16,7 +16,6 @@ use weft_mysql::altering;
 use weft_mysql::ask::Ask;
 use weft_mysql::conn::Conn;
 use weft_mysql::connect::{ConnectError, SessionRole, connect};
-use weft_mysql::dialect::Dialect;
 
 /// Longest wait for all queries together.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -155,7 +154,7 @@ fn unless_denied<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
 }
 
 async fn binlog_filters(conn: &mut Conn) -> Result<Option<BinlogFilters>, Error> {
-    let position = Dialect::of(conn).position();
+    let position = conn.dialect().position();
     let rows: Option<Vec<Row>> = unless_denied(conn.query(position).await)?;
     let list = |row: &Row, column: &str| {
         let text = text(row, column);
@@ -170,7 +169,7 @@ async fn binlog_filters(conn: &mut Conn) -> Result<Option<BinlogFilters>, Error>
 }
 
 async fn native_sources(conn: &mut Conn) -> Result<Option<Vec<NativeSource>>, Error> {
-    let replicas = Dialect::of(conn).replicas();
+    let replicas = conn.dialect().replicas();
     let rows: Option<Vec<Row>> = unless_denied(conn.query(replicas).await)?;
     // Old and new names; what a server does not have is empty.
     let either = |row: &Row, old: &str, new: &str| text(row, old) + &text(row, new);

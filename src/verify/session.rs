@@ -69,7 +69,7 @@ impl CompareSession {
         match place {
             SideServer::Here(endpoint) => {
                 let conn = connect(endpoint, SessionRole::Control).await?;
-                let dialect = Dialect::of(&conn);
+                let dialect = conn.dialect();
                 Ok((CompareSession::Here(Box::new(conn)), dialect))
             }
             SideServer::Elsewhere(other) => {

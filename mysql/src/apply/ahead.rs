@@ -5,7 +5,7 @@ use weft_core::sink::step::Isolation;
 use weft_core::tables::TableName;
 
 use super::errors::StepFailure;
-use super::shape::{QUESTION_STATEMENTS, definition, question};
+use super::metadata_lock::{QUESTION_STATEMENTS, definition, question};
 use super::{StatementResult, TargetOptions, recover};
 use crate::ask::Ask;
 use crate::conn::Conn;

@@ -25,12 +25,11 @@ use held::{HeldRow, LocatedRow};
 use super::ahead::Ahead;
 use super::errors::StepFailure;
 use super::shape::Shapes;
-use super::sql;
-use super::{TargetOptions, json, known, recover, run_all};
+use super::{TargetOptions, json, known, recover, run_all, sql};
 use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
-use crate::dialect::{Dialect, TAKES_WRITES};
+use crate::dialect::TAKES_WRITES;
 use crate::identify::no_binlog;
 use crate::servers::{Primary, Servers};
 
@@ -208,7 +207,7 @@ async fn find(
     let key = shape.key_columns(names).map_err(StepFailure::does_not_fit)?;
     let values: Vec<String> = case.row_key.iter().map(|(_, literal)| literal.clone()).collect();
     let statement = sql::select(
-        Dialect::of(conn),
+        conn.dialect(),
         &json::expression(&shape),
         &case.table,
         &key,

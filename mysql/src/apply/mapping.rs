@@ -10,7 +10,7 @@ use weft_core::time::Micros;
 use super::errors::StepFailure;
 use super::shape::Shape;
 use super::sql::KeyColumn;
-use super::{TargetOptions, find, json};
+use super::{TargetOptions, json, values};
 
 /// The columns of one version of a table, and where their values go.
 pub(super) struct Mapping<'a> {
@@ -99,7 +99,7 @@ impl<'a> Mapping<'a> {
         values: &[Value<'_>],
     ) -> Result<Vec<String>, StepFailure> {
         let literal =
-            |at: &usize| find::literal(self.options, self.source, &values[*at], &self.source.columns[*at]);
+            |at: &usize| values::literal(self.options, self.source, &values[*at], &self.source.columns[*at]);
         places.iter().map(literal).collect()
     }
 
@@ -131,7 +131,7 @@ impl<'a> Mapping<'a> {
             match fit.write(&mut text, &values[*at], column) {
                 Ok(()) => Ok(text),
                 Err(Unfit::Bent(cause)) => Err(self.would_bend(name, column, &cause)),
-                Err(Unfit::NoLiteral(error)) => Err(find::no_literal(self.options, self.source, &error)),
+                Err(Unfit::NoLiteral(error)) => Err(values::no_literal(self.options, self.source, &error)),
             }
         };
         Ok((self.written.iter().zip(&self.columns).map(literal).collect::<Result<_, _>>()?, dropped))

@@ -3,11 +3,10 @@
 
 use weft_actors::ports::{Recovered, TargetError};
 use weft_core::mark::{Epoch, Mark};
-use weft_core::scn::LogPosition;
-use weft_core::scn::Scn;
+use weft_core::scn::{LogPosition, Scn};
 use weft_core::time::Micros;
 
-use super::{TargetOptions, conflicts, lock, working};
+use super::{TargetOptions, lock, notes, working};
 use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
@@ -50,7 +49,7 @@ async fn take_over(
         .map_err(|error| failed(options, &error))?
         .ok_or_else(|| TargetError::Refused(no_binlog(&options.place())))?;
     if !options.decides {
-        conflicts::close_undecided(&mut conn, options).await?;
+        notes::close_undecided(&mut conn, options).await?;
     }
     let (skipped, renews_to) = on_record(&mut conn, options, raised.as_ref()).await?;
     // The locks go with the connection; the sessions wait for them. Whoever takes one in between has
@@ -228,8 +227,8 @@ async fn on_record(
 ) -> Result<(Vec<Scn>, Option<Scn>), TargetError> {
     let marks = raised.into_iter().flat_map(|raised| &raised.marks);
     let watermark = marks.map(|(_, mark)| mark.watermark).max().unwrap_or(Scn::ZERO);
-    let skipped = conflicts::recorded(conn, options, conflicts::SKIPPED, watermark).await?;
-    let rewound = conflicts::recorded(conn, options, conflicts::REWOUND, watermark).await?;
+    let skipped = notes::recorded(conn, options, notes::SKIPPED, watermark).await?;
+    let rewound = notes::recorded(conn, options, notes::REWOUND, watermark).await?;
     Ok((skipped, rewound.into_iter().max()))
 }
 

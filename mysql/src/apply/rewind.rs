@@ -7,7 +7,7 @@ use weft_core::scn::Scn;
 use weft_core::time::Micros;
 
 use super::recover::{decode, owned_shards, read_marks, refuse_read_only, write_marks};
-use super::{TargetOptions, conflicts, lock};
+use super::{TargetOptions, lock, notes};
 use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
@@ -36,7 +36,7 @@ async fn reached_behind(
     let watermark = marks.iter().map(|(_, mark)| mark.watermark).max().unwrap_or(Scn::ZERO);
     let above = marks.iter().flat_map(|(_, mark)| &mark.runs).map(|run| run.last.transaction());
     // One that was begun again before, and is not there yet, had been further.
-    let earlier = conflicts::recorded(conn, options, conflicts::REWOUND, watermark).await?;
+    let earlier = notes::recorded(conn, options, notes::REWOUND, watermark).await?;
     let reached = above.chain(earlier).fold(watermark, Scn::max);
     if to < reached {
         return Ok(reached);
@@ -68,7 +68,7 @@ pub(super) async fn rewind(options: &TargetOptions, to: Scn) -> Result<Epoch, Ta
     }
     let epoch = write_marks(&mut conn, options, before, &marks).await?;
     let what = format!("an operator had the channel begin again behind {to}");
-    conflicts::note(&mut conn, options, reached, &what, conflicts::REWOUND).await?;
+    notes::note(&mut conn, options, reached, &what, notes::REWOUND).await?;
     conn.query_drop("COMMIT").await.map_err(failed)?;
     conn.disconnect().await.map_err(failed)?;
     Ok(epoch)

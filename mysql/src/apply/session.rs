@@ -1,4 +1,24 @@
 //! A shard's session at the target: one step, one answer.
+//!
+//! | file | what |
+//! |---|---|
+//! | `find` | locks and reads rows by the keys of images |
+//! | `holder` | the row that holds a unique key, as the event that deletes it |
+//! | `row_events` | writes rows by `BINLOG` |
+//! | `write` | writes rows by SQL, where replay cannot |
+//! | `kept` | values in columns that the source does not have yet |
+//! | `conflicts` | the conflict log |
+//! | `alike` | whether a row is the one that a change was made upon |
+//! | `row_group` | rows that are written together |
+
+mod alike;
+mod conflicts;
+mod find;
+mod holder;
+mod kept;
+mod row_events;
+mod row_group;
+mod write;
 
 use std::sync::Arc;
 
@@ -13,16 +33,16 @@ use weft_core::tables::TableName;
 
 use super::ahead::Ahead;
 use super::errors::StepFailure;
-use super::kept::{self, Unsettled};
-use super::row_events::Replayer;
 use super::shape::{Shape, Shapes};
 use super::sql::{bytes_literal, text_literal};
-use super::{OurConnections, StatementResult, TargetOptions, conflicts, find, lock, recover, working, write};
+use super::{OurConnections, StatementResult, TargetOptions, lock, recover, working};
 use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
 use crate::dialect::{Dialect, TAKES_WRITES};
 use crate::identify::no_binlog;
+use kept::Unsettled;
+use row_events::Replayer;
 
 /// Of a packet, beside the statement: one for the command, some for the server's own bounds.
 const SLACK_BYTES: usize = 64;
@@ -32,30 +52,30 @@ const SMALL_ROWS: usize = 200;
 
 /// A shard's connection, with what it knows.
 pub(super) struct TargetSession {
-    pub(super) conn: Conn,
+    conn: Conn,
     /// Whoever uses the connection alone has [`TargetSession::send_ahead`] done first.
-    pub(super) ahead: Ahead,
-    pub(super) dialect: Dialect,
-    pub(super) options: Arc<TargetOptions>,
+    ahead: Ahead,
+    dialect: Dialect,
+    options: Arc<TargetOptions>,
     ours: OurConnections,
     shard: u16,
     epoch: Epoch,
-    pub(super) shapes: Shapes,
-    pub(super) replayer: Replayer,
+    shapes: Shapes,
+    replayer: Replayer,
     /// The answer to the transaction's last `ReadRows`, which its conflict records point into.
-    pub(super) rows_read: Vec<find::RowRead>,
+    rows_read: Vec<find::RowRead>,
     /// What the transaction is to do before it is committed, and to count then.
-    pub(super) unsettled: Unsettled,
+    unsettled: Unsettled,
     /// Conflicts were written since the log was trimmed last.
-    pub(super) conflicts_written: u64,
+    conflicts_written: u64,
     /// Of the open transaction: conflicts of two rows that were both inserted.
-    pub(super) inserts_met: u64,
+    inserts_met: u64,
     /// The connection is in an unknown state: it is not used again.
     lost: bool,
     /// The server undoes a whole transaction where a lock is not had in time, and not the statement alone.
     undoes_all: bool,
     /// The server's `max_allowed_packet`: no statement may be longer.
-    pub(super) packet_bytes: usize,
+    packet_bytes: usize,
 }
 
 /// Who a session writes for, and where.
@@ -89,7 +109,7 @@ pub(super) async fn open(
         }
     };
     Ok(TargetSession {
-        dialect: Dialect::of(&conn),
+        dialect: conn.dialect(),
         conn,
         ahead: Ahead::default(),
         replayer,
@@ -156,7 +176,7 @@ async fn prepare(
             epoch.0
         )));
     }
-    let settings = Dialect::of(conn).write_settings();
+    let settings = conn.dialect().write_settings();
     let [packet_bytes, sql_log_bin, format, exec_mode, triggers] =
         conn.variables(settings).await.map_err(failed)?;
     // Least that a server can have.

@@ -21,12 +21,13 @@ use std::sync::Arc;
 use weft_core::catalog::TableVersion;
 use weft_core::tables::TableName;
 
+use super::TargetOptions;
 use super::ahead::Ahead;
 use super::errors::StepFailure;
+use super::metadata_lock::{QUESTION_STATEMENTS, definition, lock, question};
 use super::sql::KeyColumn;
-use super::{StatementResult, TargetOptions};
 use crate::conn::Conn;
-use crate::definition::{Definition, show};
+use crate::definition::Definition;
 pub(super) use known::KnownShapes;
 use opened::Opened;
 
@@ -280,24 +281,4 @@ impl Shapes {
         }
         Ok(())
     }
-}
-
-/// Takes the table's metadata lock, for as long as the transaction goes on.
-fn lock(table: &TableName) -> String {
-    format!("SELECT 1 FROM {} LIMIT 0 FOR UPDATE", table.quoted())
-}
-
-/// Statements of a [`question`].
-pub(super) const QUESTION_STATEMENTS: usize = 2;
-
-/// Locks the table's definition and asks for it.
-pub(super) fn question(table: &TableName) -> String {
-    format!("{}; {}", lock(table), show(table))
-}
-
-/// The definition in what the server answered to a table's [`question`]; None: it is no base table.
-pub(super) fn definition(answers: &[StatementResult]) -> Option<Definition> {
-    let (_, rows) = answers.get(1)?;
-    let text: String = rows.first()?.get_opt(1)?.ok()?;
-    Definition::of(&text)
 }

@@ -11,8 +11,8 @@ use rustls::pki_types::ServerName;
 use tokio::net::TcpStream;
 
 use super::{END, OK, Packets, WireSession, WireStream, refusal, serialized};
-use crate::connect::Endpoint;
 use crate::dialect::{Dialect, VERSION};
+use crate::endpoint::Endpoint;
 
 /// What the server sends at most, by our word; dumps send more.
 const MAX_ALLOWED_PACKET: u32 = 64 << 20;

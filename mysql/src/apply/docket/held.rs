@@ -22,7 +22,7 @@ use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KeyColumn};
 use crate::apply::{TargetOptions, recover};
 use crate::ask::Ask;
-use crate::dialect::{Dialect, TAKES_WRITES};
+use crate::dialect::TAKES_WRITES;
 
 /// Where the row of a case is in its table.
 pub(super) struct LocatedRow {
@@ -114,7 +114,7 @@ impl HeldRow {
         let table = &self.case.table;
         let rows = std::slice::from_ref(&found.values);
         let Some(loser) = loser else {
-            let delete = || sql::delete(Dialect::of(&self.seat.conn), table, &found.key, rows);
+            let delete = || sql::delete(self.seat.conn.dialect(), table, &found.key, rows);
             return Ok(self.row.is_some().then(delete));
         };
         let literals: Literals =

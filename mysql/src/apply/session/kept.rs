@@ -14,14 +14,14 @@ use weft_core::mark::Mark;
 use weft_core::sink::step::WriteOp;
 use weft_core::tables::quote;
 
-use super::errors::StepFailure;
-use super::exact::{self, Literals};
-use super::find::{self, row_number};
-use super::mapping::{Mapping, default_of};
-use super::session::TargetSession;
-use super::shape::Shape;
-use super::sql::{self, KEYS_MAX, text_literal};
-use super::write::RowGroup;
+use super::TargetSession;
+use super::row_group::RowGroup;
+use crate::apply::errors::StepFailure;
+use crate::apply::exact::{self, Literals};
+use crate::apply::mapping::{Mapping, default_of};
+use crate::apply::shape::Shape;
+use crate::apply::sql::{self, KEYS_MAX, text_literal};
+use crate::apply::values::{self, row_number};
 
 /// What the transaction under way still owes.
 #[derive(Debug, Default)]
@@ -93,7 +93,8 @@ pub(super) async fn find(
     let mut asked: BTreeMap<Vec<String>, usize> = BTreeMap::new();
     for (number, row) in run.rows.iter().enumerate() {
         let WriteOp::Update { before, after } = row.op else { return Ok(kept) };
-        let decode = |span| find::decode(&session.options, &run.table, row.delivery.transaction.bytes(span));
+        let decode =
+            |span| values::decode(&session.options, &run.table, row.delivery.transaction.bytes(span));
         let (old, new): (Vec<Value<'_>>, Vec<Value<'_>>) = (decode(before)?, decode(after)?);
         // A change of what the table here does not have may be the other site's answer to one from here: two sites would
         // answer each other for ever.

@@ -7,24 +7,17 @@ use weft_core::binlog::value::Value;
 use weft_core::catalog::TableVersion;
 use weft_core::sink::step::{RowWrite, WriteOp};
 
-use super::errors::StepFailure;
-use super::mapping::Mapping;
-use super::session::TargetSession;
-use super::shape::Shape;
-use super::sql::{self, KEYS_MAX};
-use super::{find, kept, row_events};
+use super::row_group::RowGroup;
+use super::{TargetSession, kept, row_events};
+use crate::apply::errors::StepFailure;
+use crate::apply::mapping::Mapping;
+use crate::apply::shape::Shape;
+use crate::apply::sql::{self, KEYS_MAX};
+use crate::apply::values;
 use crate::dialect::Dialect;
 
 /// Bytes of one statement of the SQL path, about.
 const STATEMENT_BYTES: usize = 1 << 20;
-
-/// Rows that follow each other, of one version of one table, written in one way.
-pub(super) struct RowGroup<'a> {
-    pub table: Arc<TableVersion>,
-    pub rows: &'a [RowWrite],
-    /// The target's table has generated columns.
-    pub has_generated: bool,
-}
 
 /// Writes the rows in their order.
 pub(super) async fn write(session: &mut TargetSession, rows: &[RowWrite]) -> Result<(), StepFailure> {
@@ -75,7 +68,7 @@ async fn by_sql(session: &mut TargetSession, run: &RowGroup<'_>, shape: &Shape) 
     let bytes_max = STATEMENT_BYTES.min(session.packet_bytes / 2);
     let mut bytes = 0;
     for (number, row) in run.rows.iter().enumerate() {
-        let image = |span| find::decode(&options, table, row.delivery.transaction.bytes(span));
+        let image = |span| values::decode(&options, table, row.delivery.transaction.bytes(span));
         let literals = match row.op {
             WriteOp::Insert { after } => {
                 let (values, dropped) = mapping.row(&image(after)?)?;

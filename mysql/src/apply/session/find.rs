@@ -3,18 +3,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use weft_core::binlog::image::Values;
 use weft_core::binlog::value::Value;
-use weft_core::catalog::{Column, TableVersion};
+use weft_core::catalog::TableVersion;
 use weft_core::key::exact::{KeysDiffer, keys_meet};
-use weft_core::sink::literal::{LiteralError, write_literal};
 use weft_core::sink::step::{Found, LockBy, LockRow, ReadRow, RowSeen};
 use weft_core::tables::TableName;
 
-use super::errors::StepFailure;
-use super::session::TargetSession;
-use super::sql::{self, KEYS_MAX, KeyColumn};
-use super::{TargetOptions, alike, exact, holder, json, mapping};
+use super::{TargetSession, alike, holder};
+use crate::apply::errors::StepFailure;
+use crate::apply::shape::Shape;
+use crate::apply::sql::{self, KEYS_MAX, KeyColumn};
+use crate::apply::values::{decode, literal, row_number};
+use crate::apply::{TargetOptions, exact, json, mapping};
 
 /// A row that is longer as JSON, in bytes, is written again for a rule alone, and not for an operator: whoever keeps it
 /// twice may meet the longest packet that the server takes.
@@ -129,7 +129,7 @@ pub(super) async fn read(session: &mut TargetSession, rows: &[ReadRow]) -> Resul
 fn hashes_meet<'a>(
     options: &TargetOptions,
     rows: impl Iterator<Item = &'a LockRow>,
-    shape: &super::shape::Shape,
+    shape: &Shape,
 ) -> Result<(), StepFailure> {
     let mut looked_at: Option<&Arc<TableVersion>> = None;
     for row in rows {
@@ -154,7 +154,7 @@ fn hashes_meet<'a>(
 fn takes_images<'a>(
     session: &mut TargetSession,
     rows: impl Iterator<Item = &'a LockRow>,
-    shape: &super::shape::Shape,
+    shape: &Shape,
 ) -> bool {
     let mut looked_at: Option<(&Arc<[u8]>, &Arc<TableVersion>)> = None;
     for row in rows {
@@ -174,7 +174,7 @@ fn takes_images<'a>(
 fn key_columns(
     options: &TargetOptions,
     asked: &KeyQuery,
-    shape: &super::shape::Shape,
+    shape: &Shape,
 ) -> Result<Vec<KeyColumn>, StepFailure> {
     shape.key_columns(asked.columns.iter().map(String::as_str)).map_err(|column| {
         StepFailure::does_not_fit(format!(
@@ -212,66 +212,11 @@ fn group(options: &TargetOptions, rows: &[LockRow]) -> Result<BTreeMap<KeyQuery,
     Ok(groups)
 }
 
-/// The values of an image, one per column.
-pub(super) fn decode<'a>(
-    options: &TargetOptions,
-    table: &'a TableVersion,
-    image: &'a [u8],
-) -> Result<Vec<Value<'a>>, StepFailure> {
-    Values::new(&table.columns, image).collect::<Result<Vec<_>, _>>().map_err(|error| {
-        StepFailure::does_not_fit(format!(
-            "{}: a row of {} cannot be read: {error}; skip this change, then copy the table again",
-            options.place(),
-            table.name
-        ))
-    })
-}
-
-/// The value as SQL.
-pub(super) fn literal(
-    options: &TargetOptions,
-    table: &TableVersion,
-    value: &Value<'_>,
-    column: &Column,
-) -> Result<String, StepFailure> {
-    let mut text = String::new();
-    write_literal(&mut text, value, column).map_err(|error| no_literal(options, table, &error))?;
-    Ok(text)
-}
-
-/// Why a row cannot go by SQL.
-pub(super) fn no_literal(options: &TargetOptions, table: &TableVersion, error: &LiteralError) -> StepFailure {
-    StepFailure::does_not_fit(format!(
-        "{}: a row of {} cannot be written as SQL: {error}; give the table the same shape on both sides, so that its \
-         rows are replayed",
-        options.place(),
-        table.name
-    ))
-}
-
 /// Literals and requests, one statement's worth at a time.
 fn chunks(keys: &KeyRequests) -> impl Iterator<Item = (Vec<Vec<String>>, Vec<&Vec<usize>>)> {
     let mut rest = keys.iter().peekable();
     std::iter::from_fn(move || {
         rest.peek()?;
         Some(rest.by_ref().take(KEYS_MAX).map(|(key, requests)| (key.clone(), requests)).unzip())
-    })
-}
-
-/// The number that a list's row got, which the statement selects first.
-///
-/// # Errors
-/// The server was given `count` numbers, and answers with none of them.
-pub(super) fn row_number(
-    options: &TargetOptions,
-    row: &mysql_async::Row,
-    count: usize,
-) -> Result<usize, StepFailure> {
-    let number = row.get_opt(0).and_then(Result::ok).filter(|number| *number < count);
-    number.ok_or_else(|| {
-        let place = options.place();
-        StepFailure::refused(format!(
-            "{place}: asked for rows by a list of {count}, the server answers with another"
-        ))
     })
 }

@@ -7,16 +7,14 @@ use mysql_async::Error;
 use weft_core::binlog::format::Format;
 use weft_core::binlog::key_image::KeyImage;
 use weft_core::binlog::rows::RowsKind;
-use weft_core::binlog::write::ReplayBuilder;
-use weft_core::binlog::write::binlog_statement;
-use weft_core::binlog::write::mysql_format;
+use weft_core::binlog::write::{ReplayBuilder, binlog_statement, mysql_format};
 use weft_core::cursor::Malformed;
 use weft_core::flavour::Flavour;
 use weft_core::sink::step::{RowWrite, WriteOp};
 
-use super::errors::StepFailure;
-use super::session::TargetSession;
-use super::write::RowGroup;
+use super::TargetSession;
+use super::row_group::RowGroup;
+use crate::apply::errors::StepFailure;
 use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::dialect::Dialect;
@@ -61,7 +59,7 @@ impl Replayer {
     /// # Errors
     /// The connection broke, or the session is in an unknown state.
     pub(super) async fn open(conn: &mut Conn, packet_bytes: usize) -> Result<Replayer, Error> {
-        let flavour = Dialect::of(conn).flavour();
+        let flavour = conn.dialect().flavour();
         let may = match flavour {
             // The text of a replay must not go into the binlog beside its rows; who may not set this may
             // not replay either.

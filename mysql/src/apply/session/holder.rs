@@ -16,11 +16,11 @@ use weft_core::sink::apply::flavour_of;
 use weft_core::sink::step::{Found, LockRow};
 use weft_core::tables::quote;
 
-use super::errors::StepFailure;
-use super::find::row_number;
-use super::session::TargetSession;
-use super::shape::Shape;
-use super::sql::{self, KeyColumn};
+use super::TargetSession;
+use crate::apply::errors::StepFailure;
+use crate::apply::shape::Shape;
+use crate::apply::sql::{self, KeyColumn};
+use crate::apply::values::row_number;
 
 /// Locks and reads the holders; with the number of the value in `literals`. `first` is one of the
 /// requests: its table version is the layout.

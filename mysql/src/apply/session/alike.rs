@@ -7,11 +7,11 @@ use weft_core::sink::literal::write_literal;
 use weft_core::sink::step::ReadRow;
 use weft_core::tables::quote;
 
-use super::errors::StepFailure;
-use super::find;
-use super::json::has_no_text;
-use super::session::TargetSession;
-use super::shape::Shape;
+use super::TargetSession;
+use crate::apply::errors::StepFailure;
+use crate::apply::json::has_no_text;
+use crate::apply::shape::Shape;
+use crate::apply::values;
 
 /// Expressions over the list of keys `k` and the table `t`: 1 where the row is as the image `before` of its request.
 /// `requests` has those of each key, by its number in the list. Each leaves room in a packet for the keys.
@@ -27,7 +27,7 @@ pub(super) fn expressions(
         let compared = requests.iter().map(|request| &rows[*request]).find(|row| row.before.is_some());
         let Some((row, before)) = compared.and_then(|row| Some((&row.row, row.before?))) else { continue };
         let table = &row.delivery.tables[usize::from(row.table)];
-        let values = find::decode(&session.options, table, row.delivery.transaction.bytes(before))?;
+        let values = values::decode(&session.options, table, row.delivery.transaction.bytes(before))?;
         let Some(condition) = is_alike(shape, table, &values, bytes_max) else { continue };
         let case = format!(" WHEN {number} THEN {condition}");
         match cases.last_mut().filter(|last| last.len() + case.len() <= bytes_max) {

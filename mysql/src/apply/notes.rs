@@ -1,0 +1,75 @@
+//! What recoveries and operators read and write in the conflict log, outside of any shard's session.
+
+use weft_actors::ports::TargetError;
+use weft_core::filter::referee::{Ruling, Why};
+use weft_core::scn::Scn;
+
+use super::TargetOptions;
+use crate::ask::Ask;
+use crate::conn::Conn;
+use crate::connect::{SessionRole, connect};
+
+/// Verdict of a change that an operator skipped.
+pub(super) const SKIPPED: &str = "skipped";
+
+/// Of the newest change that was applied when an operator had the channel begin again.
+pub(super) const REWOUND: &str = "rewound";
+
+/// Closes what an earlier configuration left open: nobody here decides it any more, and what is open
+/// is never trimmed.
+pub(super) async fn close_undecided(conn: &mut Conn, options: &TargetOptions) -> Result<(), TargetError> {
+    conn.exec_drop(
+        "UPDATE weft.conflict SET ruling = ?, ruled_by = ?, ruled_at = NOW(6) WHERE channel = ? AND source = ? AND ruling = ?",
+        (
+            Ruling::Upheld.as_str(),
+            Why::LastWriteWins.as_str(),
+            &options.channel,
+            &options.source,
+            Ruling::Open.as_str(),
+        ),
+    )
+    .await
+    .map_err(|error| options.failure(&error, "closing conflicts that nobody decides").into())
+}
+
+/// The changes with this verdict above the watermark.
+pub(super) async fn recorded(
+    conn: &mut Conn,
+    options: &TargetOptions,
+    verdict: &str,
+    watermark: Scn,
+) -> Result<Vec<Scn>, TargetError> {
+    let texts: Vec<String> = conn
+        .exec(
+            "SELECT scn FROM weft.conflict WHERE channel = ? AND source = ? AND verdict = ? AND scn > ?",
+            (&options.channel, &options.source, verdict, watermark.to_string()),
+        )
+        .await
+        .map_err(|error| options.failure(&error, "reading what operators had done"))?;
+    Ok(texts.iter().filter_map(|text| text.parse().ok()).collect())
+}
+
+/// Puts on record that an operator skipped the change at `scn`.
+pub(super) async fn record_skip(options: &TargetOptions, scn: Scn, what: &str) -> Result<(), TargetError> {
+    let mut conn = connect(&options.endpoint, SessionRole::Control).await?;
+    note(&mut conn, options, scn, what, SKIPPED).await?;
+    let failed = |error| TargetError::from(options.failure(&error, "recording a skipped change"));
+    conn.disconnect().await.map_err(failed)
+}
+
+/// Puts on record what an operator had done about the change at `scn`.
+pub(super) async fn note(
+    conn: &mut Conn,
+    options: &TargetOptions,
+    scn: Scn,
+    what: &str,
+    verdict: &str,
+) -> Result<(), TargetError> {
+    let record = (&options.channel, &options.source, scn.to_string(), what, verdict);
+    conn.exec_drop(
+        "INSERT INTO weft.conflict (channel, source, scn, incoming, verdict) VALUES (?, ?, ?, ?, ?)",
+        record,
+    )
+    .await
+    .map_err(|error| options.failure(&error, "recording what an operator had done").into())
+}

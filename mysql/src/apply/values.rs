@@ -1,0 +1,64 @@
+//! Values out of row images and answers; one that cannot be read fails the step.
+
+use weft_core::binlog::image::Values;
+use weft_core::binlog::value::Value;
+use weft_core::catalog::{Column, TableVersion};
+use weft_core::sink::literal::{LiteralError, write_literal};
+
+use super::TargetOptions;
+use super::errors::StepFailure;
+
+/// The values of an image, one per column.
+pub(super) fn decode<'a>(
+    options: &TargetOptions,
+    table: &'a TableVersion,
+    image: &'a [u8],
+) -> Result<Vec<Value<'a>>, StepFailure> {
+    Values::new(&table.columns, image).collect::<Result<Vec<_>, _>>().map_err(|error| {
+        StepFailure::does_not_fit(format!(
+            "{}: a row of {} cannot be read: {error}; skip this change, then copy the table again",
+            options.place(),
+            table.name
+        ))
+    })
+}
+
+/// The value as SQL.
+pub(super) fn literal(
+    options: &TargetOptions,
+    table: &TableVersion,
+    value: &Value<'_>,
+    column: &Column,
+) -> Result<String, StepFailure> {
+    let mut text = String::new();
+    write_literal(&mut text, value, column).map_err(|error| no_literal(options, table, &error))?;
+    Ok(text)
+}
+
+/// Why a row cannot go by SQL.
+pub(super) fn no_literal(options: &TargetOptions, table: &TableVersion, error: &LiteralError) -> StepFailure {
+    StepFailure::does_not_fit(format!(
+        "{}: a row of {} cannot be written as SQL: {error}; give the table the same shape on both sides, so that its \
+         rows are replayed",
+        options.place(),
+        table.name
+    ))
+}
+
+/// The number that a list's row got, which the statement selects first.
+///
+/// # Errors
+/// The server was given `count` numbers, and answers with none of them.
+pub(super) fn row_number(
+    options: &TargetOptions,
+    row: &mysql_async::Row,
+    count: usize,
+) -> Result<usize, StepFailure> {
+    let number = row.get_opt(0).and_then(Result::ok).filter(|number| *number < count);
+    number.ok_or_else(|| {
+        let place = options.place();
+        StepFailure::refused(format!(
+            "{place}: asked for rows by a list of {count}, the server answers with another"
+        ))
+    })
+}
