@@ -2,17 +2,15 @@
 
 use std::net::IpAddr;
 
-use actix_web::body::BoxBody;
-use actix_web::dev::{Payload, ServiceRequest, ServiceResponse};
+use actix_web::dev::Payload;
 use actix_web::http::StatusCode;
 use actix_web::http::header::{AUTHORIZATION, HOST, HeaderName, ORIGIN};
-use actix_web::middleware::Next;
-use actix_web::{Error, FromRequest, HttpMessage, HttpRequest, ResponseError, web};
+use actix_web::{Error, FromRequest, HttpMessage, HttpRequest, web};
 use serde::{Deserialize, Serialize};
 
+use super::AdminState;
 use super::problem::Refusal;
 use super::tls::CertificateNames;
-use super::{AdminState, denials};
 use crate::config::{Account, Role};
 
 /// Whoever asks.
@@ -90,7 +88,7 @@ impl Denied {
         }
     }
 
-    fn refusal(&self) -> Refusal {
+    pub(super) fn refusal(&self) -> Refusal {
         let (code, title) = match self {
             Denied::NoCredentials | Denied::UnknownToken => (StatusCode::UNAUTHORIZED, "unauthorized"),
             _ => (StatusCode::FORBIDDEN, "forbidden"),
@@ -188,24 +186,6 @@ fn is_own_page(origin: &str, host: &str) -> bool {
 /// Whether the node is reached from its own machine alone.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct IsLocal(pub bool);
-
-/// Stands before a route, and lets in who has the role that it `needs`; None: everybody.
-pub(super) async fn guard(
-    needs: Option<Role>,
-    request: ServiceRequest,
-    next: Next<BoxBody>,
-) -> Result<ServiceResponse<BoxBody>, Error> {
-    if let Some(needs) = needs {
-        match of_request(request.request(), needs) {
-            Ok(caller) => drop(request.extensions_mut().insert(caller)),
-            Err(denied) => {
-                denials::tell(request.request(), &denied);
-                return Ok(request.into_response(denied.refusal().error_response()));
-            }
-        }
-    }
-    next.call(request).await
-}
 
 /// Whoever sent the request, if they have the role that is needed.
 pub(super) fn of_request(request: &HttpRequest, needs: Role) -> Result<Caller, Denied> {

@@ -12,8 +12,7 @@ use weft_core::site::audit::{RECORDS_MAX, Record};
 
 use super::access::Caller;
 use super::problem::Refusal;
-use super::state::fresh;
-use super::{AdminState, Applied, CommandError};
+use super::{AdminState, Applied, CommandError, fresh};
 
 /// A change as the audit log tells it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]

@@ -12,8 +12,8 @@ use weft_actors::status::ChannelStatus;
 use super::access::Caller;
 use super::audit::{Change, carry_out, checked};
 use super::problem::Refusal;
-use super::state::{ApplyParameters, fresh, is_dry_run, reconfigure};
-use super::{AdminState, ChannelCommand, ChannelVerb, CommandBody, CommandError};
+use super::state::{ApplyParameters, is_dry_run, reconfigure};
+use super::{AdminState, ChannelCommand, ChannelVerb, CommandBody, CommandError, fresh};
 use crate::config::edit::{self, EditError};
 
 /// A channel's table in the configuration, by key. An address of a webhook is shown as `…`, and given back so it stays

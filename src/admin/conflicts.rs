@@ -11,8 +11,8 @@ use weft_core::filter::referee::Row;
 use super::access::Caller;
 use super::audit::{Change, carry_out};
 use super::problem::Refusal;
-use super::state::{Done, fresh};
-use super::{AdminState, CommandError};
+use super::state::Done;
+use super::{AdminState, CommandError, fresh};
 
 /// Conflicts of one answer, where the query does not say how many.
 const LIMIT: u32 = 50;

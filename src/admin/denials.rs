@@ -1,4 +1,4 @@
-//! Tells of requests that were not served for who sent them.
+//! Refuses requests whose sender may not make them, and tells of them.
 //!
 //! All are counted. Where somebody known wanted more than their role allows, the audit log says so too, at a pace: each
 //! record is written by every node of the site, and whoever may only look can send any number of requests.
@@ -6,12 +6,16 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use actix_web::{HttpRequest, web};
+use actix_web::body::BoxBody;
+use actix_web::dev::{ServiceRequest, ServiceResponse};
+use actix_web::middleware::Next;
+use actix_web::{Error, HttpMessage, HttpRequest, ResponseError, web};
 use weft_actors::metrics;
 
 use super::AdminState;
-use super::access::Denied;
+use super::access::{Denied, of_request};
 use super::audit::{Change, refused};
+use crate::config::Role;
 
 /// So many are recorded in [`SPAN`] at most.
 const RECORDS_MAX: usize = 10;
@@ -42,7 +46,7 @@ pub(super) fn begin_counting() {
 }
 
 /// The request was not served. Nothing here waits.
-pub(super) fn tell(request: &HttpRequest, denied: &Denied) {
+fn tell(request: &HttpRequest, denied: &Denied) {
     metrics::ADMIN_DENIED.counter(&[("reason", denied.label())]).increment(1);
     let (method, path) = (request.method().as_str(), request.path());
     tracing::debug!(from = ?request.peer_addr(), method, path, %denied, "a request was refused");
@@ -58,6 +62,24 @@ pub(super) fn tell(request: &HttpRequest, denied: &Denied) {
     let change = Change { action: "ask", subject: format!("{method} {path}"), detail: String::new() };
     let record = refused(state.as_ref(), who, change, denied);
     tokio::spawn(async move { state.note(record).await });
+}
+
+/// Stands before a route, and lets in who has the role that it `needs`; None: everybody.
+pub(super) async fn guard(
+    needs: Option<Role>,
+    request: ServiceRequest,
+    next: Next<BoxBody>,
+) -> Result<ServiceResponse<BoxBody>, Error> {
+    if let Some(needs) = needs {
+        match of_request(request.request(), needs) {
+            Ok(caller) => drop(request.extensions_mut().insert(caller)),
+            Err(denied) => {
+                tell(request.request(), &denied);
+                return Ok(request.into_response(denied.refusal().error_response()));
+            }
+        }
+    }
+    next.call(request).await
 }
 
 #[cfg(test)]

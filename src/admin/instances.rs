@@ -10,8 +10,8 @@ use weft_core::moment::Moment;
 use super::access::Caller;
 use super::audit::{Change, checked};
 use super::problem::Refusal;
-use super::state::{ApplyParameters, fresh, is_dry_run, reconfigure};
-use super::{AdminState, CommandError};
+use super::state::{ApplyParameters, is_dry_run, reconfigure};
+use super::{AdminState, CommandError, fresh};
 use crate::config::edit;
 
 /// What the routes need of the node. It has those asked who get at the instance, whichever site it is at.

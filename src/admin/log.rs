@@ -7,8 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::access::Caller;
 use super::audit::{Change, carry_out};
 use super::problem::Refusal;
-use super::state::fresh;
-use super::{AdminState, CommandError};
+use super::{AdminState, CommandError, fresh};
 use crate::log;
 
 /// What the node logs.

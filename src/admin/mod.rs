@@ -4,9 +4,9 @@
 //!
 //! | file | what |
 //! |---|---|
-//! | `routes` | every route, and the role that it takes |
+//! | `routes` | every route, the role that it takes, and the OpenAPI document of them |
 //! | `access` | who asks, and whether they may |
-//! | `denials` | tells of those who may not |
+//! | `denials` | refuses those who may not, and tells of them |
 //! | `state` | what the node says of itself, and is told as a whole |
 //! | `audit` | who had what changed |
 //! | `channels` | commands for channels |
@@ -14,10 +14,9 @@
 //! | `instances` | the database servers: positions, schema history, another primary |
 //! | `conflicts`, `verify` | rows that met, and whether both sides have the same |
 //! | `console` | the files of the web console |
-//! | `openapi` | describes all of it to programs |
 //! | `log` | what the node writes to its log |
 //! | `problem` | how a refusal is answered |
-//! | `server`, `tls` | the listening side |
+//! | `server`, `tls`, `error` | the listening side |
 //! | `metrics` | the recorder behind `/metrics` |
 
 mod access;
@@ -26,11 +25,11 @@ mod channels;
 pub mod conflicts;
 mod console;
 mod denials;
+mod error;
 pub mod instances;
 mod log;
 pub mod metrics;
 mod nodes;
-mod openapi;
 mod problem;
 mod routes;
 mod server;
@@ -40,6 +39,9 @@ pub mod verify;
 
 use std::sync::Arc;
 
+use actix_web::HttpResponse;
+use actix_web::http::StatusCode;
+use actix_web::http::header::CACHE_CONTROL;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use weft_actors::status::StatusReport;
@@ -49,12 +51,13 @@ pub use access::Caller;
 pub use audit::AuditEntry;
 pub use channels::{ChannelView, Commanded, Settings};
 use conflicts::Conflicts;
+pub use error::AdminError;
 use instances::Instances;
 pub use log::LogLevel;
 pub use nodes::{NodeCommand, NodeVerb};
 pub use problem::Problem;
 pub use routes::{Served, routes};
-pub use server::{AdminError, AdminServer, serve};
+pub use server::{AdminServer, serve};
 pub use state::Ready;
 pub use tls::AdminTls;
 use verify::Verifications;
@@ -217,4 +220,9 @@ impl From<EditError> for CommandError {
             }
         }
     }
+}
+
+/// An answer that holds for this moment only.
+fn fresh(code: StatusCode, body: impl Serialize) -> HttpResponse {
+    HttpResponse::build(code).insert_header((CACHE_CONTROL, "no-store")).json(body)
 }

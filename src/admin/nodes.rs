@@ -4,11 +4,11 @@ use actix_web::http::StatusCode;
 use actix_web::{HttpResponse, web};
 use serde::{Deserialize, Serialize};
 
-use super::AdminState;
 use super::access::Caller;
 use super::audit::{Change, carry_out};
 use super::problem::Refusal;
-use super::state::{ApplyParameters, Done, fresh, is_dry_run, reconfigure};
+use super::state::{ApplyParameters, Done, is_dry_run, reconfigure};
+use super::{AdminState, fresh};
 use crate::config::edit;
 
 /// An operator's command for a node.

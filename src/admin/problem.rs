@@ -7,7 +7,7 @@ use actix_web::dev::{ServiceRequest, ServiceResponse};
 use actix_web::http::StatusCode;
 use actix_web::http::header::{CACHE_CONTROL, CONTENT_LENGTH, WWW_AUTHENTICATE};
 use actix_web::middleware::Next;
-use actix_web::{HttpResponse, ResponseError};
+use actix_web::{HttpRequest, HttpResponse, ResponseError};
 use serde::{Deserialize, Serialize};
 
 use super::CommandError;
@@ -117,4 +117,10 @@ impl From<CommandError> for Refusal {
             CommandError::Conflict(detail) => Refusal::new(StatusCode::CONFLICT, "refused", detail),
         }
     }
+}
+
+/// What a path that nobody answers at gets.
+pub(super) fn not_served(request: &HttpRequest) -> Refusal {
+    let detail = format!("{} {} is not served here", request.method(), request.path());
+    Refusal::new(StatusCode::NOT_FOUND, "not found", detail)
 }

@@ -1,25 +1,24 @@
 //! The routes: who may use each, what answers, and how the OpenAPI document describes it.
 
+mod openapi;
+
 use actix_web::body::BoxBody;
 use actix_web::dev::ServiceRequest;
-use actix_web::http::{Method, StatusCode};
+use actix_web::http::Method;
 use actix_web::middleware::{Next, from_fn};
 use actix_web::{HttpRequest, Route, guard, web};
 use weft_actors::status::StatusReport;
 
-use super::audit::AuditEntry;
-use super::channels::{ChannelView, Commanded, Settings};
-use super::conflicts::ConflictList;
-use super::instances::{InstancePlace, InstanceView, SchemaView, SwitchBody};
-use super::openapi::BodyShape;
-use super::problem::Refusal;
-use super::state::{Alive, Done, Ready};
-use super::verify::{Run, StartRun, Started};
-use super::{Applied, Caller, CommandBody, Compared, LogLevel};
-use super::{
-    access, audit, channels, conflicts, console, instances, log, nodes, openapi, problem, state, verify,
-};
+use super::audit::{self, AuditEntry};
+use super::channels::{self, ChannelView, Commanded, Settings};
+use super::conflicts::{self, ConflictList};
+use super::instances::{self, InstancePlace, InstanceView, SchemaView, SwitchBody};
+use super::problem::{self, Refusal, not_served};
+use super::state::{self, Alive, Done, Ready};
+use super::verify::{self, Run, StartRun, Started};
+use super::{Applied, Caller, CommandBody, Compared, LogLevel, console, denials, log, nodes};
 use crate::config::Role::{self, Admin, Operator, Viewer};
+use openapi::BodyShape;
 
 /// Longest body of a request in bytes, where nothing else is said.
 const BODY_BYTES_MAX: usize = 16 << 10;
@@ -39,12 +38,12 @@ pub struct Served {
     /// Longest body in bytes.
     body_max: usize,
     /// What it does, in a few words.
-    pub(super) about: &'static str,
+    about: &'static str,
     /// Names and meanings of what the query may have.
-    pub(super) query: &'static [(&'static str, &'static str)],
+    query: &'static [(&'static str, &'static str)],
     /// What the body may be.
-    pub(super) takes: Vec<BodyShape>,
-    pub(super) answers: BodyShape,
+    takes: Vec<BodyShape>,
+    answers: BodyShape,
 }
 
 impl Served {
@@ -259,7 +258,7 @@ fn of_data() -> Vec<Served> {
 pub(super) fn configure(config: &mut web::ServiceConfig) {
     for Served { method, path, needs, body_max, answer, .. } in routes() {
         let guarded =
-            from_fn(move |request: ServiceRequest, next: Next<BoxBody>| access::guard(needs, request, next));
+            from_fn(move |request: ServiceRequest, next: Next<BoxBody>| denials::guard(needs, request, next));
         let worded = from_fn(move |request: ServiceRequest, next: Next<BoxBody>| {
             problem::in_own_words(body_max, request, next)
         });
@@ -277,10 +276,4 @@ pub(super) fn configure(config: &mut web::ServiceConfig) {
 
 async fn not_found(request: HttpRequest) -> Result<String, Refusal> {
     Err(not_served(&request))
-}
-
-/// What a path that nobody answers at gets.
-pub(super) fn not_served(request: &HttpRequest) -> Refusal {
-    let detail = format!("{} {} is not served here", request.method(), request.path());
-    Refusal::new(StatusCode::NOT_FOUND, "not found", detail)
 }

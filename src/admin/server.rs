@@ -10,25 +10,13 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::task::JoinHandle;
 
 use super::access::IsLocal;
+use super::error::AdminError;
 use super::tls::{AdminTls, note_certificate};
 use super::{AdminState, denials, metrics, routes};
 use crate::config::Address;
 
 /// Seconds that a request under way gets to end when the server stops.
 const SHUTDOWN_TIMEOUT_S: u64 = 2;
-
-/// Why there is no admin HTTP.
-#[derive(Debug, thiserror::Error)]
-pub enum AdminError {
-    #[error(
-        "config key {key}: the address {address} is in use; stop what listens there or choose another port"
-    )]
-    InUse { key: String, address: Address },
-    #[error("config key {key}: cannot listen at {address}: {cause}; choose an address of this machine")]
-    Bind { key: String, address: Address, cause: io::Error },
-    #[error("another metrics recorder is installed in this process; start the node in its own")]
-    OtherRecorder,
-}
 
 /// A running server. Stop it with [`AdminServer::stop`]; dropped, it goes on until the runtime ends.
 #[derive(Debug)]

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use actix_web::http::StatusCode;
-use actix_web::http::header::CACHE_CONTROL;
 use actix_web::{HttpRequest, HttpResponse, web};
 use metrics_exporter_prometheus::PrometheusHandle;
 use serde::{Deserialize, Serialize};
@@ -11,17 +10,12 @@ use serde::{Deserialize, Serialize};
 use super::access::{Caller, of_request};
 use super::audit::{Change, carry_out, checked};
 use super::problem::Refusal;
-use super::{AdminState, Compared};
+use super::{AdminState, Compared, fresh};
 use crate::config::Role;
 use crate::config::edit::EditError;
 
 /// The Prometheus text format that is served.
 const METRICS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
-
-/// An answer that holds for this moment only.
-pub(super) fn fresh(code: StatusCode, body: impl Serialize) -> HttpResponse {
-    HttpResponse::build(code).insert_header((CACHE_CONTROL, "no-store")).json(body)
-}
 
 /// What was asked for is done.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]

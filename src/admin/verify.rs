@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::access::Caller;
 use super::audit::{Change, carry_out};
 use super::problem::Refusal;
-use super::state::{Done, fresh};
-use super::{AdminState, CommandError};
+use super::state::Done;
+use super::{AdminState, CommandError, fresh};
 
 /// What the routes need of the node. Nothing here waits: the comparison goes on behind it.
 pub trait Verifications: Send + Sync {

@@ -3,57 +3,16 @@
 use std::fmt;
 use std::str::FromStr;
 
-use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::error::ConfigProblem;
 use super::raw::{RawAdmin, RawToken};
+use super::role::Role;
 
 /// Longest name of a token in bytes.
 const NAME_BYTES_MAX: usize = 64;
 /// What the text of a hash begins with. Another way to hash would have another one.
 const SCHEME: &str = "sha256:";
-
-/// What somebody may do. Each may do what those before it may.
-#[derive(
-    Debug,
-    Clone,
-    Copy,
-    PartialEq,
-    Eq,
-    PartialOrd,
-    Ord,
-    Hash,
-    Serialize,
-    Deserialize,
-    clap::ValueEnum,
-    utoipa::ToSchema,
-)]
-#[serde(rename_all = "kebab-case")]
-pub enum Role {
-    /// Look.
-    Viewer,
-    /// Act on what runs: pause, resume, skip, hand over.
-    Operator,
-    /// Change what runs.
-    Admin,
-}
-
-impl Role {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Role::Viewer => "viewer",
-            Role::Operator => "operator",
-            Role::Admin => "admin",
-        }
-    }
-}
-
-impl fmt::Display for Role {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
-    }
-}
 
 /// Somebody who may use admin HTTP.
 #[derive(Debug, Clone, PartialEq, Eq)]

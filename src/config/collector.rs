@@ -5,11 +5,10 @@ use std::path::Path;
 
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 
-use super::deployment::Deployment;
-use super::error::{ConfigError, ConfigProblem};
+use super::error::ConfigProblem;
 use super::raw::RawTracing;
 use super::security::{SecurityFile, named, resolve};
-use super::template::{Lookup, Secret, Template, process_environment};
+use super::template::{Lookup, Secret, Template};
 use super::units::{Count, within};
 
 /// Traces and where they go, before variables are resolved.
@@ -85,7 +84,7 @@ impl Tracing {
     }
 
     /// Relative paths begin at the directory of the configuration `file`.
-    fn collector(&self, file: &Path, lookup: Lookup<'_>) -> Result<Collector, ConfigProblem> {
+    pub(super) fn collector(&self, file: &Path, lookup: Lookup<'_>) -> Result<Collector, ConfigProblem> {
         let url = self.url.reveal();
         let mut headers = HeaderMap::new();
         for (name, value) in &self.headers {
@@ -98,18 +97,6 @@ impl Tracing {
             token: self.token_file.as_ref().map(|path| resolve(path, file)).transpose()?,
             ca: self.ca.as_ref().map(|path| resolve(path, file)).transpose()?,
         })
-    }
-}
-
-impl Deployment {
-    /// The collector of traces, for the node that calls it; None: nothing is traced.
-    ///
-    /// # Errors
-    /// A variable that is not set, or makes no address or header.
-    pub fn collector(&self) -> Result<Option<Collector>, ConfigError> {
-        let collector = |tracing: &Tracing| tracing.collector(&self.file, &process_environment);
-        let found = self.tracing.as_ref().map(collector).transpose();
-        found.map_err(|problem| ConfigError { file: self.file.clone(), problem })
     }
 }
 
@@ -140,6 +127,7 @@ fn malformed(key: &str, cause: &str, allowed: &str) -> ConfigProblem {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::Deployment;
 
     fn parse(lines: &str) -> Result<Deployment, ConfigProblem> {
         Deployment::parse(Path::new("dir/weft.toml"), &format!("cluster = \"shop\"\n[tracing]\n{lines}"))

@@ -1,5 +1,8 @@
 //! The whole deployment, checked.
 
+mod deciders;
+mod relay;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,7 +14,7 @@ use weft_core::tables::TableFilter;
 
 use super::access::{self, Account};
 use super::channel::{Channel, Direction};
-use super::collector::Tracing;
+use super::collector::{Collector, Tracing};
 use super::error::{ConfigError, ConfigProblem, known};
 use super::instance::Instance;
 use super::node::{Node, NodeDefaults};
@@ -19,9 +22,8 @@ use super::overlap::shared_glob;
 use super::raw::RawDeployment;
 use super::security::{AdminTlsFiles, Security, SecurityFiles};
 use super::sharing::Sharing;
-use super::template::Secret;
+use super::template::{Secret, process_environment};
 use super::unbuilt::unbuilt_keys;
-use super::{relay, rule};
 
 /// Longest name of a cluster, site, instance, node or channel in bytes.
 pub const NAME_BYTES_MAX: usize = 64;
@@ -187,6 +189,16 @@ impl Deployment {
             pull.channel, direction.to
         ))
     }
+
+    /// The collector of traces, for the node that calls it; None: nothing is traced.
+    ///
+    /// # Errors
+    /// A variable that is not set, or makes no address or header.
+    pub fn collector(&self) -> Result<Option<Collector>, ConfigError> {
+        let collector = |tracing: &Tracing| tracing.collector(&self.file, &process_environment);
+        let found = self.tracing.as_ref().map(collector).transpose();
+        found.map_err(|problem| ConfigError { file: self.file.clone(), problem })
+    }
 }
 
 impl TryFrom<(&Path, &RawDeployment)> for Deployment {
@@ -232,10 +244,10 @@ impl TryFrom<(&Path, &RawDeployment)> for Deployment {
             check_name(&format!("channels.{name}"), name)?;
             deployment.add_channel(Channel::check(name, raw_channel)?)?;
         }
-        deployment.groups = rule::groups(&deployment);
+        deployment.groups = deciders::groups(&deployment);
         check_one_way_into_two_way(&deployment)?;
         relay::check(&deployment)?;
-        rule::check_groups(&mut deployment)?;
+        deciders::check_groups(&mut deployment)?;
         Ok(deployment)
     }
 }

@@ -9,8 +9,8 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 use weft_core::delivery::Consistency;
 
-use super::access::Role;
 use super::error::ConfigProblem;
+use super::role::Role;
 use super::units::{ByteSize, Count, Span};
 
 #[derive(Debug, Deserialize)]

@@ -1,26 +1,34 @@
 //! `weft node`: one node of a deployment, from its configuration to its drain.
 //!
+//! Each room imports only those above it in this table.
+//!
 //! | room | what |
 //! |---|---|
-//! | `runtime` | all that hangs on the configuration; made anew with each |
-//! | `context` | what a node has whatever the configuration |
-//! | `configuration` | how all nodes come to run one |
+//! | `neighbours` | the other nodes: where they are, and who serves what |
 //! | `serving` | the ports of instances, directions and referees of this site |
-//! | `peers` | the other nodes: what they say, and what is asked of them |
+//! | `runtime` | all that hangs on the configuration; made anew with each |
+//! | `peers` | joining the other nodes, and having them answer for their instances |
+//! | `configuration` | how all nodes come to run one |
+//! | `vitals` | what the node measures when it is scraped, and what it is told to show |
 //! | `operators` | commands, questions and comparisons of operators |
 //! | `view` | what status, probes and metrics show |
+//! | `reach` | looks whether the node gets at what serving takes |
+//! | `answers` | who serves each request of another node |
 //!
 //! What the node then does for the instances of its site is `weft_actors::node`'s.
 
+mod answers;
 mod configuration;
-mod context;
 pub mod error;
+mod neighbours;
 mod operators;
 mod peers;
 mod preflight;
+mod reach;
 mod runtime;
 pub mod serving;
 mod view;
+mod vitals;
 pub mod wall_clock;
 
 use std::sync::Arc;
@@ -42,37 +50,34 @@ use weft_core::link::handshake::Own;
 
 use crate::admin::{self, AdminTls};
 use crate::config::{ConfigError, Deployment};
-use crate::node::error::NodeError;
-use crate::node::wall_clock::WallClock;
 use crate::peer::connect::TcpPeers;
 use crate::peer::listener::PeerListener;
 use crate::peer::security::PeerSecurity;
 use crate::service;
+use answers::{NodeAnswers, QuestionKind};
 use configuration::editions;
-use configuration::settings;
-use configuration::settings::{Beginning, ClusterSettings};
+use configuration::settings::{self, Beginning, ClusterSettings};
 use configuration::trial::Trial;
-use context::NodeContext;
+use error::NodeError;
+use neighbours::clocks::Clocks;
+use neighbours::heard::Heard;
 use operators::audit::AuditLog;
 use operators::conflicts::ConflictLogs;
 use operators::databases::Databases;
 use operators::orders::Orders;
 use operators::seats::Seats;
 use operators::verify::Comparisons;
-use peers::answers::{NodeAnswers, QuestionKind};
-use peers::asking;
-use peers::clocks::Clocks;
-use peers::facts;
 use peers::forward::InstanceRouter;
-use peers::heard::Heard;
-use peers::join;
 use peers::keys::GossipKeys;
+use peers::{facts, join};
+use reach::Looking;
 use runtime::{CurrentRuntime, Runtime};
-use serving::reach;
-use serving::reach::Looking;
+use serving::context::NodeContext;
 use serving::store;
+use view::asking;
 use view::status::NodeState;
-use view::vitals::Vitals;
+use vitals::Vitals;
+use wall_clock::WallClock;
 use weft_storage::data::DataDir;
 
 /// How long a drain may take before what is left is cut off.
@@ -136,7 +141,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         conflicts: ConflictLogs(desk(QuestionKind::Conflicts.calls(&calls))),
         instances: Databases(desk(QuestionKind::Databases.calls(&calls))),
         comparisons: Comparisons::new(current.clone(), QuestionKind::Readers.calls(&calls)),
-        settings: ClusterSettings {
+        settings: Arc::new(ClusterSettings {
             node: node.clone(),
             group: group.clone(),
             current: current.clone(),
@@ -148,7 +153,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
                 calls: QuestionKind::Trials.calls(&calls),
             },
             heard: heard.clone(),
-        },
+        }),
         audit,
         seats: Seats {
             site: node.site.clone(),
@@ -179,7 +184,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
     let admin = admin::serve(&node.admin_key(), &address, state.clone(), prometheus, admin_tls.as_ref())?;
     let asking = asking::start(state.clone(), peers);
     let telling = facts::tell(gossip.clone(), current.clone(), group.state());
-    let asking_sites = editions::keep_asking(state.clone(), QuestionKind::Editions.calls(&calls));
+    let asking_sites = editions::keep_asking(state.settings.clone(), QuestionKind::Editions.calls(&calls));
     let exchanging = keys.exchange(current.clone(), QuestionKind::Keys.calls(&calls));
     let (known, site) = (current.clone(), node.site.clone());
     let instances =

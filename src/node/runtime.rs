@@ -13,15 +13,13 @@ use weft_core::site::file_digest;
 use weft_core::tables::TableName;
 
 use crate::config::Deployment;
-use crate::node::context::NodeContext;
 use crate::node::error::NodeError;
-use crate::node::peers::neighbours::Neighbours;
+use crate::node::neighbours::Neighbours;
 use crate::node::preflight::refuse_what_cannot_work;
-use crate::node::serving::direction;
-use crate::node::serving::instance;
-use crate::node::serving::instance::LocalInstance;
-use crate::node::serving::referee;
+use crate::node::serving::context::NodeContext;
+use crate::node::serving::instance::{self, LocalInstance};
 use crate::node::serving::traces::Traces;
+use crate::node::serving::{direction, referee};
 use weft_mysql::servers::Servers;
 
 /// What a node makes of one configuration.

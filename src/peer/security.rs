@@ -1,5 +1,15 @@
 //! What both sides of a connection prove to each other before anything is said: certificates, the
 //! cluster's token, or both.
+//!
+//! | file | what |
+//! |---|---|
+//! | `secrets` | the files of token and certificates, read again when they change |
+//! | `tls` | mutual TLS, and what is wrong with a certificate |
+//! | `token` | the proof of the cluster's token |
+
+mod secrets;
+mod tls;
+mod token;
 
 use std::fmt;
 use std::io;
@@ -17,11 +27,10 @@ use weft_core::link::handshake::{HandshakeRefusal, Own};
 use weft_core::link::message::Hello;
 use weft_core::link::proof::ClusterTokens;
 
-use super::secrets::{self, Secrets};
-use super::tls::{self, TlsFault};
-use super::token;
 use super::watched::Watched;
 use crate::config::{ConfigError, ConfigProblem, Deployment, SecurityFiles};
+use secrets::Secrets;
+use tls::TlsFault;
 
 /// Both sides must have proven themselves within this.
 const PROOF_MAX: Duration = Duration::from_secs(5);

@@ -9,8 +9,7 @@ use actix_web::http::header::{CACHE_CONTROL, ETAG, HeaderName, IF_NONE_MATCH};
 use actix_web::{HttpRequest, HttpResponse, web};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::problem::Refusal;
-use super::routes::not_served;
+use super::problem::{Refusal, not_served};
 
 /// Rows from databases are shown here, and they may hold anything: nothing but the console's own files is run, loaded
 /// or asked, text never becomes markup, and no other page can frame this one.

@@ -10,44 +10,44 @@ use tokio::task::JoinHandle;
 use weft_actors::ports::Calls;
 use weft_core::site::{Edition, Member, Published, SiteState};
 
-use crate::node::peers::heard::ALIVE_MAX;
-use crate::node::view::status::NodeState;
+use crate::node::configuration::settings::ClusterSettings;
+use crate::node::neighbours::heard::ALIVE_MAX;
 
 const ASK_EVERY: Duration = Duration::from_secs(5);
 
 /// Has the leader of the site ask the others for as long as the node runs; abort the handle to end it.
-pub fn keep_asking(state: Arc<NodeState>, calls: Arc<dyn Calls>) -> JoinHandle<()> {
+pub fn keep_asking(settings: Arc<ClusterSettings>, calls: Arc<dyn Calls>) -> JoinHandle<()> {
     tokio::spawn(async move {
         for turn in 0.. {
             tokio::time::sleep(ASK_EVERY).await;
-            if state.group.view().borrow().is_leader {
-                let others = others(&state, turn);
-                join_all(others.into_iter().map(|other| ask(&state, calls.as_ref(), other))).await;
+            if settings.group.view().borrow().is_leader {
+                let others = others(&settings, turn);
+                join_all(others.into_iter().map(|other| ask(&settings, calls.as_ref(), other))).await;
             }
         }
     })
 }
 
 /// A living node of each other site, another one each turn: one of them may not know yet what its site agreed on.
-fn others(state: &NodeState, turn: usize) -> Vec<Member> {
-    let neighbours = state.current.get().neighbours.clone();
-    let heard = state.heard.lock().unwrap_or_else(PoisonError::into_inner);
+fn others(settings: &ClusterSettings, turn: usize) -> Vec<Member> {
+    let neighbours = settings.current.get().neighbours.clone();
+    let heard = settings.heard.lock().unwrap_or_else(PoisonError::into_inner);
     let mut sites: BTreeMap<String, Vec<Member>> = BTreeMap::new();
     for (name, peer) in neighbours.all() {
         let lives = heard.get(&name).is_some_and(|(_, at)| at.elapsed() < ALIVE_MAX);
-        if let Some(site) = neighbours.site_of(&name).filter(|site| lives && *site != state.node.site) {
+        if let Some(site) = neighbours.site_of(&name).filter(|site| lives && *site != settings.node.site) {
             sites.entry(site).or_default().push(Member { name, peer, zone: String::new() });
         }
     }
     sites.into_values().map(|mut nodes| nodes.swap_remove(turn % nodes.len())).collect()
 }
 
-async fn ask(state: &NodeState, calls: &dyn Calls, other: Member) {
-    let known = edition(&state.group.state().borrow());
+async fn ask(settings: &ClusterSettings, calls: &dyn Calls, other: Member) {
+    let known = edition(&settings.group.state().borrow());
     let question = serde_json::to_vec(&known).expect("plain data is always JSON");
     let Ok(answer) = calls.call(&other, question).await else { return };
     if let Ok(Some(news)) = serde_json::from_slice::<Option<Published>>(&answer)
-        && let Err(error) = state.settings.go_over_to(&news).await
+        && let Err(error) = settings.go_over_to(&news).await
     {
         tracing::debug!(%error, from = other.name, "the site stays with its configuration");
     }

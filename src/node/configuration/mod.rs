@@ -3,13 +3,11 @@
 //! | file | what |
 //! |---|---|
 //! | `editions` | which configuration holds where sites have different ones |
-//! | `leaving` | waits until those have left |
 //! | `removal` | which nodes a new configuration removes |
 //! | `settings` | which configuration the site has agreed on, and how it is changed |
 //! | `trial` | whether the nodes could use a configuration |
 
 pub mod editions;
-pub mod leaving;
 pub mod removal;
 pub mod settings;
 pub mod trial;

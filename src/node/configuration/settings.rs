@@ -1,5 +1,7 @@
 //! The configuration that a site has agreed on: which one a node runs, and how it is changed while all run.
 
+mod leaving;
+
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::{Arc, PoisonError};
@@ -20,13 +22,10 @@ use weft_core::site::{
 use crate::admin::{Applied, CommandError, Edit};
 use crate::check;
 use crate::config::{ConfigError, ConfigProblem, Deployment, Node, difference};
-use crate::node::configuration::removal::refuse_site_without_nodes;
-use crate::node::configuration::removal::removed_by;
+use crate::node::configuration::removal::{refuse_site_without_nodes, removed_by};
 use crate::node::configuration::trial::Trial;
 use crate::node::error::NodeError;
-use crate::node::peers::heard::ALIVE_MAX;
-use crate::node::peers::heard::Heard;
-use crate::node::peers::heard::config_text;
+use crate::node::neighbours::heard::{ALIVE_MAX, Heard, config_text};
 use crate::node::runtime::CurrentRuntime;
 use crate::node::wall_clock::WallClock;
 

@@ -14,8 +14,7 @@ use weft_core::scn::Scn;
 use weft_core::site::SiteCommand;
 
 use crate::admin::{ChannelCommand, ChannelVerb, CommandError};
-use crate::node::peers::heard::ALIVE_MAX;
-use crate::node::peers::heard::Heard;
+use crate::node::neighbours::heard::{ALIVE_MAX, Heard};
 use crate::node::runtime::CurrentRuntime;
 
 /// How often a command is passed on before it is given up: to the other site, and there to who serves.

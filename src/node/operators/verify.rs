@@ -15,7 +15,7 @@ use crate::admin::{CommandError, Compared};
 use crate::config::Deployment;
 use crate::node::peers::readers::Readers;
 use crate::node::runtime::CurrentRuntime;
-use crate::node::view::vitals::show_compared;
+use crate::node::vitals::show_compared;
 use crate::node::wall_clock::WallClock;
 use crate::verify::report::{ChannelReport, RowDifference, TableReport};
 use crate::verify::{Listener, PairToCompare, Verdict, compare_for, pairs};

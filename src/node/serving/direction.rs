@@ -16,11 +16,10 @@ use weft_core::sink::apply::ApplyConfig;
 use weft_core::sink::queue::{MANY_TABLES, ROWS_ENOUGH};
 
 use crate::config::{Channel as ChannelOptions, Direction};
-use crate::node::context::NodeContext;
 use crate::node::error::NodeError;
-use crate::node::peers::neighbours::Neighbours;
-use crate::node::serving::instance::LocalInstance;
-use crate::node::serving::instance::servers;
+use crate::node::neighbours::Neighbours;
+use crate::node::serving::context::NodeContext;
+use crate::node::serving::instance::{LocalInstance, servers};
 use crate::node::serving::traces::Traces;
 use weft_mysql::apply::history::TargetHistory;
 use weft_mysql::apply::{ServerTarget, TargetOptions};

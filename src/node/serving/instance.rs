@@ -14,9 +14,9 @@ use weft_core::ledger::Ledger;
 use weft_core::scn::Scn;
 
 use crate::config::{Deployment, Instance, ServerAccess};
-use crate::node::context::NodeContext;
 use crate::node::error::NodeError;
-use crate::node::peers::neighbours::Neighbours;
+use crate::node::neighbours::Neighbours;
+use crate::node::serving::context::NodeContext;
 use crate::node::serving::store::InstanceStore;
 use crate::node::serving::traces::Traces;
 use weft_mysql::servers::Servers;

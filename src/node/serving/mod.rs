@@ -4,15 +4,15 @@
 //! |---|---|
 //! | `direction` | a direction into this site: its ports |
 //! | `instance` | the replicator of an instance of this site: its ports |
-//! | `reach` | looks whether the node gets at what serving takes |
 //! | `referee` | decides conflicts by rules: its ports and its actor |
 //! | `store` | what is kept in the data directory, as the ports want it |
 //! | `traces` | what is traced, and where that goes |
 //! | `webhook` | asks a user's program who wins a conflict |
+//! | `context` | what a node has whatever the configuration |
 
+pub mod context;
 pub mod direction;
 pub mod instance;
-pub mod reach;
 pub mod referee;
 pub mod store;
 pub mod traces;

@@ -12,10 +12,10 @@ use weft_core::instance::InstanceId;
 use weft_core::trace::id::Draw;
 
 use crate::config::{ConfigError, Direction, Instance};
-use crate::node::context::NodeContext;
 use crate::node::error::NodeError;
-use crate::node::peers::clocks::Clocks;
-use crate::node::peers::neighbours::Neighbours;
+use crate::node::neighbours::Neighbours;
+use crate::node::neighbours::clocks::Clocks;
+use crate::node::serving::context::NodeContext;
 use crate::otlp::{Exporter, Sender};
 
 /// Traces are on.

@@ -4,8 +4,8 @@
 //! |---|---|
 //! | `reasons` | why something does not do its part, as it is told everywhere |
 //! | `status` | what the node says of itself and of the deployment |
-//! | `vitals` | what the node measures when it is scraped, and what it is told to show |
+//! | `asking` | asks the others once a second what they say |
 
+pub mod asking;
 pub mod reasons;
 pub mod status;
-pub mod vitals;

@@ -9,8 +9,7 @@ use weft_actors::binlog::args::ReplicatorArgs;
 use weft_actors::node::direction::RunningDirection;
 use weft_actors::node::post::Post;
 use weft_actors::ports::Clock;
-use weft_actors::report::status::DirectionStatus;
-use weft_actors::report::status::Phase;
+use weft_actors::report::status::{DirectionStatus, Phase};
 use weft_actors::site::Group;
 use weft_actors::status::{ChannelState, ChannelStatus, NodeStatus, SourceRole, SourceStatus, StatusReport};
 use weft_core::site::audit::Record;
@@ -23,24 +22,18 @@ use crate::admin::{
 };
 use crate::config::{Account, Node};
 use crate::node::configuration::settings::ClusterSettings;
+use crate::node::neighbours::clocks::Clocks;
+use crate::node::neighbours::heard::{ALIVE_MAX, Heard, NodeReport, config_text};
 use crate::node::operators::audit::AuditLog;
 use crate::node::operators::conflicts::ConflictLogs;
 use crate::node::operators::databases::Databases;
 use crate::node::operators::orders::Orders;
-use crate::node::operators::rewind;
 use crate::node::operators::seats::Seats;
-use crate::node::operators::skip;
 use crate::node::operators::verify::Comparisons;
-use crate::node::peers::clocks::Clocks;
-use crate::node::peers::heard::ALIVE_MAX;
-use crate::node::peers::heard::Heard;
-use crate::node::peers::heard::NodeReport;
-use crate::node::peers::heard::config_text;
-use crate::node::runtime::CurrentRuntime;
-use crate::node::runtime::Runtime;
+use crate::node::operators::{rewind, skip};
+use crate::node::runtime::{CurrentRuntime, Runtime};
 use crate::node::view::reasons;
-use crate::node::view::vitals;
-use crate::node::view::vitals::Vitals;
+use crate::node::vitals::{self, Vitals};
 use crate::node::wall_clock::WallClock;
 use weft_mysql::altering;
 
@@ -53,7 +46,7 @@ pub struct NodeState {
     pub conflicts: ConflictLogs,
     pub instances: Databases,
     pub comparisons: Comparisons,
-    pub settings: ClusterSettings,
+    pub settings: Arc<ClusterSettings>,
     pub audit: AuditLog,
     pub seats: Seats,
     /// Who may use admin HTTP where the configuration that runs names nobody.

@@ -13,8 +13,8 @@ use utoipa::openapi::{
     ContentBuilder, HttpMethod, InfoBuilder, OpenApi, OpenApiBuilder, PathsBuilder, Ref, RefOr, Required,
 };
 
-use super::problem::{PROBLEM_JSON, Problem};
-use super::routes::{Served, routes};
+use super::{Served, routes};
+use crate::admin::problem::{PROBLEM_JSON, Problem};
 
 /// Name of the way in which callers show who they are.
 const TOKEN: &str = "token";

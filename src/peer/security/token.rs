@@ -3,8 +3,7 @@
 use rustls::crypto::ring;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use weft_actors::link::stream::MessageReader;
-use weft_core::link::codec::TokensDiffer;
-use weft_core::link::codec::{MAGIC, PREAMBLE_BYTES};
+use weft_core::link::codec::{MAGIC, PREAMBLE_BYTES, TokensDiffer};
 use weft_core::link::handshake::{HandshakeRefusal, Own};
 use weft_core::link::message::{FromServer, Hello};
 use weft_core::link::proof::{
@@ -12,7 +11,7 @@ use weft_core::link::proof::{
     is_opening, opening,
 };
 
-use super::security::SecurityError;
+use super::SecurityError;
 
 /// Longest refusal of a node that has not proven anything.
 const REFUSAL_BYTES_MAX: u32 = 4 << 10;

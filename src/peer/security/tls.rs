@@ -13,10 +13,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::pem;
-use super::security::{SecureStream, SecurityError};
+use super::{SecureStream, SecurityError};
 use crate::cause::of_tls;
 use crate::config::{ConfigProblem, TlsFiles};
+use crate::peer::pem;
 
 /// First byte of a TLS connection: a record of the handshake (RFC 8446, 5.1).
 const HANDSHAKE: u8 = 22;

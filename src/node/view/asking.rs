@@ -10,7 +10,7 @@ use weft_actors::ports::{Clock, PeerError, PeerStream, Peers};
 use weft_core::link::message::{FromClient, FromServer, Hello, PROTOCOL, Purpose};
 use weft_core::time::Micros;
 
-use crate::node::peers::heard::NodeReport;
+use crate::node::neighbours::heard::NodeReport;
 use crate::node::view::status::NodeState;
 use crate::node::wall_clock::WallClock;
 

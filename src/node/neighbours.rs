@@ -1,4 +1,12 @@
 //! The other nodes: where they are, who of them serves what, and, asked once a second, what each says.
+//!
+//! | file | what |
+//! |---|---|
+//! | `clocks` | how far their clocks are from this node's |
+//! | `heard` | what nodes tell each other of themselves |
+
+pub mod clocks;
+pub mod heard;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -71,7 +71,7 @@ mod tests {
 
     use super::*;
 
-    const DEPLOYMENT: &str = include_str!("../../../tests/data/two-sites.toml");
+    const DEPLOYMENT: &str = include_str!("../../tests/data/two-sites.toml");
 
     fn recorded(run: impl FnOnce()) -> String {
         let recorder = PrometheusBuilder::new().build_recorder();

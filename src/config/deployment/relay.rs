@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use weft_core::channel::routes::Routes;
 
-use super::channel::{Channel, Direction};
-use super::deployment::Deployment;
-use super::error::ConfigProblem;
-use super::overlap::shared_glob;
+use super::Deployment;
+use crate::config::channel::{Channel, Direction};
+use crate::config::error::ConfigProblem;
+use crate::config::overlap::shared_glob;
 
 impl Deployment {
     /// The ways of changes between the instances that share the channel's tables. None: the ways differ

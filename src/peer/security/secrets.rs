@@ -7,8 +7,8 @@ use std::path::Path;
 use weft_core::link::proof::{ClusterTokens, TOKEN_BYTES_MIN};
 
 use super::tls::TlsSides;
-use super::watched::{Watched, warn_if_open};
 use crate::config::{ConfigProblem, SecurityFile, SecurityFiles};
+use crate::peer::watched::{Watched, warn_if_open};
 
 /// Longest token file in bytes; more is not a token.
 const TOKEN_FILE_BYTES_MAX: u64 = 64 << 10;

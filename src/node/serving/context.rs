@@ -7,8 +7,8 @@ use weft_actors::ports::{Clock, Peers};
 use weft_core::gossip::roll::Members;
 
 use crate::config::{Deployment, Node};
-use crate::node::peers::clocks::Clocks;
-use crate::node::peers::neighbours::Neighbours;
+use crate::node::neighbours::Neighbours;
+use crate::node::neighbours::clocks::Clocks;
 use crate::node::serving::store::WatermarkFile;
 use weft_storage::data::DataDir;
 
