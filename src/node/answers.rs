@@ -1,110 +1,112 @@
-//! What nodes ask each other besides frames and status.
+//! Who serves each request of another node.
 
+use std::future::ready;
 use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use weft_actors::ports::{Answers, CallError, Calls};
-use weft_actors::site::Group;
-use weft_core::site::Member;
+use weft_actors::ports::Answers;
 
 use crate::node::configuration::editions;
-use crate::node::peers::keys::GossipKeys;
+use crate::node::operators::conflicts::ConflictRequest;
+use crate::node::operators::databases::DatabaseRequest;
+use crate::node::peers::keys::{self, GossipKeys};
+use crate::node::rpc::{RequestKind, serve};
 use crate::node::view::status::NodeState;
 
-/// Who is asked at the other node. The byte goes in front of the question.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[repr(u8)]
-pub enum QuestionKind {
-    /// The site's group: its members talk so.
-    Group = b'g',
-    /// Operators' commands.
-    Orders = b'o',
-    Conflicts = b'c',
-    Databases = b'd',
-    /// Keys of gossip.
-    Keys = b'k',
-    /// Queries that nodes run for each other.
-    Readers = b'r',
-    /// Another site is told its new configuration.
-    Settings = b's',
-    /// Whether a node could use a configuration.
-    Trials = b't',
-    /// Whether a later configuration was applied at another site.
-    Editions = b'e',
-    /// Who had what changed.
-    Audit = b'a',
-    /// Which nodes are to serve nothing.
-    Seats = b'n',
-}
-
-impl QuestionKind {
-    const ALL: [QuestionKind; 11] = [
-        QuestionKind::Group,
-        QuestionKind::Orders,
-        QuestionKind::Conflicts,
-        QuestionKind::Databases,
-        QuestionKind::Keys,
-        QuestionKind::Readers,
-        QuestionKind::Settings,
-        QuestionKind::Trials,
-        QuestionKind::Editions,
-        QuestionKind::Audit,
-        QuestionKind::Seats,
-    ];
-
-    /// Calls with this kind of question alone.
-    pub fn calls(self, calls: &Arc<dyn Calls>) -> Arc<dyn Calls> {
-        Arc::new(CallsOfKind { kind: self, calls: calls.clone() })
-    }
-
-    /// None: a newer release asks.
-    fn of(byte: u8) -> Option<QuestionKind> {
-        QuestionKind::ALL.into_iter().find(|kind| *kind as u8 == byte)
-    }
-}
-
-struct CallsOfKind {
-    kind: QuestionKind,
-    calls: Arc<dyn Calls>,
-}
-
-impl Calls for CallsOfKind {
-    fn call<'a>(&'a self, to: &'a Member, question: Vec<u8>) -> BoxFuture<'a, Result<Vec<u8>, CallError>> {
-        let mut marked = Vec::with_capacity(question.len() + 1);
-        marked.push(self.kind as u8);
-        marked.extend_from_slice(&question);
-        self.calls.call(to, marked)
-    }
-}
-
-/// Answers all kinds. A question of another kind, from a newer release, gets an empty answer.
+/// Answers all kinds. A request of another kind, from a newer release, gets an empty answer.
 pub struct NodeAnswers {
-    pub group: Group,
     pub state: Arc<NodeState>,
     pub keys: GossipKeys,
 }
 
 impl Answers for NodeAnswers {
-    fn answer(&self, question: Vec<u8>) -> BoxFuture<'_, Vec<u8>> {
+    fn answer(&self, request: Vec<u8>) -> BoxFuture<'_, Vec<u8>> {
         async move {
-            let Some((&kind, question)) = question.split_first() else { return Vec::new() };
-            let state = &self.state;
-            match QuestionKind::of(kind) {
-                Some(QuestionKind::Group) => self.group.answer(question.to_vec()).await,
-                Some(QuestionKind::Orders) => state.orders.answer(question).await,
-                Some(QuestionKind::Conflicts) => state.conflicts.answer(question).await,
-                Some(QuestionKind::Databases) => state.instances.answer(question).await,
-                Some(QuestionKind::Keys) => self.keys.answer(&state.node.id, question),
-                Some(QuestionKind::Readers) => state.comparisons.readers.answer(question).await,
-                Some(QuestionKind::Settings) => state.settings.answer(question).await,
-                Some(QuestionKind::Trials) => state.settings.trial.answer(question).await,
-                Some(QuestionKind::Editions) => editions::answer(&self.group.state().borrow(), question),
-                Some(QuestionKind::Audit) => state.audit.answer(question).await,
-                Some(QuestionKind::Seats) => state.seats.answer(question).await,
-                None => Vec::new(),
+            let Some((kind, payload)) = RequestKind::split(&request) else { return Vec::new() };
+            let NodeState {
+                node,
+                group,
+                orders,
+                conflicts,
+                instances,
+                comparisons,
+                settings,
+                audit,
+                seats,
+                ..
+            } = &*self.state;
+            let own = &node.id;
+            match kind {
+                RequestKind::Group => group.answer(payload.to_vec()).await,
+                RequestKind::Orders => serve(own, payload, |asked| orders.route(asked)).await,
+                RequestKind::Conflicts => {
+                    serve(own, payload, |asked| conflicts.0.route::<ConflictRequest>(asked)).await
+                }
+                RequestKind::Databases => {
+                    serve(own, payload, |asked| instances.0.route::<DatabaseRequest>(asked)).await
+                }
+                RequestKind::Readers => serve(own, payload, |asked| comparisons.readers.read(asked)).await,
+                RequestKind::Settings => serve(own, payload, |asked| settings.answer(asked)).await,
+                RequestKind::Trials => serve(own, payload, |asked| settings.trial.answer(asked)).await,
+                RequestKind::Editions => {
+                    serve(own, payload, |asked| ready(editions::answer(group, asked))).await
+                }
+                RequestKind::Audit => serve(own, payload, |asked| audit.answer(asked)).await,
+                RequestKind::Seats => serve(own, payload, |asked| seats.agree(asked)).await,
+                RequestKind::Keys => match &self.keys {
+                    GossipKeys::Learned(known) => {
+                        serve(own, payload, |told| ready(keys::answer(known, own, told))).await
+                    }
+                    GossipKeys::Shared(_) => Vec::new(),
+                },
             }
         }
         .boxed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use weft_actors::ports::{CallError, Calls};
+    use weft_core::site::Member;
+
+    use super::*;
+    use crate::node::configuration::editions::KnownEdition;
+    use crate::node::configuration::settings::ProposedConfiguration;
+    use crate::node::configuration::trial::TrialRequest;
+    use crate::node::operators::audit::IsKept;
+    use crate::node::rpc::{NodeRequest, Payload, Rpc, RpcError};
+
+    /// A node that expects these bytes, and answers those.
+    struct Scripted(&'static str, &'static str);
+
+    impl Calls for Scripted {
+        fn call<'a>(&'a self, _: &'a Member, sent: Vec<u8>) -> BoxFuture<'a, Result<Vec<u8>, CallError>> {
+            assert_eq!(sent, self.0.as_bytes());
+            ready(Ok(self.1.into())).boxed()
+        }
+    }
+
+    async fn ask<R: NodeRequest>(request: R, node: Scripted) -> Result<R::Answer, RpcError> {
+        let to = Member { name: "bj-1".to_owned(), peer: String::new(), zone: String::new() };
+        Rpc::new(Arc::new(node)).ask(&to, &request).await
+    }
+
+    #[tokio::test]
+    async fn requests_and_answers_have_the_bytes_of_the_released_build() {
+        assert_eq!(ask(TrialRequest("a = 1".to_owned()), Scripted("ta = 1", "null")).await, Ok(None));
+        assert_eq!(ask(ProposedConfiguration(None), Scripted("snull", r#"{"Ok":null}"#)).await, Ok(Ok(None)));
+        let unserved = ask(KnownEdition(None), Scripted("enull", "")).await;
+        assert_eq!(unserved.err(), Some(RpcError::Unreadable { node: "bj-1".to_owned() }));
+        assert_eq!([true, false].map(|is_kept| IsKept(is_kept).encode()), [&b"kept"[..], b""]);
+    }
+
+    #[tokio::test]
+    async fn a_request_that_cannot_be_decoded_is_refused_as_its_kind_says() {
+        let refusal = serve("sh-1", b"[", |_: ProposedConfiguration| ready(Ok(None))).await;
+        assert!(refusal.starts_with(br#"{"Err":"it is not understood: "#));
+        assert!(serve("sh-1", b"[", |_: KnownEdition| ready(None)).await.is_empty());
+        assert_eq!(RequestKind::split(b"?null"), None);
     }
 }

@@ -4,6 +4,7 @@
 //!
 //! | room | what |
 //! |---|---|
+//! | `rpc` | typed requests between nodes |
 //! | `neighbours` | the other nodes: where they are, and who serves what |
 //! | `serving` | the ports of instances, directions and referees of this site |
 //! | `runtime` | all that hangs on the configuration; made anew with each |
@@ -25,6 +26,7 @@ mod operators;
 mod peers;
 mod preflight;
 mod reach;
+mod rpc;
 mod runtime;
 pub mod serving;
 mod view;
@@ -43,7 +45,7 @@ use weft_actors::link::inward::LoopbackPeers;
 use weft_actors::link::server::LinkServer;
 use weft_actors::node::facts::gather;
 use weft_actors::node::seat::{Seat, WhereIs};
-use weft_actors::ports::{Calls, Clock, Peers};
+use weft_actors::ports::{Clock, Peers};
 use weft_actors::site::Group;
 use weft_core::gossip::roll::Conflict;
 use weft_core::link::handshake::Own;
@@ -54,7 +56,7 @@ use crate::peer::connect::TcpPeers;
 use crate::peer::listener::PeerListener;
 use crate::peer::security::PeerSecurity;
 use crate::service;
-use answers::{NodeAnswers, QuestionKind};
+use answers::NodeAnswers;
 use configuration::editions;
 use configuration::settings::{self, Beginning, ClusterSettings};
 use configuration::trial::Trial;
@@ -71,6 +73,7 @@ use peers::forward::InstanceRouter;
 use peers::keys::GossipKeys;
 use peers::{facts, join};
 use reach::Looking;
+use rpc::Rpc;
 use runtime::{CurrentRuntime, Runtime};
 use serving::context::NodeContext;
 use serving::store;
@@ -120,13 +123,11 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
     let current = CurrentRuntime::new(Runtime::closed(&context, file.clone(), None));
 
     let own = Own::new(&file.cluster, &node.id);
-    let calls: Arc<dyn Calls> = Arc::new(PeerCalls::new(peers.clone(), own.clone()));
-    let group = join::group(&file, &node, &data, QuestionKind::Group.calls(&calls), gossip.members()).await?;
-    let (settings, orders) = (QuestionKind::Settings.calls(&calls), QuestionKind::Orders.calls(&calls));
+    let rpc = Rpc::new(Arc::new(PeerCalls::new(peers.clone(), own.clone())));
+    let group = join::group(&file, &node, &data, rpc.of_group(), gossip.members()).await?;
     let heard = Heard::default();
-    let audit =
-        AuditLog::new(node.site.clone(), group.clone(), current.clone(), QuestionKind::Audit.calls(&calls));
-    let desk = |calls| InstanceRouter { current: current.clone(), calls };
+    let audit = AuditLog::new(node.site.clone(), group.clone(), current.clone(), rpc.clone());
+    let router = || InstanceRouter { current: current.clone(), rpc: rpc.clone() };
     let state = Arc::new(NodeState {
         node: node.clone(),
         current: current.clone(),
@@ -135,22 +136,22 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
             site: node.site.clone(),
             current: current.clone(),
             group: group.clone(),
-            calls: orders,
+            rpc: rpc.clone(),
             heard: heard.clone(),
         },
-        conflicts: ConflictLogs(desk(QuestionKind::Conflicts.calls(&calls))),
-        instances: Databases(desk(QuestionKind::Databases.calls(&calls))),
-        comparisons: Comparisons::new(current.clone(), QuestionKind::Readers.calls(&calls)),
+        conflicts: ConflictLogs(router()),
+        instances: Databases(router()),
+        comparisons: Comparisons::new(current.clone(), rpc.clone()),
         settings: Arc::new(ClusterSettings {
             node: node.clone(),
             group: group.clone(),
             current: current.clone(),
-            calls: settings,
+            rpc: rpc.clone(),
             trial: Trial {
                 node: node.clone(),
                 file: file.clone(),
                 current: current.clone(),
-                calls: QuestionKind::Trials.calls(&calls),
+                rpc: rpc.clone(),
             },
             heard: heard.clone(),
         }),
@@ -159,7 +160,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
             site: node.site.clone(),
             group: group.clone(),
             current: current.clone(),
-            calls: QuestionKind::Seats.calls(&calls),
+            rpc: rpc.clone(),
         },
         // Where others reach it, and the site runs a configuration from before, somebody must be able to change that.
         begun_with: if address.is_loopback() { Vec::new() } else { file.accounts.clone() },
@@ -173,19 +174,15 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         sources: Arc::new(current.clone()),
         clock,
         status: Arc::new(move || status.own_json()),
-        answers: Some(Arc::new(NodeAnswers {
-            group: group.clone(),
-            state: state.clone(),
-            keys: keys.clone(),
-        })),
+        answers: Some(Arc::new(NodeAnswers { state: state.clone(), keys: keys.clone() })),
     };
     inward.serve(server.clone());
     let listener = PeerListener::bind(&node.peer.to_string(), &node.peer_key(), server, security).await?;
     let admin = admin::serve(&node.admin_key(), &address, state.clone(), prometheus, admin_tls.as_ref())?;
     let asking = asking::start(state.clone(), peers);
     let telling = facts::tell(gossip.clone(), current.clone(), group.state());
-    let asking_sites = editions::keep_asking(state.settings.clone(), QuestionKind::Editions.calls(&calls));
-    let exchanging = keys.exchange(current.clone(), QuestionKind::Keys.calls(&calls));
+    let asking_sites = editions::keep_asking(state.settings.clone());
+    let exchanging = keys.exchange(current.clone(), rpc);
     let (known, site) = (current.clone(), node.site.clone());
     let instances =
         move || known.get().neighbours.deployment.at_work(&site).map(|one| one.name.clone()).collect();

@@ -6,23 +6,34 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
+use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
-use weft_actors::ports::Calls;
+use weft_actors::site::Group;
 use weft_core::site::{Edition, Member, Published, SiteState};
 
 use crate::node::configuration::settings::ClusterSettings;
 use crate::node::neighbours::heard::ALIVE_MAX;
+use crate::node::rpc::{NodeRequest, RequestKind};
 
 const ASK_EVERY: Duration = Duration::from_secs(5);
 
+/// Says which edition a site has, and asks for a later one.
+#[derive(Serialize, Deserialize)]
+pub struct KnownEdition(pub Option<Edition>);
+
+impl NodeRequest for KnownEdition {
+    const KIND: RequestKind = RequestKind::Editions;
+    type Answer = Option<Published>;
+}
+
 /// Has the leader of the site ask the others for as long as the node runs; abort the handle to end it.
-pub fn keep_asking(settings: Arc<ClusterSettings>, calls: Arc<dyn Calls>) -> JoinHandle<()> {
+pub fn keep_asking(settings: Arc<ClusterSettings>) -> JoinHandle<()> {
     tokio::spawn(async move {
         for turn in 0.. {
             tokio::time::sleep(ASK_EVERY).await;
             if settings.group.view().borrow().is_leader {
                 let others = others(&settings, turn);
-                join_all(others.into_iter().map(|other| ask(&settings, calls.as_ref(), other))).await;
+                join_all(others.into_iter().map(|other| ask(&settings, other))).await;
             }
         }
     })
@@ -42,11 +53,9 @@ fn others(settings: &ClusterSettings, turn: usize) -> Vec<Member> {
     sites.into_values().map(|mut nodes| nodes.swap_remove(turn % nodes.len())).collect()
 }
 
-async fn ask(settings: &ClusterSettings, calls: &dyn Calls, other: Member) {
+async fn ask(settings: &ClusterSettings, other: Member) {
     let known = edition(&settings.group.state().borrow());
-    let question = serde_json::to_vec(&known).expect("plain data is always JSON");
-    let Ok(answer) = calls.call(&other, question).await else { return };
-    if let Ok(Some(news)) = serde_json::from_slice::<Option<Published>>(&answer)
+    if let Ok(Some(news)) = settings.rpc.ask(&other, &KnownEdition(known)).await
         && let Err(error) = settings.go_over_to(&news).await
     {
         tracing::debug!(%error, from = other.name, "the site stays with its configuration");
@@ -54,14 +63,8 @@ async fn ask(settings: &ClusterSettings, calls: &dyn Calls, other: Member) {
 }
 
 /// Answers the leader of another site, which says what that one has.
-pub fn answer(state: &SiteState, question: &[u8]) -> Vec<u8> {
-    match serde_json::from_slice::<Option<Edition>>(question) {
-        Ok(known) => {
-            let news = state.config.as_ref().and_then(|own| own.news_for(known.as_ref()));
-            serde_json::to_vec(&news).expect("plain data is always JSON")
-        }
-        Err(_) => Vec::new(),
-    }
+pub fn answer(group: &Group, KnownEdition(known): KnownEdition) -> Option<Published> {
+    group.state().borrow().config.as_ref()?.news_for(known.as_ref())
 }
 
 fn edition(state: &SiteState) -> Option<Edition> {

@@ -4,15 +4,16 @@ mod leaving;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::{Arc, PoisonError};
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
+use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
-use weft_actors::ports::{Calls, Clock};
+use weft_actors::ports::Clock;
 use weft_actors::site::{Group, removed_line};
 use weft_core::site::{
     CommandRefusal, CommandVerdict, Configured, Edition, Member, Published, SiteCommand, SiteState,
@@ -26,6 +27,7 @@ use crate::node::configuration::removal::{refuse_site_without_nodes, removed_by}
 use crate::node::configuration::trial::Trial;
 use crate::node::error::NodeError;
 use crate::node::neighbours::heard::{ALIVE_MAX, Heard, config_text};
+use crate::node::rpc::{NodeRequest, RequestKind, Rpc};
 use crate::node::runtime::CurrentRuntime;
 use crate::node::wall_clock::WallClock;
 
@@ -138,7 +140,7 @@ pub struct ClusterSettings {
     pub node: Node,
     pub group: Group,
     pub current: CurrentRuntime,
-    pub calls: Arc<dyn Calls>,
+    pub rpc: Rpc,
     pub trial: Trial,
     /// What the other nodes say of themselves.
     pub heard: Heard,
@@ -146,7 +148,17 @@ pub struct ClusterSettings {
 
 /// What one site is told by another: the new configuration. None: nothing is to change, and what keeps removed nodes
 /// is asked.
-type ProposedConfiguration = Option<Published>;
+#[derive(Serialize, Deserialize)]
+pub struct ProposedConfiguration(pub Option<Published>);
+
+impl NodeRequest for ProposedConfiguration {
+    const KIND: RequestKind = RequestKind::Settings;
+    type Answer = Result<Option<String>, String>;
+
+    fn not_understood(_: &str, cause: String) -> Option<Self::Answer> {
+        Some(Err(format!("it is not understood: {cause}; run the same release on all nodes")))
+    }
+}
 
 impl ClusterSettings {
     /// Applies what `edit` makes of the configuration that runs, or only says what it would change.
@@ -251,15 +263,13 @@ impl ClusterSettings {
 
     /// Answers another site that applies a configuration: with why removed nodes are still in this site's group, if
     /// some are.
-    pub async fn answer(&self, question: &[u8]) -> Vec<u8> {
-        let done = match serde_json::from_slice::<ProposedConfiguration>(question) {
-            Ok(None) => Ok(self.what_keeps_removed().await),
-            Ok(Some(published)) => {
+    pub async fn answer(&self, proposed: ProposedConfiguration) -> Result<Option<String>, String> {
+        match proposed.0 {
+            None => Ok(self.what_keeps_removed().await),
+            Some(published) => {
                 self.go_over_to(&published).await.map(|()| None).map_err(|error| error.to_string())
             }
-            Err(error) => Err(format!("it is not understood: {error}; run the same release on all nodes")),
-        };
-        serde_json::to_vec(&done).expect("plain data is always JSON")
+        }
     }
 
     /// Has a node of another site see to it that its site goes over to the configuration; without one, say what keeps
@@ -270,7 +280,7 @@ impl ClusterSettings {
         new: &Deployment,
         published: Option<&Published>,
     ) -> Result<Option<String>, String> {
-        let question = serde_json::to_vec(&published).expect("plain data is always JSON");
+        let proposed = ProposedConfiguration(published.cloned());
         let neighbours = self.current.get().neighbours.clone();
         let mut nodes = neighbours.all();
         nodes.retain(|id, _| neighbours.site_of(id).as_deref() == Some(site));
@@ -278,7 +288,7 @@ impl ClusterSettings {
         // All at once: each that is dead takes its time to say nothing, and to be told twice does no harm.
         let mut answers: FuturesUnordered<_> = nodes
             .into_iter()
-            .map(|(name, peer)| self.tell_node(Member { name, peer, zone: String::new() }, question.clone()))
+            .map(|(name, peer)| self.tell_node(Member { name, peer, zone: String::new() }, &proposed))
             .collect();
         let mut last = "it has no nodes".to_owned();
         while let Some(answer) = answers.next().await {
@@ -290,10 +300,12 @@ impl ClusterSettings {
         Err(last)
     }
 
-    async fn tell_node(&self, to: Member, question: Vec<u8>) -> Result<Option<String>, String> {
-        let answer = self.calls.call(&to, question).await.map_err(|error| error.to_string())?;
-        serde_json::from_slice(&answer)
-            .unwrap_or_else(|_| Err(format!("node {} answers something else", to.name)))
+    async fn tell_node(
+        &self,
+        to: Member,
+        proposed: &ProposedConfiguration,
+    ) -> Result<Option<String>, String> {
+        self.rpc.ask(&to, proposed).await.map_err(|error| error.to_string())?
     }
 
     /// Has this site go over to a configuration that was applied at another one.
@@ -379,6 +391,7 @@ fn refuse_overruled(held: &Configured, published: &Published) -> Result<(), Comm
 #[cfg(test)]
 mod tests {
     use std::path::Path;
+    use std::sync::Arc;
 
     use super::*;
 

@@ -1,19 +1,18 @@
 //! Whether the nodes could use a configuration, asked before anybody agrees on it.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
-use weft_actors::ports::Calls;
 use weft_core::site::Member;
 
 use crate::check;
 use crate::config::{ConfigError, Deployment, Node};
 use crate::node::error::NodeError;
 use crate::node::preflight::refuse_what_cannot_work;
+use crate::node::rpc::{NodeRequest, Payload, RequestKind, Rpc};
 use crate::node::runtime::CurrentRuntime;
 
 /// How long a node looks at its databases: an answer may take five seconds in all. One that has not answered by then
@@ -26,7 +25,29 @@ pub struct Trial {
     /// What the node was started with.
     pub file: Deployment,
     pub current: CurrentRuntime,
-    pub calls: Arc<dyn Calls>,
+    pub rpc: Rpc,
+}
+
+/// A configuration's text, which is sent as it is. The answer is why the node cannot use it.
+pub struct TrialRequest(pub String);
+
+impl Payload for TrialRequest {
+    fn encode(&self) -> Vec<u8> {
+        self.0.as_bytes().to_vec()
+    }
+
+    fn decode(bytes: &[u8]) -> Result<TrialRequest, String> {
+        String::from_utf8(bytes.to_vec()).map(TrialRequest).map_err(|error| error.to_string())
+    }
+}
+
+impl NodeRequest for TrialRequest {
+    const KIND: RequestKind = RequestKind::Trials;
+    type Answer = Option<String>;
+
+    fn not_understood(_: &str, cause: String) -> Option<Self::Answer> {
+        Some(Some(cause))
+    }
 }
 
 impl Trial {
@@ -40,10 +61,10 @@ impl Trial {
             self.current.get().neighbours.under(new).into_iter().collect();
         let configured = new.nodes.values().filter(|node| node.id != self.node.id);
         asked.extend(configured.map(|node| (node.id.clone(), node.called_at().to_string())));
+        let request = TrialRequest(new.text().to_owned());
         let others = asked.into_iter().map(async |(name, peer)| {
             let to = Member { name, peer, zone: String::new() };
-            let answer = self.calls.call(&to, new.text().as_bytes().to_vec()).await.ok()?;
-            let refusal = serde_json::from_slice::<Option<String>>(&answer).ok()??;
+            let refusal = self.rpc.ask(&to, &request).await.ok()??;
             Some(format!("node {} cannot use it: {refusal}", to.name))
         });
         let (own, others) = tokio::join!(self.look(new.text()), join_all(others));
@@ -52,12 +73,8 @@ impl Trial {
     }
 
     /// Answers another node.
-    pub async fn answer(&self, text: &[u8]) -> Vec<u8> {
-        let refusal = match std::str::from_utf8(text) {
-            Ok(text) => self.look(text).await,
-            Err(error) => Some(error.to_string()),
-        };
-        serde_json::to_vec(&refusal).expect("plain data is always JSON")
+    pub async fn answer(&self, TrialRequest(text): TrialRequest) -> Option<String> {
+        self.look(&text).await
     }
 
     /// Why this node cannot use the configuration; None: nothing is known against it.

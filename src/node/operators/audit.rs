@@ -9,11 +9,11 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
-use weft_actors::ports::Calls;
 use weft_actors::site::{Group, OrderError};
 use weft_core::site::SiteCommand;
 use weft_core::site::audit::Record;
 
+use crate::node::rpc::{NodeRequest, Payload, RequestKind, Rpc};
 use crate::node::runtime::CurrentRuntime;
 
 /// No change waits longer for its record. A site without a majority is the one that needs somebody to act.
@@ -28,14 +28,14 @@ pub struct AuditLog {
     site: String,
     group: Group,
     current: CurrentRuntime,
-    calls: Arc<dyn Calls>,
+    rpc: Rpc,
     /// Places for records that wait for a majority.
     late: Arc<Semaphore>,
 }
 
 impl AuditLog {
-    pub fn new(site: String, group: Group, current: CurrentRuntime, calls: Arc<dyn Calls>) -> AuditLog {
-        AuditLog { site, group, current, calls, late: Arc::new(Semaphore::new(LATE_MAX)) }
+    pub fn new(site: String, group: Group, current: CurrentRuntime, rpc: Rpc) -> AuditLog {
+        AuditLog { site, group, current, rpc, late: Arc::new(Semaphore::new(LATE_MAX)) }
     }
 
     /// Keeps a record, and waits until this node shows it. What cannot be kept in time is in the node's log, and is
@@ -91,17 +91,15 @@ impl AuditLog {
     /// A site that cannot be reached was not changed from here either.
     fn tell_others(&self, record: &Record) {
         let neighbours = self.current.get().neighbours.clone();
-        let question = serde_json::to_vec(record).expect("plain data is always JSON");
         let sites = neighbours.deployment.sites.iter().filter(|site| **site != self.site);
         for site in sites {
             let there = neighbours.members_of(site);
-            let (calls, question) = (self.calls.clone(), question.clone());
+            let (rpc, record) = (self.rpc.clone(), record.clone());
             tokio::spawn(async move {
                 // All at once, as it is kept once only.
-                let mut told: FuturesUnordered<_> =
-                    there.iter().map(|node| calls.call(node, question.clone())).collect();
+                let mut told: FuturesUnordered<_> = there.iter().map(|node| rpc.ask(node, &record)).collect();
                 while let Some(answer) = told.next().await {
-                    if answer.is_ok_and(|answer| answer == KEPT) {
+                    if matches!(answer, Ok(IsKept(true))) {
                         return;
                     }
                 }
@@ -111,12 +109,28 @@ impl AuditLog {
     }
 
     /// Keeps what another site tells.
-    pub async fn answer(&self, question: &[u8]) -> Vec<u8> {
-        let Ok(record) = serde_json::from_slice::<Record>(question) else { return Vec::new() };
+    pub async fn answer(&self, record: Record) -> IsKept {
         let kept = timeout(NOTED_WITHIN, self.group.propose(SiteCommand::Note(record.cut()))).await;
-        if kept.is_ok_and(|kept| kept.is_ok()) { KEPT.to_vec() } else { Vec::new() }
+        IsKept(kept.is_ok_and(|kept| kept.is_ok()))
     }
 }
 
-/// What a node answers that has kept a record.
+impl NodeRequest for Record {
+    const KIND: RequestKind = RequestKind::Audit;
+    type Answer = IsKept;
+}
+
+/// Whether the other site has kept a record: the word [`KEPT`], or nothing.
+pub struct IsKept(pub bool);
+
 const KEPT: &[u8] = b"kept";
+
+impl Payload for IsKept {
+    fn encode(&self) -> Vec<u8> {
+        if self.0 { KEPT.to_vec() } else { Vec::new() }
+    }
+
+    fn decode(bytes: &[u8]) -> Result<IsKept, String> {
+        Ok(IsKept(bytes == KEPT))
+    }
+}

@@ -8,10 +8,8 @@ use weft_actors::referee::replay::replay;
 use crate::admin::CommandError;
 use crate::admin::conflicts::{Conflict, ConflictList, ConflictQuery, ConflictSide, Conflicts};
 use crate::config::Deployment;
-use crate::node::peers::forward;
-use crate::node::peers::forward::InstanceRouter;
-use crate::node::peers::forward::other_release;
-use crate::node::peers::forward::refused;
+use crate::node::peers::forward::{self, InstanceRouter, other_release, refused};
+use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
 use weft_mysql::apply::docket::ServerDocket;
 use weft_mysql::apply::docket::log::{ConflictEntry, ConflictSelection, RecordedSide};
@@ -20,13 +18,13 @@ use weft_mysql::apply::docket::log::{ConflictEntry, ConflictSelection, RecordedS
 pub struct ConflictLogs(pub InstanceRouter);
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-enum ConflictRequest {
+pub enum ConflictRequest {
     List(ConflictQuery),
     Replay(u64),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-enum ConflictAnswer {
+pub enum ConflictAnswer {
     Listed(ConflictList),
     Replayed,
 }
@@ -47,14 +45,8 @@ impl Conflicts for ConflictLogs {
     }
 }
 
-impl ConflictLogs {
-    /// Answers another node that passes a question on.
-    pub async fn answer(&self, question: &[u8]) -> Vec<u8> {
-        self.0.answer::<ConflictRequest>(question).await
-    }
-}
-
 impl forward::InstanceRequest for ConflictRequest {
+    const KIND: RequestKind = RequestKind::Conflicts;
     type Answer = ConflictAnswer;
 
     fn is_for(&self, runtime: &Runtime, instance: &str) -> bool {

@@ -13,9 +13,7 @@ use weft_core::binlog::resume::{CapturedServer, captured_flavour};
 use weft_core::binlog::successor::CapturedHistory;
 use weft_core::catalog::TableVersion;
 use weft_core::moment::{Moment, NotAMoment};
-use weft_core::schema_history::at::TableAt;
-use weft_core::schema_history::at::altered_since;
-use weft_core::schema_history::at::tables_at;
+use weft_core::schema_history::at::{TableAt, altered_since, tables_at};
 use weft_core::scn::Scn;
 
 use crate::admin::CommandError;
@@ -24,10 +22,8 @@ use crate::admin::instances::{
     UniqueKeyView,
 };
 use crate::config::{Deployment, Instance, ServerAccess, edit};
-use crate::node::peers::forward;
-use crate::node::peers::forward::InstanceRouter;
-use crate::node::peers::forward::other_release;
-use crate::node::peers::forward::refused;
+use crate::node::peers::forward::{self, InstanceRouter, other_release, refused};
+use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
 
 /// Characters of a statement in a reason.
@@ -37,7 +33,7 @@ const STATEMENT_MAX: usize = 100;
 pub struct Databases(pub InstanceRouter);
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-enum DatabaseRequest {
+pub enum DatabaseRequest {
     /// Whether this server can serve the instance.
     Successor(String),
     Schema(SchemaQuery),
@@ -46,7 +42,7 @@ enum DatabaseRequest {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-enum DatabaseAnswer {
+pub enum DatabaseAnswer {
     Stay(Vec<String>),
     Scn(String),
     Schema(SchemaView),
@@ -99,14 +95,10 @@ impl Databases {
             DatabaseAnswer::Stay(_) | DatabaseAnswer::Schema(_) => Err(other_release()),
         }
     }
-
-    /// Answers another node that passes a question on.
-    pub async fn answer(&self, question: &[u8]) -> Vec<u8> {
-        self.0.answer::<DatabaseRequest>(question).await
-    }
 }
 
 impl forward::InstanceRequest for DatabaseRequest {
+    const KIND: RequestKind = RequestKind::Databases;
     type Answer = DatabaseAnswer;
 
     fn is_for(&self, runtime: &Runtime, instance: &str) -> bool {

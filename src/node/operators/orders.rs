@@ -1,6 +1,6 @@
 //! Operators' commands: any node takes them, and the one that serves the direction's target carries them out.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -8,13 +8,14 @@ use tokio::time::{Instant, sleep, timeout};
 use weft_actors::direction::message::Command;
 use weft_actors::node::direction::RunningDirection;
 use weft_actors::node::post::Post;
-use weft_actors::ports::{CallError, Calls};
+use weft_actors::ports::CallError;
 use weft_actors::site::Group;
 use weft_core::scn::Scn;
 use weft_core::site::SiteCommand;
 
 use crate::admin::{ChannelCommand, ChannelVerb, CommandError};
 use crate::node::neighbours::heard::{ALIVE_MAX, Heard};
+use crate::node::rpc::{NodeRequest, RequestKind, Rpc, RpcError};
 use crate::node::runtime::CurrentRuntime;
 
 /// How often a command is passed on before it is given up: to the other site, and there to who serves.
@@ -30,7 +31,7 @@ pub struct Orders {
     pub site: String,
     pub current: CurrentRuntime,
     pub group: Group,
-    pub calls: Arc<dyn Calls>,
+    pub rpc: Rpc,
     /// What the other nodes say of themselves.
     pub heard: Heard,
 }
@@ -40,6 +41,17 @@ pub struct Orders {
 pub struct ForwardedCommand {
     command: ChannelCommand,
     hops: u8,
+}
+
+impl NodeRequest for ForwardedCommand {
+    const KIND: RequestKind = RequestKind::Orders;
+    type Answer = Result<(), CommandError>;
+
+    fn not_understood(node: &str, cause: String) -> Option<Self::Answer> {
+        Some(Err(CommandError::Conflict(format!(
+            "node {node} does not understand the command: {cause}; run the same release on all nodes"
+        ))))
+    }
 }
 
 impl Orders {
@@ -94,18 +106,6 @@ impl Orders {
         channels.find(|one| one.name == channel && one.to == to)?.stopped_at.clone()
     }
 
-    /// Answers another node that passes a command on.
-    pub async fn answer(&self, question: &[u8]) -> Vec<u8> {
-        let done = match serde_json::from_slice::<ForwardedCommand>(question) {
-            Ok(forwarded) => self.route(forwarded).await,
-            Err(error) => Err(CommandError::Conflict(format!(
-                "node {} does not understand the command: {error}; run the same release on all nodes",
-                self.current.get().neighbours.own
-            ))),
-        };
-        serde_json::to_vec(&done).expect("plain data is always JSON")
-    }
-
     /// The one target that a command means: where it names none, this site's, or else the only one.
     pub fn target(&self, command: &ChannelCommand) -> Result<String, CommandError> {
         let runtime = self.current.get();
@@ -132,7 +132,8 @@ impl Orders {
         }
     }
 
-    async fn route(&self, forwarded: ForwardedCommand) -> Result<(), CommandError> {
+    /// Carries the command out, or forwards it toward the node that serves its target.
+    pub async fn route(&self, forwarded: ForwardedCommand) -> Result<(), CommandError> {
         let ForwardedCommand { command, hops } = forwarded;
         let to = command.to.clone().unwrap_or_default();
         if let Some(post) =
@@ -149,14 +150,11 @@ impl Orders {
         let Some(next) = self.current.get().neighbours.toward(&to) else {
             return nobody("none of its site is heard of");
         };
-        let question = ForwardedCommand { command, hops: hops + 1 };
-        let question = serde_json::to_vec(&question).expect("plain data is always JSON");
-        let answer = self.calls.call(&next, question).await;
-        match answer.map(|answer| serde_json::from_slice(&answer)) {
-            Ok(Ok(done)) => done,
-            Ok(Err(_)) => nobody("its node answers something else"),
-            Err(CallError::Unheard(cause)) => nobody(&format!("node {}: {cause}", next.name)),
-            Err(CallError::Unanswered(error)) => Err(CommandError::Conflict(format!(
+        match self.rpc.ask(&next, &ForwardedCommand { command, hops: hops + 1 }).await {
+            Ok(done) => done,
+            Err(RpcError::Unreadable { .. }) => nobody("its node answers something else"),
+            Err(RpcError::Call(CallError::Unheard(cause))) => nobody(&format!("node {}: {cause}", next.name)),
+            Err(RpcError::Call(CallError::Unanswered(error))) => Err(CommandError::Conflict(format!(
                 "node {} did not say what became of the command: {error}; it may have been carried out: look at weft \
                  status before you repeat it",
                 next.name

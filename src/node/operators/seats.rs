@@ -1,15 +1,12 @@
 //! Nodes that an operator has serve nothing for a while: each site's group keeps which.
 
-use std::sync::Arc;
-
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use serde::{Deserialize, Serialize};
-use weft_actors::ports::Calls;
 use weft_actors::site::Group;
 use weft_core::site::SiteCommand;
 
 use crate::admin::{CommandError, NodeCommand, NodeVerb};
+use crate::node::rpc::{NodeRequest, RequestKind, Rpc};
 use crate::node::runtime::CurrentRuntime;
 
 /// Has nodes give away what they serve, or take part again.
@@ -17,12 +14,17 @@ pub struct Seats {
     pub site: String,
     pub group: Group,
     pub current: CurrentRuntime,
-    pub calls: Arc<dyn Calls>,
+    pub rpc: Rpc,
 }
 
-/// A command for a node of another site, on its way there.
-#[derive(Serialize, Deserialize)]
-struct RelayedCommand(NodeCommand);
+impl NodeRequest for NodeCommand {
+    const KIND: RequestKind = RequestKind::Seats;
+    type Answer = Result<(), CommandError>;
+
+    fn not_understood(_: &str, cause: String) -> Option<Self::Answer> {
+        Some(Err(CommandError::Conflict(format!("it is not understood: {cause}"))))
+    }
+}
 
 impl Seats {
     /// # Errors
@@ -36,13 +38,12 @@ impl Seats {
         if site == self.site {
             return self.agree(command).await;
         }
-        let question = serde_json::to_vec(&RelayedCommand(command)).expect("plain data is always JSON");
         let there = neighbours.members_of(&site);
         // All at once: to be told twice does no harm.
         let mut answers: FuturesUnordered<_> =
-            there.iter().map(|node| self.calls.call(node, question.clone())).collect();
+            there.iter().map(|node| self.rpc.ask(node, &command)).collect();
         while let Some(answer) = answers.next().await {
-            if let Some(done) = answer.ok().and_then(|answer| serde_json::from_slice(&answer).ok()) {
+            if let Ok(done) = answer {
                 return done;
             }
         }
@@ -51,16 +52,8 @@ impl Seats {
         )))
     }
 
-    /// Answers a node of another site.
-    pub async fn answer(&self, question: &[u8]) -> Vec<u8> {
-        let done = match serde_json::from_slice::<RelayedCommand>(question) {
-            Ok(RelayedCommand(command)) => self.agree(command).await,
-            Err(error) => Err(CommandError::Conflict(format!("it is not understood: {error}"))),
-        };
-        serde_json::to_vec(&done).expect("plain data is always JSON")
-    }
-
-    async fn agree(&self, NodeCommand { node, verb }: NodeCommand) -> Result<(), CommandError> {
+    /// Has this site agree on a command for one of its nodes.
+    pub async fn agree(&self, NodeCommand { node, verb }: NodeCommand) -> Result<(), CommandError> {
         let refused = |error: &dyn std::fmt::Display| CommandError::Conflict(error.to_string());
         let order = match verb {
             NodeVerb::Drain => {

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::task::AbortHandle;
-use weft_actors::ports::{Calls, Clock};
+use weft_actors::ports::Clock;
 use weft_core::tables::TableName;
 use weft_core::verify::settle::Patience;
 
@@ -14,6 +14,7 @@ use crate::admin::verify::{
 use crate::admin::{CommandError, Compared};
 use crate::config::Deployment;
 use crate::node::peers::readers::Readers;
+use crate::node::rpc::Rpc;
 use crate::node::runtime::CurrentRuntime;
 use crate::node::vitals::show_compared;
 use crate::node::wall_clock::WallClock;
@@ -46,8 +47,8 @@ fn now_ms() -> u64 {
 }
 
 impl Comparisons {
-    pub fn new(current: CurrentRuntime, calls: Arc<dyn Calls>) -> Comparisons {
-        let readers = Readers::new(current.clone(), calls);
+    pub fn new(current: CurrentRuntime, rpc: Rpc) -> Comparisons {
+        let readers = Readers::new(current.clone(), rpc);
         Comparisons { current, readers, runs: Runs::default() }
     }
 }

@@ -1,21 +1,20 @@
 //! Operators' questions about an instance, on their way to the node that can answer them.
 
 use std::future::Future;
-use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use weft_actors::ports::Calls;
 
 use crate::admin::CommandError;
-use crate::node::runtime::CurrentRuntime;
-use crate::node::runtime::Runtime;
+use crate::node::rpc::{NodeRequest, RequestKind, Rpc, RpcError};
+use crate::node::runtime::{CurrentRuntime, Runtime};
 
 /// How often a question is passed on: to the other site, and there to who serves the instance.
 const HOPS_MAX: u8 = 3;
 
 /// What may be asked of an instance.
 pub trait InstanceRequest: Serialize + DeserializeOwned + Send {
+    const KIND: RequestKind;
     type Answer: Serialize + DeserializeOwned + Send;
 
     /// Whether the node with these works can answer it.
@@ -32,15 +31,24 @@ pub trait InstanceRequest: Serialize + DeserializeOwned + Send {
 /// Answers questions about instances, or has the node answer them that can.
 pub struct InstanceRouter {
     pub current: CurrentRuntime,
-    pub calls: Arc<dyn Calls>,
+    pub rpc: Rpc,
 }
 
 /// A question on its way.
 #[derive(Debug, Serialize, Deserialize)]
-struct ForwardedRequest<Q> {
+pub struct ForwardedRequest<Q> {
     instance: String,
     question: Q,
     hops: u8,
+}
+
+impl<Q: InstanceRequest> NodeRequest for ForwardedRequest<Q> {
+    const KIND: RequestKind = Q::KIND;
+    type Answer = Result<Q::Answer, CommandError>;
+
+    fn not_understood(_: &str, _: String) -> Option<Self::Answer> {
+        Some(Err(other_release()))
+    }
 }
 
 impl InstanceRouter {
@@ -57,16 +65,8 @@ impl InstanceRouter {
         self.route(ForwardedRequest { instance, question, hops: 0 }).await
     }
 
-    /// Answers another node that passes a question on.
-    pub async fn answer<Q: InstanceRequest>(&self, question: &[u8]) -> Vec<u8> {
-        let answer = match serde_json::from_slice::<ForwardedRequest<Q>>(question) {
-            Ok(forwarded) => self.route(forwarded).await,
-            Err(_) => Err(other_release()),
-        };
-        serde_json::to_vec(&answer).expect("plain data is always JSON")
-    }
-
-    async fn route<Q: InstanceRequest>(
+    /// Answers the question, or forwards it toward the node that can.
+    pub async fn route<Q: InstanceRequest>(
         &self,
         forwarded: ForwardedRequest<Q>,
     ) -> Result<Q::Answer, CommandError> {
@@ -80,11 +80,10 @@ impl InstanceRouter {
             refused(format!("no node gets at {instance} now; look at weft status, and try again"))
         })?;
         let forwarded = ForwardedRequest { instance, question, hops: hops + 1 };
-        let forwarded = serde_json::to_vec(&forwarded).expect("plain data is always JSON");
-        match self.calls.call(&next, forwarded).await.map(|answer| serde_json::from_slice(&answer)) {
-            Ok(Ok(answer)) => answer,
-            Ok(Err(_)) => Err(other_release()),
-            Err(error) => Err(refused(format!(
+        match self.rpc.ask(&next, &forwarded).await {
+            Ok(answer) => answer,
+            Err(RpcError::Unreadable { .. }) => Err(other_release()),
+            Err(RpcError::Call(error)) => Err(refused(format!(
                 "node {} did not answer: {error}; look again before you repeat it",
                 next.name
             ))),

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
-use weft_actors::ports::Calls;
 use weft_core::gossip::key::{GossipKey, KeyRing};
 use weft_core::site::Member;
 
 use crate::gossip::keys::{KeySource, LearnedKeys, SharedKey};
+use crate::node::rpc::{NodeRequest, RequestKind, Rpc, RpcError};
 use crate::node::runtime::CurrentRuntime;
 use crate::peer::security::PeerSecurity;
 
@@ -42,9 +42,14 @@ impl KeySource for TokenKey {
 
 /// A node's key, as it is told.
 #[derive(Serialize, Deserialize)]
-struct ToldKey {
+pub struct ToldKey {
     node: String,
     secret: [u8; 32],
+}
+
+impl NodeRequest for ToldKey {
+    const KIND: RequestKind = RequestKind::Keys;
+    type Answer = ToldKey;
 }
 
 impl GossipKeys {
@@ -66,27 +71,16 @@ impl GossipKeys {
         }
     }
 
-    /// Answers a node that tells its key with this node's own; nothing where all share one.
-    pub fn answer(&self, own: &str, question: &[u8]) -> Vec<u8> {
-        match (self, serde_json::from_slice::<ToldKey>(question)) {
-            (GossipKeys::Learned(keys), Ok(told)) => {
-                keys.learn(&told.node, told.secret);
-                told_by(own, keys)
-            }
-            _ => Vec::new(),
-        }
-    }
-
     /// Tells the others this node's key and learns theirs, until the handle is aborted. None where all share
     /// one.
-    pub fn exchange(&self, current: CurrentRuntime, calls: Arc<dyn Calls>) -> Option<JoinHandle<()>> {
+    pub fn exchange(&self, current: CurrentRuntime, rpc: Rpc) -> Option<JoinHandle<()>> {
         let GossipKeys::Learned(keys) = self else { return None };
         let keys = keys.clone();
         Some(tokio::spawn(async move {
             loop {
                 let runtime = current.get();
                 let (own, all) = (&runtime.neighbours.own, runtime.neighbours.all().into_iter());
-                let told = all.map(|(id, peer)| tell(&keys, own, id, peer, calls.as_ref()));
+                let told = all.map(|(id, peer)| tell(&keys, own, id, peer, &rpc));
                 futures::future::join_all(told).await;
                 tokio::time::sleep(TELL_EVERY).await;
             }
@@ -94,20 +88,24 @@ impl GossipKeys {
     }
 }
 
-fn told_by(own: &str, keys: &LearnedKeys) -> Vec<u8> {
-    let told = ToldKey { node: own.to_owned(), secret: keys.secret() };
-    serde_json::to_vec(&told).expect("plain data is always JSON")
+/// Answers a node that tells its key with this node's own.
+pub fn answer(keys: &LearnedKeys, own: &str, told: ToldKey) -> ToldKey {
+    keys.learn(&told.node, told.secret);
+    told_by(own, keys)
+}
+
+fn told_by(own: &str, keys: &LearnedKeys) -> ToldKey {
+    ToldKey { node: own.to_owned(), secret: keys.secret() }
 }
 
 /// A node that cannot be reached is told later.
-async fn tell(keys: &LearnedKeys, own: &str, id: String, peer: String, calls: &dyn Calls) {
+async fn tell(keys: &LearnedKeys, own: &str, id: String, peer: String, rpc: &Rpc) {
     let to = Member { name: id, peer, zone: String::new() };
-    match calls.call(&to, told_by(own, keys)).await {
-        Ok(answer) => {
-            if let Ok(told) = serde_json::from_slice::<ToldKey>(&answer) {
-                keys.learn(&told.node, told.secret);
-            }
+    match rpc.ask(&to, &told_by(own, keys)).await {
+        Ok(told) => keys.learn(&told.node, told.secret),
+        Err(RpcError::Unreadable { .. }) => {}
+        Err(RpcError::Call(error)) => {
+            tracing::debug!(node = to.name, %error, "was not told the key of gossip")
         }
-        Err(error) => tracing::debug!(node = to.name, %error, "was not told the key of gossip"),
     }
 }

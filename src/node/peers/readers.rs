@@ -10,8 +10,8 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
-use weft_actors::ports::Calls;
 
+use crate::node::rpc::{NodeRequest, RequestKind, Rpc, RpcError};
 use crate::node::runtime::CurrentRuntime;
 use crate::verify::session::{Elsewhere, ReadStatement, Reader, SideServer, TextRows};
 use weft_mysql::connect::Endpoint;
@@ -30,7 +30,7 @@ const PAUSES: [Duration; 4] =
 #[derive(Clone)]
 pub struct Readers {
     current: CurrentRuntime,
-    calls: Arc<dyn Calls>,
+    rpc: Rpc,
     /// By the server's address.
     open: Arc<Mutex<HashMap<String, mpsc::Sender<PendingRead>>>>,
 }
@@ -40,15 +40,24 @@ type PendingRead = (ReadStatement, oneshot::Sender<ReadAnswer>);
 
 /// A query on its way.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-struct ForwardedRead {
+pub struct ForwardedRead {
     instance: String,
     statement: ReadStatement,
     hops: u8,
 }
 
+impl NodeRequest for ForwardedRead {
+    const KIND: RequestKind = RequestKind::Readers;
+    type Answer = ReadAnswer;
+
+    fn not_understood(_: &str, _: String) -> Option<Self::Answer> {
+        Some(Err(other_release()))
+    }
+}
+
 impl Readers {
-    pub fn new(current: CurrentRuntime, calls: Arc<dyn Calls>) -> Readers {
-        Readers { current, calls, open: Arc::default() }
+    pub fn new(current: CurrentRuntime, rpc: Rpc) -> Readers {
+        Readers { current, rpc, open: Arc::default() }
     }
 
     /// Where queries at the instance are run.
@@ -68,16 +77,8 @@ impl Readers {
         Some(servers.primary().endpoint)
     }
 
-    /// Answers another node.
-    pub async fn answer(&self, question: &[u8]) -> Vec<u8> {
-        let answer: ReadAnswer = match serde_json::from_slice::<ForwardedRead>(question) {
-            Ok(forwarded) => self.read(forwarded).await,
-            Err(_) => Err(other_release()),
-        };
-        serde_json::to_vec(&answer).expect("plain data is always JSON")
-    }
-
-    async fn read(&self, forwarded: ForwardedRead) -> ReadAnswer {
+    /// Runs another node's query, or forwards it toward the node that knows the primary.
+    pub async fn read(&self, forwarded: ForwardedRead) -> ReadAnswer {
         let Some(endpoint) = self.primary(&forwarded.instance) else {
             return self.pass_on(&forwarded).await.unwrap_or_else(Err);
         };
@@ -107,10 +108,11 @@ impl Readers {
             return Err(format!("no node gets at {instance} now; look at weft status"));
         };
         let question = ForwardedRead { hops: hops + 1, ..forwarded.clone() };
-        let question = serde_json::to_vec(&question).expect("plain data is always JSON");
-        let answer = self.calls.call(&next, question).await;
-        let answer = answer.map_err(|error| format!("node {} did not answer: {error}", next.name))?;
-        Ok(serde_json::from_slice(&answer).unwrap_or_else(|_| Err(other_release())))
+        match self.rpc.ask(&next, &question).await {
+            Ok(answer) => Ok(answer),
+            Err(RpcError::Unreadable { .. }) => Ok(Err(other_release())),
+            Err(RpcError::Call(error)) => Err(format!("node {} did not answer: {error}", next.name)),
+        }
     }
 }
 

@@ -1,0 +1,151 @@
+//! Typed requests between nodes: [`Rpc::ask`] at one end, [`serve`] at the other.
+//!
+//! | offset | of a request |
+//! |---|---|
+//! | 0 | its [`RequestKind`] |
+//! | 1 | its [`Payload`], to the end |
+//!
+//! An answer is its payload alone. Nodes of other releases read both, so neither changes its form.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use weft_actors::ports::{CallError, Calls};
+use weft_core::site::Member;
+
+/// Who is asked at the other node. The byte goes in front of the request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+pub enum RequestKind {
+    /// The site's group: its members talk so.
+    Group = b'g',
+    /// Operators' commands.
+    Orders = b'o',
+    Conflicts = b'c',
+    Databases = b'd',
+    /// Keys of gossip.
+    Keys = b'k',
+    /// Queries that nodes run for each other.
+    Readers = b'r',
+    /// Another site is told its new configuration.
+    Settings = b's',
+    /// Whether a node could use a configuration.
+    Trials = b't',
+    /// Whether a later configuration was applied at another site.
+    Editions = b'e',
+    /// Who had what changed.
+    Audit = b'a',
+    /// Which nodes are to serve nothing.
+    Seats = b'n',
+}
+
+impl RequestKind {
+    const ALL: [RequestKind; 11] = [
+        RequestKind::Group,
+        RequestKind::Orders,
+        RequestKind::Conflicts,
+        RequestKind::Databases,
+        RequestKind::Keys,
+        RequestKind::Readers,
+        RequestKind::Settings,
+        RequestKind::Trials,
+        RequestKind::Editions,
+        RequestKind::Audit,
+        RequestKind::Seats,
+    ];
+
+    /// The kind of a request, and its payload; None: a newer release asks.
+    pub fn split(request: &[u8]) -> Option<(RequestKind, &[u8])> {
+        let (byte, payload) = request.split_first()?;
+        Some((RequestKind::ALL.into_iter().find(|kind| *kind as u8 == *byte)?, payload))
+    }
+
+    fn before(self, payload: &[u8]) -> Vec<u8> {
+        [&[self as u8], payload].concat()
+    }
+}
+
+/// A request or an answer as bytes: JSON, for whatever serde knows.
+pub trait Payload: Sized {
+    fn encode(&self) -> Vec<u8>;
+
+    /// # Errors
+    /// Why the bytes are something else.
+    fn decode(bytes: &[u8]) -> Result<Self, String>;
+}
+
+impl<T: Serialize + DeserializeOwned> Payload for T {
+    fn encode(&self) -> Vec<u8> {
+        serde_json::to_vec(self).expect("plain data is always JSON")
+    }
+
+    fn decode(bytes: &[u8]) -> Result<T, String> {
+        serde_json::from_slice(bytes).map_err(|error| error.to_string())
+    }
+}
+
+/// What one node may ask of another. It may arrive twice.
+pub trait NodeRequest: Payload {
+    const KIND: RequestKind;
+    type Answer: Payload;
+
+    /// The answer of a node that cannot decode the request; None: an empty one.
+    fn not_understood(_node: &str, _cause: String) -> Option<Self::Answer> {
+        None
+    }
+}
+
+/// Why a request has no answer.
+#[derive(Debug, PartialEq, thiserror::Error)]
+pub enum RpcError {
+    /// It may be asked again.
+    #[error(transparent)]
+    Call(#[from] CallError),
+    /// The node runs another release, or does not serve such requests.
+    #[error("node {node} answers something else")]
+    Unreadable { node: String },
+}
+
+/// Asks other nodes.
+#[derive(Clone)]
+pub struct Rpc(Arc<dyn Calls>);
+
+impl Rpc {
+    pub fn new(calls: Arc<dyn Calls>) -> Rpc {
+        Rpc(calls)
+    }
+
+    /// # Errors
+    /// No answer came within some seconds, or none that can be read.
+    pub async fn ask<R: NodeRequest>(&self, to: &Member, request: &R) -> Result<R::Answer, RpcError> {
+        let answer = self.0.call(to, R::KIND.before(&request.encode())).await?;
+        R::Answer::decode(&answer).map_err(|_| RpcError::Unreadable { node: to.name.clone() })
+    }
+
+    /// The port of the site's group, which encodes its own messages.
+    pub fn of_group(&self) -> Arc<dyn Calls> {
+        Arc::new(GroupCalls(self.0.clone()))
+    }
+}
+
+struct GroupCalls(Arc<dyn Calls>);
+
+impl Calls for GroupCalls {
+    fn call<'a>(&'a self, to: &'a Member, payload: Vec<u8>) -> BoxFuture<'a, Result<Vec<u8>, CallError>> {
+        self.0.call(to, RequestKind::Group.before(&payload))
+    }
+}
+
+/// Has `handler` answer the request in `payload`. `node` is this node's id.
+pub async fn serve<R: NodeRequest, F: Future<Output = R::Answer>>(
+    node: &str,
+    payload: &[u8],
+    handler: impl FnOnce(R) -> F,
+) -> Vec<u8> {
+    match R::decode(payload) {
+        Ok(request) => handler(request).await.encode(),
+        Err(cause) => R::not_understood(node, cause).map_or_else(Vec::new, |answer| answer.encode()),
+    }
+}
