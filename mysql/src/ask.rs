@@ -21,7 +21,7 @@ pub struct Unexpected {
 }
 
 impl Unexpected {
-    fn new(answer: String, question: &str) -> Unexpected {
+    pub(crate) fn new(answer: String, question: &str) -> Unexpected {
         Unexpected { answer, question: question.chars().take(QUESTION_CHARS).collect() }
     }
 }
@@ -36,6 +36,20 @@ pub trait RowAnswer: Sized + Send + 'static {
 impl RowAnswer for Row {
     fn read(row: Row) -> Result<Row, String> {
         Ok(row)
+    }
+}
+
+/// Texts and whole numbers, all as text; None: NULL.
+pub type TextRow = Vec<Option<String>>;
+
+impl RowAnswer for TextRow {
+    fn read(row: Row) -> Result<TextRow, String> {
+        let text = |at| match row.as_ref(at) {
+            Some(Value::Int(number)) => Ok(Some(number.to_string())),
+            Some(Value::UInt(number)) => Ok(Some(number.to_string())),
+            _ => value(&row, at),
+        };
+        (0..row.len()).map(text).collect()
     }
 }
 

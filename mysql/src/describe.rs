@@ -10,15 +10,16 @@ use weft_core::tables::TableName;
 
 use super::collation::KnownCollations;
 use super::conn::Conn;
-use super::definition::{Definition, forbids_overlaps};
-use super::foreign::{self, ParentFacts, Reference};
+use super::definition::Reference;
+use super::definition::create_table::{DefinitionDigest, forbids_overlaps};
+use super::definition::logged::{self, LoggedTable};
+use super::foreign::{self, ParentFacts};
 use super::lane::Lane;
-use super::tables::{self, TableRead};
 
 /// What is read of a table.
 #[derive(Debug)]
 struct DescribedTable {
-    table: TableRead,
+    table: LoggedTable,
     /// A key of it is over periods that must not overlap.
     forbids_overlaps: bool,
     references: Vec<(Reference, ParentFacts)>,
@@ -30,18 +31,18 @@ pub(super) struct Described {
     collations: KnownCollations,
     /// Where a thousand customers have a table each, one of them is read. A table with foreign keys is read each time:
     /// they say something of their parents too.
-    alike: Mutex<HashMap<Definition, Arc<DescribedTable>>>,
+    alike: Mutex<HashMap<DefinitionDigest, Arc<DescribedTable>>>,
 }
 
 impl Described {
     /// Definitions that are kept, of which a busy schema makes new ones for ever.
     const KEPT_MAX: usize = 1_000;
 
-    fn of(&self, definition: Definition) -> Option<Arc<DescribedTable>> {
+    fn of(&self, definition: DefinitionDigest) -> Option<Arc<DescribedTable>> {
         self.alike.lock().unwrap_or_else(PoisonError::into_inner).get(&definition).cloned()
     }
 
-    fn keep(&self, definition: Definition, read: &Arc<DescribedTable>) {
+    fn keep(&self, definition: DefinitionDigest, read: &Arc<DescribedTable>) {
         let mut alike = self.alike.lock().unwrap_or_else(PoisonError::into_inner);
         if alike.len() >= Described::KEPT_MAX {
             alike.clear();
@@ -87,17 +88,17 @@ async fn read(
 ) -> Result<TableAnswer, mysql_async::Error> {
     const LOOKS_MAX: usize = 5;
     let name = (table.schema.as_str(), table.table.as_str());
-    let mut definition = Definition::read(conn, &table).await?;
+    let mut definition = DefinitionDigest::read(conn, &table).await?;
     for _ in 0..LOOKS_MAX {
         let Some(before) = definition else { return Ok(TableAnswer::Missing) };
         if let Some(read) = described.of(before) {
             return Ok(TableAnswer::Found(read));
         }
-        let read = tables::read(conn, &described.collations, name.0, &[name.1]).await?;
+        let read = logged::read(conn, &described.collations, name.0, &[name.1]).await?;
         let read = read.into_iter().next().unwrap_or_default();
         let forbids_overlaps = forbids_overlaps(conn, &table, read.key_types()).await?;
-        let references = foreign::read(conn, name).await?;
-        definition = Definition::read(conn, &table).await?;
+        let references = foreign::read(conn, &table).await?;
+        definition = DefinitionDigest::read(conn, &table).await?;
         if definition == Some(before) {
             let read = Arc::new(DescribedTable { table: read, forbids_overlaps, references });
             if read.references.is_empty() {

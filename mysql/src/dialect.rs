@@ -154,7 +154,7 @@ impl Dialect {
     }
 
     /// Whether a column of `information_schema.COLUMNS` is generated, as an expression.
-    pub fn is_generated(self) -> &'static str {
+    pub(super) fn is_generated(self) -> &'static str {
         match self.flavour {
             Flavour::MariaDb => "IS_GENERATED = 'ALWAYS'",
             Flavour::MySql => "GENERATION_EXPRESSION <> ''",

@@ -24,6 +24,5 @@ pub mod servers;
 pub mod source;
 mod source_error;
 mod stream;
-pub mod tables;
 pub mod tls;
 mod wire;

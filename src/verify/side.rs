@@ -10,9 +10,9 @@ use super::session::{CompareSession, SideServer};
 use super::tables::{InformationColumn, InformationTable, Plan};
 use super::{VerifyError, sql};
 use weft_mysql::ask::RowAnswer;
+use weft_mysql::definition::{Aspect, ColumnDefinition, Definitions, Scope};
 use weft_mysql::dialect::Dialect;
 use weft_mysql::names::NAME_CASE;
-use weft_mysql::tables::HAS_ROWS;
 
 pub(super) struct Side {
     /// Full name of the instance.
@@ -34,12 +34,7 @@ impl Side {
     }
 
     async fn query<T: RowAnswer>(&mut self, doing: &str, sql: String) -> Result<Vec<T>, VerifyError> {
-        let side = &self.name;
-        self.session.rows(sql, &[]).await.map_err(|error| VerifyError::Query {
-            side: side.clone(),
-            doing: doing.to_owned(),
-            error,
-        })
+        self.session.rows(sql, &[]).await.map_err(|error| self.failed(doing, error))
     }
 
     async fn ask<T: RowAnswer>(
@@ -48,50 +43,53 @@ impl Side {
         sql: &str,
         params: (&str, &str),
     ) -> Result<Vec<T>, VerifyError> {
-        let side = &self.name;
-        self.session.rows(sql.to_owned(), &[params.0, params.1]).await.map_err(|error| VerifyError::Query {
-            side: side.clone(),
-            doing: doing.to_owned(),
-            error,
-        })
+        self.session
+            .rows(sql.to_owned(), &[params.0, params.1])
+            .await
+            .map_err(|error| self.failed(doing, error))
+    }
+
+    fn failed(&self, doing: &str, error: String) -> VerifyError {
+        VerifyError::Query { side: self.name.clone(), doing: doing.to_owned(), error }
+    }
+
+    async fn definitions(
+        &mut self,
+        doing: &str,
+        scope: Scope<'_>,
+        aspects: &[Aspect],
+    ) -> Result<Definitions, VerifyError> {
+        let mut definitions = Definitions::default();
+        for aspect in aspects {
+            let query = aspect.query(self.dialect, scope);
+            let rows = self.session.rows(query.sql.clone(), &query.values).await;
+            let rows = rows.map_err(|error| self.failed(doing, error))?;
+            definitions.add(&query, rows).map_err(|error| self.failed(doing, error.to_string()))?;
+        }
+        Ok(definitions)
     }
 
     /// The base tables that the filter chooses.
     pub(super) async fn tables(&mut self, filter: &TableFilter) -> Result<BTreeSet<TableName>, VerifyError> {
-        let sql = format!("SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES WHERE {HAS_ROWS}");
-        let rows: Vec<(String, String)> = self.query("listing tables", sql).await?;
-        let names = rows.into_iter().map(|(schema, table)| TableName::new(schema, table));
+        let all = self.definitions("listing tables", Scope::All, &[Aspect::Storage]).await?;
         let setting = self.query("asking how names are compared", NAME_CASE.to_owned()).await?;
         let case = NameCase::of_setting(setting.first().copied().unwrap_or_default());
         let filter = case.filter(filter.clone());
+        let names = all.base_tables().map(|(name, _)| name.clone());
         Ok(names.filter(|name| filter.chooses(&case.name(name.clone()))).collect())
     }
 
-    /// Columns and primary key of the table, without those of a versioned table's period: each instance keeps the past
-    /// of its own rows.
+    /// Columns and primary key of the table.
     pub(super) async fn facts(&mut self, table: &TableName) -> Result<InformationTable, VerifyError> {
-        let name = (table.schema.as_str(), table.table.as_str());
         let doing = format!("describing {table}");
-        type Fields = (String, String, Option<String>, bool);
-        let query = format!(
-            "SELECT COLUMN_NAME, DATA_TYPE, COLLATION_NAME, {} FROM information_schema.COLUMNS \
-             WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND \
-             IFNULL(GENERATION_EXPRESSION, '') NOT IN ('ROW START', 'ROW END') ORDER BY ORDINAL_POSITION",
-            self.dialect.is_generated()
-        );
-        let columns: Vec<Fields> = self.ask(&doing, &query, name).await?;
-        let mut primary_key: Vec<String> = self
-            .ask(
-                &doing,
-                "SELECT COLUMN_NAME FROM information_schema.STATISTICS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND \
-                 INDEX_NAME = 'PRIMARY' ORDER BY SEQ_IN_INDEX",
-                name,
-            )
-            .await?;
-        primary_key.retain(|name| columns.iter().any(|column| column.0 == *name));
-        let columns = columns
-            .into_iter()
-            .map(|(name, data_type, collation, generated)| InformationColumn {
+        let read =
+            self.definitions(&doing, Scope::Table(table), &[Aspect::Columns, Aspect::UniqueKeys]).await?;
+        let table = read.asked_as(table);
+        let primary_key = table.primary_key().map(|column| column.name.clone()).collect();
+        let columns = table
+            .data_columns()
+            .cloned()
+            .map(|ColumnDefinition { name, data_type, collation, generated, .. }| InformationColumn {
                 known_as: name.clone(),
                 name,
                 mask: None,

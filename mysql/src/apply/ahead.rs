@@ -9,7 +9,7 @@ use super::metadata_lock::{QUESTION_STATEMENTS, definition, question};
 use super::{StatementResult, TargetOptions, recover};
 use crate::ask::Ask;
 use crate::conn::Conn;
-use crate::definition::Definition;
+use crate::definition::create_table::DefinitionDigest;
 
 /// A replay of this length is read faster by more than it takes to say how.
 const LONG_BYTES: usize = 64 << 10;
@@ -41,7 +41,7 @@ struct PendingStatement {
 enum ExpectedAnswer {
     Nothing,
     /// These definitions, each to its table's [`question`].
-    Defined(Vec<Definition>),
+    Defined(Vec<DefinitionDigest>),
     /// That it found its row: else another owner has raised the epoch, or the server is read-only by now.
     Owned,
 }
@@ -69,8 +69,8 @@ impl Ahead {
     }
 
     /// Locks tables whose shapes are known, and looks whether they still have them.
-    pub(super) fn expect<'a>(&mut self, shapes: impl Iterator<Item = (&'a TableName, Definition)>) {
-        let (questions, definitions): (Vec<String>, Vec<Definition>) =
+    pub(super) fn expect<'a>(&mut self, shapes: impl Iterator<Item = (&'a TableName, DefinitionDigest)>) {
+        let (questions, definitions): (Vec<String>, Vec<DefinitionDigest>) =
             shapes.map(|(table, definition)| (question(table), definition)).unzip();
         if !questions.is_empty() {
             let (statements, wanted) =

@@ -3,7 +3,7 @@
 use weft_core::tables::TableName;
 
 use super::StatementResult;
-use crate::definition::{Definition, show};
+use crate::definition::create_table::{DefinitionDigest, show};
 
 /// Takes the table's metadata lock, for as long as the transaction goes on.
 pub(super) fn lock(table: &TableName) -> String {
@@ -19,8 +19,8 @@ pub(super) fn question(table: &TableName) -> String {
 }
 
 /// The definition in what the server answered to a table's [`question`]; None: it is no base table.
-pub(super) fn definition(answers: &[StatementResult]) -> Option<Definition> {
+pub(super) fn definition(answers: &[StatementResult]) -> Option<DefinitionDigest> {
     let (_, rows) = answers.get(1)?;
     let text: String = rows.first()?.get_opt(1)?.ok()?;
-    Definition::of(&text)
+    DefinitionDigest::of(&text)
 }

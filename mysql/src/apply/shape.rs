@@ -27,7 +27,7 @@ use super::errors::StepFailure;
 use super::metadata_lock::{QUESTION_STATEMENTS, definition, lock, question};
 use super::sql::KeyColumn;
 use crate::conn::Conn;
-use crate::definition::Definition;
+use crate::definition::create_table::DefinitionDigest;
 pub(super) use known::KnownShapes;
 use opened::Opened;
 
@@ -43,7 +43,7 @@ pub(super) struct Shape {
     pub table: TableVersion,
     /// Collation names, parallel to the columns; None where the column has no characters.
     pub collations: Vec<Option<String>>,
-    definition: Definition,
+    definition: DefinitionDigest,
 }
 
 impl Shape {
@@ -86,7 +86,7 @@ pub(super) struct Shapes {
 #[derive(Debug, Default)]
 struct Assumed {
     opened: Option<Opened>,
-    tables: BTreeMap<TableName, Definition>,
+    tables: BTreeMap<TableName, DefinitionDigest>,
 }
 
 impl Shapes {

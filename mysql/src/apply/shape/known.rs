@@ -10,7 +10,7 @@ use super::opened::Opened;
 use super::{Shape, read};
 use crate::collation::KnownCollations;
 use crate::conn::Conn;
-use crate::definition::Definition;
+use crate::definition::create_table::DefinitionDigest;
 
 /// Shapes by table, shared by all sessions of a target. Their definitions make a stale one harmless.
 #[derive(Debug, Default)]
@@ -32,18 +32,18 @@ impl KnownShapes {
     pub(super) async fn of(
         &self,
         conn: &mut Conn,
-        tables: &[(&TableName, Definition)],
+        tables: &[(&TableName, DefinitionDigest)],
     ) -> Result<Vec<Arc<Shape>>, mysql_async::Error> {
         let mut known = self.shapes.lock().await;
-        let is_known = |(table, definition): &(&TableName, Definition)| {
+        let is_known = |(table, definition): &(&TableName, DefinitionDigest)| {
             known.get(*table).is_some_and(|known| known.shape.definition == *definition)
         };
-        let new: Vec<(&TableName, Definition)> =
+        let new: Vec<(&TableName, DefinitionDigest)> =
             tables.iter().copied().filter(|one| !is_known(one)).collect();
         if !new.is_empty() {
-            let mut alike: HashMap<Definition, Arc<Shape>> =
+            let mut alike: HashMap<DefinitionDigest, Arc<Shape>> =
                 known.values().map(|known| (known.shape.definition, Arc::clone(&known.shape))).collect();
-            let unread: HashMap<Definition, &TableName> = new
+            let unread: HashMap<DefinitionDigest, &TableName> = new
                 .iter()
                 .filter(|(_, definition)| !alike.contains_key(definition))
                 .map(|(table, definition)| (*definition, *table))

@@ -1,4 +1,4 @@
-//! Reads the shapes of tables, many at once.
+//! Shapes of tables from their definitions, many at once.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -9,31 +9,31 @@ use weft_core::tables::TableName;
 use super::Shape;
 use crate::collation::KnownCollations;
 use crate::conn::Conn;
-use crate::definition::Definition;
-use crate::tables::{self, TableRead};
+use crate::definition::create_table::DefinitionDigest;
+use crate::definition::logged::{self, LoggedTable};
 
 /// The shapes of locked tables, in any order, each found by its definition.
 pub(super) async fn read(
     conn: &mut Conn,
     collations: &KnownCollations,
-    tables: &HashMap<Definition, &TableName>,
+    tables: &HashMap<DefinitionDigest, &TableName>,
 ) -> Result<Vec<Shape>, mysql_async::Error> {
-    let mut schemas: BTreeMap<&str, Vec<(&TableName, Definition)>> = BTreeMap::new();
+    let mut schemas: BTreeMap<&str, Vec<(&TableName, DefinitionDigest)>> = BTreeMap::new();
     for (definition, table) in tables {
         schemas.entry(&table.schema).or_default().push((table, *definition));
     }
     let mut shapes = Vec::with_capacity(tables.len());
     for (schema, tables) in schemas {
         let names: Vec<&str> = tables.iter().map(|(table, _)| table.table.as_str()).collect();
-        let read = tables::read(conn, collations, schema, &names).await?;
+        let read = logged::read(conn, collations, schema, &names).await?;
         let shape =
-            |((table, definition), read): ((&TableName, Definition), _)| shape(table, definition, read);
+            |((table, definition), read): ((&TableName, DefinitionDigest), _)| shape(table, definition, read);
         shapes.extend(tables.into_iter().zip(read).map(shape));
     }
     Ok(shapes)
 }
 
-fn shape(table: &TableName, definition: Definition, read: TableRead) -> Shape {
+fn shape(table: &TableName, definition: DefinitionDigest, read: LoggedTable) -> Shape {
     let table = TableVersion {
         name: table.clone(),
         columns: read.columns.into_iter().map(column).collect(),

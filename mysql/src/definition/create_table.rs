@@ -5,16 +5,16 @@ use mysql_async::{Error, Row};
 use weft_core::tables::TableName;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::ask::Ask;
-use super::conn::Conn;
+use crate::ask::Ask;
+use crate::conn::Conn;
 
 /// Digest of a base table's definition, but for its name and the counter that every insert moves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct Definition(u128);
+pub(crate) struct DefinitionDigest(u128);
 
-impl Definition {
+impl DefinitionDigest {
     /// Of what `SHOW CREATE TABLE` answers; None: it is no base table.
-    pub(super) fn of(create: &str) -> Option<Definition> {
+    pub(crate) fn of(create: &str) -> Option<DefinitionDigest> {
         const COUNTER: &str = " AUTO_INCREMENT=";
         if !create.starts_with("CREATE TABLE") {
             return None;
@@ -31,15 +31,15 @@ impl Definition {
             }
             None => xxh3_128(rest.as_bytes()),
         };
-        Some(Definition(digest))
+        Some(DefinitionDigest(digest))
     }
 
     /// Asks for the table's definition; None: there is no such table, or none that the account may see.
     ///
     /// # Errors
     /// The server does not answer.
-    pub(super) async fn read(conn: &mut Conn, table: &TableName) -> Result<Option<Definition>, Error> {
-        Ok(text(conn, table).await?.and_then(|create| Definition::of(&create)))
+    pub(crate) async fn read(conn: &mut Conn, table: &TableName) -> Result<Option<DefinitionDigest>, Error> {
+        Ok(text(conn, table).await?.and_then(|create| DefinitionDigest::of(&create)))
     }
 }
 
@@ -79,7 +79,7 @@ fn has_key_over_periods(create: &str) -> bool {
 }
 
 /// The question for a table's definition, which is the second column of the answer.
-pub(super) fn show(table: &TableName) -> String {
+pub(crate) fn show(table: &TableName) -> String {
     format!("SHOW CREATE TABLE {}", table.quoted())
 }
 
@@ -99,7 +99,7 @@ mod tests {
     #[test]
     fn names_and_the_counter_of_inserts_are_left_out_and_everything_else_is_not() {
         let of = |table: &str, counter: &str, column: &str| {
-            Definition::of(&format!(
+            DefinitionDigest::of(&format!(
                 "CREATE TABLE `{table}` (\n  `{column}` int COMMENT ' AUTO_INCREMENT=7'\n) ENGINE=InnoDB{counter} DEFAULT CHARSET=latin1"
             ))
         };
@@ -108,6 +108,6 @@ mod tests {
         assert_eq!(of("t", " AUTO_INCREMENT=4000", "a"), one);
         assert_eq!(of("other", "", "a"), one);
         assert_ne!(of("t", "", "b"), one);
-        assert_eq!(Definition::of("CREATE ALGORITHM=UNDEFINED VIEW `v` AS select 1"), None);
+        assert_eq!(DefinitionDigest::of("CREATE ALGORITHM=UNDEFINED VIEW `v` AS select 1"), None);
     }
 }

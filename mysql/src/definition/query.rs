@@ -1,0 +1,116 @@
+//! What `information_schema` is asked.
+//!
+//! Each query is one `SELECT` of texts and numbers, which is all that a node runs for another. None has a join, for
+//! which MariaDB would open every table.
+
+use weft_core::tables::{INTERNAL_SCHEMAS, TableName};
+
+use crate::dialect::Dialect;
+
+/// Which tables are asked for.
+#[derive(Debug, Clone, Copy)]
+pub enum Scope<'a> {
+    /// All but those of the server's and Weft's own schemas.
+    All,
+    /// At least one. Better many at once, as MariaDB lists all tables of the schema for each query.
+    Tables {
+        schema: &'a str,
+        names: &'a [&'a str],
+    },
+    Table(&'a TableName),
+}
+
+/// What is asked of them: the field of that name in [`TableDefinition`](super::TableDefinition).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Aspect {
+    Storage,
+    Columns,
+    UniqueKeys,
+    References,
+    ReferenceRules,
+    Triggers,
+}
+
+/// A query whose rows begin with the schema and the name of a table.
+#[derive(Debug)]
+pub struct DefinitionQuery<'a> {
+    pub(super) aspect: Aspect,
+    pub sql: String,
+    /// Of its question marks.
+    pub values: Vec<&'a str>,
+}
+
+impl Aspect {
+    pub fn query(self, dialect: Dialect, scope: Scope<'_>) -> DefinitionQuery<'_> {
+        let (schema, table) = match self {
+            Aspect::ReferenceRules => ("CONSTRAINT_SCHEMA", "TABLE_NAME"),
+            Aspect::Triggers => ("EVENT_OBJECT_SCHEMA", "EVENT_OBJECT_TABLE"),
+            _ => ("TABLE_SCHEMA", "TABLE_NAME"),
+        };
+        let (chosen, values) = scope.condition(schema, table);
+        let generated = dialect.is_generated();
+        let rest = match self {
+            Aspect::Storage => format!(
+                "ENGINE, TABLE_TYPE = 'SYSTEM VERSIONED' FROM information_schema.TABLES \
+                 WHERE {chosen} AND TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED')"
+            ),
+            Aspect::Columns => format!(
+                "COLUMN_NAME, COLUMN_TYPE, DATA_TYPE, COLLATION_NAME, COLUMN_DEFAULT, IS_NULLABLE = 'YES', EXTRA, \
+                 {generated}, GENERATION_EXPRESSION <=> 'ROW START', GENERATION_EXPRESSION <=> 'ROW END' \
+                 FROM information_schema.COLUMNS WHERE {chosen} ORDER BY ORDINAL_POSITION"
+            ),
+            Aspect::UniqueKeys => format!(
+                "INDEX_NAME, INDEX_TYPE = 'HASH', COLUMN_NAME, SUB_PART IS NOT NULL \
+                 FROM information_schema.STATISTICS WHERE {chosen} AND NON_UNIQUE = 0 \
+                 ORDER BY INDEX_NAME, SEQ_IN_INDEX"
+            ),
+            Aspect::References => format!(
+                "CONSTRAINT_NAME, REFERENCED_TABLE_SCHEMA, REFERENCED_TABLE_NAME, COLUMN_NAME, REFERENCED_COLUMN_NAME \
+                 FROM information_schema.KEY_COLUMN_USAGE WHERE {chosen} AND REFERENCED_TABLE_NAME IS NOT NULL \
+                 ORDER BY CONSTRAINT_NAME, ORDINAL_POSITION"
+            ),
+            Aspect::ReferenceRules => format!(
+                "CONSTRAINT_NAME, UPDATE_RULE, DELETE_RULE FROM information_schema.REFERENTIAL_CONSTRAINTS \
+                 WHERE {chosen}"
+            ),
+            Aspect::Triggers => format!("TRIGGER_NAME FROM information_schema.TRIGGERS WHERE {chosen}"),
+        };
+        DefinitionQuery { aspect: self, sql: format!("SELECT {schema}, {table}, {rest}"), values }
+    }
+}
+
+impl<'a> Scope<'a> {
+    /// The condition on these two columns, and the values of its question marks.
+    fn condition(self, schema_column: &str, table_column: &str) -> (String, Vec<&'a str>) {
+        match self {
+            Scope::All => {
+                // MariaDB would take a user's schema `Sys` for its own.
+                let internal = INTERNAL_SCHEMAS.join("', '");
+                (format!("CAST({schema_column} AS BINARY) NOT IN ('{internal}')"), Vec::new())
+            }
+            Scope::Tables { schema, names } => {
+                let marks = vec!["?"; names.len()].join(", ");
+                (format!("{schema_column} = ? AND {table_column} IN ({marks})"), [&[schema], names].concat())
+            }
+            Scope::Table(TableName { schema, table }) => {
+                (format!("{schema_column} = ? AND {table_column} = ?"), vec![schema.as_str(), table.as_str()])
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_go_as_values_of_a_query_that_another_node_runs() {
+        let table = TableName::new("shop", "a'?");
+        let several = Scope::Tables { schema: "shop", names: &["a'?", "b"] };
+        for (scope, values) in [(Scope::All, 0), (Scope::Table(&table), 2), (several, 3)] {
+            let query = Aspect::Columns.query(Dialect::from("8.0.33"), scope);
+            assert!(query.sql.starts_with("SELECT "), "{query:?}");
+            assert_eq!((query.sql.matches('?').count(), query.values.len()), (values, values));
+        }
+    }
+}
