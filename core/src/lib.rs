@@ -8,7 +8,7 @@
 //!
 //! | rooms | what |
 //! |---|---|
-//! | `time`, `instance`, `scn`, `version`, `moment`, `flavour`, `tables`, `charset`, `cursor`, `gtid` | words that all others use |
+//! | `time`, `instance`, `scn`, `version`, `moment`, `flavour`, `tables`, `charset`, `cursor`, `gtid`, `lines` | words that all others use |
 //! | `catalog`, `key_hash`, `transaction`, `stop` | tables, and what changed them |
 //! | `binlog`, `schema_history` | what servers write, read and written |
 //! | `key`, `mark`, `ledger`, `stamp` | which row a change is of, and which of two is the later |
@@ -32,6 +32,7 @@ pub mod instance;
 pub mod key;
 pub mod key_hash;
 pub mod ledger;
+pub mod lines;
 pub mod link;
 pub mod mark;
 pub mod moment;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use reqwest::RequestBuilder;
+use weft_core::lines::Lines;
 
 use super::args::ApplyArgs;
 use super::client::AdminClient;
@@ -10,7 +11,6 @@ use super::out;
 use crate::admin::Applied;
 use crate::config::Deployment;
 use crate::error::Failure;
-use crate::lines::Lines;
 
 /// Nodes go over to the new configuration before they answer.
 const APPLY_MAX: Duration = Duration::from_secs(60);

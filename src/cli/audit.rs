@@ -1,12 +1,13 @@
 //! `weft audit`.
 
+use weft_core::lines::Lines;
+
 use super::args::AuditArgs;
 use super::client::AdminClient;
 use super::out;
 use super::text::utc;
 use crate::admin::AuditEntry;
 use crate::error::Failure;
-use crate::lines::Lines;
 
 pub async fn run(args: &AuditArgs) -> Result<u8, Failure> {
     let client = AdminClient::new(&args.admin)?;

@@ -4,6 +4,8 @@ use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 
+use weft_core::lines::Lines;
+
 use super::apply::change;
 use super::args::{
     ChannelArgs, ChannelVerbArgs, DirectionArgs, LookArgs, PutChannelArgs, RemoveChannelArgs, RewindArgs,
@@ -13,7 +15,6 @@ use super::client::AdminClient;
 use super::{check_name, out, status};
 use crate::admin::{ChannelVerb, ChannelView, CommandBody, Commanded};
 use crate::error::Failure;
-use crate::lines::Lines;
 
 /// A command may go from node to node, and a slow database takes its time to record it.
 const COMMAND_MAX: Duration = Duration::from_secs(30);

@@ -1,11 +1,12 @@
 //! `weft check`.
 
+use weft_core::lines::Lines;
+
 use super::args::CheckArgs;
 use super::out;
 use crate::check::{self, Finding, Level};
 use crate::config::Deployment;
 use crate::error::Failure;
-use crate::lines::Lines;
 use crate::words::counted;
 
 pub async fn run(args: &CheckArgs) -> Result<u8, Failure> {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use tokio::time::sleep;
+use weft_core::lines::Lines;
 
 use super::args::{LookArgs, StartVerifyArgs, VerifyVerbArgs};
 use super::client::AdminClient;
@@ -11,7 +12,6 @@ use super::out;
 use super::text::{none, utc};
 use crate::admin::verify::{DifferentKey, Run, RunState, RunTable, TableState};
 use crate::error::Failure;
-use crate::lines::Lines;
 use crate::verify::Verdict;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use weft_core::lines::Lines;
+
 use super::args::{ConflictsArgs, ConflictsVerbArgs, ListConflictsArgs};
 use super::client::AdminClient;
 use super::text::{none, utc};
 use super::{check_instance, out};
 use crate::admin::conflicts::{Conflict, ConflictList, ConflictQuery, ConflictSide};
 use crate::error::Failure;
-use crate::lines::Lines;
 
 /// A question may go from node to node, and rows may be long.
 const ANSWER_MAX: Duration = Duration::from_secs(30);

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use weft_core::lines::Lines;
+
 use super::args::DrainArgs;
 use super::client::AdminClient;
 use super::out;
 use crate::admin::NodeVerb;
 use crate::error::Failure;
-use crate::lines::Lines;
 
 /// A command may go from site to site, and waits there for a leader.
 const COMMAND_MAX: Duration = Duration::from_secs(30);

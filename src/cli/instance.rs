@@ -1,5 +1,7 @@
 //! `weft instance`.
 
+use weft_core::lines::Lines;
+
 use super::apply::change;
 use super::args::{InstanceArgs, InstanceVerbArgs, LookArgs, SchemaArgs, SwitchArgs};
 use super::client::AdminClient;
@@ -8,7 +10,6 @@ use super::{check_instance, out, status};
 use crate::admin::instances::{ColumnView, InstancePlace, InstanceView, SchemaView, SwitchBody, TableView};
 use crate::config::edit::check_place;
 use crate::error::Failure;
-use crate::lines::Lines;
 
 pub async fn run(args: &InstanceArgs) -> Result<u8, Failure> {
     match &args.verb {

@@ -1,11 +1,12 @@
 //! `weft log`.
 
+use weft_core::lines::Lines;
+
 use super::args::LogArgs;
 use super::client::AdminClient;
 use super::out;
 use crate::admin::LogLevel;
 use crate::error::Failure;
-use crate::lines::Lines;
 
 pub async fn run(args: &LogArgs) -> Result<u8, Failure> {
     let client = AdminClient::new(&args.admin)?;

@@ -1,17 +1,16 @@
 //! `weft man`: a page for each command, made of what its `--help` says.
 
-use std::fs;
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 
 use clap::{Command, CommandFactory};
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, roman};
+use weft_core::lines::Lines;
 
 use super::args::{Args, ManArgs};
 use super::out;
 use crate::error::Failure;
-use crate::lines::Lines;
 
 pub fn run(args: &ManArgs) -> Result<u8, Failure> {
     let count = write_all(&args.dir).map_err(|error| {

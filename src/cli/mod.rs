@@ -27,10 +27,10 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use clap::error::ErrorKind;
+use weft_demo::DemoOptions;
 
 use crate::admin::NodeVerb;
 use crate::config::{Deployment, Instance};
-use crate::demo::{self, DemoOptions};
 use crate::error::Failure;
 use crate::uninstall;
 use crate::verify::pairs::primary_of;
@@ -89,7 +89,7 @@ fn run(command: Command) -> Result<u8, Failure> {
             }
             Command::Demo(args) => {
                 let options = DemoOptions { write_for: args.duration, directory: args.dir };
-                let identical = demo::run(&options).await;
+                let identical = weft_demo::run(&options).await;
                 identical.map(|same| u8::from(!same)).map_err(|error| Failure::Failed(error.to_string()))
             }
         }

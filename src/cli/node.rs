@@ -1,6 +1,7 @@
 //! `weft node`: runs one, or does something with those that run.
 
 use weft_actors::status::StatusReport;
+use weft_core::lines::Lines;
 
 use super::apply::change;
 use super::args::{LookArgs, NodeArgs, NodeVerbArgs, RunNodeArgs};
@@ -8,7 +9,6 @@ use super::client::AdminClient;
 use super::{check_name, out, status};
 use crate::config::Deployment;
 use crate::error::Failure;
-use crate::lines::Lines;
 use crate::node;
 
 pub async fn run(args: &NodeArgs) -> Result<u8, Failure> {

@@ -4,9 +4,9 @@ use std::fmt::Display;
 use std::io::{ErrorKind, Write};
 
 use serde::Serialize;
+use weft_core::lines::Lines;
 
 use crate::error::Failure;
-use crate::lines::Lines;
 
 /// Shows lines to people.
 pub fn print(lines: &Lines) -> Result<(), Failure> {

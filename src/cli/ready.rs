@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
+use weft_core::lines::Lines;
 
 use super::args::ReadyArgs;
 use super::client::AdminClient;
 use super::out;
 use crate::admin::Ready;
 use crate::error::Failure;
-use crate::lines::Lines;
 
 /// The node is asked so often while it is waited for.
 const ASK_EVERY: Duration = Duration::from_millis(250);

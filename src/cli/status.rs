@@ -1,6 +1,7 @@
 //! `weft status`.
 
 use weft_actors::status::{ChannelStatus, NodeStatus, SourceStatus, StatusReport};
+use weft_core::lines::Lines;
 
 use super::args::StatusArgs;
 use super::client::AdminClient;
@@ -8,7 +9,6 @@ use super::out;
 use super::text::{bytes, lag, none};
 use crate::admin::Problem;
 use crate::error::Failure;
-use crate::lines::Lines;
 
 pub async fn run(args: &StatusArgs) -> Result<u8, Failure> {
     let client = AdminClient::new(&args.admin)?;

@@ -1,11 +1,11 @@
 //! `weft verify`: which tables of which instances are compared from here.
 
+use weft_core::lines::Lines;
 use weft_core::verify::settle::Patience;
 
 use crate::admin::Compared;
 use crate::config::Deployment;
 use crate::error::Failure;
-use crate::lines::Lines;
 use crate::verify::report::{ChannelReport, Report};
 use crate::verify::{self, pairs};
 

@@ -1,10 +1,10 @@
 //! What `weft uninstall` prints: where native replication can go on from.
 
+use weft_core::lines::Lines;
 use weft_core::mark::runs::AppliedSet;
 use weft_core::mark::{Mark, ScnRange};
 use weft_core::scn::Scn;
 
-use crate::lines::Lines;
 use weft_mysql::dialect::Dialect;
 
 /// An instance that Weft leaves.

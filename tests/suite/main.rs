@@ -5,6 +5,7 @@ mod admin;
 mod alerts;
 mod cli;
 mod config;
+mod demo;
 mod deploy;
 mod guide;
 mod operations;

@@ -20,7 +20,7 @@ fn rows_of_a_server_are_read_in_one_place_which_does_not_panic() {
         ["Queryable", "FromRow", "from_row(", "from_value(", "row.get(", "row.take("];
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut found = Vec::new();
-    for folder in ["mysql/src", "src/check", "src/verify", "src/demo", "src/node"] {
+    for folder in ["mysql/src", "src/check", "src/verify", "demo/src", "src/node"] {
         sources(&root.join(folder), &mut found);
     }
     found.retain(|file| !file.ends_with("mysql/src/ask.rs"));

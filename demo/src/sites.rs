@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use weft_actors::status::{ChannelStatus, SourceStatus, StatusReport};
 
 use super::error::DemoError;
-use super::servers::{log_end, log_file};
+use super::logs::{log_end, log_file};
 use crate::process::Process;
 
 /// The sites; each has one instance `main` and one node `SITE-1`.
@@ -173,24 +173,4 @@ pub fn source_of(report: &StatusReport, site: usize) -> Option<&SourceStatus> {
 /// A direction of the channel, in the report of the target's node.
 pub fn channel_of(report: &StatusReport, (from, to): (usize, usize)) -> Option<&ChannelStatus> {
     report.channels.iter().find(|channel| channel.from == instance(from) && channel.to == instance(to))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::config::Deployment;
-
-    #[test]
-    fn the_configuration_is_one_that_nodes_take() {
-        let ports = [1, 2].map(|site| SitePorts { server: 100 + site, peer: 200 + site, admin: 300 + site });
-        let directory = tempfile::tempdir().expect("a temporary directory");
-        let path = write_config(directory.path(), &ports).expect("it is ours to write to");
-        let deployment = Deployment::load(&path).expect("it is valid");
-        for site in SITES {
-            assert!(deployment.node(&format!("{site}-1")).is_ok());
-        }
-        for site in 0..2 {
-            assert!(deployment.instances.contains_key(&instance(site)));
-        }
-    }
 }

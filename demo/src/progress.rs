@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use weft_actors::status::ChannelStatus;
+use weft_core::lines::plain;
 
-use super::report::grouped;
-use super::sites::{DIRECTIONS, SITES};
-use super::writer::WrittenCounts;
-use crate::lines::plain;
+use crate::report::grouped;
+use crate::sites::{DIRECTIONS, SITES};
+use crate::writer::WrittenCounts;
 
 /// Where progress goes. Dropping it removes what is live.
 pub enum DemoProgress {

@@ -1,7 +1,6 @@
 //! The demo's MariaDB servers: plain processes on free loopback ports, each on its own data
 //! directory.
 
-use std::fs::{self, File};
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -10,6 +9,7 @@ use std::time::{Duration, Instant};
 use mysql_async::{Conn, OptsBuilder};
 
 use super::error::DemoError;
+use super::logs::{last_lines, log_end};
 use super::sites::SITES;
 use crate::process::{self, Process};
 
@@ -177,22 +177,6 @@ pub async fn connect(site: &'static str, port: u16, doing: &'static str) -> Resu
     Conn::new(options).await.map_err(|cause| DemoError::Query { site, doing, cause })
 }
 
-/// The end of a log, in one line.
-pub fn log_end(path: &Path) -> String {
-    fs::read(path).map_or_else(|error| format!("(no log: {error})"), |bytes| last_lines(&bytes, 5))
-}
-
-fn last_lines(text: &[u8], count: usize) -> String {
-    let text = String::from_utf8_lossy(text);
-    let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
-    lines[lines.len().saturating_sub(count)..].join(" / ")
-}
-
-/// A log file for a child's output.
-pub fn log_file(path: &Path) -> Result<File, DemoError> {
-    File::create(path).map_err(|cause| DemoError::Files { path: path.to_owned(), cause })
-}
-
 fn data_directory(directory: &Path, site: &str) -> PathBuf {
     directory.join(site).join("db")
 }
@@ -220,10 +204,5 @@ mod tests {
     fn a_missing_server_is_told_with_the_package_that_has_it() {
         let error = find("mariadbd-that-nobody-has").expect_err("there is no such program");
         assert!(error.to_string().contains("apt-get install mariadb-server"), "{error}");
-    }
-
-    #[test]
-    fn the_end_of_a_log_is_one_line() {
-        assert_eq!(last_lines(b"a\nb\n\nc\n", 2), "b / c");
     }
 }

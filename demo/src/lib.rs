@@ -2,12 +2,13 @@
 //! end the question whether they are identical.
 //!
 //! Nothing in it is special: servers and nodes are ordinary processes, the nodes and the comparison
-//! are this same program's `weft node` and `weft verify`, and what is measured is measured from
+//! are the calling program's `weft node` and `weft verify`, and what is measured is measured from
 //! outside, as an application would see it.
 //!
 //! | part | does |
 //! |---|---|
 //! | [`servers`], [`sites`] | starts and stops what runs |
+//! | [`process`], [`logs`] | child processes, and what they write |
 //! | [`plan`], [`writer`] | what is written, and writing it |
 //! | [`probe`] | measures lag |
 //! | [`settle`], [`compare`] | waits for the end and compares |
@@ -16,14 +17,16 @@
 mod compare;
 mod directory;
 mod error;
+mod logs;
 mod plan;
 mod probe;
+pub mod process;
 mod progress;
 mod report;
 mod run;
 mod servers;
 mod settle;
-mod sites;
+pub mod sites;
 mod writer;
 
 use std::path::PathBuf;
