@@ -2,6 +2,8 @@
 
 mod deciders;
 mod relay;
+mod start;
+mod transition;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

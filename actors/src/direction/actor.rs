@@ -1,5 +1,8 @@
 //! The direction actor: its life and its state.
 
+mod commands;
+mod statement;
+
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -7,12 +7,10 @@
 
 pub mod actor;
 pub mod args;
-mod commands;
 pub mod lag;
 pub mod message;
 pub mod recovery;
 pub mod run;
-mod statement;
 
 #[cfg(test)]
 mod stands;

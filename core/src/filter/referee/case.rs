@@ -1,5 +1,7 @@
 //! The open conflicts of one key, and what follows from them.
 
+mod line;
+
 use std::collections::BTreeMap;
 
 use super::Row;

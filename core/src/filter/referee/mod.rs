@@ -14,14 +14,13 @@
 //! | file | what |
 //! |---|---|
 //! | `case` | the open conflicts of one key, and what follows from them |
-//! | `line` | which change is a successor of which |
+//! | `case::line` | which change is a successor of which |
 //! | `replay` | an operator wants the other row |
 //! | `rule` | the rules that need nothing but both rows and their versions |
 //! | `column` | how two values of a user's column compare |
 
 pub mod case;
 mod column;
-mod line;
 mod replay;
 mod rule;
 mod why;

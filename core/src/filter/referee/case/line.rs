@@ -5,8 +5,9 @@
 //! row came with, known by the row itself: no record has to learn which version the verdict got, so a
 //! crash behind its commit loses nothing.
 
-use super::case::{Case, Entry, Ruling};
-use super::{Row, rule::Claim};
+use super::{Case, Entry, Ruling};
+use crate::filter::referee::Row;
+use crate::filter::referee::rule::Claim;
 use crate::version::Version;
 
 impl Case {

@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 use weft_core::channel::rings::rings;
 use weft_core::tables::TableFilter;
 
-use super::channel::Channel;
-use super::deployment::Deployment;
-use super::error::ConfigProblem;
-use super::overlap::{common, may_share, without};
-use super::sharing::Sharing;
+use super::Deployment;
+use crate::config::channel::Channel;
+use crate::config::error::ConfigProblem;
+use crate::config::overlap::{common, may_share, without};
+use crate::config::sharing::Sharing;
 
 /// What becomes of tables in a channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,13 +6,12 @@ use std::sync::Arc;
 use ractor::{ActorRef, RpcReplyPort};
 use weft_core::channel::statement::Direction;
 use weft_core::scn::Scn;
-use weft_core::stop::Stop;
-use weft_core::stop::StopKind;
+use weft_core::stop::{Stop, StopKind};
 use weft_core::transaction::{Body, Ddl};
 
-use super::actor::{DirectionState, Life};
-use super::args::DirectionArgs;
-use super::message::DirectionMessage;
+use super::{DirectionState, Life};
+use crate::direction::args::DirectionArgs;
+use crate::direction::message::DirectionMessage;
 
 impl DirectionState {
     /// Looks into the statement that the scheduler stands at, if everything before it is applied.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::deployment::Deployment;
+use super::Deployment;
 
 impl Deployment {
     /// A key by which `new` changes what this node began with, where `self` is what runs and `file` the node's own:

@@ -5,9 +5,9 @@ use weft_core::delivery::Consistency;
 use weft_core::scn::Scn;
 use weft_core::stop::StopKind;
 
-use super::actor::{DirectionState, Life};
-use super::message::{Command, DirectionMessage};
+use super::{DirectionState, Life};
 use crate::caught::caught;
+use crate::direction::message::{Command, DirectionMessage};
 use crate::ports::TargetError;
 
 impl DirectionState {
