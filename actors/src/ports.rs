@@ -217,7 +217,7 @@ pub trait EventBuffer: Send + Sync {
     /// The digest of the whole history up to this transaction (inclusive), or up to where the buffer
     /// begins; None if that is no end of a transaction which is held.
     fn digest(&self, at: Scn) -> Option<HistoryDigest>;
-    /// Lets go of everything, the catalog included. Readers are told that what they want is gone.
+    /// Discards everything, the catalog included. Readers are told that what they want is gone.
     fn clear(&self) -> Result<(), BufferError>;
     /// Goes on behind `at`, as if everything up to there, with this digest, had been held and dropped. Only
     /// while the buffer is empty.
@@ -269,7 +269,7 @@ pub enum BufferError {
 
 /// A target instance, for one direction of one channel.
 pub trait Target: Send + Sync {
-    /// Takes the channel over: shuts out the old owner, raises the epoch in every mark row (creating
+    /// Takes the direction over: shuts out the old owner, raises the epoch in every mark row (creating
     /// the rows where there are none, with `start` as watermark), and only then reads them.
     fn recover(&self, shards: u16, start: Option<Scn>) -> BoxFuture<'_, Result<Recovered, TargetError>>;
     /// Opens the session of a shard, under the epoch that `recover` gave.
@@ -285,13 +285,13 @@ pub trait Target: Send + Sync {
     /// # Errors
     /// Those of `rewind`.
     fn may_rewind(&self, to: Scn) -> BoxFuture<'_, Result<(), TargetError>>;
-    /// Takes the channel over, and has its marks say that nothing behind `to` is applied, so that the next recovery
+    /// Takes the direction over, and has its marks say that nothing behind `to` is applied, so that the next recovery
     /// begins there. How far it had been is on record: see [`Recovered::renews_to`].
     ///
     /// # Errors
     /// `Refused` also where nothing behind `to` was ever applied.
     fn rewind(&self, to: Scn) -> BoxFuture<'_, Result<(), TargetError>>;
-    /// Whether another owner took the channel over after our last recovery, and its sessions are alive
+    /// Whether another owner took the direction over after our last recovery, and its sessions are alive
     /// at the target.
     fn owned_by_other(&self) -> BoxFuture<'_, Result<bool, TargetError>>;
 }
@@ -304,12 +304,12 @@ pub struct Recovered {
     pub before: Epoch,
     /// Of the server that answered.
     pub server_id: u32,
-    /// The marks of the channel's shards; empty bodies on a first start. None: no mark rows are
+    /// The marks of the direction's shards; empty bodies on a first start. None: no mark rows are
     /// there and no `start` was given.
     pub marks: Option<Vec<(u16, Mark)>>,
     /// Changes that an operator skipped and that may still be above the watermark.
     pub skipped: Vec<Scn>,
-    /// An operator had the channel begin again, and the target had everything up to here before.
+    /// An operator had the direction begin again, and the target had everything up to here before.
     pub renews_to: Option<Scn>,
     /// Where the target's binlog was after the epoch was raised.
     pub position: LogPosition,
@@ -443,7 +443,7 @@ pub struct StoreError {
     pub cause: String,
 }
 
-/// How far each inbound channel came, kept beside the marks: skipped and foreign transactions move
+/// How far each inbound direction came, kept beside the marks: skipped and foreign transactions move
 /// the watermark too, but only here.
 pub trait WatermarkStore: Send + Sync {
     /// The watermark stored last for this direction, with the mark's watermark at that time.

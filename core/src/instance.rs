@@ -42,7 +42,7 @@ pub struct SameServerId {
 ///
 /// # Errors
 /// [`SameServerId`] if they are known and equal.
-pub fn tell_apart(from: (&str, u32), to: (&str, u32)) -> Result<(), SameServerId> {
+pub fn require_distinct_ids(from: (&str, u32), to: (&str, u32)) -> Result<(), SameServerId> {
     if from.1 == 0 || from.1 != to.1 {
         return Ok(());
     }
@@ -61,9 +61,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn servers_with_one_id_are_not_told_apart_and_unknown_ids_are_no_proof() {
-        let verdict =
-            |from, to| tell_apart(("sh.main", from), ("bj.main", to)).map_err(|same| same.to_string());
+    fn servers_with_one_id_are_not_distinguished_and_unknown_ids_are_no_proof() {
+        let verdict = |from, to| {
+            require_distinct_ids(("sh.main", from), ("bj.main", to)).map_err(|same| same.to_string())
+        };
         assert_eq!(
             [verdict(1, 2), verdict(0, 0), verdict(0, 1), verdict(1, 0)],
             [Ok(()), Ok(()), Ok(()), Ok(())]

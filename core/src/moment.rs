@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn scns_and_times_are_told_apart_and_come_back() {
+    fn scns_and_times_are_distinguished_and_come_back() {
         let scn = Moment::Scn(Scn::of_transaction(1, 2, 1234));
         assert_eq!("1-2-1234".parse(), Ok(scn));
         let time = Moment::Time(Micros::from_secs(1_797_511_507));

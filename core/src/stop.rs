@@ -33,7 +33,7 @@ impl Stop {
 pub enum StopKind {
     /// The change does not fit the target (constraint, missing table or column, type).
     DoesNotFit,
-    /// Another owner holds the channel.
+    /// Another owner holds the direction.
     Fenced,
     /// The connection was lost: recover.
     ConnectionLost,

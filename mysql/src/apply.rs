@@ -2,8 +2,8 @@
 //!
 //! | file | what |
 //! |---|---|
-//! | `recover` | takes the channel over: shuts the old owner out, raises the epoch, reads the marks |
-//! | `rewind` | has the marks say that the channel was not as far yet |
+//! | `recover` | takes the direction over: shuts the old owner out, raises the epoch, reads the marks |
+//! | `rewind` | has the marks say that the direction was not as far yet |
 //! | `lock` | the locks by which an owner's sessions are known at the server |
 //! | `session` | a shard's session: one step, one answer |
 //! | `ahead` | saves round trips |
@@ -62,7 +62,7 @@ use errors::{StepFailure, classify};
 use history::TargetHistory;
 use shape::{KnownShapes, Shapes};
 
-/// What a target must know of its channel.
+/// What a target must know of its direction.
 #[derive(Debug, Clone)]
 pub struct TargetOptions {
     pub endpoint: Endpoint,

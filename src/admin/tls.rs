@@ -44,8 +44,8 @@ impl AdminTls {
         Ok(AdminTls { watched: Arc::new(watched), by_certificate })
     }
 
-    /// For a server that shows what the files hold at each connection. No session is resumed, as that would pass
-    /// over certificates that expired or lost their authority meanwhile.
+    /// For a server that shows what the files hold at each connection. No session is resumed, as that would accept
+    /// certificates that expired or lost their authority meanwhile.
     pub(super) fn server(&self) -> ServerConfig {
         let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()

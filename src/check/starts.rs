@@ -32,7 +32,7 @@ pub(super) async fn look(
 ) -> Result<Option<Finding>, ConfigError> {
     let Some(start) = channel.start_at(&instance.name) else { return Ok(None) };
     let found = match facts.begun.get(&channel.name) {
-        Some(asked) => (*asked != start.to_string()).then(|| passed_over(&instance.name, start)),
+        Some(asked) => (*asked != start.to_string()).then(|| start_ignored(&instance.name, start)),
         None => {
             let endpoints = instance.servers()?.iter().map(ServerAccess::endpoint).collect();
             let servers = Arc::new(Servers::new(&instance.name, endpoints));
@@ -94,7 +94,7 @@ pub(super) fn too_late(deployment: &Deployment, facts: &BTreeMap<String, Instanc
     })
 }
 
-fn passed_over(instance: &str, start: &StartAt) -> Finding {
+fn start_ignored(instance: &str, start: &StartAt) -> Finding {
     let what = format!("the channel has begun already: its start {start} is passed over");
     Finding::warning("start-passed", instance, what, "remove start from the channel")
 }

@@ -234,12 +234,12 @@ impl TryFrom<(&Path, &RawDeployment)> for Deployment {
             }
             for (id, raw_node) in &raw_site.nodes {
                 check_name(&format!("sites.{site}.nodes.{id}"), id)?;
-                let surroundings = NodeDefaults {
+                let defaults = NodeDefaults {
                     zone_of_site: raw_site.zone.as_deref(),
                     secured: deployment.security.is_some(),
                     guarded: !deployment.accounts.is_empty(),
                 };
-                deployment.add_node(Node::check(file, site, id, raw_node, surroundings)?)?;
+                deployment.add_node(Node::check(file, site, id, raw_node, defaults)?)?;
             }
         }
         for (name, raw_channel) in &raw.channels {

@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn tokens_are_told_apart_by_their_names_and_no_hash_is_shown() {
+    fn tokens_are_distinguished_by_their_names_and_no_hash_is_shown() {
         let tokens = |list: &str| format!("[admin]\ntokens = [{list}]");
         let (a, b) =
             ("{ name = \"a\", role = \"viewer\", hash = \"1\" }", "{ name = \"b\", role = \"admin\" }");

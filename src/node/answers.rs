@@ -9,7 +9,7 @@ use weft_actors::ports::Answers;
 
 use crate::node::configuration::editions;
 use crate::node::operators::conflicts::ConflictRequest;
-use crate::node::operators::databases::DatabaseRequest;
+use crate::node::operators::instances::InstanceQuery;
 use crate::node::peers::keys::{self, GossipKeys};
 use crate::node::rpc::{RequestKind, serve};
 use crate::node::view::status::NodeState;
@@ -43,8 +43,8 @@ impl Answers for NodeAnswers {
                 RequestKind::Conflicts => {
                     serve(own, payload, |asked| conflicts.0.route::<ConflictRequest>(asked)).await
                 }
-                RequestKind::Databases => {
-                    serve(own, payload, |asked| instances.0.route::<DatabaseRequest>(asked)).await
+                RequestKind::Instances => {
+                    serve(own, payload, |asked| instances.0.route::<InstanceQuery>(asked)).await
                 }
                 RequestKind::Readers => serve(own, payload, |asked| comparisons.readers.read(asked)).await,
                 RequestKind::Settings => serve(own, payload, |asked| settings.answer(asked)).await,

@@ -41,7 +41,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use weft_actors::link::calls::PeerCalls;
-use weft_actors::link::inward::LoopbackPeers;
+use weft_actors::link::loopback::LoopbackPeers;
 use weft_actors::link::server::LinkServer;
 use weft_actors::node::facts::gather;
 use weft_actors::node::seat::{Seat, WhereIs};
@@ -65,7 +65,7 @@ use neighbours::clocks::Clocks;
 use neighbours::heard::Heard;
 use operators::audit::AuditLog;
 use operators::conflicts::ConflictLogs;
-use operators::databases::Databases;
+use operators::instances::InstanceQueries;
 use operators::orders::Orders;
 use operators::seats::Seats;
 use operators::verify::Comparisons;
@@ -100,8 +100,9 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
     let node = file.node(node_id)?.clone();
     let security = PeerSecurity::open(&file)?;
     let (address, admin_tls) = (node.admin()?, open_admin_tls(&file)?);
-    let inward = LoopbackPeers::new(node.called_at().to_string(), Arc::new(TcpPeers::new(security.clone())));
-    let peers: Arc<dyn Peers> = inward.clone();
+    let loopback =
+        LoopbackPeers::new(node.called_at().to_string(), Arc::new(TcpPeers::new(security.clone())));
+    let peers: Arc<dyn Peers> = loopback.clone();
     let prometheus = admin::metrics::install()?;
     let data = Arc::new(DataDir::open(&node.data()?, &node.id, &file.cluster)?);
     let mut end = EndSignals::new()?;
@@ -140,7 +141,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
             heard: heard.clone(),
         },
         conflicts: ConflictLogs(router()),
-        instances: Databases(router()),
+        instances: InstanceQueries(router()),
         comparisons: Comparisons::new(current.clone(), rpc.clone()),
         settings: Arc::new(ClusterSettings {
             node: node.clone(),
@@ -176,7 +177,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         status: Arc::new(move || status.own_json()),
         answers: Some(Arc::new(NodeAnswers { state: state.clone(), keys: keys.clone() })),
     };
-    inward.serve(server.clone());
+    loopback.serve(server.clone());
     let listener = PeerListener::bind(&node.peer.to_string(), &node.peer_key(), server, security).await?;
     let admin = admin::serve(&node.admin_key(), &address, state.clone(), prometheus, admin_tls.as_ref())?;
     let asking = asking::start(state.clone(), peers);

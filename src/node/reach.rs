@@ -31,7 +31,7 @@ const COPIES_EVERY: Duration = Duration::from_secs(10);
 pub struct Looking(JoinHandle<()>);
 
 impl Looking {
-    /// Returns when nothing of the works is held any more.
+    /// Returns when nothing of the runtime is held any more.
     pub async fn end(self) {
         self.0.abort();
         let _ = self.0.await;

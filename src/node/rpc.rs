@@ -24,7 +24,7 @@ pub enum RequestKind {
     /// Operators' commands.
     Orders = b'o',
     Conflicts = b'c',
-    Databases = b'd',
+    Instances = b'd',
     /// Keys of gossip.
     Keys = b'k',
     /// Queries that nodes run for each other.
@@ -46,7 +46,7 @@ impl RequestKind {
         RequestKind::Group,
         RequestKind::Orders,
         RequestKind::Conflicts,
-        RequestKind::Databases,
+        RequestKind::Instances,
         RequestKind::Keys,
         RequestKind::Readers,
         RequestKind::Settings,

@@ -108,7 +108,7 @@ impl Runtime {
     }
 }
 
-/// The works as they are now, for whoever outlives them.
+/// The runtime as it is now, for whoever outlives a configuration.
 #[derive(Clone)]
 pub struct CurrentRuntime(Arc<RwLock<Arc<Runtime>>>);
 

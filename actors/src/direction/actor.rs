@@ -218,7 +218,8 @@ impl DirectionState {
         if let Some(stop) = run.pulled(pulled) {
             return self.stop(myself, stop);
         }
-        if run.told_apart() && self.stopped_at.as_ref().is_some_and(|stop| stop.kind == StopKind::SameServer)
+        if run.has_distinct_ids()
+            && self.stopped_at.as_ref().is_some_and(|stop| stop.kind == StopKind::SameServer)
         {
             tracing::info!(direction = self.args.direction(), "the servers have two ids now; going on");
             self.stopped_at = None;

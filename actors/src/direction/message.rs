@@ -1,4 +1,4 @@
-//! What may be said to a channel, and by whom.
+//! What may be said to a direction, and by whom.
 
 use ractor::RpcReplyPort;
 use weft_core::scn::Scn;
@@ -8,11 +8,11 @@ use crate::direction::recovery::{Ready, RecoveryError};
 use crate::pulled::Pulled;
 use crate::sink::shard::FromShard;
 
-/// Which life of the channel a message belongs to.
+/// Which life of the direction a message belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Incarnation(pub u64);
 
-/// Messages to a channel.
+/// Messages to a direction.
 pub enum DirectionMessage {
     /// From the operator, or at the actor's start: recover and run.
     Begin,
@@ -20,7 +20,7 @@ pub enum DirectionMessage {
     Again(Incarnation),
     /// From the recovery task: the marks are read and the probe came back, or why not.
     Recovered(Incarnation, Result<Ready, RecoveryError>),
-    /// From the pull: bounded by the credit that the channel gave.
+    /// From the pull: bounded by the credit that the direction gave.
     Pulled(Incarnation, Vec<Pulled>),
     /// From the pull of this incarnation: it ended, which only a panic makes it do.
     PullEnded(Incarnation),
@@ -42,8 +42,7 @@ pub enum DirectionMessage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Command {
     Pause,
-    /// Go on. With the SCN of a statement that stopped the direction: it was dealt with at the target, and is passed
-    /// over.
+    /// Go on. With the SCN of a statement that stopped the direction: it was dealt with at the target, and is skipped.
     Resume(Option<Scn>),
     /// Skip this change, which the direction stopped at.
     Skip(Scn),

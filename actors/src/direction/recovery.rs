@@ -18,7 +18,7 @@ use crate::pulled::Pulled;
 /// How long the probe mark may take to come back in the target's own stream.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What a recovery gives the channel to run with.
+/// What a recovery gives the direction to run with.
 #[derive(Debug)]
 pub struct Ready {
     pub epoch: Epoch,
@@ -100,7 +100,7 @@ pub async fn recover(context: &RecoveryContext, start: Option<Scn>) -> Result<Re
     if let Some(ledger) = &context.ledger {
         let (server_id, probe) = (recovered.server_id, (&*context.channel, &*context.source_name));
         let returned = |within| ledger.probe_returned(server_id, probe, recovered.epoch, within);
-        // A binlog that is far behind is read on: to write another probe would only put it off.
+        // A binlog that is far behind is read on: to write another probe would only delay it.
         let comes_back = async {
             returned(PROBE_TIMEOUT).await
                 || ledger.passed_while_it_reads(server_id, recovered.position, PROBE_TIMEOUT).await

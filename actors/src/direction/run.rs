@@ -13,7 +13,7 @@ use weft_core::channel::runs::ShardRuns;
 use weft_core::channel::schedule::{Pushed, Scheduler, ShardId};
 use weft_core::delivery::Delivery;
 use weft_core::filter::transform::Transformer;
-use weft_core::instance::tell_apart;
+use weft_core::instance::require_distinct_ids;
 use weft_core::link::floor::HeardFloor;
 use weft_core::mark::{Epoch, ScnRange as AppliedRun};
 use weft_core::scn::Scn;
@@ -60,7 +60,7 @@ pub struct Run {
     /// Full names of source and target, and the server id of the target's server.
     between: (String, String, u32),
     /// The source's server was seen to be another one than the target's.
-    told_apart: bool,
+    has_distinct_ids: bool,
     /// See [`Ready::renews_to`].
     renews_to: Option<Scn>,
     /// What each shard committed last in this life.
@@ -143,7 +143,7 @@ impl Run {
             behind_bytes: 0,
             epoch,
             between: (args.source.clone(), args.target_name.clone(), target_server_id),
-            told_apart: false,
+            has_distinct_ids: false,
             renews_to: ready.renews_to,
             committed: BTreeMap::new(),
             has_applied: false,
@@ -162,14 +162,14 @@ impl Run {
             match one {
                 Pulled::Begins { server_id, .. } => {
                     let (from, to, own) = &self.between;
-                    if let Err(same) = tell_apart((from, server_id), (to, *own)) {
+                    if let Err(same) = require_distinct_ids((from, server_id), (to, *own)) {
                         return Some(Stop {
                             scn: None,
                             reason: same.to_string(),
                             kind: StopKind::SameServer,
                         });
                     }
-                    self.told_apart = true;
+                    self.has_distinct_ids = true;
                 }
                 Pulled::OutOfCredit => self.scheduler.source_waits(),
                 Pulled::Delivery(delivery, bytes) => {
@@ -291,7 +291,7 @@ impl Run {
     /// Goes on behind it.
     pub fn pass_statement(&mut self) {
         self.is_asked = false;
-        self.scheduler.pass_over();
+        self.scheduler.skip_statement();
     }
 
     /// What holds up the changes that the shards have in hand: what stands before what gets on.
@@ -323,8 +323,8 @@ impl Run {
     }
 
     /// Whether the source's server was seen to be another one than the target's.
-    pub fn told_apart(&self) -> bool {
-        self.told_apart
+    pub fn has_distinct_ids(&self) -> bool {
+        self.has_distinct_ids
     }
 
     pub fn watermark(&self) -> Scn {
@@ -367,7 +367,7 @@ impl Run {
     }
 }
 
-/// Passes on what is pulled, in batches; ends with the channel, or says that the pull ended.
+/// Passes on what is pulled, in batches; ends with the direction, or says that the pull ended.
 async fn forward(mut pull: PullHandle, to: ActorRef<DirectionMessage>, incarnation: Incarnation) {
     loop {
         let mut pulled = Vec::new();
@@ -412,7 +412,7 @@ fn shard_args(
         finds_broken: false,
         clock: args.clock.clone(),
         report: Arc::new(move |report| {
-            // The channel outlives its shards, but for the end of the node.
+            // The direction outlives its shards, but for the end of the node.
             let _ = to_channel.cast(DirectionMessage::Shard(incarnation, report));
         }),
     }

@@ -209,7 +209,7 @@ async fn what_breaks_again_and_again_is_stopped_all_the_time_and_says_why() {
 
 /// Nobody could say which of a hundred changes it was, and so nobody could skip it.
 #[tokio::test(start_paused = true)]
-async fn the_one_change_that_breaks_a_shard_is_found_and_can_be_passed_over() {
+async fn the_one_change_that_breaks_a_shard_is_found_and_can_be_skipped() {
     let target = Faulty::new(Fault::Writing(scn(30)));
     let (args, channel) = start(&target, 50).await;
     for tries in 0.. {

@@ -25,7 +25,7 @@ use crate::trace::source::SourceTrace;
 pub mod addresses;
 pub mod calls;
 pub mod client;
-pub mod inward;
+pub mod loopback;
 pub mod puller;
 mod serve_follow;
 pub mod serve_pull;

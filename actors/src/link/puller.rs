@@ -1,4 +1,4 @@
-//! The channel's side of a pull: a task that keeps it going for ever, whatever happens to the
+//! The direction's side of a pull: a task that keeps it going for ever, whatever happens to the
 //! connection, and hands over what arrives, in order and without repeats.
 
 mod session;

@@ -47,7 +47,7 @@ impl RunningDirection {
         DirectionName { channel: self.channel.clone(), from: self.from.clone(), to: self.to.clone() }
     }
 
-    /// The channel's actor as the supervisor starts it.
+    /// The direction's actor as the supervisor starts it.
     pub fn child(&self) -> Child {
         let (args, running) = (self.args.clone(), self.running.clone());
         let (dead, left) = (self.args.clone(), self.running.clone());

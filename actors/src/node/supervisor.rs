@@ -9,8 +9,8 @@
 //! |---|---|
 //! | replicator | the node cannot serve the instance: another one of its site does, if it can |
 //! | follower | the node is given nothing of the instance to serve, and sends readers to others |
-//! | channel | the direction is stopped, with the reason and a lag that grows |
-//! | shard of a channel | the channel recovers from its marks: see [`channel`](crate::channel) |
+//! | direction | the direction is stopped, with the reason and a lag that grows |
+//! | shard of a direction | the direction recovers from its marks: see [`direction`](crate::direction) |
 //! | referee | the last write holds, and open conflicts grow old |
 //! | the supervisor itself | its [`Post`](super::post::Post) begins anew with all of them |
 
@@ -242,7 +242,7 @@ mod tests {
         assert_eq!(pause_after(10_000), PAUSE_MAX);
     }
 
-    /// After its eleventh death a channel was given up, and its last state and lag were shown for ever.
+    /// After its eleventh death a direction was given up, and its last state and lag were shown for ever.
     #[tokio::test(start_paused = true)]
     async fn a_child_that_keeps_dying_is_told_dead_all_the_time_and_is_back_once_the_cause_is_gone() {
         let left = Arc::new(AtomicUsize::new(12));

@@ -59,7 +59,7 @@ pub trait RowHold: Send {
     /// says why, and has changed nothing.
     fn write<'a>(&'a mut self, ruled: &'a Ruled) -> BoxFuture<'a, Result<Result<(), Why>, TargetError>>;
     fn commit(self: Box<Self>) -> BoxFuture<'static, Result<(), TargetError>>;
-    /// Lets go of the row; nothing was changed.
+    /// Releases the row; nothing was changed.
     fn release(self: Box<Self>) -> BoxFuture<'static, ()>;
 }
 

@@ -10,8 +10,8 @@ use weft_core::sink::step::Outcome;
 
 /// Messages to a shard.
 pub enum ShardMessage {
-    /// From the channel: apply these units, after all that were given before. Carries its share of
-    /// the channel's byte budget, returned with [`super::shard::FromShard::Applied`].
+    /// From the direction: apply these units, after all that were given before. Carries its share of
+    /// the direction's byte budget, returned with [`super::shard::FromShard::Applied`].
     Work(Vec<Unit>),
     /// From the shard's own task: the session is open, or why not.
     Session(Result<Box<dyn Session>, TargetError>),

@@ -1,8 +1,8 @@
-//! The sink stage: a shard takes units from its channel, gathers what is queued into one target
+//! The sink stage: a shard takes units from its direction, gathers what is queued into one target
 //! transaction, and reports what was committed.
 //!
 //! [`shard`] is the actor, [`batch`] carries out the steps that `weft_core::sink::apply` decides, [`progress`] is where
-//! its channel sees how it gets on.
+//! its direction sees how it gets on.
 
 pub mod batch;
 pub mod message;

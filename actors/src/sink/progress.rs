@@ -1,4 +1,4 @@
-//! What a shard is at, for its channel to look at: a shard that waits for its target says nothing by itself.
+//! What a shard is at, for its direction to look at: a shard that waits for its target says nothing by itself.
 
 use tokio::time::Instant;
 use weft_core::delivery::Unit;
@@ -8,7 +8,7 @@ use weft_core::sink::step::{RetryCause, Step};
 
 use crate::board::Board;
 
-/// Written by a shard and the task that applies its batch, read by the channel.
+/// Written by a shard and the task that applies its batch, read by the direction.
 #[derive(Debug, Clone, Default)]
 pub struct ShardProgress(Board<At>);
 

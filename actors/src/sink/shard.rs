@@ -1,8 +1,8 @@
 //! The shard actor: owns one session at the target and applies batch after batch.
 //!
-//! A batch runs in a task of its own, so that the shard always hears its channel, and works out the next one
+//! A batch runs in a task of its own, so that the shard always hears its direction, and works out the next one
 //! meanwhile. Whatever goes
-//! wrong beyond a retry ends the shard's work: it reports why, and the channel recovers from the
+//! wrong beyond a retry ends the shard's work: it reports why, and the direction recovers from the
 //! marks. A shard that reported is never used again.
 
 use std::sync::Arc;
@@ -37,13 +37,13 @@ const PATIENCE_MAX: Duration = Duration::from_secs(10);
 /// commits is to be mended though the source writes nothing.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
-/// What a shard tells its channel.
+/// What a shard tells its direction.
 #[derive(Debug)]
 pub enum FromShard {
     /// These units are committed, or skipped.
     Applied { shard: u16, units: Arc<Vec<Unit>>, report: Report, took: Duration },
-    /// These parts of a large transaction are written, but not committed: their bytes may be let
-    /// go. The last part is reported as applied.
+    /// These parts of a large transaction are written, but not committed: their bytes may be freed.
+    /// The last part is reported as applied.
     Written { shard: u16, units: Arc<Vec<Unit>> },
     /// The shard cannot go on.
     Stopped { shard: u16, stop: Stop },
@@ -57,14 +57,14 @@ pub struct ShardArgs {
     pub context: Arc<BatchContext>,
     pub apply: ApplyConfig,
     pub batch_rows_max: usize,
-    /// The channel's watermark and its source time, as they move.
+    /// The direction's watermark and its source time, as they move.
     pub watermark: watch::Receiver<(Scn, Micros)>,
     /// What this shard's mark said at recovery.
     pub runs: ShardRuns,
     /// A shard died for a change that is not known: units are applied one at a time until it is.
     pub finds_broken: bool,
     pub clock: Arc<dyn Clock>,
-    /// Carries what the shard says to its channel.
+    /// Carries what the shard says to its direction.
     pub report: Arc<dyn Fn(FromShard) + Send + Sync>,
 }
 
@@ -194,7 +194,7 @@ impl ShardState {
             return;
         }
         match std::mem::replace(&mut self.work, Work::Stopped) {
-            Work::Idle(session) if self.puts_off(myself) => self.work = Work::Idle(session),
+            Work::Idle(session) if self.defers(myself) => self.work = Work::Idle(session),
             Work::Idle(session) => {
                 self.deferral = None;
                 let batch = self.ahead.take().unwrap_or_else(|| self.next_batch());
@@ -216,7 +216,7 @@ impl ShardState {
     }
 
     /// Whether the next batch is to wait for more rows to its tables.
-    fn puts_off(&mut self, myself: &ActorRef<ShardMessage>) -> bool {
+    fn defers(&mut self, myself: &ActorRef<ShardMessage>) -> bool {
         let is_thin = self.queue.is_thin(self.args.batch_rows_max);
         if self.ahead.is_some() || self.one_by_one > 0 || !is_thin {
             return false;

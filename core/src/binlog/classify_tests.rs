@@ -70,7 +70,7 @@ fn a_name_that_cannot_be_read_may_be_that_of_any_table() {
 }
 
 #[test]
-fn transaction_control_and_data_changes_are_told_apart() {
+fn transaction_control_and_data_changes_are_distinguished() {
     assert_eq!(classify("", "BEGIN"), Statement::Begin);
     assert_eq!(classify("", "COMMIT"), Statement::Commit);
     assert_eq!(classify("", "ROLLBACK"), Statement::Rollback);

@@ -173,7 +173,7 @@ impl EventHeader {
         bytes
     }
 
-    /// Whether a reader that does not know the type may pass it over.
+    /// Whether a reader that does not know the type may skip it.
     pub const fn is_ignorable(self) -> bool {
         self.flags & FLAG_IGNORABLE != 0
     }

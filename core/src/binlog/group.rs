@@ -188,7 +188,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_group_commit_id_and_xa_names_are_passed_over_to_the_extra_flags() {
+    fn a_group_commit_id_and_xa_names_are_skipped_to_the_extra_flags() {
         let mut event = vec![0; 19];
         event[5] = 9;
         event.extend(42u64.to_le_bytes());

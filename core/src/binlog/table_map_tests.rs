@@ -41,7 +41,7 @@ fn full_metadata_describes_the_table_without_the_server() {
 }
 
 #[test]
-fn facts_of_columns_with_these_names_fill_in_and_others_are_passed_over() {
+fn facts_of_columns_with_these_names_fill_in_and_others_are_skipped() {
     let event = testing::table_map(0, 9);
     let map = TableMap::parse(&event, &mariadb()).expect("whole");
     let with = map.to_table_version(Some(&shape())).expect("described");

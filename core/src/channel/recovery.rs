@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_passed_over_without_a_mark_is_not_read_again() {
+    fn what_was_skipped_without_a_mark_is_not_read_again() {
         let marks = [mark(100, &[105]), mark(90, &[])];
         assert_eq!(watermark(marks, &stored(900, 7, &[105])), scn(900));
     }

@@ -13,7 +13,7 @@ pub struct ShardRuns {
 }
 
 /// A run and the sequences of its first and last unit; None for runs read from a mark, whose units
-/// have no sequence in this life of the channel and so no known neighbours.
+/// have no sequence in this life of the direction and so no known neighbours.
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct Numbered {
     run: ScnRange,
@@ -21,7 +21,7 @@ struct Numbered {
 }
 
 impl ShardRuns {
-    /// The runs that the shard's mark held when the channel was recovered. They stay in its marks
+    /// The runs that the shard's mark held when the direction was recovered. They stay in its marks
     /// until the watermark has passed them.
     pub fn recovered(mut runs: Vec<ScnRange>) -> ShardRuns {
         runs.sort_by_key(|run| run.first);

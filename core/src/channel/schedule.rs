@@ -1,4 +1,4 @@
-//! The scheduler of a channel: what is pulled goes in, what each shard is to apply comes out.
+//! The scheduler of a direction: what is pulled goes in, what each shard is to apply comes out.
 //!
 //! Two units that share a key are applied in the order of pulling, always: they are in one group, or
 //! in one shard's queue (first in, first out), or the later one waits. So are a unit in which a row
@@ -30,15 +30,15 @@ use in_flight::InFlight;
 /// in every transaction, so more is committed together.
 const SPREAD_TIMES: u64 = 4;
 
-/// A shard of a channel, counted from 0.
+/// A shard of a direction, counted from 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShardId(pub u16);
 
-/// How a channel schedules. All limits are at least 1.
+/// How a direction schedules. All limits are at least 1.
 #[derive(Debug, Clone)]
 pub struct ScheduleConfig {
     pub consistency: Consistency,
-    /// Shards of the channel, 1 to 256.
+    /// Shards of the direction, 1 to 256.
     pub shards: u16,
     /// Most units that are joined at a time.
     pub window_units_max: usize,
@@ -57,7 +57,7 @@ pub struct ScheduleConfig {
     pub tables: TableFilter,
 }
 
-/// Where a channel begins, as its recovery found it.
+/// Where a direction begins, as its recovery found it.
 #[derive(Debug, Clone)]
 pub struct ScheduleStart {
     pub watermark: Watermark,
@@ -199,7 +199,7 @@ impl Scheduler {
         self.tracker.no_later_than(now.plus(JUMP_MAX_US));
     }
 
-    /// Notes that the source's history up to `scn` holds nothing more for this channel.
+    /// Notes that the source's history up to `scn` holds nothing more for this direction.
     pub fn progress(&mut self, scn: Scn, source_time: Micros) {
         if scn > self.newest && self.large.is_none() {
             self.newest = scn;
@@ -276,7 +276,7 @@ impl Scheduler {
         out.assignments
     }
 
-    /// The statement that the channel stands at, once everything before it is applied.
+    /// The statement that the direction stands at, once everything before it is applied.
     pub fn stopped(&self) -> Option<&Arc<Delivery>> {
         match self.pending.front() {
             Some(Pending::Statement(delivery, _)) if self.stopped => Some(delivery),
@@ -288,7 +288,7 @@ impl Scheduler {
         self.tracker.watermark()
     }
 
-    /// Whether no shard has anything of the channel.
+    /// Whether no shard has anything of the direction.
     pub fn nothing_in_flight(&self) -> bool {
         self.in_flight.is_empty()
     }

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use crate::scn::Scn;
 use crate::time::Micros;
 
-/// Where a channel stands: everything its source committed up to `scn` (inclusive) is applied or
+/// Where a direction stands: everything its source committed up to `scn` (inclusive) is applied or
 /// skipped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Watermark {
@@ -53,7 +53,7 @@ impl Tracker {
     /// Notes a transaction with this many units (at least one), and gives the sequence of the first.
     /// `bytes` come back from [`Tracker::applied`] with the last of the units.
     pub fn pulled(&mut self, scn: Scn, time: Micros, units: u32, bytes: u64) -> u64 {
-        assert!(units > 0, "what has no units is passed over");
+        assert!(units > 0, "what has no units is skipped");
         let first = self.next_sequence;
         self.next_sequence += u64::from(units);
         self.open.push_back(Pulled { scn, time, first, units, left: units, bytes });

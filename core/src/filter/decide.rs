@@ -162,7 +162,7 @@ mod tests {
     /// Site A evicts a row; the link to B is cut for longer than the window. When it heals, A's horizon
     /// rises over the eviction, then B applies it and sends it back: A must not stop at it.
     #[test]
-    fn an_eviction_that_comes_back_after_a_long_cut_is_passed_over() {
+    fn an_eviction_that_comes_back_after_a_long_cut_is_skipped() {
         let evicted = at(50).evicted();
         let decision = decide(ConflictRule::LastWriteWins, evicted, Some(at(50)), None, HORIZON);
         assert_eq!(decision, Decision::new(Action::Skip));

@@ -154,7 +154,7 @@ impl Roll {
         self.members()
     }
 
-    /// Lets go of the long dead, and of former runs of a node that nobody tells of any more: one that fails at
+    /// Forgets the long dead, and former runs of a node that nobody tells of any more: one that fails at
     /// each start would fill the memory with them.
     fn forget(&mut self, now: Duration) {
         let followed = self.runs.keys().zip(self.runs.keys().skip(1)).filter(|(run, next)| run.id == next.id);

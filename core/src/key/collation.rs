@@ -214,7 +214,7 @@ fn put_unicode(out: &mut Vec<u8>, code: u32) {
         out.extend_from_slice(&entries[start + 1..start + 1 + usize::from(count) * 2]);
         return;
     }
-    // UTS 10, "implicit weights": the base tells ideographs apart from everything else.
+    // UTS 10, "implicit weights": the base distinguishes ideographs from everything else.
     let base = match code {
         0x4E00..=0x9FA5 => 0xFB40,
         0x3400..=0x4DB5 => 0xFB80,
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn collations_tell_apart_what_the_server_tells_apart() {
+    fn collations_distinguish_what_the_server_distinguishes() {
         for name in ["utf8mb4_general_ci", "utf8mb4_unicode_ci"] {
             assert!(equal(name, "Straße", "STRASSE") == (name == "utf8mb4_unicode_ci"));
             assert!(equal(name, "Ärger", "arger"));

@@ -88,7 +88,7 @@ impl Checkpoint {
             .chain((0..SUB_MAPS).map(|index| self.encode_sub_map(index)))
     }
 
-    /// As [`Checkpoint::chunks`], letting go of each sub-map once it is encoded: from then on the ledger writes
+    /// As [`Checkpoint::chunks`], releasing each sub-map once it is encoded: from then on the ledger writes
     /// its own again without a copy.
     pub fn into_chunks(mut self) -> impl Iterator<Item = Vec<u8>> {
         std::iter::once(self.encode_head()).chain((0..SUB_MAPS).map(move |index| {

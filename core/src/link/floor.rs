@@ -1,6 +1,6 @@
 //! How far what an instance passes on has come, by its origins' times.
 //!
-//! A ledger lets entries go once every inbound direction has passed their time. A direction that brings
+//! A ledger evicts entries once every inbound direction has passed their time. A direction that brings
 //! changes of other origins by way of its source has passed no more of them than the source had: by the
 //! source's own time alone, a change that the source gets late would come to a ledger that has forgotten
 //! its key. So the source's node says its *floor*: a time up to which it has applied all that it passes
@@ -83,7 +83,7 @@ mod tests {
         assert_eq!(said.said(), None, "what is behind these may have come before");
         said.ask(Micros(150), Micros(9));
         said.heartbeat(scn(30), Micros(120));
-        assert_eq!(said.said(), Some((scn(30), Micros(7))), "the first one is not put off for ever");
+        assert_eq!(said.said(), Some((scn(30), Micros(7))), "the first one is not deferred for ever");
         said.heartbeat(scn(40), Micros(160));
         assert_eq!(said.said(), Some((scn(30), Micros(7))), "nothing was asked since");
     }

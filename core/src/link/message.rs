@@ -40,7 +40,7 @@ pub enum Purpose {
     Follow(Follow),
 }
 
-/// What a channel wants from a replicator of its source.
+/// What a direction wants from a replicator of its source.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq)]
 pub struct Pull {
     /// Full name of the source instance, `site.instance`.

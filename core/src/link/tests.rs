@@ -217,5 +217,5 @@ fn a_delivery_that_waits_holds_its_rows_and_not_the_frame_that_brought_them() {
     let frame = one_row(scn(1), None, true);
     let delivery = incoming.frame(frame.clone()).expect("in order");
     assert_eq!(delivery.transaction.raw, "rows");
-    assert!(frame.is_unique(), "what came over the link is let go once it is read");
+    assert!(frame.is_unique(), "what came over the link is released once it is read");
 }

@@ -14,7 +14,7 @@ use crate::scn::Scn;
 use crate::time::Micros;
 use crate::version::Version;
 
-/// Raised by every recovery of a channel; a write with an older one matches no row. No two recoveries
+/// Raised by every recovery of a direction; a write with an older one matches no row. No two recoveries
 /// give the same one, not even where a target lost the first of them together with its last commits: see
 /// [`Epoch::raised`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -31,7 +31,7 @@ impl Epoch {
 /// The body of a mark row.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Mark {
-    /// The instance that the channel reads from.
+    /// The instance that the direction reads from.
     pub source: InstanceId,
     /// Every transaction of the source up to here (inclusive) is applied or skipped.
     pub watermark: Scn,
@@ -59,7 +59,7 @@ impl Mark {
     }
 }
 
-/// Everything that the channel pulls from `first` to `last`, both inclusive, is applied. Bounds are
+/// Everything that the direction pulls from `first` to `last`, both inclusive, is applied. Bounds are
 /// SCNs of whole transactions (`row` 0) or of single rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ScnRange {

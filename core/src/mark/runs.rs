@@ -1,6 +1,6 @@
 //! Sets of applied changes above the watermark, kept as runs of SCNs.
 //!
-//! A run says that everything *that the channel pulls* between its bounds is applied, so runs only
+//! A run says that everything *that the direction pulls* between its bounds is applied, so runs only
 //! grow over gaps that the caller knows to be empty: SCNs alone do not tell what lies between two.
 
 use super::ScnRange;
@@ -91,7 +91,7 @@ mod tests {
     }
 
     proptest! {
-        /// The channel pulls the even positions only; shards apply them in any order.
+        /// The direction pulls the even positions only; shards apply them in any order.
         #[test]
         fn runs_hold_exactly_what_was_applied(order in vec(0..40_u64, 0..60), watermark in 0..40_u64) {
             let applied: BTreeSet<Scn> = order.iter().map(|position| txn(position * 2)).collect();

@@ -1,6 +1,6 @@
 //! The present rows of a table `WITH SYSTEM VERSIONING`.
 //!
-//! Such a table keeps what its rows were beside what they are, and tells them apart by when they ended:
+//! Such a table keeps what its rows were beside what they are, and distinguishes them by when they ended:
 //!
 //! | statement | in the binlog |
 //! |---|---|

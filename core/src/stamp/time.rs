@@ -70,8 +70,8 @@ pub fn max_known(
 ///   wrong clock does not carry the versions of a site away, and what was written while no node was up
 ///   keeps its time;
 /// - at most as long before the last heartbeat, or a conflict window where that is shorter: the commit came
-///   after that heartbeat, and a version from long ago would be refused by a site that has let entries as old
-///   as that go. No horizon that heartbeats raise is above this, so that it does not show in the stamps how
+///   after that heartbeat, and a version from long ago would be refused by a site that has evicted entries as
+///   old as that. No horizon that heartbeats raise is above this, so that it does not show in the stamps how
 ///   far this node's horizon is;
 /// - not below the horizon, as an entry that was lost may have been as new as that;
 /// - above `max_known`, always, so that the versions of a key only rise.

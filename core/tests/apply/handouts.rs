@@ -33,7 +33,7 @@ fn hand_out(scheduler: &mut Scheduler) -> Vec<ShardUnits> {
 }
 
 #[test]
-fn what_the_marks_name_is_passed_over_after_a_recovery() {
+fn what_the_marks_name_is_skipped_after_a_recovery() {
     let applied = vec![ScnRange { first: scn(20), last: scn(30) }];
     let mut scheduler = scheduler(config(Consistency::Transaction, 1), applied);
     for n in [10, 20, 30, 40] {
@@ -67,7 +67,7 @@ fn row_by_row_a_transaction_that_changed_one_row_twice_stays_whole() {
 }
 
 #[test]
-fn a_destructive_statement_stops_the_channel_until_a_recovery_passes_over_it() {
+fn a_destructive_statement_stops_the_channel_until_a_recovery_skips_it() {
     let mut scheduler = scheduler(config(Consistency::Transaction, 2), Vec::new());
     scheduler.push(one(10, 1), 1);
     scheduler.push(Builder::new(20).statement(DdlKind::Destructive, "t"), 1);
@@ -79,7 +79,7 @@ fn a_destructive_statement_stops_the_channel_until_a_recovery_passes_over_it() {
     assert!(hand_out(&mut scheduler).is_empty());
     assert_eq!(scheduler.stopped().expect("stopped").transaction.header.scn, scn(20));
     // The target says that it does not matter there.
-    scheduler.pass_over();
+    scheduler.skip_statement();
     assert_eq!(hand_out(&mut scheduler)[0].units[0].scn, scn(30));
     assert_eq!((scheduler.watermark().scn, scheduler.stopped().is_none()), (scn(20), true));
     // The operator's skip is on record: the next recovery finds it among what is applied.
@@ -93,7 +93,7 @@ fn a_destructive_statement_stops_the_channel_until_a_recovery_passes_over_it() {
 }
 
 #[test]
-fn a_destructive_statement_on_a_table_that_is_not_replicated_is_passed_over() {
+fn a_destructive_statement_on_a_table_that_is_not_replicated_is_skipped() {
     let mut config = config(Consistency::Transaction, 2);
     config.tables = TableFilter::new(["shop.*", "!shop.audit"]);
     let mut scheduler = scheduler(config, Vec::new());
@@ -355,7 +355,7 @@ fn several(delivery: Arc<Delivery>) -> Arc<Delivery> {
 
 /// Each shard would meet most tables all the same.
 #[test]
-fn transactions_of_several_tables_are_not_told_apart_by_the_first() {
+fn transactions_of_several_tables_are_not_distinguished_by_the_first() {
     let [first, second] = tables_given(10, |n| n as u32 % 10, several);
     assert!(first.iter().any(|table| second.contains(table)), "{first:?} {second:?}");
 }

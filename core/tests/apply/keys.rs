@@ -1,4 +1,4 @@
-//! Rows whose keys do not tell them apart: where such a table stops a shard, and how it is written where it does not.
+//! Rows whose keys do not distinguish them: where such a table stops a shard, and how it is written where it does not.
 
 use std::sync::Arc;
 

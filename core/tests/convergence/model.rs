@@ -33,7 +33,7 @@ struct Channel {
     /// How far the source's log was looked at.
     seen: usize,
     /// Nothing before this place is pulled again: the watermark was stored beyond it before ledgers
-    /// let go what it is about.
+    /// evicted what it is about.
     floor: usize,
     /// In order only: the next row of the first waiting transaction.
     row: usize,

@@ -89,7 +89,7 @@ pub(super) async fn take(conn: &mut Conn, options: &TargetOptions, shard: u16) -
     )))
 }
 
-/// Whether a session that is not ours holds a lock of any shard of the channel, under an epoch
+/// Whether a session that is not ours holds a lock of any shard of the direction, under an epoch
 /// above `raised`. Under our own epoch it is a session of ours that the server has not missed yet.
 ///
 /// Between its recovery and its first session an owner holds no lock, so one that is not seen at

@@ -12,7 +12,7 @@ use crate::connect::{SessionRole, connect};
 /// Verdict of a change that an operator skipped.
 pub(super) const SKIPPED: &str = "skipped";
 
-/// Of the newest change that was applied when an operator had the channel begin again.
+/// Of the newest change that was applied when an operator had the direction begin again.
 pub(super) const REWOUND: &str = "rewound";
 
 /// Closes what an earlier configuration left open: nobody here decides it any more, and what is open

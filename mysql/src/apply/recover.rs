@@ -1,4 +1,4 @@
-//! Taking a channel over: nothing in memory is trusted, the old owner is shut out, and only then the
+//! Taking a direction over: nothing in memory is trusted, the old owner is shut out, and only then the
 //! marks are read.
 
 use weft_actors::ports::{Recovered, TargetError};
@@ -70,7 +70,7 @@ fn failed(options: &TargetOptions, error: &mysql_async::Error) -> TargetError {
     options.failure(error, "taking the channel over").into()
 }
 
-/// The shards configured now and those that ever had a mark here: a channel that had more of them
+/// The shards configured now and those that ever had a mark here: a direction that had more of them
 /// may have left a session behind.
 pub(super) fn owned_shards(shards: u16, known: &[(u16, u64, Vec<u8>)]) -> std::collections::BTreeSet<u16> {
     (0..shards).chain(known.iter().map(|(shard, _, _)| *shard)).collect()
@@ -218,7 +218,7 @@ pub(super) async fn write_marks(
     Ok(epoch)
 }
 
-/// What operators had done that no watermark has passed: the changes that they skipped, and how far the channel
+/// What operators had done that no watermark has passed: the changes that they skipped, and how far the direction
 /// was when they had it begin again.
 async fn on_record(
     conn: &mut Conn,

@@ -1,4 +1,4 @@
-//! Has a channel begin again at an earlier change: its marks say that it was not further, and the conflict log keeps how
+//! Has a direction begin again at an earlier change: its marks say that it was not further, and the conflict log keeps how
 //! far it had been, in one transaction.
 
 use weft_actors::ports::TargetError;
@@ -12,7 +12,7 @@ use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
 
-/// See [`weft_actors::ports::Target::may_rewind`]. Whoever applies the channel goes on meanwhile.
+/// See [`weft_actors::ports::Target::may_rewind`]. Whoever applies the direction goes on meanwhile.
 pub(super) async fn may_rewind(options: &TargetOptions, to: Scn) -> Result<(), TargetError> {
     let mut conn = connect(&options.endpoint, SessionRole::Control).await?;
     refuse_read_only(&mut conn, options).await?;
@@ -26,7 +26,7 @@ fn decoded(options: &TargetOptions, rows: &[(u16, u64, Vec<u8>)]) -> Result<Vec<
     rows.iter().map(|(shard, _, body)| Ok((*shard, decode(options, *shard, body)?))).collect()
 }
 
-/// How far the channel has ever been, which is behind `to`.
+/// How far the direction has ever been, which is behind `to`.
 async fn reached_behind(
     conn: &mut Conn,
     options: &TargetOptions,

@@ -56,7 +56,7 @@ impl ReplicaId {
         self.number
     }
 
-    /// By which MySQL tells replicas apart.
+    /// By which MySQL distinguishes replicas.
     pub(crate) fn uuid(&self) -> Uuid {
         self.uuid
     }

@@ -72,7 +72,7 @@ impl<L: WireStream> Packets<L> {
         M: WireStream,
         F: Future<Output = Result<M, Error>>,
     {
-        self.let_go();
+        self.release();
         if !self.input.is_empty() {
             return Err(DriverError::PacketOutOfOrder.into());
         }
@@ -84,7 +84,7 @@ impl<L: WireStream> Packets<L> {
     /// # Errors
     /// The connection is lost, or the packet is not the next one or too large.
     pub(super) async fn read(&mut self) -> Result<&mut [u8], Error> {
-        self.let_go();
+        self.release();
         loop {
             match self.chunk {
                 None if self.input.len() >= HEADER_BYTES => self.chunk = Some(self.begin_chunk()?),
@@ -112,7 +112,7 @@ impl<L: WireStream> Packets<L> {
     }
 
     /// Forgets the packet that was handed out last.
-    fn let_go(&mut self) {
+    fn release(&mut self) {
         match mem::take(&mut self.given) {
             Given::Nowhere => {}
             Given::Input(bytes) => self.input.advance(bytes),

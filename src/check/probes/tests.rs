@@ -258,7 +258,7 @@ fn binlog_filters_that_hide_the_mark_or_a_replicated_schema_are_errors() {
 }
 
 #[test]
-fn missing_grants_are_told_apart_by_what_they_are_for() {
+fn missing_grants_are_distinguished_by_what_they_are_for() {
     let with = |lines: &[&str]| {
         let grants = Grants::parse("weft@%", lines.iter().copied());
         found(move |facts| facts.grants = grants).into_iter().map(|(_, code)| code).collect::<Vec<_>>()

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `audit` | writes who had what changed |
 //! | `conflicts` | operators' questions about conflicts |
-//! | `databases` | operators' questions about instances |
+//! | `instances` | operators' questions about instances |
 //! | `orders` | operators' commands, carried out by the node that serves the target |
 //! | `rewind` | where a direction begins again |
 //! | `seats` | nodes that an operator has serve nothing |
@@ -13,7 +13,7 @@
 
 pub mod audit;
 pub mod conflicts;
-pub mod databases;
+pub mod instances;
 pub mod orders;
 pub mod rewind;
 pub mod seats;

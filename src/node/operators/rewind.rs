@@ -4,7 +4,7 @@
 //! replaced: so rows are written as they are now, and the target shows no older state meanwhile.
 
 use crate::admin::{ChannelCommand, CommandError};
-use crate::node::operators::databases::Databases;
+use crate::node::operators::instances::InstanceQueries;
 use crate::node::operators::orders::Orders;
 use crate::node::peers::forward::refused;
 use crate::node::runtime::CurrentRuntime;
@@ -14,7 +14,7 @@ use crate::node::runtime::CurrentRuntime;
 /// # Errors
 /// Going back would change nothing or not be right, or the source's history does not reach there.
 pub async fn settle(
-    (orders, instances, current): (&Orders, &Databases, &CurrentRuntime),
+    (orders, instances, current): (&Orders, &InstanceQueries, &CurrentRuntime),
     command: ChannelCommand,
 ) -> Result<ChannelCommand, CommandError> {
     let to = orders.target(&command)?;

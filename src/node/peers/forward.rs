@@ -17,7 +17,7 @@ pub trait InstanceRequest: Serialize + DeserializeOwned + Send {
     const KIND: RequestKind;
     type Answer: Serialize + DeserializeOwned + Send;
 
-    /// Whether the node with these works can answer it.
+    /// Whether the node with this runtime can answer it.
     fn is_for(&self, runtime: &Runtime, instance: &str) -> bool;
 
     /// Answers it there.

@@ -26,7 +26,7 @@ use crate::node::neighbours::clocks::Clocks;
 use crate::node::neighbours::heard::{ALIVE_MAX, Heard, NodeReport, config_text};
 use crate::node::operators::audit::AuditLog;
 use crate::node::operators::conflicts::ConflictLogs;
-use crate::node::operators::databases::Databases;
+use crate::node::operators::instances::InstanceQueries;
 use crate::node::operators::orders::Orders;
 use crate::node::operators::seats::Seats;
 use crate::node::operators::verify::Comparisons;
@@ -44,7 +44,7 @@ pub struct NodeState {
     pub group: Group,
     pub orders: Orders,
     pub conflicts: ConflictLogs,
-    pub instances: Databases,
+    pub instances: InstanceQueries,
     pub comparisons: Comparisons,
     pub settings: Arc<ClusterSettings>,
     pub audit: AuditLog,

@@ -232,7 +232,7 @@ async fn a_reader_that_the_ring_overtakes_is_served_from_the_source_and_comes_ba
         }
     };
     grow(1..=200);
-    assert!(ring.oldest().expect("not empty") > scn(1), "the ring let the oldest go");
+    assert!(ring.oldest().expect("not empty") > scn(1), "the ring evicted the oldest");
     let listener = listen("127.0.0.1:0", server).await.expect("a free port");
     let mut handle = pull_from(listener.address().to_string());
     let mut seen = deliveries(&mut handle, 150).await;

@@ -67,7 +67,7 @@ impl Appender {
         }
     }
 
-    /// Lets go of everything. Readers that are under way come to an end that is followed by nothing.
+    /// Discards everything. Readers that are under way come to an end that is followed by nothing.
     pub fn clear(&mut self, ring: &Ring) {
         // A gap in the numbers: what comes next does not go on where those readers are.
         let first_number = self.newest().map_or(self.first_number, |newest| newest.head.number + 2);
@@ -256,7 +256,7 @@ impl Appender {
         Ok(())
     }
 
-    /// Creates a segment within the budget, letting the oldest go; so too where the disk is full.
+    /// Creates a segment within the budget, evicting the oldest; so too where the disk is full.
     fn create(&self, ring: &Ring, head: SegmentHead) -> io::Result<Segment> {
         let limit = self.needed_from();
         while ring.file_bytes() + head.file_bytes > ring.options.budget_bytes && ring.reclaim_oldest(limit) {}

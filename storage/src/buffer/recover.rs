@@ -267,8 +267,8 @@ impl Recovery<'_> {
         Ok(cut_bytes)
     }
 
-    /// Reads the newest segment frame by frame if it was only believed so far: there is no letting
-    /// go of damage in a segment that is written on. Whether it had to.
+    /// Reads the newest segment frame by frame if it was only believed so far: a segment that is written on
+    /// cannot be evicted when damage shows. Whether it had to.
     fn read_newest_after_all(&mut self) -> io::Result<bool> {
         let Some(newest) = self.kept.pop_if(|kept| kept.indexed) else { return Ok(false) };
         let number = newest.segment.head.number;

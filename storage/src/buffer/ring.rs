@@ -114,14 +114,14 @@ impl Ring {
         self.segments.write().expect("nothing panics while it holds the list").push_back(segment);
     }
 
-    /// Lets the oldest segment go, and those behind it that are of no use without it, if its number
+    /// Evicts the oldest segment, and those behind it that are of no use without it, if its number
     /// is below `limit`; whether one went.
     pub fn reclaim_oldest(&self, limit: u64) -> bool {
         let oldest = self.segments().front().map(|segment| segment.head.number);
         oldest.is_some_and(|number| number < limit && self.drop_through(number, limit))
     }
 
-    /// Lets all segments up to `number` go, and those behind them in which no reader can start, but
+    /// Evicts all segments up to `number`, and those behind them in which no reader can start, but
     /// none from `limit` on; whether any went.
     pub fn drop_through(&self, number: u64, limit: u64) -> bool {
         let mut dropped = Vec::new();
@@ -139,7 +139,7 @@ impl Ring {
         !dropped.is_empty()
     }
 
-    /// Lets all segments go.
+    /// Deletes all segments.
     pub fn drop_all(&self) {
         let dropped =
             std::mem::take(&mut *self.segments.write().expect("nothing panics while it holds the list"));
@@ -169,7 +169,7 @@ impl Ring {
         None
     }
 
-    /// Lets all segments behind `number` go: the unpublished ones of a transaction taken back.
+    /// Deletes all segments behind `number`: the unpublished ones of a transaction taken back.
     pub fn drop_after(&self, number: u64) {
         let mut dropped = Vec::new();
         {

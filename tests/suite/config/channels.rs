@@ -98,7 +98,7 @@ fn a_channel_is_not_read_with_other_tables_than_its_source_knows() {
     assert_eq!(here.objection(&pull(&here)), None);
     let there = parse(&with("\"shop.*\"", "\"shop.*\", \"crm.*\"")).expect("accepted");
     for (here, there) in [(&here, &there), (&there, &here)] {
-        let why = here.objection(&pull(there)).expect("changes would be passed over");
+        let why = here.objection(&pull(there)).expect("changes would be skipped");
         assert!(why.contains("channel orders has other tables") && why.contains("weft apply"), "{why}");
     }
     assert_eq!(here.objection(&Pull { channel: "new".to_owned(), ..pull(&there) }), None, "nothing is known");

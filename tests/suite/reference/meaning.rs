@@ -166,7 +166,7 @@ pub const KEYS: &[(&str, &str, &str)] = &[
     (
         "channels.NAME.fence_timeout",
         "\"200ms\"",
-        "How long a batch that holds locks waits until all that the target committed before is known; then it lets go \
+        "How long a batch that holds locks waits until all that the target committed before is known; then it unlocks \
          and tries again, with twice the time up to 10 seconds",
     ),
     (

@@ -78,7 +78,7 @@ impl Module {
 pub struct Modules(pub BTreeMap<ItemPath, Module>);
 
 impl Modules {
-    /// `sources` is a folder of the workspace with a `lib.rs`.
+    /// `sources` is a folder of the runtimepace with a `lib.rs`.
     pub fn read(sources: &str) -> Modules {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(sources);
         Modules::parse(|path| {

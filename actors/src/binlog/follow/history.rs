@@ -153,7 +153,7 @@ impl History {
         });
     }
 
-    /// Lets go of what is held for a copy that is whole.
+    /// Discards what is held for a copy that is whole.
     pub async fn replace_by(&mut self, copy: Copy) -> Result<(), CaptureError> {
         self.reader = None;
         let args = self.args.clone();

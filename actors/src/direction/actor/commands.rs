@@ -119,7 +119,7 @@ impl DirectionState {
         let (target, myself) = (self.args.target.clone(), myself.clone());
         tokio::spawn(async move {
             match target.may_rewind(to).await {
-                // Where the channel is gone, so is the reply, and who asked is told to try again.
+                // Where the direction is gone, so is the reply, and who asked is told to try again.
                 Ok(()) => drop(myself.cast(DirectionMessage::Rewind(to, reply))),
                 Err(error) => drop(reply.send(Err(error.to_string()))),
             }

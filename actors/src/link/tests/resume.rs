@@ -36,7 +36,7 @@ fn fill(fixture: &Fixture, random: &mut StdRng) -> Vec<(Scn, u32)> {
     wanted
 }
 
-/// Consumes as a channel would: rows of a large transaction count once its last part is in.
+/// Consumes as a direction would: rows of a large transaction count once its last part is in.
 async fn consume(seed: u64) {
     let mut random = StdRng::seed_from_u64(seed);
     let fixture = Fixture::new();

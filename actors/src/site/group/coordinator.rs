@@ -1,4 +1,4 @@
-//! The leader plans who serves which instance and lets removed nodes go, and has the group agree.
+//! The leader plans who serves which instance and takes removed nodes out, and has the group agree.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -34,7 +34,7 @@ impl Handout {
 }
 
 impl Scheduler {
-    /// Whether the unit was applied in an earlier life of the channel.
+    /// Whether the unit was applied in an earlier life of the direction.
     pub(super) fn was_applied(&self, scn: Scn) -> bool {
         is_applied(&self.recovered, scn)
     }
@@ -295,8 +295,8 @@ impl Scheduler {
         self.pending.pop_front();
     }
 
-    /// Skips the statement that the channel stands at: it does not matter at the target, or an operator said so.
-    pub fn pass_over(&mut self) {
+    /// Skips the statement that the direction stands at: it does not matter at the target, or an operator said so.
+    pub fn skip_statement(&mut self) {
         if std::mem::take(&mut self.stopped)
             && let Some(Pending::Statement(_, sequence)) = self.pending.pop_front()
         {
@@ -304,7 +304,7 @@ impl Scheduler {
         }
     }
 
-    /// A destructive statement stops the channel if it names a replicated table, or none that was
+    /// A destructive statement stops the direction if it names a replicated table, or none that was
     /// recognised: going on could hide a loss. The source's server may have names in lower case alone.
     fn must_stop(&self, ddl: &Ddl) -> bool {
         let replicated = |tables: &TableFilter| names_chosen_table(ddl, tables);

@@ -126,7 +126,7 @@ pub type Answers = BTreeMap<u64, (Version, WebhookAnswer)>;
 pub enum Hearing {
     /// A change that is needed to judge is still on its way.
     Wait,
-    /// Let go of the row, ask who wins, and come back with the answer.
+    /// Release the row, ask who wins, and come back with the answer.
     Ask(Box<Contest>),
     /// Write and close, in one transaction.
     Ruled(Ruled),

@@ -33,7 +33,7 @@ proptest! {
 }
 
 #[test]
-fn what_a_newer_release_says_beside_is_passed_over() {
+fn what_a_newer_release_says_beside_is_skipped() {
     let said = NodeAnnouncement::from_pairs([
         ("source:sh.main", "master 1-2-3 1-1-1 0 sealed"),
         ("source:sh.side", "witness 1-2-3 1-1-1"),

@@ -139,7 +139,7 @@ impl LosingRow {
     }
 }
 
-/// Lets old records go, now and then, in a transaction of its own behind the commit. What goes wrong
+/// Deletes old records, now and then, in a transaction of its own behind the commit. What goes wrong
 /// here is no concern of the batch, which is committed: the next trim tries again.
 pub(super) async fn trim(session: &mut TargetSession) {
     if session.conflicts_written < TRIM_EVERY {

@@ -4,7 +4,7 @@
 const SVG = "http://www.w3.org/2000/svg";
 const described = new WeakMap();
 
-/** An element. Properties that are functions are handlers; `key` tells apart what else looks alike. */
+/** An element. Properties that are functions are handlers; `key` distinguishes what otherwise looks alike. */
 export function h(tag, properties, ...children) {
   const kept = children.flat(Infinity).filter((child) => child !== null && child !== undefined && child !== false && child !== "");
   return { tag, properties: properties ?? {}, children: kept.map((child) => (child.tag ? child : String(child))) };

@@ -117,7 +117,7 @@ fn a_lost_segment_costs_the_older_ones_if_later_ones_are_on_disk() {
 }
 
 #[test]
-fn a_newest_segment_without_a_whole_head_is_passed_over() {
+fn a_newest_segment_without_a_whole_head_is_skipped() {
     let directory = tempfile::tempdir().unwrap();
     let (buffer, _) = open(directory.path(), roomy());
     buffer.begin(scn(0)).unwrap();

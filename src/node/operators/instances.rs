@@ -30,10 +30,10 @@ use crate::node::runtime::Runtime;
 const STATEMENT_MAX: usize = 100;
 
 /// Answers them, or has it done.
-pub struct Databases(pub InstanceRouter);
+pub struct InstanceQueries(pub InstanceRouter);
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub enum DatabaseRequest {
+pub enum InstanceQuery {
     /// Whether this server can serve the instance.
     Successor(String),
     Schema(SchemaQuery),
@@ -42,13 +42,13 @@ pub enum DatabaseRequest {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub enum DatabaseAnswer {
+pub enum InstanceAnswer {
     Stay(Vec<String>),
     Scn(String),
     Schema(SchemaView),
 }
 
-impl Instances for Databases {
+impl Instances for InstanceQueries {
     fn places(&self) -> Vec<InstancePlace> {
         let place = |instance: &Instance| InstancePlace {
             instance: instance.name.clone(),
@@ -60,9 +60,9 @@ impl Instances for Databases {
 
     fn successor(&self, instance: String, to: String) -> BoxFuture<'_, Result<Vec<String>, CommandError>> {
         async move {
-            match self.0.ask(instance, DatabaseRequest::Successor(to)).await? {
-                DatabaseAnswer::Stay(stay) => Ok(stay),
-                DatabaseAnswer::Schema(_) | DatabaseAnswer::Scn(_) => Err(other_release()),
+            match self.0.ask(instance, InstanceQuery::Successor(to)).await? {
+                InstanceAnswer::Stay(stay) => Ok(stay),
+                InstanceAnswer::Schema(_) | InstanceAnswer::Scn(_) => Err(other_release()),
             }
         }
         .boxed()
@@ -70,16 +70,16 @@ impl Instances for Databases {
 
     fn schema(&self, wanted: SchemaQuery) -> BoxFuture<'_, Result<SchemaView, CommandError>> {
         async move {
-            match self.0.ask(wanted.instance.clone(), DatabaseRequest::Schema(wanted)).await? {
-                DatabaseAnswer::Schema(schema) => Ok(schema),
-                DatabaseAnswer::Stay(_) | DatabaseAnswer::Scn(_) => Err(other_release()),
+            match self.0.ask(wanted.instance.clone(), InstanceQuery::Schema(wanted)).await? {
+                InstanceAnswer::Schema(schema) => Ok(schema),
+                InstanceAnswer::Stay(_) | InstanceAnswer::Scn(_) => Err(other_release()),
             }
         }
         .boxed()
     }
 }
 
-impl Databases {
+impl InstanceQueries {
     /// The SCN behind which a channel that reads from the instance begins again, to write what was changed since.
     ///
     /// # Errors
@@ -90,29 +90,27 @@ impl Databases {
         channel: &str,
         since: String,
     ) -> Result<String, CommandError> {
-        match self.0.ask(instance.to_owned(), DatabaseRequest::Since(channel.to_owned(), since)).await? {
-            DatabaseAnswer::Scn(scn) => Ok(scn),
-            DatabaseAnswer::Stay(_) | DatabaseAnswer::Schema(_) => Err(other_release()),
+        match self.0.ask(instance.to_owned(), InstanceQuery::Since(channel.to_owned(), since)).await? {
+            InstanceAnswer::Scn(scn) => Ok(scn),
+            InstanceAnswer::Stay(_) | InstanceAnswer::Schema(_) => Err(other_release()),
         }
     }
 }
 
-impl forward::InstanceRequest for DatabaseRequest {
-    const KIND: RequestKind = RequestKind::Databases;
-    type Answer = DatabaseAnswer;
+impl forward::InstanceRequest for InstanceQuery {
+    const KIND: RequestKind = RequestKind::Instances;
+    type Answer = InstanceAnswer;
 
     fn is_for(&self, runtime: &Runtime, instance: &str) -> bool {
         runtime.serves(instance)
     }
 
-    async fn answer(self, runtime: &Runtime, instance: &str) -> Result<DatabaseAnswer, CommandError> {
+    async fn answer(self, runtime: &Runtime, instance: &str) -> Result<InstanceAnswer, CommandError> {
         match self {
-            DatabaseRequest::Successor(to) => {
-                successor(runtime, instance, &to).await.map(DatabaseAnswer::Stay)
-            }
-            DatabaseRequest::Schema(wanted) => schema(runtime, wanted).await.map(DatabaseAnswer::Schema),
-            DatabaseRequest::Since(channel, since) => {
-                begin_again(runtime, instance, &channel, &since).await.map(DatabaseAnswer::Scn)
+            InstanceQuery::Successor(to) => successor(runtime, instance, &to).await.map(InstanceAnswer::Stay),
+            InstanceQuery::Schema(wanted) => schema(runtime, wanted).await.map(InstanceAnswer::Schema),
+            InstanceQuery::Since(channel, since) => {
+                begin_again(runtime, instance, &channel, &since).await.map(InstanceAnswer::Scn)
             }
         }
     }
