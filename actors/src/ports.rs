@@ -429,7 +429,7 @@ pub trait CaptureStore: Send + Sync {
 pub trait Spill: Send {
     fn push(&mut self, chunk: &[u8]) -> Result<(), StoreError>;
     /// The chunks from the first on, one in memory at a time. Can be asked for again.
-    fn chunks(&mut self) -> Result<SpilledChunks<'_>, StoreError>;
+    fn chunks(&mut self) -> Result<SpilledChunks<'static>, StoreError>;
 }
 
 /// Reads chunks back in the order they were pushed.

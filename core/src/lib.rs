@@ -12,6 +12,7 @@
 //! | `catalog`, `key_hash`, `transaction`, `stop` | tables, and what changed them |
 //! | `binlog`, `schema_history` | what servers write, read and written |
 //! | `key`, `mark`, `ledger`, `stamp` | which row a change is of, and which of two is the later |
+//! | `capture` | all of that as one engine: events in, frames out |
 //! | `buffer`, `delivery` | transactions as they are kept, and as they arrive |
 //! | `filter`, `channel`, `sink` | what is wanted and who wins, in which order, and by which steps at the target |
 //! | `link`, `site`, `gossip` | what nodes say to each other, and agree on |
@@ -19,6 +20,7 @@
 
 pub mod binlog;
 pub mod buffer;
+pub mod capture;
 pub mod catalog;
 pub mod channel;
 pub mod charset;

@@ -6,18 +6,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use weft_core::binlog::primary::LastCaptured;
-use weft_core::binlog::resume::log_name;
+use weft_core::capture::{CaptureEngine, Reading};
 use weft_core::ledger::Ledger;
-use weft_core::scn::LogPosition;
+use weft_core::scn::{LogPosition, Scn};
 use weft_core::stamp::heartbeat_time;
+use weft_core::time::Micros;
 use weft_core::transaction::{Body, Transaction};
 
 use super::args::ReplicatorArgs;
 use super::error::CaptureError;
 use super::ledger::SharedLedger;
 use super::metrics::CaptureMetrics;
-use super::names::name_case;
-use super::pipe::{Output, Pipe, PipeArgs};
+use super::pipe::{Output, Pipe};
 use super::restore::Place;
 use super::status::clock_skew_us;
 use crate::ports::BufferError;
@@ -47,21 +47,7 @@ pub async fn run(
     }
     let began_at = LogPosition { log_index: place.log_index, log_pos: place.log_pos };
     let mut meets_nothing = pin!(tokio::time::sleep(MEETS_NOTHING_FOR));
-    let mut pipe = Pipe::new(
-        PipeArgs {
-            source: args.source.clone(),
-            buffer: args.buffer.clone(),
-            store: args.store.clone(),
-            wanted: args.wanted.clone(),
-            names: name_case(args).await?,
-            instance: args.instance.clone(),
-            origin: args.id,
-            spill_bytes: args.spill_bytes,
-            replayed: None,
-            trace: args.trace.clone(),
-        },
-        &place,
-    )?;
+    let mut pipe = Pipe::new(args.clone(), &place, Reading::First).await?;
     let metrics = CaptureMetrics::new(&args.instance);
     let mut output = ToBuffer { args: args.clone(), metrics: metrics.clone() };
     let (reached, server_id) = (args.reached.clone(), place.server_id);
@@ -78,15 +64,13 @@ pub async fn run(
             }
         };
         args.trace.read();
-        for event in events.iter() {
-            pipe.event(event, &args.ledger, &mut output).await?;
-        }
+        pipe.take(events, &mut output).await?;
         metrics.read(events.len(), events.bytes());
-        if stands && pipe.position() > began_at {
+        if stands && pipe.engine().position() > began_at {
             stands = false;
             gets_on(args);
         }
-        tell(args, &pipe);
+        tell(args, pipe.engine());
         // Whoever was just told of them waits in this thread's queue, where no other thread looks.
         tokio::task::yield_now().await;
     }
@@ -101,8 +85,8 @@ fn gets_on(args: &ReplicatorArgs) {
 }
 
 /// Tells the readers of buffer and ledger how far the capture came.
-fn tell(args: &ReplicatorArgs, pipe: &Pipe) {
-    let position = pipe.position();
+fn tell(args: &ReplicatorArgs, engine: &CaptureEngine) {
+    let position = engine.position();
     args.ledger.announce(position);
     if let Some(newest) = args.buffer.newest() {
         args.newest.send_if_modified(|current| {
@@ -113,12 +97,12 @@ fn tell(args: &ReplicatorArgs, pipe: &Pipe) {
     }
     args.reached.update(|reached| {
         reached.scn = args.buffer.newest().unwrap_or(reached.scn);
-        reached.gtids.clone_from(pipe.gtids());
+        reached.gtids.clone_from(engine.gtids());
     });
     args.board.update(|status| {
         status.scn = args.buffer.newest();
-        status.gtid = pipe.gtids().to_string();
-        status.file = format!("{}:{}", log_name(pipe.log_base(), position.log_index), position.log_pos);
+        status.gtid = engine.gtids().to_string();
+        status.file = format!("{}:{}", engine.file(), position.log_pos);
     });
 }
 
@@ -166,19 +150,15 @@ impl Output for ToBuffer {
         Ok(())
     }
 
-    async fn bumped(
-        &mut self,
-        scn: weft_core::scn::Scn,
-        time: weft_core::time::Micros,
-    ) -> Result<(), CaptureError> {
+    fn bumped(&mut self, scn: Scn, time: Micros) -> Result<(), CaptureError> {
         self.metrics.bumped();
         self.args.board.update(|status| status.raised_stamp = status.raised_stamp.max(time));
         Ok(self.args.store.record_stamp(scn, time)?)
     }
 }
 
-/// Lets entries go that are older than the conflict window by binlog time, one stretch a heartbeat.
-fn expire(ledger: &SharedLedger, args: &ReplicatorArgs, heartbeat: weft_core::time::Micros) {
+/// Drops entries that are older than the conflict window by binlog time, one stretch a heartbeat.
+fn expire(ledger: &SharedLedger, args: &ReplicatorArgs, heartbeat: Micros) {
     let window_us = args.conflict_window.as_micros() as u64;
     let before = Ledger::horizon_at(heartbeat, (args.inbound_time)(), window_us);
     ledger.write(|ledger| {

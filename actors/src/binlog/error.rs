@@ -1,10 +1,6 @@
 //! Why a capture ends.
 
-use weft_core::binlog::assembler::AssembleError;
-use weft_core::binlog::format::EventError;
-use weft_core::binlog::table_map::TableMapError;
-use weft_core::cursor::Malformed;
-use weft_core::stamp::ScanError;
+use weft_core::capture::EngineError;
 
 use crate::ports::{BufferError, SourceError, StoreError};
 
@@ -18,13 +14,7 @@ pub enum CaptureError {
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error(transparent)]
-    Assemble(#[from] AssembleError),
-    #[error(transparent)]
-    Scan(#[from] ScanError),
-    #[error(transparent)]
-    Table(#[from] TableMapError),
-    #[error(transparent)]
-    Event(#[from] EventError),
+    Engine(#[from] EngineError),
     #[error("server {0} is not the instance's primary any more: capture goes on where that is now")]
     Moved(u32),
     /// What was held is dropped, and capture begins where the instance says.
@@ -39,10 +29,6 @@ pub enum CaptureError {
 }
 
 impl CaptureError {
-    pub(super) fn rows_before_format() -> CaptureError {
-        CaptureError::Stopped("rows came before the format description event".into())
-    }
-
     /// Whether another node would get on, as the fault is in this one or in what it keeps.
     pub fn is_of_this_node(&self) -> bool {
         matches!(self, CaptureError::Buffer(_) | CaptureError::Store(_) | CaptureError::Task(_))
@@ -65,18 +51,9 @@ impl CaptureError {
             CaptureError::Source(SourceError::Purged(_) | SourceError::Refused(_)) => true,
             CaptureError::Buffer(_)
             | CaptureError::Task(_)
-            | CaptureError::Assemble(_)
-            | CaptureError::Scan(_)
-            | CaptureError::Table(_)
-            | CaptureError::Event(_)
+            | CaptureError::Engine(_)
             | CaptureError::Stopped(_) => true,
         }
-    }
-}
-
-impl From<Malformed> for CaptureError {
-    fn from(malformed: Malformed) -> CaptureError {
-        CaptureError::Event(malformed.into())
     }
 }
 

@@ -1,7 +1,7 @@
 //! The ledger of one instance, shared between the capture that writes it and the shards that ask it.
 
 use std::collections::HashMap;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
 use tokio::sync::{Mutex, watch};
@@ -114,7 +114,11 @@ impl SharedLedger {
 
     /// Runs `change` on the ledger. Only the capture calls it.
     pub fn write<T>(&self, change: impl FnOnce(&mut Ledger) -> T) -> T {
-        change(&mut self.ledger.write().unwrap_or_else(PoisonError::into_inner))
+        change(&mut self.lock())
+    }
+
+    pub(super) fn lock(&self) -> RwLockWriteGuard<'_, Ledger> {
+        self.ledger.write().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The capture goes on with this server's binlog at `position`. Another server than before has yet

@@ -2,7 +2,7 @@
 //! the instance's ledger.
 //!
 //! [`actor`] owns the life of a replicator: it finds where to go on, runs the capture in a task of
-//! its own, and starts it again for ever. [`capture`] is the pipe: events in, stamps and frames out.
+//! its own, and starts it again for ever. [`capture`] reads the dump into a [`pipe`], which runs the engine.
 //! [`restore`] brings the ledger to where the buffer ends, and `starts` stores where channels begin.
 //! [`refill`] reads history that the buffer does not hold any more from the instance again. [`follow`] copies
 //! what another node captures.
@@ -14,16 +14,12 @@ pub mod checkpoint;
 pub mod error;
 pub mod follow;
 pub mod heartbeat;
-mod large;
 pub mod ledger;
 pub mod metrics;
-mod missing;
 pub mod names;
 pub mod pipe;
-mod prepared;
 pub mod refill;
 pub mod restore;
-pub mod shapes;
 mod stamps;
 mod starts;
 pub mod status;

@@ -3,7 +3,6 @@
 use weft_core::buffer::row_filter::RowFilter;
 use weft_core::catalog::CatalogItem;
 use weft_core::tables::{NameCase, TableName};
-use weft_core::transaction::Ddl;
 
 use super::args::ReplicatorArgs;
 use crate::ports::SourceError;
@@ -39,10 +38,4 @@ pub async fn filter(args: &ReplicatorArgs, filter: RowFilter) -> Result<RowFilte
         NameCase::Matters => filter,
         NameCase::Ignored => lower,
     })
-}
-
-/// The statement with its tables' names as the server compares them.
-pub(super) fn compared(case: NameCase, mut statement: Ddl) -> Ddl {
-    statement.tables = statement.tables.into_iter().map(|name| case.name(name)).collect();
-    statement
 }

@@ -5,7 +5,6 @@
 //! bases from before are not known again. What wins is decided by versions alone; whether a change met
 //! another one, the target tells by its row.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
@@ -13,8 +12,8 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use weft_core::binlog::resume::CapturedServer;
 use weft_core::buffer::frame;
+use weft_core::capture::Reading;
 use weft_core::gtid::GtidPosition;
-use weft_core::ledger::Ledger;
 use weft_core::scn::Scn;
 use weft_core::stop::BEGIN_ANEW;
 use weft_core::time::Micros;
@@ -22,9 +21,7 @@ use weft_core::transaction::Transaction;
 
 use super::args::ReplicatorArgs;
 use super::error::CaptureError;
-use super::ledger::SharedLedger;
-use super::names::name_case;
-use super::pipe::{Output, Pipe, PipeArgs};
+use super::pipe::{Output, Pipe};
 use super::restore::Place;
 use crate::ports::FrameStream;
 use crate::ports::Refill;
@@ -52,21 +49,9 @@ impl Refill for FromSource {
                 .store
                 .stamps_after(after, usize::MAX)
                 .map_err(|error| SourceError::Refused(error.to_string()))?;
-            let pipe_args = PipeArgs {
-                source: self.args.source.clone(),
-                buffer: self.args.buffer.clone(),
-                store: self.args.store.clone(),
-                wanted: self.args.wanted.clone(),
-                names: name_case(&self.args).await?,
-                instance: self.args.instance.clone(),
-                origin: self.args.id,
-                spill_bytes: self.args.spill_bytes,
-                replayed: Some(stamps.into_iter().collect::<HashMap<Scn, Micros>>()),
-                trace: self.args.trace.clone(),
-            };
+            let reading = Reading::Again(stamps.into_iter().collect());
+            let pipe = Pipe::new(self.args.clone(), &place, reading).await.map_err(as_source_error)?;
             let (frames, receiver) = mpsc::channel(FRAMES_AHEAD);
-            let pipe =
-                Pipe::new(pipe_args, &place).map_err(|error| SourceError::Refused(error.to_string()))?;
             let refilling = Refilling { stream, pipe, until };
             let task = tokio::spawn(refilling.run(frames));
             Ok(Box::new(Refilled { frames: receiver, task }) as Box<dyn FrameStream>)
@@ -126,12 +111,9 @@ impl Refilling {
     }
 
     async fn read(&mut self, output: &mut ToReader) -> Result<(), CaptureError> {
-        let ledger = SharedLedger::new(Ledger::default());
         loop {
-            for event in self.stream.next().await?.iter() {
-                self.pipe.event(event, &ledger, output).await?;
-            }
-            let position = self.pipe.position();
+            self.pipe.take(self.stream.next().await?, output).await?;
+            let position = self.pipe.engine().position();
             let there = (position.log_index, position.log_pos) >= (self.until.log_index, self.until.log_pos);
             if there || output.frames.is_closed() {
                 return Ok(());
@@ -157,7 +139,7 @@ impl Output for ToReader {
         Ok(())
     }
 
-    async fn bumped(&mut self, _scn: Scn, _time: Micros) -> Result<(), CaptureError> {
+    fn bumped(&mut self, _scn: Scn, _time: Micros) -> Result<(), CaptureError> {
         Ok(())
     }
 }
@@ -200,7 +182,7 @@ mod tests {
 
     /// A site that was behind them was served up to where the buffer begins, as if nothing had been there.
     #[tokio::test]
-    async fn what_the_server_has_lost_is_not_passed_over() {
+    async fn what_the_server_has_lost_is_not_skipped() {
         let node = SiteNode::start("a", Arc::new(ModelBuffer::default()), ModelStore::default());
         let what = CatalogItem::Server { server_id: 1, log_base: "binlog".into() };
         let server = CatalogEntry { id: CatalogId(0), began: Scn::of_transaction(1, 0, 0), what };

@@ -173,7 +173,7 @@ impl Spill for ModelSpill {
         Ok(())
     }
 
-    fn chunks(&mut self) -> Result<SpilledChunks<'_>, StoreError> {
-        Ok(Box::new(self.0.iter().cloned().map(Ok)))
+    fn chunks(&mut self) -> Result<SpilledChunks<'static>, StoreError> {
+        Ok(Box::new(self.0.clone().into_iter().map(Ok)))
     }
 }

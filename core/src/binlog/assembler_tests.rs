@@ -4,7 +4,7 @@ use super::super::event::{FLAG_ARTIFICIAL, set_event_size};
 use super::super::format::tests::mariadb_fde;
 use super::super::payload::tests::payload;
 use super::super::rows::STATEMENT_END;
-use super::super::testing::{event, gtid, image, query, rows, table_map};
+use super::super::testing::{STANDALONE, event, gtid, image, query, rotate, rows, table_map, xid};
 use super::*;
 use crate::gtid::Gtid;
 use crate::tables::TableName;
@@ -12,8 +12,6 @@ use crate::transaction::DdlKind;
 
 #[path = "assembler/xa_tests.rs"]
 mod xa;
-
-const STANDALONE: u8 = 1;
 
 fn assembler(spill_bytes: usize) -> Assembler {
     let mut assembler = Assembler::new(AssemblerConfig { spill_bytes });
@@ -33,16 +31,6 @@ fn all(assembler: &mut Assembler, events: &[Vec<u8>]) -> Result<Vec<Assembled>, 
 
 fn write(log_pos: u32, flags: u16, id: u32) -> Vec<u8> {
     rows(EventType::WriteRowsV1, log_pos, flags, &[image(id, Some("x"))])
-}
-
-fn xid(log_pos: u32) -> Vec<u8> {
-    event(EventType::Xid, log_pos, &9u64.to_le_bytes())
-}
-
-fn rotate(log_pos: u32, to: u64, file: &str) -> Vec<u8> {
-    let mut body = to.to_le_bytes().to_vec();
-    body.extend(file.as_bytes());
-    event(EventType::Rotate, log_pos, &body)
 }
 
 fn artificial(mut event: Vec<u8>) -> Vec<u8> {

@@ -29,6 +29,40 @@ pub(crate) fn gtid(log_pos: u32, sequence: u64, flags: u8) -> Vec<u8> {
     event(EventType::Gtid, log_pos, &body)
 }
 
+/// Flags of MariaDB's GTID events.
+pub(crate) const STANDALONE: u8 = 1;
+pub(crate) const PREPARED: u8 = 64;
+pub(crate) const COMPLETED: u8 = 128;
+
+pub(crate) fn xid(log_pos: u32) -> Vec<u8> {
+    event(EventType::Xid, log_pos, &9u64.to_le_bytes())
+}
+
+pub(crate) fn rotate(log_pos: u32, to: u64, file: &str) -> Vec<u8> {
+    let mut body = to.to_le_bytes().to_vec();
+    body.extend(file.as_bytes());
+    event(EventType::Rotate, log_pos, &body)
+}
+
+pub(crate) fn xa_prepare(log_pos: u32, one_phase: bool, global: &[u8]) -> Vec<u8> {
+    let mut body = vec![u8::from(one_phase)];
+    body.extend(1u32.to_le_bytes());
+    body.extend((global.len() as u32).to_le_bytes());
+    body.extend(0u32.to_le_bytes());
+    body.extend(global);
+    event(EventType::XaPrepare, log_pos, &body)
+}
+
+/// MariaDB's GTID event with the flag and the name of an XA transaction `a`.
+pub(crate) fn xa_gtid(log_pos: u32, sequence: u64, flag: u8) -> Vec<u8> {
+    let mut body = sequence.to_le_bytes().to_vec();
+    body.extend(0u32.to_le_bytes());
+    body.push(flag);
+    body.extend(1u32.to_le_bytes());
+    body.extend([1, 0, b'a', 0]);
+    event(EventType::Gtid, log_pos, &body)
+}
+
 pub(crate) fn query(log_pos: u32, schema: &str, statement: &str) -> Vec<u8> {
     let mut body = vec![0; 8];
     body.push(schema.len() as u8);

@@ -161,7 +161,7 @@ impl Spill for Spilled {
         self.file.append(chunk).map_err(|error| store_error(&self.path, error))
     }
 
-    fn chunks(&mut self) -> Result<SpilledChunks<'_>, StoreError> {
+    fn chunks(&mut self) -> Result<SpilledChunks<'static>, StoreError> {
         let path = self.path.clone();
         let chunks = self.file.chunks().map_err(|error| store_error(&path, error))?;
         Ok(Box::new(chunks.map(move |chunk| chunk.map_err(|error| store_error(&path, error)))))

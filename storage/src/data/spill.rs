@@ -65,20 +65,22 @@ impl SpillFile {
     ///
     /// # Errors
     /// Those of the file system; each chunk's checksum is checked.
-    pub fn chunks(&mut self) -> Result<impl Iterator<Item = Result<Vec<u8>, RecordError>> + '_, RecordError> {
+    pub fn chunks(
+        &mut self,
+    ) -> Result<impl Iterator<Item = Result<Vec<u8>, RecordError>> + use<>, RecordError> {
         self.file.flush()?;
-        let from = ReadAt { file: self.file.get_ref(), at: 0 };
+        let from = ReadAt { file: self.file.get_ref().try_clone()?, at: 0 };
         RecordReader::new(BufReader::with_capacity(BUFFER_BYTES, from), KIND)
     }
 }
 
 /// Reads with a position of its own, so that writing goes on at the end.
-struct ReadAt<'a> {
-    file: &'a File,
+struct ReadAt {
+    file: File,
     at: u64,
 }
 
-impl Read for ReadAt<'_> {
+impl Read for ReadAt {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let count = self.file.read_at(into, self.at)?;
         self.at += count as u64;

@@ -1,29 +1,11 @@
 //! XA transactions, as MariaDB and MySQL write them.
 
 use super::*;
+use crate::binlog::testing::{COMPLETED, PREPARED, xa_gtid, xa_prepare};
 use crate::binlog::xa::Xid;
-
-fn xa_prepare(log_pos: u32, one_phase: bool, global: &[u8]) -> Vec<u8> {
-    let mut body = vec![u8::from(one_phase)];
-    body.extend(1u32.to_le_bytes());
-    body.extend((global.len() as u32).to_le_bytes());
-    body.extend(0u32.to_le_bytes());
-    body.extend(global);
-    event(EventType::XaPrepare, log_pos, &body)
-}
 
 fn name(global: &[u8]) -> Xid {
     Xid::new(1, global, b"").expect("short")
-}
-
-/// MariaDB's GTID event with the flag and the name of an XA transaction `a`.
-fn xa_gtid(log_pos: u32, sequence: u64, flag: u8) -> Vec<u8> {
-    let mut body = sequence.to_le_bytes().to_vec();
-    body.extend(0u32.to_le_bytes());
-    body.push(flag);
-    body.extend(1u32.to_le_bytes());
-    body.extend([1, 0, b'a', 0]);
-    event(EventType::Gtid, log_pos, &body)
 }
 
 fn mysql_gtid(log_pos: u32, sequence: u64) -> Vec<u8> {
@@ -32,9 +14,6 @@ fn mysql_gtid(log_pos: u32, sequence: u64) -> Vec<u8> {
     body.extend(sequence.to_le_bytes());
     event(EventType::MysqlGtid, log_pos, &body)
 }
-
-const PREPARED: u8 = 64;
-const COMPLETED: u8 = 128;
 
 fn described(out: &[Assembled]) -> Vec<String> {
     let text = |raw: &RawTransaction| format!("{} {:?} {}", raw.log_pos, raw.ends, !raw.events.is_empty());

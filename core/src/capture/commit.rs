@@ -1,0 +1,150 @@
+//! A committed transaction on its way to frames, one step at a time: between two steps tables are asked about, and
+//! chunks read back.
+
+use std::collections::BTreeSet;
+use std::mem;
+
+use bytes::Bytes;
+
+use super::effect::{CaptureEffect, CaptureMemory, EffectQueue, Spilled};
+use super::error::EngineError;
+use super::large::{FirstPass, SecondPass};
+use super::schema::StreamSchema;
+use super::stamper::{FrameHead, Stamper};
+use crate::binlog::missing_rows::{LeftOut, MissingRows, tables_with_rows};
+use crate::binlog::table_map::TableMap;
+use crate::stamp::Resolved;
+use crate::tables::TableName;
+use crate::transaction::Body;
+
+enum CommitStage {
+    /// Rows came without these columns; the tables say whether they are missing.
+    Begun(Vec<LeftOut>),
+    Whole,
+    FirstPass(Box<FirstPass>),
+    SecondPass(Box<SecondPass>),
+    /// The binlog lacks some of its rows. A statement stands in for it, and stops whoever replicates one of its tables,
+    /// which are gathered here.
+    Incomplete(BTreeSet<TableName>),
+    Done,
+}
+
+pub(super) struct Committing {
+    pub head: FrameHead,
+    pub spilled: Option<Spilled>,
+    /// Those of the whole transaction, or of the chunk at `index`. None: that is yet to be read.
+    pub events: Option<Bytes>,
+    index: u32,
+    missing: MissingRows,
+    stage: CommitStage,
+}
+
+impl Committing {
+    /// `events` are those behind the spilled ones.
+    pub fn new(
+        head: FrameHead,
+        (mut spilled, events): (Option<Spilled>, Bytes),
+        mut missing: MissingRows,
+        schema: &mut StreamSchema,
+        effects: &mut EffectQueue,
+    ) -> Result<Committing, EngineError> {
+        let left_out = missing.take_left_out();
+        left_out.iter().try_for_each(|one| schema.meet(&one.table_map, head.scn))?;
+        let events = match spilled {
+            None => Some(events),
+            Some(_) if events.is_empty() => None,
+            Some(_) => {
+                effects.spill(&mut spilled, events);
+                None
+            }
+        };
+        Ok(Committing { head, spilled, events, index: 0, missing, stage: CommitStage::Begun(left_out) })
+    }
+
+    /// Of which nothing more is to be stored.
+    pub fn done(head: FrameHead) -> Committing {
+        let missing = MissingRows::default();
+        Committing { head, spilled: None, events: None, index: 0, missing, stage: CommitStage::Done }
+    }
+
+    #[inline]
+    pub fn is_done(&self) -> bool {
+        matches!(self.stage, CommitStage::Done)
+    }
+
+    pub fn step(
+        &mut self,
+        schema: &mut StreamSchema,
+        stamper: &Stamper,
+        memory: &impl CaptureMemory,
+        effects: &mut EffectQueue,
+    ) -> Result<(), EngineError> {
+        let (head, index) = (&self.head, self.index);
+        let Some(events) = &self.events else {
+            let spilled = self.spilled.as_ref().expect("what is not in memory was spilled");
+            effects.push(CaptureEffect::ReadChunk { spill: spilled.id, index });
+            return Ok(());
+        };
+        let is_last = self.spilled.as_ref().is_none_or(|spilled| index + 1 == spilled.chunks);
+        let next = match &mut self.stage {
+            CommitStage::Begun(left_out) => {
+                let left_out = mem::take(left_out);
+                self.stage = self.way(&left_out, schema)?;
+                return Ok(());
+            }
+            CommitStage::Whole => {
+                let Some(scanned) = schema.scan(events, head.scn, 0)? else { return Ok(()) };
+                stamper.whole(head, scanned, memory, effects);
+                Some(CommitStage::Done)
+            }
+            CommitStage::FirstPass(pass) => {
+                let Some(scanned) = schema.scan(events, head.scn, 0)? else { return Ok(()) };
+                pass.take(index, scanned, memory, effects);
+                is_last.then(|| match pass.end(head, stamper, memory, effects) {
+                    Some(second) => CommitStage::SecondPass(Box::new(second)),
+                    None => CommitStage::Done,
+                })
+            }
+            CommitStage::SecondPass(pass) => {
+                let Some(scanned) = schema.scan(events, head.scn, pass.rows_before)? else { return Ok(()) };
+                pass.take(head, index, scanned, memory, effects);
+                (index == pass.last).then_some(CommitStage::Done)
+            }
+            CommitStage::Incomplete(tables) => {
+                tables.extend(tables_with_rows(events, schema.format()?)?);
+                if is_last {
+                    let statement = mem::take(&mut self.missing).into_statement(mem::take(tables));
+                    effects.push(CaptureEffect::Frame(head.frame(Body::Ddl(statement), Bytes::new())));
+                }
+                is_last.then_some(CommitStage::Done)
+            }
+            CommitStage::Done => return Ok(()),
+        };
+        self.events = None;
+        match next {
+            Some(stage) => (self.stage, self.index) = (stage, 0),
+            None => self.index += 1,
+        }
+        Ok(())
+    }
+
+    /// Which way the transaction goes, now that the tables of `left_out` are known.
+    fn way(&mut self, left_out: &[LeftOut], schema: &StreamSchema) -> Result<CommitStage, EngineError> {
+        for one in left_out {
+            let map = TableMap::parse(&one.table_map, schema.format()?)?;
+            if matches!(schema.resolve(&map), Resolved::Wanted(_, table) if one.is_missing(&table)) {
+                self.missing.add_partial(map.name());
+            }
+        }
+        self.missing.compare_as(schema.names);
+        Ok(if self.missing.concern(&schema.wanted) {
+            CommitStage::Incomplete(BTreeSet::new())
+        } else if self.spilled.is_some() {
+            CommitStage::FirstPass(Box::default())
+        } else if self.events.as_ref().is_some_and(Bytes::is_empty) {
+            CommitStage::Done
+        } else {
+            CommitStage::Whole
+        })
+    }
+}

@@ -1,0 +1,302 @@
+//! What comes next: the state of a capture between two events, and between two effects.
+
+use bytes::Bytes;
+
+use super::commit::Committing;
+use super::effect::{CaptureEffect, CaptureMemory, EffectQueue, Spilled};
+use super::error::EngineError;
+use super::prepared::{PreparedTransaction, PreparedTransactions};
+use super::schema::{CatalogedFormat, StreamSchema};
+use super::search::XaSearch;
+use super::stamper::{FrameHead, Reading, Stamper};
+use crate::binlog::assembler::{Assembled, Assembler, AssemblerConfig, RawDdl, RawTransaction};
+use crate::binlog::event::{EventHeader, EventType};
+use crate::binlog::events::Events;
+use crate::binlog::log_file::{LogFile, LogFiles, Replaced};
+use crate::binlog::resume::{log_name, split_log_name};
+use crate::binlog::table_map::TableShape;
+use crate::catalog::CatalogId;
+use crate::gtid::GtidPosition;
+use crate::instance::InstanceId;
+use crate::scn::{LogPosition, Scn};
+use crate::tables::{NameCase, TableFilter};
+use crate::transaction::Body;
+
+/// What is captured, and how.
+#[derive(Debug, Clone)]
+pub struct CaptureConfig {
+    /// Full name, `site.instance`.
+    pub instance: String,
+    pub origin: InstanceId,
+    /// The tables of all channels from and to the instance.
+    pub wanted: Vec<TableFilter>,
+    pub names: NameCase,
+    /// An open transaction larger than this is spilled, and so are prepared ones that are together.
+    pub spill_bytes: usize,
+    pub reading: Reading,
+}
+
+/// Where a dump begins, and what was captured before it.
+#[derive(Debug, Clone, Default)]
+pub struct DumpStart {
+    pub epoch: u32,
+    /// Empty, and `position` zero, where the dump begins by GTID: it will say itself.
+    pub file: String,
+    pub position: LogPosition,
+    pub gtids: GtidPosition,
+    pub files: LogFiles,
+}
+
+/// Turns the events of one dump into frames.
+pub struct CaptureEngine {
+    assembler: Assembler,
+    /// What came of the last event and is not taken yet, the next at the end.
+    assembled: Vec<Assembled>,
+    /// Of the open transaction.
+    spilled: Option<Spilled>,
+    prepared: PreparedTransactions,
+    search: Option<Box<XaSearch>>,
+    committing: Option<Committing>,
+    schema: StreamSchema,
+    /// The dump's own, while a prepared transaction is read under the format of its time.
+    dump_format: Option<CatalogedFormat>,
+    stamper: Stamper,
+    effects: EffectQueue,
+    epoch: u32,
+    log_base: String,
+    files: LogFiles,
+    position: LogPosition,
+    gtids: GtidPosition,
+}
+
+impl CaptureEngine {
+    pub fn new(config: CaptureConfig, start: DumpStart) -> CaptureEngine {
+        let CaptureConfig { instance, origin, wanted, names, spill_bytes, reading } = config;
+        let DumpStart { epoch, file, position, gtids, files } = start;
+        let mut assembler = Assembler::new(AssemblerConfig { spill_bytes });
+        assembler.place(position.log_index, position.log_pos);
+        CaptureEngine {
+            assembler,
+            assembled: Vec::new(),
+            spilled: None,
+            prepared: PreparedTransactions::new(spill_bytes, None),
+            search: None,
+            committing: None,
+            schema: StreamSchema::new(&instance, wanted, names),
+            dump_format: None,
+            stamper: Stamper { origin, reading },
+            effects: EffectQueue::default(),
+            epoch,
+            log_base: log_base(&file),
+            files,
+            position,
+            gtids,
+        }
+    }
+
+    /// How far the binlog was read and stored, whole transactions only.
+    pub fn position(&self) -> LogPosition {
+        self.position
+    }
+
+    /// The same by GTIDs.
+    pub fn gtids(&self) -> &GtidPosition {
+        &self.gtids
+    }
+
+    /// Name of the binlog file that `position` is in.
+    pub fn file(&self) -> String {
+        log_name(&self.log_base, self.position.log_index)
+    }
+
+    /// Takes one canonical event, once all effects of the one before are carried out.
+    ///
+    /// # Errors
+    /// It cannot be understood, or begins another file than the one of that name that was captured.
+    pub fn push(&mut self, event: &[u8]) -> Result<(), EngineError> {
+        debug_assert!(self.assembled.is_empty() && self.committing.is_none() && self.search.is_none());
+        self.assembler.push(event, &mut self.assembled)?;
+        self.assembled.reverse();
+        let header = EventHeader::parse(event)?;
+        // It is the first of its file, and sent again where a dump begins.
+        if header.kind == EventType::FormatDescription && header.timestamp != 0 {
+            self.note_file(header.timestamp)?;
+        }
+        Ok(())
+    }
+
+    /// What is to be done next; None: push the next event. To ask says that the effect before was carried out.
+    ///
+    /// # Errors
+    /// See [`EngineError`].
+    pub fn next_effect(&mut self, memory: &impl CaptureMemory) -> Result<Option<CaptureEffect>, EngineError> {
+        loop {
+            if let Some(effect) = self.effects.pop() {
+                return Ok(Some(effect));
+            } else if self.schema.has_unknown() {
+                self.schema.ask(&mut self.effects)?;
+            } else if let Some(committed) = self.committing.take_if(|committing| committing.is_done()) {
+                self.pass(committed, memory);
+            } else if let Some(committing) = &mut self.committing {
+                committing.step(&mut self.schema, &self.stamper, memory, &mut self.effects)?;
+            } else if let Some(mut search) = self.search.take() {
+                match search.step(&self.log_base, &mut self.prepared, &mut self.effects)? {
+                    Some(prepared) => self.commit_prepared(prepared, search.commit, memory)?,
+                    None => self.search = Some(search),
+                }
+            } else if let Some(assembled) = self.assembled.pop() {
+                self.take(assembled, memory)?;
+            } else if self.assembler.unpack(&mut self.assembled)? {
+                self.assembled.reverse();
+            } else {
+                return Ok(None);
+            }
+        }
+    }
+
+    /// Answers [`CaptureEffect::AddToCatalog`].
+    pub fn cataloged(&mut self, id: CatalogId) {
+        self.schema.cataloged(id);
+    }
+
+    /// Answers [`CaptureEffect::Describe`]; None: the table is not there any more.
+    ///
+    /// # Errors
+    /// Neither the binlog, the server nor the catalog says what the rows' columns are.
+    pub fn described(
+        &mut self,
+        shape: Option<TableShape>,
+        memory: &impl CaptureMemory,
+    ) -> Result<(), EngineError> {
+        self.schema.described(shape, &memory.catalog(), &mut self.effects)
+    }
+
+    /// Answers [`CaptureEffect::ReadChunk`].
+    pub fn chunk(&mut self, events: Bytes) {
+        self.committing.as_mut().expect("only a commit asks for chunks").events = Some(events);
+    }
+
+    /// Answers [`CaptureEffect::OpenSearch`], where the server does not have the file.
+    pub fn purged(&mut self) {
+        self.search.as_mut().expect("only a search opens a dump").purged();
+    }
+
+    /// Answers [`CaptureEffect::ReadSearch`].
+    pub fn searched(&mut self, events: &Events) {
+        self.search.as_mut().expect("only a search reads a dump").read(events);
+    }
+
+    fn note_file(&mut self, made_s: u32) -> Result<(), EngineError> {
+        let (log_index, _) = self.assembler.position();
+        let replaced = |Replaced| EngineError::FileReplaced { file: log_name(&self.log_base, log_index) };
+        let is_new = self.files.note(LogFile { epoch: self.epoch, log_index, made_s }).map_err(replaced)?;
+        // What is read again is known, or too old to be.
+        if is_new && self.stamper.reading == Reading::First {
+            self.effects.push(CaptureEffect::SaveLogFiles(self.files.clone()));
+        }
+        Ok(())
+    }
+
+    fn take(&mut self, assembled: Assembled, memory: &impl CaptureMemory) -> Result<(), EngineError> {
+        match assembled {
+            Assembled::Moved { log_index, log_pos, .. } => self.position = LogPosition { log_index, log_pos },
+            Assembled::FileName(file) => self.log_base = log_base(&file),
+            Assembled::Format(event) => self.take_format(&event, memory)?,
+            Assembled::Chunk(chunk) => self.effects.spill(&mut self.spilled, chunk.events),
+            Assembled::Abandoned { .. } => self.effects.drop_spill(self.spilled.take()),
+            Assembled::Transaction(raw) => self.commit(raw)?,
+            Assembled::Ddl(raw) => self.statement(raw),
+            Assembled::Prepared { xid, mut transaction } => {
+                self.committing = Some(Committing::done(self.head(&mut transaction)));
+                self.prepared.hold(
+                    xid,
+                    self.schema.format()?,
+                    self.spilled.take(),
+                    transaction,
+                    &mut self.effects,
+                )?;
+            }
+            Assembled::Decided { xid, committed: true, transaction } => match self.prepared.take(&xid) {
+                Some(prepared) => self.commit_prepared(prepared, transaction, memory)?,
+                None => self.search = Some(Box::new(XaSearch::new(xid, transaction, &self.prepared))),
+            },
+            Assembled::Decided { xid, committed: false, mut transaction } => {
+                self.committing = Some(Committing::done(self.head(&mut transaction)));
+                self.prepared.forget(&xid, &mut self.effects);
+            }
+        }
+        Ok(())
+    }
+
+    fn take_format(&mut self, event: &[u8], memory: &impl CaptureMemory) -> Result<(), EngineError> {
+        let began = Scn::of_transaction(self.epoch, self.position.log_index, self.position.log_pos);
+        self.schema.take_format(event, began, &memory.catalog(), &mut self.effects)
+    }
+
+    fn commit(&mut self, mut raw: RawTransaction) -> Result<(), EngineError> {
+        let head = self.head(&mut raw);
+        for ddl in &raw.statements {
+            self.schema.take_ddl(ddl, head.scn, &mut self.effects);
+        }
+        let events = (self.spilled.take(), raw.events);
+        self.committing =
+            Some(Committing::new(head, events, raw.missing, &mut self.schema, &mut self.effects)?);
+        Ok(())
+    }
+
+    /// Its rows are taken next, as if they stood where the commit does.
+    fn commit_prepared(
+        &mut self,
+        prepared: PreparedTransaction,
+        commit: RawTransaction,
+        memory: &impl CaptureMemory,
+    ) -> Result<(), EngineError> {
+        let RawTransaction { events, statements, missing, .. } = prepared.raw;
+        self.assembled.push(Assembled::Transaction(RawTransaction { events, statements, missing, ..commit }));
+        self.effects.drop_spill(std::mem::replace(&mut self.spilled, prepared.spilled));
+        self.dump_format = self.schema.format.take();
+        self.take_format(&prepared.format, memory)
+    }
+
+    fn statement(&mut self, raw: RawDdl) {
+        let RawDdl { log_index, log_pos, gtid, server_id, commit_time, mut ddl } = raw;
+        let scn = Scn::of_transaction(self.epoch, log_index, log_pos);
+        let head = FrameHead { scn, server_id, gtid, commit_time, format: self.schema.format_id() };
+        self.schema.take_ddl(&ddl, scn, &mut self.effects);
+        ddl.tables = ddl.tables.into_iter().map(|name| self.schema.names.name(name)).collect();
+        self.effects.push(CaptureEffect::Frame(head.frame(Body::Ddl(ddl), Bytes::new())));
+        self.committing = Some(Committing::done(head));
+    }
+
+    /// Takes the GTID out of `raw`.
+    fn head(&self, raw: &mut RawTransaction) -> FrameHead {
+        FrameHead {
+            scn: Scn::of_transaction(self.epoch, raw.log_index, raw.log_pos),
+            server_id: raw.server_id,
+            gtid: raw.gtid.take(),
+            commit_time: raw.commit_time,
+            format: self.schema.format_id(),
+        }
+    }
+
+    /// Everything up to the end of this transaction is stored.
+    fn pass(&mut self, committed: Committing, memory: &impl CaptureMemory) {
+        let FrameHead { scn, gtid, .. } = &committed.head;
+        self.position = LogPosition { log_index: scn.log_index, log_pos: scn.log_pos };
+        if let Some(gtid) = gtid {
+            self.gtids.advance(gtid);
+        }
+        if matches!(self.stamper.reading, Reading::First) {
+            memory.ledger_mut().advance(*scn);
+        }
+        self.effects.drop_spill(committed.spilled);
+        if let Some(format) = self.dump_format.take() {
+            self.schema.format = Some(format);
+        }
+    }
+}
+
+/// The name of binlog files without the number.
+fn log_base(file: &str) -> String {
+    split_log_name(file).map_or(file, |(base, _)| base).to_owned()
+}

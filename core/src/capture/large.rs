@@ -1,0 +1,119 @@
+//! A transaction too large for memory: its chunks were spilled as they came, and pass twice. The first pass finds the
+//! one time of its local rows, the second stamps them and hands out part after part.
+
+use bytes::Bytes;
+
+use super::effect::{CaptureEffect, CaptureMemory, EffectQueue};
+use super::stamper::{FrameHead, Stamper};
+use crate::stamp::{self, Naming, Scanned};
+use crate::time::Micros;
+use crate::transaction::{Body, Part, Rows};
+use crate::version::Version;
+
+#[derive(Default)]
+pub(super) struct FirstPass {
+    naming: Naming,
+    max_known: Option<Micros>,
+    /// The last chunk that has rows or marks.
+    last: Option<u32>,
+}
+
+impl FirstPass {
+    pub fn take(
+        &mut self,
+        index: u32,
+        scanned: Scanned,
+        memory: &impl CaptureMemory,
+        effects: &mut EffectQueue,
+    ) {
+        let Scanned { rows, marks, passing, .. } = scanned;
+        passing.into_iter().for_each(|mark| effects.push(CaptureEffect::MarkSeen(mark)));
+        self.max_known =
+            self.max_known.max(stamp::max_known(&rows, &marks, &mut self.naming, &*memory.ledger()));
+        if !marks.is_empty() || !rows.rows.is_empty() {
+            self.last = Some(index);
+        }
+    }
+
+    /// Behind the last chunk. None: nothing of the transaction is wanted.
+    pub fn end(
+        &self,
+        head: &FrameHead,
+        stamper: &Stamper,
+        memory: &impl CaptureMemory,
+        effects: &mut EffectQueue,
+    ) -> Option<SecondPass> {
+        let last = self.last?;
+        let time = stamper.time(head, |_| self.max_known, memory, effects);
+        if time.bumped {
+            effects.push(CaptureEffect::RecordStamp { scn: head.scn, time: time.time });
+        }
+        let local = Version::new(time.time, stamper.origin);
+        Some(SecondPass { naming: Naming::default(), local, last, rows_before: 0, parts: 0, pending: None })
+    }
+}
+
+pub(super) struct SecondPass {
+    naming: Naming,
+    local: Version,
+    /// The chunk that it ends with.
+    pub last: u32,
+    /// In the chunks that were taken.
+    pub rows_before: u32,
+    /// How many were handed out.
+    parts: u32,
+    pending: Option<PendingPart>,
+}
+
+/// Ready but for one thing: whether it is the last.
+struct PendingPart {
+    first_row: u32,
+    rows: Rows,
+    raw: Bytes,
+}
+
+impl SecondPass {
+    pub fn take(
+        &mut self,
+        head: &FrameHead,
+        index: u32,
+        scanned: Scanned,
+        memory: &impl CaptureMemory,
+        effects: &mut EffectQueue,
+    ) {
+        let Scanned { mut rows, raw, marks, .. } = scanned;
+        {
+            let mut ledger = memory.ledger_mut();
+            stamp::stamp_rows(&mut rows, &marks, &mut self.naming, &mut ledger, self.local);
+            if index == self.last {
+                stamp::finish(&mut rows, &mut self.naming, &mut ledger);
+            }
+        }
+        let mut part = PendingPart { first_row: self.rows_before, rows, raw };
+        self.rows_before += part.rows.rows.len() as u32;
+        // SCNs of parts rise by their rows, so a chunk without any gives the keys that it names to its neighbour.
+        match self.pending.take() {
+            Some(mut before) if part.rows.rows.is_empty() => {
+                before.rows.silent.extend(part.rows.silent);
+                part = before;
+            }
+            Some(before) if before.rows.rows.is_empty() => part.rows.silent.extend(before.rows.silent),
+            Some(before) => self.hand_out(head, before, false, effects),
+            None => {}
+        }
+        match index == self.last {
+            true => self.hand_out(head, part, true, effects),
+            false => self.pending = Some(part),
+        }
+    }
+
+    fn hand_out(&mut self, head: &FrameHead, part: PendingPart, last: bool, effects: &mut EffectQueue) {
+        let PendingPart { first_row, mut rows, raw } = part;
+        let is_whole = last && self.parts == 0;
+        rows.part = (!is_whole).then_some(Part { index: self.parts, last });
+        self.parts += 1;
+        let mut frame = head.frame(Body::Rows(rows), raw);
+        frame.header.scn = head.scn.with_row(first_row);
+        effects.push(CaptureEffect::Frame(frame));
+    }
+}

@@ -1,0 +1,85 @@
+//! XA transactions that are prepared and not decided: their rows wait here, or spilled where they are many, until
+//! XA COMMIT gives them an SCN and stamps.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+
+use bytes::Bytes;
+
+use super::effect::{EffectQueue, Spilled};
+use super::error::EngineError;
+use crate::binlog::assembler::RawTransaction;
+use crate::binlog::format::Format;
+use crate::binlog::xa::Xid;
+
+/// Most transactions that may be prepared at once. Servers hold locks and undo for each of them.
+const PREPARED_MAX: usize = 100_000;
+
+pub(super) struct PreparedTransaction {
+    /// Canonical format description event that its rows were written under.
+    pub format: Vec<u8>,
+    /// The rows before those of `raw`.
+    pub spilled: Option<Spilled>,
+    pub raw: RawTransaction,
+}
+
+/// All that are known.
+pub(super) struct PreparedTransactions {
+    held: HashMap<Xid, PreparedTransaction>,
+    /// Of events in memory.
+    bytes: usize,
+    pub bytes_max: usize,
+    /// From the beginning of this binlog file on, every one is known; None: only from where the dump began.
+    pub known_from: Option<u32>,
+}
+
+impl PreparedTransactions {
+    pub fn new(bytes_max: usize, known_from: Option<u32>) -> PreparedTransactions {
+        PreparedTransactions { held: HashMap::new(), bytes: 0, bytes_max, known_from }
+    }
+
+    /// Keeps the rows until the transaction is decided.
+    pub fn hold(
+        &mut self,
+        xid: Xid,
+        format: &Format,
+        mut spilled: Option<Spilled>,
+        mut raw: RawTransaction,
+        effects: &mut EffectQueue,
+    ) -> Result<(), EngineError> {
+        // A name is free again once its transaction ended: what was under it is void.
+        self.forget(&xid, effects);
+        if self.held.len() >= PREPARED_MAX {
+            return Err(EngineError::TooManyPrepared { most: PREPARED_MAX });
+        }
+        if self.bytes + raw.events.len() > self.bytes_max {
+            effects.spill(&mut spilled, std::mem::take(&mut raw.events));
+        }
+        // They share memory with what is read later, and would keep all of it.
+        raw.events = Bytes::copy_from_slice(&raw.events);
+        self.bytes += raw.events.len();
+        self.held.insert(xid, PreparedTransaction { format: format.canonical().to_vec(), spilled, raw });
+        Ok(())
+    }
+
+    pub fn take(&mut self, xid: &Xid) -> Option<PreparedTransaction> {
+        let held = self.held.remove(xid)?;
+        self.bytes -= held.raw.events.len();
+        Some(held)
+    }
+
+    pub fn forget(&mut self, xid: &Xid, effects: &mut EffectQueue) {
+        effects.drop_spill(self.take(xid).and_then(|held| held.spilled));
+    }
+
+    /// Takes over what a search found, but for what is known already.
+    pub fn adopt(&mut self, found: PreparedTransactions, effects: &mut EffectQueue) {
+        for (xid, held) in found.held {
+            match self.held.entry(xid) {
+                Entry::Occupied(_) => effects.drop_spill(held.spilled),
+                Entry::Vacant(place) => self.bytes += place.insert(held).raw.events.len(),
+            }
+        }
+        self.known_from = found.known_from;
+    }
+}

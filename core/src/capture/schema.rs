@@ -1,0 +1,245 @@
+//! What rows are read with: the stream's format, and the table versions behind its table maps. Known ones are found by
+//! their fingerprint; new ones are described by the server and added to the catalog.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use hashbrown::{HashMap, HashSet};
+
+use super::effect::{CaptureEffect, EffectQueue};
+use super::error::EngineError;
+use crate::binlog::event::{EventHeader, EventType};
+use crate::binlog::format::Format;
+use crate::binlog::table_map::{TableMap, TableShape};
+use crate::catalog::{CatalogEntry, CatalogId, CatalogItem, TableVersion};
+use crate::flavour::Flavour;
+use crate::schema_history::at::standing;
+use crate::scn::Scn;
+use crate::stamp::{Resolved, ScanError, Scanned, Scanner};
+use crate::tables::{NameCase, TableFilter};
+use crate::transaction::Ddl;
+
+/// A format with its place in the catalog.
+pub(super) type CatalogedFormat = (CatalogId, Format);
+
+/// A table map that the server is to be asked about.
+struct UnknownMap {
+    event: Vec<u8>,
+    /// Of the server that wrote it: a mark carries events as they came from elsewhere.
+    flavour: Flavour,
+    /// Where a new version starts.
+    began: Scn,
+}
+
+/// What waits for its id in the catalog.
+enum Uncataloged {
+    Format(Format),
+    Table { fingerprint: u64, version: Arc<TableVersion> },
+}
+
+pub(super) struct StreamSchema {
+    /// What the channels of this instance replicate; rows of other tables are left out.
+    pub wanted: Vec<TableFilter>,
+    pub names: NameCase,
+    pub format: Option<CatalogedFormat>,
+    scanner: Scanner,
+    /// By fingerprint.
+    known: HashMap<u64, Resolved>,
+    unknown: VecDeque<UnknownMap>,
+    uncataloged: Option<Uncataloged>,
+    /// The table map that the last scan ended at: to end there twice is an error.
+    missed: Option<Vec<u8>>,
+}
+
+impl StreamSchema {
+    pub fn new(instance: &str, wanted: Vec<TableFilter>, names: NameCase) -> StreamSchema {
+        StreamSchema {
+            wanted: wanted.into_iter().map(|filter| names.filter(filter)).collect(),
+            names,
+            format: None,
+            scanner: Scanner::new(instance),
+            known: HashMap::new(),
+            unknown: VecDeque::new(),
+            uncataloged: None,
+            missed: None,
+        }
+    }
+
+    pub fn format(&self) -> Result<&Format, EngineError> {
+        self.format.as_ref().map(|(_, format)| format).ok_or(EngineError::RowsBeforeFormat)
+    }
+
+    pub fn format_id(&self) -> CatalogId {
+        self.format.as_ref().map_or(CatalogId(0), |(id, _)| *id)
+    }
+
+    /// What follows is written under this format description event.
+    pub fn take_format(
+        &mut self,
+        event: &[u8],
+        began: Scn,
+        catalog: &[Arc<CatalogEntry>],
+        effects: &mut EffectQueue,
+    ) -> Result<(), EngineError> {
+        let format = Format::parse(event)?;
+        let what = CatalogItem::Format(format.canonical().to_vec());
+        match catalog.iter().rfind(|entry| entry.what == what) {
+            Some(entry) => self.format = Some((entry.id, format)),
+            None => {
+                self.uncataloged = Some(Uncataloged::Format(format));
+                effects.push(CaptureEffect::AddToCatalog { began, what });
+            }
+        }
+        Ok(())
+    }
+
+    /// After a DDL no table is known any more: a unique key may have come or gone without the table map showing it.
+    pub fn take_ddl(&mut self, ddl: &Ddl, began: Scn, effects: &mut EffectQueue) {
+        self.known.clear();
+        let what = CatalogItem::Ddl { schema: ddl.schema.clone(), statement: ddl.statement.clone() };
+        effects.push(CaptureEffect::AddToCatalog { began, what });
+    }
+
+    /// What was added to the catalog last has this id.
+    pub fn cataloged(&mut self, id: CatalogId) {
+        match self.uncataloged.take() {
+            Some(Uncataloged::Format(format)) => self.format = Some((id, format)),
+            Some(Uncataloged::Table { fingerprint, version }) => {
+                self.known.insert(fingerprint, Resolved::Wanted(id, version));
+            }
+            None => {}
+        }
+    }
+
+    pub fn resolve(&self, map: &TableMap<'_>) -> Resolved {
+        resolve(&self.known, map)
+    }
+
+    /// None: tables are to be [asked about](StreamSchema::ask) first, and then the same events scanned again.
+    pub fn scan(
+        &mut self,
+        events: &Bytes,
+        scn: Scn,
+        rows_before: u32,
+    ) -> Result<Option<Scanned>, EngineError> {
+        let Some((_, format)) = &self.format else { return Err(EngineError::RowsBeforeFormat) };
+        let missed = self.missed.take();
+        match self.scanner.scan(events, format, rows_before, &mut |map| resolve(&self.known, map)) {
+            Err(ScanError::UnknownTable { table_map, flavour, .. })
+                if missed.as_ref() != Some(&table_map) =>
+            {
+                // All at once, as each scan begins anew.
+                if missed.is_none() {
+                    self.meet(events, scn)?;
+                }
+                // It is not among those if a mark carries it.
+                self.unknown.push_back(UnknownMap { event: table_map.clone(), flavour, began: scn });
+                self.missed = Some(table_map);
+                Ok(None)
+            }
+            scanned => Ok(Some(scanned?)),
+        }
+    }
+
+    /// Notes the table maps among these canonical events, to ask about those that are new.
+    pub fn meet(&mut self, mut events: &[u8], began: Scn) -> Result<(), EngineError> {
+        let Some((_, format)) = &self.format else { return Err(EngineError::RowsBeforeFormat) };
+        let mut met = HashSet::new();
+        while !events.is_empty() {
+            let header = EventHeader::parse(events)?;
+            let (event, rest) = events.split_at((header.event_size as usize).clamp(1, events.len()));
+            events = rest;
+            if header.kind == EventType::TableMap {
+                let fingerprint = TableMap::parse(event, format)?.fingerprint();
+                if !self.known.contains_key(&fingerprint) && met.insert(fingerprint) {
+                    self.unknown.push_back(UnknownMap {
+                        event: event.to_vec(),
+                        flavour: format.flavour,
+                        began,
+                    });
+                }
+            }
+        }
+        Ok(())
+    }
+
+    #[inline]
+    pub fn has_unknown(&self) -> bool {
+        !self.unknown.is_empty()
+    }
+
+    /// Asks about the first unknown table, if its rows are wanted.
+    pub fn ask(&mut self, effects: &mut EffectQueue) -> Result<(), EngineError> {
+        let Some(unknown) = self.unknown.front() else { return Ok(()) };
+        let (format, is_foreign) = self.format_of(unknown)?;
+        let map = TableMap::parse(&unknown.event, &format)?;
+        let (name, fingerprint) = (map.name(), map.fingerprint());
+        if !self.wanted.iter().any(|filter| filter.chooses(&name)) {
+            self.known.insert(fingerprint, Resolved::LeftOut);
+        } else if is_foreign || !self.known.contains_key(&fingerprint) {
+            effects.push(CaptureEffect::Describe(name));
+            return Ok(());
+        }
+        self.unknown.pop_front();
+        Ok(())
+    }
+
+    /// What the server says of the table that was asked about; None: it is not there any more.
+    pub fn described(
+        &mut self,
+        shape: Option<TableShape>,
+        catalog: &[Arc<CatalogEntry>],
+        effects: &mut EffectQueue,
+    ) -> Result<(), EngineError> {
+        let unknown = self.unknown.pop_front().expect("only what was asked about is described");
+        let (format, is_foreign) = self.format_of(&unknown)?;
+        let map = TableMap::parse(&unknown.event, &format)?;
+        let (fingerprint, began) = (map.fingerprint(), unknown.began);
+        let shape = if is_foreign { shape.map(of_other_flavour) } else { shape };
+        let version = map.to_table_version_then(shape.as_ref(), standing(catalog, &map.name(), began))?;
+        if version.is_sequence() {
+            // Each instance gives out its values for itself.
+            self.known.insert(fingerprint, Resolved::LeftOut);
+        } else if let Some(id) = cataloged_as(&version, catalog) {
+            self.known.insert(fingerprint, Resolved::Wanted(id, Arc::new(version)));
+        } else {
+            effects.push(CaptureEffect::AddToCatalog { began, what: CatalogItem::Table(version.clone()) });
+            self.uncataloged = Some(Uncataloged::Table { fingerprint, version: Arc::new(version) });
+        }
+        Ok(())
+    }
+
+    /// The format that the table map is read with, and whether that is of the other flavour.
+    fn format_of(&self, unknown: &UnknownMap) -> Result<(Format, bool), EngineError> {
+        let format = self.format()?;
+        let is_foreign = format.flavour != unknown.flavour;
+        Ok((if is_foreign { format.of_flavour(unknown.flavour) } else { format.clone() }, is_foreign))
+    }
+}
+
+fn resolve(known: &HashMap<u64, Resolved>, map: &TableMap<'_>) -> Resolved {
+    known.get(&map.fingerprint()).cloned().unwrap_or(Resolved::Unknown)
+}
+
+/// The id of the table's newest version, if that is this one.
+fn cataloged_as(version: &TableVersion, catalog: &[Arc<CatalogEntry>]) -> Option<CatalogId> {
+    let (id, newest) = catalog.iter().rev().find_map(|entry| match &entry.what {
+        CatalogItem::Table(table) if table.name == version.name => Some((entry.id, table)),
+        _ => None,
+    })?;
+    (newest == version).then_some(id)
+}
+
+/// Keeps only the types of key columns, which are alike in both flavours. Without the others no image is taken for one
+/// that a server here can be given as it is.
+fn of_other_flavour(mut shape: TableShape) -> TableShape {
+    let in_keys: Vec<u16> =
+        shape.unique_keys.iter().flat_map(|key| &key.columns).chain(&shape.primary_key).copied().collect();
+    for (column, at) in shape.columns.iter_mut().zip(0..) {
+        if !in_keys.contains(&at) {
+            column.column_type.clear();
+        }
+    }
+    shape
+}

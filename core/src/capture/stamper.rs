@@ -1,0 +1,100 @@
+//! Gives a scanned transaction its versions, and makes a frame of it.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+
+use super::effect::{CaptureEffect, CaptureMemory, EffectQueue};
+use crate::catalog::CatalogId;
+use crate::gtid::Gtid;
+use crate::instance::InstanceId;
+use crate::ledger::Ledger;
+use crate::scn::Scn;
+use crate::stamp::{self, Naming, Scanned, StampTime};
+use crate::time::Micros;
+use crate::transaction::{Body, Transaction, TransactionHeader};
+use crate::version::Version;
+
+/// Whether this stretch of the binlog was captured before.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Reading {
+    First,
+    /// The ledger of that time is gone. In its place stand the version times that were not the commit times.
+    Again(HashMap<Scn, Micros>),
+}
+
+/// What all frames of a transaction or a statement have in common.
+pub(super) struct FrameHead {
+    pub scn: Scn,
+    pub server_id: u32,
+    pub gtid: Option<Gtid>,
+    pub commit_time: Micros,
+    pub format: CatalogId,
+}
+
+impl FrameHead {
+    #[inline]
+    pub fn frame(&self, body: Body, raw: Bytes) -> Transaction {
+        let FrameHead { scn, server_id, commit_time, format, .. } = *self;
+        let header = TransactionHeader { scn, server_id, gtid: self.gtid.clone(), commit_time, format, body };
+        Transaction { header, raw }
+    }
+}
+
+pub(super) struct Stamper {
+    pub origin: InstanceId,
+    pub reading: Reading,
+}
+
+impl Stamper {
+    /// A transaction that fits in memory. It has no frame if nothing of it is wanted.
+    pub fn whole(
+        &self,
+        head: &FrameHead,
+        scanned: Scanned,
+        memory: &impl CaptureMemory,
+        effects: &mut EffectQueue,
+    ) {
+        let Scanned { mut rows, raw, marks, passing, heartbeat } = scanned;
+        passing.into_iter().for_each(|mark| effects.push(CaptureEffect::MarkSeen(mark)));
+        let max_known = |ledger: &Ledger| stamp::max_known(&rows, &marks, &mut Naming::default(), ledger);
+        let StampTime { time, bumped, .. } = self.time(head, max_known, memory, effects);
+        {
+            let (mut naming, mut ledger) = (Naming::default(), memory.ledger_mut());
+            stamp::stamp_rows(&mut rows, &marks, &mut naming, &mut ledger, Version::new(time, self.origin));
+            stamp::finish(&mut rows, &mut naming, &mut ledger);
+            if let Some(written) = heartbeat {
+                ledger.note_heartbeat(stamp::heartbeat_time(written, head.commit_time));
+            }
+        }
+        if bumped && !rows.rows.is_empty() {
+            effects.push(CaptureEffect::RecordStamp { scn: head.scn, time });
+        }
+        let body = match heartbeat {
+            Some(written) if rows.rows.is_empty() => Body::Heartbeat { written },
+            _ if rows.rows.is_empty() && rows.silent.is_empty() => return,
+            _ => Body::Rows(rows),
+        };
+        effects.push(CaptureEffect::Frame(head.frame(body, raw)));
+    }
+
+    /// The one time of the transaction's local rows.
+    pub fn time(
+        &self,
+        head: &FrameHead,
+        max_known: impl FnOnce(&Ledger) -> Option<Micros>,
+        memory: &impl CaptureMemory,
+        effects: &mut EffectQueue,
+    ) -> StampTime {
+        if let Reading::Again(times) = &self.reading {
+            let time = times.get(&head.scn).copied().unwrap_or(head.commit_time);
+            return StampTime { time, bumped: false, jump_us: 0 };
+        }
+        let ledger = memory.ledger();
+        let time = stamp::stamp_time(head.commit_time, max_known(&ledger), &ledger);
+        if time.jump_us > 0 {
+            effects.push(CaptureEffect::ClockJumped { scn: head.scn, jump_us: time.jump_us });
+        }
+        time
+    }
+}
