@@ -1,4 +1,4 @@
-// Run by `cargo nextest run -p cluster-tests --test console`, which starts the sites that these tests look at.
+// Run by `make one TEST=console::`, which starts the sites that these tests look at.
 
 import { defineConfig } from "@playwright/test";
 

@@ -112,10 +112,7 @@ fn verify(bench: &Bench) {
 
 async fn fail(mut bench: Bench, flavours: [Flavour; 2], case: &Case, first: Difference, test: &str) -> ! {
     let names: Vec<String> = (0..case.tables.len()).map(|at| format!("t{at}")).collect();
-    let again = format!(
-        "again: WEFT_SEED={} cargo nextest run --workspace -E 'binary(differential)' {test}",
-        case.seed
-    );
+    let again = format!("again: WEFT_SEED={} make one TEST=differential::{test}", case.seed);
     if !first.shrinks() {
         panic!("seed {}: {first}\n{}\n{again}", case.seed, script(case, &LeftOut::new(), &names));
     }

@@ -3,6 +3,7 @@
 mod cuts;
 mod databases;
 mod far;
+mod followers;
 mod machines;
 mod nodes;
 mod operators;

@@ -2,7 +2,7 @@
 
 use weft_core::sink::step::Outcome;
 
-use crate::support::{Pair, Way, apply, apply_altered, assert_noticed};
+use crate::sessions::support::{Pair, Way, apply, apply_altered, assert_noticed};
 
 /// The target's table, what happens to `(1, 'a')` there, and what the reason must name.
 const SHAPES: [(&str, Result<&str, &str>); 8] = [

@@ -11,8 +11,8 @@ use weft_core::binlog::value::Value;
 use weft_core::flavour::Flavour as Writer;
 use weft_core::gtid::{GtidPosition, GtidSet};
 
-use crate::server::{assembled_from, events_of};
-use crate::{changes, literals};
+use crate::decode::server::{assembled_from, events_of};
+use crate::decode::{changes, literals};
 
 async fn start() -> Server {
     let server = Server::start(ServerOptions::of(Flavour::MySql, 7)).await;

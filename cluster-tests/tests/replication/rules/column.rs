@@ -3,7 +3,7 @@
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 
-use crate::support::Pair;
+use crate::rules::support::Pair;
 
 on_both_flavours! {
     the_greater_value_of_a_column_wins_at_both_sites_and_comes_back_exactly

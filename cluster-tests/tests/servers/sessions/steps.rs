@@ -11,7 +11,7 @@ use weft_core::{instance::InstanceId, scn::Scn, time::Micros, version::Version};
 use weft_actors::ports::Target;
 use weft_mysql::apply::ServerTarget;
 
-use crate::support::{Pair, Way, apply, begin, execute, mark, ok, options, requests, writes};
+use crate::sessions::support::{Pair, Way, apply, begin, execute, mark, ok, options, requests, writes};
 
 const TYPES: &str = "CREATE TABLE t (id INT PRIMARY KEY, big BIGINT UNSIGNED, med MEDIUMINT, d DECIMAL(20,6), f FLOAT, \
     g DOUBLE, v VARCHAR(300) CHARACTER SET utf8mb4, l VARCHAR(20) CHARACTER SET latin1, c CHAR(9) CHARACTER SET \

@@ -4,7 +4,7 @@ use cluster_tests::nodes::{Deployment, PATIENCE, wait_equal};
 use cluster_tests::servers::{Server, ServerOptions};
 use cluster_tests::wait::wait_until;
 
-use crate::support::wait_closed;
+use crate::rules::support::wait_closed;
 
 const SITES: [&str; 3] = ["sh", "bj", "gz"];
 const CHANNELS: [(&str, &str, &str); 3] = [("one", "sh", "bj"), ("two", "bj", "gz"), ("three", "gz", "sh")];

@@ -11,7 +11,9 @@ use weft_core::scn::Scn;
 use weft_core::sink::step::{LockBy, Outcome, Step};
 use weft_mysql::apply::{ServerTarget, TargetOptions};
 
-use crate::support::{Pair, TARGET, Way, apply, begin, installed, mark, ok, options, requests, writes};
+use crate::sessions::support::{
+    Pair, TARGET, Way, apply, begin, installed, mark, ok, options, requests, writes,
+};
 
 #[tokio::test]
 async fn first_recovery_needs_a_start_and_creates_the_marks_with_it() {
@@ -160,8 +162,8 @@ async fn a_lock_that_is_not_had_in_time_costs_the_statement_and_not_the_transact
         pair.target.restart_with(ServerOptions::new(2).arg(setting)).await;
         let mut session = pair.session(Way::Replay).await;
         let mut local = pair.target.conn().await;
-        crate::support::execute(&mut local, "BEGIN").await;
-        crate::support::execute(&mut local, "SELECT * FROM s.t FOR UPDATE").await;
+        crate::sessions::support::execute(&mut local, "BEGIN").await;
+        crate::sessions::support::execute(&mut local, "SELECT * FROM s.t FOR UPDATE").await;
         begin(&mut session).await;
         ok(&mut session, Step::WriteMark(Box::new(mark(5)))).await;
         let lock = || Step::Lock(requests(&delivery, LockBy::PrimaryKey));
@@ -172,7 +174,7 @@ async fn a_lock_that_is_not_had_in_time_costs_the_statement_and_not_the_transact
             continue;
         }
         assert!(matches!(outcome, Outcome::LockTimedOut), "{outcome:?}");
-        crate::support::execute(&mut local, "ROLLBACK").await;
+        crate::sessions::support::execute(&mut local, "ROLLBACK").await;
         let outcome = session.run(lock()).await;
         assert!(matches!(&outcome, Outcome::Locked(found) if found.len() == 1), "{outcome:?}");
         ok(&mut session, Step::Commit).await;
@@ -191,12 +193,12 @@ async fn a_statement_that_the_server_still_runs_is_waited_for() {
     let epoch = target.recover(1, Some(Scn::ZERO)).await.expect("the target is free").epoch;
     let mut session = target.session(0, epoch).await.expect("the epoch is ours");
     let mut local = pair.target.conn().await;
-    crate::support::execute(&mut local, "BEGIN").await;
-    crate::support::execute(&mut local, "SELECT * FROM s.t FOR UPDATE").await;
+    crate::sessions::support::execute(&mut local, "BEGIN").await;
+    crate::sessions::support::execute(&mut local, "SELECT * FROM s.t FOR UPDATE").await;
     begin(&mut session).await;
     let goes = async {
         tokio::time::sleep(Duration::from_secs(4)).await;
-        crate::support::execute(&mut local, "ROLLBACK").await;
+        crate::sessions::support::execute(&mut local, "ROLLBACK").await;
     };
     let (outcome, ()) = tokio::join!(session.run(Step::Lock(requests(&delivery, LockBy::PrimaryKey))), goes);
     assert!(matches!(&outcome, Outcome::Locked(found) if found.len() == 1), "{outcome:?}");

@@ -7,8 +7,8 @@ use cluster_tests::wait::wait_until;
 use weft::admin::conflicts::{Conflict, ConflictList};
 use weft::admin::verify::{Run, RunState};
 
-use crate::column::{VALUES, WIDE};
-use crate::support::{BJ, Pair};
+use crate::rules::column::{VALUES, WIDE};
+use crate::rules::support::{BJ, Pair};
 
 on_both_flavours! {
     the_row_that_lost_comes_back_exactly_at_all_sites_while_nothing_came_after_it

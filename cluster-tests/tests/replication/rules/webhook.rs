@@ -4,7 +4,7 @@ use cluster_tests::nodes::PATIENCE;
 use cluster_tests::servers::Server;
 use cluster_tests::wait::wait_until;
 
-use crate::support::{Hook, Pair, Reply, SH};
+use crate::rules::support::{Hook, Pair, Reply, SH};
 
 const CREATE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20), n INT); \
                       INSERT INTO t SELECT seq, 'first', 0 FROM seq_1_to_40";

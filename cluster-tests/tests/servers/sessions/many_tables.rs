@@ -6,7 +6,7 @@ use mysql_async::prelude::Queryable;
 use weft_actors::ports::Session;
 use weft_core::sink::step::{Outcome, Step};
 
-use crate::support::{Pair, Way, apply, assert_noticed, begin, execute, mark, ok, writes};
+use crate::sessions::support::{Pair, Way, apply, assert_noticed, begin, execute, mark, ok, writes};
 
 const TABLES: usize = 24;
 

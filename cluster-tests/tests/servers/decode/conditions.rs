@@ -8,8 +8,8 @@ use weft_core::binlog::value::Value;
 use weft_core::filter::transform::condition::RowPredicate;
 use weft_core::filter::transform::parse::Expr;
 
-use crate::changes;
-use crate::server::Server;
+use crate::decode::changes;
+use crate::decode::server::Server;
 
 const CONDITIONS: usize = 600;
 
