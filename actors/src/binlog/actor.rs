@@ -13,7 +13,7 @@ use super::capture;
 use super::checkpoint::Checkpoints;
 use super::error::CaptureError;
 use super::metrics::SourceGauges;
-use super::{heartbeat, restore, stamps};
+use super::{heartbeat, resume, stamps};
 use crate::metrics;
 use crate::offload::offload;
 
@@ -177,7 +177,7 @@ impl ReplicatorState {
 
 /// One life of the capture: from finding its place to the error that ends it.
 async fn life(args: &Arc<ReplicatorArgs>, stands: bool) -> CaptureError {
-    let place = match restore::find_place(args).await {
+    let place = match resume::find_place(args).await {
         Ok(place) => place,
         Err(error) => return error,
     };

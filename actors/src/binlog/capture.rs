@@ -18,7 +18,7 @@ use super::error::CaptureError;
 use super::ledger::SharedLedger;
 use super::metrics::CaptureMetrics;
 use super::pipe::{Output, Pipe};
-use super::restore::Place;
+use super::place::Place;
 use super::status::clock_skew_us;
 use crate::ports::BufferError;
 

@@ -3,9 +3,10 @@
 //!
 //! [`actor`] owns the life of a replicator: it finds where to go on, runs the capture in a task of
 //! its own, and starts it again for ever. [`capture`] reads the dump into a [`pipe`], which runs the engine.
-//! [`restore`] brings the ledger to where the buffer ends, and `starts` stores where channels begin.
+//! [`restore`] brings the ledger to where the buffer ends, `resume` finds the place in the binlog, and `starts`
+//! stores where channels begin.
 //! [`refill`] reads history that the buffer does not hold any more from the instance again. [`follow`] copies
-//! what another node captures.
+//! what another node captures, and `replace` puts a first copy in the place of what was held.
 
 pub mod actor;
 pub mod args;
@@ -18,8 +19,11 @@ pub mod ledger;
 pub mod metrics;
 pub mod names;
 pub mod pipe;
+pub mod place;
 pub mod refill;
+mod replace;
 pub mod restore;
+mod resume;
 mod stamps;
 mod starts;
 pub mod status;

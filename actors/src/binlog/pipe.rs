@@ -21,7 +21,7 @@ use super::args::ReplicatorArgs;
 use super::error::CaptureError;
 use super::ledger::SharedLedger;
 use super::names::name_case;
-use super::restore::Place;
+use super::place::Place;
 use crate::ports::{
     BufferError, EventBuffer, EventStream, SourceError, Spill, SpilledChunks, StoreError, StreamFrom,
     TableFacts,

@@ -22,7 +22,7 @@ use weft_core::transaction::Transaction;
 use super::args::ReplicatorArgs;
 use super::error::CaptureError;
 use super::pipe::{Output, Pipe};
-use super::restore::Place;
+use super::place::Place;
 use crate::ports::FrameStream;
 use crate::ports::Refill;
 use crate::ports::{EventStream, FrameRef, SourceError, StreamFrom};

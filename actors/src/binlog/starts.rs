@@ -11,7 +11,7 @@ use weft_core::stop::BEGIN_ANEW;
 
 use super::args::{Outgoing, ReplicatorArgs};
 use super::error::CaptureError;
-use super::restore::Place;
+use super::place::Place;
 use crate::ports::{ChannelStart, SourceError, SourceIdentity};
 
 /// Places that were found, by channel.

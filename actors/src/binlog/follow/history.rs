@@ -12,9 +12,9 @@ use weft_core::stamp;
 use weft_core::time::Micros;
 use weft_core::transaction::{Body, Transaction};
 
-use super::copy::{Copy, add_entries, keep_stamps};
 use crate::binlog::args::{Reached, ReplicatorArgs};
 use crate::binlog::error::CaptureError;
+use crate::binlog::replace::{HistoryCopy, add_entries, keep_stamps};
 use crate::binlog::restore::{decode, restore_ledger};
 use crate::binlog::status::clock_skew_us;
 use crate::ports::{FrameReader, WatermarkStore};
@@ -154,7 +154,7 @@ impl History {
     }
 
     /// Discards what is held for a copy that is whole.
-    pub async fn replace_by(&mut self, copy: Copy) -> Result<(), CaptureError> {
+    pub async fn replace_by(&mut self, copy: HistoryCopy) -> Result<(), CaptureError> {
         self.reader = None;
         let args = self.args.clone();
         self.args.ledger.blocking(move || copy.replace(&args)).await??;

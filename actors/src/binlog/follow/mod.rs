@@ -3,7 +3,7 @@
 //! [`Replicator`](super::actor::Replicator) with the same arguments. And the other way round.
 //!
 //! [`actor`] owns the life: it connects to the master, for ever. [`session`] is one connection, [`history`]
-//! what is kept of it, [`copy`] what another history begins with. The ledger only ever takes in whole transactions, from the node's own event buffer:
+//! what is kept of it. The ledger only ever takes in whole transactions, from the node's own event buffer:
 //! half of one would make the next capture stamp it anew.
 //!
 //! [`ReplicatorArgs::reached`](super::args::ReplicatorArgs::reached) says from where on a replicator would
@@ -12,7 +12,6 @@
 
 pub mod actor;
 pub mod args;
-pub(super) mod copy;
 mod history;
 mod session;
 #[cfg(test)]

@@ -13,9 +13,9 @@ use weft_core::link::follow::{Follow, FollowerHistory, ToFollower};
 use weft_core::link::message::{FromClient, FromServer, Hello, PROTOCOL, Purpose};
 
 use super::args::FollowerArgs;
-use super::copy::Copy;
 use super::history::History;
 use crate::binlog::error::CaptureError;
+use crate::binlog::replace::HistoryCopy;
 use crate::pace::DEAD_AFTER;
 use crate::pace::KEEPALIVE;
 use crate::ports::{BufferError, PeerError, PeerStream};
@@ -101,7 +101,7 @@ enum FollowStage {
     /// The master has not said yet whether both have the same history.
     Asked,
     /// Another history than is held begins to come.
-    Copying(Copy),
+    Copying(HistoryCopy),
     /// Frames come.
     Following,
 }
@@ -150,7 +150,7 @@ impl FollowSession<'_> {
             (begins @ ToFollower::Begins { .. }, FollowStage::Asked) => {
                 tracing::info!(instance = self.args.capture.instance, "copying the master's ledger");
                 self.history.is_superseded();
-                self.stage = FollowStage::Copying(Copy::begin(&self.args.capture, begins)?);
+                self.stage = FollowStage::Copying(HistoryCopy::begin(&self.args.capture, begins)?);
             }
             (ToFollower::Stamps(stamps), FollowStage::Following) => self.history.stamps(&stamps)?,
             (ToFollower::Files(files), FollowStage::Following) => {

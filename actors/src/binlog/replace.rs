@@ -7,33 +7,33 @@
 use std::fmt::Display;
 
 use weft_core::catalog::CatalogEntry;
+use weft_core::ledger::Ledger;
 use weft_core::ledger::checkpoint::{Checker, CheckpointError, Loader};
 use weft_core::link::codec::{self, Decoder};
 use weft_core::link::follow::ToFollower;
 use weft_core::link::message::{FromServer, MESSAGE_BYTES_MAX, PROTOCOL};
-use weft_core::scn::Scn;
+use weft_core::scn::{LogPosition, Scn};
 use weft_core::time::Micros;
 
-use crate::binlog::args::{Reached, ReplicatorArgs};
-use crate::binlog::checkpoint::Checkpoints;
-use crate::binlog::error::CaptureError;
-use crate::binlog::restore::forget_all;
+use super::args::{Reached, ReplicatorArgs};
+use super::checkpoint::Checkpoints;
+use super::error::CaptureError;
 use crate::ports::{BufferError, Spill, SpilledChunks};
 
 /// What came of a copy so far.
-pub(super) struct Copy {
+pub(super) struct HistoryCopy {
     parts: Box<dyn Spill>,
     /// None: not even the ledger's head came.
     ledger: Option<Checker>,
 }
 
-impl Copy {
+impl HistoryCopy {
     /// Begins with what the master said first.
     ///
     /// # Errors
     /// It cannot be kept.
-    pub fn begin(args: &ReplicatorArgs, begins: ToFollower) -> Result<Copy, CaptureError> {
-        let mut copy = Copy { parts: args.store.spill()?, ledger: None };
+    pub fn begin(args: &ReplicatorArgs, begins: ToFollower) -> Result<HistoryCopy, CaptureError> {
+        let mut copy = HistoryCopy { parts: args.store.spill()?, ledger: None };
         copy.parts.push(&PROTOCOL.to_le_bytes())?;
         copy.keep(&FromServer::ToFollower(Box::new(begins)))?;
         Ok(copy)
@@ -95,6 +95,25 @@ pub(crate) fn finish_replacing(args: &ReplicatorArgs) -> Result<(), CaptureError
         }
     }
     Ok(args.store.replaced()?)
+}
+
+/// Replaces the history by none.
+pub(super) fn hold_nothing(args: &ReplicatorArgs) -> Result<(), CaptureError> {
+    args.store.replace_by(Box::new(std::iter::empty()))?;
+    finish_replacing(args)
+}
+
+/// Drops all that the node holds of the instance, which is void: a crash midway leaves nothing that looks whole.
+fn forget_all(args: &ReplicatorArgs) -> Result<(), CaptureError> {
+    let _saving = args.ledger.saving();
+    // No shard may take an empty ledger for one that has been read up to somewhere.
+    args.ledger.follow(0, LogPosition::default());
+    args.store.forget()?;
+    args.buffer.clear()?;
+    args.ledger.write(|ledger| *ledger = Ledger::default());
+    args.reached.update(|reached| *reached = Reached::default());
+    args.board.update(|status| status.scn = None);
+    Ok(())
 }
 
 /// Begins the history that the parts are of.

@@ -1,0 +1,231 @@
+//! Before capture goes on: the ledger is brought to where the buffer ends, the server is asked who it
+//! is, and the place in its binlog is found.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use weft_core::binlog::primary::{Candidate, LastCaptured};
+use weft_core::binlog::resume::{
+    Answering, Begun, BufferedHistory, CaptureProgress, CapturedServer, Resume, captured_flavour, resume,
+    split_log_name,
+};
+use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem};
+use weft_core::gtid::{Gtid, GtidPosition};
+use weft_core::scn::LogPosition;
+use weft_core::scn::Scn;
+use weft_core::time::Micros;
+
+use super::args::{Reached, ReplicatorArgs};
+use super::checkpoint::Checkpoints;
+use super::error::CaptureError;
+use super::place::Place;
+use super::replace::hold_nothing;
+use super::restore::{decode, restore_ledger};
+use super::starts::{self, ChannelStarts};
+use crate::metrics;
+use crate::ports::{CaptureStart, EpochStart, EventBuffer, SourceIdentity, StreamFrom};
+
+/// How long a server may take to list what its dumps had.
+const LISTED_WITHIN: Duration = Duration::from_secs(15);
+
+/// Finds the place.
+///
+/// # Errors
+/// The source cannot be asked, or lost what was captured.
+pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureError> {
+    let this = args.clone();
+    let reached = args.ledger.blocking(move || restore_ledger(&this)).await??;
+    let last = CapturedServer::newest_of(&args.buffer.catalog())
+        .map(|CapturedServer { server_id, .. }| LastCaptured { server_id, gtids: reached.gtids.clone() });
+    let found = args.source.identify(last.clone()).await?;
+    let (start, places) = begin_history(args).await?;
+    // A history that begins just now begins behind where the binlog ended before.
+    let identity = if start.new { args.source.identify(last.clone()).await? } else { found };
+    forget_earlier_epochs(args, &start);
+    let this = (args.clone(), start.clone());
+    let captured = args.ledger.blocking(move || captured(&this.0, &this.1, reached)).await??;
+    let (place, server) = go_on(args, &captured, &identity, last, start.epoch).await?;
+    if CapturedServer::newest_of(&args.buffer.catalog()).is_none_or(|known| known.epoch < server.epoch) {
+        add_server(args.buffer.as_ref(), &server)?;
+    }
+    starts::store(args, &identity, &place, places).await?;
+    let newest = args.buffer.newest();
+    let scn = newest.unwrap_or(captured.scn);
+    args.reached.update(|reached| *reached = Reached { scn, gtids: place.gtids.clone() });
+    // By the server's clock, as the commits that come are: the node's own may be wrong.
+    args.ledger.write(|ledger| ledger.begin_reading(identity.now));
+    if newest.is_none() {
+        // The GTIDs from before the first frame are found nowhere else once the instance is in another epoch.
+        let checkpoints = Checkpoints::of(args);
+        args.ledger.blocking(move || checkpoints.write()).await??;
+    }
+    let position = LogPosition { log_index: place.log_index, log_pos: place.log_pos };
+    args.ledger.follow(place.server_id, position);
+    args.board.update(|status| status.server_id = place.server_id);
+    Ok(place)
+}
+
+/// Decides how capture goes on and with which server, and does what must be done before.
+async fn go_on(
+    args: &Arc<ReplicatorArgs>,
+    captured: &CaptureProgress,
+    identity: &SourceIdentity,
+    last: Option<LastCaptured>,
+    stored_epoch: u32,
+) -> Result<(Place, CapturedServer), CaptureError> {
+    match resume(captured, &answering(args, identity).await?) {
+        Resume::Stop(reason) => Err(CaptureError::Stopped(reason)),
+        Resume::Lost { reason, certain } => {
+            if certain || is_lost_still(args, captured, last).await? {
+                let mut files = args.store.log_files()?;
+                files.lose(captured.server.epoch);
+                args.store.save_log_files(&files)?;
+            }
+            Err(CaptureError::Stopped(reason))
+        }
+        Resume::Anew(reason) => {
+            let this = args.clone();
+            args.ledger.blocking(move || hold_nothing(&this)).await??;
+            Err(CaptureError::Overtaken(reason))
+        }
+        Resume::At { file, position } => {
+            let place = Place {
+                from: StreamFrom::Position { file, position },
+                epoch: captured.scn.epoch,
+                server_id: captured.server.server_id,
+                log_index: captured.scn.log_index,
+                log_pos: captured.scn.log_pos,
+                gtids: captured.gtids.clone(),
+            };
+            Ok((place, captured.server.clone()))
+        }
+        Resume::After { gtids, epoch, log_base } => {
+            let server_id = identity.server.server_id;
+            let server = CapturedServer { epoch, server_id, log_base };
+            if epoch > stored_epoch {
+                // GTIDs that passed without a frame are known from the checkpoint alone: a node that was killed right
+                // behind this would take itself for one that missed them.
+                let checkpoints = Checkpoints::of(args);
+                args.ledger.blocking(move || checkpoints.write()).await??;
+                begin_epoch(args, &server, identity, &gtids).await?;
+            }
+            let from = StreamFrom::Gtid(gtids.clone());
+            Ok((Place { from, epoch, server_id, log_index: 0, log_pos: 0, gtids }, server))
+        }
+    }
+}
+
+async fn answering(args: &ReplicatorArgs, identity: &SourceIdentity) -> Result<Answering, CaptureError> {
+    let SourceIdentity { server, file, position, .. } = identity.clone();
+    let oldest = args.source.oldest_file().await?.filter(|oldest| oldest.server_id == server.server_id);
+    Ok(Answering { server, file, position, oldest: oldest.map(|oldest| oldest.log_index) })
+}
+
+/// Looks again, after a while, for what the server lacked.
+async fn is_lost_still(
+    args: &ReplicatorArgs,
+    captured: &CaptureProgress,
+    last: Option<LastCaptured>,
+) -> Result<bool, CaptureError> {
+    tokio::time::sleep(LISTED_WITHIN).await;
+    let again = args.source.identify(last).await?;
+    Ok(matches!(resume(captured, &answering(args, &again).await?), Resume::Lost { .. }))
+}
+
+/// Where the history of the instance begins: as it is stored, or the first time at the oldest of the
+/// places at which channels are told to begin.
+async fn begin_history(args: &ReplicatorArgs) -> Result<(CaptureStart, ChannelStarts), CaptureError> {
+    if let Some(start) = args.source.history().await? {
+        return Ok((start, ChannelStarts::new()));
+    }
+    let places = starts::find_all(args).await?;
+    Ok((args.source.begin(starts::oldest(&places)).await?, places))
+}
+
+/// Capture moves to another server, or reads behind an epoch that it missed what it lacks from before that. In the
+/// instance first: a node that dies in between finds the same epoch again, and one that lost its data directory
+/// begins there and not in an older server's files.
+async fn begin_epoch(
+    args: &ReplicatorArgs,
+    server: &CapturedServer,
+    identity: &SourceIdentity,
+    gtids: &GtidPosition,
+) -> Result<(), CaptureError> {
+    let CapturedServer { epoch, server_id, log_base } = server.clone();
+    let Candidate { address, .. } = &identity.server;
+    tracing::warn!(
+        instance = args.instance, epoch, server_id, address, %gtids, "capture goes on by GTID, in another epoch"
+    );
+    let heartbeat = args.ledger.read().heartbeat().unwrap_or_else(|| args.clock.now());
+    let start = EpochStart {
+        epoch,
+        server_id,
+        log_base,
+        gtid: gtids.clone(),
+        versions_to: heartbeat.max(args.board.get().raised_stamp),
+    };
+    args.source.begin_epoch(start).await?;
+    metrics::BINLOG_SOURCE_SWITCHES.counter(&[("database", &args.instance)]).increment(1);
+    Ok(())
+}
+
+/// A node that finds an instance in a later epoch and remembers nothing cannot know versions of before.
+fn forget_earlier_epochs(args: &ReplicatorArgs, start: &CaptureStart) {
+    if start.versions_to > Micros::ZERO && args.buffer.newest().is_none() {
+        args.ledger.write(|ledger| ledger.raise_horizon(start.versions_to.plus(1)));
+    }
+}
+
+/// What was captured: the end of the buffer, or the beginning of the instance's history. Reads files.
+fn captured(
+    args: &ReplicatorArgs,
+    start: &CaptureStart,
+    reached: Reached,
+) -> Result<CaptureProgress, CaptureError> {
+    let (log_base, log_index) = split_log_name(&start.file).ok_or_else(|| {
+        CaptureError::Stopped(format!("the binlog file '{}' has no number at its end", start.file))
+    })?;
+    let (epoch, server_id) = (start.epoch, start.server_id);
+    let begun = Begun {
+        server: CapturedServer { epoch, server_id, log_base: log_base.to_owned() },
+        scn: Scn::of_transaction(epoch, log_index, start.position),
+        gtids: start.gtid.clone(),
+    };
+    let buffer = args.buffer.as_ref();
+    buffer.begin(begun.scn)?;
+    let catalog = buffer.catalog();
+    let held = match buffer.newest() {
+        Some(scn) => {
+            let newest = if scn.epoch < epoch { newest_gtid(buffer, scn)? } else { None };
+            Some(BufferedHistory {
+                scn,
+                server: CapturedServer::newest_of(&catalog),
+                gtids: reached.gtids,
+                newest,
+            })
+        }
+        None => None,
+    };
+    let captured = CaptureProgress::new(begun, held, captured_flavour(&catalog));
+    let lost = args.store.log_files()?.lost() == Some(captured.server.epoch);
+    Ok(CaptureProgress { lost, ..captured })
+}
+
+/// The GTID of the transaction that ends at `newest`, the buffer's last; None: it has none. Reads what the
+/// buffer holds of its binlog file.
+fn newest_gtid(buffer: &dyn EventBuffer, newest: Scn) -> Result<Option<Gtid>, CaptureError> {
+    let file = Scn::of_transaction(newest.epoch, newest.log_index, 0);
+    let mut reader = buffer.reader(buffer.oldest().map_or(file, |oldest| oldest.max(file)))?;
+    let mut gtid = None;
+    while let Some(frame) = reader.next()? {
+        gtid = decode(&frame)?.header.gtid;
+    }
+    Ok(gtid)
+}
+
+fn add_server(buffer: &dyn EventBuffer, server: &CapturedServer) -> Result<(), CaptureError> {
+    let id = CatalogId(buffer.catalog().len() as u32);
+    let began = Scn::of_transaction(server.epoch, 0, 0);
+    let what = CatalogItem::Server { server_id: server.server_id, log_base: server.log_base.clone() };
+    Ok(buffer.add_catalog(CatalogEntry { id, began, what })?)
+}
