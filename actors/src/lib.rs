@@ -17,6 +17,7 @@ pub mod report;
 pub mod sink;
 pub mod site;
 pub mod status;
+pub mod task;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod trace;

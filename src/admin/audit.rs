@@ -8,6 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use actix_web::http::StatusCode;
 use actix_web::{HttpResponse, web};
 use serde::{Deserialize, Serialize};
+use weft_actors::task;
 use weft_core::site::audit::{RECORDS_MAX, Record};
 
 use super::access::Caller;
@@ -120,7 +121,7 @@ where
     let state = state.clone().into_inner();
     let record = begin(state.as_ref(), caller.who(), change);
     let work = work(state.clone());
-    let changing = tokio::spawn(async move {
+    let changing = task::spawn(async move {
         state.note(record.clone()).await;
         let done = work.await;
         let record = match &done {

@@ -11,6 +11,7 @@ use actix_web::dev::{ServiceRequest, ServiceResponse};
 use actix_web::middleware::Next;
 use actix_web::{Error, HttpMessage, HttpRequest, ResponseError, web};
 use weft_actors::metrics;
+use weft_actors::task;
 
 use super::AdminState;
 use super::access::{Denied, of_request};
@@ -61,7 +62,7 @@ fn tell(request: &HttpRequest, denied: &Denied) {
     // Whatever takes more than looking changes something.
     let change = Change { action: "ask", subject: format!("{method} {path}"), detail: String::new() };
     let record = refused(state.as_ref(), who, change, denied);
-    tokio::spawn(async move { state.note(record).await });
+    task::spawn(async move { state.note(record).await });
 }
 
 /// Stands before a route, and lets in who has the role that it `needs`; None: everybody.

@@ -8,6 +8,7 @@ use actix_web::dev::ServerHandle;
 use actix_web::{App, HttpServer, web};
 use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::task::JoinHandle;
+use weft_actors::task;
 
 use super::access::IsLocal;
 use super::error::AdminError;
@@ -59,8 +60,8 @@ pub fn serve(
     .run();
     Ok(AdminServer {
         handle: server.handle(),
-        serving: tokio::spawn(server),
-        upkeep: tokio::spawn(metrics::upkeep(prometheus)),
+        serving: task::spawn(server),
+        upkeep: task::spawn(metrics::upkeep(prometheus)),
     })
 }
 

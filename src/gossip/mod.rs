@@ -12,6 +12,7 @@ use tokio::net::UdpSocket;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use weft_actors::task;
 use weft_core::gossip::roll::{Conflict, Members, Place};
 use weft_core::gossip::said::NodeAnnouncement;
 
@@ -107,7 +108,7 @@ impl Gossip {
             conflicts,
             stopping: stopping.clone(),
         };
-        let task = tokio::spawn(speaker.run());
+        let task = task::spawn(speaker.run());
         Gossip { address, members: members_seen, conflicts: conflicts_seen, said, left_out, stopping, task }
     }
 

@@ -47,6 +47,7 @@ use weft_actors::node::facts::gather;
 use weft_actors::node::seat::{Seat, WhereIs};
 use weft_actors::ports::{Clock, Peers};
 use weft_actors::site::Group;
+use weft_actors::task;
 use weft_core::gossip::roll::Conflict;
 use weft_core::link::handshake::Own;
 
@@ -300,7 +301,7 @@ impl Site {
             Ok(runtime) => {
                 current.set(runtime);
                 let node = context.node.clone();
-                tokio::spawn(settings::propose_file(group.clone(), node, file.text().to_owned(), over));
+                task::spawn(settings::propose_file(group.clone(), node, file.text().to_owned(), over));
                 tracing::info!(node = context.node.id, site, "running");
                 Ok(file.text().to_owned())
             }

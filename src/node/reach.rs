@@ -10,6 +10,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use weft_actors::board::Board;
 use weft_actors::node::post::{Looked, Post, Role};
+use weft_actors::task;
 use weft_core::site::Sight;
 use weft_core::site::pulse::{Pulse, Rhythm};
 use weft_core::tables::TableName;
@@ -40,7 +41,7 @@ impl Looking {
 
 /// Begins to look.
 pub fn look_out(state: Arc<NodeState>, runtime: Arc<Runtime>) -> Looking {
-    Looking(tokio::spawn(async move {
+    Looking(task::spawn(async move {
         let lookouts = runtime.posts.iter().map(|post| {
             let servers = runtime.servers[&post.instance].clone();
             let answered = Board::default();

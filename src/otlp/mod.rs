@@ -18,6 +18,7 @@ use reqwest::{Certificate, Client, StatusCode};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use weft_actors::metrics;
+use weft_actors::task;
 use weft_actors::trace::{Span, Spans};
 
 use crate::cause::{of_tls, root_cause};
@@ -72,7 +73,7 @@ impl Exporter {
             resource: encode::resource(sender),
             in_trouble: false,
         };
-        tokio::spawn(post.run(queue));
+        task::spawn(post.run(queue));
         Ok(Exporter { waiting, is_full: AtomicBool::new(false) })
     }
 

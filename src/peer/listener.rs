@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 use weft_actors::link::server::LinkServer;
 use weft_actors::link::stream::LinkError;
 use weft_actors::metrics;
+use weft_actors::task;
 
 use super::security::{PeerSecurity, SecurityError};
 
@@ -71,7 +72,7 @@ impl PeerListener {
         })?;
         let (stopping, hangs_up) = (CancellationToken::new(), watch::Sender::new(()));
         let ends = Ends { stopping: stopping.clone(), hung_up: hangs_up.subscribe() };
-        let task = tokio::spawn(accept_until(listener, server, security, ends));
+        let task = task::spawn(accept_until(listener, server, security, ends));
         tracing::info!(address = %local, "listening for other nodes");
         Ok(PeerListener { address: local, stopping, hangs_up, task })
     }
@@ -137,7 +138,7 @@ async fn accept_until(listener: TcpListener, server: LinkServer, security: PeerS
                     ends.hung_up.mark_unchanged();
                     let (server, security, ended) = (server.clone(), security.clone(), ends.clone().either());
                     let refusals = refusals.clone();
-                    connections.spawn(async move {
+                    task::spawn_in(&mut connections, async move {
                         tokio::select! {
                             () = ended => {}
                             () = serve(&server, &security, &refusals, stream, from) => {}

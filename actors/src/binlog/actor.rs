@@ -16,6 +16,7 @@ use super::metrics::SourceGauges;
 use super::{heartbeat, resume, stamps};
 use crate::metrics;
 use crate::offload::offload;
+use crate::task;
 
 /// How long to wait before capture is tried again, at first and at most.
 const RETRY_FIRST: Duration = Duration::from_millis(200);
@@ -122,7 +123,7 @@ impl ReplicatorState {
         let (args, myself, incarnation) = (self.args.clone(), myself.clone(), self.incarnation);
         let (newest_before, stands) = (args.buffer.newest(), self.stands);
         self.capture = JoinSet::new();
-        self.capture.spawn(async move {
+        task::spawn_in(&mut self.capture, async move {
             let ended = AssertUnwindSafe(life(&args, stands)).catch_unwind().await;
             let got_on = args.buffer.newest() != newest_before;
             let _ = myself.cast(match ended {
@@ -132,10 +133,13 @@ impl ReplicatorState {
         });
         if self.helpers.is_empty() {
             let args = self.args.clone();
-            self.helpers.spawn(Checkpoints::of(&args).keep_writing(args.checkpoint_interval));
-            self.helpers.spawn(stamps::keep_forgetting(args.clone()));
+            task::spawn_in(&mut self.helpers, Checkpoints::of(&args).keep_writing(args.checkpoint_interval));
+            task::spawn_in(&mut self.helpers, stamps::keep_forgetting(args.clone()));
             if let Some(interval) = args.heartbeat {
-                self.helpers.spawn(async move { heartbeat::keep_writing(&args, interval).await });
+                task::spawn_in(
+                    &mut self.helpers,
+                    async move { heartbeat::keep_writing(&args, interval).await },
+                );
             }
         }
     }

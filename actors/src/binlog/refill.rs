@@ -26,6 +26,7 @@ use super::place::Place;
 use crate::ports::FrameStream;
 use crate::ports::Refill;
 use crate::ports::{EventStream, FrameRef, SourceError, StreamFrom};
+use crate::task;
 
 /// Reads history of one instance again.
 pub struct FromSource {
@@ -53,7 +54,7 @@ impl Refill for FromSource {
             let pipe = Pipe::new(self.args.clone(), &place, reading).await.map_err(as_source_error)?;
             let (frames, receiver) = mpsc::channel(FRAMES_AHEAD);
             let refilling = Refilling { stream, pipe, until };
-            let task = tokio::spawn(refilling.run(frames));
+            let task = task::spawn(refilling.run(frames));
             Ok(Box::new(Refilled { frames: receiver, task }) as Box<dyn FrameStream>)
         })
     }

@@ -24,6 +24,7 @@ use crate::pulled::Pulled;
 use crate::report::status::DirectionStatus;
 use crate::report::status::Phase;
 use crate::sink::progress::Broken;
+use crate::task;
 
 /// How often the cause of a stop is tried again.
 const RETRY: Duration = Duration::from_secs(3);
@@ -159,7 +160,7 @@ impl DirectionState {
         let owned_once = self.owned_once;
         let (pulls, incarnation, myself) = (self.args.pulls.clone(), self.incarnation, myself.clone());
         let mut recovering = JoinSet::new();
-        recovering.spawn(async move {
+        task::spawn_in(&mut recovering, async move {
             let taken_over = caught(recovery::take_over(&context, owned_once, pulls)).await;
             let result = taken_over.unwrap_or_else(|panicked| Err(panicked.into()));
             let _ = myself.cast(DirectionMessage::Recovered(incarnation, result));

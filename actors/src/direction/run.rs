@@ -34,6 +34,7 @@ use crate::sink::batch::BatchContext;
 use crate::sink::message::ShardMessage;
 use crate::sink::progress::{Broken, ShardProgress};
 use crate::sink::shard::{FromShard, Shard, ShardArgs};
+use crate::task;
 use crate::trace::direction::DirectionTrace;
 
 /// A life that had nothing to do for so long would have met what ended the one before.
@@ -125,7 +126,7 @@ impl Run {
         }
         let pull = (args.pulls)(PullFrom { after: Some(watermark.scn), renews_to: ready.renews_to });
         let control = pull.control.clone();
-        let pull = tokio::spawn(forward(pull, myself.clone(), incarnation));
+        let pull = task::spawn(forward(pull, myself.clone(), incarnation));
         let mut scheduler = Scheduler::new(args.schedule.clone(), ready.start);
         scheduler.clock_reads(args.clock.now());
         Ok(Run {

@@ -10,6 +10,7 @@ use weft_core::link::message::Hello;
 use super::client::Connection;
 use super::server::LinkServer;
 use crate::ports::{PeerError, PeerStream, Peers};
+use crate::task;
 
 /// What a connection holds before its reader takes it.
 const PIPE_BYTES: usize = 256 << 10;
@@ -49,7 +50,7 @@ impl Peers for LoopbackPeers {
         let server = server.clone();
         async move {
             // Ends with the stream.
-            tokio::spawn(async move { server.serve(far).await });
+            task::spawn(async move { server.serve(far).await });
             Ok(Box::new(Connection::open(near, &hello).await?) as Box<dyn PeerStream>)
         }
         .boxed()

@@ -21,6 +21,7 @@ use crate::metrics;
 use crate::pace::Backoff;
 use crate::ports::Peers;
 use crate::pulled::Pulled;
+use crate::task;
 use session::{EndKind, Ended, PullSession};
 
 /// Messages that may wait for the consumer; their bytes are bounded by the window.
@@ -115,7 +116,7 @@ impl PullHandle {
     /// Hands these over, and then nothing more.
     pub(crate) fn of(all: Vec<Pulled>) -> PullHandle {
         let (output, pulled) = mpsc::channel(PULLED_MAX);
-        let task = tokio::spawn(async move {
+        let task = task::spawn(async move {
             for one in all {
                 let _ = output.send(one).await;
             }
@@ -145,7 +146,7 @@ pub fn spawn(peers: Arc<dyn Peers>, config: PullerConfig) -> PullHandle {
         control: control.clone(),
         trouble: None,
     };
-    PullHandle { pulled, control, task: tokio::spawn(puller.run()) }
+    PullHandle { pulled, control, task: task::spawn(puller.run()) }
 }
 
 /// The consumer is gone: the pull is over.

@@ -10,6 +10,7 @@ use weft_core::site::{SiteCommand, SiteState};
 
 use super::post::{Post, Role};
 use crate::site::Group;
+use crate::task;
 
 /// A lease that ends is noticed at least this soon, also after the process stood still.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -31,12 +32,12 @@ pub struct Seat {
 impl Seat {
     /// Begins to do what the group agrees for `node`, which is this one.
     pub fn take(group: Group, node: &str, where_is: WhereIs, posts: &[Arc<Post>]) -> Seat {
-        let keep = |post: &Arc<Post>| (post.clone(), tokio::spawn(post.clone().keep()));
+        let keep = |post: &Arc<Post>| (post.clone(), task::spawn(post.clone().keep()));
         let kept = posts.iter().map(keep).collect();
         let (leaving, is_leaving) = watch::channel(false);
         let node = node.to_owned();
         let steering = Steering { group: group.clone(), node: node.clone(), where_is, posts: posts.to_vec() };
-        Seat { group, node, kept, steering: tokio::spawn(steering.steer(is_leaving)), leaving }
+        Seat { group, node, kept, steering: task::spawn(steering.steer(is_leaving)), leaving }
     }
 
     /// Gives everything up: to the other nodes if there are any that can take it, else after what is in

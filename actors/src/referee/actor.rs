@@ -15,6 +15,7 @@ pub use super::metrics::RefereeMetrics;
 use super::ports::{Backlog, OpenCase};
 use crate::caught::{Panicked, caught};
 use crate::ports::TargetError;
+use crate::task;
 
 /// How often the docket is looked at.
 const TICK: Duration = Duration::from_millis(250);
@@ -87,7 +88,7 @@ impl RefereeState {
             return;
         }
         let (args, myself) = (self.args.clone(), myself.clone());
-        tokio::spawn(async move {
+        task::spawn(async move {
             let look = async { Ok((args.docket.open(CASES_MAX).await?, args.docket.backlog().await?)) };
             let listed = caught(look).await.unwrap_or_else(|panicked| Err(broken(&panicked)));
             let _ = myself.cast(RefereeMessage::Listed(listed));
@@ -143,7 +144,7 @@ fn hold_hearing(
     mut answers: Answers,
 ) {
     let (args, myself) = (args.clone(), myself.clone());
-    tokio::spawn(async move {
+    task::spawn(async move {
         let heard = caught(hearing::hear_case(&args, &case, &mut answers)).await;
         let result = heard.unwrap_or_else(|panicked| Err(broken(&panicked)));
         let _ = myself.cast(RefereeMessage::Heard(case.key, answers, result));

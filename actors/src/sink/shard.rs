@@ -27,6 +27,7 @@ use super::message::ShardMessage;
 use crate::caught::{Panicked, caught};
 use crate::ports::{Clock, Session, Target, TargetError};
 use crate::report::metrics::cause_label;
+use crate::task;
 
 /// Longest wait between two tries of a batch.
 const BACKOFF_MAX: Duration = Duration::from_secs(1);
@@ -374,7 +375,7 @@ impl ShardState {
         let wait = BACKOFF_FIRST.saturating_mul(1 << self.tries.min(8)).min(BACKOFF_MAX);
         self.tries += 1;
         let myself = myself.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             tokio::time::sleep(wait).await;
             let _ = myself.cast(ShardMessage::Again);
         });
@@ -428,7 +429,7 @@ impl ShardState {
 /// Does work beside the shard that ends with a message to it.
 fn beside(shard: &ActorRef<ShardMessage>, work: impl Future<Output = ShardMessage> + Send + 'static) {
     let shard = shard.clone();
-    tokio::spawn(async move {
+    task::spawn(async move {
         let _ = shard.cast(caught(work).await.unwrap_or_else(ShardMessage::Broken));
     });
 }

@@ -27,6 +27,7 @@ use super::shared::Shared;
 use super::timing::Timing;
 use super::{Raft, RaftMetrics};
 use crate::ports::{Answers, Calls, StoreError};
+use crate::task;
 use coordinator::GatherFacts;
 
 /// Name of the value on disk that says which group the node is in.
@@ -197,7 +198,7 @@ impl Group {
     }
 
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.0.tasks.lock().unwrap_or_else(PoisonError::into_inner).spawn(task);
+        task::spawn_in(&mut self.0.tasks.lock().unwrap_or_else(PoisonError::into_inner), task);
     }
 
     /// Notes whether this node leads, and says whether it has a lease now.

@@ -14,6 +14,7 @@ use weft_core::site::{Member, NodeId};
 use super::Types;
 use super::message::{Answer, Request};
 use super::shared::{AskError, Shared};
+use crate::task;
 
 /// How long an append's answer is worth something: later the lease that it would give is over.
 const APPEND_MAX: Duration = Duration::from_secs(1);
@@ -87,7 +88,7 @@ impl RaftNetwork<Types> for Client {
         _option: RPCOption,
     ) -> Result<AppendEntriesResponse<NodeId>, Failure> {
         // openraft gives up after a heartbeat; an answer that comes later still counts for the lease.
-        let task = tokio::spawn(append(self.shared.clone(), self.member(), rpc));
+        let task = task::spawn(append(self.shared.clone(), self.member(), rpc));
         match task.await {
             Ok(answer) => answer.map_err(|cause| unreachable(&cause)),
             Err(_) => Err(self.unexpected()),

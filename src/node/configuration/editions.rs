@@ -9,6 +9,7 @@ use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
 use weft_actors::site::Group;
+use weft_actors::task;
 use weft_core::site::{Edition, Member, Published, SiteState};
 
 use crate::node::configuration::settings::ClusterSettings;
@@ -28,7 +29,7 @@ impl NodeRequest for KnownEdition {
 
 /// Has the leader of the site ask the others for as long as the node runs; abort the handle to end it.
 pub fn keep_asking(settings: Arc<ClusterSettings>) -> JoinHandle<()> {
-    tokio::spawn(async move {
+    task::spawn(async move {
         for turn in 0.. {
             tokio::time::sleep(ASK_EVERY).await;
             if settings.group.view().borrow().is_leader {

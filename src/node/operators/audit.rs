@@ -10,6 +10,7 @@ use futures::stream::FuturesUnordered;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use weft_actors::site::{Group, OrderError};
+use weft_actors::task;
 use weft_core::site::SiteCommand;
 use weft_core::site::audit::Record;
 
@@ -67,7 +68,7 @@ impl AuditLog {
     fn keep_late(&self, record: Record) {
         let Ok(place) = self.late.clone().try_acquire_owned() else { return };
         let group = self.group.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             while let Err(OrderError::NoLeader { .. }) =
                 group.propose(SiteCommand::Note(record.clone())).await
             {
@@ -95,7 +96,7 @@ impl AuditLog {
         for site in sites {
             let there = neighbours.members_of(site);
             let (rpc, record) = (self.rpc.clone(), record.clone());
-            tokio::spawn(async move {
+            task::spawn(async move {
                 // All at once, as it is kept once only.
                 let mut told: FuturesUnordered<_> = there.iter().map(|node| rpc.ask(node, &record)).collect();
                 while let Some(answer) = told.next().await {

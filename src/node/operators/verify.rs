@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::task::AbortHandle;
 use weft_actors::ports::Clock;
+use weft_actors::task;
 use weft_core::tables::TableName;
 use weft_core::verify::settle::Patience;
 
@@ -79,7 +80,7 @@ impl Verifications for Comparisons {
         // It finds its run once the lock is free.
         let pairs = pairs::of(&deployment, Some(channel), |instance| self.readers.place(instance));
         let progress = RunProgress { id, runs: self.runs.clone() };
-        let task = tokio::spawn(work(deployment, pairs, progress));
+        let task = task::spawn(work(deployment, pairs, progress));
         runs.push_front((run, task.abort_handle()));
         runs.truncate(RUNS_MAX);
         Ok(id)

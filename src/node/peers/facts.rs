@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use weft_actors::node::facts::holdings;
+use weft_actors::task;
 use weft_core::gossip::said::NodeAnnouncement;
 use weft_core::site::SiteState;
 
@@ -22,7 +23,7 @@ pub fn tell(
     current: CurrentRuntime,
     site: watch::Receiver<Arc<SiteState>>,
 ) -> JoinHandle<()> {
-    tokio::spawn(async move {
+    task::spawn(async move {
         let (mut looked, mut used, mut load_percent) = (Instant::now(), cpu_time(), 0);
         loop {
             if looked.elapsed() >= Duration::from_secs(5) {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
+use weft_actors::task;
 use weft_core::gossip::key::{GossipKey, KeyRing};
 use weft_core::site::Member;
 
@@ -76,7 +77,7 @@ impl GossipKeys {
     pub fn exchange(&self, current: CurrentRuntime, rpc: Rpc) -> Option<JoinHandle<()>> {
         let GossipKeys::Learned(keys) = self else { return None };
         let keys = keys.clone();
-        Some(tokio::spawn(async move {
+        Some(task::spawn(async move {
             loop {
                 let runtime = current.get();
                 let (own, all) = (&runtime.neighbours.own, runtime.neighbours.all().into_iter());

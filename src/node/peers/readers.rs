@@ -10,6 +10,7 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
+use weft_actors::task;
 
 use crate::node::rpc::{NodeRequest, RequestKind, Rpc, RpcError};
 use crate::node::runtime::CurrentRuntime;
@@ -94,7 +95,7 @@ impl Readers {
         open.retain(|_, session| !session.is_closed());
         let open = open.entry(endpoint.address()).or_insert_with(|| {
             let (session, asked) = mpsc::channel(WAITING_MAX);
-            tokio::spawn(serve(endpoint, asked));
+            task::spawn(serve(endpoint, asked));
             session
         });
         open.clone()

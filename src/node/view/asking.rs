@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 use tokio::time::timeout;
 use weft_actors::ports::{Clock, PeerError, PeerStream, Peers};
+use weft_actors::task;
 use weft_core::link::message::{FromClient, FromServer, Hello, PROTOCOL, Purpose};
 use weft_core::time::Micros;
 
@@ -21,7 +22,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(3);
 
 /// Starts asking; abort the handle to end it. Nodes that join are asked as soon as they are heard of.
 pub fn start(state: Arc<NodeState>, peers: Arc<dyn Peers>) -> JoinHandle<()> {
-    tokio::spawn(async move {
+    task::spawn(async move {
         let mut asked: BTreeMap<String, (String, AbortHandle)> = BTreeMap::new();
         let mut asking = JoinSet::new();
         loop {
@@ -40,7 +41,7 @@ pub fn start(state: Arc<NodeState>, peers: Arc<dyn Peers>) -> JoinHandle<()> {
                     None => {}
                 }
                 let ask = ask_for_ever(state.clone(), peers.clone(), id.clone(), address.clone());
-                asked.insert(id, (address, asking.spawn(ask)));
+                asked.insert(id, (address, task::spawn_in(&mut asking, ask)));
             }
             tokio::time::sleep(INTERVAL).await;
         }

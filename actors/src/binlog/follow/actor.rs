@@ -18,6 +18,7 @@ use crate::binlog::checkpoint::Checkpoints;
 use crate::binlog::metrics::SourceGauges;
 use crate::binlog::stamps::keep_forgetting;
 use crate::pace::Backoff;
+use crate::task;
 
 /// A copy that was cut off for so long sends its readers to other nodes; one that cannot be kept here, at once.
 const STALE_AFTER: Duration = Duration::from_secs(5);
@@ -53,10 +54,10 @@ impl Actor for Follower {
         capture.board.update(|status| (status.captures, status.running) = (false, false));
         let gauges = SourceGauges::new(&capture.instance);
         let mut tasks = JoinSet::new();
-        tasks.spawn(Checkpoints::of(capture).keep_writing(capture.checkpoint_interval));
-        tasks.spawn(keep_forgetting(capture.clone()));
+        task::spawn_in(&mut tasks, Checkpoints::of(capture).keep_writing(capture.checkpoint_interval));
+        task::spawn_in(&mut tasks, keep_forgetting(capture.clone()));
         let (copying, actor) = (args.clone(), myself.clone());
-        tasks.spawn(async move {
+        task::spawn_in(&mut tasks, async move {
             let Err(_) = AssertUnwindSafe(copy_for_ever(&copying)).catch_unwind().await;
             let _ = actor.cast(FollowerMessage::Broken);
         });

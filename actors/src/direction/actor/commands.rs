@@ -9,6 +9,7 @@ use super::{DirectionState, Life};
 use crate::caught::caught;
 use crate::direction::message::{Command, DirectionMessage};
 use crate::ports::TargetError;
+use crate::task;
 
 impl DirectionState {
     pub(super) fn command(
@@ -39,7 +40,7 @@ impl DirectionState {
             Command::SkipStatements(through) => self.skip_statements(myself, through, reply),
             Command::MayRewind(scn) => {
                 let target = self.args.target.clone();
-                tokio::spawn(async move {
+                task::spawn(async move {
                     let _ = reply.send(target.may_rewind(scn).await.map_err(|error| error.to_string()));
                 });
             }
@@ -103,7 +104,7 @@ impl DirectionState {
         };
         self.rest();
         let (target, myself) = (self.args.target.clone(), myself.clone());
-        tokio::spawn(async move {
+        task::spawn(async move {
             let _ = reply.send(answer(target.record_skip(scn, &what)).await);
             let _ = myself.cast(DirectionMessage::Begin);
         });
@@ -117,7 +118,7 @@ impl DirectionState {
         reply: RpcReplyPort<Result<(), String>>,
     ) {
         let (target, myself) = (self.args.target.clone(), myself.clone());
-        tokio::spawn(async move {
+        task::spawn(async move {
             match target.may_rewind(to).await {
                 // Where the direction is gone, so is the reply, and who asked is told to try again.
                 Ok(()) => drop(myself.cast(DirectionMessage::Rewind(to, reply))),
@@ -142,7 +143,7 @@ impl DirectionState {
         tracing::info!(direction = self.args.direction(), %to, "beginning again, as an operator says");
         self.rest();
         let (target, myself) = (self.args.target.clone(), myself.clone());
-        tokio::spawn(async move {
+        task::spawn(async move {
             let _ = reply.send(answer(target.rewind(to)).await);
             let _ = myself.cast(DirectionMessage::Begin);
         });

@@ -12,6 +12,7 @@ use weft_core::transaction::{Body, Ddl};
 use super::{DirectionState, Life};
 use crate::direction::args::DirectionArgs;
 use crate::direction::message::DirectionMessage;
+use crate::task;
 
 impl DirectionState {
     /// Looks into the statement that the scheduler stands at, if everything before it is applied.
@@ -20,7 +21,7 @@ impl DirectionState {
         let Some(delivery) = run.take_statement() else { return };
         let (args, myself, incarnation) = (self.args.clone(), myself.clone(), self.incarnation);
         let is_skipped = delivery.transaction.header.scn <= self.skips_through;
-        tokio::spawn(async move {
+        task::spawn(async move {
             let scn = delivery.transaction.header.scn;
             let stop = match &delivery.transaction.header.body {
                 Body::Ddl(statement) => judge(&args, scn, statement, is_skipped).await,
