@@ -204,9 +204,15 @@ fn add_to_catalog(buffer: &dyn EventBuffer, began: Scn, what: CatalogItem) -> Re
     if let CatalogItem::Table(table) = &what {
         tracing::info!(table = %table.name, columns = table.columns.len(), scn = %began, "a new version of a table");
     }
-    let id = CatalogId(buffer.catalog().len() as u32);
-    buffer.add_catalog(CatalogEntry { id, began, what })?;
-    Ok(id)
+    loop {
+        let next = buffer.catalog().len();
+        let id = CatalogId(next as u32);
+        match buffer.add_catalog(CatalogEntry { id, began, what: what.clone() }) {
+            // A capture and refills run side by side, and another took the id.
+            Err(_) if buffer.catalog().len() > next => {}
+            added => return added.map(|()| id),
+        }
+    }
 }
 
 fn shape_of(facts: TableFacts) -> TableShape {

@@ -204,8 +204,8 @@ impl CaptureEngine {
             Assembled::Format(event) => self.take_format(&event, memory)?,
             Assembled::Chunk(chunk) => self.effects.spill(&mut self.spilled, chunk.events),
             Assembled::Abandoned { .. } => self.effects.drop_spill(self.spilled.take()),
-            Assembled::Transaction(raw) => self.commit(raw)?,
-            Assembled::Ddl(raw) => self.statement(raw),
+            Assembled::Transaction(raw) => self.commit(raw, memory)?,
+            Assembled::Ddl(raw) => self.statement(raw, memory),
             Assembled::Prepared { xid, mut transaction } => {
                 self.committing = Some(Committing::done(self.head(&mut transaction)));
                 self.prepared.hold(
@@ -233,10 +233,10 @@ impl CaptureEngine {
         self.schema.take_format(event, began, &memory.catalog(), &mut self.effects)
     }
 
-    fn commit(&mut self, mut raw: RawTransaction) -> Result<(), EngineError> {
+    fn commit(&mut self, mut raw: RawTransaction, memory: &impl CaptureMemory) -> Result<(), EngineError> {
         let head = self.head(&mut raw);
         for ddl in &raw.statements {
-            self.schema.take_ddl(ddl, head.scn, &mut self.effects);
+            self.schema.take_ddl(ddl, head.scn, &memory.catalog(), &mut self.effects);
         }
         let events = (self.spilled.take(), raw.events);
         self.committing =
@@ -258,11 +258,11 @@ impl CaptureEngine {
         self.take_format(&prepared.format, memory)
     }
 
-    fn statement(&mut self, raw: RawDdl) {
+    fn statement(&mut self, raw: RawDdl, memory: &impl CaptureMemory) {
         let RawDdl { log_index, log_pos, gtid, server_id, commit_time, mut ddl } = raw;
         let scn = Scn::of_transaction(self.epoch, log_index, log_pos);
         let head = FrameHead { scn, server_id, gtid, commit_time, format: self.schema.format_id() };
-        self.schema.take_ddl(&ddl, scn, &mut self.effects);
+        self.schema.take_ddl(&ddl, scn, &memory.catalog(), &mut self.effects);
         ddl.tables = ddl.tables.into_iter().map(|name| self.schema.names.name(name)).collect();
         self.effects.push(CaptureEffect::Frame(head.frame(Body::Ddl(ddl), Bytes::new())));
         self.committing = Some(Committing::done(head));

@@ -95,10 +95,19 @@ impl StreamSchema {
     }
 
     /// After a DDL no table is known any more: a unique key may have come or gone without the table map showing it.
-    pub fn take_ddl(&mut self, ddl: &Ddl, began: Scn, effects: &mut EffectQueue) {
+    pub fn take_ddl(
+        &mut self,
+        ddl: &Ddl,
+        began: Scn,
+        catalog: &[Arc<CatalogEntry>],
+        effects: &mut EffectQueue,
+    ) {
         self.known.clear();
         let what = CatalogItem::Ddl { schema: ddl.schema.clone(), statement: ddl.statement.clone() };
-        effects.push(CaptureEffect::AddToCatalog { began, what });
+        // Read again, it would stand behind the versions that it led to, and seem to have altered them.
+        if !catalog.iter().any(|entry| entry.began == began && entry.what == what) {
+            effects.push(CaptureEffect::AddToCatalog { began, what });
+        }
     }
 
     /// What was added to the catalog last has this id.
@@ -201,7 +210,7 @@ impl StreamSchema {
         if version.is_sequence() {
             // Each instance gives out its values for itself.
             self.known.insert(fingerprint, Resolved::LeftOut);
-        } else if let Some(id) = cataloged_as(&version, catalog) {
+        } else if let Some(id) = cataloged_as(&version, began, catalog) {
             self.known.insert(fingerprint, Resolved::Wanted(id, Arc::new(version)));
         } else {
             effects.push(CaptureEffect::AddToCatalog { began, what: CatalogItem::Table(version.clone()) });
@@ -222,12 +231,13 @@ fn resolve(known: &HashMap<u64, Resolved>, map: &TableMap<'_>) -> Resolved {
     known.get(&map.fingerprint()).cloned().unwrap_or(Resolved::Unknown)
 }
 
-/// The id of the table's newest version, if that is this one.
-fn cataloged_as(version: &TableVersion, catalog: &[Arc<CatalogEntry>]) -> Option<CatalogId> {
-    let (id, newest) = catalog.iter().rev().find_map(|entry| match &entry.what {
-        CatalogItem::Table(table) if table.name == version.name => Some((entry.id, table)),
-        _ => None,
-    })?;
+/// The id of the table's newest version up to `at` (inclusive), if that is this one.
+fn cataloged_as(version: &TableVersion, at: Scn, catalog: &[Arc<CatalogEntry>]) -> Option<CatalogId> {
+    let (id, newest) =
+        catalog.iter().rev().filter(|entry| entry.began <= at).find_map(|entry| match &entry.what {
+            CatalogItem::Table(table) if table.name == version.name => Some((entry.id, table)),
+            _ => None,
+        })?;
     (newest == version).then_some(id)
 }
 

@@ -38,8 +38,9 @@ fn histories() -> impl Strategy<Value = (Vec<Act>, usize)> {
         for (kind, name, ids) in drawn {
             let (act, rows) = match kind {
                 0 => (Act::Rotate, 0),
-                1 => (Act::Alter, 0),
-                2 | 3 => (Act::Write(ids.clone()), ids.len()),
+                // It would wait for their locks.
+                1 if prepared.is_empty() => (Act::Alter, 0),
+                1..=3 => (Act::Write(ids.clone()), ids.len()),
                 _ => match prepared.remove(&name) {
                     Some(_) if kind == 4 => (Act::Rollback(name), 0),
                     Some(rows) => (Act::Commit(name), rows),
@@ -89,6 +90,7 @@ proptest! {
         let mut expected = stamped(&first.frames);
         expected.retain(|(scn, ..)| scn.log_index as usize == files);
         prop_assert_eq!(stamped(&again.frames), expected);
+        prop_assert_eq!(again.catalog, first.catalog, "the schema history has it all already");
     }
 }
 

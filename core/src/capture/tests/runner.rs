@@ -1,6 +1,6 @@
 //! A binlog made by hand, and all that an engine needs around it, in memory.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{HashMap, VecDeque};
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -22,6 +22,9 @@ use crate::tables::{NameCase, TableFilter};
 use crate::time::Micros;
 use crate::transaction::Transaction;
 
+/// In the event of [`table_map`].
+const LENGTH_OF_V_AT: usize = 37;
+
 /// What applications do. Numbers are ids of rows of `d.t`; bytes name XA transactions.
 #[derive(Debug, Clone)]
 pub enum Act {
@@ -38,9 +41,16 @@ pub enum Act {
 /// The events of each file; the first is number 1.
 pub fn binlog(acts: &[Act]) -> Vec<Vec<Vec<u8>>> {
     let begin = |index: usize| vec![rotate(0, 4, &log_name("binlog", index as u32)), mariadb_fde(0, false)];
+    // Each ALTER makes `v` longer.
+    let longer = Cell::new(0);
+    let map = || {
+        let mut map = table_map(0, 9);
+        map[LENGTH_OF_V_AT] += longer.get();
+        map
+    };
     let writes = |ids: &[u32]| -> Vec<Vec<u8>> {
         let write = |id| rows(EventType::WriteRowsV1, 0, STATEMENT_END, &[image(id, Some("x"))]);
-        ids.iter().flat_map(|id| [table_map(0, 9), write(*id)]).collect()
+        ids.iter().flat_map(|id| [map(), write(*id)]).collect()
     };
     let xa = |what: &str, name: &u8| query(0, "d", &format!("XA {what} X'{name:02x}',X'',1"));
     let mut files = vec![begin(1)];
@@ -56,7 +66,11 @@ pub fn binlog(acts: &[Act]) -> Vec<Vec<Vec<u8>>> {
             }
             Act::Commit(name) => vec![xa_gtid(0, number, COMPLETED), xa("COMMIT", name)],
             Act::Rollback(name) => vec![xa_gtid(0, number, COMPLETED), xa("ROLLBACK", name)],
-            Act::Alter => vec![gtid(0, number, STANDALONE), query(0, "d", "ALTER TABLE t ADD KEY (v)")],
+            Act::Alter => {
+                longer.set(longer.get() + 4);
+                let alter = format!("ALTER TABLE t MODIFY v VARCHAR({})", 20 + longer.get() / 4);
+                vec![gtid(0, number, STANDALONE), query(0, "d", &alter)]
+            }
             Act::Rotate => {
                 files.push(begin(files.len() + 1));
                 continue;
