@@ -80,6 +80,10 @@ pub trait Source: Send + Sync {
     fn name_case(&self) -> BoxFuture<'_, Result<NameCase, SourceError>> {
         Box::pin(std::future::ready(Ok(NameCase::Matters)))
     }
+    /// The tables whose changes a filter keeps out of the binlog, Weft's marks among them.
+    fn unlogged_tables(&self) -> BoxFuture<'_, Result<Vec<TableName>, SourceError>> {
+        Box::pin(std::future::ready(Ok(Vec::new())))
+    }
     /// Writes the instance's heartbeat row; gives the server id, which can be set while a server runs.
     fn heartbeat(&self, now: Micros) -> BoxFuture<'_, Result<u32, SourceError>>;
 }

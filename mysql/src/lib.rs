@@ -3,6 +3,7 @@
 pub mod altering;
 pub mod apply;
 pub mod ask;
+pub mod binlog_filter;
 pub mod binlog_store;
 pub mod collation;
 pub mod conn;

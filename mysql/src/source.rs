@@ -15,6 +15,7 @@ use weft_core::tables::{NameCase, TableName};
 use weft_core::time::Micros;
 
 use super::ask::Ask;
+use super::binlog_filter::unlogged_tables;
 use super::connect::Endpoint;
 use super::describe::Described;
 use super::dialect::TAKES_WRITES;
@@ -145,6 +146,10 @@ impl Source for ServerSource {
 
     fn name_case(&self) -> BoxFuture<'_, Result<NameCase, SourceError>> {
         self.control.run("asking how names are compared", |conn| names::name_case(conn).boxed()).boxed()
+    }
+
+    fn unlogged_tables(&self) -> BoxFuture<'_, Result<Vec<TableName>, SourceError>> {
+        self.control.run("asking for binlog filters", |conn| unlogged_tables(conn).boxed()).boxed()
     }
 
     fn heartbeat(&self, now: Micros) -> BoxFuture<'_, Result<u32, SourceError>> {

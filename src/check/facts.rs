@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use weft_core::tables::{NameCase, TableFilter, TableName};
+use weft_mysql::binlog_filter::BinlogFilters;
 
 use super::grants::Grants;
 use weft_mysql::dialect::Dialect;
@@ -38,21 +39,6 @@ pub struct InstanceFacts {
     pub tables: Vec<TableFacts>,
     /// Sequences that some channel's globs take in.
     pub sequences: Vec<TableName>,
-}
-
-/// What `binlog_do_db` and `binlog_ignore_db` say.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct BinlogFilters {
-    pub do_db: Vec<String>,
-    pub ignore_db: Vec<String>,
-}
-
-impl BinlogFilters {
-    /// Whether changes of the schema are left out of the binlog.
-    pub fn hide(&self, schema: &str) -> bool {
-        let named = |list: &[String]| list.iter().any(|name| name == schema);
-        (!self.do_db.is_empty() && !named(&self.do_db)) || named(&self.ignore_db)
-    }
 }
 
 /// A server that this one replicates from natively.

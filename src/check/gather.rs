@@ -5,8 +5,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use mysql_async::{Error, Row};
 use weft_core::tables::TableFilter;
+use weft_mysql::binlog_filter::BinlogFilters;
 
-use super::facts::{BinlogFilters, InstanceFacts, NativeSource};
+use super::facts::{InstanceFacts, NativeSource};
 use super::finding::Finding;
 use super::grants::Grants;
 use super::tables;
@@ -95,7 +96,7 @@ async fn read(
         ..InstanceFacts::default()
     };
     facts.grants = grants(conn).await?;
-    facts.binlog_filters = binlog_filters(conn).await?;
+    facts.binlog_filters = unless_denied(BinlogFilters::read(conn).await)?.flatten();
     facts.native_sources = native_sources(conn).await?;
     (facts.clock_ahead_us, facts.clock_unsure_us) = clock(conn).await?;
     let weft = "SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name = 'weft'";
@@ -151,21 +152,6 @@ fn unless_denied<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
         Err(Error::Server(refused)) if refused.code == ER_SPECIFIC_ACCESS_DENIED => Ok(None),
         Err(error) => Err(error),
     }
-}
-
-async fn binlog_filters(conn: &mut Conn) -> Result<Option<BinlogFilters>, Error> {
-    let position = conn.dialect().position();
-    let rows: Option<Vec<Row>> = unless_denied(conn.query(position).await)?;
-    let list = |row: &Row, column: &str| {
-        let text = text(row, column);
-        text.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect()
-    };
-    Ok(rows.and_then(|rows| {
-        rows.first().map(|row| BinlogFilters {
-            do_db: list(row, "Binlog_Do_DB"),
-            ignore_db: list(row, "Binlog_Ignore_DB"),
-        })
-    }))
 }
 
 async fn native_sources(conn: &mut Conn) -> Result<Option<Vec<NativeSource>>, Error> {

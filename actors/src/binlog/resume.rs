@@ -9,6 +9,7 @@ use weft_core::binlog::resume::{
     Answering, Begun, BufferedHistory, CaptureProgress, CapturedServer, Resume, captured_flavour, resume,
     split_log_name,
 };
+use weft_core::capture::refuse_unlogged;
 use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem};
 use weft_core::gtid::{Gtid, GtidPosition};
 use weft_core::scn::LogPosition;
@@ -18,6 +19,7 @@ use weft_core::time::Micros;
 use super::args::{Reached, ReplicatorArgs};
 use super::checkpoint::Checkpoints;
 use super::error::CaptureError;
+use super::names::name_case;
 use super::place::Place;
 use super::replace::hold_nothing;
 use super::restore::{decode, restore_ledger};
@@ -38,6 +40,7 @@ pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureErro
     let last = CapturedServer::newest_of(&args.buffer.catalog())
         .map(|CapturedServer { server_id, .. }| LastCaptured { server_id, gtids: reached.gtids.clone() });
     let found = args.source.identify(last.clone()).await?;
+    check_filters(args).await?;
     let (start, places) = begin_history(args).await?;
     // A history that begins just now begins behind where the binlog ended before.
     let identity = if start.new { args.source.identify(last.clone()).await? } else { found };
@@ -63,6 +66,19 @@ pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureErro
     args.ledger.follow(place.server_id, position);
     args.board.update(|status| status.server_id = place.server_id);
     Ok(place)
+}
+
+/// Filters are set when a server starts, so they are looked at with each connection.
+async fn check_filters(args: &ReplicatorArgs) -> Result<(), CaptureError> {
+    let unlogged = args.source.unlogged_tables().await?;
+    if unlogged.is_empty() {
+        return Ok(());
+    }
+    let sent = if args.outgoing.is_empty() { &[][..] } else { &args.wanted };
+    match refuse_unlogged(&args.instance, &unlogged, sent, name_case(args).await?) {
+        Some(reason) => Err(CaptureError::Stopped(reason)),
+        None => Ok(()),
+    }
 }
 
 /// Decides how capture goes on and with which server, and does what must be done before.

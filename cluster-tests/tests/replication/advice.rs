@@ -1,5 +1,6 @@
 //! A direction that stops says what to do about it. Here somebody types just that, and rows arrive again.
 
+mod binlogs;
 mod cases;
 mod servers;
 

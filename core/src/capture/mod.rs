@@ -13,6 +13,7 @@
 //! | `commit` | a committed transaction, on its way to frames |
 //! | `stamper`, `large` | its versions: at once, or in two passes and parts |
 //! | `prepared`, `search` | XA transactions before their commit, and those from before the dump began |
+//! | `unlogged` | servers whose binlog lacks what is to be captured |
 
 mod commit;
 mod effect;
@@ -25,8 +26,10 @@ mod search;
 mod stamper;
 #[cfg(test)]
 mod tests;
+mod unlogged;
 
 pub use effect::{CaptureEffect, CaptureMemory, SpillId};
 pub use engine::{CaptureConfig, CaptureEngine, DumpStart};
 pub use error::EngineError;
 pub use stamper::Reading;
+pub use unlogged::refuse_unlogged;

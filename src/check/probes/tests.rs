@@ -3,10 +3,11 @@
 use std::path::Path;
 
 use weft_core::tables::TableName;
+use weft_mysql::binlog_filter::BinlogFilters;
 
 use super::*;
 use crate::check::facts::{
-    BinlogFilters, Cascade, Collation, ColumnFacts, KeyColumnFacts, NativeSource, TableFacts, Unordered,
+    Cascade, Collation, ColumnFacts, KeyColumnFacts, NativeSource, TableFacts, Unordered,
 };
 use crate::check::finding::Level;
 use crate::check::grants::Grants;

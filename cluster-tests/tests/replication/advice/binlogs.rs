@@ -1,0 +1,44 @@
+//! Servers whose binlog does not have what it should.
+
+use cluster_tests::nodes::run_program;
+use cluster_tests::on_both_flavours;
+use cluster_tests::servers::{Flavour, Server, ServerOptions};
+
+use super::stopped;
+use crate::pair::{BOTH_WAYS, Pair, wait_rows};
+
+on_both_flavours! {
+    a_server_that_comes_back_with_a_binlog_filter_stops_its_directions_until_that_is_gone
+}
+
+const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20))";
+const IDS: &str = "SELECT id FROM shop.t ORDER BY id";
+
+async fn restart(server: &mut Server, filter: &str) {
+    let options = ServerOptions::of(server.flavour(), server.server_id()).arg(filter);
+    server.stop().await;
+    server.restart_with(options).await;
+}
+
+/// Nodes looked at filters only when they started themselves: rows were lost, and the direction was running.
+async fn a_server_that_comes_back_with_a_binlog_filter_stops_its_directions_until_that_is_gone(
+    flavour: Flavour,
+) {
+    const HARMLESS: &str = "--binlog-ignore-db=logs";
+    let mut pair = Pair::of([flavour; 2], TABLE, BOTH_WAYS).await;
+    restart(&mut pair.sh, "--binlog-ignore-db=shop").await;
+    pair.sh
+        .execute("INSERT INTO shop.t (id) VALUES (1); CREATE DATABASE logs; CREATE TABLE logs.t (id INT)")
+        .await;
+    stopped(&pair, "orders", "sh.main hides the replicated schema shop; start the server without").await;
+
+    tokio::join!(restart(&mut pair.sh, HARMLESS), restart(&mut pair.bj, "--binlog-do-db=shop"));
+    pair.sh.execute("INSERT INTO shop.t (id) VALUES (2)").await;
+    stopped(&pair, "orders", "bj.main hides the schema weft; start the server without").await;
+
+    restart(&mut pair.bj, HARMLESS).await;
+    wait_rows(&pair.bj, IDS, &["2"]).await;
+    let (status, out, err) =
+        run_program(&["verify", "--config", &pair.deployment.config().display().to_string()]);
+    assert!(status == Some(1) && out.contains("shop.t"), "{out}{err}");
+}

@@ -1,0 +1,46 @@
+//! A server whose binlog filter hides what is to be captured. Nothing in its binlog shows that.
+
+use std::collections::BTreeSet;
+
+use crate::tables::{NameCase, TableFilter, TableName, WEFT_SCHEMA};
+
+/// Why the instance is not captured while these tables are `unlogged`; None: none of them is `sent` to others or Weft's own.
+pub fn refuse_unlogged(
+    instance: &str,
+    unlogged: &[TableName],
+    sent: &[TableFilter],
+    names: NameCase,
+) -> Option<String> {
+    let sent: Vec<TableFilter> = sent.iter().map(|filter| names.filter(filter.clone())).collect();
+    let is_sent = |table: &&TableName| sent.iter().any(|filter| filter.chooses(table));
+    let schemas: BTreeSet<&str> =
+        unlogged.iter().filter(is_sent).map(|table| table.schema.as_str()).collect();
+    let mend = "start the server without binlog_do_db and binlog_ignore_db";
+    if schemas.is_empty() {
+        let hides_marks = unlogged.iter().any(|table| table.schema == WEFT_SCHEMA);
+        return hides_marks
+            .then(|| format!("a binlog filter at {instance} hides the schema {WEFT_SCHEMA}; {mend}"));
+    }
+    Some(format!(
+        "a binlog filter at {instance} hides the replicated schema {}; {mend}; what is written there until then reaches no \
+         other site: weft verify names those rows",
+        Vec::from_iter(schemas).join(", ")
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_filter_of_replicated_tables_or_of_the_marks_is_refused() {
+        let refusal = |schema, names| {
+            refuse_unlogged("sh.main", &[TableName::new(schema, "t")], &[TableFilter::new(["Shop.*"])], names)
+        };
+        assert_eq!([refusal("logs", NameCase::Ignored), refusal("shop", NameCase::Matters)], [None, None]);
+        assert!(
+            refusal("shop", NameCase::Ignored).is_some_and(|why| why.contains("replicated schema shop;"))
+        );
+        assert!(refusal("weft", NameCase::Matters).is_some_and(|why| why.contains("the schema weft;")));
+    }
+}
