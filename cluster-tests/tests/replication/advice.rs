@@ -12,7 +12,7 @@ use weft_actors::status::ChannelState;
 
 use crate::pair::{BJ, Pair};
 use crate::statements::command;
-use cases::Typed::{self, Command, Create, Everywhere, Run, Skip, Statement, With, Words};
+use cases::Typed::{self, Command, Create, Everywhere, Run, Skip, Statement, Unlogged, With, Words};
 use cases::{CASES, Case};
 
 on_both_flavours! {
@@ -75,6 +75,7 @@ async fn follow(pair: &Pair, name: &str, reason: &str, typed: Typed) {
         Statement => at_target(&between("; ", " there, it goes on by itself")).await,
         With(from, sql) => at_target(&sql.replace("{}", &between(from, ", as "))).await,
         Words(sql) => at_target(sql).await,
+        Unlogged(sql) => at_target(&format!("SET sql_log_bin = 0; {sql}")).await,
         Create => {
             pair.bj.execute(&format!("CREATE DATABASE IF NOT EXISTS {name}")).await;
             let created: Vec<(String, String)> = pair.sh.query(&format!("SHOW CREATE TABLE {name}.t")).await;

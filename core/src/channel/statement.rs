@@ -103,7 +103,7 @@ impl Direction<'_> {
         Stop { scn: Some(scn), reason, kind: StopKind::Ddl }
     }
 
-    /// The statement as it can be typed at the target; None: it is too long for a line.
+    /// The statement as it can be typed at the target; None: a line does not hold it.
     fn like_at_target(&self, statement: &Ddl) -> Option<String> {
         let names =
             |tables: &[TableName]| tables.iter().map(TableName::quoted).collect::<Vec<_>>().join(", ");
@@ -115,7 +115,7 @@ impl Direction<'_> {
             {
                 Some(format!("DROP TABLE IF EXISTS {}", names(&tables)))
             }
-            _ if statement.statement.len() > QUOTED_CHARS_MAX || !self.transforms.is_empty() => None,
+            _ if !fits_a_line(&statement.statement) || !self.transforms.is_empty() => None,
             _ if statement.schema.is_empty() => Some(one_line(&statement.statement)),
             _ => {
                 let schema = crate::tables::quote(&statement.schema);
@@ -123,6 +123,11 @@ impl Direction<'_> {
             }
         }
     }
+}
+
+/// Whether it is short, and means the same without its line ends: one of them may end a comment.
+fn fits_a_line(text: &str) -> bool {
+    text.len() <= QUOTED_CHARS_MAX && !text.contains("--") && !text.contains('#')
 }
 
 fn one_line(text: &str) -> String {

@@ -11,6 +11,8 @@ pub enum Typed {
     With(&'static str, &'static str),
     /// This at the target, as the reason has it in words.
     Words(&'static str),
+    /// The same, kept out of the binlog.
+    Unlogged(&'static str),
     /// The same at both sites.
     Everywhere(&'static str),
     /// The source's `CREATE TABLE`, at the target.
@@ -23,7 +25,7 @@ pub enum Typed {
     Skip,
 }
 
-use Typed::{Command, Create, Everywhere, Run, Skip, Statement, With, Words};
+use Typed::{Command, Create, Everywhere, Run, Skip, Statement, Unlogged, With, Words};
 
 /// A table `t` in a database, and a channel, of its own.
 pub struct Case {
@@ -59,6 +61,9 @@ const ONE_WAY: Case = Case {
 
 const PARTS: &str = "CREATE TABLE t (id INT PRIMARY KEY, v INT) PARTITION BY RANGE (id) (PARTITION p VALUES LESS THAN (9)); \
                      CREATE TABLE u (id INT PRIMARY KEY, v INT); INSERT INTO t VALUES (1, 1)";
+
+/// In one line, all behind its first would be a comment.
+const SWAP: &str = "RENAME TABLE t TO old -- keep it\n, u TO t";
 
 pub const CASES: &[Case] = &[
     Case {
@@ -260,6 +265,18 @@ pub const CASES: &[Case] = &[
             ("SET SESSION binlog_row_image = FULL there", Command),
         ],
         after: "SET SESSION binlog_row_image = FULL; UPDATE t SET v = 3",
+        ..ONE_WAY
+    },
+    Case {
+        name: "not_for_a_line",
+        source: PARTS,
+        target: PARTS,
+        write: SWAP,
+        advice: &[
+            ("run it there behind SET sql_log_bin = 0", Unlogged(SWAP)),
+            ("the source ran 'RENAME TABLE", Command),
+        ],
+        after: "INSERT INTO t VALUES (2, 2)",
         ..ONE_WAY
     },
     Case {
