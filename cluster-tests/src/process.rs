@@ -1,6 +1,7 @@
 //! Child processes that never outlive the test process, and that do what a test asks or fail it.
 
 use std::env::consts::ARCH;
+use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -135,4 +136,12 @@ fn own_memory_kib(status: &str) -> Option<u64> {
     let text = std::fs::read_to_string(status).ok()?;
     let line = text.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
     line.split_whitespace().next()?.parse().ok()
+}
+
+/// The same program and arguments, with an empty disk at `at` that nobody else sees and that goes with the process.
+pub(crate) fn on_small_disk(plain: &Command, at: &Path, mib: u32) -> Command {
+    let mount = format!("mkdir -p \"$0\" && mount -t tmpfs -o size={mib}m weft \"$0\" && exec \"$@\"");
+    let mut command = Command::new("unshare");
+    command.args(["--mount", "sh", "-c", &mount]).arg(at).arg(plain.get_program()).args(plain.get_args());
+    command
 }

@@ -107,6 +107,11 @@ impl Server {
         self.directory.path().join("data")
     }
 
+    /// Where it has the disk of [`ServerOptions::with_small_disk`].
+    pub fn small_disk(&self) -> PathBuf {
+        self.directory.path().join(options::SMALL_DISK)
+    }
+
     /// Connection options of root.
     pub fn opts(&self) -> Opts {
         OptsBuilder::default()

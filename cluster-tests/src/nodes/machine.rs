@@ -5,8 +5,8 @@ use std::io::{ErrorKind, Write};
 use std::path::PathBuf;
 use std::process::Command;
 
-use super::{Deployment, NodePlace};
-use crate::process::an_hour_behind;
+use super::Deployment;
+use crate::process::{an_hour_behind, on_small_disk};
 
 /// A file that takes all the room there was on a disk, until it is dropped.
 pub struct Filled(PathBuf);
@@ -37,7 +37,8 @@ impl Deployment {
     /// Starts a node whose data directory is an empty disk of its own, which nobody else sees and which goes with
     /// the process.
     pub fn start_on_small_disk(&mut self, index: usize, mib: u32) {
-        self.start_by(index, on_small_disk(&self.sites[index], mib), &[]);
+        let site = &self.sites[index];
+        self.start_by(index, on_small_disk(&Command::new(&site.program), &site.data, mib), &[]);
     }
 
     /// Leaves no room on the small disk of a running node.
@@ -80,12 +81,4 @@ impl Deployment {
     fn clock_file(&self, index: usize) -> PathBuf {
         self.directory.path().join(format!("{}.clock", self.sites[index].node))
     }
-}
-
-/// The node's program, with a new disk where its data are.
-fn on_small_disk(site: &NodePlace, mib: u32) -> Command {
-    let mount = format!("mkdir -p \"$0\" && mount -t tmpfs -o size={mib}m weft \"$0\" && exec \"$@\"");
-    let mut command = Command::new("unshare");
-    command.args(["--mount", "sh", "-c", &mount]).arg(&site.data).arg(&site.program);
-    command
 }

@@ -5,7 +5,10 @@ use std::process::Command;
 
 use super::flavour::Flavour;
 use crate::network::NetworkHost;
-use crate::process::an_hour_behind;
+use crate::process::{an_hour_behind, on_small_disk};
+
+/// In a server's directory.
+pub(super) const SMALL_DISK: &str = "small";
 
 /// Lets root in from elsewhere. Not logged: Weft would take it for an event of the instance.
 const ACCOUNTS: &str = "SET sql_log_bin = 0;\nCREATE USER IF NOT EXISTS root@'%';\n\
@@ -24,6 +27,7 @@ pub struct ServerOptions {
     pub(super) host: Option<NetworkHost>,
     durable: bool,
     late: bool,
+    small_disk_mib: Option<u32>,
     extra: Vec<String>,
 }
 
@@ -42,6 +46,7 @@ impl ServerOptions {
             host: None,
             durable: false,
             late: false,
+            small_disk_mib: None,
             extra: Vec::new(),
         }
     }
@@ -69,6 +74,12 @@ impl ServerOptions {
         self
     }
 
+    /// With an empty disk that only it sees, at [`Server::small_disk`](super::Server::small_disk).
+    pub fn with_small_disk(mut self, mib: u32) -> ServerOptions {
+        self.small_disk_mib = Some(mib);
+        self
+    }
+
     /// One more argument of the server; comes after the default ones and so replaces them.
     pub fn arg(mut self, arg: impl Into<String>) -> ServerOptions {
         self.extra.push(arg.into());
@@ -78,6 +89,9 @@ impl ServerOptions {
     /// The command that starts the server in `directory`, which holds its `data`.
     pub(super) fn command(&self, directory: &Path, port: u16) -> Command {
         let mut command = self.flavour.server();
+        if let Some(mib) = self.small_disk_mib {
+            command = on_small_disk(&command, &directory.join(SMALL_DISK), mib);
+        }
         for (key, file) in [
             ("datadir", "data"),
             ("socket", "s.sock"),

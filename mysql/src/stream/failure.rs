@@ -24,6 +24,8 @@ const PURGED: [&str; 4] = [
     "could not open log file",
 ];
 
+const IF_DAMAGED: &str = "put a sound copy of a damaged file in its place";
+
 /// What a failed statement or event of the dump means.
 pub(super) fn broken(endpoint: &Endpoint, error: &Error) -> SourceError {
     let address = &endpoint.address();
@@ -64,7 +66,8 @@ fn refused(endpoint: &Endpoint, server: &ServerError, error: &Error) -> SourceEr
                      there is one, or {BEGIN_ANEW}"
                 )),
                 false => SourceError::Refused(format!(
-                    "{address} cannot dump its binlog from there: {cause}; the server lost its last transactions, or its binlog was reset"
+                    "{address} cannot dump its binlog from there: {cause}; the server lost its last transactions, or its binlog \
+                     was reset or damaged; {IF_DAMAGED}, or {BEGIN_ANEW}"
                 )),
             }
         }
@@ -79,7 +82,8 @@ fn refused(endpoint: &Endpoint, server: &ServerError, error: &Error) -> SourceEr
 /// An event that cannot be taken for one.
 pub(super) fn unframed(address: &str, what: &str) -> SourceError {
     SourceError::Refused(format!(
-        "the binlog dump of {address} sent an event that cannot be read: {what}; check the file with mariadb-binlog or mysqlbinlog"
+        "the binlog dump of {address} sent an event that cannot be read: {what}; check the file with mariadb-binlog or \
+         mysqlbinlog; {IF_DAMAGED}, or {BEGIN_ANEW}"
     ))
 }
 

@@ -1,14 +1,18 @@
 //! Servers whose binlog does not have what it should.
 
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+
 use cluster_tests::nodes::run_program;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
 
 use super::stopped;
-use crate::pair::{BOTH_WAYS, Pair, wait_rows};
+use crate::pair::{BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 
 on_both_flavours! {
     a_server_that_comes_back_with_a_binlog_filter_stops_its_directions_until_that_is_gone
+    a_damaged_binlog_file_is_read_once_a_sound_copy_is_in_its_place
 }
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20))";
@@ -41,4 +45,19 @@ async fn a_server_that_comes_back_with_a_binlog_filter_stops_its_directions_unti
     let (status, out, err) =
         run_program(&["verify", "--config", &pair.deployment.config().display().to_string()]);
     assert!(status == Some(1) && out.contains("shop.t"), "{out}{err}");
+}
+
+async fn a_damaged_binlog_file_is_read_once_a_sound_copy_is_in_its_place(flavour: Flavour) {
+    let mut pair = Pair::of([flavour; 2], TABLE, ONE_WAY).await;
+    assert_eq!(pair.deployment.terminate(SH), Some(0));
+    let path = pair.sh.data_directory().join(pair.sh.binlog_position().await.0);
+    pair.sh.execute("INSERT INTO shop.t VALUES (1, 'precious'); FLUSH BINARY LOGS").await;
+    let sound = std::fs::read(&path).expect("the server's own");
+    let at = sound.windows(8).rposition(|bytes| bytes == b"precious").expect("the row is in it");
+    let file = File::options().write(true).open(&path).expect("the server's own");
+    file.write_all_at(b"P", at as u64).expect("writable");
+    pair.deployment.start(SH);
+    stopped(&pair, "orders", "put a sound copy of a damaged file in its place").await;
+    file.write_all_at(&sound, 0).expect("writable");
+    wait_rows(&pair.bj, "SELECT * FROM shop.t", &["1|precious"]).await;
 }

@@ -1,5 +1,6 @@
 //! Servers whose settings or accounts are not as Weft needs them, and what else is no matter of one table.
 
+use cluster_tests::nodes::has_small_disks;
 use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};
 use weft_actors::status::ChannelState;
 
@@ -197,6 +198,25 @@ async fn what_is_advised_of_a_mysql_server_that_gives_no_session_ends_the_stop()
     pair.sh.restart_with(options).await;
     pair.sh.execute("INSERT INTO shop.t VALUES (100, 'x')").await;
     wait_rows(&pair.bj, "SELECT id FROM shop.t WHERE id = 100", &["100"]).await;
+}
+
+#[tokio::test]
+async fn rows_arrive_once_space_is_freed_at_a_target_that_was_full() {
+    if !has_small_disks("rows_arrive_once_space_is_freed_at_a_target_that_was_full") {
+        return;
+    }
+    let mut pair = Pair::bare([Flavour::MariaDb; 2], ONE_WAY).await;
+    pair.bj.restart_with(ServerOptions::new(pair.bj.server_id()).with_small_disk(32)).await;
+    let create = "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY, v LONGTEXT)";
+    let rows = "SELECT seq, REPEAT('x', 1000) AS v FROM shop.seq_1_to_";
+    let there = format!("DATA DIRECTORY '{}'", pair.bj.small_disk().display());
+    pair.sh.execute(create).await;
+    pair.bj.execute(&format!("{create} {there}; CREATE TABLE shop.filler {there} {rows}12000")).await;
+    pair.deployment.start_all().await;
+    pair.sh.execute(&format!("INSERT INTO shop.t {rows}12000")).await;
+    stopped(&pair, "orders", "free space there, it goes on by itself").await;
+    pair.bj.execute("DROP TABLE shop.filler").await;
+    wait_rows(&pair.bj, "SELECT COUNT(*) FROM shop.t", &["12000"]).await;
 }
 
 /// Both may have changes that the other lacks: Weft does not choose.
