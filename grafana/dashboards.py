@@ -307,7 +307,7 @@ def channel():
         (8, [
             graph("Conflicts a second", "By who won. Evicted: two rows wanted one unique value.",
                   [(rate("weft_shard_conflicts_total", ", verdict"), f"{DIRECTION} {{{{verdict}}}}")]),
-            graph("Rows a second", "Passed over: applied before, or the target's row is newer.", [
+            graph("Rows a second", "Skipped: applied before, or the target's row is newer.", [
                 (rate("weft_shard_applied_rows_total"), f"{DIRECTION} applied"),
                 (rate("weft_shard_skipped_rows_total"), f"{DIRECTION} skipped"),
             ]),

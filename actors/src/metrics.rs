@@ -159,7 +159,7 @@ declare! {
     GOSSIP_MEMBERS = Gauge "weft_gossip_members" ["state"]
         "Nodes of all sites that this one knows of, itself included, by state: alive, dead.";
     GOSSIP_REFUSED = Counter "weft_gossip_refused_packets_total" ["reason"]
-        "Datagrams of gossip passed over, by reason: forged (another token or cluster), malformed, version, stale (late or repeated).";
+        "Datagrams of gossip skipped, by reason: forged (another token or cluster), malformed, version, stale (late or repeated).";
     ADMIN_DENIED = Counter "weft_admin_denied_requests_total" ["reason"]
         "Requests to admin HTTP that were not served for who sent them, by reason: credentials, page (of another place), role.";
     SITE_LEASE = Gauge "weft_site_lease" []
@@ -181,7 +181,7 @@ declare! {
     CHANNEL_BEHIND = Gauge "weft_channel_behind_bytes" ["channel", "source", "target"]
         "Bytes of the source's binlog that were not received yet.";
     CHANNEL_TRANSACTIONS = Counter "weft_channel_transactions_total" ["channel", "source", "target"]
-        "Source transactions applied or passed over.";
+        "Source transactions applied or skipped.";
     CHANNEL_RECOVERIES = Counter "weft_channel_recoveries_total" ["channel", "source", "target"]
         "Take-overs of the target: at starts and at every reconnection.";
     SHARD_BATCHES = Counter "weft_shard_batches_total" ["channel", "source", "target"]
@@ -189,11 +189,11 @@ declare! {
     SHARD_ROWS_APPLIED = Counter "weft_shard_applied_rows_total" ["channel", "source", "target"]
         "Row changes written to the target.";
     SHARD_ROWS_SKIPPED = Counter "weft_shard_skipped_rows_total" ["channel", "source", "target"]
-        "Row changes passed over: applied before, or the target's row is newer.";
+        "Row changes skipped: applied before, or the target's row is newer.";
     SHARD_ROWS_MENDED = Counter "weft_shard_mended_rows_total" ["channel", "source", "target"]
-        "Harmless differences passed over: deletes of rows already gone, inserts of rows already there.";
+        "Harmless differences skipped: deletes of rows already gone, inserts of rows already there.";
     SHARD_VALUES_DROPPED = Counter "weft_shard_dropped_values_total" ["channel", "source", "target"]
-        "Values passed over because the target has dropped their column.";
+        "Values skipped because the target has dropped their column.";
     SHARD_CONFLICTS = Counter "weft_shard_conflicts_total" ["channel", "source", "target", "verdict"]
         "Conflicts by verdict: incoming-won, local-won, incoming-evicted, local-evicted.";
     SHARD_INSERTS_MET = Counter "weft_shard_inserts_met_total" ["channel", "source", "target"]

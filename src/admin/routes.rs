@@ -208,7 +208,7 @@ fn of_channels() -> Vec<Served> {
             "/v1/channels/{name}/{verb}",
             Operator,
             || web::to(channels::command),
-            "Pauses a direction, resumes it, passes over the change that stopped it, or writes again what was changed \
+            "Pauses a direction, resumes it, skips the change that stopped it, or writes again what was changed \
              since: pause, resume, skip, rewind",
         )
         .taking([BodyShape::of::<CommandBody>()])

@@ -95,7 +95,7 @@ pub(super) fn too_late(deployment: &Deployment, facts: &BTreeMap<String, Instanc
 }
 
 fn start_ignored(instance: &str, start: &StartAt) -> Finding {
-    let what = format!("the channel has begun already: its start {start} is passed over");
+    let what = format!("the channel has begun already: its start {start} is ignored");
     Finding::warning("start-passed", instance, what, "remove start from the channel")
 }
 

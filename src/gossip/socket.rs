@@ -153,7 +153,7 @@ impl Sealed {
             return;
         }
         self.complained = Some(Instant::now());
-        tracing::warn!(%from, %cause, "a datagram was passed over; more within a minute are only counted");
+        tracing::warn!(%from, %cause, "a datagram was skipped; more within a minute are only counted");
     }
 }
 

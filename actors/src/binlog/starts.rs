@@ -104,7 +104,7 @@ fn tell_if_passed_over(channel: &str, start: Option<&StartAt>, begun: &ChannelSt
     if let Some(start) = start.filter(|start| begun.asked.as_ref() != Some(start)) {
         tracing::warn!(
             channel, start = %start, began = %begun.after,
-            "the channel has begun already: its start in the configuration is passed over; remove it"
+            "the channel has begun already: its start in the configuration is ignored; remove it"
         );
     }
 }

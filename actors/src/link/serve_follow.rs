@@ -152,7 +152,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
     async fn first_copy(&mut self) -> Result<(), LinkError> {
         let (image, reached) = self.image().await?;
         let (after, buffer) = (reached.scn, self.master.args.buffer.clone());
-        let gone = || LinkError::CannotServe(format!("the event buffer let go of {after}"));
+        let gone = || LinkError::CannotServe(format!("the event buffer dropped {after}"));
         let frames = buffer.digest(after).ok_or_else(gone)?;
         tracing::info!(instance = self.master.args.instance, %after, "a follower begins anew");
         self.say(ToFollower::Begins { after, frames, gtids: reached.gtids.to_string() }).await?;

@@ -8,7 +8,7 @@ use weft_core::stop::BEGIN_ANEW;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_metric, wait_rows};
 
-/// A pair whose direction stands still while the buffer of its source's node lets go what it has not
+/// A pair whose direction stands still while the buffer of its source's node drops what it has not
 /// seen yet.
 async fn left_behind() -> Pair {
     left_behind_with(ONE_WAY).await

@@ -102,7 +102,7 @@ async fn what_the_middle_has_already_reaches_the_far_end(flavours: [Flavour; 3])
     wait_rows(bj, "SELECT v FROM shop.t WHERE id = 4", &["near"]).await;
     deployment.start(FAR);
     wait_rows(gz, "SELECT id, v FROM shop.t ORDER BY id", &["1|new", "3|old", "4|near"]).await;
-    // And back, with the unique values of rows that the far end let go.
+    // And back, with the unique values of rows that the far end gave up.
     gz.execute("UPDATE shop.t SET w = 2, v = 'back' WHERE id = 3").await;
     let rest = "2024|-5|4000000000";
     let expected = ["1|new|1", "3|back|2", "4|near|4"].map(|row| format!("{row}|{rest}"));

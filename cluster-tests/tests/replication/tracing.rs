@@ -72,7 +72,7 @@ async fn one_trace_from_both_nodes_says_why_a_change_took_so_long() {
     let began = SystemTime::now();
     pair.sh.execute("UPDATE shop.t SET v = 7 WHERE id = 1").await;
     tokio::time::sleep(Duration::from_millis(1_500)).await;
-    holder.query_drop("ROLLBACK").await.expect("let go");
+    holder.query_drop("ROLLBACK").await.expect("it rolls back");
     let trace = wait_until(PATIENCE, "the trace is whole", async || {
         let slow = |trace: &BTreeMap<String, Received>| {
             trace.get("to bj.main").is_some_and(|way| took(way) >= Duration::from_millis(1_400))

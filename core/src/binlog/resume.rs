@@ -224,7 +224,7 @@ fn by_gtid(captured: &CaptureProgress, answering: &Candidate, log_base: &str) ->
     if captured.overtook {
         return Resume::Anew(format!(
             "another node went on with the instance in epoch {} from '{}', before the end of what is held here: that is \
-             let go",
+             dropped",
             captured.server.epoch, captured.begun
         ));
     }

@@ -97,7 +97,7 @@ impl Direction<'_> {
         let mut reason = cause;
         let _ = write!(
             reason,
-            "; then: weft channel resume {channel} --to {target}; or pass over it: weft channel skip {channel} --to \
+            "; then: weft channel resume {channel} --to {target}; or skip it: weft channel skip {channel} --to \
              {target} (SCN {scn}; with --statements over all that wait)"
         );
         Stop { scn: Some(scn), reason, kind: StopKind::Ddl }
@@ -184,7 +184,7 @@ mod tests {
     fn the_reason_has_what_to_run_at_the_target_and_the_commands_that_go_on() {
         let reason =
             |text: &str| with(|direction| direction.stop_at(Scn::of_transaction(1, 2, 3), &ddl(text)).reason);
-        let then = "; then: weft channel resume orders --to bj.main; or pass over it: weft channel skip orders --to bj.main";
+        let then = "; then: weft channel resume orders --to bj.main; or skip it: weft channel skip orders --to bj.main";
         for (text, advice) in [
             ("TRUNCATE\nt", "run there: SET sql_log_bin = 0; TRUNCATE TABLE `shop`.`t`"),
             (

@@ -58,7 +58,7 @@ pub fn stamp(
     time
 }
 
-/// The second skip one chunk of a large transaction: gives its rows their versions and bases,
+/// The second pass, of one chunk of a large transaction: gives its rows their versions and bases,
 /// foreign ones as named, local ones `local`, and records them. The first pass asks [`max_known`] of
 /// every chunk and takes the greatest for [`stamp_time`]. Each pass brings a naming of its own, which
 /// goes along from chunk to chunk; after the last chunk comes [`finish`].

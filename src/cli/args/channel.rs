@@ -46,7 +46,7 @@ pub enum ChannelVerbArgs {
     #[command(after_help = "Example:\n  weft channel skip orders --to bj.main\n  \
                             weft channel skip orders --to bj.main --statements\n\n\
                             With --statements a dump that was loaded at the source, with its DROP TABLE for each \
-                            table, stops the direction no more. Changes of rows are never passed over by it, but for \
+                            table, stops the direction no more. Changes of rows are never skipped by it, but for \
                             those that the source logged as statements.")]
     Skip(SkipArgs),
     /// Write again each row that was changed since then, as it is now; of a channel that goes one way

@@ -25,7 +25,7 @@ pub async fn settle(
     let (channel, direction) = found.ok_or_else(|| refused(format!("channel {name} does not go to {to}")))?;
     if channel.is_two_way() {
         return Err(refused(format!(
-            "channel {name} goes both ways, so {to} knows the newest version of every row and passes over what it had: \
+            "channel {name} goes both ways, so {to} knows the newest version of every row and skips what it had: \
              going back changes nothing; weft verify names rows that differ"
         )));
     }

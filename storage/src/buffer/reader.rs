@@ -69,11 +69,11 @@ impl MmapReader {
     /// readers there are served from the source instead.
     fn report_damage(&self, segment: &Segment, at: u64, error: &FrameError) -> BufferError {
         let path = segment.path.display();
-        tracing::error!(%path, at, %error, "damaged frame: the buffer lets go of it and everything older");
+        tracing::error!(%path, at, %error, "damaged frame: the buffer drops it and everything older");
         if self.ring.drop_through(segment.head.number, u64::MAX) {
             return self.ring.too_old(self.after);
         }
-        self.ring.damaged(format!("{path} at byte {at}: {error}; restart the node, which lets go of it"))
+        self.ring.damaged(format!("{path} at byte {at}: {error}; restart the node, which drops it"))
     }
 }
 

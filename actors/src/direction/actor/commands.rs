@@ -88,7 +88,7 @@ impl DirectionState {
         let stopped_at = self.stopped_at.as_ref().and_then(|stop| stop.scn.map(|scn| (scn, &stop.reason)));
         let (scn, what) = match stopped_at {
             None => {
-                let past = "it was passed over already, or could be applied";
+                let past = "it was skipped already, or could be applied";
                 let _ = reply.send(Err(format!("the direction is not stopped at {wanted} any more: {past}")));
                 return;
             }

@@ -21,7 +21,7 @@ pub enum Typed {
     Run,
     /// The command of the reason.
     Command,
-    /// The command that passes over the change.
+    /// The command that skips the change.
     Skip,
 }
 
@@ -41,7 +41,7 @@ pub struct Case {
     pub write: &'static str,
     /// Words of each reason in turn, and what is typed then.
     pub advice: &'static [(&'static str, Typed)],
-    /// What the source writes in the end, where what stopped the direction is passed over.
+    /// What the source writes in the end, where what stopped the direction is skipped.
     pub after: &'static str,
     /// What is alike at both sites then.
     pub columns: &'static str,

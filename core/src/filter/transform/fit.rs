@@ -19,7 +19,7 @@ pub enum TransformError {
     TwiceTheName(String),
     #[error("mask: there is no column {0} in it, as the target calls its columns")]
     NoColumnToMask(String),
-    #[error("mask: column {0} is in the primary key, by which rows are told apart")]
+    #[error("mask: column {0} is in the primary key, by which rows are distinguished")]
     MaskedKey(String),
     #[error("mask: column {0} is in a unique key, and redact makes all its values equal")]
     RedactedUnique(String),

@@ -40,7 +40,7 @@ impl fmt::Display for RecoveryReport {
             let RecoveryReport { cut_bytes, dropped_segments, .. } = self;
             write!(
                 out,
-                "; {cut_bytes} unfinished bytes and {dropped_segments} damaged segments were let go"
+                "; {cut_bytes} unfinished bytes and {dropped_segments} damaged segments were dropped"
             )?;
         }
         Ok(())
