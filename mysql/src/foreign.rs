@@ -87,7 +87,7 @@ pub(super) async fn read(
 }
 
 /// An expression stands in its key as a column without a name, which nothing can refer to.
-fn as_parent(table: &TableDefinition) -> ParentFacts {
+pub fn as_parent(table: &TableDefinition) -> ParentFacts {
     let key = |key: &KeyDefinition| {
         let whole = key.parts.iter().filter(|part| !part.is_prefix);
         (key.name.clone(), whole.map(|part| part.column.clone().unwrap_or_default()).collect())

@@ -12,7 +12,7 @@ use weft_mysql::definition::{
     Aspect, ColumnDefinition, Definitions, KeyDefinition, KeyPart, Reference, Scope, TableDefinition,
     TableStorage,
 };
-use weft_mysql::foreign::{ParentFacts, parent_key};
+use weft_mysql::foreign::{as_parent, parent_key};
 use weft_mysql::names::name_case;
 
 use super::facts::{Cascade, Collation, ColumnFacts, KeyColumnFacts, TableFacts, Unordered};
@@ -135,12 +135,4 @@ fn cascades(table: &TableDefinition) -> Vec<Cascade> {
 fn unordered(child: &TableDefinition, key: &Reference, parent: &TableDefinition) -> Option<Unordered> {
     let why = parent_key(key, &child.data_types(), &as_parent(parent)).err()?;
     Some(Unordered { constraint: key.name.clone(), parent: key.parent.clone(), why })
-}
-
-fn as_parent(table: &TableDefinition) -> ParentFacts {
-    let whole = |key: &KeyDefinition| {
-        let columns = parts(table, key).map(|(part, _)| part.column.clone().filter(|_| !part.is_prefix));
-        Some((key.name.clone(), columns.collect::<Option<_>>()?))
-    };
-    ParentFacts { keys: table.unique_keys.iter().filter_map(whole).collect(), types: table.data_types() }
 }
