@@ -2,20 +2,36 @@
 
 use std::time::{Duration, Instant};
 
-/// How often a condition is looked at.
-const PAUSE: Duration = Duration::from_millis(20);
+/// The pause between two looks is a fifteenth of the wait so far and twice what the look took, within these: whoever is
+/// waited for needs the processor.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_millis(300);
 
 /// Calls `look` until it gives `Ok`, and returns what it gave.
 ///
 /// # Panics
 /// At the deadline, saying what was waited for and what `look` last saw (its `Err`).
-pub async fn wait_until<T, F>(deadline: Duration, what: &str, mut look: F) -> T
+pub async fn wait_until<T>(
+    deadline: Duration,
+    what: &str,
+    look: impl AsyncFnMut() -> Result<T, String>,
+) -> T {
+    poll(deadline, PAUSE_MAX, what, look).await
+}
+
+/// The same for a state that soon passes, or a time that is measured: it looks as often at the end as at first.
+pub async fn watch_for<T>(deadline: Duration, what: &str, look: impl AsyncFnMut() -> Result<T, String>) -> T {
+    poll(deadline, PAUSE_MIN, what, look).await
+}
+
+async fn poll<T, F>(deadline: Duration, pause_max: Duration, what: &str, mut look: F) -> T
 where
     F: AsyncFnMut() -> Result<T, String>,
 {
     let began = Instant::now();
     let mut last_seen = String::from("nothing: not one look ended");
     loop {
+        let look_began = Instant::now();
         let left = deadline.saturating_sub(began.elapsed());
         match tokio::time::timeout(left, look()).await {
             Ok(Ok(found)) => return found,
@@ -23,7 +39,8 @@ where
             Err(_) => {}
         }
         assert!(began.elapsed() < deadline, "waited {deadline:?} for {what}; last seen: {last_seen}");
-        tokio::time::sleep(PAUSE).await;
+        let pause = began.elapsed() / 15 + look_began.elapsed() * 2;
+        tokio::time::sleep(pause.clamp(PAUSE_MIN, pause_max)).await;
     }
 }
 

@@ -9,7 +9,8 @@ use super::flavour::{Flavour, installed};
 
 /// Copies a data directory that no server uses to `data`, which must not be there yet.
 pub fn copy(flavour: Flavour, from: &Path, data: &Path) {
-    run(flavour, Command::new("cp").arg("-a").arg("--reflink=auto").arg(from).arg(data));
+    // Most of it is zeros.
+    run(flavour, Command::new("cp").arg("-a").arg("--sparse=always").arg(from).arg(data));
     // Without it the server makes itself a UUID of its own.
     let uuid = data.join("auto.cnf");
     if uuid.exists() {
@@ -28,11 +29,11 @@ pub fn ready(flavour: Flavour) -> PathBuf {
 
     let template = cache.join(template_name(flavour));
     if !template.exists() {
-        let unfinished = cache.join("unfinished");
-        // Left by a process that died here.
-        let _ = fs::remove_dir_all(&unfinished);
-        initialise(flavour, &unfinished);
-        fs::rename(&unfinished, &template).expect("both names are in one directory");
+        let unfinished = tempfile::tempdir_in(&cache).expect("the lock was written there");
+        let [dense, sparse] = ["dense", "sparse"].map(|name| unfinished.path().join(name));
+        initialise(flavour, &dense);
+        copy(flavour, &dense, &sparse);
+        fs::rename(&sparse, &template).expect("both are on one disk");
     }
     template
 }

@@ -6,7 +6,7 @@ use cluster_tests::network::{Network, NetworkHost};
 use cluster_tests::nodes::{Deployment, PATIENCE, run_program, tail, wait_equal};
 use cluster_tests::oracle;
 use cluster_tests::servers::{Server, ServerOptions};
-use cluster_tests::wait::wait_until;
+use cluster_tests::wait::{wait_until, watch_for};
 use cluster_tests::workload::{TABLES, TABLES_SQL, WorkloadWriter};
 use mysql_async::OptsBuilder;
 use weft_actors::status::SourceRole;
@@ -172,7 +172,7 @@ impl Cluster {
                 [count] if *count == sites.len() => Ok(()),
                 count => Err(format!("{count:?} of {} at {}\n{}", sites.len(), SITES[*site], self.logs())),
             };
-            wait_until(PATIENCE, "a row of each site arrives at all others", arrived).await;
+            watch_for(PATIENCE, "a row of each site arrives at all others", arrived).await;
         }
         began.elapsed()
     }

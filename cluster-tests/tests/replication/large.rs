@@ -4,7 +4,7 @@ use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::process::MemoryWatch;
 use cluster_tests::servers::{Flavour, Server};
-use cluster_tests::wait::wait_until;
+use cluster_tests::wait::watch_for;
 use mysql_async::prelude::Queryable;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, insert_many, wait_rows};
@@ -33,7 +33,7 @@ pub async fn wait_half_way(target: &Server, rows_min: u64) {
         "SELECT CAST(SUM(variable_value) AS UNSIGNED) FROM performance_schema.global_status WHERE variable_name IN \
          ('Innodb_rows_inserted', 'Innodb_rows_updated')"
     };
-    wait_until(PATIENCE, "the target is amid the large transaction", async || {
+    watch_for(PATIENCE, "the target is amid the large transaction", async || {
         let rows = target.conn().await.query_first(written).await.map_err(|error| error.to_string())?;
         let rows: u64 = rows.unwrap_or_default();
         // MariaDB answers from memory to whoever asks more often than ten times a second.
