@@ -1,28 +1,35 @@
-# The two commands: `make demo` and `make test`. Both install what is missing first. `make test-all` also tests the other
-# versions of the databases, and runs what is random for longer: before a release. `make fuzz FOR=1h` fuzzes
-# each target for that long; `make differential FOR=1h`, or `COUNT=5000`, runs random statements on two sides for as
-# long, or so many rounds, of each pair of flavours; `make faults TIMES=5` measures what each fault costs;
-# `make simulate COUNT=1000` runs as many seeds of whole clusters; `make bench` measures Weft and native replication
-# side by side, and `make bench ONLY="A B" FLAVOUR=mariadb ROUNDS=3` some of it.
+# The two commands: `make demo` and `make test`. Both install what is missing first. CONTRIBUTING.md explains the others:
+#   make one TEST=xa::             some tests on real servers; IN=cluster or IN=servers for those of another program
+#   make test-all                  all flavours and versions, and what is random for longer: before a release
+#   make fuzz FOR=1h               each target for that long
+#   make differential FOR=1h       random statements on each pair of flavours; or COUNT=5000 rounds
+#   make simulate COUNT=1000       so many seeds of whole deployments
+#   make faults TIMES=5            what each fault costs
+#   make bench ONLY="A B" ROUNDS=3 Weft and native replication side by side
 
 FOR ?= 1h
 TIMES ?= 5
+IN ?= replication
 
-.PHONY: demo test test-all demo-deps test-deps lint unit short-fuzz short-demo fuzz differential faults simulate bench
+# Hundreds of servers are started and thrown away: in memory, where there are 8 GB for that.
+IN_MEMORY = $(shell [ "0$$(findmnt -nbfo AVAIL -O nonoexec /dev/shm 2>/dev/null | tr -d ' ')" -gt 8000000000 ] && echo TMPDIR=/dev/shm)
+
+.PHONY: demo test test-all demo-deps test-deps lint unit one short-demo fuzz differential faults simulate bench
 
 # Built as for tests: what it shows does not hang on speed, and a release takes several times as long to build.
 demo: demo-deps
 	@echo "building Weft, which takes some minutes the first time; then the demo runs for half a minute"
 	cargo run --locked --bin weft -- demo
 
-test: test-deps lint unit short-fuzz short-demo
+test: test-deps lint unit short-demo
 
 # Some hours.
-test-all: test
+test-all: test-deps lint short-demo
+	cargo nextest run --workspace --profile all
 	./scripts/test-versions
 	./scripts/differential 20m
 	$(MAKE) simulate COUNT=1000 FROM=1000
-	./scripts/fuzz 5m
+	$(MAKE) fuzz FOR=5m
 
 # A C compiler for the few crates that build C, and the database server.
 demo-deps:
@@ -37,14 +44,15 @@ lint:
 	cargo clippy --workspace --all-targets --quiet -- -D warnings
 
 unit:
-	cargo nextest run --workspace
+	$(IN_MEMORY) cargo nextest run --workspace
 
-# All but the configuration, for which the whole node would have to be built once more; its corpus is replayed
-# with the tests.
-short-fuzz:
-	./scripts/fuzz 5s $(filter-out config,$(notdir $(wildcard fuzz/corpus/*)))
+# Builds nothing but the node and that program of tests.
+one:
+	cargo build --workspace --bin weft --test $(IN)
+	$(IN_MEMORY) cargo nextest run --workspace --test $(IN) --ignore-default-filter $(TEST)
 
-fuzz: test-deps
+fuzz:
+	./scripts/install-deps fuzz
 	./scripts/fuzz $(FOR)
 
 differential: test-deps

@@ -28,6 +28,9 @@ pub const OWN: u32 = 100;
 const CODES: u32 = 40;
 /// Between two transactions, about.
 const PAUSE: Duration = Duration::from_millis(4);
+/// In the tests of each change, a writer goes on at a quarter of its pace after so many transactions: the long tests
+/// mostly wait for leases and restarts, and their load would be a fifth of all that the suite computes.
+const EASES_AFTER: usize = 400;
 
 /// The tables, empty.
 pub const TABLES_SQL: &str = "CREATE DATABASE shop; \
@@ -117,6 +120,7 @@ enum WriteEnd {
 
 impl Client {
     async fn run(mut self, stop: Arc<AtomicBool>) -> WriterJournal {
+        let eases = std::env::var("NEXTEST_PROFILE").is_ok_and(|profile| profile == "default");
         let mut conn = None;
         while !stop.load(Ordering::Relaxed) {
             let Some(open) = &mut conn else {
@@ -127,7 +131,8 @@ impl Client {
             if !self.transaction(open).await {
                 conn = None;
             }
-            let pause = PAUSE.mul_f64(self.random.random_range(0.2..1.8));
+            let slower = if eases && self.journal.logged.len() > EASES_AFTER { 4.0 } else { 1.0 };
+            let pause = PAUSE.mul_f64(slower * self.random.random_range(0.2..1.8));
             tokio::time::sleep(pause).await;
         }
         self.journal

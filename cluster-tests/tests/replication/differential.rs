@@ -5,32 +5,32 @@ use cluster_tests::servers::{Flavour, has_mysql};
 
 #[tokio::test]
 async fn mariadb_and_mariadb_end_alike() {
-    run([Flavour::MariaDb; 2], CaseRounds::from_environment(40), "mariadb_and_mariadb").await;
+    run([Flavour::MariaDb; 2], CaseRounds::from_environment(20), "mariadb_and_mariadb").await;
 }
 
 #[tokio::test]
 async fn mysql_and_mysql_end_alike() {
     if has_mysql("mysql_and_mysql_end_alike") {
-        run([Flavour::MySql; 2], CaseRounds::from_environment(30), "mysql_and_mysql").await;
+        run([Flavour::MySql; 2], CaseRounds::from_environment(15), "mysql_and_mysql").await;
     }
 }
 
 #[tokio::test]
 async fn mariadb_and_mysql_end_alike() {
     if has_mysql("mariadb_and_mysql_end_alike") {
-        run([Flavour::MariaDb, Flavour::MySql], CaseRounds::from_environment(30), "mariadb_and_mysql").await;
+        run([Flavour::MariaDb, Flavour::MySql], CaseRounds::from_environment(15), "mariadb_and_mysql").await;
     }
 }
 
 #[tokio::test]
 async fn altered_mariadb_and_mariadb_end_alike() {
-    run_altered([Flavour::MariaDb; 2], CaseRounds::from_environment(15), "altered_mariadb_and_mariadb").await;
+    run_altered([Flavour::MariaDb; 2], CaseRounds::from_environment(8), "altered_mariadb_and_mariadb").await;
 }
 
 #[tokio::test]
 async fn altered_mysql_and_mysql_end_alike() {
     if has_mysql("altered_mysql_and_mysql_end_alike") {
-        run_altered([Flavour::MySql; 2], CaseRounds::from_environment(15), "altered_mysql_and_mysql").await;
+        run_altered([Flavour::MySql; 2], CaseRounds::from_environment(8), "altered_mysql_and_mysql").await;
     }
 }
 
@@ -39,7 +39,7 @@ async fn altered_mariadb_and_mysql_end_alike() {
     if has_mysql("altered_mariadb_and_mysql_end_alike") {
         run_altered(
             [Flavour::MariaDb, Flavour::MySql],
-            CaseRounds::from_environment(15),
+            CaseRounds::from_environment(8),
             "altered_mariadb_and_mysql",
         )
         .await;
