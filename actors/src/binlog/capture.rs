@@ -8,6 +8,7 @@ use std::time::Duration;
 use weft_core::binlog::primary::LastCaptured;
 use weft_core::capture::{CaptureEngine, Reading};
 use weft_core::ledger::Ledger;
+use weft_core::ledger::leap::LeapGuard;
 use weft_core::scn::{LogPosition, Scn};
 use weft_core::stamp::heartbeat_time;
 use weft_core::time::Micros;
@@ -15,7 +16,6 @@ use weft_core::transaction::{Body, Transaction};
 
 use super::args::ReplicatorArgs;
 use super::error::CaptureError;
-use super::ledger::SharedLedger;
 use super::metrics::CaptureMetrics;
 use super::pipe::{Output, Pipe};
 use super::place::Place;
@@ -49,7 +49,7 @@ pub async fn run(
     let mut meets_nothing = pin!(tokio::time::sleep(MEETS_NOTHING_FOR));
     let mut pipe = Pipe::new(args.clone(), &place, Reading::First).await?;
     let metrics = CaptureMetrics::new(&args.instance);
-    let mut output = ToBuffer { args: args.clone(), metrics: metrics.clone() };
+    let mut output = ToBuffer { args: args.clone(), metrics: metrics.clone(), leaps: LeapGuard::default() };
     let (reached, server_id) = (args.reached.clone(), place.server_id);
     let last = move || LastCaptured { server_id, gtids: reached.get().gtids };
     let mut moved = args.source.moved(Arc::new(last));
@@ -110,6 +110,7 @@ fn tell(args: &ReplicatorArgs, engine: &CaptureEngine) {
 struct ToBuffer {
     args: Arc<ReplicatorArgs>,
     metrics: CaptureMetrics,
+    leaps: LeapGuard,
 }
 
 impl Output for ToBuffer {
@@ -121,7 +122,7 @@ impl Output for ToBuffer {
                 (status.heartbeat, status.clock_skew_us) = (Some((written, read)), skew_us);
             });
             let proven = heartbeat_time(written, transaction.header.commit_time);
-            expire(&self.args.ledger, &self.args, proven);
+            expire(&self.args, &mut self.leaps, proven);
         }
         let mut tries = 0_u64;
         loop {
@@ -158,10 +159,12 @@ impl Output for ToBuffer {
 }
 
 /// Drops entries that are older than the conflict window by binlog time, one stretch a heartbeat.
-fn expire(ledger: &SharedLedger, args: &ReplicatorArgs, heartbeat: Micros) {
+fn expire(args: &ReplicatorArgs, leaps: &mut LeapGuard, heartbeat: Micros) {
     let window_us = args.conflict_window.as_micros() as u64;
-    let before = Ledger::horizon_at(heartbeat, (args.inbound_time)(), window_us);
-    ledger.write(|ledger| {
+    let inbound = (args.inbound_time)();
+    args.ledger.write(|ledger| {
+        let trusted = leaps.trusted(heartbeat, ledger, window_us).unwrap_or_default();
+        let before = Ledger::horizon_at(trusted, inbound, window_us);
         // Once a minute is often enough: an entry that lives a little longer does no harm.
         if before.since(weft_core::ledger::LedgerView::horizon(ledger)) > 60_000_000 {
             ledger.raise_horizon(before);

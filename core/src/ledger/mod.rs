@@ -6,6 +6,7 @@
 //! free or not, so that the pace of the sweep shows in nothing but memory.
 
 pub mod checkpoint;
+pub mod leap;
 mod table;
 
 use std::sync::Arc;

@@ -1,0 +1,79 @@
+//! Which heartbeats may raise the horizon.
+//!
+//! A horizon never falls. Raised by a clock that is days ahead for a moment, it would refuse all that is written in
+//! those days; raised by minutes, it would make the clock look wrong when it is right again. The other sites' times do
+//! not always hold it back: their clocks may have the same wrong source. So a heartbeat that is far ahead of what the
+//! horizon was raised by counts only once the clock has stayed there. After an outage, entries live that much longer.
+
+use super::{Ledger, LedgerView};
+use crate::time::{JUMP_MAX_US, Micros};
+
+/// Watches the heartbeats of one reading of a binlog.
+#[derive(Debug, Default)]
+pub struct LeapGuard {
+    /// The first of the heartbeats that are far ahead.
+    leapt_to: Option<Micros>,
+}
+
+impl LeapGuard {
+    /// The time by which this heartbeat may raise the horizon; None: it may not. A ledger without a horizon has
+    /// nothing to judge it by.
+    pub fn trusted(&mut self, heartbeat: Micros, ledger: &Ledger, window_us: u64) -> Option<Micros> {
+        let horizon = ledger.horizon();
+        if horizon == Micros::ZERO || heartbeat.since(horizon.plus(window_us)) <= JUMP_MAX_US {
+            self.leapt_to = None;
+            return Some(heartbeat);
+        }
+        let leapt_to = self.leapt_to.map_or(heartbeat, |first| first.min(heartbeat));
+        let has_stayed = heartbeat.since(leapt_to) >= JUMP_MAX_US;
+        self.leapt_to = (!has_stayed).then_some(leapt_to);
+        // Not the heartbeat itself: that may be the next leap.
+        has_stayed.then(|| leapt_to.plus(JUMP_MAX_US))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW_S: u64 = 1_700_000_000;
+    const DAYS_S: u64 = 12 * 86_400;
+    const WINDOW_US: u64 = 7 * 86_400_000_000;
+
+    /// A ledger behind heartbeats at these seconds from now, which no other site holds back.
+    fn after(seconds: impl IntoIterator<Item = u64>) -> Ledger {
+        let (mut ledger, mut guard) = (Ledger::default(), LeapGuard::default());
+        ledger.set_window(WINDOW_US);
+        for heartbeat in seconds.into_iter().map(at) {
+            ledger.note_heartbeat(heartbeat);
+            if let Some(trusted) = guard.trusted(heartbeat, &ledger, WINDOW_US) {
+                ledger.raise_horizon(trusted.minus(WINDOW_US));
+            }
+        }
+        ledger
+    }
+
+    fn at(second: u64) -> Micros {
+        Micros::from_secs(NOW_S + second)
+    }
+
+    /// The clocks of two sites were twelve days ahead for seconds. The horizon went five days into the future, and the
+    /// direction stopped at the next change, as older than the conflict window.
+    #[test]
+    fn a_clock_that_is_ahead_for_a_moment_raises_no_horizon_and_counts_again_once_it_is_right() {
+        let ledger = after([0, 1, DAYS_S + 2, DAYS_S + 3, 4]);
+        assert_eq!((ledger.horizon(), ledger.heartbeat()), (at(4).minus(WINDOW_US), Some(at(4))));
+    }
+
+    #[test]
+    fn ten_minutes_after_an_outage_entries_expire_again() {
+        let horizon = |seconds| after([0].into_iter().chain(DAYS_S..=DAYS_S + seconds)).horizon();
+        assert_eq!(horizon(599), at(0).minus(WINDOW_US));
+        assert_eq!(horizon(601), at(DAYS_S + 601).minus(WINDOW_US));
+    }
+
+    #[test]
+    fn a_leap_does_not_prove_itself_by_following_an_outage() {
+        assert_eq!(after([0, 3_600, DAYS_S]).horizon(), at(4_200).minus(WINDOW_US));
+    }
+}
