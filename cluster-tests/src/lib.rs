@@ -2,7 +2,6 @@
 
 #[cfg(feature = "servers")]
 pub mod bench;
-pub mod cluster;
 #[cfg(feature = "servers")]
 pub mod collector;
 #[cfg(feature = "servers")]

@@ -1,155 +1,234 @@
 //! Seeds of the simulation, and the proof that its oracles can fail.
 //!
-//! A failure prints its seed; `cargo run -p cluster-tests --bin sim -- --of sites --seed N --verbose` repeats it.
+//! No test hangs on a lucky seed: each goes through them until it has seen what it is there for. A failure begins
+//! with the command that repeats it.
 
+use std::path::Path;
+
+use cluster_tests::sim::coverage::Situation::*;
 use cluster_tests::sim::coverage::{Coverage, Situation};
+use cluster_tests::sim::mutation::Mutation;
 use cluster_tests::sim::oracle::Broken;
-use cluster_tests::sim::setup::Mutation;
+use cluster_tests::sim::seeds::run_one;
+use cluster_tests::sim::setup::{RunOptions, Scene};
 use cluster_tests::sim::topology::Shape;
-use cluster_tests::sim::world::{SitesOptions, run};
 
-/// Runs all seeds; what they reached.
-fn all(seeds: impl IntoIterator<Item = u64>, options: SitesOptions) -> Coverage {
+/// Many times as many as any search needs on average.
+const SEEDS_MAX: u64 = 400;
+
+/// How a change shows that is applied again one way: in the binlog, or as its unique value is another row's by now.
+const AGAIN: &[Broken] = &[Broken::Repeated, Broken::StoppedForNothing];
+
+fn run(seed: u64, options: RunOptions) -> Result<(String, Coverage), String> {
+    run_one(Path::new(env!("CARGO_BIN_EXE_sim")), seed, options)
+}
+
+/// Every oracle holds in so many seeds, which take the shapes in turn, and in as many more as reach all situations.
+fn holds(scene: Scene, shapes: &[Shape], seeds_min: u64, situations: &[Situation]) {
     let mut coverage = Coverage::default();
-    for seed in seeds {
-        match run(seed, options) {
-            Ok(summary) => coverage.add(&summary.coverage),
-            Err(failure) => panic!("{}", failure.what),
+    for (seed, shape) in (0..SEEDS_MAX).zip(shapes.iter().cycle()) {
+        let options = RunOptions { scene: Some(scene), shape: Some(*shape), mutation: None };
+        let (summary, reached) = run(seed, options).unwrap_or_else(|failure| panic!("{failure}"));
+        println!("{summary}");
+        coverage.add(&reached);
+        if seed + 1 >= seeds_min && coverage.missing(situations).is_empty() {
+            return;
         }
     }
-    coverage
+    panic!("no seed reaches {:?}", coverage.missing(situations));
 }
 
-/// Something essential is left out: the first seed that fails, from `first` on, fails in front of an
-/// oracle that is there for it, and passes with it.
-fn is_missed(mutation: Mutation, first: u64, oracles: &[Broken]) {
-    is_missed_among(SitesOptions { sites: Some(2), ..SitesOptions::default() }, mutation, first, oracles);
-}
-
-fn is_missed_among(control: SitesOptions, mutation: Mutation, first: u64, oracles: &[Broken]) {
-    const SEEDS_MAX: u64 = 200;
-    let failed = (first..first + SEEDS_MAX).find_map(|seed| {
-        let failure = run(seed, SitesOptions { mutation, ..control }).err()?;
-        Some((seed, failure))
-    });
-    let (seed, failure) = failed.unwrap_or_else(|| panic!("no oracle misses what {mutation:?} leaves out"));
-    let first = failure.what.lines().next().unwrap_or_default();
-    assert!(oracles.contains(&failure.broken), "not what {mutation:?} breaks: {first}");
+/// The first seed that fails with the mutation fails in front of an oracle that is there for it, and passes without.
+fn is_seen(mutation: Mutation, scene: Scene, shape: Shape, oracles: &[Broken]) {
+    let control = RunOptions { scene: Some(scene), shape: Some(shape), mutation: None };
+    let fails = |seed| Some((seed, run(seed, RunOptions { mutation: Some(mutation), ..control }).err()?));
+    let (seed, failure) =
+        (0..SEEDS_MAX).find_map(fails).unwrap_or_else(|| panic!("no oracle sees {mutation:?}"));
+    let first = failure.lines().next().unwrap_or_default();
+    println!("{first}");
+    let is_its_oracle = oracles.iter().any(|oracle| first.contains(&format!(": {oracle:?}: ")));
+    assert!(is_its_oracle, "not what {mutation:?} breaks: {first}");
     if let Err(failure) = run(seed, control) {
-        panic!("with nothing left out: {}", failure.what);
+        panic!("without the mutation: {failure}");
     }
 }
 
 #[test]
-fn two_sites_end_equal_whatever_fails() {
-    // The last ones reach what is rare.
-    let seeds = (0..60).chain([67, 71, 94, 96, 102, 105, 107, 109]);
-    let coverage = all(seeds, SitesOptions { sites: Some(2), ..SitesOptions::default() });
-    println!("{coverage}");
-    assert_eq!(coverage.missing(), [], "the seeds do not reach everything any more");
+fn one_node_serves_at_a_time_and_no_change_is_lost_whatever_fails() {
+    let shapes = [Shape::Pair, Shape::Single, Shape::OneWay, Shape::Pair];
+    holds(Scene::Cluster, &shapes, 6, &[TakenOver, NodeCrash, FramesLost, DatabaseCrash]);
 }
 
 #[test]
-fn three_sites_end_equal_whatever_fails() {
-    let coverage = all(1_000..1_025, SitesOptions { sites: Some(3), ..SitesOptions::default() });
-    println!("{coverage}");
-    let reached = |situation| assert!(coverage.count(situation) > 0, "no seed reaches {situation:?}");
-    [Situation::CommitUnheard, Situation::EpochRaised, Situation::CaptureStopped, Situation::TwoOwners]
-        .into_iter()
-        .for_each(reached);
+fn the_fences_at_the_databases_hold_where_two_nodes_own_a_direction() {
+    holds(Scene::TwoOwners, &[Shape::OneWay, Shape::Pair], 2, &[TwoOwners]);
 }
 
 #[test]
-fn sites_that_meet_by_way_of_others_end_equal_whatever_fails() {
-    let of = |shape, sites| SitesOptions { shape, sites, ..SitesOptions::default() };
-    let mut coverage = all(0..24, of(Shape::Chain, None));
-    // Evictions that once went back and forth for ever, and a large transaction whose unique values change hands.
-    coverage.add(&all([30, 60, 74, 154], of(Shape::Chain, Some(4))));
-    coverage.add(&all(0..4, of(Shape::Star, None)));
-    coverage.add(&all(0..4, of(Shape::Tail, None)));
-    println!("{coverage}");
-    let reached = |situation| assert!(coverage.count(situation) > 0, "no seed reaches {situation:?}");
-    Situation::OF_RELAYS.into_iter().for_each(reached);
+fn sites_end_equal_though_nodes_databases_and_connections_die() {
+    let situations = [
+        ConnectionLost,
+        IdleSessionLost,
+        CommitUnheard,
+        LinkCut,
+        LargeCut,
+        DumpCut,
+        NodeCrash,
+        FramesLost,
+        DatabaseCrash,
+        StoredWatermarkUsed,
+        LargeTransaction,
+        StampRaised,
+        Evicted,
+    ];
+    holds(Scene::Crashes, &[Shape::Pair, Shape::OneWay, Shape::Pair, Shape::Mesh], 16, &situations);
+}
+
+#[test]
+fn sites_that_meet_by_way_of_others_end_equal() {
+    let shapes = [Shape::Chain, Shape::LongChain, Shape::Star, Shape::Tail];
+    holds(Scene::Crashes, &shapes, 4, &[Carried]);
+}
+
+#[test]
+fn sites_end_equal_though_all_want_the_same_rows_and_unique_values() {
+    let shapes = [Shape::Pair, Shape::Mesh, Shape::Chain, Shape::LongChain];
+    holds(Scene::Conflicts, &shapes, 12, &[Carried, Evicted, LargeTransaction]);
 }
 
 #[test]
 fn sites_end_equal_though_one_joins_and_one_leaves_while_others_lag() {
-    let coverage = all(0..12, SitesOptions { shape: Shape::Changing, ..SitesOptions::default() });
-    println!("{coverage}");
-    let reached = |situation| assert!(coverage.count(situation) > 0, "no seed reaches {situation:?}");
-    Situation::OF_CHANGES.into_iter().for_each(reached);
+    holds(Scene::Crashes, &[Shape::Changing], 4, &[ChannelChanged, Joined, Left]);
 }
 
 #[test]
-fn where_channels_close_or_open_rings_the_oracles_see_that_what_was_on_its_way_is_lost() {
-    let changing = SitesOptions { shape: Shape::Changing, ..SitesOptions::default() };
-    is_missed_among(changing, Mutation::NoRingRule, 2, &[Broken::Lost, Broken::SitesDiffer]);
+fn clocks_that_jump_and_come_back_carry_no_later_version_away() {
+    holds(Scene::Clocks, &[Shape::Pair, Shape::Mesh, Shape::Pair, Shape::Chain], 6, &[ClockAhead]);
 }
 
 #[test]
-fn without_carried_changes_the_oracles_see_that_what_the_middle_had_already_is_lost() {
-    let chain = SitesOptions { shape: Shape::Chain, ..SitesOptions::default() };
-    is_missed_among(chain, Mutation::NoCarriedRows, 105, &[Broken::Lost, Broken::SitesDiffer]);
+fn what_a_server_loses_comes_again_or_stops_its_capture() {
+    let situations = [
+        LastCommitsLost,
+        CapturedCommitsLost,
+        Promoted,
+        PromotedLacking,
+        PromotedLackingCaptured,
+        OldServerRead,
+        EpochRaised,
+        SwitchedForNothing,
+        CaptureStopped,
+        StoredWatermarkVoid,
+        LostTailPulledAgain,
+    ];
+    holds(Scene::Failover, &[Shape::Pair, Shape::OneWay, Shape::Mesh, Shape::Chain], 16, &situations);
 }
 
 #[test]
-fn without_the_floor_of_relays_the_oracles_see_changes_that_come_too_late() {
-    let chain = SitesOptions { shape: Shape::Chain, ..SitesOptions::default() };
-    is_missed_among(chain, Mutation::NoRelayFloor, 16, &[Broken::StoppedForNothing, Broken::SitesDiffer]);
+fn what_the_event_buffer_has_dropped_is_read_again_or_refused() {
+    holds(Scene::Refill, &[Shape::Pair, Shape::OneWay, Shape::Chain], 6, &[Refilled, RefillRefused]);
 }
 
 #[test]
-fn the_same_seed_runs_the_same_way() {
-    let once = run(7, SitesOptions::default()).map(|summary| format!("{summary:?}"));
-    let again = run(7, SitesOptions::default()).map(|summary| format!("{summary:?}"));
-    assert_eq!(once, again);
+fn sites_end_equal_though_ledgers_forget_and_cuts_outlast_the_conflict_window() {
+    let situations = [HorizonRaised, EntriesExpired, ForgottenKeyChanged, LongCut];
+    holds(Scene::Window, &[Shape::Pair, Shape::Chain], 2, &situations);
 }
 
 #[test]
-fn without_the_fence_the_oracles_see_what_an_old_owner_does() {
-    is_missed(
-        Mutation::NoFence,
-        60,
-        &[Broken::Repeated, Broken::VersionFell, Broken::Lost, Broken::SitesDiffer],
+fn a_seed_is_the_same_run_every_time() {
+    for (scene, shape) in [(Scene::Cluster, Shape::OneWay), (Scene::Failover, Shape::Chain)] {
+        let options = RunOptions { scene: Some(scene), shape: Some(shape), mutation: None };
+        assert_eq!(run(0, options), run(0, options));
+    }
+}
+
+#[test]
+fn a_lease_that_lasts_too_long_shows_as_two_nodes_that_serve() {
+    is_seen(Mutation::LongLeases, Scene::TakeOver, Shape::Single, &[Broken::ServedTwice]);
+}
+
+#[test]
+fn without_the_fence_an_old_owner_applies_changes_again() {
+    is_seen(Mutation::NoFence, Scene::TwoOwners, Shape::OneWay, AGAIN);
+}
+
+#[test]
+fn without_the_marks_changes_are_applied_again() {
+    is_seen(Mutation::NoMarks, Scene::Crashes, Shape::OneWay, AGAIN);
+}
+
+#[test]
+fn without_the_runs_in_the_marks_changes_are_applied_again() {
+    is_seen(Mutation::NoRuns, Scene::Crashes, Shape::OneWay, AGAIN);
+}
+
+#[test]
+fn without_doubt_in_what_a_node_remembers_a_target_lacks_what_it_lost() {
+    is_seen(
+        Mutation::TrustMemory,
+        Scene::Failover,
+        Shape::OneWay,
+        &[Broken::Lost, Broken::SitesDiffer, Broken::StoppedForNothing],
     );
 }
 
 #[test]
-fn without_the_wait_for_the_ledger_the_oracles_see_stale_decisions() {
-    is_missed(Mutation::NoLedgerWait, 0, &[Broken::VersionFell, Broken::StaleLedger]);
+fn without_the_wait_for_the_ledger_versions_fall() {
+    is_seen(Mutation::NoLedgerWait, Scene::Conflicts, Shape::Pair, &[Broken::VersionFell]);
 }
 
 #[test]
-fn without_forwarded_evictions_the_oracles_see_sites_that_differ() {
-    is_missed(Mutation::NoEvictionForwarding, 11, &[Broken::SitesDiffer]);
+fn without_telling_servers_apart_rows_are_decided_by_the_ledger_of_another() {
+    is_seen(Mutation::NoServerInFence, Scene::Failover, Shape::Pair, &[Broken::StaleLedger]);
 }
 
 #[test]
-fn without_names_in_the_marks_the_oracles_see_foreign_rows_taken_for_local_ones() {
-    is_missed(Mutation::NoNames, 0, &[Broken::ForeignTakenForLocal]);
+fn without_names_in_the_marks_foreign_rows_are_taken_for_local_ones() {
+    is_seen(Mutation::NoNames, Scene::Crashes, Shape::Pair, &[Broken::ForeignTakenForLocal]);
 }
 
 #[test]
-fn without_the_runs_in_the_marks_the_oracles_see_changes_applied_again() {
-    is_missed(Mutation::NoRuns, 0, &[Broken::Repeated, Broken::VersionFell]);
+fn without_forwarded_evictions_sites_differ() {
+    is_seen(
+        Mutation::NoEvictionForwarding,
+        Scene::Conflicts,
+        Shape::Pair,
+        &[Broken::SitesDiffer, Broken::Lost],
+    );
 }
 
 #[test]
-fn without_doubt_in_what_a_node_remembers_the_oracles_see_that_a_target_lost_changes() {
-    is_missed(Mutation::TrustMemory, 175, &[Broken::Lost, Broken::SitesDiffer]);
+fn without_carried_changes_what_the_middle_had_already_is_lost() {
+    is_seen(Mutation::NoCarriedRows, Scene::Conflicts, Shape::Chain, &[Broken::Lost, Broken::SitesDiffer]);
 }
 
 #[test]
-fn without_the_look_at_gtids_the_oracles_see_that_a_source_lost_changes() {
-    is_missed(Mutation::NoGtidCheck, 0, &[Broken::LossNotSeen]);
+fn without_the_look_at_gtids_capture_goes_on_behind_a_loss() {
+    is_seen(Mutation::NoGtidCheck, Scene::Failover, Shape::Pair, &[Broken::LossNotSeen]);
 }
 
 #[test]
-fn without_telling_servers_apart_the_oracles_see_rows_decided_by_the_ledger_of_another_server() {
-    is_missed(Mutation::NoServerInFence, 0, &[Broken::StaleLedger]);
+fn without_raised_stamps_history_is_read_again_with_other_versions() {
+    is_seen(
+        Mutation::NoRaisedStamps,
+        Scene::Refill,
+        Shape::Pair,
+        &[Broken::ForeignTakenForLocal, Broken::VersionFell, Broken::Lost, Broken::SitesDiffer],
+    );
 }
 
 #[test]
-fn without_raised_stamps_the_oracles_see_history_that_was_read_again_with_other_versions() {
-    is_missed(Mutation::NoRaisedStamps, 40, &[Broken::ForeignTakenForLocal, Broken::VersionFell]);
+fn without_the_floor_of_relays_changes_come_too_late() {
+    is_seen(
+        Mutation::NoRelayFloor,
+        Scene::Window,
+        Shape::Chain,
+        &[Broken::StoppedForNothing, Broken::SitesDiffer, Broken::Lost],
+    );
+}
+
+#[test]
+fn where_channels_close_or_open_rings_what_was_on_its_way_is_lost() {
+    is_seen(Mutation::NoRingRule, Scene::Conflicts, Shape::Changing, &[Broken::Lost, Broken::SitesDiffer]);
 }

@@ -1,6 +1,6 @@
 //! An event buffer in memory.
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, mpsc};
 
 use bytes::Bytes;
 use tokio::sync::watch;
@@ -18,7 +18,11 @@ use crate::ports::{BufferError, EventBuffer, FrameReader, FrameRef};
 pub struct ModelBuffer {
     shared: Arc<Mutex<BufferContent>>,
     newest: Arc<watch::Sender<Scn>>,
+    tap: Option<(usize, BufferTap)>,
 }
+
+/// Gets the frames of each whole transaction that is appended, with the number that its buffer was given.
+pub type BufferTap = mpsc::Sender<(usize, Vec<FrameRef>)>;
 
 #[derive(Debug, Default)]
 struct BufferContent {
@@ -41,11 +45,17 @@ struct BufferContent {
 
 impl Default for ModelBuffer {
     fn default() -> ModelBuffer {
-        ModelBuffer { shared: Arc::default(), newest: Arc::new(watch::channel(Scn::ZERO).0) }
+        ModelBuffer { shared: Arc::default(), newest: Arc::new(watch::channel(Scn::ZERO).0), tap: None }
     }
 }
 
 impl ModelBuffer {
+    /// An empty one that reports what it gets. Unlike a reader, a tap misses nothing that is soon lost again, and
+    /// one that several buffers share sees causes before their effects.
+    pub fn tapped(number: usize, tap: BufferTap) -> ModelBuffer {
+        ModelBuffer { tap: Some((number, tap)), ..ModelBuffer::default() }
+    }
+
     /// Raised after each append of a whole transaction.
     pub fn watch(&self) -> watch::Receiver<Scn> {
         self.newest.subscribe()
@@ -110,6 +120,11 @@ impl EventBuffer for ModelBuffer {
         held.frames.push((prefix.scn, Bytes::copy_from_slice(frame)));
         held.oldest.get_or_insert(Scn::ZERO);
         if let Some(completed) = prefix.completes() {
+            if let Some((number, tap)) = &self.tap {
+                let frames = held.frames[held.whole..].iter().map(|(_, frame)| frame.clone());
+                // Nobody has to listen.
+                let _ = tap.send((*number, frames.collect()));
+            }
             held.whole = held.frames.len();
             held.newest = Some(completed);
             drop(held);

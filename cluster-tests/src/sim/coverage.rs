@@ -1,11 +1,14 @@
 //! What happened in a run, by name: a suite whose seeds never reach a situation proves nothing about
 //! it.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt;
 
+use clap::ValueEnum;
+
 /// Something that the simulation is to reach.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub enum Situation {
     /// A shard's connection broke amid a batch.
     ConnectionLost,
@@ -22,7 +25,7 @@ pub enum Situation {
     NodeCrash,
     /// A node crashed, and frames that it had captured were not on its disk.
     FramesLost,
-    /// A node was stopped (SIGSTOP), and another took its place.
+    /// A recovery met the sessions of another owner, and killed them.
     TwoOwners,
     DatabaseCrash,
     /// A database crashed and lost its last commits; nobody had captured them.
@@ -59,8 +62,10 @@ pub enum Situation {
     EntriesExpired,
     /// A key changed that had been dropped.
     ForgottenKeyChanged,
-    /// A fence timed out.
-    FenceTimedOut,
+    /// A row lost its unique value to a newer one.
+    Evicted,
+    /// Another node came to serve an instance.
+    TakenOver,
     /// A transaction went in parts.
     LargeTransaction,
     /// The version time of a local transaction was not its commit time.
@@ -69,7 +74,7 @@ pub enum Situation {
     Carried,
     /// A direction was cut for longer than the conflict window.
     LongCut,
-    /// A database's clock was days ahead for a moment.
+    /// A clock was days ahead for a moment.
     ClockAhead,
     /// A channel began or ended while others ran.
     ChannelChanged,
@@ -79,47 +84,19 @@ pub enum Situation {
     Left,
 }
 
-impl Situation {
-    /// Those that only sites without a channel with each other reach.
-    pub const OF_RELAYS: [Situation; 2] = [Situation::Carried, Situation::LongCut];
+thread_local! {
+    /// A run has a thread of its own, and models at every depth report here.
+    static SEEN: RefCell<Coverage> = RefCell::default();
+}
 
-    /// Those that only changes of the configuration bring about.
-    pub const OF_CHANGES: [Situation; 3] = [Situation::ChannelChanged, Situation::Joined, Situation::Left];
+pub(super) fn saw(situation: Situation) {
+    SEEN.with_borrow_mut(|seen| *seen.0.entry(situation).or_default() += 1);
+}
 
-    /// All others that the suite's seeds must reach: a fence hardly ever times out, as a recovery has seen
-    /// the target's stream come back.
-    pub const ALL: [Situation; 30] = [
-        Situation::ClockAhead,
-        Situation::ConnectionLost,
-        Situation::IdleSessionLost,
-        Situation::CommitUnheard,
-        Situation::LinkCut,
-        Situation::LargeCut,
-        Situation::DumpCut,
-        Situation::NodeCrash,
-        Situation::FramesLost,
-        Situation::TwoOwners,
-        Situation::DatabaseCrash,
-        Situation::LastCommitsLost,
-        Situation::CapturedCommitsLost,
-        Situation::Promoted,
-        Situation::PromotedLacking,
-        Situation::PromotedLackingCaptured,
-        Situation::OldServerRead,
-        Situation::EpochRaised,
-        Situation::SwitchedForNothing,
-        Situation::CaptureStopped,
-        Situation::StoredWatermarkVoid,
-        Situation::StoredWatermarkUsed,
-        Situation::LostTailPulledAgain,
-        Situation::Refilled,
-        Situation::RefillRefused,
-        Situation::HorizonRaised,
-        Situation::EntriesExpired,
-        Situation::ForgottenKeyChanged,
-        Situation::LargeTransaction,
-        Situation::StampRaised,
-    ];
+pub(super) fn saw_if(occurred: bool, situation: Situation) {
+    if occurred {
+        saw(situation);
+    }
 }
 
 /// How often each situation occurred.
@@ -127,37 +104,33 @@ impl Situation {
 pub struct Coverage(BTreeMap<Situation, u64>);
 
 impl Coverage {
-    pub fn saw(&mut self, situation: Situation) {
-        self.saw_times(situation, 1);
+    pub(super) fn of_this_run() -> Coverage {
+        SEEN.take()
     }
 
-    pub fn saw_times(&mut self, situation: Situation, times: u64) {
-        if times > 0 {
-            *self.0.entry(situation).or_default() += times;
-        }
+    /// Reads what one was displayed as.
+    pub(super) fn read(line: &str) -> Coverage {
+        let count = |word: &str| {
+            let (name, times) = word.split_once('=')?;
+            let situation = Situation::value_variants().iter().find(|one| format!("{one:?}") == name)?;
+            Some((*situation, times.parse().ok()?))
+        };
+        Coverage(line.split(' ').filter_map(count).collect())
     }
 
     pub fn add(&mut self, other: &Coverage) {
-        other.0.iter().for_each(|(situation, times)| self.saw_times(*situation, *times));
+        other.0.iter().for_each(|(situation, times)| *self.0.entry(*situation).or_default() += times);
     }
 
-    pub fn count(&self, situation: Situation) -> u64 {
-        self.0.get(&situation).copied().unwrap_or(0)
-    }
-
-    /// The situations that never occurred, but for those that only some shapes reach.
-    pub fn missing(&self) -> Vec<Situation> {
-        Situation::ALL.into_iter().filter(|situation| self.count(*situation) == 0).collect()
+    /// Those of `wanted` that never occurred.
+    pub fn missing(&self, wanted: &[Situation]) -> Vec<Situation> {
+        wanted.iter().copied().filter(|situation| !self.0.contains_key(situation)).collect()
     }
 }
 
-/// One line a situation.
 impl fmt::Display for Coverage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        Situation::ALL
-            .into_iter()
-            .chain(Situation::OF_RELAYS)
-            .chain(Situation::OF_CHANGES)
-            .try_for_each(|situation| writeln!(f, "{:>9} {situation:?}", self.count(situation)))
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("reached:")?;
+        self.0.iter().try_for_each(|(situation, times)| write!(out, " {situation:?}={times}"))
     }
 }

@@ -1,30 +1,33 @@
-//! The seeded simulation: binlog -> buffer -> channel -> shard over the real engines of `weft-core`,
-//! against a model database, with crashes, cuts and duplicate owners at every step.
+//! Whole deployments in one thread: the real nodes on a network, clocks, disks and databases that are models.
 //!
-//! One seed is one run, always the same: there is one source of randomness, no clock and no thread,
-//! and nothing depends on the order of a hash map. What moves, one small step at a time, is chosen by
-//! [`world`]; [`oracle`] looks on.
+//! Each node has a runtime of its own, whose time stands still until the run lets a tick pass. So a node can be
+//! killed at any await, or stopped while the others go on, and the same seed gives the same run.
 //!
-//! | part | what it stands for |
+//! | part | what |
 //! |---|---|
-//! | [`database`] | a server: rows, locks and gaps, undo, marks, binlog; its replicas, and what a crash loses |
-//! | [`writer`] | an application with its transactions |
-//! | [`capture`] | the replicator of an instance: ledger, event buffer, checkpoints |
-//! | [`link`] | a pull between two nodes |
-//! | [`topology`] | who has a channel with whom |
-//! | [`channel`], [`shard`], [`statement`] | one direction at one node: recovery, scheduler, batches |
+//! | [`setup`], [`topology`] | what a seed makes of a scene and a shape: sites, channels, load, faults |
+//! | [`world`] | a run: applications write, faults strike, sites join and leave; then quiet |
+//! | [`oracle`] | what must hold |
+//! | [`mutation`] | lies of the models, which prove that the oracles can fail |
 //! | [`coverage`] | which situations a run reached |
+//! | `node` | the process of a node, wired as `weft node` wires it, and its disk |
+//! | `ports` | an instance as source and target of the actors |
+//! | `instance`, [`database`], [`row`] | who answers at an instance's address; a server's rows, locks and binlog |
+//! | `net`, `time`, `chance` | the network, the clocks, and all randomness |
+//! | [`seeds`] | many runs, a process each |
 
-pub mod capture;
-pub mod channel;
+mod chance;
 pub mod coverage;
 pub mod database;
-pub mod link;
+mod instance;
+pub mod mutation;
+mod net;
+mod node;
 pub mod oracle;
+mod ports;
 pub mod row;
+pub mod seeds;
 pub mod setup;
-pub mod shard;
-pub mod statement;
+mod time;
 pub mod topology;
 pub mod world;
-pub mod writer;

@@ -1,257 +1,257 @@
 //! What kind of run a seed is: sites and their channels, the load, the faults.
 
+use std::time::Duration;
+
+use clap::ValueEnum;
 use rand::Rng;
 use rand::rngs::StdRng;
-use weft_core::channel::recovery::StoredWatermark;
-use weft_core::channel::schedule::{ScheduleConfig, ScheduleStart};
-use weft_core::channel::track::Watermark;
 use weft_core::delivery::Consistency;
-use weft_core::filter::decide::ConflictRule;
-use weft_core::mark::runs::AppliedSet;
-use weft_core::sink::apply::ApplyConfig;
-use weft_core::tables::TableFilter;
 
-use super::row;
-use super::topology::{Shape, Topology};
-use super::world::instance;
+use super::mutation::Mutation;
+use super::topology::Shape;
 
-/// Something essential that is left out, to prove that the oracles see it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
-pub enum Mutation {
-    #[default]
-    None,
-    /// Old owners are neither killed nor stopped by their epoch.
-    NoFence,
-    /// Batches are decided without waiting for the ledger.
-    NoLedgerWait,
-    /// A site keeps evictions to itself.
-    NoEvictionForwarding,
-    /// Marks do not name the versions of the rows behind them.
-    NoNames,
-    /// What marks say was applied above the watermark is forgotten by a recovery.
-    NoRuns,
-    /// What a node remembers of a direction counts, whatever the target has lost since.
-    TrustMemory,
-    /// Capture goes on at whatever server answers, whether that has what was captured or not.
-    NoGtidCheck,
-    /// Positions and marks of one server count at the next, and epochs are counted, so that both may have the
-    /// same one.
-    NoServerInFence,
-    /// History is read again without the version times that were raised.
-    NoRaisedStamps,
-    /// Marks do not carry the changes that leave no event where they are passed on.
-    NoCarriedRows,
-    /// How far a relay has come does not count, only the relay's own time.
-    NoRelayFloor,
-    /// Channels begin and end though their sites go on with each other by way of others.
-    NoRingRule,
+/// What a run is about. Each makes some situations likely; the seed mixes in others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Scene {
+    /// Up to five nodes a site: they are killed, frozen, cut off and replaced.
+    Cluster,
+    /// Three nodes a site: who serves is frozen, or cut off from the other two.
+    TakeOver,
+    /// The same with leases that last too long: only the fences at the databases stand between two owners.
+    TwoOwners,
+    /// One node a site, as in all that follow: nodes, databases and connections die.
+    Crashes,
+    /// All sites write the same few rows as fast as they can, and little fails.
+    Conflicts,
+    /// Clocks are days ahead for a moment.
+    Clocks,
+    /// Databases lose their last commits, and replicas are promoted.
+    Failover,
+    /// Sites are cut off for longer than the event buffers reach back.
+    Refill,
+    /// Ledgers forget keys, and sites are cut off for longer than the conflict window.
+    Window,
 }
 
-impl Mutation {
-    pub fn fences(self) -> bool {
-        self != Mutation::NoFence
+impl Scene {
+    fn has_one_node(self) -> bool {
+        !matches!(self, Scene::Cluster | Scene::TakeOver | Scene::TwoOwners)
     }
 
-    pub fn names(self) -> bool {
-        self != Mutation::NoNames
-    }
-
-    pub fn carries(self) -> bool {
-        self != Mutation::NoCarriedRows
-    }
-
-    pub fn heeds_relay_floor(self) -> bool {
-        self != Mutation::NoRelayFloor
-    }
-
-    pub fn heeds_rings(self) -> bool {
-        self != Mutation::NoRingRule
-    }
-
-    pub fn forwards_evictions(self) -> bool {
-        self != Mutation::NoEvictionForwarding
-    }
-
-    /// Takes away what a recovery found.
-    pub fn weaken(self, start: &mut ScheduleStart, stored: Option<&StoredWatermark>) {
-        match (self, stored) {
-            (Mutation::NoRuns, _) => start.applied = AppliedSet::new(start.watermark.scn, []),
-            (Mutation::TrustMemory, Some(stored)) if stored.watermark > start.watermark.scn => {
-                start.watermark = Watermark { scn: stored.watermark, time: stored.time };
+    /// The shapes that a seed chooses from.
+    fn shapes(self) -> &'static [Shape] {
+        use Shape::*;
+        match self {
+            Scene::Cluster => &[Single, Single, OneWay, Pair, Pair, Chain],
+            Scene::TakeOver | Scene::TwoOwners => &[OneWay, Pair, Pair, Mesh, Chain],
+            // Who joins does not know the versions of what it begins with: its clock must have passed them.
+            Scene::Clocks => &[Pair, Pair, Mesh, Chain, LongChain, Star, Tail],
+            Scene::Conflicts | Scene::Window => &[Pair, Mesh, Chain, LongChain, Star, Tail, Changing],
+            Scene::Crashes | Scene::Failover | Scene::Refill => {
+                &[OneWay, Pair, Pair, Mesh, Chain, LongChain, Star, Tail, Changing]
             }
-            _ => {}
         }
     }
+}
 
-    pub fn checks_gtids(self) -> bool {
-        self != Mutation::NoGtidCheck
-    }
+/// What is asked of a run; the seed chooses the rest.
+#[derive(Debug, Clone, Copy, Default, clap::Args)]
+pub struct RunOptions {
+    /// What the run is about; as the seed has it if not given.
+    #[arg(long, value_enum)]
+    pub scene: Option<Scene>,
+    /// Which sites have a channel with each other; as the seed has it if not given.
+    #[arg(long, value_enum)]
+    pub shape: Option<Shape>,
+    /// Has a model lie, to see that an oracle notices.
+    #[arg(long, value_enum)]
+    pub mutation: Option<Mutation>,
+}
 
-    pub fn tells_servers_apart(self) -> bool {
-        self != Mutation::NoServerInFence
-    }
-
-    pub fn remembers_raised_stamps(self) -> bool {
-        self != Mutation::NoRaisedStamps
-    }
-
-    pub fn waits_for_ledger(self) -> bool {
-        self != Mutation::NoLedgerWait
+impl RunOptions {
+    /// As the program `sim` is given them, with the seed.
+    pub fn arguments(self, seed: u64) -> Vec<String> {
+        fn flag(name: &str, value: Option<impl ValueEnum>) -> Option<String> {
+            Some(format!("--{name}={}", value?.to_possible_value()?.get_name()))
+        }
+        let flags = [flag("scene", self.scene), flag("shape", self.shape), flag("mutation", self.mutation)];
+        [format!("--seed={seed}")].into_iter().chain(flags.into_iter().flatten()).collect()
     }
 }
+
+/// The product's own: no run lasts for so long.
+const USUAL_WINDOW: Duration = Duration::from_secs(7 * 86_400);
 
 /// A run, as its seed has it.
 #[derive(Debug, Clone)]
-pub struct Setup {
-    pub sites: usize,
-    /// As the run begins.
-    pub topology: Topology,
-    pub rule: ConflictRule,
+pub(super) struct Setup {
+    pub scene: Scene,
+    pub shape: Shape,
+    pub mutation: Option<Mutation>,
+    /// Of each site.
+    pub nodes: usize,
+    /// Instances of each site. Those of one number replicate to each other.
+    pub groups: usize,
+    /// So long a node runs before the next one does. Statements and writers are slower by as much, so that a long
+    /// run has the races of a short one, and costs no more.
+    pub tick_ms: u64,
+    /// When faults begin: before that there is nothing that could fail.
+    pub calm_ms: u64,
+    /// When load and faults end.
+    pub load_ms: u64,
     pub consistency: Consistency,
     pub shards: u16,
     pub batch_rows: usize,
     pub window_units: usize,
     pub above_watermark: u64,
-    /// Rows of one part of a captured transaction.
-    pub part_rows: usize,
-    /// Ids and unique values that writers choose from.
+    /// A larger transaction goes in parts; a row takes about a hundred.
+    pub spill_bytes: usize,
+    /// Most ticks before a dump brings a commit: longer than some statements take, so that ledgers are late.
+    pub dump_ticks: u64,
+    /// Of a pull.
+    pub credit_bytes: u64,
+    pub conflict_window: Duration,
+    /// How long event buffers hold a frame; None: for ever.
+    pub buffer_ms: Option<u64>,
+    /// Ids and unique values that writers choose from at one time.
     pub ids: u16,
     pub unique_values: u16,
+    /// So often they have moved on to others before they come back to the first ones. A row that is left alone
+    /// keeps what went wrong with it, where the next write would hide that.
+    pub eras: u16,
+    /// Of each instance.
     pub writers: usize,
-    /// Ticks of load and faults.
-    pub load_ticks: u32,
-    /// Conflict window; None: the ledger keeps everything.
-    pub window_us: Option<u64>,
-    /// Most that a site's clock is ahead of the earliest one.
-    pub skew_us: u64,
-    pub lose_connection: f64,
-    pub crash_node: f64,
-    pub crash_database: f64,
-    /// Another server takes the address over.
-    pub promote: f64,
-    /// Most commits that a crash or a promotion loses.
-    pub lose_commits_max: usize,
-    /// Frames that an event buffer holds; None: all.
-    pub buffer_frames: Option<usize>,
-    pub cut_link: f64,
-    pub duplicate_owner: f64,
-    /// A direction is cut for longer than the conflict window.
-    pub long_cut: f64,
-    /// A database's clock is days ahead for a moment.
-    pub clock_ahead: f64,
+    /// Most ticks between two transactions of a writer.
+    pub pause_ticks: u64,
     /// Rows are now and then set to a value that they may have already.
     pub sets_again: bool,
+    /// No transaction changes a row twice. Only such a one leaves no trace when it arrives again: of others, the later
+    /// changes are written again (see `weft_core::filter::decide`), which the oracles do not allow.
+    pub once_a_row: bool,
     /// Sites write to different rows: no conflicts.
     pub apart: bool,
-    /// A channel begins or ends while the others run.
-    pub change_channels: f64,
-    pub mutation: Mutation,
+    /// Most that something is on the way between two sites: the longer, the more changes cross.
+    pub distance_ms: u64,
+    /// Most that a clock is ahead of the earliest one.
+    pub skew_ms: u64,
+    /// On average.
+    pub fault_every_ms: u64,
+    /// Chance that a session breaks at a statement.
+    pub lose_connection: f64,
+    /// Replicas are promoted, and crashes may lose commits.
+    pub fails_over: bool,
+}
+
+pub(super) fn one_of<T: Copy>(rng: &mut StdRng, values: &[T]) -> T {
+    values[rng.random_range(0..values.len())]
 }
 
 impl Setup {
-    /// Draws a run; `sites`: how many, where that is asked for.
-    pub fn draw(rng: &mut StdRng, sites: Option<usize>, shape: Shape, mutation: Mutation) -> Setup {
-        let drawn = if rng.random_bool(0.6) { 2 } else { 3 };
-        let sites = sites.or(shape.sites()).unwrap_or(drawn);
-        let one_way = sites == 2 && rng.random_bool(0.25);
-        let every = |n: usize| (0..n).flat_map(move |a| (0..n).map(move |b| (a, b)));
-        let linked = every(sites).filter(|(a, b)| shape.links(sites, *a, *b) && !(one_way && *a != 0));
-        let topology = Topology::new(linked);
-        let relays = (0..sites).any(|site| topology.passes_on(site)) || shape == Shape::Changing;
-        let consistency =
-            [Consistency::Ordered, Consistency::Transaction, Consistency::Row][rng.random_range(0..3)];
-        let window_us = rng.random_bool(0.2).then(|| rng.random_range(25_000_000..50_000_000));
-        let faulty = rng.random_bool(0.85);
-        let mut rate = |most: f64| if faulty { most * rng.random::<f64>() } else { 0.0 };
-        let (lose_connection, crash_node, crash_database) = (rate(0.01), rate(0.002), rate(0.0006));
-        let (cut_link, duplicate_owner, promote) = (rate(0.003), rate(0.001), rate(0.003));
-        // A node that takes over from marks alone may meet again what lost long ago and left no mark;
-        // the window is not made for that.
-        let duplicate_owner = if window_us.is_some() { 0.0 } else { duplicate_owner };
-        let promote = if rng.random_bool(0.5) { promote } else { 0.0 };
+    pub fn draw(rng: &mut StdRng, options: RunOptions) -> Setup {
+        let fits = |scene: &Scene| options.shape.is_none_or(|shape| scene.shapes().contains(&shape));
+        let scenes: Vec<Scene> = Scene::value_variants().iter().copied().filter(fits).collect();
+        let scene = options.scene.unwrap_or_else(|| one_of(rng, &scenes));
+        let shape = options.shape.unwrap_or_else(|| one_of(rng, scene.shapes()));
+        let apart = shape != Shape::OneWay && rng.random_bool(0.15);
         let mut setup = Setup {
-            sites,
-            topology,
-            rule: if one_way { ConflictRule::None } else { ConflictRule::LastWriteWins },
-            consistency,
+            scene,
+            shape,
+            mutation: options.mutation,
+            nodes: 1,
+            groups: 1,
+            tick_ms: 5,
+            calm_ms: if scene.has_one_node() { 1_000 } else { 3_000 },
+            load_ms: rng.random_range(5_000..11_000),
+            consistency: one_of(rng, &[Consistency::Ordered, Consistency::Transaction, Consistency::Row]),
             shards: rng.random_range(1..4),
-            batch_rows: [1, 1, 4, 12][rng.random_range(0..4)],
-            window_units: rng.random_range(1..8),
-            above_watermark: rng.random_range(1..20),
-            part_rows: [3, 100][rng.random_range(0..2)],
+            batch_rows: one_of(rng, &[1, 4, 12, 20]),
+            window_units: rng.random_range(1..12),
+            above_watermark: rng.random_range(1..30),
+            spill_bytes: one_of(rng, &[350, 1 << 20]),
+            credit_bytes: one_of(rng, &[1 << 10, 64 << 10]),
+            conflict_window: USUAL_WINDOW,
+            buffer_ms: rng.random_bool(0.3).then(|| rng.random_range(3_000..8_000)),
             ids: rng.random_range(3..9),
             unique_values: rng.random_range(2..6),
+            eras: one_of(rng, &[1, 10, 10, 10]),
+            dump_ticks: one_of(rng, &[6, 16, 40]),
             writers: rng.random_range(1..4),
-            // Long enough for the horizon to rise over what was written.
-            load_ticks: if window_us.is_some() { 12_000 } else { rng.random_range(1_000..5_000) },
-            window_us,
-            skew_us: [0, 900_000, 5_000_000][rng.random_range(0..3)],
-            lose_connection,
-            crash_node,
-            crash_database,
-            promote,
-            lose_commits_max: [0, 3, 12][rng.random_range(0..3)],
-            buffer_frames: rng.random_bool(0.25).then(|| rng.random_range(12..60)),
-            cut_link,
-            duplicate_owner,
-            long_cut: 0.0,
-            clock_ahead: 0.0,
-            sets_again: false,
-            apart: !one_way && rng.random_bool(0.15),
-            change_channels: 0.0,
-            mutation,
+            pause_ticks: one_of(rng, &[25, 60, 150]),
+            sets_again: shape.has_relays() && !apart && rng.random_bool(0.7),
+            apart,
+            once_a_row: match (shape, scene) {
+                (Shape::Changing, Scene::Conflicts) => true,
+                (Shape::Changing, _) | (_, Scene::Failover) => rng.random_bool(0.5),
+                _ => false,
+            },
+            distance_ms: one_of(rng, &[24, 24, 200]),
+            skew_ms: one_of(rng, &[0, 900, 5_000]),
+            fault_every_ms: one_of(rng, &[400, 1_000, 3_000]),
+            lose_connection: one_of(rng, &[0.0, 0.002, 0.01]),
+            fails_over: scene.has_one_node()
+                && !matches!(scene, Scene::Crashes | Scene::Conflicts)
+                && rng.random_bool(0.3),
         };
-        // Drawn apart: the other runs stay what they were.
-        if mutation == Mutation::None && setup.window_us.is_none() && !one_way && rng.clone().random_bool(0.3)
-        {
-            setup.clock_ahead = 0.001;
-        }
-        // Drawn last: the runs of other shapes stay what they were.
-        if relays {
-            let cuts = setup.window_us.is_some() && rng.random_bool(0.7);
-            setup.long_cut = if cuts { 0.0003 } else { 0.0 };
-            setup.sets_again = !setup.apart && rng.random_bool(0.7);
-        }
-        if shape == Shape::Changing && !one_way {
-            setup.change_channels = 0.005;
-            // Who joins does not know the versions of what it begins with: its clock must have passed them.
-            setup.clock_ahead = 0.0;
-            if sites > 3 && rng.random_bool(0.5) {
-                setup.topology = setup.topology.changed(0, 2);
-            }
-        }
+        setup.fit_scene(rng);
         setup
     }
 
-    pub fn schedule(&self) -> ScheduleConfig {
-        ScheduleConfig {
-            consistency: self.consistency,
-            shards: self.shards,
-            window_units_max: self.window_units,
-            window_rows_max: 12,
-            window_bytes_max: 1 << 20,
-            enough_rows: 10,
-            above_watermark_max: self.above_watermark,
-            many_tables: 2,
-            tables: TableFilter::new(["*"]),
+    fn fit_scene(&mut self, rng: &mut StdRng) {
+        match self.scene {
+            Scene::Cluster => {
+                self.nodes =
+                    one_of(rng, if self.shape == Shape::Single { &[3, 3, 5, 2] } else { &[3, 3, 2, 1] });
+                self.groups = rng.random_range(1..3);
+                (self.tick_ms, self.load_ms) = (one_of(rng, &[2, 5, 5, 10]), rng.random_range(8_000..22_000));
+                self.pause_ticks *= 2;
+            }
+            Scene::TakeOver | Scene::TwoOwners => {
+                // Of two instances one is served by a node that does not lead, and has only its lease to go by.
+                (self.nodes, self.groups) = (3, 2);
+                // A first leader waits for a lease before it plans.
+                (self.calm_ms, self.load_ms) = (6_000, 19_000);
+                (self.tick_ms, self.fault_every_ms) = (10, 1_000);
+            }
+            Scene::Crashes => {}
+            Scene::Clocks => {
+                // A ledger takes any clock for right until it has stored a horizon, which waits for the floor of each relay.
+                self.calm_ms = if self.shape.has_relays() { 9_000 } else { 4_000 };
+                self.load_ms += self.calm_ms - 2_000;
+            }
+            Scene::Conflicts => {
+                (self.load_ms, self.fault_every_ms, self.pause_ticks) =
+                    (5_000, 3_000, 6 * self.writers as u64);
+                (self.ids, self.distance_ms, self.credit_bytes) =
+                    (rng.random_range(3..7), one_of(rng, &[200, 500]), 64 << 10);
+                (self.apart, self.lose_connection) = (false, 0.0);
+            }
+            Scene::Failover => self.fails_over = true,
+            Scene::Refill => self.buffer_ms = Some(rng.random_range(1_500..3_000)),
+            Scene::Window => {
+                // A horizon rises once a minute.
+                (self.tick_ms, self.load_ms) = (25, rng.random_range(78_000..85_000));
+                self.conflict_window = Duration::from_secs(rng.random_range(12..20));
+                self.fault_every_ms *= 10;
+                self.pause_ticks *= 2;
+            }
         }
     }
 
-    /// `passes_on`: whether the target does.
-    pub fn apply(&self, source: usize, passes_on: bool) -> ApplyConfig {
-        ApplyConfig {
-            rule: self.rule,
-            names_versions: true,
-            source: instance(source),
-            passes_on,
-            row_events: row::row_events,
-        }
+    pub fn has(&self, mutation: Mutation) -> bool {
+        self.mutation == Some(mutation)
     }
 
     pub fn is_one_way(&self) -> bool {
-        self.rule == ConflictRule::None
+        self.shape == Shape::OneWay
+    }
+
+    /// Whether applications write at the site, and its binlogs are read.
+    pub fn is_source(&self, site: usize) -> bool {
+        !self.is_one_way() || site == 0
+    }
+
+    /// Most milliseconds that something is on the way within a site, and between two, while nothing is slow.
+    pub fn delays_ms(&self) -> [u64; 2] {
+        [self.tick_ms, self.distance_ms]
     }
 }
-
-/// Transactions are split by key.
-pub const BY_ROW: Consistency = Consistency::Row;

@@ -6,53 +6,112 @@ use std::collections::BTreeSet;
 use weft_core::buffer::row_filter::RowFilter;
 use weft_core::channel::rings::rings;
 use weft_core::channel::routes::Routes;
+use weft_core::instance::InstanceId;
 use weft_core::tables::TableFilter;
 
-use super::world::instance;
+/// Names of the sites, by their numbers.
+pub(super) const SITES: [&str; 4] = ["a", "b", "c", "d"];
 
 /// Which sites have a channel with each other.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Shape {
-    /// All.
-    #[default]
+    /// One site, without a channel.
+    Single,
+    /// Two, of which the second takes no writes.
+    OneWay,
+    /// Two.
+    Pair,
+    /// Three, each with each.
     Mesh,
-    /// Each with the next one.
+    /// Three, each with the next one.
     Chain,
-    /// All with the first one.
+    /// Four, each with the next one.
+    LongChain,
+    /// Four, all with the first one.
     Star,
-    /// All but the last one, which has one with its neighbour alone.
+    /// A mesh, and a fourth site that has a channel with one of it.
     Tail,
-    /// A mesh or a chain, and channels begin and end while it runs.
+    /// A mesh or a chain; a fourth site joins, and sites leave.
     Changing,
 }
 
 impl Shape {
-    pub fn links(self, sites: usize, a: usize, b: usize) -> bool {
-        let (low, high) = (a.min(b), a.max(b));
-        low != high
-            && match self {
-                Shape::Mesh => true,
-                Shape::Chain => high - low == 1,
-                Shape::Star => low == 0,
-                Shape::Tail => high + 1 < sites || low + 2 == sites,
-                // The last one joins the others later.
-                Shape::Changing => high + 1 < sites || sites == 2,
-            }
-    }
-
-    /// Sites of a run, where nobody asks for a number; None: as the seed has it.
-    pub fn sites(self) -> Option<usize> {
+    pub(super) fn sites(self) -> usize {
         match self {
-            Shape::Mesh => None,
-            Shape::Chain => Some(3),
-            Shape::Star | Shape::Tail | Shape::Changing => Some(4),
+            Shape::Single => 1,
+            Shape::OneWay | Shape::Pair => 2,
+            Shape::Mesh | Shape::Chain => 3,
+            Shape::LongChain | Shape::Star | Shape::Tail | Shape::Changing => 4,
         }
     }
+
+    /// Whether some sites meet by way of others.
+    pub(super) fn has_relays(self) -> bool {
+        self == Shape::Chain || self.sites() == 4
+    }
+
+    /// As a run begins.
+    pub(super) fn topology(self) -> Topology {
+        let channels: &[(usize, usize)] = match self {
+            Shape::Single => &[],
+            Shape::OneWay => return Topology::new([(0, 1)]),
+            Shape::Pair => &[(0, 1)],
+            Shape::Mesh | Shape::Changing => &[(0, 1), (1, 2), (0, 2)],
+            Shape::Chain => &[(0, 1), (1, 2)],
+            Shape::LongChain => &[(0, 1), (1, 2), (2, 3)],
+            Shape::Star => &[(0, 1), (0, 2), (0, 3)],
+            Shape::Tail => &[(0, 1), (1, 2), (0, 2), (2, 3)],
+        };
+        Topology::new(channels.iter().flat_map(|(a, b)| [(*a, *b), (*b, *a)]))
+    }
+}
+
+/// Which instance: those of one group replicate to each other. All names and ids follow from it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct InstancePlace {
+    pub site: usize,
+    pub group: usize,
+}
+
+impl InstancePlace {
+    pub fn id(self) -> InstanceId {
+        InstanceId((self.group * SITES.len() + self.site + 1) as u32)
+    }
+
+    /// The inverse of [`InstancePlace::id`].
+    pub fn of(id: usize) -> InstancePlace {
+        InstancePlace { site: (id - 1) % SITES.len(), group: (id - 1) / SITES.len() }
+    }
+
+    /// The one of the same group at another site.
+    pub fn at(self, site: usize) -> InstancePlace {
+        InstancePlace { site, ..self }
+    }
+
+    /// Full name.
+    pub fn name(self) -> String {
+        format!("{}.db{}", SITES[self.site], self.group)
+    }
+
+    /// Name of its channel with another site.
+    pub fn channel(self, other: usize) -> String {
+        format!("{}{}{}", SITES[self.site.min(other)], SITES[self.site.max(other)], self.group)
+    }
+
+    /// Name of the direction from another site into it.
+    pub fn direction(self, from: usize) -> String {
+        format!("{}:{}>{}", self.channel(from), self.at(from).name(), self.name())
+    }
+}
+
+/// The tables of every channel.
+pub(super) fn tables() -> TableFilter {
+    TableFilter::new(["shop.*"])
 }
 
 /// The channels of a configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Topology {
+pub(super) struct Topology {
     /// Directions, as (source, target).
     directions: BTreeSet<(usize, usize)>,
     /// Which way the changes of each site go.
@@ -100,11 +159,6 @@ impl Topology {
         self.directions.iter().any(|(source, target)| [*source, *target].contains(&site))
     }
 
-    /// Whether the site's binlog is read: some direction begins there.
-    pub fn is_captured(&self, site: usize) -> bool {
-        self.targets(site).next().is_some()
-    }
-
     /// Whether the site passes on what others changed.
     pub fn passes_on(&self, site: usize) -> bool {
         self.routes.passes_on(site)
@@ -116,10 +170,9 @@ impl Topology {
     }
 
     /// What goes from one site to another: not what reaches it from its origin by another way.
-    pub fn filter(&self, source: usize, target: usize) -> RowFilter {
-        let everything = || TableFilter::new(["*"]);
-        let elsewhere = self.routes.elsewhere(source, target);
-        let direct = elsewhere.map(|origin| (instance(origin), everything())).collect();
-        RowFilter { tables: everything(), target: instance(target), direct }
+    pub fn filter(&self, source: usize, target: InstancePlace) -> RowFilter {
+        let elsewhere = self.routes.elsewhere(source, target.site);
+        let direct = elsewhere.map(|origin| (target.at(origin).id(), tables())).collect();
+        RowFilter { tables: tables(), target: target.id(), direct }
     }
 }

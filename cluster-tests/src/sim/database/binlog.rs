@@ -6,7 +6,7 @@ use weft_core::scn::LogPosition;
 use weft_core::time::Micros;
 
 use super::{Database, MarkId};
-use crate::sim::row::{Row, TableId};
+use crate::sim::row::{Row, RowPlace, TableId};
 
 /// What a transaction left in the binlog, in order.
 #[derive(Debug, Clone, PartialEq)]
@@ -29,6 +29,25 @@ pub struct Logged {
     pub foreign: bool,
 }
 
+impl Logged {
+    pub fn is_heartbeat(&self) -> bool {
+        matches!(self.events[..], [BinlogEvent::Heartbeat(_)])
+    }
+
+    /// What it left at each place, in order.
+    pub fn changes(&self) -> Vec<(RowPlace, Option<Row>)> {
+        let mut changes = Vec::new();
+        for event in &self.events {
+            if let BinlogEvent::Row { table, before, after } = *event {
+                let id = after.or(before).map_or(0, |row| row.id);
+                changes.extend(before.filter(|before| before.id != id).map(|old| ((table, old.id), None)));
+                changes.push(((table, id), after));
+            }
+        }
+        changes
+    }
+}
+
 impl Database {
     pub(super) fn log(&mut self, time: Micros, events: Vec<BinlogEvent>, foreign: bool) {
         self.position.log_pos += self.transaction_bytes;
@@ -47,8 +66,8 @@ impl Database {
         self.position
     }
 
-    /// Writes the instance's heartbeat row.
-    pub fn heartbeat(&mut self, now: Micros) {
-        self.log(now, vec![BinlogEvent::Heartbeat(now)], false);
+    /// Writes the instance's heartbeat row: what the node's clock says, at this time of the server's.
+    pub fn heartbeat(&mut self, written: Micros, now: Micros) {
+        self.log(now, vec![BinlogEvent::Heartbeat(written)], false);
     }
 }

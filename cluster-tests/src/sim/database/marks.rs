@@ -4,7 +4,7 @@ use weft_core::mark::{Epoch, Mark};
 
 use super::{BinlogEvent, Database, Denied, IndexId, Mode, SessionId, Undo};
 
-/// A mark row: the site that the channel reads from, and the shard.
+/// A mark row: the id of the instance that the channel reads from, and the shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MarkId {
     pub source: u16,

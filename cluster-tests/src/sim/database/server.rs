@@ -77,15 +77,8 @@ impl Database {
         }
     }
 
-    /// A new server into which a dump was loaded of one with this binlog.
-    pub fn with_dump(binlog: &[Logged]) -> Database {
-        let mut server = Database::default();
-        server.load(binlog);
-        server.purge();
-        server
-    }
-
-    fn load(&mut self, dump: &[Logged]) {
+    /// Loads a dump of a server with this binlog.
+    pub fn load(&mut self, dump: &[Logged]) {
         dump.iter().for_each(|logged| self.redo(logged));
         self.marks.clear();
         self.loaded = dump.to_vec();

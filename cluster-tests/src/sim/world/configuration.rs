@@ -4,79 +4,78 @@
 
 use rand::Rng;
 
-use super::SitesWorld;
-use super::site::{SimSite, Stage};
-use crate::sim::capture::{BEGINNING, Replicator};
-use crate::sim::coverage::Situation;
-use crate::sim::database::Database;
+use super::World;
+use super::site::{ModelSite, SiteStage};
+use crate::sim::coverage::{Situation, saw};
+use crate::sim::mutation::Mutation;
+use crate::sim::node::NodeProcess;
+use crate::sim::setup::{Scene, one_of};
+use crate::sim::time::now_ms;
 
 /// A dump takes so much longer to load than clocks differ: what is written upon it is newer than all that is in it.
-const LOAD_US: u64 = 2_000_000;
+const LOAD_MS: u64 = 2_000;
 
-impl SitesWorld {
+impl World {
     /// One step of a change of the configuration; now and then a new one.
     pub(super) fn configure(&mut self) {
         let changing: Vec<usize> = (0..self.sites.len()).filter(|site| self.is_changing(*site)).collect();
         if changing.is_empty() {
-            if self.faults && self.rng.random_bool(self.setup.change_channels) {
+            // Some tens of tries in a run of any length; most name two sites that may not change.
+            if now_ms() < self.setup.load_ms && self.rng.random_range(0..self.setup.load_ms) < 4_000 {
                 self.change_a_channel();
             }
             return;
         }
-        let site = changing[self.rng.random_range(0..changing.len())];
-        if !self.rng.random_bool(0.02) {
-            return;
-        }
+        let site = one_of(&mut self.rng, &changing);
         match self.sites[site].stage {
-            Stage::New => self.load_dump(site),
-            Stage::Loads(until) if self.now_us < until => {}
-            Stage::Loads(_) => {
-                let here = &mut self.sites[site];
-                here.stage = Stage::Runs;
-                // Its node starts before its applications write.
-                here.starts = self.agreed.targets(site).map(|target| (target, BEGINNING)).collect();
-                here.open(&self.setup);
-                self.coverage.saw(Situation::Joined);
+            _ if self.rng.random_bool(0.5) => {}
+            SiteStage::New => self.load_dump(site),
+            SiteStage::Loads(until) if now_ms() < until => {}
+            SiteStage::Loads(_) => {
+                self.sites[site].stage = SiteStage::Starts;
+                saw(Situation::Joined);
                 self.go_over(site);
             }
-            Stage::Leaves => self.leave(site),
-            Stage::Runs | Stage::Gone => self.go_over(site),
+            SiteStage::Leaves if self.sites[site].topology == self.agreed => self.leave(site),
+            _ => self.go_over(site),
         }
     }
 
     /// Whether the site has a step to take before all run the same configuration. Where it waits for one that stands
     /// still until a person comes, it has none.
     pub(super) fn is_changing(&self, site: usize) -> bool {
-        let SimSite { stage, topology, .. } = &self.sites[site];
-        let mut neighbours = self.agreed.sources(site);
+        let ModelSite { stage, topology, .. } = &self.sites[site];
         match stage {
-            Stage::New => neighbours.any(|other| !self.sites[other].is_halted()),
-            Stage::Leaves => !self.sites.iter().any(SimSite::is_halted),
-            Stage::Loads(_) | Stage::Runs | Stage::Gone => *topology != self.agreed,
+            SiteStage::New => self.agreed.sources(site).any(|other| !self.sites[other].is_halted()),
+            SiteStage::Leaves if !self.needs_a_person() => true,
+            _ => *topology != self.agreed,
         }
+    }
+
+    fn needs_a_person(&self) -> bool {
+        self.sites.iter().any(ModelSite::is_halted) || self.is_cut_off()
     }
 
     /// A channel between two sites begins or ends, if it may.
     fn change_a_channel(&mut self) {
         let (a, b) = (self.rng.random_range(0..self.sites.len()), self.rng.random_range(0..self.sites.len()));
-        let ran_before = self.sites[a].starts.contains_key(&b);
+        let instance = &self.sites[a].instances[0].instance;
+        let ran_before = instance.server().starts.contains_key(&instance.place.channel(b));
         let ends = self.agreed.sources(a).any(|source| source == b);
-        if a == b || (ran_before && !ends) {
+        if a == b || (ran_before && !ends) || self.needs_a_person() {
             return;
         }
         let is_on_ring = !self.agreed.may_change(a, b);
-        let stages = [self.sites[a].stage, self.sites[b].stage];
         let leaf = [a, b].into_iter().find(|site| self.agreed.sources(*site).count() == 1);
-        match (stages, leaf) {
-            _ if is_on_ring && self.setup.mutation.heeds_rings() => {}
-            ([Stage::Runs, Stage::Runs], _) if is_on_ring => self.agree(a, b),
-            ([Stage::Runs, Stage::New], _) => self.agree(a, b),
+        match ([self.sites[a].stage, self.sites[b].stage], leaf) {
+            _ if is_on_ring != self.setup.has(Mutation::NoRingRule) => {}
+            ([SiteStage::Runs, SiteStage::Runs], _) if is_on_ring => self.agree(a, b),
+            ([SiteStage::Runs, SiteStage::New], _) => self.agree(a, b),
             // Two sites are left at least. Nobody asks sites to be equal that have no way to each other.
-            ([Stage::Runs, Stage::Runs], Some(leaf)) if ends && self.agreed.sites() > 2 => {
-                let site = &mut self.sites[leaf];
-                site.stage = Stage::Leaves;
-                site.writers.drain(..).for_each(|mut writer| writer.leave(&mut site.database));
-                self.say(format!("site {leaf} is to leave"));
+            ([SiteStage::Runs, SiteStage::Runs], Some(leaf)) if ends && self.agreed.sites() > 2 => {
+                self.sites[leaf].stage = SiteStage::Leaves;
+                self.sites[leaf].end_load();
+                self.journal.note(format!("site {leaf} is to leave"));
             }
             _ => {}
         }
@@ -84,54 +83,58 @@ impl SitesWorld {
 
     fn agree(&mut self, a: usize, b: usize) {
         self.agreed = self.agreed.changed(a, b);
-        self.coverage.saw(Situation::ChannelChanged);
-        self.say(format!("a channel between {a} and {b} begins or ends: {:?}", self.agreed));
+        saw(Situation::ChannelChanged);
+        self.journal.note(format!("a channel between {a} and {b} begins or ends"));
     }
 
-    /// The site's nodes run what was agreed on.
+    /// The site's nodes end in order, and start with what was agreed on.
     fn go_over(&mut self, site: usize) {
         let here = &mut self.sites[site];
-        if here.nodes.iter().any(|node| node.stopped_until > self.tick) {
-            return;
-        }
         here.topology = self.agreed.clone();
-        here.nodes.iter_mut().for_each(|node| node.go_over(site, &here.topology, &mut here.database));
-        self.say(format!("site {site} goes over to the new configuration"));
+        here.machines.iter().flat_map(|machine| &machine.process).for_each(NodeProcess::leave);
+        self.journal.note(format!("site {site} goes over to the new configuration"));
     }
 
     /// Makes a dump of the neighbour, once that keeps for this site what is written from then on.
     fn load_dump(&mut self, site: usize) {
         let Some(neighbour) = self.agreed.sources(site).next() else { return };
-        let SimSite { database, nodes, starts, .. } = &self.sites[neighbour];
-        let mut read =
-            nodes.iter().filter(|node| node.replicator.reads(database)).map(|node| &node.replicator);
-        // Of what was not read yet a crash may take the end.
-        let is_past =
-            |read: &&Replicator| starts.get(&site).is_some_and(|start| read.place_of(read.read_to) >= *start);
-        let Some(read) = read.find(is_past) else { return };
-        let count = read.dump.map_or(0, |dump| dump.next);
-        let loaded = Database::with_dump(&database.binlog[..count]);
-        let until = self.now_us + self.setup.skew_us + LOAD_US;
-        (self.sites[site].database, self.sites[site].stage) = (loaded, Stage::Loads(until));
-        self.say(format!("site {site} loads a dump of site {neighbour}"));
-    }
-
-    /// The site goes, if its neighbour has all of it. Where entries expire, everybody must have it: nobody knows any more
-    /// by which way its changes go, and those that come back after a conflict window are refused.
-    fn leave(&mut self, site: usize) {
-        let Some(neighbour) = self.agreed.targets(site).next() else { return };
-        let here = &self.sites[site];
-        let is_read = here.nodes.iter().all(|node| node.replicator.is_up_to_date(&here.database));
-        let nodes = self.sites.iter().flat_map(|site| &site.nodes).filter(|node| node.owns);
-        let mut awaited = nodes.flat_map(|node| &node.directions).filter(|direction| {
-            self.setup.window_us.is_some() || (direction.source, direction.target) == (site, neighbour)
-        });
-        if !is_read || !awaited.all(|direction| self.unsettled_direction(direction).is_empty()) {
+        let there = &self.sites[neighbour];
+        if there.topology != self.agreed || !there.has_begun(&self.setup) {
             return;
         }
-        self.sites[site].stage = Stage::Gone;
-        self.coverage.saw(Situation::Left);
+        for (from, to) in there.instances.iter().zip(&self.sites[site].instances) {
+            let mut from = from.instance.server();
+            // What a dump has and its server loses, nobody could miss.
+            from.sync();
+            to.instance.server().database.load(&from.database.binlog);
+        }
+        self.sites[site].stage = SiteStage::Loads(now_ms() + self.setup.skew_ms + LOAD_MS);
+        self.journal.note(format!("site {site} loads a dump of site {neighbour}"));
+    }
+
+    /// The site goes once no direction lags, as the guide says: nobody knows any more by which way its changes go, so
+    /// that those on their way come back. Where that leaves no trace and no entry expires, it waits for its neighbour
+    /// alone.
+    fn leave(&mut self, site: usize) {
+        let Some(neighbour) = self.agreed.targets(site).next() else { return };
+        let is_hasty = self.setup.once_a_row && self.setup.scene != Scene::Window;
+        let is_ready = self.places().all(|place| match is_hasty {
+            false => self.unsettled_at(place).is_none(),
+            true => {
+                place.site != site || self.is_captured(place) && self.has_applied(site, place.at(neighbour))
+            }
+        });
+        if !is_ready {
+            return;
+        }
+        // Nobody could bring it again.
+        self.sites[neighbour].instances.iter().for_each(|one| one.instance.server().sync());
+        for machine in &mut self.sites[site].machines {
+            self.net.hang_up(&machine.name);
+            machine.end_process();
+        }
+        self.sites[site].stage = SiteStage::Gone;
+        saw(Situation::Left);
         self.agree(site, neighbour);
-        self.go_over(site);
     }
 }

@@ -1,150 +1,290 @@
-//! What strikes a site, and when.
+//! What fails, and for how long.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use rand::Rng;
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
 
-use super::site::Node;
-use super::{NODES_MAX, SitesWorld};
-use crate::sim::capture::FIRST_SERVER;
-use crate::sim::coverage::Situation;
+use super::site::ModelSite;
+use crate::sim::coverage::{Situation, saw};
+use crate::sim::setup::{Scene, Setup, one_of};
+use crate::sim::time::now_ms;
+use crate::sim::topology::InstancePlace;
 
-impl SitesWorld {
-    /// Faults, now and then.
-    pub(super) fn strike(&mut self, site: usize) {
-        if self.rng.random_bool(self.setup.crash_node) {
-            self.crash_node(site);
-        }
-        // A server that lost commits gives their GTIDs to others, and to its replicas: who does not ask in
-        // between cannot see it. One fault at a time.
-        let crashes = self.rng.random_bool(self.setup.crash_database);
-        if crashes && !self.sites[site].set_back {
-            self.crash_database(site);
-        }
-        let promotes = self.rng.random_bool(self.setup.promote);
-        if promotes && !self.sites[site].set_back && self.sites[site].nodes.len() == 1 {
-            self.promote(site);
-        }
-        if self.rng.random_bool(self.setup.crash_database) {
-            self.sites[site].database.rotate();
-        }
-        if self.rng.random_bool(self.setup.duplicate_owner) {
-            self.duplicate(site);
-        }
-        if self.setup.clock_ahead > 0.0 && self.rng.random_bool(self.setup.clock_ahead) {
-            self.sites[site].ahead_until = self.tick + self.rng.random_range(50..400);
-            self.coverage.saw(Situation::ClockAhead);
-            self.say(format!("site {site}: its clock is ahead until {}", self.sites[site].ahead_until));
-        }
-        if self.setup.long_cut > 0.0 && self.rng.random_bool(self.setup.long_cut) {
-            self.cut_long(site);
+/// From and to, by name of the host.
+type Links = Vec<(String, String)>;
+
+/// A fault, or its end.
+#[derive(Debug, Clone)]
+pub enum FaultEvent {
+    /// By site, and number within it.
+    Node(usize, usize, NodeEvent),
+    Server(InstancePlace, ServerEvent),
+    Cut(Links),
+    Mend(Links),
+    /// Most milliseconds on the way, within a site and between two.
+    Delays([u64; 2]),
+    /// Whether the clocks of a site's nodes are days ahead, and those of its servers.
+    Clocks {
+        site: usize,
+        nodes: bool,
+        servers: bool,
+    },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NodeEvent {
+    Kill,
+    /// The machine loses its power, and its disk what was not synced.
+    PowerOff,
+    /// The machine is replaced by a new one, with an empty disk.
+    Replace,
+    /// The process is told to end.
+    Leave,
+    Start,
+    /// As by SIGSTOP.
+    Freeze,
+    Thaw,
+    /// Its connections to other sites break.
+    ResetLinks,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub enum ServerEvent {
+    /// It dies, and loses at most so many commits.
+    Crash(usize),
+    Start,
+    /// A replica takes its place that lacks at most so many.
+    Promote(usize),
+    CutDumps,
+    /// Most milliseconds that its answers take.
+    Slow(u64),
+}
+
+/// What is drawn.
+#[derive(Debug, Clone, Copy)]
+enum FaultKind {
+    Kill,
+    PowerOff,
+    Leave,
+    Freeze,
+    /// Another one serves in its place when it goes on with what it has in hand.
+    FreezeServing,
+    /// The same, while it reaches its database and the other sites.
+    IsolateServing,
+    ResetLinks,
+    SlowLinks,
+    Partition,
+    /// For longer than small event buffers reach back.
+    IsolateSite,
+    CrashServer,
+    SlowServer,
+    CutDumps,
+    Promote,
+    ClockJump,
+}
+
+/// What may fail in a run, each as often as it is likely.
+fn kinds(setup: &Setup) -> Vec<FaultKind> {
+    use FaultKind::*;
+    let mut kinds = vec![
+        Kill,
+        PowerOff,
+        Leave,
+        Freeze,
+        ResetLinks,
+        SlowLinks,
+        Partition,
+        CrashServer,
+        SlowServer,
+        CutDumps,
+    ];
+    match setup.scene {
+        Scene::TakeOver | Scene::TwoOwners => return vec![FreezeServing, IsolateServing],
+        Scene::Cluster => kinds.extend([Kill, FreezeServing, IsolateServing, Partition, Partition]),
+        Scene::Crashes => kinds.extend([Kill, PowerOff, ResetLinks, ResetLinks, ResetLinks]),
+        Scene::Clocks => kinds.extend([ClockJump; 6]),
+        Scene::Failover => kinds.extend([Promote, Promote, Promote, CrashServer, CrashServer, CrashServer]),
+        Scene::Refill => kinds.extend([IsolateSite; 10]),
+        Scene::Conflicts | Scene::Window => {}
+    }
+    if setup.fails_over {
+        kinds.extend([Promote; 3]);
+    }
+    kinds
+}
+
+/// Draws what fails next, and what ends it.
+pub struct Faults {
+    kinds: Vec<FaultKind>,
+    /// When the next one is drawn.
+    next_ms: u64,
+    /// When a site is cut off for longer than the conflict window.
+    long_cut_ms: Option<u64>,
+    /// By millisecond, and in the order in which they were drawn.
+    due: BTreeMap<(u64, u64), FaultEvent>,
+    events: u64,
+    /// Sites of which a machine was replaced: of a group that loses its past twice, a majority may be without.
+    replaced: BTreeSet<usize>,
+    /// By site: until when who served there is away. With a second one away, nobody could take over.
+    away_until: BTreeMap<usize, u64>,
+    /// How many were drawn.
+    pub count: u64,
+}
+
+impl Faults {
+    pub fn new(setup: &Setup, rng: &mut StdRng) -> Faults {
+        let cuts_long = setup.scene == Scene::Window && rng.random_bool(0.85);
+        Faults {
+            kinds: kinds(setup),
+            next_ms: setup.calm_ms + rng.random_range(0..setup.fault_every_ms),
+            long_cut_ms: cuts_long.then(|| rng.random_range(15_000..30_000)),
+            due: BTreeMap::new(),
+            events: 0,
+            replaced: BTreeSet::new(),
+            away_until: BTreeMap::new(),
+            count: 0,
         }
     }
 
-    /// A direction into the site is cut for longer than the conflict window, a tick being ten milliseconds
-    /// on average.
-    fn cut_long(&mut self, site: usize) {
-        let window_ticks = self.setup.window_us.map_or(0, |window_us| (window_us / 10_000) as u32);
-        let until = self.tick + window_ticks + self.rng.random_range(0..window_ticks.max(1));
-        let mut directions = self.sites[site].nodes.iter_mut().flat_map(|node| &mut node.directions);
-        let Some(direction) = directions.next() else { return };
-        direction.cut_until = until;
-        self.coverage.saw(Situation::LongCut);
-        self.say(format!("{}>{site} is cut until {until}", self.sites[site].nodes[0].directions[0].source));
-    }
-
-    fn crash_node(&mut self, site: usize) {
-        // Frames that other sites have and that nobody has any more, neither node nor server, cannot be
-        // missed by anyone: one fault at a time.
-        let keeps_frames = self.sites[site].set_back || (self.setup.is_one_way() && self.setup.promote > 0.0);
-        let here = &mut self.sites[site];
-        let at = self.rng.random_range(0..here.nodes.len());
-        let node = &mut here.nodes[at];
-        let volatile = if keeps_frames { 0 } else { node.replicator.volatile() };
-        let lost = self.rng.random_range(0..=volatile);
-        node.directions.iter_mut().for_each(|direction| direction.crash(&mut here.database));
-        node.replicator.restart(lost);
-        node.life += 1;
-        node.stopped_until = 0;
-        self.coverage.saw(Situation::NodeCrash);
-        self.coverage.saw_times(Situation::FramesLost, u64::from(lost > 0));
-        self.say(format!("site {site} node {at} crashes and loses {lost} frames"));
-    }
-
-    /// How many of the site's transactions survive, where the last ones may be lost.
-    fn kept(&mut self, site: usize) -> usize {
-        let here = &self.sites[site];
-        let length = here.database.binlog.len();
-        let lost = self.rng.random_range(0..=self.setup.lose_commits_max);
-        let kept = length.saturating_sub(lost);
-        if !here.topology.is_captured(site) {
-            return kept;
+    /// One more thing that happens now.
+    pub fn next(&mut self, setup: &Setup, sites: &[ModelSite], rng: &mut StdRng) -> Option<FaultEvent> {
+        let now = now_ms();
+        if self.next_ms <= now {
+            // Without memory, so that some come right behind each other.
+            self.next_ms = now + (-(1.0 - rng.random::<f64>()).ln() * setup.fault_every_ms as f64) as u64;
+            self.draw(setup, sites, rng);
         }
-        // A second node, or frames that a crash of the node took: one fault at a time.
-        let captured_now = here.nodes[0].replicator.gtids.domains().get(&0).map_or(0, |gtid| gtid.sequence);
-        match captured_now == here.read_to {
-            _ if here.nodes.len() > 1 => length,
-            true => kept,
-            false => kept.max(here.read_to as usize),
+        if self.long_cut_ms.take_if(|at| *at <= now).is_some() {
+            saw(Situation::LongCut);
+            // The end of a chain, or the middle of a star; until the horizons have risen, which they do once a minute.
+            let site = one_of(rng, &[0, sites.len() - 1]);
+            self.isolate_site(sites, site, rng.random_range(70_000..78_000) - now);
         }
+        self.due.first_entry().filter(|first| first.key().0 <= now).map(|first| first.remove())
     }
 
-    fn crash_database(&mut self, site: usize) {
-        let kept = self.kept(site);
-        let here = &mut self.sites[site];
-        let lost = here.database.binlog.len() - kept;
-        self.coverage.saw(Situation::DatabaseCrash);
-        if lost == 0 {
-            here.database.crash();
-        } else {
-            here.database.crash_losing(kept);
-            let captured = here.loses(kept);
-            self.coverage.saw(match captured {
-                true => Situation::CapturedCommitsLost,
-                false => Situation::LastCommitsLost,
-            });
-        }
-        self.say(format!("site {site}: the database crashes and loses {lost} transactions"));
+    /// All that still ends, at once.
+    pub fn end(&mut self) -> Vec<FaultEvent> {
+        std::mem::take(&mut self.due).into_values().collect()
     }
 
-    /// Another server takes the address over. Of the old one, captures may go on reading for a while.
-    fn promote(&mut self, site: usize) {
-        let kept = self.kept(site);
-        let cut = self.rng.random_bool(0.5);
-        self.servers += 1;
-        let here = &mut self.sites[site];
-        let lost = here.database.binlog.len() - kept;
-        let promoted = here.database.promoted(kept, self.servers);
-        let old = std::mem::replace(&mut here.database, promoted);
-        for node in &mut here.nodes {
-            if cut || here.retired.iter().any(|retired| node.replicator.reads(retired)) {
-                node.replicator.dump = None;
-            }
-        }
-        here.retired = vec![old];
-        let captured = here.loses(kept);
-        self.coverage.saw(match (lost, captured) {
-            (0, _) => Situation::Promoted,
-            (_, false) => Situation::PromotedLacking,
-            (_, true) => Situation::PromotedLackingCaptured,
-        });
-        self.say(format!("site {site}: server {} takes over, without the last {lost}", self.servers));
+    fn after(&mut self, ms: u64, event: FaultEvent) {
+        self.events += 1;
+        self.due.insert((now_ms() + ms, self.events), event);
     }
 
-    /// The owner hangs, and another node takes its place; the old one comes back later.
-    fn duplicate(&mut self, site: usize) {
-        let until = self.tick + self.rng.random_range(10..300);
-        let here = &mut self.sites[site];
-        let captured = here.topology.is_captured(site);
-        let at_old = captured && here.nodes.iter().any(|node| !node.replicator.reads(&here.database));
-        // A node without memory at a promoted server knows nothing of the epochs before.
-        if here.set_back || at_old || here.database.server_id != FIRST_SERVER {
+    fn during(&mut self, lasts_ms: u64, [begins, ends]: [FaultEvent; 2]) {
+        self.after(0, begins);
+        self.after(lasts_ms, ends);
+    }
+
+    fn cut(&mut self, lasts_ms: u64, links: Links) {
+        self.during(lasts_ms, [FaultEvent::Cut(links.clone()), FaultEvent::Mend(links)]);
+    }
+
+    fn isolate_site(&mut self, sites: &[ModelSite], site: usize, lasts_ms: u64) {
+        let others = (0..sites.len()).filter(|other| *other != site).flat_map(|other| nodes(&sites[other]));
+        self.cut(lasts_ms, both_ways(&nodes(&sites[site]), &others.collect::<Vec<_>>()));
+        // What a cut only holds back would not be asked for again.
+        self.after(0, FaultEvent::Node(site, 0, NodeEvent::ResetLinks));
+    }
+
+    /// False: a node of the site is away already.
+    fn takes_away(&mut self, site: usize, lasts_ms: u64) -> bool {
+        let until = self.away_until.entry(site).or_default();
+        let is_free = *until < now_ms();
+        if is_free {
+            *until = now_ms() + lasts_ms;
+        }
+        is_free
+    }
+
+    fn draw(&mut self, setup: &Setup, sites: &[ModelSite], rng: &mut StdRng) {
+        use NodeEvent::{Freeze, Kill, Leave, PowerOff, Replace, ResetLinks, Start, Thaw};
+        let running: Vec<usize> = (0..sites.len()).filter(|site| sites[*site].stage.has_nodes()).collect();
+        let (site, group) = (one_of(rng, &running), rng.random_range(0..setup.groups));
+        let any = rng.random_range(0..setup.nodes);
+        let serving = sites[site].instances[group].serving.node().unwrap_or(any);
+        let node = |event| FaultEvent::Node(site, any, event);
+        let server = |event| FaultEvent::Server(InstancePlace { site, group }, event);
+        // Short ones and long ones, on both sides of every timeout. A node that is alone has nobody to take over.
+        let most_ms =
+            one_of(rng, if setup.nodes > 1 { &[100, 700, 2_500, 9_000] } else { &[50, 200, 700, 3_000] });
+        let (lasts_ms, seconds_ms) =
+            (rng.random_range(most_ms / 4..=most_ms), rng.random_range(2_500..5_000));
+        let lost = if setup.fails_over { one_of(rng, &[0, 0, 1, 3, 12]) } else { 0 };
+        let kind = one_of(rng, &self.kinds);
+        if matches!(kind, FaultKind::FreezeServing | FaultKind::IsolateServing)
+            && !self.takes_away(site, seconds_ms)
+        {
             return;
         }
-        let owner = self.rng.random_range(0..here.nodes.len());
-        here.nodes[owner].stopped_until = until;
-        if here.nodes.len() < NODES_MAX {
-            here.nodes.push(Node::new(site, &self.setup, &here.topology));
+        self.count += 1;
+        match kind {
+            FaultKind::Kill => self.during(lasts_ms, [Kill, Start].map(node)),
+            FaultKind::PowerOff => {
+                let is_replaced = setup.nodes > 2 && rng.random_bool(0.3) && self.replaced.insert(site);
+                self.during(lasts_ms, [if is_replaced { Replace } else { PowerOff }, Start].map(node));
+            }
+            FaultKind::Leave => self.during(lasts_ms, [Leave, Start].map(node)),
+            FaultKind::Freeze => self.during(lasts_ms, [Freeze, Thaw].map(node)),
+            FaultKind::FreezeServing => {
+                self.during(seconds_ms, [Freeze, Thaw].map(|event| FaultEvent::Node(site, serving, event)));
+            }
+            FaultKind::IsolateServing => {
+                let mut others = nodes(&sites[site]);
+                self.cut(seconds_ms, both_ways(&[others.remove(serving)], &others));
+            }
+            FaultKind::ResetLinks => self.after(0, node(ResetLinks)),
+            FaultKind::SlowLinks => {
+                let slow_ms = [rng.random_range(5..150), rng.random_range(30..600)];
+                self.during(lasts_ms, [slow_ms, setup.delays_ms()].map(FaultEvent::Delays));
+            }
+            FaultKind::Partition => self.cut(lasts_ms, partition(sites, rng)),
+            FaultKind::IsolateSite => self.isolate_site(sites, site, seconds_ms),
+            FaultKind::CrashServer => {
+                self.during(lasts_ms, [ServerEvent::Crash(lost), ServerEvent::Start].map(server))
+            }
+            FaultKind::SlowServer => {
+                self.during(lasts_ms, [rng.random_range(5..400), 0].map(ServerEvent::Slow).map(server))
+            }
+            FaultKind::CutDumps => self.after(0, server(ServerEvent::CutDumps)),
+            FaultKind::Promote => {
+                self.after(0, server(ServerEvent::Promote(lost)));
+                // Or the old server is read on.
+                if rng.random_bool(0.3) {
+                    self.after(0, server(ServerEvent::CutDumps));
+                }
+            }
+            FaultKind::ClockJump => {
+                let ahead = one_of(rng, &[(true, true), (true, true), (true, false), (false, true)]);
+                let clocks = |(nodes, servers)| FaultEvent::Clocks { site, nodes, servers };
+                self.during(rng.random_range(500..3_000), [ahead, (false, false)].map(clocks));
+            }
         }
-        self.coverage.saw(Situation::TwoOwners);
-        self.say(format!("site {site} node {owner} is stopped; both own"));
     }
+}
+
+fn nodes(site: &ModelSite) -> Vec<String> {
+    site.machines.iter().map(|machine| machine.name.clone()).collect()
+}
+
+fn one_way(from: &[String], to: &[String]) -> Links {
+    from.iter().flat_map(|a| to.iter().map(move |b| (a.clone(), b.clone()))).collect()
+}
+
+fn both_ways(here: &[String], there: &[String]) -> Links {
+    [one_way(here, there), one_way(there, here)].concat()
+}
+
+/// Links between two groups of any nodes and servers: one way, or both.
+fn partition(sites: &[ModelSite], rng: &mut StdRng) -> Links {
+    let servers = sites.iter().flat_map(|site| &site.instances).map(|one| one.instance.name.to_string());
+    let mut hosts: Vec<String> = sites.iter().flat_map(nodes).chain(servers).collect();
+    hosts.shuffle(rng);
+    let (here, there) = hosts.split_at(rng.random_range(1..hosts.len()));
+    let there = if rng.random_bool(0.3) { &there[..1] } else { there };
+    if rng.random_bool(0.4) { one_way(here, there) } else { both_ways(here, there) }
 }

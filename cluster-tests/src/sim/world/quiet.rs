@@ -1,61 +1,185 @@
-//! Whether the world has come to rest.
+//! Whether the world has come to rest, and what must hold then.
 
-use super::super::channel::{ChannelPhase, Direction};
-use super::SitesWorld;
+use weft_actors::ports::WatermarkStore;
+use weft_actors::report::status::{DirectionStatus, Phase};
 
-impl SitesWorld {
-    /// Whether nothing is left to do but heartbeats.
-    pub(super) fn is_settled(&self) -> bool {
-        self.unsettled().is_empty()
+use super::{LOOK_EVERY_MS, World};
+use crate::sim::database::{Database, MarkId};
+use crate::sim::mutation::Mutation;
+use crate::sim::oracle::stops::{lacks_history, waits_for_server};
+use crate::sim::oracle::{Broken, Failure, binlogs};
+use crate::sim::time::now_ms;
+use crate::sim::topology::InstancePlace;
+
+/// Once nothing fails any more, the sites may go for so long without getting on or being at rest.
+const STALLED_MAX_MS: u64 = 60_000;
+/// However they get on, they are at rest within so many ticks more.
+const BACKLOG_TICKS: u64 = 60_000;
+/// They have to stay so for this long: some heartbeats, none of which may be answered by a mark.
+const STEADY_MS: u64 = 3_000;
+
+impl World {
+    /// Waits until all is at rest and stays so; gives how many milliseconds that took.
+    pub(super) fn settle(&mut self) -> Result<u64, Failure> {
+        let began = now_ms();
+        let mut rests_since = None;
+        loop {
+            self.tick()?;
+            let now = now_ms();
+            if !now.is_multiple_of(LOOK_EVERY_MS) {
+                continue;
+            }
+            let binlogs = self.sites.iter().filter(|site| !site.is_halted()).flat_map(|site| &site.instances);
+            let (written, changed) = binlogs.fold((began, began), |(written, changed), one| {
+                (written.max(one.binlog.written_ms), changed.max(one.binlog.changed_ms))
+            });
+            if rests_since.is_some_and(|since| changed > since) && !self.is_cut_off() {
+                return Err(Failure::new(Broken::NotQuiet, "rows were written after all had been applied"));
+            }
+            let unsettled = self.unsettled();
+            rests_since = unsettled.is_none().then(|| rests_since.unwrap_or(now));
+            // A timeout that began before may still lead to a recovery, and its marks.
+            if let Some(since) = rests_since.filter(|since| now - written.max(*since) >= STEADY_MS) {
+                return Ok(since - began);
+            }
+            if now - changed > STALLED_MAX_MS
+                || now - began > STALLED_MAX_MS + BACKLOG_TICKS * self.setup.tick_ms
+            {
+                return Err(match unsettled {
+                    Some(what) => {
+                        Failure::new(Broken::NoEnd, format!("{} ms after the last fault {what}", now - began))
+                    }
+                    None => Failure::new(Broken::NotQuiet, "marks are written for ever"),
+                });
+            }
+        }
     }
 
-    /// What is left to do. Nobody waits for a site that stands still until a person comes, but what was
-    /// captured there before goes on to the others.
-    pub(super) fn unsettled(&self) -> String {
-        let mut what = String::new();
-        for (index, site) in self.sites.iter().enumerate() {
-            if self.is_changing(index) {
-                what.push_str(&format!("site {index}: {:?}, with another configuration; ", site.stage));
-            }
-            if !site.database.is_quiet() || site.writers.iter().any(|writer| !writer.is_idle()) {
-                what.push_str(&format!("site {index}: open transactions; "));
-            }
-            for node in &site.nodes {
-                let captured =
-                    !site.topology.is_captured(index) || node.replicator.is_up_to_date(&site.database);
-                if !site.is_halted() && (site.lacks || !captured) {
-                    what.push_str(&format!("site {index}: not captured; "));
-                }
-                if !site.is_halted() {
-                    let unsettled = node.directions.iter().map(|one| self.unsettled_direction(one));
-                    what.extend(unsettled);
-                }
-            }
-        }
-        what
+    /// The instances whose nodes run.
+    pub(super) fn places(&self) -> impl Iterator<Item = InstancePlace> {
+        let sites = self.sites.iter().filter(|site| site.stage.has_nodes());
+        sites.flat_map(|site| &site.instances).map(|one| one.instance.place)
     }
 
-    pub(super) fn unsettled_direction(&self, direction: &Direction) -> String {
-        let (from, to) = (direction.source, direction.target);
-        let ChannelPhase::Running(life) = &direction.phase else {
-            return format!("{from}>{to} does not run; ");
-        };
-        let fenced = self.setup.mutation.fences() && life.epoch < direction.epoch(&self.sites[to].database);
-        // It has to see yet that its session is gone, or that another owner came.
-        let database = &self.sites[to].database;
-        if !life.shards.iter().all(|shard| shard.is_connected(database)) || fenced {
-            return format!("{from}>{to} has to recover; ");
+    /// Something that is left to do.
+    fn unsettled(&self) -> Option<String> {
+        let changing = (0..self.sites.len()).find(|site| self.is_changing(*site));
+        let changing = changing.map(|site| format!("site {site} has another configuration"));
+        changing.or_else(|| self.places().find_map(|place| self.unsettled_at(place)))
+    }
+
+    /// Nobody waits for a site that stands still until a person comes, but what was captured there before goes on to
+    /// the others.
+    pub(super) fn unsettled_at(&self, place: InstancePlace) -> Option<String> {
+        let site = &self.sites[place.site];
+        if site.serving(place.group).is_none() {
+            return Some(format!("{} is served by nobody", place.name()));
         }
-        // What was pulled before is still applied.
-        if life.link.refused.is_some() && life.scheduler.idle() {
-            return String::new();
+        if site.is_halted() {
+            return None;
         }
-        let nodes = self.sites[from].nodes.iter();
-        let newest = nodes.filter_map(|node| node.replicator.newest_change()).max();
-        let watermark = life.scheduler.watermark().scn;
-        if newest.is_some_and(|newest| watermark < newest) {
-            return format!("{from}>{to} is at {watermark} of {newest:?}; ");
+        if let Some(from) = site.topology.sources(place.site).find(|from| !self.has_applied(*from, place)) {
+            return Some(format!("{} is {:?}", place.direction(from), self.status(from, place)));
         }
-        String::new()
+        let is_quiet = site.instances[place.group].instance.server().database.is_quiet();
+        (!is_quiet || !self.is_captured(place))
+            .then(|| format!("{} is not captured to its end", place.name()))
+    }
+
+    /// Whether all but heartbeats was read of the server that answers now.
+    pub(super) fn is_captured(&self, place: InstancePlace) -> bool {
+        let site = &self.sites[place.site];
+        let Some((_, post)) = site.serving(place.group) else { return false };
+        let Some(captured) = &post.captured else { return true };
+        let (one, ledger) = (&site.instances[place.group], &captured.args.ledger);
+        let database = &one.instance.server().database;
+        let last = database.binlog.iter().rfind(|logged| !logged.is_heartbeat());
+        let is_read =
+            ledger.server_id() == database.server_id && last.is_none_or(|last| ledger.read_to() >= last.end);
+        is_read && captured.args.board.get().running && !one.frames.lacks
+    }
+
+    fn status(&self, from: usize, to: InstancePlace) -> Option<DirectionStatus> {
+        let (_, post) = self.sites[to.site].serving(to.group)?;
+        let source = to.at(from).name();
+        Some(post.directions.iter().find(|direction| direction.from == source)?.board.get())
+    }
+
+    /// Whether the direction has applied all that it will ever get of what was captured.
+    pub(super) fn has_applied(&self, from: usize, to: InstancePlace) -> bool {
+        let (source, target) = (&self.sites[from], &self.sites[to.site]);
+        let Some((machine, _)) = target.serving(to.group) else { return false };
+        if self.is_refused(from, to) {
+            return true;
+        }
+        // The status keeps a watermark for a moment that a recovery has found void.
+        let stored = machine.disk.instances[to.group].store.load(&to.direction(from));
+        let server = target.instances[to.group].instance.server();
+        let has_session =
+            |shard| server.database.is_owned(MarkId { source: to.at(from).id().0 as u16, shard });
+        match stored {
+            Some(stored) => {
+                stored.watermark >= source.instances[to.group].frames.newest_change
+                    && ((0..self.setup.shards).all(has_session) || self.setup.has(Mutation::NoFence))
+                    && (self.status(from, to).is_some_and(|status| status.phase == Phase::Running)
+                        || source.is_halted())
+            }
+            None => false,
+        }
+    }
+
+    /// Whether the direction wants what cannot be had: history that went with a server or its last commits, or
+    /// anything of a server at which capture is halted.
+    fn is_refused(&self, from: usize, to: InstancePlace) -> bool {
+        let source = &self.sites[from];
+        let server = source.instances[to.group].instance.server();
+        let has_cause = server.retired.is_some() || server.is_set_back;
+        has_cause
+            && self.status(from, to).is_some_and(|status| {
+                lacks_history(&status) || source.is_halted() && waits_for_server(&status)
+            })
+    }
+
+    /// Whether some direction is refused for good.
+    pub(super) fn is_cut_off(&self) -> bool {
+        self.places()
+            .any(|to| self.sites[to.site].topology.sources(to.site).any(|from| self.is_refused(from, to)))
+    }
+
+    /// Compares the sites that have to be equal. True: some need not be, until a person comes.
+    pub(super) fn compare(&self) -> Result<bool, Failure> {
+        let (halted, running): (Vec<_>, Vec<_>) =
+            self.places().partition(|place| self.sites[place.site].is_halted());
+        if self.is_cut_off()
+            || halted.iter().any(|place| self.sites[place.site].topology.passes_on(place.site))
+        {
+            return Ok(true);
+        }
+        for (group, versions) in self.versions.iter().enumerate() {
+            let sites = running.iter().filter(|place| place.group == group).map(|place| place.site);
+            let servers: Vec<_> =
+                sites.map(|site| (site, self.sites[site].instances[group].instance.server())).collect();
+            let databases: Vec<(usize, &Database)> =
+                servers.iter().map(|(site, server)| (*site, &server.database)).collect();
+            for (site, database) in databases.iter().filter(|(site, _)| self.setup.is_source(*site)) {
+                let frames = &self.sites[*site].instances[group].frames;
+                if let Some(lost) =
+                    database.binlog.iter().find(|one| !frames.has(one) && !one.changes().is_empty())
+                {
+                    return Err(Failure::new(
+                        Broken::Lost,
+                        format!("nobody captured {:?} of site {site}", lost.end),
+                    ));
+                }
+            }
+            versions.settled(&databases)?;
+            // A dump brings no versions.
+            let mut knowing = databases
+                .iter()
+                .filter(|(site, database)| self.setup.is_source(*site) && database.loaded.is_empty());
+            knowing.try_for_each(|(site, _)| versions.knows_all(*site))?;
+            binlogs::settled(&self.setup, &databases)?;
+        }
+        Ok(!halted.is_empty())
     }
 }

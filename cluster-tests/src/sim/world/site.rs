@@ -1,136 +1,168 @@
-//! A site and its nodes.
+//! A site: its machines, its instances with their applications, and the oracles that look at each.
 
-use std::collections::BTreeMap;
+use rand::Rng;
+use rand::rngs::StdRng;
+use weft_actors::node::post::Post;
+use weft_actors::testing::buffer::BufferTap;
+use weft_core::time::Micros;
 
-use weft_core::scn::Scn;
+use super::writer::SimWriter;
+use crate::sim::instance::Instance;
+use crate::sim::node::NodeProcess;
+use crate::sim::node::disk::Disk;
+use crate::sim::oracle::binlogs::BinlogOracle;
+use crate::sim::oracle::frames::FrameOracle;
+use crate::sim::oracle::serving::ServingOracle;
+use crate::sim::oracle::stops::{StopOracle, halted};
+use crate::sim::setup::{Setup, one_of};
+use crate::sim::time::{MachineClock, now_ms};
+use crate::sim::topology::{InstancePlace, SITES, Shape, Topology};
 
-use super::instance;
-use crate::sim::capture::{BEGINNING, Replicator};
-use crate::sim::channel::Direction;
-use crate::sim::database::Database;
-use crate::sim::setup::Setup;
-use crate::sim::topology::Topology;
-use crate::sim::writer::SimWriter;
-
-pub(super) struct SimSite {
-    /// Who answers at the site's address.
-    pub database: Database,
-    /// Who answered before, and may still be read.
-    pub retired: Vec<Database>,
-    /// The server does not have all that was captured of the instance: a person has to see to it.
-    pub lacks: bool,
-    /// Sequence of the newest transaction that was ever captured here and left frames.
-    pub captured_to: u64,
-    /// Sequence of the newest that was ever read.
-    pub read_to: u64,
-    /// The server does not have all that was read of the instance, frames or none: capture may stop.
-    pub set_back: bool,
-    /// How far its clock is ahead, in microseconds.
-    pub skew_us: u64,
-    /// Until this tick it is days ahead.
-    pub ahead_until: u32,
-    pub next_heartbeat: u64,
-    pub writers: Vec<SimWriter>,
-    pub nodes: Vec<Node>,
-    pub stage: Stage,
-    /// The configuration that its nodes run.
+pub struct ModelSite {
+    pub stage: SiteStage,
+    /// The configuration that its nodes start with.
     pub topology: Topology,
-    /// Where the channels to other sites begin; kept in the instance.
-    pub starts: BTreeMap<usize, Scn>,
+    pub machines: Vec<NodeMachine>,
+    /// By group.
+    pub instances: Vec<WatchedInstance>,
 }
 
 /// Where a site stands toward the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Stage {
+pub enum SiteStage {
     /// It has nothing of them yet.
     New,
-    /// A dump of its neighbour is loaded, until so many microseconds after the run began.
+    /// A dump of its neighbour is loaded, until so many milliseconds after the run began.
     Loads(u64),
+    /// Its nodes run. Its applications wait for the channels to begin: what they wrote before would stay here.
+    Starts,
     Runs,
     /// Its applications are gone. It goes too once its neighbour has all that they wrote.
     Leaves,
     Gone,
 }
 
-impl SimSite {
-    pub fn new(site: usize, setup: &Setup, skew_us: u64) -> SimSite {
-        let topology = setup.topology.clone();
-        let mut new = SimSite {
-            database: Database::default(),
-            retired: Vec::new(),
-            lacks: false,
-            captured_to: 0,
-            read_to: 0,
-            set_back: false,
-            skew_us,
-            ahead_until: 0,
-            next_heartbeat: 0,
-            writers: Vec::new(),
-            nodes: vec![Node::new(site, setup, &topology)],
-            stage: if topology.has(site) { Stage::Runs } else { Stage::New },
-            starts: topology.targets(site).map(|target| (target, BEGINNING)).collect(),
-            topology,
-        };
-        if new.stage == Stage::Runs && !(setup.is_one_way() && site > 0) {
-            new.open(setup);
+impl SiteStage {
+    pub fn has_nodes(self) -> bool {
+        matches!(self, SiteStage::Starts | SiteStage::Runs | SiteStage::Leaves)
+    }
+}
+
+pub struct NodeMachine {
+    pub name: String,
+    pub clock: MachineClock,
+    pub disk: Disk,
+    pub process: Option<NodeProcess>,
+    /// A process is started whenever there is none.
+    pub is_on: bool,
+    /// Since when its process is stopped, in milliseconds.
+    pub frozen_at: Option<u64>,
+}
+
+impl NodeMachine {
+    /// Its process, if that runs.
+    pub fn awake(&self) -> Option<&NodeProcess> {
+        if self.frozen_at.is_none() { self.process.as_ref() } else { None }
+    }
+
+    pub fn end_process(&mut self) {
+        (self.process, self.frozen_at) = (None, None);
+        self.disk.rest();
+    }
+}
+
+pub struct WatchedInstance {
+    pub instance: Instance,
+    writers: Vec<SimWriter>,
+    pub serving: ServingOracle,
+    pub frames: FrameOracle,
+    pub binlog: BinlogOracle,
+    pub stops: StopOracle,
+    /// Horizon and entries of its ledger at the last look.
+    pub ledger: (Micros, usize),
+}
+
+impl ModelSite {
+    pub fn new(
+        site: usize,
+        setup: &Setup,
+        topology: &Topology,
+        tap: &BufferTap,
+        rng: &mut StdRng,
+    ) -> ModelSite {
+        let machines = (1..=setup.nodes).map(|number| NodeMachine {
+            name: format!("{}-{number}", SITES[site]),
+            clock: MachineClock::new(rng.random_range(0..=setup.skew_ms)),
+            disk: Disk::new(site, setup.groups, tap),
+            process: None,
+            is_on: true,
+            frozen_at: None,
+        });
+        let machines = machines.collect();
+        let writers = if setup.is_source(site) { setup.writers } else { 0 };
+        let instances = (0..setup.groups).map(|group| {
+            let clock = MachineClock::new(rng.random_range(0..=setup.skew_ms));
+            let instance = Instance::new(InstancePlace { site, group }, clock, one_of(rng, &[0, 40]));
+            instance.server().lose_connection = setup.lose_connection;
+            WatchedInstance {
+                instance,
+                writers: (0..writers).map(|_| SimWriter::default()).collect(),
+                serving: ServingOracle::default(),
+                frames: FrameOracle::default(),
+                binlog: BinlogOracle::default(),
+                stops: StopOracle::default(),
+                ledger: (Micros::ZERO, 0),
+            }
+        });
+        let joins_later = setup.shape == Shape::Changing && !topology.has(site);
+        let stage = if joins_later { SiteStage::New } else { SiteStage::Starts };
+        ModelSite { stage, topology: topology.clone(), machines, instances: instances.collect() }
+    }
+
+    /// Whether the history of its instances has begun, and their channels.
+    pub fn has_begun(&self, setup: &Setup) -> bool {
+        self.instances.iter().all(|WatchedInstance { instance, .. }| {
+            let (place, server) = (instance.place, instance.server());
+            let has_start = |target| server.starts.contains_key(&place.channel(target));
+            !setup.is_source(place.site)
+                || server.capture.is_some() && self.topology.targets(place.site).all(has_start)
+        })
+    }
+
+    /// The applications whose turn it is run a statement.
+    pub fn write(&mut self, setup: &Setup, values: &mut u64, rng: &mut StdRng) {
+        if self.stage != SiteStage::Runs {
+            return;
         }
-        new
+        let now_ms = now_ms();
+        for WatchedInstance { instance, writers, .. } in &mut self.instances {
+            for writer in writers {
+                if writer.due_ms <= now_ms {
+                    writer.step(instance, setup, values, rng);
+                }
+            }
+        }
     }
 
-    /// Its applications begin.
-    pub fn open(&mut self, setup: &Setup) {
-        self.writers = (0..setup.writers).map(|_| SimWriter::default()).collect();
+    /// Applications go without what they have not committed, and sessions break no more.
+    pub fn end_load(&mut self) {
+        for WatchedInstance { instance, writers, .. } in &mut self.instances {
+            let mut server = instance.server();
+            server.lose_connection = 0.0;
+            writers.drain(..).for_each(|mut writer| writer.end(&mut server.database));
+        }
     }
 
-    /// The server has the first `kept` transactions of the instance left. True: others were captured.
-    pub fn loses(&mut self, kept: usize) -> bool {
-        let captured = self.captured_to > kept as u64;
-        self.lacks |= captured;
-        self.set_back |= self.read_to > kept as u64;
-        captured
+    /// Who serves the instance now.
+    pub fn serving(&self, group: usize) -> Option<(&NodeMachine, &Post)> {
+        let machine = &self.machines[self.instances[group].serving.node()?];
+        Some((machine, machine.awake()?.posts().get(group)?))
     }
 
     /// Its capture stands still until a person comes.
     pub fn is_halted(&self) -> bool {
-        self.nodes.iter().any(|node| node.replicator.halted.is_some())
-    }
-}
-
-pub(super) struct Node {
-    /// Raised by every restart.
-    pub life: u64,
-    /// Stopped (SIGSTOP) until this tick.
-    pub stopped_until: u32,
-    /// It runs the directions into its site. One of a site does; or two, where an old owner is not
-    /// gone.
-    pub owns: bool,
-    pub replicator: Replicator,
-    pub directions: Vec<Direction>,
-}
-
-impl Node {
-    pub fn new(site: usize, setup: &Setup, topology: &Topology) -> Node {
-        Node {
-            life: 0,
-            stopped_until: 0,
-            owns: true,
-            replicator: Replicator::new(instance(site), setup),
-            directions: topology.sources(site).map(|source| Direction::new(source, site)).collect(),
-        }
-    }
-
-    /// Goes over to another configuration: all that runs ends, and what goes on recovers.
-    pub fn go_over(&mut self, site: usize, topology: &Topology, database: &mut Database) {
-        for direction in &mut self.directions {
-            direction.save();
-            direction.crash(database);
-        }
-        let mut before = std::mem::take(&mut self.directions);
-        for source in topology.sources(site) {
-            let known = before.iter().position(|direction| direction.source == source);
-            let direction = known.map(|at| before.swap_remove(at));
-            self.directions.push(direction.unwrap_or_else(|| Direction::new(source, site)));
-        }
-        self.replicator.dump = None;
+        (0..self.instances.len())
+            .filter_map(|group| self.serving(group))
+            .any(|(_, post)| halted(post).is_some())
     }
 }

@@ -1,0 +1,120 @@
+//! An instance: the server that answers at its address, what Weft keeps in it, and what it has lost.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use weft_actors::ports::{CaptureStart, ChannelStart, Clock};
+use weft_core::time::Micros;
+
+use super::database::{Database, Logged, SessionId};
+use super::time::{MachineClock, now_ms};
+use super::topology::InstancePlace;
+
+/// Sessions whose client is gone without a word end after so many milliseconds.
+const ABANDONED_MS: u64 = 15_000;
+/// Between the ids of two servers of one instance: more than any instance's id.
+const SERVER_ID_STEP: u32 = 100;
+
+/// An instance and what it is called. Clones are the same.
+#[derive(Clone)]
+pub struct Instance {
+    /// Full name, `site.instance`.
+    pub name: Arc<str>,
+    pub place: InstancePlace,
+    pub clock: MachineClock,
+    server: Arc<Mutex<ModelServer>>,
+}
+
+/// What is behind the address.
+#[derive(Default)]
+pub struct ModelServer {
+    pub database: Database,
+    /// Who answered before, and still serves the dumps that were open.
+    pub retired: Option<Database>,
+    pub capture: Option<CaptureStart>,
+    /// By channel.
+    pub starts: BTreeMap<String, ChannelStart>,
+    /// Nobody answers.
+    pub is_down: bool,
+    /// Most milliseconds that an answer takes.
+    pub slow_ms: u64,
+    /// Chance that a session breaks at a statement.
+    pub lose_connection: f64,
+    /// Raised to end all dumps.
+    pub dumps_cut: u64,
+    /// Dumps of this server that began by GTID.
+    pub dumps_by_gtid: u32,
+    /// So many transactions are never lost.
+    pub synced: usize,
+    /// So many were sent to some dump.
+    pub sent: usize,
+    /// What crashes and promotions took.
+    pub lost: Vec<Logged>,
+    /// Some of that was sent to a dump: capture may stop.
+    pub is_set_back: bool,
+    /// Rows were committed here that the ledger of this other server had decided.
+    pub decided_by: Option<u32>,
+    /// When they end, in milliseconds.
+    abandoned: Vec<(u64, SessionId)>,
+}
+
+impl ModelServer {
+    /// The client of the session cannot say that it is gone.
+    pub fn abandon(&mut self, session: SessionId) {
+        self.abandoned.push((now_ms() + ABANDONED_MS, session));
+    }
+
+    pub fn end_abandoned(&mut self) {
+        while let Some(at) = self.abandoned.iter().position(|(due, _)| *due <= now_ms()) {
+            let (_, session) = self.abandoned.swap_remove(at);
+            self.database.disconnect(session);
+        }
+    }
+
+    /// Nothing that is committed by now will be lost. The model never loses `capture` and `starts`, and so it must
+    /// keep what was committed before them.
+    pub fn sync(&mut self) {
+        self.synced = self.database.binlog.len();
+    }
+
+    /// The server dies, and keeps so many transactions.
+    pub fn crash(&mut self, kept: usize) {
+        self.is_down = true;
+        if kept == self.database.binlog.len() {
+            return self.database.crash();
+        }
+        self.lose(kept);
+        self.database.crash_losing(kept);
+    }
+
+    /// A replica that has so many transactions takes the address over.
+    pub fn promote(&mut self, kept: usize) {
+        self.lose(kept);
+        let promoted = self.database.promoted(kept, self.database.server_id + SERVER_ID_STEP);
+        self.retired = Some(std::mem::replace(&mut self.database, promoted));
+        self.dumps_by_gtid = 0;
+    }
+
+    fn lose(&mut self, kept: usize) {
+        self.lost.extend_from_slice(&self.database.binlog[kept..]);
+        self.is_set_back |= self.sent > kept;
+    }
+}
+
+impl Instance {
+    /// Its binlog has so many files behind it: a replica's positions are above its own, or below.
+    pub fn new(place: InstancePlace, clock: MachineClock, files: u32) -> Instance {
+        let mut server = ModelServer::default();
+        server.database.server_id = place.id().0;
+        (0..files).for_each(|_| server.database.rotate());
+        Instance { name: place.name().into(), place, clock, server: Arc::new(Mutex::new(server)) }
+    }
+
+    pub fn server(&self) -> MutexGuard<'_, ModelServer> {
+        self.server.lock().expect("no holder of the lock panics")
+    }
+
+    pub fn now(&self) -> Micros {
+        self.clock.now()
+    }
+}

@@ -1,0 +1,34 @@
+//! Lies of the models. Each takes something essential away from the real actors, to prove that an oracle sees it.
+
+/// What a model, or the wiring of the nodes, does wrong on purpose.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Mutation {
+    /// Nodes keep a lease for longer than others wait for them.
+    LongLeases,
+    /// A target neither kills old owners nor stops them by their epoch.
+    NoFence,
+    /// A target tells a recovery that nothing was applied.
+    NoMarks,
+    /// A target does not tell a recovery what was applied above the watermark.
+    NoRuns,
+    /// A target claims all that the node remembers to have applied, whatever it has lost since.
+    TrustMemory,
+    /// A target says that its binlog is empty, so that no batch waits for the ledger.
+    NoLedgerWait,
+    /// A session goes on at a promoted server without a word, so that positions of two servers are compared.
+    NoServerInFence,
+    /// Marks lose the versions of the rows behind them.
+    NoNames,
+    /// Links lose evictions, so that each site keeps its own to itself.
+    NoEvictionForwarding,
+    /// Marks lose the changes that leave no event where they are passed on.
+    NoCarriedRows,
+    /// A promoted server claims all GTIDs that were captured.
+    NoGtidCheck,
+    /// A node's disk forgets the version times that were raised.
+    NoRaisedStamps,
+    /// Directions are not told that their source is a relay: only its own time counts.
+    NoRelayFloor,
+    /// Channels begin and end though their sites go on with each other by way of others.
+    NoRingRule,
+}

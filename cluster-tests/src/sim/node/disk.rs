@@ -1,0 +1,82 @@
+//! What a node's machine keeps when the process is gone.
+
+use std::collections::VecDeque;
+
+use rand::Rng;
+use rand::rngs::StdRng;
+use weft_actors::ports::{CaptureStore, EventBuffer};
+use weft_actors::testing::buffer::{BufferTap, ModelBuffer};
+use weft_actors::testing::group::ModelRaftDisk;
+use weft_actors::testing::store::ModelStore;
+use weft_core::scn::Scn;
+
+use crate::sim::coverage::{Situation, saw_if};
+use crate::sim::time::now_ms;
+use crate::sim::topology::InstancePlace;
+
+/// Clones have the same content.
+#[derive(Clone)]
+pub struct Disk {
+    pub raft: ModelRaftDisk,
+    /// By group.
+    pub instances: Vec<InstanceFiles>,
+}
+
+/// What a machine keeps of an instance.
+#[derive(Clone)]
+pub struct InstanceFiles {
+    pub buffer: ModelBuffer,
+    pub store: ModelStore,
+    /// When, in milliseconds, the buffer ended with what.
+    ends: VecDeque<(u64, Scn)>,
+}
+
+impl Disk {
+    /// An empty one. Its buffers report to the tap under the ids of their instances.
+    pub fn new(site: usize, groups: usize, tap: &BufferTap) -> Disk {
+        let files = |group| InstanceFiles {
+            buffer: ModelBuffer::tapped(InstancePlace { site, group }.id().0 as usize, tap.clone()),
+            store: ModelStore::default(),
+            ends: VecDeque::new(),
+        };
+        Disk { raft: ModelRaftDisk::default(), instances: (0..groups).map(files).collect() }
+    }
+
+    /// Of what was not synced, some is left.
+    pub fn lose_power(&self, rng: &mut StdRng) {
+        for InstanceFiles { buffer, store, .. } in &self.instances {
+            let before = buffer.newest();
+            buffer.lose_power(|unsynced| rng.random_range(0..=unsynced));
+            store.lose_power(|unsynced| rng.random_range(0..=unsynced));
+            saw_if(buffer.newest() < before, Situation::FramesLost);
+        }
+    }
+
+    /// The event buffers drop what they have held for so long.
+    pub fn reclaim(&mut self, held_ms: u64) {
+        for InstanceFiles { buffer, ends, .. } in &mut self.instances {
+            ends.extend(buffer.newest().map(|newest| (now_ms(), newest)));
+            while let Some((_, end)) = ends.pop_front_if(|(at, _)| *at + held_ms <= now_ms()) {
+                // Not if it was begun anew meanwhile.
+                if buffer.oldest().is_some_and(|oldest| oldest < end) && buffer.newest() > Some(end) {
+                    buffer.forget_up_to(end);
+                }
+            }
+        }
+    }
+
+    /// The process does not run: frames age only while checkpoints are written, as a real ring is far longer than
+    /// the time between two.
+    pub fn rest(&mut self) {
+        self.instances.iter_mut().for_each(|files| files.ends.clear());
+    }
+
+    pub fn forget_stamps(&self) {
+        for files in &self.instances {
+            files
+                .store
+                .forget_stamps(Scn::of_transaction(Scn::EPOCH_MAX, 0, 0))
+                .expect("memory does not fail");
+        }
+    }
+}

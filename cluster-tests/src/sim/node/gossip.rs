@@ -1,0 +1,74 @@
+//! Gossip: what nodes tell of themselves and of others. Only its way through the network is a model; who lives is
+//! decided by the real roll.
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use rand::seq::IndexedRandom;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+use weft_actors::node::facts::holdings;
+use weft_actors::node::post::Post;
+use weft_core::gossip::roll::{Members, NodeRun, Place, Roll, Sighting};
+use weft_core::gossip::said::NodeAnnouncement;
+
+use crate::sim::net::{Net, site_of};
+
+/// As the real ones do.
+const ROUND_EVERY: Duration = Duration::from_millis(200);
+const LOOKS_A_ROUND: u32 = 2;
+/// How many others a node speaks to each time.
+const SPOKEN_TO: usize = 3;
+
+/// Where a host's others find it.
+pub fn peer_address(host: &str) -> String {
+    format!("{host}:7400")
+}
+
+/// Speaks for a node for ever. `started` rises from start to start of it.
+pub async fn speak(
+    net: Net,
+    node: String,
+    started: u64,
+    everyone: Vec<String>,
+    posts: Vec<Arc<Post>>,
+    members: watch::Sender<Arc<Members>>,
+) {
+    let others: Vec<String> = everyone.into_iter().filter(|other| *other != node).collect();
+    let own = NodeRun { id: node.clone(), generation: started, address: address(&node) };
+    let place = Place { site: site_of(&node).to_owned(), peer: peer_address(&node), ..Place::default() };
+    let mut roll = Roll::new(own.clone());
+    let mut known: BTreeMap<NodeRun, Sighting> = BTreeMap::new();
+    let began = Instant::now();
+    for look in 0_u64.. {
+        for heard in net.heard(&node) {
+            let newest = known.get(&heard.run).map_or(0, |known| known.beat);
+            if heard.beat > newest && heard.run != own {
+                known.insert(heard.run.clone(), heard);
+            }
+        }
+        let said = NodeAnnouncement { sources: holdings(&posts), load_percent: 0, config: 0 };
+        let (run, place) = (own.clone(), place.clone());
+        known.insert(own.clone(), Sighting { run, beat: look + 1, leaving: false, place, said });
+        let seen = roll.look(began.elapsed(), known.values().cloned().collect());
+        members.send_if_modified(|members| {
+            let is_new = **members != seen;
+            *members = Arc::new(seen);
+            is_new
+        });
+        if look % u64::from(LOOKS_A_ROUND) == 0 {
+            for other in others.choose_multiple(&mut rand::rng(), SPOKEN_TO) {
+                net.gossip(&node, other, known.values().cloned().collect());
+            }
+        }
+        sleep(ROUND_EVERY / LOOKS_A_ROUND).await;
+    }
+}
+
+/// Nobody sends there; runs of one id at two addresses would be two nodes.
+fn address(node: &str) -> SocketAddr {
+    let port = node.bytes().fold(7u16, |port, byte| port.wrapping_mul(31).wrapping_add(u16::from(byte)));
+    SocketAddr::from((Ipv4Addr::LOCALHOST, port))
+}

@@ -1,0 +1,180 @@
+//! A Weft node as its process is: the real group, plan, seat and posts, on ports of the simulation.
+
+pub mod disk;
+mod gossip;
+mod host;
+pub mod log;
+mod posts;
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use weft_actors::link::calls::PeerCalls;
+use weft_actors::link::server::LinkServer;
+use weft_actors::node::captured::Served;
+use weft_actors::node::facts::gather;
+use weft_actors::node::post::{Post, Role};
+use weft_actors::node::seat::{Seat, WhereIs};
+use weft_actors::ports::Clock;
+use weft_actors::site::{Group, GroupArgs, Timing};
+use weft_core::gossip::roll::Members;
+use weft_core::link::handshake::Own;
+use weft_core::site::Member;
+
+use super::instance::Instance;
+use super::mutation::Mutation;
+use super::net::{Net, site_of};
+use super::setup::{Scene, Setup};
+use super::time::{MachineClock, now_ms};
+use super::topology::Topology;
+use disk::Disk;
+use gossip::{peer_address, speak};
+use host::ProcessHost;
+use posts::ProcessPorts;
+
+/// Name of the deployment.
+pub const CLUSTER: &str = "shop";
+/// How long a node that is told to end may take, as the real one.
+const DRAIN_MAX: Duration = Duration::from_secs(7);
+
+/// What a process is started with.
+pub struct NodeSetup {
+    pub name: String,
+    pub setup: Arc<Setup>,
+    pub topology: Topology,
+    /// The nodes of all sites.
+    pub everyone: Vec<String>,
+    /// Of its site, by group.
+    pub instances: Vec<Instance>,
+    pub net: Net,
+    pub disk: Disk,
+    pub clock: MachineClock,
+}
+
+/// A process of a node.
+pub struct NodeProcess {
+    pub host: ProcessHost,
+    running: Arc<OnceLock<Running>>,
+    leave: watch::Sender<bool>,
+    left: Arc<OnceLock<()>>,
+}
+
+/// What runs in it, once it does.
+struct Running {
+    group: Group,
+    posts: Vec<Arc<Post>>,
+}
+
+impl NodeProcess {
+    /// Starts the process; what it does comes as it is let run.
+    pub fn start(node: NodeSetup) -> NodeProcess {
+        let host = ProcessHost::start();
+        let (running, left) = (Arc::new(OnceLock::new()), Arc::new(OnceLock::new()));
+        let leave = watch::Sender::new(false);
+        let life =
+            NodeLife { node, running: running.clone(), left: left.clone(), handle: host.handle().clone() };
+        host.handle().spawn(life.run(leave.subscribe()));
+        NodeProcess { host, running, leave, left }
+    }
+
+    /// Tells it to end, as by SIGTERM.
+    pub fn leave(&self) {
+        self.leave.send_replace(true);
+    }
+
+    pub fn has_left(&self) -> bool {
+        self.left.get().is_some()
+    }
+
+    /// By group; none while it starts.
+    pub fn posts(&self) -> &[Arc<Post>] {
+        self.running.get().map_or(&[], |running| &running.posts)
+    }
+
+    /// The epoch of the assignment, if the node takes this instance of its site for its own to serve now.
+    pub fn serves(&self, instance: usize) -> Option<u64> {
+        let Running { group, posts } = self.running.get()?;
+        let Role::Serve { epoch } = *posts[instance].role.borrow() else { return None };
+        let _clock = self.host.handle().enter();
+        group.has_lease().then_some(epoch)
+    }
+}
+
+struct NodeLife {
+    node: NodeSetup,
+    running: Arc<OnceLock<Running>>,
+    left: Arc<OnceLock<()>>,
+    handle: Handle,
+}
+
+impl NodeLife {
+    /// The same steps as those of `weft node`.
+    async fn run(self, mut leave: watch::Receiver<bool>) {
+        let NodeLife { node, running, left, handle } = self;
+        let (telling, members) = watch::channel(Arc::<Members>::default());
+        let peers = node.net.peers_of(&node.name);
+        let clock: Arc<dyn Clock> = Arc::new(node.clock.clone());
+        let posts = node.posts(&ProcessPorts { peers: &peers, clock: &clock, members: &members });
+        let NodeSetup { name, setup, everyone, net, disk, .. } = node;
+        let own = Own::new(CLUSTER, &name);
+        let site = site_of(&name).to_owned();
+        let args = GroupArgs {
+            site: site.clone(),
+            node: member(&name),
+            members: everyone
+                .iter()
+                .filter(|other| site_of(other) == site)
+                .map(|other| member(other))
+                .collect(),
+            heard_of: None,
+            disk: Arc::new(disk.raft),
+            calls: Arc::new(PeerCalls::new(peers.clone(), own.clone())),
+            timing: timing(&setup),
+        };
+        let group = Group::start(args).await.expect("what the node wrote can be read");
+        let captured = posts.iter().filter_map(|post| post.captured.as_ref());
+        let server = LinkServer {
+            own,
+            sources: Arc::new(Served::of(captured)),
+            clock: clock.clone(),
+            status: Arc::new(String::new),
+            answers: Some(Arc::new(group.clone())),
+        };
+        let accept = move |stream| {
+            let server = server.clone();
+            handle.spawn(async move { server.serve(stream).await });
+        };
+        net.listen(&name, &peer_address(&name), Arc::new(accept));
+        let where_is: WhereIs = Arc::new(|other| Some(peer_address(other)));
+        let seat = Seat::take(group.clone(), &name, where_is, &posts);
+        let instances: Vec<String> = posts.iter().map(|post| post.instance.clone()).collect();
+        group.coordinate(gather(members, &site, move || instances.clone()));
+        // Gossip tells which node of a site to ask, and costs much where there is no choice.
+        let spoken_to = if setup.nodes > 1 { everyone } else { Vec::new() };
+        let speaking =
+            tokio::spawn(speak(net.clone(), name.clone(), now_ms(), spoken_to, posts.clone(), telling));
+        let is_first = running.set(Running { group: group.clone(), posts }).is_ok();
+        assert!(is_first, "a process starts once");
+
+        // The sender lives as long as the process.
+        let _ = leave.wait_for(|leave| *leave).await;
+        seat.leave(DRAIN_MAX).await;
+        speaking.abort();
+        group.stop().await;
+        net.hang_up(&name);
+        let _ = left.set(());
+    }
+}
+
+fn timing(setup: &Setup) -> Timing {
+    match setup.scene == Scene::TwoOwners || setup.has(Mutation::LongLeases) {
+        true => Timing { lease: Duration::from_secs(5), ..Timing::default() },
+        false => Timing::default(),
+    }
+}
+
+fn member(name: &str) -> Member {
+    Member { name: name.to_owned(), peer: peer_address(name), zone: String::new() }
+}

@@ -1,0 +1,214 @@
+//! What a node has for the instances of its site: the real replicators, followers and channels, on ports of the
+//! simulation.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use weft_actors::binlog::args::{Outgoing, ReplicatorArgs};
+use weft_actors::binlog::follow::args::FollowerArgs;
+use weft_actors::binlog::ledger::SharedLedger;
+use weft_actors::board::Board;
+use weft_actors::direction::args::{DirectionArgs, PullFrom};
+use weft_actors::link::addresses::Addresses;
+use weft_actors::link::puller::{self, PullerConfig};
+use weft_actors::node::captured::{Captured, Inbound, Relays, inbound_time};
+use weft_actors::node::direction::RunningDirection;
+use weft_actors::node::facts::service_order;
+use weft_actors::node::post::{Post, Role};
+use weft_actors::ports::{Clock, EventBuffer, Peers};
+use weft_actors::report::metrics::DirectionMetrics;
+use weft_actors::trace::direction::DirectionTrace;
+use weft_actors::trace::source::SourceTrace;
+use weft_core::channel::schedule::ScheduleConfig;
+use weft_core::filter::decide::ConflictRule;
+use weft_core::filter::transform::Transforms;
+use weft_core::gossip::roll::Members;
+use weft_core::ledger::Ledger;
+use weft_core::scn::Scn;
+use weft_core::sink::apply::{ApplyConfig, row_events};
+
+use super::gossip::peer_address;
+use super::{CLUSTER, NodeSetup};
+use crate::sim::instance::Instance;
+use crate::sim::mutation::Mutation;
+use crate::sim::net::site_of;
+use crate::sim::ports::ServerRoute;
+use crate::sim::ports::lossy::LossyPeers;
+use crate::sim::ports::source::ModelSource;
+use crate::sim::ports::target::ModelTarget;
+use crate::sim::topology::{InstancePlace, tables};
+
+const FOLLOW_WINDOW_BYTES: u64 = 64 << 10;
+
+/// What a process brings to its posts.
+pub struct ProcessPorts<'a> {
+    pub peers: &'a Arc<dyn Peers>,
+    pub clock: &'a Arc<dyn Clock>,
+    pub members: &'a watch::Receiver<Arc<Members>>,
+}
+
+impl NodeSetup {
+    /// One for each instance of the site.
+    pub(super) fn posts(&self, own: &ProcessPorts<'_>) -> Vec<Arc<Post>> {
+        self.instances.iter().map(|instance| Arc::new(self.post(own, instance))).collect()
+    }
+
+    fn way(&self, instance: &Instance) -> ServerRoute {
+        let (net, setup) = (self.net.clone(), self.setup.clone());
+        ServerRoute { net, node: self.name.as_str().into(), instance: instance.clone(), setup }
+    }
+
+    fn post(&self, own: &ProcessPorts<'_>, instance: &Instance) -> Post {
+        let site = instance.place.site;
+        let captured = self.setup.is_source(site).then(|| Arc::new(self.captured(own, instance)));
+        let directions = self.topology.sources(site).map(|from| {
+            let direction = self.direction(own, instance, captured.as_deref(), instance.place.at(from));
+            if let Some(captured) = &captured {
+                captured.has_inbound(
+                    (direction.channel.clone(), direction.from.clone()),
+                    direction.board.clone(),
+                );
+            }
+            Arc::new(direction)
+        });
+        Post {
+            instance: instance.name.to_string(),
+            directions: directions.collect(),
+            captured,
+            referee: None,
+            role: watch::Sender::new(Role::Rest),
+            looked: Board::default(),
+        }
+    }
+
+    fn relays(&self, place: InstancePlace) -> Relays {
+        let relay = |target| {
+            let behind = self.topology.behind(place.site, target).into_iter();
+            let behind: Vec<_> = behind.map(|from| (place.channel(from), place.at(from).name())).collect();
+            (!behind.is_empty()).then(|| ((place.channel(target), place.at(target).id()), behind))
+        };
+        self.topology.targets(place.site).filter_map(relay).collect()
+    }
+
+    fn captured(&self, own: &ProcessPorts<'_>, instance: &Instance) -> Captured {
+        let place = instance.place;
+        let held = &self.disk.instances[place.group];
+        let inbound = Inbound::default();
+        let outgoing = |target| Outgoing { channel: place.channel(target), start: None };
+        let capture = ReplicatorArgs {
+            instance: place.name(),
+            id: place.id(),
+            source: Arc::new(ModelSource { way: self.way(instance), buffer: held.buffer.clone() }),
+            newest: watch::Sender::new(held.buffer.newest().unwrap_or(Scn::ZERO)),
+            buffer: Arc::new(held.buffer.clone()),
+            store: Arc::new(held.store.clone()),
+            ledger: Arc::new(SharedLedger::new(Ledger::default())),
+            clock: own.clock.clone(),
+            wanted: vec![tables()],
+            outgoing: self.topology.targets(place.site).map(outgoing).collect(),
+            heartbeat: Some(Duration::from_secs(1)),
+            conflict_window: self.setup.conflict_window,
+            inbound_time: inbound_time(inbound.clone()),
+            checkpoint_interval: Duration::from_secs(1),
+            spill_bytes: self.setup.spill_bytes,
+            reached: Board::default(),
+            starts: Board::default(),
+            board: Board::default(),
+            trace: SourceTrace::default(),
+        };
+        let master = watch::Sender::new(None);
+        let following = FollowerArgs {
+            capture: Arc::new(capture),
+            watermarks: Arc::new(held.store.clone()),
+            peers: own.peers.clone(),
+            master: master.subscribe(),
+            cluster: CLUSTER.to_owned(),
+            node: self.name.clone(),
+            window_bytes: FOLLOW_WINDOW_BYTES,
+        };
+        Captured::new(following, master, inbound, self.relays(place))
+    }
+
+    /// The direction into an instance.
+    fn direction(
+        &self,
+        own: &ProcessPorts<'_>,
+        target: &Instance,
+        captured: Option<&Captured>,
+        source: InstancePlace,
+    ) -> RunningDirection {
+        let (setup, place, from) = (&self.setup, target.place, &source.name());
+        let (channel, store) = (place.channel(source.site), &self.disk.instances[place.group].store);
+        let ledger = captured.map(|captured| captured.args.ledger.clone());
+        let is_relayed = !self.topology.behind(source.site, place.site).is_empty();
+        let puller = PullerConfig {
+            addresses: self.addresses(own, from),
+            cluster: CLUSTER.to_owned(),
+            node: self.name.clone(),
+            source: from.to_owned(),
+            channel: channel.clone(),
+            filter: self.topology.filter(source.site, place),
+            after: None,
+            renews_to: None,
+            window_bytes: setup.credit_bytes,
+            packed: true,
+        };
+        let peers: Arc<dyn Peers> = match setup.has(Mutation::NoEvictionForwarding) {
+            true => Arc::new(LossyPeers(own.peers.clone())),
+            false => own.peers.clone(),
+        };
+        let paused = watch::Sender::new(false);
+        let args = DirectionArgs {
+            metrics: DirectionMetrics::new(&channel, from, &target.name),
+            trace: DirectionTrace::default(),
+            channel,
+            source: from.to_owned(),
+            target_name: place.name(),
+            schedule: ScheduleConfig {
+                consistency: setup.consistency,
+                shards: setup.shards,
+                window_units_max: setup.window_units,
+                window_rows_max: 12.max(2 * setup.batch_rows),
+                window_bytes_max: 1 << 20,
+                enough_rows: 10.max(2 * setup.batch_rows as u64),
+                above_watermark_max: setup.above_watermark,
+                many_tables: 2,
+                tables: tables(),
+            },
+            transforms: Transforms::default(),
+            apply: ApplyConfig {
+                rule: if captured.is_some() { ConflictRule::LastWriteWins } else { ConflictRule::None },
+                names_versions: captured.is_some(),
+                source: source.id(),
+                passes_on: self.topology.passes_on(place.site),
+                row_events,
+            },
+            batch_rows_max: setup.batch_rows,
+            fence_timeout: Duration::from_secs(2),
+            target: Arc::new(ModelTarget::new(self.way(target), source, store.clone(), ledger.clone())),
+            ledger,
+            pulls: Arc::new(move |PullFrom { after, renews_to }| {
+                puller::spawn(peers.clone(), PullerConfig { after, renews_to, ..puller.clone() })
+            }),
+            is_relayed: is_relayed && !setup.has(Mutation::NoRelayFloor),
+            paused: paused.subscribe(),
+            watermarks: Arc::new(store.clone()),
+            clock: own.clock.clone(),
+            board: Board::default(),
+        };
+        RunningDirection::new(args, paused)
+    }
+
+    /// The nodes that may serve a source, the best first.
+    fn addresses(&self, own: &ProcessPorts<'_>, source: &str) -> Addresses {
+        let of_site = |node: &&String| site_of(node) == site_of(source);
+        let nodes: Vec<String> = self.everyone.iter().filter(of_site).cloned().collect();
+        let (members, source) = (own.members.clone(), source.to_owned());
+        Addresses::by(move || {
+            let (mut nodes, members) = (nodes.clone(), members.borrow().clone());
+            nodes.sort_by_key(|node| service_order(&members, &source, node));
+            nodes.iter().map(|node| peer_address(node)).collect()
+        })
+    }
+}

@@ -1,0 +1,102 @@
+//! Whoever captures or copies a transaction gets the same frames, and nobody captures behind a loss.
+
+use std::collections::BTreeMap;
+
+use weft_actors::ports::FrameRef;
+use weft_core::buffer::frame;
+use weft_core::gtid::Gtid;
+use weft_core::key_hash::KeyHash;
+use weft_core::scn::{LogPosition, Scn};
+use weft_core::transaction::{RowKind, Transaction};
+use weft_core::version::Version;
+
+use super::{Broken, Failure};
+use crate::sim::database::Logged;
+use crate::sim::instance::Instance;
+use crate::sim::setup::{Scene, Setup};
+
+/// What was captured of one instance, by any node.
+#[derive(Default)]
+pub struct FrameOracle {
+    /// By server and sequence of the GTID.
+    frames: BTreeMap<(u32, u64), Vec<FrameRef>>,
+    pub newest: Scn,
+    /// The newest that is more than a heartbeat.
+    pub newest_change: Scn,
+    /// The greatest sequence.
+    captured_to: u64,
+    /// The server does not have all that was captured: a person has to see to it.
+    pub lacks: bool,
+}
+
+impl FrameOracle {
+    /// The server has its first `kept` transactions left.
+    pub fn loses(&mut self, kept: usize) {
+        self.lacks |= self.captured_to > kept as u64;
+    }
+
+    pub fn has(&self, logged: &Logged) -> bool {
+        self.frames.contains_key(&(logged.gtid.server_id, logged.gtid.sequence))
+    }
+
+    /// A whole transaction came into an event buffer. If it is new: what the server logged, and the frames.
+    ///
+    /// # Errors
+    /// What does not hold.
+    pub fn appended(
+        &mut self,
+        setup: &Setup,
+        instance: &Instance,
+        bytes: Vec<FrameRef>,
+    ) -> Result<Option<(Logged, Vec<Transaction>)>, Failure> {
+        let (frames, server) = (decode(&bytes), instance.server());
+        let scn = frames[0].header.scn;
+        let Some(Gtid::MariaDb(gtid)) = frames[0].header.gtid else {
+            unreachable!("the model logs no others")
+        };
+        // A server that lost a transaction gives its GTID again, but in another file.
+        let end = LogPosition { log_index: scn.log_index, log_pos: scn.log_pos };
+        let lost = server.lost.iter().find(|lost| (lost.gtid, lost.end) == (gtid, end));
+        if self.lacks && lost.is_none() && scn > self.newest {
+            return Err(Failure::new(
+                Broken::LossNotSeen,
+                format!("capture of {} goes on at {scn}", instance.name),
+            ));
+        }
+        self.lacks |= lost.is_some();
+        self.captured_to = self.captured_to.max(gtid.sequence);
+        self.newest = self.newest.max(scn);
+        if frames[0].rows().is_some() {
+            self.newest_change = self.newest_change.max(scn);
+        }
+        let Some(known) = self.frames.get(&(gtid.server_id, gtid.sequence)) else {
+            self.frames.insert((gtid.server_id, gtid.sequence), bytes);
+            let logged = lost.unwrap_or_else(|| &server.database.binlog[gtid.sequence as usize - 1]);
+            return Ok(Some((logged.clone(), frames)));
+        };
+        if *known == bytes {
+            return Ok(None);
+        }
+        // Another server has other positions, and a ledger that has forgotten a key knows no base.
+        let known = decode(known);
+        let may_differ = known[0].header.scn.epoch != scn.epoch || setup.scene == Scene::Window;
+        if may_differ && stamps(&known) == stamps(&frames) {
+            return Ok(None);
+        }
+        let [now, before] =
+            [frames, known].map(|all| all.into_iter().map(|one| one.header).collect::<Vec<_>>());
+        Err(Failure::new(
+            Broken::StampsDiffer,
+            format!("{scn} of {} is {now:?}, and was {before:?}", instance.name),
+        ))
+    }
+}
+
+fn decode(frames: &[FrameRef]) -> Vec<Transaction> {
+    frames.iter().map(|bytes| frame::decode(bytes).expect("buffers hold sound frames")).collect()
+}
+
+fn stamps(frames: &[Transaction]) -> Vec<(KeyHash, Version, RowKind)> {
+    let rows = frames.iter().filter_map(Transaction::rows).flat_map(|rows| &rows.rows);
+    rows.map(|row| (row.key, row.version, row.kind)).collect()
+}

@@ -1,0 +1,63 @@
+//! What must hold, whatever happens.
+//!
+//! | file | looks at |
+//! |---|---|
+//! | `serving` | who believes to serve an instance |
+//! | `frames` | what comes into any node's event buffer |
+//! | `versions` | the versions in those frames, and the rows that they stand for |
+//! | `binlogs` | what the databases commit |
+//! | `stops` | why a capture or a direction says that it stands still |
+
+pub(super) mod binlogs;
+pub(super) mod frames;
+pub(super) mod serving;
+pub(super) mod stops;
+pub(super) mod versions;
+
+/// Which of the oracles saw something.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Broken {
+    /// A task of a node panicked.
+    Panicked,
+    /// Two nodes serve one instance.
+    ServedTwice,
+    /// A transaction was stamped differently when it was read again.
+    StampsDiffer,
+    /// The version of a key fell along a site's binlog: order per key.
+    VersionFell,
+    /// A foreign row was taken for a change of the site's own: a loop.
+    ForeignTakenForLocal,
+    /// A row came to a target twice, or out of order, or back to where it was written.
+    Repeated,
+    /// A version is of a time that no clock has reached, and the clock that once said so is right again.
+    FromTheFuture,
+    /// A change never came to a target, or the greatest version of a key is not what the sites have.
+    Lost,
+    /// Sites hold different rows.
+    SitesDiffer,
+    /// A transaction was split.
+    Split,
+    /// After quiet a binlog grew by more than heartbeats.
+    NotQuiet,
+    /// The sites do not come to rest.
+    NoEnd,
+    /// Something stopped without a cause.
+    StoppedForNothing,
+    /// A server lacks what was captured of it, and capture went on.
+    LossNotSeen,
+    /// Rows were decided by a ledger that had not read the server's binlog.
+    StaleLedger,
+}
+
+/// What an oracle saw.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Failure {
+    pub broken: Broken,
+    pub what: String,
+}
+
+impl Failure {
+    pub fn new(broken: Broken, what: impl Into<String>) -> Failure {
+        Failure { broken, what: what.into() }
+    }
+}

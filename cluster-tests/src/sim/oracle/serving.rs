@@ -1,0 +1,50 @@
+//! Who may serve what: one node at a time.
+//!
+//! A node that is to give an instance away while it lives may learn of that later than the one that is to have it.
+//! Until then both believe that they serve it: for no longer than a lease lasts, as a lease is only renewed once all
+//! that was agreed before is known. Marks tell which of the two may write.
+
+use weft_actors::site::Timing;
+
+use crate::sim::coverage::{Situation, saw_if};
+use crate::sim::time::now_ms;
+
+/// The epoch of an assignment, and the node of the site that believes to have it.
+type ServingClaim = (u64, usize);
+
+/// Who serves one instance, as the nodes themselves believe.
+#[derive(Debug, Default)]
+pub struct ServingOracle {
+    newest: Option<ServingClaim>,
+    /// Who served last, be it before a time in which nobody did.
+    last: Option<usize>,
+    /// When no more than one believed so, in milliseconds.
+    alone_ms: u64,
+}
+
+impl ServingOracle {
+    /// Takes note of who claims the instance now. True: that has changed.
+    pub fn look(&mut self, claims: &[ServingClaim]) -> bool {
+        if claims.len() < 2 {
+            self.alone_ms = now_ms();
+        }
+        let newest = claims.iter().max().copied();
+        if let Some((_, node)) = newest {
+            saw_if(self.last.replace(node).is_some_and(|last| last != node), Situation::TakenOver);
+        }
+        std::mem::replace(&mut self.newest, newest) != newest
+    }
+
+    /// Whether two have one epoch, or have both served for longer than a lease.
+    pub fn is_broken(&self, claims: &[ServingClaim]) -> bool {
+        let shares_epoch =
+            |(epoch, node): &ServingClaim| claims.iter().any(|other| other.0 == *epoch && other.1 != *node);
+        let is_long = || u128::from(now_ms() - self.alone_ms) > Timing::default().lease.as_millis();
+        claims.len() > 1 && (claims.iter().any(shares_epoch) || is_long())
+    }
+
+    /// Who has the newest assignment.
+    pub fn node(&self) -> Option<usize> {
+        self.newest.map(|(_, node)| node)
+    }
+}

@@ -1,0 +1,75 @@
+//! Nothing asks for a person without a cause. Judged by the status that an operator would see.
+
+use std::collections::BTreeMap;
+
+use weft_actors::node::post::Post;
+use weft_actors::report::status::DirectionStatus;
+use weft_core::scn::Scn;
+use weft_core::stop::BEGIN_ANEW;
+
+use super::{Broken, Failure};
+use crate::sim::coverage::{Situation, saw, saw_if};
+use crate::sim::instance::Instance;
+
+const BEFORE_BUFFER: &str = "older than the event buffer";
+
+/// Why capture stands still until a person comes; None: it does not.
+pub fn halted(post: &Post) -> Option<String> {
+    let health = post.captured.as_ref()?.args.board.get();
+    health.standstill.filter(|why| health.lacks_history || why.contains(BEGIN_ANEW))
+}
+
+/// Whether the direction wants history that neither the event buffer nor the source has any more.
+pub fn lacks_history(status: &DirectionStatus) -> bool {
+    status.reason.as_ref().is_some_and(|why| why.contains(BEFORE_BUFFER) && why.contains(BEGIN_ANEW))
+}
+
+/// Whether the direction waits for what only the source's server can give: a refill, or where the channel begins.
+pub fn waits_for_server(status: &DirectionStatus) -> bool {
+    status
+        .reason
+        .as_ref()
+        .is_some_and(|why| why.contains(BEFORE_BUFFER) || why.contains("the start of channel"))
+}
+
+/// Looks at whoever serves one instance.
+#[derive(Default)]
+pub struct StopOracle {
+    /// By source: the change that the direction stood at, and why it stood.
+    seen: BTreeMap<String, (Option<Scn>, Option<String>)>,
+    was_halted: bool,
+}
+
+impl StopOracle {
+    /// Gives what is new.
+    ///
+    /// # Errors
+    /// Capture is halted though nothing was lost, or a change is refused.
+    pub fn look(&mut self, instance: &Instance, post: &Post) -> Result<Vec<String>, Failure> {
+        let mut news = Vec::new();
+        if let Some(why) = halted(post).filter(|_| !self.was_halted) {
+            let what = format!("{} is not captured: {why}", instance.name);
+            if !instance.server().is_set_back {
+                return Err(Failure::new(Broken::StoppedForNothing, what));
+            }
+            self.was_halted = true;
+            saw(Situation::CaptureStopped);
+            news.push(what);
+        }
+        for direction in &post.directions {
+            let status = direction.board.get();
+            let now = (status.stopped_at, status.reason.clone());
+            let before = self.seen.insert(direction.from.clone(), now).unwrap_or_default();
+            let Some(why) = status.reason.as_ref().filter(|_| status.reason != before.1) else { continue };
+            let what = format!("{}>{}: {why}", direction.from, direction.to);
+            // Every change of the model fits: only one that goes in parts may have to come again.
+            if status.stopped_at.is_some() && status.stopped_at != before.0 && !why.contains("pulled again") {
+                return Err(Failure::new(Broken::StoppedForNothing, what));
+            }
+            saw_if(why.contains("cut off by the link"), Situation::LargeCut);
+            saw_if(lacks_history(&status), Situation::RefillRefused);
+            news.push(what);
+        }
+        Ok(news)
+    }
+}

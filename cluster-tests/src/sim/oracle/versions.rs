@@ -1,0 +1,249 @@
+//! The versions of a key only rise, each is given once, at its origin, and every site ends with the greatest.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use weft_core::key_hash::KeyHash;
+use weft_core::scn::Scn;
+use weft_core::transaction::{RowKind, RowStamp, Transaction};
+use weft_core::version::Version;
+
+use super::{Broken, Failure};
+use crate::sim::coverage::{Situation, saw, saw_if};
+use crate::sim::database::{Database, Logged};
+use crate::sim::row::{self, Row, RowPlace, TABLES, TableId};
+use crate::sim::setup::Setup;
+use crate::sim::time::{BEGINNING, is_ahead};
+use crate::sim::topology::InstancePlace;
+
+/// A batch is decided and committed within so many heartbeats of its target.
+const BATCH_HEARTBEATS: u32 = 10;
+
+/// Looks at all that is captured of one group of instances.
+#[derive(Debug, Default)]
+pub struct VersionOracle {
+    /// What each key stands for.
+    places: BTreeMap<KeyHash, RowPlace>,
+    /// The newest version of each key in each site's binlog, and where it was.
+    newest: BTreeMap<(usize, RowPlace), (Version, Scn)>,
+    /// The same with keys that rows moved from, and those that got a version without an event.
+    known: BTreeMap<(usize, RowPlace), Version>,
+    /// Versions that local changes were given.
+    minted: BTreeSet<(RowPlace, Version)>,
+    /// Those that were given by a clock that was ahead, and by changes of what it had written.
+    ahead: BTreeSet<(RowPlace, Version)>,
+    /// Sites whose clock was ahead, with how many heartbeats were right since.
+    ahead_sites: BTreeMap<usize, u32>,
+    /// Where the greatest version of each key puts it.
+    expected: BTreeMap<RowPlace, (Version, Option<Row>)>,
+}
+
+impl VersionOracle {
+    pub fn new(setup: &Setup) -> VersionOracle {
+        let ids = setup.ids * setup.eras * setup.shape.sites() as u16;
+        let places =
+            (0..TABLES).flat_map(|table| (1..=ids).map(move |id| (row::key(table, id), (table, id))));
+        VersionOracle { places: places.collect(), ..VersionOracle::default() }
+    }
+
+    /// For the journal: `kind table.id time@origin` of each row.
+    pub fn brief(&self, frames: &[Transaction]) -> String {
+        let row = |row: &RowStamp| {
+            let ((table, id), version) = (self.places[&row.key], row.version);
+            format!("{:?} {table}.{id} {}@{}", row.kind, version.time.since(BEGINNING), version.origin.0)
+        };
+        let rows = frames.iter().filter_map(Transaction::rows).flat_map(|rows| &rows.rows);
+        rows.map(row).collect::<Vec<_>>().join(", ")
+    }
+
+    /// A transaction of an instance's binlog was captured for the first time.
+    ///
+    /// # Errors
+    /// What does not hold.
+    pub fn captured(
+        &mut self,
+        at: InstancePlace,
+        logged: &Logged,
+        frames: &[Transaction],
+    ) -> Result<(), Failure> {
+        if logged.is_heartbeat() {
+            if is_ahead(logged.time) {
+                self.ahead_sites.insert(at.site, 0);
+            } else if let Some(right) = self.ahead_sites.get_mut(&at.site) {
+                *right += 1;
+            }
+        }
+        saw_if(frames.len() > 1, Situation::LargeTransaction);
+        let changes = logged.changes();
+        for frame in frames {
+            let Some(rows) = frame.rows() else { continue };
+            self.check_clock(at.site, logged, frame, frames)?;
+            for silent in rows.silent.iter().filter(|silent| silent.version.removed) {
+                self.expect(self.places[&silent.key], silent.version, None);
+            }
+            let stamped = rows.rows.iter().flat_map(|row| row.keys().map(|key| (key, row.version)));
+            for (key, version) in stamped.chain(rows.silent.iter().map(|silent| (silent.key, silent.version)))
+            {
+                let known = self.known.entry((at.site, self.places[&key])).or_insert(version);
+                *known = version.max(*known);
+            }
+            for row in &rows.rows {
+                let place = self.places[&row.key];
+                let has_event = changes.iter().any(|(changed, _)| *changed == place);
+                saw_if(
+                    row.base.is_none() && self.newest.contains_key(&(at.site, place)),
+                    Situation::ForgottenKeyChanged,
+                );
+                saw_if(row.kind != RowKind::Evict && !has_event, Situation::Carried);
+                self.row(at, logged, frame, row, has_event)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A clock that was ahead counts for what it wrote, and once it is right, up to the next heartbeat.
+    fn check_clock(
+        &mut self,
+        site: usize,
+        logged: &Logged,
+        frame: &Transaction,
+        whole: &[Transaction],
+    ) -> Result<(), Failure> {
+        let Some(rows) = frame.rows() else { return Ok(()) };
+        // All local rows of a transaction have one time.
+        let all = whole.iter().filter_map(Transaction::rows).flat_map(|rows| &rows.rows);
+        let bases = all.flat_map(|row| [row.base, row.moved.as_ref().and_then(|moved| moved.base)]);
+        let follows = bases.flatten().any(|base| is_ahead(base.time));
+        let right = self.ahead_sites.get(&site);
+        let was_ahead = is_ahead(logged.time) || right == Some(&0);
+        // A batch that evicts may have been decided before.
+        let evicts_since = right.is_some_and(|right| *right <= BATCH_HEARTBEATS);
+        for row in rows.rows.iter().filter(|row| is_ahead(row.version.time)) {
+            let of = |removed| (self.places[&row.key], Version { removed, ..row.version });
+            let is_known = self.ahead.contains(&of(false)) || self.ahead.contains(&of(true));
+            let is_explained = was_ahead || follows || is_known || (row.version.removed && evicts_since);
+            if !is_explained {
+                let what =
+                    format!("site {site}: {:?} at {} is {:?}", of(false).0, frame.header.scn, row.version);
+                return Err(Failure::new(Broken::FromTheFuture, what));
+            }
+            self.ahead.insert(of(row.version.removed));
+            self.ahead.extend(row.old_key().map(|old| (self.places[&old], row.version)));
+        }
+        Ok(())
+    }
+
+    fn row(
+        &mut self,
+        at: InstancePlace,
+        logged: &Logged,
+        frame: &Transaction,
+        row: &RowStamp,
+        has_event: bool,
+    ) -> Result<(), Failure> {
+        let site = at.site;
+        let (place, scn) = (self.places[&row.key], frame.header.scn.transaction());
+        let newest = self.newest.entry((site, place)).or_insert((row.version, scn));
+        let equal_is_fine = newest.1 == scn;
+        // Two evictions of a row that is not there lock each other not out: they leave the row where
+        // it is, and the greater version counts.
+        if has_event && (row.version < newest.0 || (row.version == newest.0 && !equal_is_fine)) {
+            let (before, at) = newest;
+            let what = format!(
+                "site {site}: {place:?} fell from {before:?} (at {at}) to {:?} at {scn}",
+                row.version
+            );
+            return Err(Failure::new(Broken::VersionFell, what));
+        }
+        if row.version >= newest.0 {
+            *newest = (row.version, scn);
+        }
+        if row.version.removed {
+            saw(Situation::Evicted);
+            self.expect(place, row.version, None);
+            return Ok(());
+        }
+        if logged.foreign {
+            let known = self.minted.contains(&(place, row.version));
+            let what =
+                || format!("site {site} took the foreign row {place:?} at {scn} for a change of its own");
+            return match known {
+                true => Ok(()),
+                false => Err(Failure::new(Broken::ForeignTakenForLocal, what())),
+            };
+        }
+        if row.version.origin != at.id() {
+            let what = format!("site {site}: the local change of {place:?} at {scn} is {:?}", row.version);
+            return Err(Failure::new(Broken::ForeignTakenForLocal, what));
+        }
+        saw_if(row.version.time != logged.time, Situation::StampRaised);
+        let after = (row.after.len > 0).then(|| Row::read(frame.bytes(row.after)).1);
+        self.minted.insert((place, row.version));
+        self.expect(place, row.version, after);
+        if let Some(old) = row.old_key().map(|old| self.places[&old]) {
+            self.minted.insert((old, row.version));
+            self.expect(old, row.version, None);
+        }
+        Ok(())
+    }
+
+    /// Of one transaction's changes of a key the last one counts.
+    fn expect(&mut self, place: RowPlace, version: Version, row: Option<Row>) {
+        let entry = self.expected.entry(place).or_insert((version, row));
+        if version >= entry.0 {
+            *entry = (version, row);
+        }
+    }
+
+    /// Everything is quiet: the site knows the greatest version of every key. One that has the right row under an
+    /// older version would decide the next conflict wrongly.
+    ///
+    /// # Errors
+    /// It does not.
+    pub fn knows_all(&self, site: usize) -> Result<(), Failure> {
+        for (place, (greatest, _)) in &self.expected {
+            let known = self.known.get(&(site, *place));
+            if known != Some(greatest) {
+                return Err(Failure::new(
+                    Broken::Lost,
+                    format!("site {site} knows {place:?} as {known:?}, not {greatest:?}"),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Everything is quiet: all sites hold the same rows, and each key is where its greatest version
+    /// put it.
+    ///
+    /// # Errors
+    /// What does not hold.
+    pub fn settled(&self, databases: &[(usize, &Database)]) -> Result<(), Failure> {
+        let Some((first_site, first)) = databases.first().map(|(site, database)| (*site, database.rows()))
+        else {
+            return Ok(());
+        };
+        for (site, database) in databases {
+            let rows = database.rows();
+            if rows != first {
+                let what = differences(&format!("site {first_site}"), &first, &format!("site {site}"), &rows);
+                return Err(Failure::new(Broken::SitesDiffer, what));
+            }
+        }
+        let rows = self.expected.iter();
+        let expected: Vec<_> =
+            rows.filter_map(|((table, _), (_, row))| row.map(|row| (*table, row))).collect();
+        if first != expected {
+            let what = differences("every site", &first, "the greatest versions", &expected);
+            return Err(Failure::new(Broken::Lost, what));
+        }
+        Ok(())
+    }
+}
+
+fn differences(a: &str, left: &[(TableId, Row)], b: &str, right: &[(TableId, Row)]) -> String {
+    type Rows = [(TableId, Row)];
+    let only = |these: &Rows, those: &Rows| {
+        these.iter().filter(|row| !those.contains(row)).copied().collect::<Vec<_>>()
+    };
+    format!("{a} alone has {:?}, {b} alone has {:?}", only(left, right), only(right, left))
+}

@@ -1,0 +1,178 @@
+//! The model database's binlog as the bytes of events, as MariaDB sends them to a replica without checksums.
+
+use weft_core::binlog::event::{CHECKSUM_BYTES, EventHeader, EventType, FLAG_ARTIFICIAL, HEADER_BYTES};
+use weft_core::binlog::resume::log_name;
+use weft_core::mark::{Epoch, Mark};
+use weft_core::scn::LogPosition;
+use weft_core::time::Micros;
+
+use crate::sim::database::{BinlogEvent, LOG_BASE, Logged, MarkId};
+use crate::sim::row::{self, Row, TableId, UNIQUE_BIT};
+use crate::sim::topology::InstancePlace;
+
+const SHORT: u8 = 2;
+const LONGLONG: u8 = 8;
+const VARCHAR: u8 = 15;
+const BLOB: u8 = 252;
+/// Event types that the format description event tells of.
+const TYPES: usize = 171;
+const ENDS_STATEMENT: u8 = 1;
+
+/// Head of an event: who wrote it, when in seconds, and the position after it.
+#[derive(Debug, Clone, Copy)]
+struct Head {
+    server_id: u32,
+    second: u32,
+    log_pos: u32,
+}
+
+impl Head {
+    fn event(self, kind: EventType, flags: u16, body: &[u8]) -> Vec<u8> {
+        let header = EventHeader {
+            timestamp: self.second,
+            kind,
+            server_id: self.server_id,
+            event_size: (HEADER_BYTES + body.len()) as u32,
+            log_pos: self.log_pos,
+            flags,
+        };
+        [&header.to_bytes()[..], body].concat()
+    }
+}
+
+/// What a dump that begins or goes on at the position of a file sends first.
+pub fn file(server_id: u32, at: LogPosition) -> Vec<Vec<u8>> {
+    let head = Head { server_id, second: 0, log_pos: 0 };
+    let mut rotate = at.log_pos.to_le_bytes().to_vec();
+    rotate.extend(log_name(LOG_BASE, at.log_index).bytes());
+    // Each file has a time of its own.
+    let written = Head { second: 1_600_000_000 + at.log_index, ..head };
+    vec![
+        head.event(EventType::Rotate, FLAG_ARTIFICIAL, &rotate),
+        written.event(EventType::FormatDescription, FLAG_ARTIFICIAL, &format()),
+    ]
+}
+
+fn format() -> Vec<u8> {
+    let mut body = vec![4, 0];
+    let mut version = b"10.11.6-MariaDB-log".to_vec();
+    version.resize(50, 0);
+    body.extend(version);
+    body.extend([0; 4]);
+    body.push(HEADER_BYTES as u8);
+    let mut lengths = vec![0_u8; TYPES];
+    let post_headers =
+        [(2, 13), (4, 8), (15, 57 + TYPES as u8), (19, 8), (23, 8), (24, 8), (25, 8), (162, 19)];
+    for (code, length) in post_headers {
+        lengths[code - 1] = length;
+    }
+    body.extend(lengths);
+    body.push(0);
+    body.extend([0; CHECKSUM_BYTES]);
+    body
+}
+
+/// The events of a transaction.
+pub fn transaction(place: InstancePlace, logged: &Logged) -> Vec<Vec<u8>> {
+    let end = logged.end.log_pos as u32;
+    // Only the end of a transaction is a place to go on at.
+    let within = Head {
+        server_id: logged.gtid.server_id,
+        second: (logged.time.0 / 1_000_000) as u32,
+        log_pos: end - 1,
+    };
+    let mut gtid = logged.gtid.sequence.to_le_bytes().to_vec();
+    gtid.extend(logged.gtid.domain.to_le_bytes());
+    gtid.extend([4, 0, 0, 0, 0, 0, 0]);
+    let mut events = vec![within.event(EventType::Gtid, 0, &gtid)];
+    for event in &logged.events {
+        events.extend(match event {
+            BinlogEvent::Row { table, before, after } => row(within, *table, *before, *after),
+            BinlogEvent::Mark { epoch, mark, of } => self::mark(within, place, *of, *epoch, mark),
+            BinlogEvent::Heartbeat(written) => heartbeat(within, &place.name(), *written),
+        });
+    }
+    events.push(Head { log_pos: end, ..within }.event(
+        EventType::Xid,
+        0,
+        &logged.gtid.sequence.to_le_bytes(),
+    ));
+    events
+}
+
+fn row(head: Head, table: TableId, before: Option<Row>, after: Option<Row>) -> [Vec<u8>; 2] {
+    let name = row::name(table);
+    let map = table_map(
+        head,
+        (table as u8, &name.schema, &name.table),
+        &[SHORT, SHORT, SHORT, LONGLONG],
+        &[],
+        UNIQUE_BIT,
+    );
+    let kind = match (before, after) {
+        (None, _) => EventType::WriteRowsV1,
+        (Some(_), Some(_)) => EventType::UpdateRowsV1,
+        (Some(_), None) => EventType::DeleteRowsV1,
+    };
+    let images: Vec<u8> = [before, after].into_iter().flatten().flat_map(|row| row.image(table)).collect();
+    [map, rows(head, kind, table as u8, 4, &images)]
+}
+
+fn mark(head: Head, place: InstancePlace, of: MarkId, epoch: Epoch, mark: &Mark) -> [Vec<u8>; 2] {
+    let mut image = vec![0];
+    let source = InstancePlace::of(of.source.into());
+    for text in [place.channel(source.site), source.name()] {
+        image.extend((text.len() as u16).to_le_bytes());
+        image.extend(text.bytes());
+    }
+    image.extend(of.shard.to_le_bytes());
+    image.extend(epoch.0.to_le_bytes());
+    let body = mark.encode();
+    image.extend((body.len() as u32).to_le_bytes());
+    image.extend(body);
+    let types = [VARCHAR, VARCHAR, SHORT, LONGLONG, BLOB];
+    let map = table_map(head, (100, "weft", "mark"), &types, &[0, 1, 8, 2, 4], 0);
+    [map, rows(head, EventType::WriteRowsV1, 100, 5, &image)]
+}
+
+fn heartbeat(head: Head, instance: &str, written: Micros) -> [Vec<u8>; 2] {
+    let mut image = vec![0];
+    image.extend((instance.len() as u16).to_le_bytes());
+    image.extend(instance.bytes());
+    image.extend(written.0.to_le_bytes());
+    image.extend([1, 0, b'n']);
+    let map = table_map(head, (101, "weft", "heartbeat"), &[VARCHAR, LONGLONG, VARCHAR], &[8, 2, 0, 1], 0);
+    [map, rows(head, EventType::WriteRowsV1, 101, 3, &image)]
+}
+
+fn table_map(
+    head: Head,
+    (id, schema, table): (u8, &str, &str),
+    types: &[u8],
+    meta: &[u8],
+    nullable: u8,
+) -> Vec<u8> {
+    let mut body = vec![id, 0, 0, 0, 0, 0, 1, 0];
+    for name in [schema, table] {
+        body.push(name.len() as u8);
+        body.extend(name.bytes());
+        body.push(0);
+    }
+    body.push(types.len() as u8);
+    body.extend(types);
+    body.push(meta.len() as u8);
+    body.extend(meta);
+    body.push(nullable);
+    head.event(EventType::TableMap, 0, &body)
+}
+
+fn rows(head: Head, kind: EventType, table: u8, columns: u8, images: &[u8]) -> Vec<u8> {
+    let mut body = vec![table, 0, 0, 0, 0, 0, ENDS_STATEMENT, 0, columns];
+    let all = 0xff >> (8 - columns);
+    body.push(all);
+    if kind == EventType::UpdateRowsV1 {
+        body.push(all);
+    }
+    body.extend(images);
+    head.event(kind, 0, &body)
+}

@@ -1,0 +1,65 @@
+//! An instance as the actors see it: what `weft-mysql` is for a real server.
+
+mod dump;
+mod events;
+pub mod lossy;
+mod session;
+pub mod source;
+mod statement;
+pub mod target;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::database::SessionId;
+use super::instance::{Instance, ModelServer};
+use super::net::Net;
+use super::setup::Setup;
+
+/// The way from a node to a server.
+#[derive(Clone)]
+pub struct ServerRoute {
+    pub net: Net,
+    pub node: Arc<str>,
+    pub instance: Instance,
+    pub setup: Arc<Setup>,
+}
+
+impl ServerRoute {
+    /// Asks the server. None: no answer came, and nobody knows whether it did what was asked.
+    async fn ask<T>(&self, what: impl FnOnce(&mut ModelServer) -> T) -> Option<T> {
+        self.be_slow().await;
+        if !self.net.travel(&self.node, &self.instance.name).await {
+            return None;
+        }
+        let answer = {
+            let mut server = self.instance.server();
+            if server.is_down { None } else { Some(what(&mut server)) }
+        };
+        // A server that is down refuses at once.
+        let answer = answer?;
+        self.net.travel(&self.instance.name, &self.node).await.then_some(answer)
+    }
+
+    async fn be_slow(&self) {
+        let slow_ms = self.instance.server().slow_ms;
+        if slow_ms > 0 {
+            tokio::time::sleep(Duration::from_millis(rand::random_range(0..=slow_ms))).await;
+        }
+    }
+
+    async fn pause(&self, ticks_max: u64) {
+        let ticks = rand::random_range(1..=ticks_max);
+        tokio::time::sleep(Duration::from_millis(ticks * self.setup.tick_ms)).await;
+    }
+
+    /// Ends a session, if the server can be told.
+    fn hang_up(&self, session: SessionId) {
+        let mut server = self.instance.server();
+        if self.net.is_cut(&self.node, &self.instance.name) {
+            server.abandon(session);
+        } else {
+            server.database.disconnect(session);
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! A shard's connection to a model database.
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use weft_actors::binlog::ledger::SharedLedger;
+use weft_actors::ports::Session;
+use weft_core::mark::{Epoch, Mark};
+use weft_core::scn::LogPosition;
+use weft_core::sink::step::{Outcome, Step};
+
+use super::{ServerRoute, statement};
+use crate::sim::coverage::{Situation, saw};
+use crate::sim::database::{Denied, MarkId, SessionId};
+use crate::sim::instance::ModelServer;
+use crate::sim::mutation::Mutation;
+
+/// Most ticks between two attempts at a lock.
+pub const LOCK_POLL_TICKS: u64 = 8;
+/// Attempts at a lock before the server gives up. The model finds deadlocks in no other way.
+pub const LOCK_TRIES: u32 = 16;
+
+/// Dropping it ends it at the server, if that can be told.
+pub struct ModelSession {
+    pub way: ServerRoute,
+    pub id: SessionId,
+    /// Where it was opened.
+    pub server_id: u32,
+    pub of: MarkId,
+    pub epoch: Epoch,
+    /// What its rows are decided by, for the oracle.
+    pub ledger: Option<Arc<SharedLedger>>,
+    /// Rows of the present `Write` that are written.
+    pub written: usize,
+}
+
+impl ModelSession {
+    fn carry_out(&mut self, server: &mut ModelServer, step: &Step) -> Result<Outcome, Denied> {
+        let has_moved = matches!(step, Step::Begin(_)) && self.server_id != server.database.server_id;
+        if has_moved && self.way.setup.has(Mutation::NoServerInFence) {
+            (self.id, self.server_id) = (server.database.connect(), server.database.server_id);
+        }
+        if !server.database.is_connected(self.id) {
+            return Err(Denied::Gone);
+        }
+        // A connection breaks most easily where the server works longest.
+        let commits = matches!(step, Step::Commit);
+        if rand::random_bool(server.lose_connection * if commits { 4.0 } else { 1.0 }) {
+            if commits && rand::random_bool(0.7) {
+                self.commit(server)?;
+                saw(Situation::CommitUnheard);
+            }
+            saw(Situation::ConnectionLost);
+            server.database.disconnect(self.id);
+            return Err(Denied::Gone);
+        }
+        match step {
+            Step::WriteMark(mark) => self.write_mark(server, Mark::clone(mark)),
+            Step::Commit => self.commit(server),
+            Step::ReadPosition if self.way.setup.has(Mutation::NoLedgerWait) => {
+                Ok(Outcome::Position(LogPosition::default()))
+            }
+            step => statement::run(
+                &mut server.database,
+                self.id,
+                step,
+                self.way.instance.now(),
+                &mut self.written,
+            ),
+        }
+    }
+
+    fn write_mark(&self, server: &mut ModelServer, mut mark: Mark) -> Result<Outcome, Denied> {
+        match self.way.setup.mutation {
+            Some(Mutation::NoNames) => mark.named.clear(),
+            Some(Mutation::NoCarriedRows) => mark.carried.clear(),
+            _ => {}
+        }
+        let fences = !self.way.setup.has(Mutation::NoFence);
+        let is_ours = server.database.write_mark(self.id, self.of, self.epoch, &mark, fences)?;
+        Ok(if is_ours { Outcome::Ok } else { Outcome::Fenced })
+    }
+
+    fn commit(&self, server: &mut ModelServer) -> Result<Outcome, Denied> {
+        server.database.commit(self.id, self.way.instance.now())?;
+        let read = self.ledger.as_ref().map(|ledger| ledger.server_id());
+        // 0: the node follows another one by now, and has dropped its ledger.
+        let other = read.filter(|read| ![0, server.database.server_id].contains(read));
+        server.decided_by = server.decided_by.or(other);
+        Ok(Outcome::Ok)
+    }
+}
+
+impl Session for ModelSession {
+    fn run(&mut self, step: Step) -> BoxFuture<'_, Outcome> {
+        async move {
+            self.written = 0;
+            let way = self.way.clone();
+            for _ in 0..LOCK_TRIES {
+                match way.ask(|server| self.carry_out(server, &step)).await {
+                    Some(Ok(outcome)) => return outcome,
+                    Some(Err(Denied::Waits(_))) => way.pause(LOCK_POLL_TICKS).await,
+                    Some(Err(Denied::Duplicate)) => return Outcome::DuplicateKey,
+                    Some(Err(Denied::Missing)) => return Outcome::MissingRow,
+                    Some(Err(Denied::Gone)) | None => return Outcome::ConnectionLost,
+                }
+            }
+            match way.ask(|server| server.database.roll_back(self.id)).await {
+                Some(()) => Outcome::Deadlock,
+                None => Outcome::ConnectionLost,
+            }
+        }
+        .boxed()
+    }
+
+    fn look(&mut self) -> BoxFuture<'_, Outcome> {
+        async {
+            match self.way.ask(|server| server.database.is_connected(self.id)).await {
+                Some(true) => Outcome::Ok,
+                Some(false) | None => {
+                    saw(Situation::IdleSessionLost);
+                    Outcome::ConnectionLost
+                }
+            }
+        }
+        .boxed()
+    }
+}
+
+impl Drop for ModelSession {
+    fn drop(&mut self) {
+        self.way.hang_up(self.id);
+    }
+}

@@ -1,0 +1,225 @@
+//! A model database as a source: its binlog, and where Weft's history of it begins.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use weft_actors::ports::{
+    CaptureStart, ChannelStart, ColumnFacts, EpochStart, EventBuffer, EventStream, OldestFile, Source,
+    SourceError, SourceIdentity, StreamFrom, TableFacts,
+};
+use weft_actors::testing::buffer::ModelBuffer;
+use weft_core::binlog::begin::{BinlogPlace, StartAt};
+use weft_core::binlog::primary::LastCaptured;
+use weft_core::binlog::resume::{Resume, log_name, split_log_name};
+use weft_core::catalog::UniqueKey;
+use weft_core::scn::{LogPosition, Scn};
+use weft_core::tables::TableName;
+use weft_core::time::Micros;
+
+use super::ServerRoute;
+use super::dump::ModelDump;
+use crate::sim::coverage::{Situation, saw, saw_if};
+use crate::sim::instance::ModelServer;
+use crate::sim::mutation::Mutation;
+use crate::sim::row::{self, WITH_UNIQUE};
+
+/// How often it is asked who the primary is, as a real source does.
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+
+/// The source behind a way.
+pub struct ModelSource {
+    pub way: ServerRoute,
+    /// Of the node: a dump from before it is a refill.
+    pub buffer: ModelBuffer,
+}
+
+fn unreachable() -> SourceError {
+    SourceError::Unreachable("the server does not answer".into())
+}
+
+impl ModelSource {
+    async fn ask<T>(&self, what: impl FnOnce(&mut ModelServer) -> T) -> Result<T, SourceError> {
+        self.way.ask(what).await.ok_or_else(unreachable)
+    }
+
+    fn open(&self, server: &mut ModelServer, from: StreamFrom) -> Result<ModelDump, SourceError> {
+        let (from, begins) = match from {
+            StreamFrom::Position { file, position } => {
+                let (_, log_index) = split_log_name(&file).expect("files are numbered");
+                let epoch = server.capture.as_ref().map_or(0, |start| start.epoch);
+                let after = Scn::of_transaction(epoch, log_index, position);
+                saw_if(Some(after) < self.buffer.oldest(), Situation::Refilled);
+                (Resume::At { file, position }, Some(LogPosition { log_index, log_pos: position }))
+            }
+            StreamFrom::Gtid(gtids) => {
+                server.dumps_by_gtid += 1;
+                // Too short a moment for a fault that is drawn by the clock.
+                if server.dumps_by_gtid == 1 && rand::random_bool(0.3) {
+                    return Err(unreachable());
+                }
+                saw_if(server.dumps_by_gtid > 1, Situation::SwitchedForNothing);
+                (Resume::After { gtids, epoch: 1, log_base: String::new() }, None)
+            }
+        };
+        let next = match server.database.dump(&from) {
+            Err(_) if self.way.setup.has(Mutation::NoGtidCheck) => server.database.binlog.len(),
+            found => found.map_err(SourceError::Purged)?,
+        };
+        Ok(ModelDump::open(self.way.clone(), server, next, begins))
+    }
+}
+
+impl Source for ModelSource {
+    fn identify(&self, last: Option<LastCaptured>) -> BoxFuture<'_, Result<SourceIdentity, SourceError>> {
+        async move {
+            let mut answering = self.ask(|server| server.database.identify()).await?;
+            if let Some(last) = last.filter(|_| self.way.setup.has(Mutation::NoGtidCheck)) {
+                (answering.server.gtids, answering.server.written) = (last.gtids, Vec::new());
+            }
+            Ok(SourceIdentity {
+                server: answering.server,
+                version: "10.11.6-MariaDB-log".into(),
+                file: answering.file,
+                position: answering.position,
+                now: self.way.instance.now(),
+            })
+        }
+        .boxed()
+    }
+
+    fn moved(&self, last: Arc<dyn Fn() -> LastCaptured + Send + Sync>) -> BoxFuture<'_, ()> {
+        async move {
+            loop {
+                tokio::time::sleep(LOOK_EVERY).await;
+                if self.ask(|server| server.database.server_id != last().server_id).await == Ok(true) {
+                    return;
+                }
+            }
+        }
+        .boxed()
+    }
+
+    fn stream(
+        &self,
+        from: StreamFrom,
+        server_id: u32,
+    ) -> BoxFuture<'_, Result<Box<dyn EventStream>, SourceError>> {
+        async move {
+            let opened = self.ask(|server| match server.database.server_id == server_id {
+                true => self.open(server, from),
+                false => Err(SourceError::Unreachable("another server answers".into())),
+            });
+            Ok(Box::new(opened.await??) as Box<dyn EventStream>)
+        }
+        .boxed()
+    }
+
+    fn describe<'a>(
+        &'a self,
+        table: &'a TableName,
+    ) -> BoxFuture<'a, Result<Option<TableFacts>, SourceError>> {
+        async {
+            let column = |(name, column_type): (&str, &str)| ColumnFacts {
+                name: name.into(),
+                column_type: column_type.into(),
+                collation: 0,
+                nullable: name == "u",
+                default: None,
+                generated: false,
+            };
+            let columns =
+                [("t", "smallint(6)"), ("id", "smallint(6)"), ("u", "smallint(6)"), ("value", "bigint(20)")];
+            let columns = columns.into_iter().map(column).collect();
+            let unique = UniqueKey { name: "u".into(), columns: vec![2] };
+            let unique_keys = if *table == row::name(WITH_UNIQUE) { vec![unique] } else { vec![] };
+            let facts = TableFacts { columns, primary_key: vec![1], unique_keys, foreign_keys: vec![] };
+            self.ask(|_| Some(facts)).await
+        }
+        .boxed()
+    }
+
+    fn history(&self) -> BoxFuture<'_, Result<Option<CaptureStart>, SourceError>> {
+        self.ask(|server| server.capture.clone()).boxed()
+    }
+
+    fn begin(&self, _: Option<BinlogPlace>) -> BoxFuture<'_, Result<CaptureStart, SourceError>> {
+        self.ask(|server| {
+            if let Some(begun) = &server.capture {
+                return begun.clone();
+            }
+            let now = server.database.identify();
+            let start = CaptureStart {
+                epoch: 1,
+                server_id: now.server.server_id,
+                file: now.file,
+                position: now.position,
+                gtid: now.server.gtids,
+                versions_to: Micros::ZERO,
+                new: false,
+            };
+            server.capture = Some(start.clone());
+            server.sync();
+            CaptureStart { new: true, ..start }
+        })
+        .boxed()
+    }
+
+    fn locate<'a>(&'a self, _: &'a StartAt) -> BoxFuture<'a, Result<BinlogPlace, SourceError>> {
+        unreachable!("all channels begin now")
+    }
+
+    fn begin_epoch(&self, start: EpochStart) -> BoxFuture<'_, Result<(), SourceError>> {
+        let EpochStart { epoch, server_id, log_base, gtid, versions_to } = start;
+        let file = log_name(&log_base, 0);
+        let start = CaptureStart { epoch, server_id, file, position: 0, gtid, versions_to, new: false };
+        let store = move |server: &mut ModelServer| {
+            let stored = server.capture.as_mut().expect("history has begun");
+            if stored.epoch < epoch && server.database.server_id == server_id {
+                *stored = start.clone();
+                saw(Situation::EpochRaised);
+            }
+            if (stored.epoch, stored.server_id, &stored.gtid) != (epoch, server_id, &start.gtid) {
+                return Err(SourceError::Unreachable(
+                    "another epoch has begun, or another server answers".into(),
+                ));
+            }
+            server.sync();
+            Ok(())
+        };
+        async move { self.ask(store).await? }.boxed()
+    }
+
+    fn channel_start<'a>(
+        &'a self,
+        channel: &'a str,
+    ) -> BoxFuture<'a, Result<Option<ChannelStart>, SourceError>> {
+        self.ask(|server| server.starts.get(channel).cloned()).boxed()
+    }
+
+    fn begin_channel<'a>(
+        &'a self,
+        channel: &'a str,
+        start: ChannelStart,
+    ) -> BoxFuture<'a, Result<ChannelStart, SourceError>> {
+        self.ask(|server| {
+            server.sync();
+            server.starts.entry(channel.to_owned()).or_insert(start).clone()
+        })
+        .boxed()
+    }
+
+    /// The model drops none; nobody needs to know.
+    fn oldest_file(&self) -> BoxFuture<'_, Result<Option<OldestFile>, SourceError>> {
+        std::future::ready(Ok(None)).boxed()
+    }
+
+    fn heartbeat(&self, now: Micros) -> BoxFuture<'_, Result<u32, SourceError>> {
+        self.ask(move |server| {
+            server.database.heartbeat(now, self.way.instance.now());
+            server.database.server_id
+        })
+        .boxed()
+    }
+}

@@ -1,0 +1,101 @@
+//! Steps of the apply engine as statements at the model database.
+
+use weft_core::binlog::rows::RowsKind;
+use weft_core::binlog::write::row_event;
+use weft_core::flavour::Flavour;
+use weft_core::sink::step::{Found, LockBy, LockRow, Outcome, RowSeen, RowWrite, Step, WriteOp};
+use weft_core::time::Micros;
+use weft_core::transaction::Span;
+
+use crate::sim::database::{Database, Denied, SessionId};
+use crate::sim::row::{self, Row};
+
+/// Carries out a step that is neither a mark nor a commit. `written` counts the rows of a `Write` that are
+/// written: one that had to wait is run again with it.
+///
+/// # Errors
+/// Why the server does not do it, or not yet.
+///
+/// # Panics
+/// The step is none for a server.
+pub fn run(
+    database: &mut Database,
+    session: SessionId,
+    step: &Step,
+    now: Micros,
+    written: &mut usize,
+) -> Result<Outcome, Denied> {
+    match step {
+        Step::Begin(isolation) => database.begin(session, *isolation, now)?,
+        Step::Lock(rows) => return Ok(Outcome::Locked(lock(database, session, rows)?)),
+        Step::ReadPosition => return Ok(Outcome::Position(database.position())),
+        Step::ReadRows(rows) => return Ok(Outcome::RowsRead(vec![RowSeen::There; rows.len()])),
+        Step::Savepoint => database.savepoint(session)?,
+        Step::RollBackToSavepoint => database.roll_back_to_savepoint(session)?,
+        Step::Write(writes) => {
+            while let Some(write) = writes.get(*written) {
+                put(database, session, write)?;
+                *written += 1;
+            }
+        }
+        Step::RecordConflicts(_) => {}
+        Step::RollBack => database.roll_back(session),
+        Step::AwaitLedger(_)
+        | Step::WriteMark(_)
+        | Step::Commit
+        | Step::NeedPart
+        | Step::Done(_)
+        | Step::Retry(_)
+        | Step::Stop(_) => unreachable!("no statement: {step:?}"),
+    }
+    Ok(Outcome::Ok)
+}
+
+fn lock(database: &mut Database, session: SessionId, rows: &[LockRow]) -> Result<Vec<Found>, Denied> {
+    let lock_one = |want: &LockRow| {
+        let (table, row) = Row::read(want.delivery.transaction.bytes(want.image));
+        Ok(match want.by {
+            LockBy::PrimaryKey => match database.lock_by_id(session, table, row.id)? {
+                Some(_) => Found::Yes,
+                None => Found::No,
+            },
+            LockBy::UniqueKey(_) => match database.lock_by_unique(session, table, row.unique)? {
+                Some(holder) => {
+                    let map = want.delivery.table_map(want.table).expect("capture has read it");
+                    let events = row_event(RowsKind::Delete, &map, &holder.image(table), Flavour::MariaDb);
+                    Found::Holder {
+                        key: row::key(table, holder.id),
+                        delete_events: events.expect("a sound table map"),
+                    }
+                }
+                None => Found::No,
+            },
+        })
+    };
+    rows.iter().map(lock_one).collect()
+}
+
+fn put(database: &mut Database, session: SessionId, write: &RowWrite) -> Result<(), Denied> {
+    let read = |span: Span| Row::read(write.delivery.transaction.bytes(span));
+    match write.op {
+        WriteOp::Insert { after } => {
+            let (table, row) = read(after);
+            database.insert(session, table, row)
+        }
+        WriteOp::Update { before, after } => {
+            let (table, row) = read(after);
+            database.update(session, table, read(before).1.id, row)
+        }
+        WriteOp::Delete { before } => {
+            let (table, row) = read(before);
+            database.delete(session, table, row.id)
+        }
+        WriteOp::DeleteHolder { image, .. } => {
+            let (table, row) = read(image);
+            match database.lock_by_unique(session, table, row.unique)? {
+                Some(holder) if holder.id != row.id => database.delete(session, table, holder.id),
+                _ => Err(Denied::Missing),
+            }
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! What a fault does, and which ones do not come together.
+
+use std::time::Duration;
+
+use weft_actors::ports::EventBuffer;
+
+use super::World;
+use super::faults::{FaultEvent, NodeEvent, ServerEvent};
+use super::site::{ModelSite, WatchedInstance};
+use crate::sim::coverage::{Situation, saw, saw_if};
+use crate::sim::instance::ModelServer;
+use crate::sim::node::disk::Disk;
+use crate::sim::node::log;
+use crate::sim::oracle::Failure;
+use crate::sim::setup::Setup;
+use crate::sim::time::{is_ahead, now_ms};
+use crate::sim::topology::InstancePlace;
+
+impl World {
+    pub(super) fn strike(&mut self, event: &FaultEvent) -> Result<(), Failure> {
+        // It may take the evidence with it.
+        self.watch_frames()?;
+        self.watch_instances()?;
+        self.journal.note(format!("{event:?}"));
+        match event {
+            FaultEvent::Node(site, node, event) => self.strike_node(*site, *node, *event),
+            FaultEvent::Server(place, event) => self.strike_server(*place, *event),
+            FaultEvent::Cut(links) => links.iter().for_each(|(from, to)| self.net.cut(from, to)),
+            FaultEvent::Mend(links) => links.iter().for_each(|(from, to)| self.net.mend(from, to)),
+            FaultEvent::Delays(delays_ms) => self.net.set_delays_ms(*delays_ms),
+            FaultEvent::Clocks { site, nodes, servers } => {
+                let site = &self.sites[*site];
+                site.machines.iter().for_each(|machine| machine.clock.jump(*nodes));
+                site.instances.iter().for_each(|one| one.instance.clock.jump(*servers));
+                saw_if(*servers, Situation::ClockAhead);
+            }
+        }
+        Ok(())
+    }
+
+    fn strike_node(&mut self, site: usize, node: usize, event: NodeEvent) {
+        let ModelSite { machines, instances, .. } = &mut self.sites[site];
+        let machine = &mut machines[node];
+        machine.is_on |= event == NodeEvent::Start;
+        let Some(process) = &mut machine.process else { return };
+        match (event, machine.frozen_at) {
+            (NodeEvent::Kill | NodeEvent::PowerOff | NodeEvent::Replace, _) => {
+                if event != NodeEvent::Kill {
+                    self.net.darken(&machine.name, true);
+                }
+                self.net.hang_up(&machine.name);
+                machine.end_process();
+                machine.is_on = false;
+                saw(Situation::NodeCrash);
+                let keeps_frames =
+                    instances.iter().any(|one| must_keep_frames(&self.setup, &one.instance.server()));
+                match event {
+                    NodeEvent::PowerOff if !keeps_frames => machine.disk.lose_power(&mut self.rng),
+                    NodeEvent::Replace => machine.disk = Disk::new(site, self.setup.groups, &self.tap),
+                    _ => {}
+                }
+            }
+            (NodeEvent::Leave, None) => {
+                process.leave();
+                machine.is_on = false;
+            }
+            (NodeEvent::Freeze, None) => {
+                machine.frozen_at = Some(now_ms());
+                machine.disk.rest();
+            }
+            (NodeEvent::Thaw, Some(since)) => {
+                machine.frozen_at = None;
+                log::speaks(&machine.name);
+                process.host.was_stopped(Duration::from_millis(now_ms() - since));
+            }
+            (NodeEvent::ResetLinks, _) => saw_if(self.net.reset(&machine.name), Situation::LinkCut),
+            // Something else happened to it meanwhile.
+            _ => {}
+        }
+    }
+
+    fn strike_server(&mut self, place: InstancePlace, event: ServerEvent) {
+        let ModelSite { machines, instances, .. } = &mut self.sites[place.site];
+        let WatchedInstance { instance, frames, binlog, .. } = &mut instances[place.group];
+        let mut server = instance.server();
+        let lost_max = match event {
+            ServerEvent::Start => return server.is_down = false,
+            ServerEvent::Slow(slow_ms) => return server.slow_ms = slow_ms,
+            ServerEvent::CutDumps => return server.dumps_cut += 1,
+            // A server that lost commits gives their GTIDs to others, and to its replicas: who does not ask in
+            // between cannot see it.
+            _ if server.is_set_back => return,
+            ServerEvent::Crash(lost_max) | ServerEvent::Promote(lost_max) => lost_max,
+        };
+        // Not what the node has lost too: see `must_keep_frames`.
+        let held = machines[0].disk.instances[place.group].buffer.newest();
+        let needed = if held < Some(frames.newest) { server.sent } else { 0 };
+        let length = server.database.binlog.len();
+        let kept = length.saturating_sub(lost_max).max(server.synced).max(needed);
+        frames.loses(kept);
+        binlog.loses(kept);
+        let [whole, lacking, lacking_captured] = if let ServerEvent::Promote(_) = event {
+            server.promote(kept);
+            [Situation::Promoted, Situation::PromotedLacking, Situation::PromotedLackingCaptured]
+        } else {
+            server.crash(kept);
+            [Situation::DatabaseCrash, Situation::LastCommitsLost, Situation::CapturedCommitsLost]
+        };
+        saw(match (length - kept, frames.lacks) {
+            (0, _) => whole,
+            (_, false) => lacking,
+            (_, true) => lacking_captured,
+        });
+        self.journal.note(format!("{} has {kept} of {length} transactions left", instance.name));
+    }
+}
+
+/// Whether the product is known not to survive a loss of frames that other sites may have.
+fn must_keep_frames(setup: &Setup, server: &ModelServer) -> bool {
+    // What neither node nor server has any more cannot be missed by anyone.
+    server.is_set_back
+        // What is read again from a promoted server arrives again, and one way no version tells so.
+        || (setup.fails_over && (setup.is_one_way() || !setup.once_a_row))
+        // A commit time that was cut is not cut again by a reading that begins while the clock is ahead: see
+        // `Ledger::clock_reached`.
+        || server.database.binlog.iter().any(|logged| is_ahead(logged.time))
+}

@@ -1,0 +1,82 @@
+//! Shows the oracles what happened.
+
+use weft_core::ledger::LedgerView;
+
+use super::World;
+use super::site::ModelSite;
+use crate::sim::coverage::{Situation, saw_if};
+use crate::sim::oracle::{Broken, Failure};
+use crate::sim::setup::Scene;
+use crate::sim::time::BEGINNING;
+use crate::sim::topology::InstancePlace;
+
+impl World {
+    pub(super) fn watch_frames(&mut self) -> Result<(), Failure> {
+        while let Ok((id, frames)) = self.appended.try_recv() {
+            let place = InstancePlace::of(id);
+            let one = &mut self.sites[place.site].instances[place.group];
+            let Some((logged, frames)) = one.frames.appended(&self.setup, &one.instance, frames)? else {
+                continue;
+            };
+            let versions = &mut self.versions[place.group];
+            if !logged.is_heartbeat() {
+                let scn = frames[0].header.scn;
+                self.journal.note(format!(
+                    "{} captured {scn} {}",
+                    one.instance.name,
+                    versions.brief(&frames)
+                ));
+            }
+            versions.captured(place, &logged, &frames)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn watch_serving(&mut self) -> Result<(), Failure> {
+        let mut claims = Vec::new();
+        for ModelSite { machines, instances, .. } in &mut self.sites {
+            for one in instances {
+                claims.clear();
+                for (node, machine) in machines.iter().enumerate() {
+                    if let Some(process) = machine.awake()
+                        && let Some(epoch) = process.serves(one.instance.place.group)
+                    {
+                        claims.push((epoch, node));
+                    }
+                }
+                let name = &one.instance.name;
+                if one.serving.look(&claims) {
+                    let node = one.serving.node().map_or("nobody", |node| &machines[node].name);
+                    self.journal.note(format!("{name} is served by {node}"));
+                }
+                if one.serving.is_broken(&claims) && self.setup.scene != Scene::TwoOwners {
+                    return Err(Failure::new(
+                        Broken::ServedTwice,
+                        format!("{name}, by epoch and node: {claims:?}"),
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn watch_instances(&mut self) -> Result<(), Failure> {
+        for ModelSite { machines, instances, .. } in &mut self.sites {
+            for (group, one) in instances.iter_mut().enumerate() {
+                one.binlog.look(&one.instance)?.iter().for_each(|news| self.journal.note(news));
+                let process = one.serving.node().and_then(|node| machines[node].awake());
+                let Some(post) = process.and_then(|process| process.posts().get(group)) else { continue };
+                one.stops.look(&one.instance, post)?.iter().for_each(|news| self.journal.note(news));
+                if let Some(captured) = post.captured.as_ref().filter(|_| self.setup.scene == Scene::Window) {
+                    let ledger = captured.args.ledger.read();
+                    let (horizon, entries) =
+                        std::mem::replace(&mut one.ledger, (ledger.horizon(), ledger.len()));
+                    // Only one that is above something that was written counts.
+                    saw_if(ledger.horizon() > horizon.max(BEGINNING), Situation::HorizonRaised);
+                    saw_if(ledger.horizon() > BEGINNING && ledger.len() < entries, Situation::EntriesExpired);
+                }
+            }
+        }
+        Ok(())
+    }
+}
