@@ -9,7 +9,7 @@ use weft_core::binlog::events::Events;
 use weft_core::binlog::log_file::LogFiles;
 use weft_core::binlog::primary::{Candidate, LastCaptured};
 use weft_core::buffer::history::HistoryDigest;
-use weft_core::catalog::{CatalogEntry, CatalogId, ForeignKey, TableVersion, UniqueKey};
+use weft_core::catalog::{CatalogEntry, CatalogId, ForeignKey, UniqueKey};
 use weft_core::channel::recovery::StoredWatermark;
 use weft_core::channel::statement::Taken;
 use weft_core::gtid::GtidPosition;
@@ -231,8 +231,6 @@ pub trait EventBuffer: Send + Sync {
     /// All catalog entries, in the order of their ids.
     fn catalog(&self) -> Vec<Arc<CatalogEntry>>;
     fn catalog_entry(&self, id: CatalogId) -> Option<Arc<CatalogEntry>>;
-    /// The newest version of the table.
-    fn newest_table(&self, name: &TableName) -> Option<(CatalogId, Arc<TableVersion>)>;
     /// SCN of the newest whole transaction; None while empty.
     fn newest(&self) -> Option<Scn>;
     /// Readers that start at or after this SCN are served from here; None while empty.

@@ -6,9 +6,8 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use weft_core::buffer::frame;
 use weft_core::buffer::history::HistoryDigest;
-use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem, TableVersion};
+use weft_core::catalog::{CatalogEntry, CatalogId};
 use weft_core::scn::Scn;
-use weft_core::tables::TableName;
 use weft_core::transaction::Transaction;
 
 use crate::ports::{BufferError, EventBuffer, FrameReader, FrameRef};
@@ -169,18 +168,6 @@ impl EventBuffer for ModelBuffer {
 
     fn catalog_entry(&self, id: CatalogId) -> Option<Arc<CatalogEntry>> {
         self.held().catalog.get(id.0 as usize).cloned()
-    }
-
-    fn newest_table(&self, name: &TableName) -> Option<(CatalogId, Arc<TableVersion>)> {
-        self.held().catalog.iter().rev().find_map(|entry| match &entry.what {
-            CatalogItem::Table(version) if version.name == *name => {
-                Some((entry.id, Arc::new(version.clone())))
-            }
-            CatalogItem::Table(_)
-            | CatalogItem::Format(_)
-            | CatalogItem::Ddl { .. }
-            | CatalogItem::Server { .. } => None,
-        })
     }
 
     fn newest(&self) -> Option<Scn> {

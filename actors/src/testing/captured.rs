@@ -124,7 +124,8 @@ fn table(args: &ReplicatorArgs, logged: &Logged) -> TableUse {
     if !buffer.catalog().iter().any(|entry| matches!(entry.what, CatalogItem::Format(_))) {
         add(format_entry());
     }
-    let known = buffer.newest_table(&name).map(|(id, _)| id);
+    let is_table = |item: &CatalogItem| matches!(item, CatalogItem::Table(table) if table.name == name);
+    let known = buffer.catalog().iter().rfind(|entry| is_table(&entry.what)).map(|entry| entry.id);
     let next = buffer.catalog().len() as u32;
     let version = known.unwrap_or_else(|| add(table_entry(next, &name.schema, &name.table)));
     TableUse { name, version, table_map: Span::NONE }

@@ -1,14 +1,12 @@
 //! The schema history on disk and in memory.
 
-use std::collections::HashMap;
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufReader, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard};
 
 use weft_actors::ports::BufferError;
-use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem, TableVersion};
-use weft_core::tables::TableName;
+use weft_core::catalog::{CatalogEntry, CatalogId};
 
 use super::layout::{CATALOG_KIND, read_archive};
 use crate::data::records::{self, HEAD_BYTES, RecordReader};
@@ -28,20 +26,8 @@ struct CatalogFile {
     dirty: bool,
 }
 
-#[derive(Default)]
-struct Entries {
-    all: Vec<Arc<CatalogEntry>>,
-    newest: HashMap<TableName, (CatalogId, Arc<TableVersion>)>,
-}
-
-impl Entries {
-    fn add(&mut self, entry: CatalogEntry) {
-        if let CatalogItem::Table(table) = &entry.what {
-            self.newest.insert(table.name.clone(), (entry.id, Arc::new(table.clone())));
-        }
-        self.all.push(Arc::new(entry));
-    }
-}
+/// In the order of their ids.
+type Entries = Vec<Arc<CatalogEntry>>;
 
 impl Catalog {
     /// Reads the file at `path` and cuts a torn end off, or creates it.
@@ -80,7 +66,7 @@ impl Catalog {
             BufferError::Damaged { path: path(), cause: format!("{error}; {BEGIN_ANEW}") }
         })?;
         log.append(&archive).map_err(|error| BufferError::Write { path: path(), cause: error.line() })?;
-        self.entries.write().expect("nothing panics while it holds the entries").add(entry);
+        self.entries.write().expect("nothing panics while it holds the entries").push(Arc::new(entry));
         Ok(())
     }
 
@@ -103,19 +89,15 @@ impl Catalog {
 
     /// How many entries there are: ids below it are taken.
     pub fn len(&self) -> u32 {
-        self.entries().all.len() as u32
+        self.entries().len() as u32
     }
 
     pub fn all(&self) -> Vec<Arc<CatalogEntry>> {
-        self.entries().all.clone()
+        self.entries().clone()
     }
 
     pub fn entry(&self, id: CatalogId) -> Option<Arc<CatalogEntry>> {
-        self.entries().all.get(id.0 as usize).cloned()
-    }
-
-    pub fn newest_table(&self, name: &TableName) -> Option<(CatalogId, Arc<TableVersion>)> {
-        self.entries().newest.get(name).cloned()
+        self.entries().get(id.0 as usize).cloned()
     }
 
     /// Puts everything on disk; how many entries are there then at least.
@@ -157,7 +139,7 @@ fn read_entries(file: &File, entries: &mut Entries) -> io::Result<u64> {
             Some(Err(_)) | None => return Ok(whole),
         };
         match read_archive::<CatalogEntry>(&payload) {
-            Some(entry) if entry.id.0 as usize == entries.all.len() => entries.add(entry),
+            Some(entry) if entry.id.0 as usize == entries.len() => entries.push(Arc::new(entry)),
             _ => return Ok(whole),
         }
     }

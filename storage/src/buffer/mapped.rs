@@ -9,9 +9,8 @@ use std::sync::{Arc, Mutex};
 use weft_actors::ports::{BufferError, EventBuffer, FrameReader};
 use weft_core::buffer::frame;
 use weft_core::buffer::history::HistoryDigest;
-use weft_core::catalog::{CatalogEntry, CatalogId, TableVersion};
+use weft_core::catalog::{CatalogEntry, CatalogId};
 use weft_core::scn::Scn;
-use weft_core::tables::TableName;
 use weft_core::transaction::Transaction;
 
 use super::appender::Appender;
@@ -171,10 +170,6 @@ impl EventBuffer for MmapBuffer {
 
     fn catalog_entry(&self, id: CatalogId) -> Option<Arc<CatalogEntry>> {
         self.catalog.entry(id)
-    }
-
-    fn newest_table(&self, name: &TableName) -> Option<(CatalogId, Arc<TableVersion>)> {
-        self.catalog.newest_table(name)
     }
 
     fn newest(&self) -> Option<Scn> {
