@@ -1,9 +1,12 @@
 //! A case: tables, and what is written into them at either side.
 
+pub mod schema;
+pub mod statement;
+
 use std::collections::BTreeSet;
 
-use super::schema::{Ddl, Table, TableChange};
-use super::statement::CaseStatement;
+use schema::{Ddl, Table, TableChange};
+use statement::CaseStatement;
 
 /// Something that a smaller case may leave out. Numbered through a case, so that what is left out of
 /// it is a set of numbers and nothing is ever renumbered.

@@ -10,6 +10,4 @@ pub mod case;
 pub mod generate;
 pub mod report;
 pub mod run;
-pub mod schema;
 pub mod shrink;
-pub mod statement;

@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use modules::{Modules, SiblingImports};
 
-const CRATES: [&str; 6] = ["core/src", "actors/src", "mysql/src", "storage/src", "demo/src", "src"];
+const CRATES: [&str; 7] =
+    ["core/src", "actors/src", "mysql/src", "storage/src", "demo/src", "src", "cluster-tests/src"];
 
 /// The imports that are part of a circle, a line each.
 fn circles(modules: &Modules) -> Vec<String> {

@@ -4,9 +4,9 @@ use mysql_async::Row;
 use mysql_async::prelude::Queryable;
 
 use super::{Bench, Run};
+use crate::differential::case::schema::CaseColumn;
 use crate::differential::case::{CaseWays, Path, Side};
 use crate::differential::report::Difference;
-use crate::differential::schema::CaseColumn;
 use crate::nodes::run_program;
 use crate::servers::row_text;
 

@@ -4,8 +4,8 @@ use rand::Rng;
 
 use super::tables::integer;
 use super::{Dice, writes};
+use crate::differential::case::schema::{CaseColumn, Ddl, Table, TableChange};
 use crate::differential::case::{Case, CasePhase, Channel, LeftOut, Path, Side};
-use crate::differential::schema::{CaseColumn, Ddl, Table, TableChange};
 use crate::servers::Flavour;
 
 const PHASES: usize = 3;

@@ -85,7 +85,7 @@ pub fn case(seed: u64, flavours: [Flavour; 2]) -> Case {
 mod tests {
     use super::*;
     use crate::differential::case::LeftOut;
-    use crate::differential::schema::Table;
+    use crate::differential::case::schema::Table;
 
     const MARIADB: [Flavour; 2] = [Flavour::MariaDb; 2];
 

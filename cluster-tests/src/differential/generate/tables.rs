@@ -3,8 +3,8 @@
 use rand::Rng;
 
 use super::Dice;
+use crate::differential::case::schema::{CaseColumn, CaseKey, Ddl, Table, TableChange};
 use crate::differential::case::{CaseWays, LeftOut};
-use crate::differential::schema::{CaseColumn, CaseKey, Ddl, Table, TableChange};
 use crate::servers::Flavour;
 use crate::types;
 

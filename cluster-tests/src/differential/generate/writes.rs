@@ -4,9 +4,9 @@ use rand::Rng;
 
 use super::Dice;
 use super::tables::{CODE, IDS, LARGE};
+use crate::differential::case::schema::Table;
+use crate::differential::case::statement::{Action, CaseStatement, Given};
 use crate::differential::case::{CasePart, Transaction, TransactionEnd};
-use crate::differential::schema::Table;
-use crate::differential::statement::{Action, CaseStatement, Given};
 
 const STATEMENTS_MAX: usize = 5;
 const BULK_ROWS: usize = 60;

@@ -2,14 +2,7 @@
 
 use weft_core::mark::{Epoch, Mark};
 
-use super::{BinlogEvent, Database, Denied, IndexId, Mode, SessionId, Undo};
-
-/// A mark row: the id of the instance that the channel reads from, and the shard.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct MarkId {
-    pub source: u16,
-    pub shard: u16,
-}
+use super::{BinlogEvent, Database, Denied, IndexId, MarkId, Mode, SessionId, Undo};
 
 /// A mark row as it is stored, and as open transactions have changed it.
 #[derive(Debug, Clone, PartialEq)]

@@ -17,13 +17,20 @@ use super::row::{Row, TABLES, TableId};
 
 pub use binlog::{BinlogEvent, Logged};
 pub use locks::{Entry, IndexId, Mode, What};
-pub use marks::{MarkId, StoredMark};
+pub use marks::StoredMark;
 pub use server::LOG_BASE;
 
 use locks::Lock;
 use weft_core::scn::LogPosition;
 use weft_core::sink::step::Isolation;
 use weft_core::time::Micros;
+
+/// A mark row: the id of the instance that the channel reads from, and the shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct MarkId {
+    pub source: u16,
+    pub shard: u16,
+}
 
 /// A connection, numbered for ever.
 pub type SessionId = u32;

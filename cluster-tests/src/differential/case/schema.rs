@@ -1,6 +1,6 @@
 //! Tables of a case, and how they are altered.
 
-use super::case::{CasePart, LeftOut, Path, Side};
+use super::{CasePart, LeftOut, Path, Side};
 
 /// A table. Its columns `id` and `n`, integers, are the first two and always there: the conditions of
 /// statements are about them.

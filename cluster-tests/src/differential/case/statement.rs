@@ -1,6 +1,6 @@
 //! Statements that write rows.
 
-use super::case::{Case, CasePart, LeftOut};
+use super::{Case, CasePart, LeftOut};
 
 /// A statement of a case.
 #[derive(Debug, Clone)]
