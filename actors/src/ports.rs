@@ -19,6 +19,7 @@ use weft_core::scn::LogPosition;
 use weft_core::scn::Scn;
 use weft_core::sink::step::{Outcome, Step};
 use weft_core::site::Member;
+use weft_core::stamp::ClockQuestion;
 use weft_core::tables::{NameCase, TableName};
 use weft_core::time::Micros;
 use weft_core::transaction::Transaction;
@@ -84,6 +85,8 @@ pub trait Source: Send + Sync {
     fn unlogged_tables(&self) -> BoxFuture<'_, Result<Vec<TableName>, SourceError>> {
         Box::pin(std::future::ready(Ok(Vec::new())))
     }
+    /// What the server's clock said when any node asked this first.
+    fn clock(&self, question: ClockQuestion) -> BoxFuture<'_, Result<Micros, SourceError>>;
     /// Writes the instance's heartbeat row; gives the server id, which can be set while a server runs.
     fn heartbeat(&self, now: Micros) -> BoxFuture<'_, Result<u32, SourceError>>;
 }
@@ -97,8 +100,6 @@ pub struct SourceIdentity {
     /// Name of the binlog file being written, and the position in it.
     pub file: String,
     pub position: u64,
-    /// What its clock says.
-    pub now: Micros,
 }
 
 /// The oldest binlog file of a server.

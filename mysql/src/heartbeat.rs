@@ -2,6 +2,7 @@
 
 use futures::FutureExt;
 use weft_actors::ports::SourceError;
+use weft_core::stamp::ClockQuestion;
 use weft_core::time::Micros;
 
 use super::ask::Ask;
@@ -28,6 +29,37 @@ pub(super) async fn write(lane: &Lane, instance: &str, node: &str, now: Micros) 
         async move {
             conn.exec_drop(write_statement(), row).await?;
             Ok(conn.query_first(SERVER_ID).await?.unwrap_or_default())
+        }
+        .boxed()
+    })
+    .await
+}
+
+/// Answers outlive the binlogs that they are about: MySQL keeps those for 30 days.
+const ANSWER_KEPT_US: u64 = 31 * 86_400_000_000;
+
+/// What the server's clock said when this was first asked. Answers are rows of the same table, under names that no instance
+/// can have, so that an upgrade needs no right to create another. A read-only server keeps none.
+pub(super) async fn clock(lane: &Lane, node: &str, question: ClockQuestion) -> Result<Micros, SourceError> {
+    let prefix = |heartbeat: Micros| format!("/clock/{:020}", heartbeat.0);
+    let name = format!("{}/{}", prefix(question.heartbeat), question.commits_from.0);
+    let expired = (prefix(Micros::ZERO), prefix(question.heartbeat.minus(ANSWER_KEPT_US)));
+    lane.run("asking for the time", |conn| {
+        let (name, node, expired) = (name.clone(), node.to_owned(), expired.clone());
+        async move {
+            let now = conn.query_first(format!("SELECT UNIX_TIMESTAMP(), {TAKES_WRITES}")).await?;
+            let (now_s, takes_writes): (u64, u8) = now.unwrap_or_default();
+            let now = Micros::from_secs(now_s);
+            if takes_writes == 1 {
+                conn.exec_drop("DELETE FROM `weft`.`heartbeat` WHERE `instance` BETWEEN ? AND ?", expired)
+                    .await?;
+                let keep =
+                    "INSERT IGNORE INTO `weft`.`heartbeat` (`instance`, `written`, `node`) VALUES (?, ?, ?)";
+                conn.exec_drop(keep, (&name, now.0, node)).await?;
+            }
+            let first =
+                conn.exec_first("SELECT `written` FROM `weft`.`heartbeat` WHERE `instance` = ?", (name,));
+            Ok(first.await?.map_or(now, Micros))
         }
         .boxed()
     })

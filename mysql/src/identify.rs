@@ -5,7 +5,6 @@ use weft_actors::ports::{SourceError, SourceIdentity};
 use weft_core::binlog::primary::Candidate;
 use weft_core::flavour::Flavour;
 use weft_core::gtid::{Gtid, GtidPosition};
-use weft_core::time::Micros;
 
 use super::ask::Ask;
 use super::binlog_store;
@@ -24,7 +23,6 @@ struct ServerIdentity {
     written: String,
     /// File and position; None while the binlog is off.
     binlog: Option<(String, u64)>,
-    now: Micros,
 }
 
 /// Asks the server who it is.
@@ -52,7 +50,7 @@ pub(super) async fn identify(conn: &mut Conn, endpoint: &Endpoint) -> Result<Sou
         written: parse_written(&address, &answer.written)?,
         address,
     };
-    Ok(SourceIdentity { server, version: answer.version, file, position, now: answer.now })
+    Ok(SourceIdentity { server, version: answer.version, file, position })
 }
 
 /// Why a server without a binlog is refused.
@@ -61,9 +59,8 @@ pub(super) fn no_binlog(place: &str) -> String {
 }
 
 async fn ask(conn: &mut Conn, dialect: Dialect) -> Result<ServerIdentity, Error> {
-    let sql = format!("SELECT @@GLOBAL.server_id, VERSION(), {TAKES_WRITES}, UNIX_TIMESTAMP()");
-    let (server_id, version, writable, now_s): (u32, String, u8, u64) =
-        conn.query_first(sql).await?.unwrap_or_default();
+    let sql = format!("SELECT @@GLOBAL.server_id, VERSION(), {TAKES_WRITES}");
+    let (server_id, version, writable): (u32, String, u8) = conn.query_first(sql).await?.unwrap_or_default();
     let replicates_from = replicates_from(conn, dialect).await?;
     let binlog = binlog_position(conn).await?;
     let gtid = gtids(conn).await?;
@@ -72,8 +69,8 @@ async fn ask(conn: &mut Conn, dialect: Dialect) -> Result<ServerIdentity, Error>
         // Its set names each transaction, and with it the server that wrote it.
         Flavour::MySql => String::new(),
     };
-    let (writable, now) = (writable != 0, Micros::from_secs(now_s));
-    Ok(ServerIdentity { server_id, version, writable, replicates_from, gtid, written, binlog, now })
+    let writable = writable != 0;
+    Ok(ServerIdentity { server_id, version, writable, replicates_from, gtid, written, binlog })
 }
 
 /// Ids of the servers that it replicates from natively, or tries to. None are known to an account that

@@ -95,7 +95,8 @@ CREATE TABLE IF NOT EXISTS `weft`.`mark` (
   PRIMARY KEY (`channel`, `source`, `shard`)
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
 
-/// One row per instance whose binlog this server has; its own is written by its node.
+/// One row per instance whose binlog this server has; its own is written by its node. Rows whose name begins with
+/// `/clock/` keep what the server's clock said where heartbeats were missing.
 const HEARTBEAT: &str = "\
 CREATE TABLE IF NOT EXISTS `weft`.`heartbeat` (
   `instance` VARCHAR(130) NOT NULL,

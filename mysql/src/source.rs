@@ -11,6 +11,7 @@ use weft_actors::ports::{
 };
 use weft_core::binlog::begin::{BinlogPlace, StartAt};
 use weft_core::binlog::primary::LastCaptured;
+use weft_core::stamp::ClockQuestion;
 use weft_core::tables::{NameCase, TableName};
 use weft_core::time::Micros;
 
@@ -150,6 +151,10 @@ impl Source for ServerSource {
 
     fn unlogged_tables(&self) -> BoxFuture<'_, Result<Vec<TableName>, SourceError>> {
         self.control.run("asking for binlog filters", |conn| unlogged_tables(conn).boxed()).boxed()
+    }
+
+    fn clock(&self, question: ClockQuestion) -> BoxFuture<'_, Result<Micros, SourceError>> {
+        heartbeat::clock(&self.control, &self.node, question).boxed()
     }
 
     fn heartbeat(&self, now: Micros) -> BoxFuture<'_, Result<u32, SourceError>> {

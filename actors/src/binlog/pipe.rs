@@ -128,6 +128,9 @@ impl Pipe {
                 let facts = self.args.source.describe(&table).await?;
                 self.engine.described(facts.map(shape_of), &self.memory)?;
             }
+            CaptureEffect::AskClock(question) => {
+                self.engine.clock_was(self.args.source.clock(question).await?)
+            }
             CaptureEffect::Spill { spill, chunk } => self.spill(spill)?.file.push(&chunk)?,
             CaptureEffect::ReadChunk { spill, index } => self.read_chunk(spill, index).await?,
             CaptureEffect::DropSpill(spill) => drop(self.spills.remove(&spill)),

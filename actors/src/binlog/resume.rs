@@ -55,8 +55,6 @@ pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureErro
     let newest = args.buffer.newest();
     let scn = newest.unwrap_or(captured.scn);
     args.reached.update(|reached| *reached = Reached { scn, gtids: place.gtids.clone() });
-    // By the server's clock, as the commits that come are: the node's own may be wrong.
-    args.ledger.write(|ledger| ledger.begin_reading(identity.now));
     if newest.is_none() {
         // The GTIDs from before the first frame are found nowhere else once the instance is in another epoch.
         let checkpoints = Checkpoints::of(args);

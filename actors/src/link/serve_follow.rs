@@ -313,10 +313,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
         let gtids = (reached.scn == self.sent).then(|| reached.gtids.to_string());
         self.aim = (reached.scn > self.sent).then_some(reached);
         self.send_files().await?;
-        let (horizon, reading_since) = {
-            let ledger = args.ledger.read();
-            (ledger.horizon(), ledger.reading_since())
-        };
+        let horizon = args.ledger.read().horizon();
         let status = args.board.get();
         let standing = FollowedPosition {
             scn: self.sent,
@@ -324,7 +321,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
             server_id: status.server_id,
             file: status.file,
             horizon,
-            reading_since,
+            reading_since: Micros::ZERO,
             standstill: status.standstill,
             watermarks: self.moved_watermarks(),
         };

@@ -13,6 +13,7 @@ use weft_core::ledger::Ledger;
 use weft_core::link::handshake::Own;
 use weft_core::link::message::Hello;
 use weft_core::scn::Scn;
+use weft_core::stamp::ClockQuestion;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 
@@ -228,6 +229,10 @@ impl Source for Nowhere {
     fn oldest_file(&self) -> BoxFuture<'_, Result<Option<OldestFile>, SourceError>> {
         nowhere()
     }
+    fn clock(&self, _: ClockQuestion) -> BoxFuture<'_, Result<Micros, SourceError>> {
+        unreachable!("it has no binlog")
+    }
+
     fn heartbeat(&self, _: Micros) -> BoxFuture<'_, Result<u32, SourceError>> {
         nowhere()
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use weft_actors::ports::{CaptureStart, ChannelStart, Clock};
+use weft_core::stamp::ClockQuestion;
 use weft_core::time::Micros;
 
 use super::database::{Database, Logged, SessionId};
@@ -34,6 +35,8 @@ pub struct ModelServer {
     pub capture: Option<CaptureStart>,
     /// By channel.
     pub starts: BTreeMap<String, ChannelStart>,
+    /// The first answer to each.
+    pub clocks: BTreeMap<ClockQuestion, Micros>,
     /// Nobody answers.
     pub is_down: bool,
     /// Most milliseconds that an answer takes.

@@ -6,6 +6,7 @@ use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use weft_actors::ports::{ChannelStart, Source, SourceError, StreamFrom};
 use weft_core::catalog::ForeignKey;
 use weft_core::scn::Scn;
+use weft_core::stamp::ClockQuestion;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_mysql::connect::{ConnectError, Endpoint, SessionRole, connect};
@@ -21,6 +22,7 @@ on_both_flavours! {
     tables_of_the_first_layout_get_the_columns_that_came_later
     settings_for_all_sessions_of_a_server_change_nothing_for_weft
     the_heartbeat_is_one_row_that_moves
+    each_node_gets_the_first_answer_about_the_clock
     a_table_is_described_as_it_stands
 }
 
@@ -214,6 +216,23 @@ async fn the_heartbeat_is_one_row_that_moves(flavour: Flavour) {
     source.heartbeat(Micros(6)).await.expect("the table is there");
     let rows = server.text("SELECT instance, written, node FROM weft.heartbeat").await;
     assert_eq!(rows, ["sh.main|6|sh-1"]);
+}
+
+async fn each_node_gets_the_first_answer_about_the_clock(flavour: Flavour) {
+    let server = Server::start(ServerOptions::of(flavour, 1)).await;
+    source(&server).begin(None).await.expect("root may create");
+    let ask = async |day: u64| {
+        let question = ClockQuestion { heartbeat: Micros::from_secs(day * 86_400), commits_from: Micros(7) };
+        source(&server).clock(question).await.expect("the server answers")
+    };
+    let first = ask(100).await;
+    server.execute("DO SLEEP(1)").await;
+    assert!(ask(101).await > first);
+    assert_eq!(ask(100).await, first);
+    ask(200).await;
+    server.execute("SET GLOBAL read_only = ON").await;
+    assert!(ask(201).await > first);
+    assert_eq!(server.text("SELECT COUNT(*) FROM weft.heartbeat").await, ["1"], "that of day 200");
 }
 
 async fn a_table_is_described_as_it_stands(flavour: Flavour) {

@@ -11,7 +11,7 @@ use crate::binlog::xa::Xid;
 use crate::catalog::{CatalogEntry, CatalogItem};
 use crate::ledger::Ledger;
 use crate::scn::Scn;
-use crate::stamp::Passing;
+use crate::stamp::{ClockQuestion, Passing};
 use crate::tables::TableName;
 use crate::time::Micros;
 use crate::transaction::Transaction;
@@ -50,6 +50,8 @@ pub enum CaptureEffect {
     },
     /// Ask the server what the table is now: `described`.
     Describe(TableName),
+    /// Ask the instance: `clock_was`.
+    AskClock(ClockQuestion),
     /// Append the chunk to a spill, which begins with its first.
     Spill {
         spill: SpillId,

@@ -20,6 +20,7 @@ use crate::gtid::GtidPosition;
 use crate::instance::InstanceId;
 use crate::scn::{LogPosition, Scn};
 use crate::tables::{NameCase, TableFilter};
+use crate::time::Micros;
 use crate::transaction::Body;
 
 /// What is captured, and how.
@@ -84,7 +85,7 @@ impl CaptureEngine {
             committing: None,
             schema: StreamSchema::new(&instance, wanted, names),
             dump_format: None,
-            stamper: Stamper { origin, reading },
+            stamper: Stamper { origin, reading, question: None, clock: None },
             effects: EffectQueue::default(),
             epoch,
             log_base: log_base(&file),
@@ -171,6 +172,11 @@ impl CaptureEngine {
         self.schema.described(shape, &memory.catalog(), &mut self.effects)
     }
 
+    /// Answers [`CaptureEffect::AskClock`].
+    pub fn clock_was(&mut self, clock: Micros) {
+        self.stamper.clock = Some(clock);
+    }
+
     /// Answers [`CaptureEffect::ReadChunk`].
     pub fn chunk(&mut self, events: Bytes) {
         self.committing.as_mut().expect("only a commit asks for chunks").events = Some(events);
@@ -235,6 +241,7 @@ impl CaptureEngine {
 
     fn commit(&mut self, mut raw: RawTransaction, memory: &impl CaptureMemory) -> Result<(), EngineError> {
         let head = self.head(&mut raw);
+        self.stamper.prepare(&head, memory, &mut self.effects);
         for ddl in &raw.statements {
             self.schema.take_ddl(ddl, head.scn, &memory.catalog(), &mut self.effects);
         }

@@ -10,7 +10,7 @@ use crate::gtid::Gtid;
 use crate::instance::InstanceId;
 use crate::ledger::Ledger;
 use crate::scn::Scn;
-use crate::stamp::{self, Naming, Scanned, StampTime};
+use crate::stamp::{self, ClockQuestion, Naming, Scanned, StampTime};
 use crate::time::Micros;
 use crate::transaction::{Body, Transaction, TransactionHeader};
 use crate::version::Version;
@@ -44,9 +44,24 @@ impl FrameHead {
 pub(super) struct Stamper {
     pub origin: InstanceId,
     pub reading: Reading,
+    /// What was asked last.
+    pub question: Option<ClockQuestion>,
+    /// The answer to it.
+    pub clock: Option<Micros>,
 }
 
 impl Stamper {
+    /// Asks for the server's clock, if the transaction's time hangs on it.
+    #[inline]
+    pub fn prepare(&mut self, head: &FrameHead, memory: &impl CaptureMemory, effects: &mut EffectQueue) {
+        if matches!(self.reading, Reading::First)
+            && let Some(question) = ClockQuestion::of(head.commit_time, &memory.ledger())
+            && self.question.replace(question) != Some(question)
+        {
+            effects.push(CaptureEffect::AskClock(question));
+        }
+    }
+
     /// A transaction that fits in memory. It has no frame if nothing of it is wanted.
     pub fn whole(
         &self,
@@ -91,7 +106,7 @@ impl Stamper {
             return StampTime { time, bumped: false, jump_us: 0 };
         }
         let ledger = memory.ledger();
-        let time = stamp::stamp_time(head.commit_time, max_known(&ledger), &ledger);
+        let time = stamp::stamp_time(head.commit_time, self.clock, max_known(&ledger), &ledger);
         if time.jump_us > 0 {
             effects.push(CaptureEffect::ClockJumped { scn: head.scn, jump_us: time.jump_us });
         }

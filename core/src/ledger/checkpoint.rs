@@ -155,7 +155,6 @@ impl Loader {
             scn: Scn::from_bytes(scn),
             horizon: Micros(u64_at(body, 28)),
             heartbeat: (heartbeat != u64::MAX).then_some(Micros(heartbeat)),
-            reading_since: Micros::ZERO,
             ..Ledger::default()
         };
         Ok(Loader { ledger, entries: u64_at(body, 44), next: 0 })

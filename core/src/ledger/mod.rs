@@ -15,7 +15,6 @@ pub use table::OWN_BLOCK_BYTES;
 
 use crate::key_hash::KeyHash;
 use crate::scn::Scn;
-use crate::time::JUMP_MAX_US;
 use crate::time::Micros;
 use crate::version::Version;
 use table::VersionTable;
@@ -36,10 +35,6 @@ pub trait LedgerView {
 /// step touches more than a 256th of the ledger.
 pub const SUB_MAPS: usize = 256;
 
-/// Commits of so many microseconds without a heartbeat are still within what a commit time may be ahead of
-/// one.
-const SILENCE_US: u64 = JUMP_MAX_US / 2;
-
 /// Key -> newest version, for ten million keys and more at 33 to 42 bytes a key.
 ///
 /// Sub-maps are shared with checkpoints under way and copied when next written: a checkpoint of a
@@ -50,8 +45,6 @@ pub struct Ledger {
     scn: Scn,
     horizon: Micros,
     heartbeat: Option<Micros>,
-    /// The clock when the reading of the binlog that goes on now began.
-    reading_since: Micros,
     /// Length of the conflict window.
     window_us: Option<u64>,
     /// The sub-map that the sweep comes to next; `SUB_MAPS` when the sweep is through.
@@ -67,7 +60,6 @@ impl Default for Ledger {
             scn: Scn::ZERO,
             horizon: Micros::ZERO,
             heartbeat: None,
-            reading_since: Micros::ZERO,
             window_us: None,
             sweep: SUB_MAPS,
             midway: false,
@@ -167,36 +159,6 @@ impl Ledger {
     /// Time of the last heartbeat seen in the binlog.
     pub fn heartbeat(&self) -> Option<Micros> {
         self.heartbeat
-    }
-
-    /// A reading of the binlog begins, at `now` by the clock of the server that wrote it. It counts
-    /// only where nobody wrote heartbeats for minutes: a reader that takes over from another must give the
-    /// stamps that the other gave, and so may not know better than it how late it was.
-    pub fn begin_reading(&mut self, now: Micros) {
-        if self.clock_reached().is_none_or(|reached| now.since(reached) > SILENCE_US) {
-            self.reading_since = now;
-        }
-    }
-
-    /// When the reading began that counts: see [`Ledger::begin_reading`].
-    pub fn reading_since(&self) -> Micros {
-        self.reading_since
-    }
-
-    /// Goes on with the reading of another node, which may have stamped what comes next already.
-    pub fn take_over_reading(&mut self, since: Micros) {
-        self.reading_since = since;
-    }
-
-    /// The latest time at which the clock is known to have been before the next transaction: its last
-    /// heartbeat, or the beginning of this reading, where nobody wrote heartbeats for a while. None
-    /// where there never was one.
-    ///
-    /// Unlike all else here it depends on when the binlog was read, where it was silent for minutes. What
-    /// was there when the reading began is bounded by it alone, and a time that it cuts is remembered with
-    /// the transaction.
-    pub fn clock_reached(&self) -> Option<Micros> {
-        self.heartbeat.map(|heartbeat| heartbeat.max(self.reading_since))
     }
 
     /// Says how long the conflict window is, in microseconds.

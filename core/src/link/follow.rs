@@ -76,7 +76,7 @@ pub struct FollowedPosition {
     pub file: String,
     /// Of the master's ledger.
     pub horizon: Micros,
-    /// See [`Ledger::begin_reading`](crate::ledger::Ledger::begin_reading).
+    /// Zero, and not read: protocol 1 has the field.
     pub reading_since: Micros,
     /// Why capture stands still until a person sees to it.
     pub standstill: Option<String>,

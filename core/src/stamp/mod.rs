@@ -2,7 +2,7 @@
 //!
 //! A transaction is first scanned (tables, keys, images, marks: no versions yet), then
 //! stamped against the ledger, which takes the new versions in. Everything follows from the binlog
-//! before it and nothing else, so every reader of the same binlog gives the same stamps.
+//! before it and from the answers that the instance keeps ([`ClockQuestion`]), so every reader gives the same stamps.
 //!
 //! - A row whose key the mark at the head of the transaction names is foreign and keeps the version
 //!   named there.
@@ -31,7 +31,7 @@ use thin_vec::ThinVec;
 pub use naming::{Naming, PlacedMark};
 pub use passing::{Passing, ScanError};
 pub use scan::{Resolved, Scanned, Scanner, UNSTAMPED};
-pub use time::{StampTime, heartbeat_time, max_known, stamp_time};
+pub use time::{ClockQuestion, StampTime, heartbeat_time, max_known, stamp_time};
 
 use crate::instance::InstanceId;
 use crate::key_hash::KeyHash;
@@ -51,7 +51,7 @@ pub fn stamp(
     commit_time: Micros,
 ) -> StampTime {
     let known = max_known(rows, marks, &mut Naming::default(), ledger);
-    let time = stamp_time(commit_time, known, ledger);
+    let time = stamp_time(commit_time, None, known, ledger);
     let mut naming = Naming::default();
     stamp_rows(rows, marks, &mut naming, ledger, Version::new(time.time, origin));
     finish(rows, &mut naming, ledger);

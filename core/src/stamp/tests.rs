@@ -132,25 +132,22 @@ fn what_was_written_while_no_node_was_up_keeps_its_time() {
     let mut ledger = Ledger::default();
     ledger.note_heartbeat(Micros(1000));
     let (meanwhile, back) = (Micros(1000 + 6 * JUMP_MAX_US), Micros(1000 + 7 * JUMP_MAX_US));
-    ledger.begin_reading(back);
-    let one = || rows([row(1, RowKind::Insert, 1, None)]);
-    let time = stamp(&mut one(), &[], &mut ledger, HERE, meanwhile);
+    let time = stamp_time(meanwhile, Some(back), None, &ledger);
     assert_eq!(time, StampTime { time: meanwhile, bumped: false, jump_us: 0 });
-    let ahead = stamp(&mut one(), &[], &mut ledger, HERE, Micros(1000 + 9 * JUMP_MAX_US));
+    let ahead = stamp_time(Micros(1000 + 9 * JUMP_MAX_US), Some(back), None, &ledger);
     assert_eq!(ahead, StampTime { time: Micros(1000 + 8 * JUMP_MAX_US), bumped: true, jump_us: JUMP_MAX_US });
 }
 
-/// One node cut the time of a statement that had set its clock ahead, and a reader got that stamp. The node
-/// died, and another one read the statement again a minute later.
+/// Heartbeats were switched off. Ten minutes after each start of a node, all commits got one and the same time.
 #[test]
-fn a_reader_that_takes_over_cuts_times_as_the_one_before() {
-    let stamped_by = |reading_began: u64| {
-        let mut ledger = Ledger::default();
-        ledger.note_heartbeat(Micros(1000));
-        ledger.begin_reading(Micros(reading_began));
-        stamp(&mut rows([row(1, RowKind::Insert, 1, None)]), &[], &mut ledger, HERE, Micros(9 * JUMP_MAX_US))
-    };
-    assert_eq!(stamped_by(2000), stamped_by(60_002_000));
+fn no_honest_commit_is_cut_however_long_heartbeats_stay_away() {
+    let (mut ledger, mut kept) = (Ledger::default(), std::collections::BTreeMap::new());
+    ledger.note_heartbeat(Micros::from_secs(1000));
+    for now in (1000..20_000).step_by(7).map(Micros::from_secs) {
+        let clock = ClockQuestion::of(now, &ledger).map(|question| *kept.entry(question).or_insert(now));
+        assert_eq!(stamp_time(now, clock, None, &ledger).time, now);
+    }
+    assert_eq!(kept.len(), 62, "one question for each five minutes");
 }
 
 /// Two nodes expire at their own pace, and a long transaction began before the window of both.
@@ -178,7 +175,7 @@ fn a_node_whose_clock_was_set_forward_does_not_carry_away_the_versions_of_its_si
     let mut ledger = Ledger::default();
     for ahead_us in [5 * 3_600_000_000, 7] {
         ledger.note_heartbeat(heartbeat_time(commit.plus(ahead_us), commit));
-        let time = stamp_time(commit.plus(9), None, &ledger);
+        let time = stamp_time(commit.plus(9), None, None, &ledger);
         assert_eq!(time, StampTime { time: commit.plus(9), bumped: false, jump_us: 0 });
     }
     assert_eq!(ledger.heartbeat(), Some(commit.plus(7)));
@@ -194,7 +191,7 @@ fn a_node_whose_clock_is_behind_does_not_make_the_changes_of_its_site_older() {
         for commit in (100_000..100_010).map(Micros::from_secs) {
             ledger.note_heartbeat(heartbeat_time(commit.minus(behind_s * second), commit));
             let later = commit.plus(60 * second);
-            let time = stamp_time(later, None, &ledger);
+            let time = stamp_time(later, None, None, &ledger);
             assert_eq!(time, StampTime { time: later, bumped: false, jump_us: 0 }, "{behind_s} s");
         }
     }
@@ -242,7 +239,7 @@ fn stamp_chunks(chunks: &mut [Rows], marks: &[Vec<PlacedMark>], ledger: &mut Led
     let mut naming = Naming::default();
     let chunk_known = |(index, chunk): (usize, &Rows)| max_known(chunk, of(index), &mut naming, ledger);
     let greatest = chunks.iter().enumerate().filter_map(chunk_known).max();
-    let local = Version::new(stamp_time(commit, greatest, ledger).time, HERE);
+    let local = Version::new(stamp_time(commit, None, greatest, ledger).time, HERE);
     let mut naming = Naming::default();
     for (index, chunk) in chunks.iter_mut().enumerate() {
         stamp_rows(chunk, of(index), &mut naming, ledger, local);

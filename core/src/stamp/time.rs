@@ -31,6 +31,25 @@ pub fn heartbeat_time(written: Micros, commit_time: Micros) -> Micros {
     if apart_us > APART_MAX_US { commit_time } else { written }
 }
 
+/// A commit time is far ahead of the last heartbeat. Either no node wrote one for long, or a session set its own time:
+/// only the server's clock tells which. Every reader of the binlog must get the same answer, so the instance keeps the
+/// first that was given.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClockQuestion {
+    pub heartbeat: Micros,
+    /// The commit time, rounded down: one answer serves minutes of commits, and cuts none of them that is honest.
+    pub commits_from: Micros,
+}
+
+impl ClockQuestion {
+    /// None: the heartbeats vouch for this commit time, or there never was one.
+    #[inline]
+    pub fn of(commit_time: Micros, ledger: &Ledger) -> Option<ClockQuestion> {
+        let heartbeat = ledger.heartbeat().filter(|heartbeat| commit_time.since(*heartbeat) > JUMP_MAX_US)?;
+        Some(ClockQuestion { heartbeat, commits_from: commit_time.minus(commit_time.0 % APART_MAX_US) })
+    }
+}
+
 /// The greatest time of the versions that the ledger knows of the local rows' keys. For a large
 /// transaction: ask for each chunk, before any of them is stamped, and take the greatest.
 ///
@@ -66,19 +85,25 @@ pub fn max_known(
 }
 
 /// The time for the local rows of a transaction: its commit time, but
-/// - at most [`JUMP_MAX_US`] after what the clock had reached ([`Ledger::clock_reached`]), so that one
-///   wrong clock does not carry the versions of a site away, and what was written while no node was up
-///   keeps its time;
+/// - at most [`JUMP_MAX_US`] after the last heartbeat, so that one session does not carry the versions of a site
+///   away; or after `clock`, the answer to its [`ClockQuestion`], if that shows that no node was up for minutes;
 /// - at most as long before the last heartbeat, or a conflict window where that is shorter: the commit came
 ///   after that heartbeat, and a version from long ago would be refused by a site that has evicted entries as
 ///   old as that. No horizon that heartbeats raise is above this, so that it does not show in the stamps how
 ///   far this node's horizon is;
 /// - not below the horizon, as an entry that was lost may have been as new as that;
 /// - above `max_known`, always, so that the versions of a key only rise.
-pub fn stamp_time(commit_time: Micros, max_known: Option<Micros>, ledger: &Ledger) -> StampTime {
+pub fn stamp_time(
+    commit_time: Micros,
+    clock: Option<Micros>,
+    max_known: Option<Micros>,
+    ledger: &Ledger,
+) -> StampTime {
     let back_us = ledger.window_us().map_or(JUMP_MAX_US, |window_us| window_us.min(JUMP_MAX_US));
     let earliest = ledger.heartbeat().map_or(commit_time, |heartbeat| heartbeat.minus(back_us));
-    let latest = ledger.clock_reached().map_or(commit_time, |reached| reached.plus(JUMP_MAX_US));
+    let reached =
+        |heartbeat| clock.filter(|clock| clock.since(heartbeat) > APART_MAX_US).unwrap_or(heartbeat);
+    let latest = ledger.heartbeat().map_or(commit_time, |heartbeat| reached(heartbeat).plus(JUMP_MAX_US));
     let above = max_known.map_or(Micros::ZERO, |known| known.plus(1));
     let time = commit_time.min(latest).max(earliest).max(ledger.horizon()).max(above);
     StampTime { time, bumped: time != commit_time, jump_us: commit_time.since(latest) }

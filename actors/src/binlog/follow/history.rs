@@ -105,7 +105,7 @@ impl History {
             server_id,
             file,
             horizon,
-            reading_since,
+            reading_since: _,
             standstill,
             watermarks: moved,
         } = standing;
@@ -117,7 +117,6 @@ impl History {
             args.reached.update(|reached| *reached = Reached { scn, gtids });
         }
         args.ledger.write(|ledger| {
-            ledger.take_over_reading(reading_since);
             ledger.follow_horizon(horizon, args.conflict_window.as_micros() as u64);
             for _ in 0..SWEPT {
                 ledger.sweep();

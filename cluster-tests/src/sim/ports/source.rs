@@ -15,6 +15,7 @@ use weft_core::binlog::primary::LastCaptured;
 use weft_core::binlog::resume::{Resume, log_name, split_log_name};
 use weft_core::catalog::UniqueKey;
 use weft_core::scn::{LogPosition, Scn};
+use weft_core::stamp::ClockQuestion;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 
@@ -83,7 +84,6 @@ impl Source for ModelSource {
                 version: "10.11.6-MariaDB-log".into(),
                 file: answering.file,
                 position: answering.position,
-                now: self.way.instance.now(),
             })
         }
         .boxed()
@@ -213,6 +213,10 @@ impl Source for ModelSource {
     /// The model drops none; nobody needs to know.
     fn oldest_file(&self) -> BoxFuture<'_, Result<Option<OldestFile>, SourceError>> {
         std::future::ready(Ok(None)).boxed()
+    }
+
+    fn clock(&self, question: ClockQuestion) -> BoxFuture<'_, Result<Micros, SourceError>> {
+        self.ask(move |server| *server.clocks.entry(question).or_insert(self.way.instance.now())).boxed()
     }
 
     fn heartbeat(&self, now: Micros) -> BoxFuture<'_, Result<u32, SourceError>> {

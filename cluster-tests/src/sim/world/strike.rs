@@ -13,7 +13,7 @@ use crate::sim::node::disk::Disk;
 use crate::sim::node::log;
 use crate::sim::oracle::Failure;
 use crate::sim::setup::Setup;
-use crate::sim::time::{is_ahead, now_ms};
+use crate::sim::time::now_ms;
 use crate::sim::topology::InstancePlace;
 
 impl World {
@@ -121,7 +121,4 @@ fn must_keep_frames(setup: &Setup, server: &ModelServer) -> bool {
     server.is_set_back
         // What is read again from a promoted server arrives again, and one way no version tells so.
         || (setup.fails_over && (setup.is_one_way() || !setup.once_a_row))
-        // A commit time that was cut is not cut again by a reading that begins while the clock is ahead: see
-        // `Ledger::clock_reached`.
-        || server.database.binlog.iter().any(|logged| is_ahead(logged.time))
 }

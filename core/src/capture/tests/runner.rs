@@ -153,6 +153,7 @@ impl Runner {
             }
             CaptureEffect::RecordStamp { scn, time } => drop(self.stamps.insert(scn, time)),
             CaptureEffect::ClockJumped { .. } | CaptureEffect::MarkSeen(_) => {}
+            CaptureEffect::AskClock(_) => unreachable!("these binlogs have no heartbeats"),
             CaptureEffect::SaveLogFiles(files) => self.start.files = files,
             CaptureEffect::AddToCatalog { began, what } => {
                 let id = CatalogId(self.catalog.len() as u32);
