@@ -76,6 +76,35 @@ fn group(cursor: &mut Cursor<'_>, digits: &mut String, count: usize) -> Result<(
     Ok(())
 }
 
+/// Appends a number as a server prints it; None: it is none.
+pub(super) fn pack(image: &mut Vec<u8>, text: &str, precision: usize, scale: usize) -> Option<()> {
+    const BYTES: [usize; 10] = [0, 1, 1, 2, 2, 3, 3, 4, 4, 4];
+    let negative = text.starts_with('-');
+    let (whole, part) =
+        text.trim_start_matches('-').split_once('.').unwrap_or((text.trim_start_matches('-'), ""));
+    let whole_len = precision.checked_sub(scale)?;
+    let whole = format!("{whole:0>whole_len$}");
+    // A value below one is printed with a zero that the column has no digit for.
+    let whole = whole.get(whole.len() - whole_len..)?;
+    let part = format!("{part:0<scale$}");
+    let (first, groups) = whole.split_at_checked(whole_len % 9)?;
+    let start = image.len();
+    let mut push = |digits: &str| -> Option<()> {
+        let value: u32 = if digits.is_empty() { 0 } else { digits.parse().ok()? };
+        image.extend(&value.to_be_bytes()[4 - BYTES[digits.len()]..]);
+        Some(())
+    };
+    push(first)?;
+    for digits in groups.as_bytes().chunks(9).chain(part.as_bytes().chunks(9)) {
+        push(std::str::from_utf8(digits).ok()?)?;
+    }
+    *image.get_mut(start)? ^= 0x80;
+    if negative {
+        image[start..].iter_mut().for_each(|byte| *byte = !*byte);
+    }
+    Some(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

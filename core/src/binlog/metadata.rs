@@ -14,6 +14,7 @@
 //! | 9 | primary key with prefixes | pairs of packed column index and prefix length (0: whole) |
 //! | 10, 11 | charsets of ENUM and SET columns | as 2 and 3 |
 //! | 12 | visibility | a bit for each column |
+//! | 13 | dimensions | packed, of each VECTOR column |
 //!
 //! Source: MySQL source documentation, `Table_map_event::Optional_metadata_fields`.
 
@@ -188,12 +189,12 @@ fn key_columns(mut content: Cursor<'_>, with_prefixes: bool) -> Result<Vec<u16>,
 
 /// Types that have a bit among the signs. Both flavours count YEAR, and say unsigned; MySQL's manual leaves
 /// it out.
-fn is_numeric(code: u8) -> bool {
+pub(super) fn is_numeric(code: u8) -> bool {
     matches!(code, TINY | SHORT | INT24 | LONG | LONGLONG | NEWDECIMAL | FLOAT | DOUBLE | YEAR)
 }
 
 /// Types that have a collation in the event. MariaDB counts GEOMETRY and MySQL VECTOR, and both say binary.
-fn is_character(code: u8, flavour: Flavour) -> bool {
+pub(super) fn is_character(code: u8, flavour: Flavour) -> bool {
     matches!(code, STRING | VAR_STRING | VARCHAR | VARCHAR_COMPRESSED | BLOB_COMPRESSED)
         || matches!(code, TINY_BLOB | BLOB | MEDIUM_BLOB | LONG_BLOB)
         || match flavour {

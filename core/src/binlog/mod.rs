@@ -25,6 +25,7 @@ mod metadata;
 pub mod missing_rows;
 pub mod mysql_gtid;
 mod open;
+pub mod pack;
 mod partial;
 pub mod payload;
 pub mod primary;

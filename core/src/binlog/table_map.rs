@@ -77,6 +77,14 @@ impl<'a> TableMap<'a> {
         TableMap::parse_as(event, false, Flavour::MySql).map(|map| map.column_count())
     }
 
+    /// Reads one that [`pack`](super::pack) made for a server of this flavour.
+    ///
+    /// # Errors
+    /// It ends early or is another event.
+    pub fn parse_of(event: &'a [u8], flavour: Flavour) -> Result<TableMap<'a>, Malformed> {
+        TableMap::parse_as(event, false, flavour)
+    }
+
     fn parse_as(event: &'a [u8], short_id: bool, flavour: Flavour) -> Result<TableMap<'a>, Malformed> {
         let header = EventHeader::parse(event)?;
         let mut cursor = Cursor::new(event::body(event), "table map event");
@@ -244,7 +252,7 @@ fn column(
 }
 
 /// How many bytes of metadata a type has in the event; None for unknown types.
-const fn meta_bytes(code: u8) -> Option<usize> {
+pub(super) const fn meta_bytes(code: u8) -> Option<usize> {
     use super::image::*;
     Some(match code {
         TINY | SHORT | LONG | LONGLONG | INT24 | TIMESTAMP | DATE | TIME | DATETIME | YEAR | NEWDATE

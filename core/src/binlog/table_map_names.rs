@@ -95,12 +95,12 @@ fn end(
 }
 
 /// A packed length and the bytes.
-fn put_packed_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+pub(super) fn put_packed_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_packed(out, bytes.len());
     out.extend_from_slice(bytes);
 }
 
-fn put_packed(out: &mut Vec<u8>, number: usize) {
+pub(super) fn put_packed(out: &mut Vec<u8>, number: usize) {
     match number {
         0..=250 => out.push(number as u8),
         251..=0xffff => {

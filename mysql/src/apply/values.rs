@@ -62,3 +62,9 @@ pub(super) fn row_number(
         ))
     })
 }
+
+/// The values of an answer in text form, from this column on; None: NULL.
+pub(super) fn printed_values(row: mysql_async::Row, from: usize) -> Vec<Option<Vec<u8>>> {
+    let bytes = |value| if let mysql_async::Value::Bytes(bytes) = value { Some(bytes) } else { None };
+    row.unwrap().into_iter().skip(from).map(bytes).collect()
+}

@@ -38,13 +38,8 @@ fn pool(flavours: [Flavour; 2], keyed: bool) -> Vec<&'static types::TypeColumn> 
         .map(|(_, column)| column)
         .filter(|column| !column.definition.contains("CHECK") && !column.definition.contains("(4000)"))
         .filter(|column| !own_form(column))
-        .filter(|column| !keyed || column.key == types::KeyUse::Whole && !is_address(column))
+        .filter(|column| !keyed || column.key == types::KeyUse::Whole)
         .collect()
-}
-
-/// UUID and INET: two ways, a row that has one in its primary key cannot be evicted.
-fn is_address(column: &types::TypeColumn) -> bool {
-    ["UUID", "INET"].iter().any(|kind| column.definition.starts_with(kind))
 }
 
 fn column(dice: &mut Dice, name: String, of: &types::TypeColumn) -> CaseColumn {

@@ -100,12 +100,23 @@ pub const CASES: &[Case] = &[
         ..ONE_WAY
     },
     Case {
-        name: "cannot_evict",
+        name: "evicts_uuid",
         only: Some(Flavour::MariaDb),
         two_ways: true,
         source: "CREATE TABLE t (id UUID PRIMARY KEY, v INT UNIQUE)",
         target: "CREATE TABLE t (id UUID PRIMARY KEY, v INT UNIQUE); INSERT INTO t VALUES (UUID(), 1000)",
         write: "INSERT INTO t VALUES (UUID(), 1000)",
+        advice: &[],
+        ..ONE_WAY
+    },
+    Case {
+        name: "cannot_evict",
+        only: Some(Flavour::MariaDb),
+        two_ways: true,
+        source: "SET GLOBAL mysql56_temporal_format = OFF; CREATE TABLE t (id DATETIME PRIMARY KEY, v INT UNIQUE); \
+                 SET GLOBAL mysql56_temporal_format = ON",
+        target: "CREATE TABLE t (id DATETIME PRIMARY KEY, v INT UNIQUE); INSERT INTO t VALUES ('2001-01-01', 1000)",
+        write: "INSERT INTO t VALUES ('2002-01-01', 1000)",
         advice: &[("settle the conflict by hand there", Words("DELETE FROM t WHERE v = 1000"))],
         ..ONE_WAY
     },

@@ -12,6 +12,7 @@
 //! Little-endian. An empty document is null. Source: MySQL source documentation, `json_binary.h`.
 
 mod diff;
+mod parse;
 mod read;
 mod text;
 mod write;
@@ -69,6 +70,13 @@ pub fn text(document: &[u8]) -> Result<String, Malformed> {
     let mut out = String::new();
     text::write(&mut out, &read::document(document)?)?;
     Ok(out)
+}
+
+/// The document that the server prints exactly so; None: there is none. Times and binary strings in it become texts.
+pub(super) fn from_text(printed: &str) -> Option<Vec<u8>> {
+    let (kind, content) = parse::value(&mut &*printed, 0)?;
+    let document = [&[kind][..], &content].concat();
+    (text(&document).ok()? == printed).then_some(document)
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ pub(super) fn document(json: &Json<'_>) -> Result<Vec<u8>, Malformed> {
 }
 
 /// Type and content.
-fn value(json: &Json<'_>) -> Result<(u8, Vec<u8>), Malformed> {
+pub(super) fn value(json: &Json<'_>) -> Result<(u8, Vec<u8>), Malformed> {
     Ok(match json {
         Json::Null => (LITERAL, vec![0]),
         Json::Bool(true) => (LITERAL, vec![1]),
@@ -55,7 +55,7 @@ fn counted(mut out: Vec<u8>, content: &[u8]) -> Vec<u8> {
 }
 
 /// With short offsets where they reach. Arrays have no keys.
-fn container(
+pub(super) fn container(
     small: u8,
     large: u8,
     keys: &[&[u8]],

@@ -1,0 +1,55 @@
+//! Rows that were read with SELECT, as the binlog would have them.
+//!
+//! | file | what |
+//! |---|---|
+//! | `map` | a table map event, from what a server says of the table |
+//! | `value` | the SQL that prints a value without loss, and its bytes in an image |
+
+mod map;
+mod value;
+
+pub use map::{MapHead, table_map};
+pub use value::printed;
+
+use crate::catalog::Column;
+
+/// A column whose type or value has no image. A person must see to it.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("column {column} ({column_type}) cannot be read back as the binlog has it")]
+pub struct Unpackable {
+    pub column: String,
+    pub column_type: String,
+}
+
+impl Unpackable {
+    fn of(column: &Column) -> Unpackable {
+        let column_type = column.column_type.clone().unwrap_or_else(|| "of unknown type".to_owned());
+        Unpackable { column: column.name.clone(), column_type }
+    }
+}
+
+/// The image of a row. `values` are parallel to the columns, each as [`printed`] gives it; None: NULL.
+///
+/// # Errors
+/// A value cannot be packed, unless `may_omit` says of its column's index that NULL will do.
+pub fn image(
+    columns: &[Column],
+    values: &[Option<Vec<u8>>],
+    may_omit: impl Fn(u16) -> bool,
+) -> Result<Vec<u8>, Unpackable> {
+    let mut image = vec![0; columns.len().div_ceil(8)];
+    for (index, column) in columns.iter().enumerate() {
+        let (start, value) = (image.len(), values.get(index).and_then(Option::as_deref));
+        if value.and_then(|value| value::pack(&mut image, column, value)).is_none() {
+            if (value.is_some() || !column.nullable) && !may_omit(index as u16) {
+                return Err(Unpackable::of(column));
+            }
+            image.truncate(start);
+            image[index / 8] |= 1 << (index % 8);
+        }
+    }
+    Ok(image)
+}
+
+#[cfg(test)]
+mod tests;
