@@ -16,7 +16,7 @@
 //! | `buffer`, `delivery` | transactions as they are kept, and as they arrive |
 //! | `filter`, `channel`, `sink` | what is wanted and who wins, in which order, and by which steps at the target |
 //! | `link`, `site`, `gossip` | what nodes say to each other, and agree on |
-//! | `verify`, `trace` | comparing sites, and following one transaction |
+//! | `verify`, `repair`, `trace` | comparing sites, making them equal, and following one transaction |
 
 pub mod binlog;
 pub mod buffer;
@@ -38,6 +38,7 @@ pub mod lines;
 pub mod link;
 pub mod mark;
 pub mod moment;
+pub mod repair;
 pub mod schema_history;
 pub mod scn;
 pub mod sink;

@@ -6,6 +6,8 @@
 //!
 //! - A row whose key the mark at the head of the transaction names is foreign and keeps the version
 //!   named there.
+//! - A row that a mark carries with a version of this instance is restated by a repair. It is its own base: what it
+//!   replaces was seen, and is no conflict that a rule might decide the other way.
 //! - All other rows are local changes: one version for all of them, whose time is the commit time,
 //!   raised above every version that the ledger knows of any of their keys.
 //!
@@ -112,6 +114,7 @@ fn stamp_row(
         moved.base = ledger.newest(&moved.key);
     }
     let mut named_old = None;
+    let is_restated = row.version != UNSTAMPED && row.version.origin == local.origin && !row.version.removed;
     if row.version == UNSTAMPED {
         let named = naming.row(row.key);
         named_old = row.old_key().and_then(|old_key| naming.row(old_key));
@@ -120,7 +123,8 @@ fn stamp_row(
             row.kind = RowKind::Evict;
         }
     }
-    row.base = ledger.record(row.key, row.version);
+    let before = ledger.record(row.key, row.version);
+    row.base = if is_restated { Some(row.version) } else { before };
     if let Some(old_key) = row.old_key() {
         match named_old {
             // Its own version: whoever reads the stamps back must find it.

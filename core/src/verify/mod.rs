@@ -8,7 +8,7 @@ pub mod compare;
 pub mod settle;
 
 /// The values of a row's primary key, as the texts that the server printed them in.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct RowKey(pub Vec<String>);
 
 /// Digest of one row's columns, the same on both sides if the columns are.

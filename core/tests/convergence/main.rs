@@ -4,6 +4,7 @@
 //! its seed; `WEFT_SEED=n cargo test -p weft-core --test convergence` repeats it alone.
 
 mod model;
+mod repair;
 mod site;
 
 use model::{Faults, World};

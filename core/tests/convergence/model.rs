@@ -40,15 +40,15 @@ struct Channel {
 }
 
 pub struct World {
-    rng: StdRng,
-    sites: Vec<Site>,
+    pub rng: StdRng,
+    pub sites: Vec<Site>,
     channels: Vec<Channel>,
     /// Microseconds, of each site.
-    clocks: Vec<u64>,
+    pub clocks: Vec<u64>,
     faults: Faults,
 }
 
-const SECOND: u64 = 1_000_000;
+pub const SECOND: u64 = 1_000_000;
 
 impl World {
     pub fn new(seed: u64, sites: usize, faults: Faults) -> World {

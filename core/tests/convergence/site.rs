@@ -128,6 +128,20 @@ impl Site {
         self.log.push(Logged { stamps: rows.rows.into_vec(), changes });
     }
 
+    /// Logs the rows as they are, or that there are none, as the scan does from the events in a repair's marks.
+    pub fn restate(&mut self, keys: &[Pk], version: Version, time: u64) {
+        let as_it_is = |pk: &Pk| match self.rows.get(pk) {
+            Some(row) => Change { before: None, after: Some((*pk, *row)) },
+            None => Change { before: Some((*pk, Row { unique: [None; 2], value: 0 })), after: None },
+        };
+        let changes: Vec<Change> = keys.iter().map(as_it_is).collect();
+        let stamps =
+            changes.iter().zip(1..).map(|(change, row)| RowStamp { row, version, ..unstamped(change) });
+        let mut rows = Rows { rows: stamps.collect(), ..Rows::default() };
+        stamp::stamp(&mut rows, &[], &mut self.ledger, self.id, Micros(time));
+        self.log.push(Logged { stamps: rows.rows.into_vec(), changes });
+    }
+
     /// Applies the rows `which` of a source's transaction, as a shard does, in one transaction.
     pub fn apply(&mut self, logged: &Logged, which: std::ops::Range<usize>, time: u64) {
         let mut writes = Writes::default();

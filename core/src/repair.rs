@@ -1,0 +1,150 @@
+//! Repair: whose rows are right where sites differ, and with which version that site restates them.
+//!
+//! To *restate* a row is to log it as it is, or that there is none, with a new version. It then travels like any change,
+//! so the argument why sites converge stays as it is. Two rules keep it from costing a right row:
+//!
+//! - Rows that hold one unique value at different sites are a *group*, and are restated together. One alone would meet
+//!   the other at the wrong site, and one of them be evicted everywhere.
+//! - A group has one version, above all that its rows had and above the time of evictions. So each row wins against
+//!   whatever holds its value, and against its own eviction, in whichever order a relay hands them on.
+
+use std::collections::BTreeMap;
+
+use crate::instance::InstanceId;
+use crate::ledger::{Ledger, LedgerView};
+use crate::time::Micros;
+use crate::version::Version;
+
+/// What one site that takes writes has of one key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SeenRow<R> {
+    /// Equal where the rows are, or are missing alike.
+    pub row: R,
+    pub version: Option<Version>,
+}
+
+/// What the ledgers say of time.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct LedgerTimes {
+    /// Some ledger has dropped older versions, so they tell nothing.
+    pub horizon: Micros,
+    /// Above the time of evictions, and below that of any new write.
+    pub recent: Micros,
+}
+
+impl LedgerTimes {
+    pub fn of(ledger: &Ledger) -> LedgerTimes {
+        let floor = ledger.eviction_floor();
+        let ahead_us = ledger.heartbeat().map_or(0, |heartbeat| heartbeat.since(floor));
+        LedgerTimes { horizon: ledger.horizon(), recent: floor.plus(ahead_us / 2 + 1) }
+    }
+
+    /// Of both sites.
+    #[must_use]
+    pub fn and(self, other: LedgerTimes) -> LedgerTimes {
+        LedgerTimes { horizon: self.horizon.max(other.horizon), recent: self.recent.max(other.recent) }
+    }
+}
+
+/// Who is right about a group; sites by their index.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Judgement {
+    /// All have the same.
+    Agreed,
+    /// This site has each row as its greatest version left it.
+    Newest(usize),
+    /// Only a person knows: a row differs under one version, or no site has the newest of all rows.
+    Undecided,
+}
+
+/// Judges a group, of which nothing is under way. `group`: for each key, what each site has.
+pub fn judge<R: PartialEq>(group: &[Vec<SeenRow<R>>], times: LedgerTimes) -> Judgement {
+    if group.iter().all(|key| key.iter().all(|seen| seen.row == key[0].row)) {
+        return Judgement::Agreed;
+    }
+    let version = |seen: &SeenRow<R>| seen.version.filter(|version| version.time >= times.horizon);
+    let has_newest = |site: usize, key: &[SeenRow<R>]| {
+        let greatest = key.iter().filter_map(version).max();
+        key.iter().filter(|seen| version(seen) == greatest).all(|seen| seen.row == key[site].row)
+    };
+    let right = (0..group[0].len()).find(|site| group.iter().all(|key| has_newest(*site, key)));
+    right.map_or(Judgement::Undecided, Judgement::Newest)
+}
+
+/// The version with which `by` restates the group: as old as it may be, so that a write made meanwhile wins.
+pub fn restated_version<R>(group: &[Vec<SeenRow<R>>], times: LedgerTimes, by: InstanceId) -> Version {
+    let above = group.iter().flatten().filter_map(|seen| Some(seen.version?.time.plus(1)));
+    Version::new(above.fold(times.recent, Micros::max), by)
+}
+
+/// Parts the keys into groups. `rivals` are two keys each that hold one unique value at different sites; the rivals of a
+/// key join its group.
+pub fn groups<K: Ord + Clone>(keys: &[K], rivals: &[(K, K)]) -> Vec<Vec<K>> {
+    let mut left: BTreeMap<&K, Vec<&K>> = keys.iter().map(|key| (key, Vec::new())).collect();
+    for (a, b) in rivals {
+        left.entry(a).or_default().push(b);
+        left.entry(b).or_default().push(a);
+    }
+    let group = |first| {
+        let (mut group, mut next) = (Vec::new(), vec![first]);
+        while let Some(key) = next.pop() {
+            if let Some(others) = left.remove(key) {
+                group.push(K::clone(key));
+                next.extend(others);
+            }
+        }
+        group.sort();
+        group
+    };
+    keys.iter().map(group).filter(|group| !group.is_empty()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TIMES: LedgerTimes = LedgerTimes { horizon: Micros(3), recent: Micros(5) };
+
+    /// Keys parted by commas; of each site a letter for the row and a digit for the time, 0 for no version.
+    fn group(text: &str) -> Vec<Vec<SeenRow<u8>>> {
+        let seen = |word: &str| {
+            let time = word[1..].parse().ok().filter(|time| *time > 0);
+            SeenRow {
+                row: word.as_bytes()[0],
+                version: time.map(|time| Version::new(Micros(time), InstanceId(1))),
+            }
+        };
+        text.split(", ").map(|key| key.split(' ').map(seen).collect()).collect()
+    }
+
+    #[test]
+    fn versions_decide_only_where_they_tell_of_every_row() {
+        for (text, judgement) in [
+            ("a4 a7", Judgement::Agreed),
+            ("a4 b7", Judgement::Newest(1)),
+            ("a0 b4 b4", Judgement::Newest(1)),
+            ("a4 b7, c4 c4", Judgement::Newest(1)),
+            ("a4 b4", Judgement::Undecided),
+            // No majority: the damage may be at two sites.
+            ("a0 a0 b0", Judgement::Undecided),
+            ("a4 b7 c7", Judgement::Undecided),
+            ("a4 b7, c4 d4", Judgement::Undecided),
+            ("a4 b7, c7 d4", Judgement::Undecided),
+            // One ledger has dropped it already.
+            ("a0 b2", Judgement::Undecided),
+        ] {
+            assert_eq!(judge(&group(text), TIMES), judgement, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_group_is_restated_just_above_what_is_known_of_it() {
+        let time = |text| restated_version(&group(text), TIMES, InstanceId(2)).time.0;
+        assert_eq!(["a0 b0", "a3 b3", "a4 b4, c8 d0"].map(time), [5, 5, 9]);
+    }
+
+    #[test]
+    fn rivals_of_rivals_are_of_the_group() {
+        assert_eq!(groups(&[1, 2, 3], &[(5, 1), (3, 5), (8, 9)]), [vec![1, 3, 5], vec![2]]);
+    }
+}
