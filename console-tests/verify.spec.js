@@ -1,6 +1,6 @@
 import { expect, picture, test, world } from "./support.js";
 
-test("both sides are compared, and what differs is named", async ({ page }) => {
+test("both sides are compared, and what differs is named and repaired", async ({ page }) => {
   await page.goto("/#/channel/orders");
   await page.getByRole("link", { name: "Compare both sides" }).click();
   await page.getByRole("button", { name: "Compare now" }).click();
@@ -14,6 +14,15 @@ test("both sides are compared, and what differs is named", async ({ page }) => {
   await picture(page, "verify");
   const metrics = await page.request.get("/metrics");
   expect(await metrics.text()).toMatch(/^weft_verify_different\w*\{channel="orders",.*\} 1$/m);
+
+  await run.first().getByRole("button", { name: "bj.main is right" }).click();
+  await expect(page.getByRole("dialog")).toContainText("id = 1 is written at sh.main");
+  const city = () => world("ask/sh", "SELECT city FROM shop.users WHERE id = 1");
+  expect(await city()).not.toBe("Rye");
+  await picture(page, "repair");
+  await page.getByRole("button", { name: "Repair it" }).click();
+  await expect(run.first().locator(".keys")).toContainText("repaired");
+  expect(await city()).toBe("Rye");
 });
 
 test("a comparison is stopped, and another one is refused meanwhile", async ({ page }) => {

@@ -238,6 +238,6 @@ groups:
           summary: "{{ $labels.source }} and {{ $labels.target }} differ in {{ $value }} keys of channel {{ $labels.channel }}"
           runbook: >-
             At the node that found it, `weft verify start {{ $labels.channel }} --wait` compares again and names keys that differ.
-            Ask who wrote past the binlog (`sql_log_bin = 0`), or to a table before it was in the channel. Write the right row
-            again at the site that has it, or copy the table again as docs/operations.md says; then compare there once more,
+            Ask who wrote past the binlog (`sql_log_bin = 0`), or to a table before it was in the channel.
+            `weft repair {{ $labels.channel }}` says who is right, and mends it with `--apply`; then compare there once more,
             which ends this alert.

@@ -13,6 +13,7 @@ pub mod memory;
 pub mod node;
 pub mod otlp;
 pub mod peer;
+pub mod repair;
 pub mod service;
 pub mod uninstall;
 pub mod verify;

@@ -13,6 +13,10 @@ impl<T> Clone for Board<T> {
 }
 
 impl<T: Clone> Board<T> {
+    pub fn new(value: T) -> Board<T> {
+        Board(Arc::new(Mutex::new(value)))
+    }
+
     pub fn get(&self) -> T {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

@@ -12,6 +12,7 @@
 //! | `history` | columns that the target had before |
 //! | `taken` | what is there of what a statement of the source takes away |
 //! | `docket` | the open conflicts in the conflict log, and writing the row that a rule wants |
+//! | `restate` | logs rows as they are, for a repair |
 //! | `exact` | rows as SQL literals, to be written again later |
 //! | `sql` | the text of statements by key |
 //! | `errors` | what the server's errors mean |
@@ -31,6 +32,7 @@ mod mapping;
 mod metadata_lock;
 mod notes;
 mod recover;
+pub mod restate;
 mod rewind;
 mod session;
 mod shape;

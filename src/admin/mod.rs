@@ -12,7 +12,7 @@
 //! | `channels` | commands for channels |
 //! | `nodes` | commands for nodes |
 //! | `instances` | the database servers: positions, schema history, another primary |
-//! | `conflicts`, `verify` | rows that met, and whether both sides have the same |
+//! | `conflicts`, `verify`, `repairs` | rows that met, whether both sides have the same, and making it so |
 //! | `console` | the files of the web console |
 //! | `log` | what the node writes to its log |
 //! | `problem` | how a refusal is answered |
@@ -31,6 +31,7 @@ mod log;
 pub mod metrics;
 mod nodes;
 mod problem;
+pub mod repairs;
 mod routes;
 mod server;
 mod state;
@@ -56,6 +57,7 @@ use instances::Instances;
 pub use log::LogLevel;
 pub use nodes::{NodeCommand, NodeVerb};
 pub use problem::Problem;
+use repairs::Repairs;
 pub use routes::{Served, routes};
 pub use server::{AdminServer, serve};
 pub use state::Ready;
@@ -108,6 +110,8 @@ pub trait AdminState: Send + Sync {
     fn conflicts(&self) -> &dyn Conflicts;
     /// The comparisons that this node makes.
     fn verifications(&self) -> &dyn Verifications;
+    /// The repairs that this node runs.
+    fn repairs(&self) -> &dyn Repairs;
     /// Brings the metrics up to date that are measured only when somebody asks for them.
     fn measure(&self);
 }

@@ -16,8 +16,9 @@ use super::instances::{self, InstancePlace, InstanceView, SchemaView, SwitchBody
 use super::problem::{self, Refusal, not_served};
 use super::state::{self, Alive, Done, Ready};
 use super::verify::{self, Run, StartRun, Started};
-use super::{Applied, Caller, CommandBody, Compared, LogLevel, console, denials, log, nodes};
+use super::{Applied, Caller, CommandBody, Compared, LogLevel, console, denials, log, nodes, repairs};
 use crate::config::Role::{self, Admin, Operator, Viewer};
+use crate::repair::report::{RepairOrder, RepairRun};
 use openapi::BodyShape;
 
 /// Longest body of a request in bytes, where nothing else is said.
@@ -251,6 +252,14 @@ fn of_data() -> Vec<Served> {
         get("/v1/verify/{id}", Viewer, || web::to(verify::run), "How far a comparison is, and what it found")
             .giving(BodyShape::of::<Run>()),
         delete("/v1/verify/{id}", Operator, || web::to(verify::stop), "Ends a comparison before its time"),
+        get("/v1/repairs", Viewer, || web::to(repairs::runs), "The last repairs of this node")
+            .giving(BodyShape::list_of::<RepairRun>()),
+        post("/v1/repairs", Operator, || web::to(repairs::start), "Begins to find, or to mend, what differs")
+            .taking([BodyShape::of::<RepairOrder>()])
+            .giving(BodyShape::of::<Started>()),
+        get("/v1/repairs/{id}", Viewer, || web::to(repairs::run), "How far a repair is, and what it did")
+            .giving(BodyShape::of::<RepairRun>()),
+        delete("/v1/repairs/{id}", Operator, || web::to(repairs::stop), "Ends a repair before its time"),
     ]
 }
 

@@ -110,7 +110,7 @@ pub(super) struct StartRun {
 /// The run that was begun.
 #[derive(Serialize, utoipa::ToSchema)]
 pub(super) struct Started {
-    id: u64,
+    pub id: u64,
 }
 
 pub(super) async fn start(

@@ -20,7 +20,7 @@ pub use channel::{
 pub use conflicts::{ConflictsArgs, ConflictsVerbArgs, ListConflictsArgs};
 pub use instance::{InstanceArgs, InstanceVerbArgs, SchemaArgs, SwitchArgs};
 pub use node::{NodeArgs, NodeVerbArgs, RunNodeArgs};
-pub use verify::{StartVerifyArgs, VerifyArgs, VerifyHereArgs, VerifyVerbArgs};
+pub use verify::{RepairArgs, StartVerifyArgs, VerifyArgs, VerifyHereArgs, VerifyVerbArgs};
 
 /// Keeps MySQL and MariaDB databases in several data centres identical while every one of them takes writes.
 #[derive(Debug, Parser)]
@@ -70,6 +70,8 @@ pub enum Command {
     Log(LogArgs),
     /// Compare the tables of channels on both sides, also while they are live; have a node do it
     Verify(VerifyArgs),
+    /// Show which rows differ, who is right and why; with --apply, mend them at all sites
+    Repair(RepairArgs),
     /// Make a token for a node's admin address
     Token(TokenArgs),
     /// Take Weft out of an instance: print positions to go on from, then drop its schema

@@ -39,8 +39,8 @@ pub async fn run(verb: &VerifyVerbArgs) -> Result<u8, Failure> {
 
 /// What a node answers to a start.
 #[derive(Deserialize, serde::Serialize)]
-struct StartedRun {
-    id: u64,
+pub(super) struct StartedRun {
+    pub id: u64,
 }
 
 async fn start(args: &StartVerifyArgs) -> Result<u8, Failure> {
@@ -77,7 +77,7 @@ async fn show(client: &AdminClient, id: u64, wait: bool, look: &LookArgs) -> Res
 }
 
 /// Exit status 1 would say that something differs.
-fn not_compared(failure: Failure) -> Failure {
+pub(super) fn not_compared(failure: Failure) -> Failure {
     match failure {
         Failure::Failed(reason) => Failure::NotCompared(reason),
         other => other,

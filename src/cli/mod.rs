@@ -16,6 +16,7 @@ mod man;
 mod node;
 mod out;
 mod ready;
+mod repair;
 mod status;
 mod text;
 mod token;
@@ -76,6 +77,7 @@ fn run(command: Command) -> Result<u8, Failure> {
             Command::Drain(args) => drain::run(&args, NodeVerb::Drain).await,
             Command::Undrain(args) => drain::run(&args, NodeVerb::Undrain).await,
             Command::Verify(verify) => verify::run(&verify).await,
+            Command::Repair(args) => repair::run(&args).await,
             Command::Token(args) => token::run(&args),
             Command::Completions(args) => completions::run(&args),
             Command::Man(args) => man::run(&args),

@@ -13,6 +13,7 @@ use crate::node::operators::instances::InstanceQuery;
 use crate::node::peers::keys::{self, GossipKeys};
 use crate::node::rpc::{RequestKind, serve};
 use crate::node::view::status::NodeState;
+use crate::repair::sites::RepairRequest;
 
 /// Answers all kinds. A request of another kind, from a newer release, gets an empty answer.
 pub struct NodeAnswers {
@@ -31,6 +32,7 @@ impl Answers for NodeAnswers {
                 conflicts,
                 instances,
                 comparisons,
+                repairs,
                 settings,
                 audit,
                 seats,
@@ -47,6 +49,9 @@ impl Answers for NodeAnswers {
                     serve(own, payload, |asked| instances.0.route::<InstanceQuery>(asked)).await
                 }
                 RequestKind::Readers => serve(own, payload, |asked| comparisons.readers.read(asked)).await,
+                RequestKind::Repairs => {
+                    serve(own, payload, |asked| repairs.sites.router.route::<RepairRequest>(asked)).await
+                }
                 RequestKind::Settings => serve(own, payload, |asked| settings.answer(asked)).await,
                 RequestKind::Trials => serve(own, payload, |asked| settings.trial.answer(asked)).await,
                 RequestKind::Editions => {

@@ -68,6 +68,7 @@ use operators::audit::AuditLog;
 use operators::conflicts::ConflictLogs;
 use operators::instances::InstanceQueries;
 use operators::orders::Orders;
+use operators::repair::NodeRepairs;
 use operators::seats::Seats;
 use operators::verify::Comparisons;
 use peers::forward::InstanceRouter;
@@ -143,6 +144,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         },
         conflicts: ConflictLogs(router()),
         instances: InstanceQueries(router()),
+        repairs: NodeRepairs::new(router()),
         comparisons: Comparisons::new(current.clone(), rpc.clone()),
         settings: Arc::new(ClusterSettings {
             node: node.clone(),

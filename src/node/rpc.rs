@@ -39,10 +39,12 @@ pub enum RequestKind {
     Audit = b'a',
     /// Which nodes are to serve nothing.
     Seats = b'n',
+    /// A repair's questions about rows, and its order to restate them.
+    Repairs = b'p',
 }
 
 impl RequestKind {
-    const ALL: [RequestKind; 11] = [
+    const ALL: [RequestKind; 12] = [
         RequestKind::Group,
         RequestKind::Orders,
         RequestKind::Conflicts,
@@ -54,6 +56,7 @@ impl RequestKind {
         RequestKind::Editions,
         RequestKind::Audit,
         RequestKind::Seats,
+        RequestKind::Repairs,
     ];
 
     /// The kind of a request, and its payload; None: a newer release asks.

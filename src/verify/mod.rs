@@ -9,6 +9,7 @@ pub mod report;
 pub mod session;
 mod side;
 mod sql;
+pub mod survey;
 mod tables;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -87,7 +88,10 @@ impl Listener for Printed<'_> {
 
 /// Why a pair or a table could not be compared.
 #[derive(Debug, thiserror::Error)]
-enum VerifyError {
+pub enum VerifyError {
+    /// The table, as the sides have it.
+    #[error("{0}")]
+    Unfit(String),
     #[error(transparent)]
     Connect(#[from] OpenError),
     #[error("{side}: {doing}: {error}")]

@@ -3,14 +3,15 @@
 use std::collections::BTreeSet;
 
 use mysql_async::Row;
+use weft_core::key::PRIMARY;
 use weft_core::tables::{NameCase, TableFilter, TableName};
 use weft_core::verify::{KeyRange, RangeDigest, RowHash, RowKey, Side as Which};
 
 use super::session::{CompareSession, SideServer};
 use super::tables::{InformationColumn, InformationTable, Plan};
 use super::{VerifyError, sql};
-use weft_mysql::ask::RowAnswer;
-use weft_mysql::definition::{Aspect, ColumnDefinition, Definitions, Scope};
+use weft_mysql::ask::{RowAnswer, TextRow};
+use weft_mysql::definition::{Aspect, ColumnDefinition, Definitions, KeyDefinition, KeyPart, Scope};
 use weft_mysql::dialect::Dialect;
 use weft_mysql::names::NAME_CASE;
 
@@ -98,7 +99,18 @@ impl Side {
                 generated,
             })
             .collect();
-        Ok(InformationTable { columns, primary_key })
+        let whole = |key: &KeyDefinition| {
+            let is_period =
+                |part: &&KeyPart| part.column.as_ref().is_some_and(|name| table.data_column(name).is_none());
+            key.parts
+                .iter()
+                .filter(|part| !is_period(part))
+                .map(|part| part.column.clone().filter(|_| !part.is_prefix))
+                .collect()
+        };
+        let unique_keys =
+            table.unique_keys.iter().filter(|key| key.name != PRIMARY).filter_map(whole).collect();
+        Ok(InformationTable { columns, primary_key, unique_keys })
     }
 
     pub(super) async fn boundary(
@@ -175,6 +187,29 @@ impl Side {
         let rows: Vec<Row> = self.query(&doing, statement).await?;
         let Some(row) = rows.first() else { return Ok(vec![None; plan.columns.len()]) };
         Ok((0..plan.columns.len()).map(|at| row.get_opt(at + 1).and_then(Result::ok)).collect())
+    }
+
+    /// For each of `values`, `what` of the row that has it in these columns.
+    pub(super) async fn look_up(
+        &mut self,
+        (plan, which): (&Plan, Which),
+        what: &str,
+        columns: &[&InformationColumn],
+        values: &[RowKey],
+    ) -> Result<Vec<Option<TextRow>>, VerifyError> {
+        let doing = format!("looking up rows of {}", plan.table(which));
+        let mut found = vec![None; values.len()];
+        for (values, found) in values.chunks(sql::KEYS_MAX).zip(found.chunks_mut(sql::KEYS_MAX)) {
+            let statement = sql::by_values(self.dialect, plan, which, what, columns, values);
+            for mut row in self.query::<TextRow>(&doing, statement).await? {
+                if let Some(place) =
+                    row.remove(0).and_then(|number| found.get_mut(number.parse::<usize>().ok()?))
+                {
+                    *place = Some(row);
+                }
+            }
+        }
+        Ok(found)
     }
 
     /// Whether the channel wrote a mark here since the last look.

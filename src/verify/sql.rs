@@ -3,7 +3,7 @@
 use weft_core::tables::quote;
 use weft_core::verify::{KeyRange, RowKey, Side as Which};
 
-use super::tables::Plan;
+use super::tables::{InformationColumn, Plan};
 use weft_mysql::dialect::Dialect;
 
 /// Keys of one statement.
@@ -40,19 +40,31 @@ pub(super) fn hashes(plan: &Plan, side: Which, range: &KeyRange) -> String {
 
 /// Number in the list, and `what`, for the rows with these keys that are there.
 pub(super) fn by_keys(dialect: Dialect, plan: &Plan, side: Which, what: &str, keys: &[RowKey]) -> String {
+    by_values(dialect, plan, side, what, &plan.key(side).collect::<Vec<_>>(), keys)
+}
+
+/// The same by the columns of any unique key.
+pub(super) fn by_values(
+    dialect: Dialect,
+    plan: &Plan,
+    side: Which,
+    what: &str,
+    columns: &[&InformationColumn],
+    keys: &[RowKey],
+) -> String {
     let row_word = dialect.row_word();
-    let names: Vec<String> = (0..plan.key_width()).map(|number| format!("k{number}")).collect();
+    let names: Vec<String> = (0..columns.len()).map(|number| format!("k{number}")).collect();
     let rows: Vec<String> = keys
         .iter()
         .enumerate()
         .map(|(number, key)| {
             let literals: Vec<String> =
-                plan.key(side).zip(&key.0).map(|(column, text)| column.literal(text)).collect();
+                columns.iter().zip(&key.0).map(|(column, text)| column.literal(text)).collect();
             format!("{row_word}({number},{})", literals.join(","))
         })
         .collect();
-    let matches: Vec<String> = plan
-        .key(side)
+    let matches: Vec<String> = columns
+        .iter()
         .zip(&names)
         .map(|(column, name)| match column.text_collation() {
             Some(collation) => {

@@ -3,7 +3,7 @@
 use weft_core::filter::transform::TableTransform;
 use weft_core::filter::transform::mask::Mask;
 use weft_core::tables::{TableName, quote};
-use weft_core::verify::{RowKey, Side as Which};
+use weft_core::verify::{RowKey, Side as Which, from_hex};
 
 use super::{by_name, condition};
 
@@ -27,6 +27,8 @@ pub(super) struct InformationTable {
     pub columns: Vec<InformationColumn>,
     /// Names of the primary key's columns, in key order.
     pub primary_key: Vec<String>,
+    /// The same of the other unique keys, as far as they are over whole columns.
+    pub unique_keys: Vec<Vec<String>>,
 }
 
 /// How values of a type become text.
@@ -115,7 +117,7 @@ impl InformationColumn {
     }
 
     /// The value of a key column as text for [`RowKey`]; [`InformationColumn::literal`] reads it.
-    fn key_text(&self) -> String {
+    pub(super) fn key_text(&self) -> String {
         let name = format!("t.{}", quote(&self.name));
         match self.kind() {
             ValueKind::Number | ValueKind::Quoted => format!("CAST({name} AS CHAR)"),
@@ -141,10 +143,20 @@ impl InformationColumn {
         if self.kind() != ValueKind::Text {
             return text.to_owned();
         }
-        let digits = text.as_bytes().chunks(2).map(|pair| {
-            std::str::from_utf8(pair).ok().and_then(|pair| u8::from_str_radix(pair, 16).ok()).unwrap_or(b'?')
-        });
-        String::from_utf8_lossy(&digits.collect::<Vec<u8>>()).into_owned()
+        String::from_utf8_lossy(&from_hex(text).unwrap_or_default()).into_owned()
+    }
+
+    /// The reverse of that. None: it is no value of the column, and must not become SQL.
+    pub(super) fn typed(&self, shown: &str) -> Option<String> {
+        let is_value = match self.kind() {
+            ValueKind::Text => return Some(shown.bytes().map(|byte| format!("{byte:02X}")).collect()),
+            ValueKind::Bytes => return from_hex(shown).map(|_| shown.to_uppercase()),
+            ValueKind::Number | ValueKind::Numbered | ValueKind::Float => {
+                shown.parse().is_ok_and(f64::is_finite)
+            }
+            ValueKind::Quoted => shown.chars().all(|c| c.is_ascii_hexdigit() || "-:. ".contains(c)),
+        };
+        is_value.then(|| shown.to_owned())
     }
 }
 

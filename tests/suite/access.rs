@@ -31,7 +31,7 @@ fn path(route: &Served) -> String {
         Some("nodes") => ("sh-1", "drain", ""),
         Some("instances") => ("sh.main", "", ""),
         Some("conflicts") => ("", "", "7"),
-        Some("verify") => ("", "", "3"),
+        Some("verify" | "repairs") => ("", "", "3"),
         Some("{name}") => ("main.js", "", ""),
         _ => ("orders", "pause", ""),
     };
@@ -75,9 +75,9 @@ fn change_by(route: &Served) -> &'static str {
         "/v1/channels/{name}/{verb}" => "{\"to\":\"bj.main\"}",
         "/v1/channels/{name}" => "{\"from\":\"sh.main\"}",
         "/v1/nodes/{name}" | "/v1/nodes/{name}/{verb}" => "",
-        "/v1/conflicts/{instance}/{id}/replay" | "/v1/verify/{id}" => "",
+        "/v1/conflicts/{instance}/{id}/replay" | "/v1/verify/{id}" | "/v1/repairs/{id}" => "",
         "/v1/instances/{name}/switch" => "{\"to\":\"db2:3306\"}",
-        "/v1/verify" => "{\"channel\":\"orders\"}",
+        "/v1/verify" | "/v1/repairs" => "{\"channel\":\"orders\"}",
         "/v1/config" => "cluster",
         "/v1/log" => "{\"level\":\"info\"}",
         "/v1/compared" => {

@@ -6,6 +6,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft::admin::conflicts::Conflicts;
 use weft::admin::instances::Instances;
+use weft::admin::repairs::Repairs;
 use weft::admin::verify::Verifications;
 use weft::admin::{
     AdminError, AdminServer, AdminState, AdminTls, Applied, ChannelCommand, ChannelVerb, CommandError,
@@ -16,7 +17,7 @@ use weft_actors::status::{NodeStatus, StatusReport};
 use weft_core::site::audit::Record;
 
 use crate::config::TWO_SITES;
-use crate::operations::{FakeDatabases, FakeLog, FakeRuns};
+use crate::operations::{FakeDatabases, FakeLog, FakeRepairs, FakeRuns};
 use crate::program::{Ended, weft};
 
 #[derive(Default)]
@@ -132,6 +133,10 @@ impl AdminState for FakeNode {
 
     fn conflicts(&self) -> &dyn Conflicts {
         &FakeLog
+    }
+
+    fn repairs(&self) -> &dyn Repairs {
+        &FakeRepairs
     }
 
     fn verifications(&self) -> &dyn Verifications {

@@ -8,10 +8,12 @@ use weft::admin::conflicts::{Conflict, ConflictList, ConflictQuery, Conflicts};
 use weft::admin::instances::{
     ColumnView, InstancePlace, Instances, SchemaQuery, SchemaView, StatementView, TableView,
 };
+use weft::admin::repairs::{Repairs, no_such_repair};
 use weft::admin::verify::{Run, RunState, Verifications, no_such_run};
 use weft::config::Address;
+use weft::repair::report::{RepairOrder, RepairRun};
 
-use crate::admin::{get, start};
+use crate::admin::{command, get, start, words};
 
 /// Conflict 7: a row that was changed at both sites.
 fn conflict() -> Conflict {
@@ -195,5 +197,34 @@ async fn the_console_is_served_with_a_policy_and_sent_again_only_when_it_has_cha
     let again = reqwest::Client::new().get(&own).header("if-none-match", header("etag"));
     assert_eq!(again.send().await.expect("answered").status().as_u16(), 304);
     assert_eq!(get(&address, "/console/../Cargo.toml").await.0, 404);
+    server.stop().await;
+}
+
+/// Of a node that is restarted as soon as it has begun one.
+pub struct FakeRepairs;
+
+impl Repairs for FakeRepairs {
+    fn start(&self, _: RepairOrder, _: String) -> Result<u64, CommandError> {
+        Ok(3)
+    }
+
+    fn runs(&self) -> Vec<RepairRun> {
+        Vec::new()
+    }
+
+    fn stop(&self, id: u64) -> Result<(), CommandError> {
+        Err(no_such_repair(id))
+    }
+}
+
+#[tokio::test]
+async fn a_repair_that_is_not_understood_or_was_lost_says_so() {
+    let (_, server, address) = start().await;
+    for body in [json!({ "channel": "orders", "keys": ["7"] }), json!({ "channel": "orders", "tabel": "t" })]
+    {
+        assert_eq!(send(&address, "POST", "/v1/repairs", body).await.0, 400);
+    }
+    let lost = command(words(&format!("repair orders --admin {address}"))).await;
+    assert!(lost.status == 3 && lost.one_line().contains("run the repair again"), "{lost:?}");
     server.stop().await;
 }

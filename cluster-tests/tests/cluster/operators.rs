@@ -1,7 +1,7 @@
 //! What operators have nodes do, and who gets to know it.
 
 use cluster_tests::nodes::{PATIENCE, run_program};
-use cluster_tests::wait::wait_until;
+use cluster_tests::wait::{wait_until, watch_for};
 
 use crate::support::{Cluster, NODES};
 
@@ -88,4 +88,35 @@ async fn a_node_without_a_majority_does_what_it_can_and_its_site_hears_of_it_onc
         })
         .await;
     }
+}
+
+#[tokio::test]
+async fn a_repair_outlives_the_node_that_restates_its_rows() {
+    let mut cluster = Cluster::prepare("").await;
+    for server in &cluster.servers {
+        server.execute("CREATE TABLE shop.lost (id INT PRIMARY KEY)").await;
+    }
+    cluster.servers[1].execute("INSERT INTO shop.lost SELECT seq FROM shop.seq_1_to_1200").await;
+    cluster.deployment.start_all().await;
+    cluster.write(3);
+    let victim = cluster.serving(0, 1).await;
+    let follower = (cluster.serving(0, 0).await + 1) % NODES;
+    let line = format!(
+        "repair sh-bj --table lost --right bj.main --apply --admin {}",
+        cluster.deployment.admin_url(follower)
+    );
+    let repair = tokio::task::spawn_blocking(move || run_program(&line.split(' ').collect::<Vec<_>>()));
+    let rows = "SELECT COUNT(*) FROM shop.lost";
+    let has_begun =
+        async || if cluster.servers[0].text(rows).await == ["0"] { Err("no row".to_owned()) } else { Ok(()) };
+    watch_for(PATIENCE, "the repair has begun", has_begun).await;
+    cluster.deployment.kill9(victim);
+
+    let (status, out, err) = repair.await.expect("it ran");
+    assert!(status == Some(0) && out.contains("1200 of 1200 keys repaired"), "{out}{err}");
+    assert_eq!(cluster.servers[0].text(rows).await, ["1200"]);
+    let records = "SELECT COUNT(*) FROM weft.conflict WHERE table_name = 'lost'";
+    assert_eq!(cluster.servers[1].text(records).await, ["1200"], "each was restated once");
+    cluster.deployment.start(victim);
+    cluster.assert_whole().await;
 }

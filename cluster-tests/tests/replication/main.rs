@@ -33,6 +33,7 @@ mod parents;
 mod paths;
 mod refill;
 mod relay;
+mod repair;
 mod rewind;
 mod rules;
 mod schema;

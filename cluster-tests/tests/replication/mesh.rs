@@ -13,7 +13,7 @@ use crate::support::finish;
 pub const SITES: [&str; 3] = ["sh", "bj", "gz"];
 
 /// A channel for each two of the sites.
-fn mesh() -> String {
+pub fn mesh() -> String {
     let channel = |a: &str, b: &str| {
         format!("[channels.{a}-{b}]\nbetween = [\"{a}.main\", \"{b}.main\"]\ntables = [\"shop.*\"]\n")
     };

@@ -20,7 +20,7 @@ fn channel(a: &str, b: &str) -> String {
     format!("[channels.{a}-{b}]\nbetween = [\"{a}.main\", \"{b}.main\"]\ntables = [\"shop.*\"]\n")
 }
 
-fn chain() -> String {
+pub fn chain() -> String {
     [channel("sh", "bj"), channel("bj", "gz")].concat()
 }
 

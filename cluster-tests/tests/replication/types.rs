@@ -1,7 +1,7 @@
 //! Every column type goes there and back: by replay and by SQL, both directions at once, as a value
 //! and as a key. The guide's table says the same.
 
-use cluster_tests::nodes::{PATIENCE, run_program};
+use cluster_tests::nodes::{PATIENCE, run_program, tail};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, has_mysql};
 use cluster_tests::types::{KeyUse, TypeColumn, columns};
@@ -225,6 +225,23 @@ async fn all_go_there_and_back(flavours: [Flavour; 2], mut tables: Vec<Table>) {
     assert!(differing.is_empty() && identical, "{differing:#?}{err}");
     let conflicts = pair.sh.text("SELECT table_name, verdict FROM weft.conflict").await;
     assert!(conflicts.is_empty(), "{conflicts:?}");
+    all_are_repaired(&pair, &tables).await;
+}
+
+/// Rows that are read with SELECT arrive as those of the binlog did, and rows are deleted by their keys alone.
+async fn all_are_repaired(pair: &Pair, tables: &[Table]) {
+    let moved =
+        tables.iter().map(|table| format!("UPDATE {} SET id = id + 5000 WHERE id < 1000", table.name));
+    run_all(&pair.bj, "USE shop; SET sql_log_bin = 0, sql_mode = 'ALLOW_INVALID_DATES'", moved).await;
+    let shapes = || pair.deployment.log(SH).matches("a new version of a table").count();
+    let before = shapes();
+    crate::repair::repair(&pair.deployment, "orders --right sh.main --apply", 0).await;
+    wait_same(pair, tables).await;
+    assert!(
+        before > 0 && shapes() == before,
+        "table maps differ from the server's: {}",
+        tail(&pair.deployment.log(SH))
+    );
 }
 
 #[test]

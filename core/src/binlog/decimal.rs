@@ -78,7 +78,6 @@ fn group(cursor: &mut Cursor<'_>, digits: &mut String, count: usize) -> Result<(
 
 /// Appends a number as a server prints it; None: it is none.
 pub(super) fn pack(image: &mut Vec<u8>, text: &str, precision: usize, scale: usize) -> Option<()> {
-    const BYTES: [usize; 10] = [0, 1, 1, 2, 2, 3, 3, 4, 4, 4];
     let negative = text.starts_with('-');
     let (whole, part) =
         text.trim_start_matches('-').split_once('.').unwrap_or((text.trim_start_matches('-'), ""));
@@ -91,7 +90,7 @@ pub(super) fn pack(image: &mut Vec<u8>, text: &str, precision: usize, scale: usi
     let start = image.len();
     let mut push = |digits: &str| -> Option<()> {
         let value: u32 = if digits.is_empty() { 0 } else { digits.parse().ok()? };
-        image.extend(&value.to_be_bytes()[4 - BYTES[digits.len()]..]);
+        image.extend(&value.to_be_bytes()[4 - BYTES_OF_DIGITS[digits.len()]..]);
         Some(())
     };
     push(first)?;

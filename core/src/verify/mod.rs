@@ -7,9 +7,16 @@
 pub mod compare;
 pub mod settle;
 
-/// The values of a row's primary key, as the texts that the server printed them in.
+/// The values of a row's primary key, as the server prints them; BIT, ENUM and SET as numbers, bytes and UTF-8 in
+/// hexadecimal.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct RowKey(pub Vec<String>);
+
+/// The bytes of such a value; None: it is not hexadecimal.
+pub fn from_hex(text: &str) -> Option<Vec<u8>> {
+    let digit = |byte: &u8| char::from(*byte).to_digit(16);
+    text.as_bytes().chunks(2).map(|pair| Some((digit(&pair[0])? << 4 | digit(pair.get(1)?)?) as u8)).collect()
+}
 
 /// Digest of one row's columns, the same on both sides if the columns are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -15,6 +15,15 @@ pub(super) const BINARY: u16 = 63;
 /// The row of table `t` as a JSON object: text as text, everything else as the server prints it,
 /// bytes in hexadecimal.
 pub(super) fn expression(shape: &Shape) -> String {
+    object_of(shape, |value| value)
+}
+
+/// The same with at most so many characters of each value.
+pub(super) fn beginnings(shape: &Shape, characters: usize) -> String {
+    object_of(shape, |value| format!("LEFT({value},{characters})"))
+}
+
+fn object_of(shape: &Shape, shown: impl Fn(String) -> String) -> String {
     let fields: Vec<String> = shape
         .table
         .columns
@@ -28,7 +37,7 @@ pub(super) fn expression(shape: &Shape) -> String {
                 BINARY => format!("CONCAT('0x',HEX({name}))"),
                 _ => format!("CAST({name} AS CHAR)"),
             };
-            format!("{},{value}", text_literal(&column.name))
+            format!("{},{}", text_literal(&column.name), shown(value))
         })
         .collect();
     format!("JSON_OBJECT({})", fields.join(","))
@@ -40,7 +49,7 @@ pub(super) fn is_bit(column: &Column) -> bool {
 
 /// Shapes and vectors: the server casts them to no text.
 pub(super) fn has_no_text(column: &Column) -> bool {
-    const KINDS: [&str; 5] = ["geometry", "point", "linestring", "polygon", "vector"];
+    const KINDS: [&str; 5] = ["geom", "point", "linestring", "polygon", "vector"];
     column.column_type.as_deref().is_some_and(|kind| KINDS.iter().any(|name| kind.contains(name)))
 }
 

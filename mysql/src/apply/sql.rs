@@ -86,8 +86,19 @@ pub(super) fn select(
     key: &[KeyColumn],
     rows: LiteralRows<'_>,
 ) -> String {
+    read(dialect, what, table, key, rows) + " FOR UPDATE"
+}
+
+/// The same without locks.
+pub(super) fn read(
+    dialect: Dialect,
+    what: &str,
+    table: &TableName,
+    key: &[KeyColumn],
+    rows: LiteralRows<'_>,
+) -> String {
     format!(
-        "{} SELECT STRAIGHT_JOIN {what} FROM k JOIN {} t ON {} FOR UPDATE",
+        "{} SELECT STRAIGHT_JOIN {what} FROM k JOIN {} t ON {}",
         list(dialect, rows),
         table.quoted(),
         matches(key)

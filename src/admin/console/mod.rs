@@ -52,6 +52,7 @@ const ASSETS: &[Asset] = &assets! {
     "overview.js": SCRIPT,
     "channel.js": SCRIPT,
     "verbs.js": SCRIPT,
+    "repair.js": SCRIPT,
     "settings.js": SCRIPT,
     "propose.js": SCRIPT,
     "node.js": SCRIPT,

@@ -1,4 +1,4 @@
-//! `weft verify`: compares from here, or has a node compare.
+//! `weft verify`: compares from here, or has a node compare. `weft repair`: mends what differs.
 
 use std::path::PathBuf;
 
@@ -84,4 +84,26 @@ pub struct StopVerifyArgs {
     pub id: u64,
     #[command(flatten)]
     pub admin: AdminArgs,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Example:\n  weft repair orders --table shop.users --right sh.main --apply\n\n\
+                        Exit status: 0 nothing is left that differs, 1 differences stand, 3 could not compare")]
+pub struct RepairArgs {
+    /// The channel; all instances that share its tables take part
+    pub channel: String,
+    /// Only this table
+    #[arg(long, value_name = "SCHEMA.TABLE")]
+    pub table: Option<String>,
+    /// Only this row of it, as 7 or "id = 7, part = a"; may be repeated
+    #[arg(long, value_name = "KEY", requires = "table", allow_negative_numbers = true)]
+    pub key: Vec<String>,
+    /// Who is right where versions do not tell; of rows named by --key, whatever they tell
+    #[arg(long, value_name = "INSTANCE")]
+    pub right: Option<String>,
+    /// Mend the rows; without it nothing is changed
+    #[arg(long)]
+    pub apply: bool,
+    #[command(flatten)]
+    pub look: LookArgs,
 }

@@ -6,6 +6,7 @@
 //! | `conflicts` | operators' questions about conflicts |
 //! | `instances` | operators' questions about instances |
 //! | `orders` | operators' commands, carried out by the node that serves the target |
+//! | `repair`, `restate` | repairs that the node runs, and its part in anybody's |
 //! | `rewind` | where a direction begins again |
 //! | `seats` | nodes that an operator has serve nothing |
 //! | `skip` | up to where statements are skipped |
@@ -15,6 +16,8 @@ pub mod audit;
 pub mod conflicts;
 pub mod instances;
 pub mod orders;
+pub mod repair;
+mod restate;
 pub mod rewind;
 pub mod seats;
 pub mod skip;

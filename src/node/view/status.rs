@@ -16,6 +16,7 @@ use weft_core::site::audit::Record;
 
 use crate::admin::conflicts::Conflicts;
 use crate::admin::instances::Instances;
+use crate::admin::repairs::Repairs;
 use crate::admin::verify::Verifications;
 use crate::admin::{
     AdminState, Applied, ChannelCommand, ChannelVerb, CommandError, Compared, Edit, NodeCommand,
@@ -28,6 +29,7 @@ use crate::node::operators::audit::AuditLog;
 use crate::node::operators::conflicts::ConflictLogs;
 use crate::node::operators::instances::InstanceQueries;
 use crate::node::operators::orders::Orders;
+use crate::node::operators::repair::NodeRepairs;
 use crate::node::operators::seats::Seats;
 use crate::node::operators::verify::Comparisons;
 use crate::node::operators::{rewind, skip};
@@ -46,6 +48,7 @@ pub struct NodeState {
     pub conflicts: ConflictLogs,
     pub instances: InstanceQueries,
     pub comparisons: Comparisons,
+    pub repairs: NodeRepairs,
     pub settings: Arc<ClusterSettings>,
     pub audit: AuditLog,
     pub seats: Seats,
@@ -292,6 +295,10 @@ impl AdminState for NodeState {
 
     fn conflicts(&self) -> &dyn Conflicts {
         &self.conflicts
+    }
+
+    fn repairs(&self) -> &dyn Repairs {
+        &self.repairs
     }
 
     fn verifications(&self) -> &dyn Verifications {

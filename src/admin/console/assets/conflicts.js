@@ -84,6 +84,7 @@ function filters(about) {
 const RULINGS = {
   open: "The channel's rule has not decided yet.",
   overturned: "The other row was written again, by ",
+  repaired: "Asked for by ",
   upheld: "The channel's rule left it so: ",
   superseded: "A newer change made it void: ",
   abandoned: "The other row could not be written: ",
@@ -99,6 +100,7 @@ function card(conflict) {
     { class: "card conflict", key: `${shown.about.instance} ${conflict.id}` },
     h("header", null, h("h2", null, conflict.table, key && h("span", null, key)), h("small", null, h("time", { datetime: new Date(conflict.time_ms).toISOString() }, moment(conflict.time_ms)), ` \u00b7 ${conflict.channel}`)),
     conflict.verdict.endsWith("evicted") && h("p", null, "A newer row has the same value in a unique key, so this one was removed."),
+    conflict.verdict === "repaired" && h("p", null, `A repair replaced what ${conflict.source} had.`),
     conflict.kind === "inserts" && h("p", null, "Both sites inserted a row under this key. To keep both, insert the one that lost once more, under a key of its own."),
     rows(won, lost, ruling === "overturned"),
     ruling && h("p", { class: "quiet" }, RULINGS[ruling] ?? `${ruling}: `, ruling !== "open" && by),

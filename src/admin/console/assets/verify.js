@@ -6,6 +6,7 @@ import { h } from "./dom.js";
 import { count, duration, many, moment } from "./format.js";
 import { live } from "./live.js";
 import { empty, heading, sign, tag } from "./parts.js";
+import { keyText, repair } from "./repair.js";
 
 const AGAIN_MS = 1_000;
 
@@ -20,6 +21,8 @@ const STATES = {
 let runs = null;
 let trouble = null;
 let chosen = null;
+/** Keys of runs that were repaired from this page. */
+const repaired = new Set();
 let timer;
 let redraw;
 
@@ -87,12 +90,12 @@ function card(run) {
     run.state === "running" && h("progress", { max: Math.max(1, tables.length), value: done, "aria-label": "tables compared" }),
     h("p", null, `${count(done)} of ${many(tables.length, "table")}, ${many(rows, "row")}`),
     run.problem && h("p", { class: "refusal" }, run.problem),
-    run.pairs.map((pair) => h("section", { key: `${pair.left} ${pair.right}` }, run.pairs.length > 1 && h("h3", null, `${pair.left} and ${pair.right}`), h("ul", { class: "tables" }, pair.tables.map(line)))),
+    run.pairs.map((pair) => h("section", { key: `${pair.left} ${pair.right}` }, run.pairs.length > 1 && h("h3", null, `${pair.left} and ${pair.right}`), h("ul", { class: "tables" }, pair.tables.map((table) => line(run, table))))),
     run.state === "running" && may("operator") && h("div", { class: "buttons" }, h("button", { type: "button", onclick: () => stop(run) }, "Stop")),
   );
 }
 
-function line(table) {
+function line(run, table) {
   const found = table.different + table.shape.length;
   const shape = found ? "bad" : table.problems.length ? "warn" : table.state === "done" ? "good" : "starting";
   const word = found ? `${many(found, "difference")}` : table.problems.length ? "not all compared" : { waiting: "waiting", running: "comparing", done: "identical" }[table.state];
@@ -104,18 +107,27 @@ function line(table) {
     h("span", { class: "state" }, table.state === "waiting" ? null : sign(shape), word),
     h("small", null, table.state === "waiting" ? "" : many(table.rows, "row")),
     more.map((text) => h("p", null, text)),
-    table.keys.length > 0 && h("ul", { class: "keys" }, table.keys.map(key)),
+    table.keys.length > 0 && h("ul", { class: "keys" }, table.keys.map((one) => key(run, table.table, one))),
     table.different > table.keys.length && h("p", { class: "quiet" }, `and ${many(table.different - table.keys.length, "more key", "more keys")}`),
   );
 }
 
-const key = (one) =>
-  h(
+function key({ started_ms: started, channel }, table, one) {
+  const id = JSON.stringify([started, table, one.key]);
+  const sources = live.report.channels.filter((way) => way.name === channel).map((way) => way.from);
+  const done = () => {
+    repaired.add(id);
+    redraw();
+  };
+  const button = (right) => h("button", { type: "button", onclick: () => repair({ channel, table, key: one.key, right }, done) }, `${right} is right`);
+  return h(
     "li",
     null,
-    h("code", null, Object.entries(one.key).map(([name, value]) => `${name} = ${value}`).join(", ")),
+    h("code", null, keyText(one.key)),
     h("span", null, one.missing_at ? `is missing at ${one.missing_at}` : `differs in ${one.columns.join(", ")}`),
+    h("span", { class: "remedy" }, repaired.has(id) ? tag("good", "repaired") : may("operator") && sources.sort().map(button)),
   );
+}
 
 const stop = (run) =>
   confirm({

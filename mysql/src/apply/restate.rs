@@ -1,0 +1,225 @@
+//! A session that restates rows for a [repair](weft_core::repair).
+//!
+//! No row of the table is written, so no trigger fires here. Each row goes into the binlog as what a mark carries; the
+//! mark's own row is inserted and deleted in the same transaction.
+
+mod table;
+
+use std::sync::Arc;
+
+use mysql_async::{Params, Row as SqlRow};
+use weft_actors::ports::TargetError;
+use weft_core::binlog::pack::MapHead;
+use weft_core::binlog::rows::RowsKind;
+use weft_core::key_hash::KeyHash;
+use weft_core::mark::{Carried, Mark};
+use weft_core::scn::{LogPosition, Scn};
+use weft_core::tables::TableName;
+use weft_core::time::Micros;
+use weft_core::verify::RowKey;
+use weft_core::version::Version;
+
+use super::ahead::Ahead;
+use super::errors::StepFailure;
+use super::shape::Shapes;
+use super::values::{printed_values, row_number};
+use super::{TargetOptions, recover};
+use crate::ask::Ask;
+use crate::conn::Conn;
+use crate::connect::{Endpoint, SessionRole, connect};
+use crate::identify::no_binlog;
+use table::PackedTable;
+
+/// Of the marks. No channel can have this name.
+const MARK_CHANNEL: &str = "/repair";
+/// In the conflict log.
+const VERDICT: &str = "repaired";
+
+/// A row that was asked for by its key.
+pub struct KeyedRow {
+    pub key: KeyHash,
+    /// For the conflict log; None: there is no such row.
+    pub json: Option<String>,
+    /// Of the row where it is held and there, else of its key.
+    image: Vec<u8>,
+}
+
+/// What a repair replaces at another instance.
+pub struct RepairRecord<'a> {
+    pub channel: &'a str,
+    pub who: &'a str,
+    /// Full name of that instance.
+    pub at: &'a str,
+    /// Its row as JSON, and the version of that.
+    pub replaced: (Option<&'a str>, Option<Version>),
+    pub kept: (&'a KeyedRow, Option<Version>),
+}
+
+/// Dropping it rolls back what is not committed.
+pub struct RestateSession {
+    conn: Conn,
+    options: TargetOptions,
+    head: MapHead,
+    shapes: Shapes,
+    /// What was read last.
+    table: Option<Arc<PackedTable>>,
+}
+
+impl RestateSession {
+    /// # Errors
+    /// Here and below: the server does not answer or refuses, or a value cannot be packed.
+    pub async fn open(endpoint: Endpoint, instance: &str) -> Result<RestateSession, TargetError> {
+        let mut conn = connect(&endpoint, SessionRole::Apply).await?;
+        let options = TargetOptions::new(endpoint, instance, "", "");
+        // Applications wait for the rows that it holds already.
+        let settings = "SET SESSION innodb_lock_wait_timeout = 1, lock_wait_timeout = 1; USE weft";
+        conn.query_drop(settings).await.map_err(|error| failed(&options, &error))?;
+        let said = conn.query_first("SELECT @@GLOBAL.server_id, UNIX_TIMESTAMP()").await;
+        let (server_id, timestamp) = said.map_err(|error| failed(&options, &error))?.unwrap_or_default();
+        let head = MapHead { flavour: conn.dialect().flavour(), server_id, timestamp, has_hidden_key: false };
+        Ok(RestateSession { conn, options, head, shapes: Shapes::default(), table: None })
+    }
+
+    /// The server's id, and where its binlog is now.
+    pub async fn position(&mut self) -> Result<(u32, LogPosition), TargetError> {
+        let position =
+            recover::position(&mut self.conn).await.map_err(|error| failed(&self.options, &error))?;
+        Ok((
+            self.head.server_id,
+            position.ok_or_else(|| TargetError::Refused(no_binlog(&self.options.place())))?,
+        ))
+    }
+
+    /// The rows of these keys, in their order. It locks none.
+    pub async fn look(&mut self, table: &TableName, keys: &[RowKey]) -> Result<Vec<KeyedRow>, TargetError> {
+        let rows = self.read(table, keys, false).await?;
+        rows.ok_or_else(|| TargetError::Refused(format!("{}: {table} is locked", self.options.place())))
+    }
+
+    /// Begins a transaction that holds the rows, or the places of those that are missing. None: somebody else has one.
+    pub async fn hold(
+        &mut self,
+        table: &TableName,
+        keys: &[RowKey],
+    ) -> Result<Option<Vec<KeyedRow>>, TargetError> {
+        recover::refuse_read_only(&mut self.conn, &self.options).await?;
+        self.read(table, keys, true).await
+    }
+
+    async fn read(
+        &mut self,
+        table: &TableName,
+        keys: &[RowKey],
+        holds: bool,
+    ) -> Result<Option<Vec<KeyedRow>>, TargetError> {
+        self.run("ROLLBACK; START TRANSACTION").await?;
+        self.shapes.transaction_ended();
+        match self.read_rows(table, keys, holds).await {
+            Err(StepFailure::Deadlock | StepFailure::LockTimedOut) => Ok(None),
+            rows => Ok(Some(rows?)),
+        }
+    }
+
+    async fn read_rows(
+        &mut self,
+        name: &TableName,
+        keys: &[RowKey],
+        holds: bool,
+    ) -> Result<Vec<KeyedRow>, StepFailure> {
+        let RestateSession { conn, options, .. } = self;
+        let shape = self.shapes.prove(conn, &mut Ahead::default(), options, name).await?;
+        let table = match self.table.take().filter(|table| table.shape.table == shape.table) {
+            Some(table) => table,
+            None => Arc::new(PackedTable::new(conn, options, shape, self.head).await?),
+        };
+        self.table = Some(table.clone());
+        let (mut rows, mut literals) = (Vec::new(), Vec::new());
+        for key in keys {
+            let image = table.key_image(conn, options, key).await?;
+            let (key, of_key) = table.key_of(options, &image)?;
+            rows.push(KeyedRow { key, json: None, image });
+            literals.push(of_key);
+        }
+        let select = table.select(conn.dialect(), &literals, holds);
+        let found = conn.query::<SqlRow, _>(select).await;
+        for found in found.map_err(|error| options.failure(&error, &format!("reading rows of {name}")))? {
+            let row = &mut rows[row_number(options, &found, keys.len())?];
+            row.json = Some(found.get_opt(1).and_then(Result::ok).unwrap_or_default());
+            if holds {
+                row.image = table.row_image(options, &printed_values(found, 2))?;
+                row.key = table.key_of(options, &row.image)?.0;
+            }
+        }
+        Ok(rows)
+    }
+
+    /// Logs the rows that are held. With `clears`, all are deleted first at the other sites: a one-way target does not
+    /// make room for a unique value by itself.
+    pub async fn restate(
+        &mut self,
+        rows: &[KeyedRow],
+        version: Version,
+        clears: bool,
+    ) -> Result<(), TargetError> {
+        let table = self.table.clone().expect("rows are held before they are restated");
+        let deletes =
+            rows.iter().filter(|row| clears || row.json.is_none()).map(|row| (RowsKind::Delete, row));
+        let writes = rows.iter().filter(|row| row.json.is_some()).map(|row| (RowsKind::Write, row));
+        let changes: Vec<(RowsKind, &KeyedRow)> = deletes.chain(writes).collect();
+        for (kind, row) in changes {
+            let mark = Mark {
+                source: version.origin,
+                watermark: Scn::ZERO,
+                watermark_time: Micros::ZERO,
+                runs: Vec::new(),
+                named: Vec::new(),
+                evictions: Vec::new(),
+                carried: vec![Carried { key: row.key, version, events: table.events(kind, &row.image) }],
+            };
+            let insert =
+                "INSERT INTO weft.mark (channel, source, shard, epoch, body) VALUES (?, '', 0, 0, ?)";
+            self.execute(insert, (MARK_CHANNEL, mark.encode()).into()).await?;
+            self.execute(
+                "DELETE FROM weft.mark WHERE channel = ? AND source = '' AND shard = 0",
+                (MARK_CHANNEL,).into(),
+            )
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Puts it into the conflict log, in the same transaction.
+    pub async fn record(&mut self, table: &TableName, record: RepairRecord<'_>) -> Result<(), TargetError> {
+        let RepairRecord { channel, who, at, replaced, kept: (kept, version) } = record;
+        let key = format!("{:?}", kept.key);
+        let texts = [channel, at, &table.schema, &table.table, &key, VERDICT, VERDICT, who];
+        let mut values = texts.map(mysql_async::Value::from).to_vec();
+        for (row, version) in [replaced, (kept.json.as_deref(), version)] {
+            values.extend([
+                row.into(),
+                version.map(|of| of.time.0).into(),
+                version.map(|of| of.origin.0).into(),
+            ]);
+        }
+        let insert = "INSERT INTO weft.conflict (scn, ruled_at, channel, source, table_schema, table_name, key_hash, verdict, \
+                      ruling, ruled_by, incoming, incoming_time, incoming_origin, local, local_time, local_origin) \
+                      VALUES ('', NOW(6), ?, ?, ?, ?, ?, ?, ?, LEFT(?, 64), ?, ?, ?, ?, ?, ?)";
+        self.execute(insert, Params::Positional(values)).await
+    }
+
+    pub async fn commit(&mut self) -> Result<(), TargetError> {
+        self.run("COMMIT").await
+    }
+
+    async fn run(&mut self, sql: &str) -> Result<(), TargetError> {
+        self.conn.query_drop(sql).await.map_err(|error| failed(&self.options, &error))
+    }
+
+    async fn execute(&mut self, sql: &str, values: Params) -> Result<(), TargetError> {
+        self.conn.exec_drop(sql, values).await.map_err(|error| failed(&self.options, &error))
+    }
+}
+
+fn failed(options: &TargetOptions, error: &mysql_async::Error) -> TargetError {
+    options.failure(error, "repairing rows").into()
+}

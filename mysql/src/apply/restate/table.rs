@@ -1,0 +1,174 @@
+//! A table whose rows are read with SELECT and become events.
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use weft_core::binlog::image::{BLOB, STRING, VARCHAR, real_type};
+use weft_core::binlog::pack::{self, MapHead};
+use weft_core::binlog::rows::RowsKind;
+use weft_core::binlog::table_map::{TableMap, TableShape};
+use weft_core::binlog::write::row_event;
+use weft_core::catalog::sql_type::SqlType;
+use weft_core::catalog::{ADDRESSES, Column, TableVersion};
+use weft_core::flavour::Flavour;
+use weft_core::key::TableKeys;
+use weft_core::key_hash::KeyHash;
+use weft_core::tables::quote;
+use weft_core::verify::{RowKey, from_hex};
+
+use crate::apply::errors::StepFailure;
+use crate::apply::shape::Shape;
+use crate::apply::sql::{self, KeyColumn, LiteralRows};
+use crate::apply::{TargetOptions, json, values};
+use crate::ask::Ask;
+use crate::conn::Conn;
+use crate::dialect::Dialect;
+
+/// Of a row that is longer as JSON, the conflict log gets the beginning of each value.
+const JSON_BYTES_MAX: usize = 64 << 10;
+
+pub(super) struct PackedTable {
+    pub shape: Arc<Shape>,
+    map: Vec<u8>,
+    /// As a reader of `map` sees it.
+    table: TableVersion,
+    key: Vec<KeyColumn>,
+    flavour: Flavour,
+}
+
+impl PackedTable {
+    /// Columns that the server fills for itself are left out: such rows go by SQL, and the target fills its own.
+    pub async fn new(
+        conn: &mut Conn,
+        options: &TargetOptions,
+        shape: Arc<Shape>,
+        head: MapHead,
+    ) -> Result<PackedTable, StepFailure> {
+        let unfit = |cause: &dyn Display| unfit(options, &shape.table, cause);
+        let key: Vec<&str> =
+            shape.table.primary_key.iter().map(|at| &*shape.table.columns[usize::from(*at)].name).collect();
+        let mut table = shape.table.clone();
+        table.columns.retain(|column| !column.is_system());
+        table.primary_key = key.iter().filter_map(|name| Some(table.column(name)? as u16)).collect();
+        let mut labels = vec![Vec::new(); table.columns.len()];
+        for (column, labels) in table.columns.iter().zip(&mut labels) {
+            for label in sql_type(column).labels() {
+                labels.push(in_charset(conn, options, &shape, column, label.into_bytes()).await?);
+            }
+        }
+        let has_hidden_key = head.flavour == Flavour::MySql
+            && key == ["my_row_id"]
+            && {
+                let hidden = "SELECT 1 FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND \
+                          COLUMN_NAME = 'my_row_id' AND EXTRA LIKE '%INVISIBLE%'";
+                let found =
+                    conn.exec_first::<u8, _, _>(hidden, (&*table.name.schema, &*table.name.table)).await;
+                found.map_err(|error| options.failure(&error, "describing a table"))?.is_some()
+            };
+        let map = pack::table_map(&table, &labels, MapHead { has_hidden_key, ..head })
+            .map_err(|error| unfit(&error))?;
+        let read = TableMap::parse_of(&map, head.flavour).map_err(|error| unfit(&error))?;
+        let table =
+            read.to_table_version(Some(&TableShape::from(&shape.table))).map_err(|error| unfit(&error))?;
+        let key = shape.key_columns(key.into_iter()).map_err(|error| unfit(&error))?;
+        Ok(PackedTable { shape, map, table, key, flavour: head.flavour })
+    }
+
+    /// An image with nothing but this key.
+    pub async fn key_image(
+        &self,
+        conn: &mut Conn,
+        options: &TargetOptions,
+        key: &RowKey,
+    ) -> Result<Vec<u8>, StepFailure> {
+        let TableVersion { columns, primary_key, .. } = &self.table;
+        let mut values = vec![None; columns.len()];
+        for (at, text) in primary_key.iter().zip(&key.0) {
+            let column = &columns[usize::from(*at)];
+            let is_string = matches!(real_type(column.type_code, column.meta), STRING | VARCHAR | BLOB);
+            values[usize::from(*at)] = match from_hex(text) {
+                _ if !is_string || ADDRESSES.contains(&sql_type(column).name) => {
+                    Some(text.clone().into_bytes())
+                }
+                Some(bytes) => Some(in_charset(conn, options, &self.shape, column, bytes).await?),
+                None => None,
+            };
+        }
+        pack::image(columns, &values, |at| !primary_key.contains(&at))
+            .map_err(|error| unfit(options, &self.table, &error))
+    }
+
+    /// The image's primary key: its hash, and its values as SQL.
+    pub fn key_of(
+        &self,
+        options: &TargetOptions,
+        image: &[u8],
+    ) -> Result<(KeyHash, Vec<String>), StepFailure> {
+        let (table, all) = (&self.table, values::decode(options, &self.table, image)?);
+        let places = table.primary_key.iter().map(|at| usize::from(*at));
+        let literals = places.map(|at| values::literal(options, table, &all[at], &table.columns[at]));
+        Ok((TableKeys::new(table).primary(&table.columns, &all), literals.collect::<Result<_, _>>()?))
+    }
+
+    /// Reads of each row its number among `keys` and its JSON; where it `holds` them, also what [`Self::row_image`] takes.
+    pub fn select(&self, dialect: Dialect, keys: LiteralRows<'_>, holds: bool) -> String {
+        let whole = json::expression(&self.shape);
+        let short = json::beginnings(&self.shape, JSON_BYTES_MAX / 4 / self.table.columns.len());
+        let what = format!("k.i, IF(LENGTH({whole}) <= {JSON_BYTES_MAX}, {whole}, {short})");
+        if !holds {
+            return sql::read(dialect, &what, &self.table.name, &self.key, keys);
+        }
+        let named = || self.table.columns.iter().map(|column| (column, format!("t.{}", quote(&column.name))));
+        let nulls: Vec<String> = named().map(|(_, name)| format!("ISNULL({name})")).collect();
+        let printed: Vec<String> = named().map(|(column, name)| pack::printed(column, &name)).collect();
+        let what = format!("{what}, CONCAT({}), {}", nulls.join(","), printed.join(","));
+        sql::select(dialect, &what, &self.table.name, &self.key, keys)
+    }
+
+    pub fn row_image(
+        &self,
+        options: &TargetOptions,
+        answer: &[Option<Vec<u8>>],
+    ) -> Result<Vec<u8>, StepFailure> {
+        let unfit = |cause: &dyn Display| unfit(options, &self.table, cause);
+        let [Some(nulls), values @ ..] = answer else {
+            return Err(unfit(&"the server answers without the row"));
+        };
+        // A server prints NULL, with a warning, for what its packets have no room for.
+        if nulls.iter().zip(values).any(|(is_null, value)| *is_null == b'0' && value.is_none()) {
+            return Err(unfit(&"a value is longer than max_allowed_packet"));
+        }
+        pack::image(&self.table.columns, values, |_| false).map_err(|error| unfit(&error))
+    }
+
+    /// What a mark carries of the row.
+    pub fn events(&self, kind: RowsKind, image: &[u8]) -> Vec<u8> {
+        row_event(kind, &self.map, image, self.flavour).expect("the map was read when it was made")
+    }
+}
+
+fn sql_type(column: &Column) -> SqlType<'_> {
+    SqlType::read(column.column_type.as_deref().unwrap_or_default())
+}
+
+/// UTF-8 as the column stores it.
+async fn in_charset(
+    conn: &mut Conn,
+    options: &TargetOptions,
+    shape: &Shape,
+    column: &Column,
+    text: Vec<u8>,
+) -> Result<Vec<u8>, StepFailure> {
+    let collation = shape.table.column(&column.name).and_then(|at| shape.collations[at].as_deref());
+    let charset = collation.and_then(|collation| collation.split('_').next());
+    let Some(charset) = charset.filter(|charset| !charset.starts_with("utf8")) else { return Ok(text) };
+    let sql =
+        format!("SELECT CAST(CONVERT(_utf8mb4 {} USING {charset}) AS BINARY)", sql::bytes_literal(&text));
+    let stored = conn.query_first(sql).await.map_err(|error| options.failure(&error, "converting a text"))?;
+    Ok(stored.unwrap_or_default())
+}
+
+fn unfit(options: &TargetOptions, table: &TableVersion, cause: &dyn Display) -> StepFailure {
+    let (place, name) = (options.place(), &table.name);
+    StepFailure::does_not_fit(format!("{place}: {name}: {cause}; write the right row once more yourself"))
+}

@@ -1,0 +1,80 @@
+//! `/v1/repairs`: has the node find who is right where sites differ, and make them equal.
+
+use std::sync::Arc;
+
+use actix_web::http::StatusCode;
+use actix_web::{HttpResponse, web};
+
+use super::access::Caller;
+use super::audit::{Change, carry_out};
+use super::problem::Refusal;
+use super::state::Done;
+use super::verify::Started;
+use super::{AdminState, CommandError, fresh};
+use crate::repair::report::{RepairOrder, RepairRun};
+
+/// What the routes need of the node. Nothing here waits: the repair goes on behind it.
+pub trait Repairs: Send + Sync {
+    /// Gives the run's id.
+    ///
+    /// # Errors
+    /// There is no such channel or instance, or another run is under way.
+    fn start(&self, order: RepairOrder, who: String) -> Result<u64, CommandError>;
+    /// The last runs, the newest first.
+    fn runs(&self) -> Vec<RepairRun>;
+    /// Ends a run; what it has repaired stays so.
+    ///
+    /// # Errors
+    /// There is none with this id, or it has ended.
+    fn stop(&self, id: u64) -> Result<(), CommandError>;
+}
+
+pub(super) async fn start(
+    caller: Caller,
+    body: web::Bytes,
+    state: web::Data<dyn AdminState>,
+) -> Result<HttpResponse, Refusal> {
+    let order: RepairOrder = serde_json::from_slice(&body).map_err(|error| {
+        Refusal::bad(format!("the body is not understood: {error}; send {{\"channel\": \"orders\"}}"))
+    })?;
+    if order.table.is_none() && !order.keys.is_empty() {
+        return Err(Refusal::bad("keys are of one table; name it in table".to_owned()));
+    }
+    let mut detail = Vec::from_iter(order.table.clone());
+    detail.extend(order.right.iter().map(|right| format!("{right} is right")));
+    detail.extend((!order.apply).then(|| "dry run".to_owned()));
+    detail.extend(order.keys.iter().map(|key| format!("key ({key})")));
+    let change =
+        Change { action: "repair", subject: format!("channel {}", order.channel), detail: detail.join("; ") };
+    let who = caller.who().to_owned();
+    let work = |state: Arc<dyn AdminState>| async move { state.repairs().start(order, who) };
+    Ok(fresh(StatusCode::ACCEPTED, Started { id: carry_out(&state, &caller, change, work).await? }))
+}
+
+pub(super) async fn runs(state: web::Data<dyn AdminState>) -> HttpResponse {
+    fresh(StatusCode::OK, state.repairs().runs())
+}
+
+pub(super) async fn run(
+    id: web::Path<u64>,
+    state: web::Data<dyn AdminState>,
+) -> Result<HttpResponse, Refusal> {
+    let found = state.repairs().runs().into_iter().find(|run| run.id == *id);
+    Ok(fresh(StatusCode::OK, found.ok_or_else(|| no_such_repair(*id))?))
+}
+
+pub(super) async fn stop(
+    caller: Caller,
+    id: web::Path<u64>,
+    state: web::Data<dyn AdminState>,
+) -> Result<HttpResponse, Refusal> {
+    let id = id.into_inner();
+    let change = Change { action: "stop", subject: format!("repair {id}"), detail: String::new() };
+    carry_out(&state, &caller, change, |state| async move { state.repairs().stop(id) }).await?;
+    Ok(fresh(StatusCode::OK, Done { done: true }))
+}
+
+/// The node was started anew, or many runs came after it.
+pub fn no_such_repair(id: u64) -> CommandError {
+    CommandError::NotFound(format!("this node has no repair {id}; if it was restarted, run the repair again"))
+}

@@ -1,0 +1,125 @@
+//! `weft repair`: has a node repair, and waits for it.
+
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressStyle};
+use weft_core::lines::Lines;
+
+use super::args::RepairArgs;
+use super::client::AdminClient;
+use super::comparisons::{StartedRun, not_compared};
+use super::out;
+use crate::error::Failure;
+use crate::repair::report::{RepairKey, RepairOrder, RepairRun, RepairState, RepairTable};
+use crate::verify::Verdict;
+use crate::words::counted;
+
+/// A long run has a long report, and is asked for less often.
+const PAUSE_MIN: Duration = Duration::from_millis(200);
+const PAUSE_MAX: Duration = Duration::from_secs(3);
+
+pub async fn run(args: &RepairArgs) -> Result<u8, Failure> {
+    let RepairArgs { channel, table, key, right, apply, look } = args;
+    let order = RepairOrder {
+        channel: channel.clone(),
+        table: table.clone(),
+        keys: key.clone(),
+        right: right.clone(),
+        apply: *apply,
+    };
+    let client = AdminClient::new(&look.admin)?;
+    let StartedRun { id } =
+        client.ask(client.post("/v1/repairs").json(&order)).await.map_err(not_compared)?;
+    let path = format!("/v1/repairs/{id}");
+    let run = tokio::select! {
+        run = watch(&client, &path) => run,
+        // Whoever interrupts it wants no more rows changed.
+        _ = tokio::signal::ctrl_c() => {
+            client.send(client.delete(&path)).await.map_err(not_compared)?;
+            client.ask(client.get(&path)).await
+        }
+    };
+    let run = run.map_err(not_compared)?;
+    out::answer(&run, look.json, render)?;
+    let verdict = match run.state {
+        RepairState::Identical => Verdict::Identical,
+        RepairState::Different => Verdict::Different,
+        RepairState::Running | RepairState::Incomplete | RepairState::Stopped => Verdict::CouldNotCompare,
+    };
+    Ok(verdict.exit_status())
+}
+
+/// Until it has ended; with a bar where standard error is a terminal.
+async fn watch(client: &AdminClient, path: &str) -> Result<RepairRun, Failure> {
+    let style =
+        ProgressStyle::with_template("{bar:20} {pos}/{len} tables {wide_msg}").expect("a constant template");
+    let bar = ProgressBar::new(0).with_style(style);
+    loop {
+        let run: RepairRun = client.ask(client.get(path)).await?;
+        if run.state != RepairState::Running {
+            return Ok(run);
+        }
+        bar.set_length(run.tables.len() as u64);
+        if let Some(at) = run.tables.iter().position(|table| !table.done) {
+            bar.set_position(at as u64);
+            bar.set_message(Lines::of(counts(&run.tables[at])).as_str().trim_end().to_owned());
+        }
+        tokio::time::sleep((bar.elapsed() / 10).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+    }
+}
+
+fn counts(RepairTable { table, rows, different, repaired, .. }: &RepairTable) -> String {
+    format!("{table}: {}, {different} different, {repaired} repaired", counted(*rows, "row"))
+}
+
+fn render(run: &RepairRun) -> Lines {
+    let mut text = Lines::default();
+    for table in &run.tables {
+        table.keys.iter().for_each(|key| text.add(format!("{}: {}", table.table, line(key))));
+        if table.different > table.keys.len() as u64 {
+            text.add(counts(table));
+        }
+        table.problem.iter().for_each(|problem| text.add(format!("{}: {problem}", table.table)));
+    }
+    run.problem.iter().for_each(|problem| text.add(problem));
+    let sum = |of: fn(&RepairTable) -> u64| run.tables.iter().map(of).sum::<u64>();
+    let state = match run.state {
+        RepairState::Identical => "identical",
+        RepairState::Different => "different",
+        RepairState::Incomplete => "could not compare all",
+        RepairState::Running => "still running",
+        RepairState::Stopped => "stopped",
+    };
+    let compared = format!(
+        "{}, {}",
+        counted(sum(|table| table.done.into()), "table"),
+        counted(sum(|table| table.rows), "row")
+    );
+    let keys = counted(sum(|table| table.different), "key");
+    text.add(match (run.order.apply, run.state) {
+        (true, _) => format!("{state}: {} of {keys} repaired in {compared}", sum(|table| table.repaired)),
+        (false, RepairState::Different) => {
+            format!("{state}: {keys} in {compared}; nothing is changed without --apply")
+        }
+        (false, _) => format!("{state}: {compared}"),
+    });
+    text
+}
+
+fn line(one: &RepairKey) -> String {
+    let key: Vec<String> = one.key.iter().map(|(name, value)| format!("{name} = {value}")).collect();
+    let listed =
+        |words: &str, names: &[String]| (!names.is_empty()).then(|| format!("{words} {}", names.join(", ")));
+    let how: Vec<String> = [listed("is missing at", &one.missing_at), listed("differs in", &one.columns)]
+        .into_iter()
+        .flatten()
+        .collect();
+    let how = if how.is_empty() { "is where it should not be".to_owned() } else { how.join(" and ") };
+    let deletes = one.right.as_ref().is_some_and(|right| one.missing_at.contains(right));
+    let deed = format!(
+        "; {}{} at",
+        if one.repaired { "" } else { "to be " },
+        if deletes { "deleted" } else { "written" }
+    );
+    format!("key ({}) {how}; {}{}", key.join(", "), one.why, listed(&deed, &one.wrong).unwrap_or_default())
+}

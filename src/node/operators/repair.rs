@@ -1,0 +1,166 @@
+//! Repairs that operators have this node run: one at a time, beside its work.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, sleep};
+use weft_actors::board::Board;
+use weft_actors::ports::Clock;
+use weft_actors::task;
+
+use crate::admin::CommandError;
+use crate::admin::repairs::{Repairs, no_such_repair};
+use crate::config::Deployment;
+use crate::node::peers::forward::InstanceRouter;
+use crate::node::peers::readers::Readers;
+use crate::node::wall_clock::WallClock;
+use crate::repair::Repair;
+use crate::repair::report::{RepairOrder, RepairRun, RepairState, RepairTable};
+use crate::repair::sites::{RepairAnswer, RepairError, RepairRequest, RepairSites};
+use crate::verify::session::SideServer;
+
+/// Runs that are kept to be looked at.
+const RUNS_MAX: usize = 10;
+/// A site is away once it has not answered for so long: another node has taken over by then.
+const AWAY_AFTER: Duration = Duration::from_secs(15);
+const ASK_AGAIN_AFTER: Duration = Duration::from_millis(500);
+
+/// The node's repairs since it was started.
+pub struct NodeRepairs {
+    pub sites: Arc<ServingNodes>,
+    /// The newest first.
+    runs: Mutex<VecDeque<KeptRepair>>,
+}
+
+struct KeptRepair {
+    /// Without its tables.
+    run: Board<RepairRun>,
+    found: Board<Vec<RepairTable>>,
+    task: AbortHandle,
+}
+
+/// The way to the nodes that serve instances.
+pub struct ServingNodes {
+    pub router: InstanceRouter,
+    readers: Readers,
+}
+
+impl RepairSites for ServingNodes {
+    fn server(&self, instance: &str) -> SideServer {
+        self.readers.place(instance)
+    }
+
+    fn ask<'a>(
+        &'a self,
+        instance: &'a str,
+        request: RepairRequest,
+    ) -> BoxFuture<'a, Result<RepairAnswer, RepairError>> {
+        async move {
+            let began = Instant::now();
+            loop {
+                match self.router.ask(instance.to_owned(), request.clone()).await {
+                    Err(_) if began.elapsed() < AWAY_AFTER => sleep(ASK_AGAIN_AFTER).await,
+                    answer => return answer.map_err(|error| RepairError::Away(error.to_string())),
+                }
+            }
+        }
+        .boxed()
+    }
+}
+
+impl NodeRepairs {
+    pub fn new(router: InstanceRouter) -> NodeRepairs {
+        let readers = Readers::new(router.current.clone(), router.rpc.clone());
+        NodeRepairs { sites: Arc::new(ServingNodes { router, readers }), runs: Mutex::default() }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, VecDeque<KeptRepair>> {
+        self.runs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Repairs for NodeRepairs {
+    fn start(&self, order: RepairOrder, who: String) -> Result<u64, CommandError> {
+        let deployment = self.sites.router.current.get().neighbours.deployment.clone();
+        require_known(&deployment, &order)?;
+        let mut runs = self.lock();
+        let last = runs.front().map(|last| last.run.get());
+        if let Some(RepairRun { id, order, state: RepairState::Running, .. }) = &last {
+            let what = format!("this node repairs {} now", order.channel);
+            return Err(CommandError::Conflict(format!(
+                "{what}; wait for its end, or DELETE /v1/repairs/{id}"
+            )));
+        }
+        let id = last.map_or(1, |last| last.id + 1);
+        let (state, started_ms) = (RepairState::Running, now_ms());
+        let run =
+            RepairRun { id, order, state, started_ms, ended_ms: None, tables: Vec::new(), problem: None };
+        let (run, found) = (Board::new(run), Board::default());
+        let task =
+            task::spawn(work(deployment, self.sites.clone(), who, run.clone(), found.clone())).abort_handle();
+        runs.push_front(KeptRepair { run, found, task });
+        runs.truncate(RUNS_MAX);
+        Ok(id)
+    }
+
+    fn runs(&self) -> Vec<RepairRun> {
+        // The tables are read last: those of a run that has ended are whole.
+        let shown = |kept: &KeptRepair| {
+            let run = kept.run.get();
+            RepairRun { tables: kept.found.get(), ..run }
+        };
+        self.lock().iter().map(shown).collect()
+    }
+
+    fn stop(&self, id: u64) -> Result<(), CommandError> {
+        let runs = self.lock();
+        let kept = runs.iter().find(|kept| kept.run.get().id == id).ok_or_else(|| no_such_repair(id))?;
+        if kept.run.get().state != RepairState::Running {
+            return Err(CommandError::Conflict(format!("repair {id} has ended already")));
+        }
+        kept.task.abort();
+        kept.run.update(|run| (run.state, run.ended_ms) = (RepairState::Stopped, Some(now_ms())));
+        Ok(())
+    }
+}
+
+fn require_known(deployment: &Deployment, order: &RepairOrder) -> Result<(), CommandError> {
+    let among = |kind: &str, name: &str, all: Vec<&str>| match all.contains(&name) {
+        true => Ok(()),
+        false => {
+            Err(CommandError::NotFound(format!("there is no {kind} {name}; there are {}", all.join(", "))))
+        }
+    };
+    among("channel", &order.channel, deployment.channels.keys().map(String::as_str).collect())?;
+    order.right.iter().try_for_each(|right| {
+        among("instance", right, deployment.instances.keys().map(String::as_str).collect())
+    })
+}
+
+async fn work(
+    deployment: Arc<Deployment>,
+    sites: Arc<ServingNodes>,
+    who: String,
+    run: Board<RepairRun>,
+    found: Board<Vec<RepairTable>>,
+) {
+    let RepairRun { id, order, .. } = run.get();
+    let repair = Repair { deployment: &deployment, sites: &*sites, order: &order, who: &who, found: &found };
+    let problem = match std::panic::AssertUnwindSafe(repair.run()).catch_unwind().await {
+        Ok(ended) => ended.err().map(|error| error.to_string()),
+        Err(_) => Some("the repair broke on this node; report what its log says".to_owned()),
+    };
+    let tables = found.get();
+    let (state, repaired) =
+        (RepairState::of(&tables, problem.is_some()), tables.iter().map(|one| one.repaired).sum::<u64>());
+    tracing::info!(repair = id, channel = order.channel, ?state, repaired, problem, "a repair has ended");
+    run.update(|run| (run.state, run.ended_ms, run.problem) = (state, Some(now_ms()), problem));
+}
+
+fn now_ms() -> u64 {
+    WallClock.now().0 / 1_000
+}

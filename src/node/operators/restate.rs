@@ -1,0 +1,134 @@
+//! What the node that serves an instance does for a repair, wherever that runs.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+use weft_actors::binlog::args::ReplicatorArgs;
+use weft_actors::node::post::Post;
+use weft_actors::ports::TargetError;
+use weft_actors::report::status::Phase;
+use weft_core::repair::LedgerTimes;
+use weft_core::tables::TableName;
+use weft_core::verify::RowKey;
+use weft_mysql::apply::restate::{RepairRecord, RestateSession};
+
+use crate::admin::CommandError;
+use crate::node::peers::forward::{InstanceRequest, refused};
+use crate::node::rpc::RequestKind;
+use crate::node::runtime::Runtime;
+use crate::repair::sites::{RepairAnswer, RepairRequest, RestatedGroup, StoredRow};
+
+/// For the ledger; rows may be locked meanwhile.
+const FENCE_TIMEOUT: Duration = Duration::from_secs(1);
+/// No further group is begun after this: whoever asked gives up after some seconds.
+const RESTATE_FOR: Duration = Duration::from_secs(1);
+/// A server that says nothing for so long loses the session, and with it the locks.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+
+impl InstanceRequest for RepairRequest {
+    const KIND: RequestKind = RequestKind::Repairs;
+    type Answer = RepairAnswer;
+
+    fn is_for(&self, runtime: &Runtime, instance: &str) -> bool {
+        runtime.serves(instance)
+    }
+
+    async fn answer(self, runtime: &Runtime, instance: &str) -> Result<RepairAnswer, CommandError> {
+        let post = runtime.posts.iter().find(|post| post.instance == instance).expect("it is served here");
+        match tokio::time::timeout(SILENCE_MAX, Box::pin(carry_out(self, runtime, post))).await {
+            Ok(Ok(answer)) => Ok(answer),
+            Ok(Err(TargetError::Refused(why))) => Ok(RepairAnswer::Unfit(why)),
+            Ok(Err(error)) => Err(refused(error.to_string())),
+            Err(_) => Err(refused(format!("{instance} does not answer"))),
+        }
+    }
+}
+
+async fn carry_out(
+    request: RepairRequest,
+    runtime: &Runtime,
+    post: &Post,
+) -> Result<RepairAnswer, TargetError> {
+    let capture = post.captured.as_ref().map(|captured| &*captured.args);
+    let source =
+        || capture.ok_or_else(|| TargetError::Refused(format!("no channel reads from {}", post.instance)));
+    Ok(match request {
+        RepairRequest::Watermark { channel, from } => watermark(post, &channel, &from)?,
+        RepairRequest::Tip => {
+            fence(&mut open(runtime, post).await?, source()?).await?;
+            RepairAnswer::Scn(source()?.buffer.newest())
+        }
+        RepairRequest::Look { table, keys } => {
+            let mut session = open(runtime, post).await?;
+            let rows = session.look(&table, &keys).await?;
+            if let Some(capture) = capture {
+                fence(&mut session, capture).await?;
+            }
+            let version = |key| capture?.ledger.newest(&key);
+            let rows =
+                rows.into_iter().map(|row| StoredRow { version: version(row.key), json: row.json }).collect();
+            RepairAnswer::Looked(
+                rows,
+                capture.map(|capture| LedgerTimes::of(&capture.ledger.read())).unwrap_or_default(),
+            )
+        }
+        RepairRequest::Restate { channel, who, table, groups } => {
+            let (mut session, began, mut handled) = (open(runtime, post).await?, Instant::now(), 0);
+            while handled < groups.len() && (handled == 0 || began.elapsed() < RESTATE_FOR) {
+                restate(&mut session, source()?, (&channel, &who), &table, &groups[handled]).await?;
+                handled += 1;
+            }
+            RepairAnswer::Handled(handled)
+        }
+    })
+}
+
+fn watermark(post: &Post, channel: &str, from: &str) -> Result<RepairAnswer, TargetError> {
+    let direction = post.directions.iter().find(|one| one.channel == channel && one.from == from);
+    let state = match direction.map(|direction| direction.board.get()) {
+        Some(status) if status.phase == Phase::Running => return Ok(RepairAnswer::Scn(status.watermark)),
+        Some(status) if status.phase == Phase::Paused => "is paused; resume it",
+        _ => "does not run; look at weft status",
+    };
+    Err(TargetError::Unreachable(format!("{channel} from {from} to {} {state}", post.instance)))
+}
+
+async fn open(runtime: &Runtime, post: &Post) -> Result<RestateSession, TargetError> {
+    RestateSession::open(runtime.servers[&post.instance].primary().endpoint, &post.instance).await
+}
+
+/// Waits until the ledger has everything that the session's server has committed.
+async fn fence(session: &mut RestateSession, capture: &ReplicatorArgs) -> Result<(), TargetError> {
+    let (server_id, position) = session.position().await?;
+    match capture.ledger.passed(server_id, position, FENCE_TIMEOUT).await {
+        true => Ok(()),
+        false => Err(TargetError::Unreachable(format!(
+            "the binlog of {} is not read up to now; look at weft status",
+            capture.instance
+        ))),
+    }
+}
+
+/// Does nothing where a row was written since it was judged, by an application or by this very request.
+async fn restate(
+    session: &mut RestateSession,
+    capture: &ReplicatorArgs,
+    (channel, who): (&str, &str),
+    table: &TableName,
+    group: &RestatedGroup,
+) -> Result<(), TargetError> {
+    let keys: Vec<RowKey> = group.rows.iter().map(|row| row.key.clone()).collect();
+    let Some(held) = session.hold(table, &keys).await? else { return Ok(()) };
+    fence(session, capture).await?;
+    if held.iter().zip(&group.rows).any(|(held, row)| capture.ledger.newest(&held.key) > row.judged) {
+        return Ok(());
+    }
+    session.restate(&held, group.version, group.clears).await?;
+    for (held, row) in held.iter().zip(&group.rows) {
+        for (at, other) in &row.replaces {
+            let (replaced, kept) = ((other.json.as_deref(), other.version), (held, row.judged));
+            session.record(table, RepairRecord { channel, who, at, replaced, kept }).await?;
+        }
+    }
+    session.commit().await
+}

@@ -1,0 +1,317 @@
+//! Some keys of a table, round after round with a barrier between.
+//!
+//! A group that looks the same before and behind a barrier has nothing under way: it is judged, and restated. A key counts
+//! as repaired only once a later round sees that.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use weft_actors::metrics;
+use weft_core::instance::InstanceId;
+use weft_core::repair::{Judgement, LedgerTimes, SeenRow, groups, judge, restated_version};
+use weft_core::verify::RowKey;
+use weft_core::version::Version;
+
+use super::report::RepairKey;
+use super::scope::TableScope;
+use super::sites::{RepairAnswer, RepairError, RepairRequest, RestatedGroup, RestatedRow, StoredRow};
+use super::{Repair, barrier};
+use crate::verify::survey::{RowDelta, Survey};
+
+const ROUNDS_MAX: usize = 8;
+/// Rows that one transaction locks. No rivals are looked for further away either.
+const GROUP_ROWS_MAX: usize = 200;
+/// Keys of one request to a node: each may come with 64 KiB.
+const REQUEST_KEYS: usize = 100;
+
+/// What each instance has of a key.
+#[derive(Debug, PartialEq)]
+struct KeyState {
+    deltas: Vec<RowDelta>,
+    stored: Vec<StoredRow>,
+}
+
+impl KeyState {
+    fn differs(&self) -> bool {
+        self.deltas.iter().any(|delta| *delta != RowDelta::Same)
+    }
+
+    fn wrong(&self, right: usize) -> impl Iterator<Item = usize> {
+        (0..self.deltas.len()).filter(move |at| self.deltas[*at] != self.deltas[right])
+    }
+}
+
+type KeyStates = BTreeMap<RowKey, KeyState>;
+/// Who is right, if anybody is, and why.
+type GroupVerdict = (Option<usize>, String);
+
+pub(super) struct TableMender<'a> {
+    repair: &'a Repair<'a>,
+    /// In the report.
+    index: usize,
+    scope: TableScope,
+    survey: Survey,
+    /// Whom the operator named.
+    named: Option<usize>,
+    times: LedgerTimes,
+    /// Not seen to be equal yet.
+    restated: BTreeMap<RowKey, (Version, RepairKey)>,
+    /// A group may reach into the next batch.
+    reported: BTreeSet<RowKey>,
+}
+
+impl<'a> TableMender<'a> {
+    pub fn new(
+        repair: &'a Repair<'a>,
+        index: usize,
+        scope: TableScope,
+        survey: Survey,
+        named: Option<usize>,
+    ) -> Self {
+        let (times, restated, reported) = Default::default();
+        TableMender { repair, index, scope, survey, named, times, restated, reported }
+    }
+
+    pub async fn mend(&mut self, keys: &[RowKey]) -> Result<(), RepairError> {
+        let mut open: Vec<RowKey> = keys.iter().filter(|key| !self.reported.contains(key)).cloned().collect();
+        let mut before = KeyStates::new();
+        for round in 1..=ROUNDS_MAX {
+            let groups = self.groups(&open).await?;
+            let now = self.look(&groups.concat()).await?;
+            let asked = BTreeSet::from_iter(open.drain(..));
+            let mut orders = vec![Vec::new(); self.scope.writers];
+            for group in groups {
+                let is_still = group.iter().all(|key| before.get(key) == now.get(key));
+                let mut differing = group.clone();
+                // In a busy table there is always some rival under way.
+                differing.retain(|key| {
+                    (is_still || asked.contains(key)) && self.is_open(key, &now[key], before.get(key))
+                });
+                if round == ROUNDS_MAX {
+                    let verdict = (None, "it is locked, or changes all the time; try again".to_owned());
+                    differing.iter().for_each(|key| self.report(key, self.finding(key, &now[key], &verdict)));
+                } else if !is_still || differing.is_empty() {
+                    open.extend(differing);
+                } else if let Some((right, order)) = self.decide(&group, &differing, &now) {
+                    orders[right].push(order);
+                    open.extend(differing);
+                }
+            }
+            if open.is_empty() {
+                break;
+            }
+            for (right, orders) in orders.iter().enumerate() {
+                self.restate(right, orders).await?;
+            }
+            barrier::pass(self.repair.sites, &self.scope).await?;
+            before = now;
+        }
+        Ok(())
+    }
+
+    /// Who is to restate the group, and how; None: its keys that differ are only reported.
+    fn decide(
+        &mut self,
+        group: &[RowKey],
+        differing: &[RowKey],
+        now: &KeyStates,
+    ) -> Option<(usize, RestatedGroup)> {
+        let verdict = self.verdict(group, now);
+        let order =
+            verdict.0.filter(|_| self.repair.order.apply).map(|right| (right, self.order(group, now, right)));
+        for key in differing {
+            let found = self.finding(key, &now[key], &verdict);
+            match &order {
+                Some((_, order)) => drop(self.restated.insert(key.clone(), (order.version, found))),
+                None => self.report(key, found),
+            }
+        }
+        order
+    }
+
+    async fn groups(&mut self, keys: &[RowKey]) -> Result<Vec<Vec<RowKey>>, RepairError> {
+        let (mut rivals, mut new) = (Vec::new(), keys.to_vec());
+        let mut known = BTreeSet::from_iter(keys.to_vec());
+        for _ in 0..GROUP_ROWS_MAX {
+            let found = self.survey.rivals(&new).await?;
+            new = found
+                .iter()
+                .map(|(_, rival)| rival.clone())
+                .filter(|rival| known.insert(rival.clone()))
+                .collect();
+            rivals.extend(found);
+            if new.is_empty() {
+                break;
+            }
+        }
+        Ok(groups(keys, &rivals))
+    }
+
+    /// Versions are asked for behind the rows, so that none is older than its row.
+    async fn look(&mut self, keys: &[RowKey]) -> Result<KeyStates, RepairError> {
+        let rows = self.survey.rows(keys).await?;
+        let mut states: Vec<KeyState> =
+            rows.into_iter().map(|deltas| KeyState { deltas, stored: Vec::new() }).collect();
+        for (at, copy) in self.scope.copies.iter().enumerate() {
+            for (keys, states) in keys.chunks(REQUEST_KEYS).zip(states.chunks_mut(REQUEST_KEYS)) {
+                let request = RepairRequest::Look { table: copy.table.clone(), keys: keys.to_vec() };
+                let (rows, times) = match self.repair.sites.ask(&copy.instance, request).await? {
+                    RepairAnswer::Looked(rows, times) if rows.len() == keys.len() => (rows, times),
+                    other => return Err(other.into()),
+                };
+                states.iter_mut().zip(rows).for_each(|(state, row)| state.stored.push(row));
+                if at < self.scope.writers {
+                    self.times = self.times.and(times);
+                }
+            }
+        }
+        Ok(keys.iter().cloned().zip(states).collect())
+    }
+
+    /// Whether the key still needs a repair. One that an application wrote meanwhile does not: the whole row travels.
+    fn is_open(&mut self, key: &RowKey, now: &KeyState, before: Option<&KeyState>) -> bool {
+        let newest =
+            |state: &KeyState| state.stored[..self.scope.writers].iter().filter_map(|row| row.version).max();
+        let is_ours = self.restated.get(key).is_some_and(|(version, _)| newest(now) == Some(*version));
+        let is_over = !now.differs() || !is_ours && before.is_some_and(|before| newest(now) > newest(before));
+        if (is_over || is_ours)
+            && let Some((_, found)) = self.restated.remove(key)
+        {
+            let stands = "it was written again and still differs: look at the column's type and at triggers";
+            let why = if is_over { found.why.clone() } else { stands.to_owned() };
+            self.report(key, RepairKey { repaired: is_over, why, ..found });
+        }
+        !is_over && !self.reported.contains(key)
+    }
+
+    fn sightings<'s>(&self, group: &[RowKey], now: &'s KeyStates) -> Vec<Vec<SeenRow<&'s RowDelta>>> {
+        let of_writers = |state: &'s KeyState| {
+            (0..self.scope.writers)
+                .map(|at| SeenRow { row: &state.deltas[at], version: state.stored[at].version })
+                .collect()
+        };
+        group.iter().map(|key| of_writers(&now[key])).collect()
+    }
+
+    fn verdict(&self, group: &[RowKey], now: &KeyStates) -> GroupVerdict {
+        let name = |at: usize| &self.scope.copies[at].instance;
+        let agree = |a: usize, b: usize| group.iter().all(|key| now[key].deltas[a] == now[key].deltas[b]);
+        let (right, because) = match (judge(&self.sightings(group, now), self.times), self.named) {
+            (Judgement::Agreed, _) => (0, "it is the source"),
+            (Judgement::Newest(newest), named) if named.is_none_or(|named| agree(named, newest)) => {
+                (newest, "it has the newest change")
+            }
+            // Either way might undo thousands of rows that the operator wanted kept.
+            (Judgement::Newest(newest), _) if self.repair.order.keys.is_empty() => {
+                return (
+                    None,
+                    format!(
+                        "{} has a newer change; leave out --right to take it, or name the row with --key",
+                        name(newest)
+                    ),
+                );
+            }
+            (_, Some(named)) => (named, "it was named"),
+            (_, None) => {
+                return (None, "versions do not tell who is right; name an instance with --right".to_owned());
+            }
+        };
+        match self.obstacle(group, now, right) {
+            Some(why) => (None, why),
+            None => (Some(right), format!("{} is right: {because}", name(right))),
+        }
+    }
+
+    fn obstacle(&self, group: &[RowKey], now: &KeyStates, right: usize) -> Option<String> {
+        if group.len() > GROUP_ROWS_MAX {
+            return Some(format!(
+                "over {GROUP_ROWS_MAX} rows have each other's unique values; copy the table again"
+            ));
+        }
+        if let Some((column, instance)) = self.survey.lacking(right) {
+            return Some(format!("column {column} is missing at {instance}; add it there first"));
+        }
+        let (_, filtered) = self.scope.copies.iter().enumerate().find(|(at, copy)| {
+            copy.transform.as_ref().is_some_and(|transform| transform.condition.is_some())
+                && group.iter().any(|key| matches!(now[key].deltas[*at], RowDelta::Extra(_)))
+        })?;
+        Some(format!(
+            "no delete passes the channel's where; delete at {} what is too much",
+            filtered.instance
+        ))
+    }
+
+    fn order(&self, group: &[RowKey], now: &KeyStates, right: usize) -> RestatedGroup {
+        let TableScope { copies, writers, .. } = &self.scope;
+        let row = |key: &RowKey| {
+            let state = &now[key];
+            let replaces =
+                state.wrong(right).map(|at| (copies[at].instance.clone(), state.stored[at].clone()));
+            RestatedRow {
+                key: key.clone(),
+                judged: state.stored[right].version,
+                replaces: replaces.collect(),
+            }
+        };
+        RestatedGroup {
+            version: restated_version(
+                &self.sightings(group, now),
+                self.times,
+                InstanceId::of(&copies[right].instance),
+            ),
+            rows: group.iter().map(row).collect(),
+            clears: group.len() > 1 && copies.len() > *writers,
+        }
+    }
+
+    async fn restate(&self, right: usize, mut groups: &[RestatedGroup]) -> Result<(), RepairError> {
+        let (Repair { sites, order, who, .. }, copy) = (self.repair, &self.scope.copies[right]);
+        while let [first, rest @ ..] = groups {
+            let mut rows = first.rows.len();
+            let fits = |group: &&RestatedGroup| {
+                rows += group.rows.len();
+                rows <= REQUEST_KEYS
+            };
+            let some = std::iter::once(first).chain(rest.iter().take_while(fits)).cloned().collect();
+            let (channel, who, table) = (order.channel.clone(), (*who).to_owned(), copy.table.clone());
+            match sites
+                .ask(&copy.instance, RepairRequest::Restate { channel, who, table, groups: some })
+                .await?
+            {
+                RepairAnswer::Handled(count) => groups = &groups[count.clamp(1, groups.len())..],
+                other => return Err(other.into()),
+            }
+        }
+        Ok(())
+    }
+
+    fn finding(&self, key: &RowKey, state: &KeyState, (right, why): &GroupVerdict) -> RepairKey {
+        let name = |at: usize| self.scope.copies[at].instance.clone();
+        let mut columns = BTreeSet::new();
+        for delta in &state.deltas {
+            if let RowDelta::Changed(changed) = delta {
+                columns.extend(changed.keys().cloned());
+            }
+        }
+        RepairKey {
+            key: self.survey.named_key(key).into_iter().collect(),
+            missing_at: (0..state.stored.len())
+                .filter(|at| state.stored[*at].json.is_none())
+                .map(name)
+                .collect(),
+            columns: columns.into_iter().collect(),
+            right: right.map(name),
+            wrong: right.iter().flat_map(|right| state.wrong(*right)).map(name).collect(),
+            why: why.clone(),
+            repaired: false,
+        }
+    }
+
+    fn report(&mut self, key: &RowKey, found: RepairKey) {
+        self.restated.remove(key);
+        self.reported.insert(key.clone());
+        metrics::REPAIR_ROWS
+            .counter(&[("channel", &self.repair.order.channel)])
+            .increment(found.repaired.into());
+        self.repair.found.update(|tables| tables[self.index].add(found));
+    }
+}

@@ -1,0 +1,128 @@
+//! Which instances have a table. A restated row reaches them all, whichever channel was named.
+
+use weft_core::site::DirectionName;
+use weft_core::tables::TableName;
+
+use super::sites::RepairError;
+use crate::config::Deployment;
+use crate::verify::survey::TableCopy;
+
+#[derive(Debug)]
+pub(super) struct TableScope {
+    /// The channel's first instance, those joined with it both ways, then their one-way targets.
+    pub copies: Vec<TableCopy>,
+    /// So many of the first may be right.
+    pub writers: usize,
+    pub directions: Vec<DirectionName>,
+    /// Over so many directions a change goes at most.
+    pub hops: usize,
+}
+
+impl TableScope {
+    /// `table` as the channel's first instance calls it.
+    ///
+    /// # Errors
+    /// A one-way target gets the table from elsewhere too.
+    pub fn of(deployment: &Deployment, channel: &str, table: &TableName) -> Result<TableScope, RepairError> {
+        let instance = deployment.channels[channel].directions[0].from.clone();
+        let first = TableCopy { instance, table: table.clone(), transform: None };
+        let mut scope = TableScope { copies: vec![first], writers: 0, directions: Vec::new(), hops: 1 };
+        while scope.writers < scope.copies.len() {
+            scope.add_targets(deployment, scope.writers, true);
+            scope.writers += 1;
+        }
+        if scope.directions.len() < scope.writers * (scope.writers - 1) {
+            scope.hops = scope.writers;
+        }
+        (0..scope.writers).for_each(|writer| scope.add_targets(deployment, writer, false));
+        for TableCopy { instance, table, .. } in &scope.copies[scope.writers..] {
+            let mut into = deployment
+                .directions()
+                .filter(|(of, one)| one.to == *instance && of.tables_at(instance).chooses(table));
+            if let Some((_, other)) = into.find(|(_, one)| scope.writer(&one.from).is_err()) {
+                return Err(RepairError::Refused(format!(
+                    "{instance} gets its rows from {} too, which a repair would delete; mend it there yourself",
+                    other.from
+                )));
+            }
+        }
+        Ok(scope)
+    }
+
+    /// Where names differ, the configuration has a channel from the first to each of the others: that one is met first.
+    fn add_targets(&mut self, deployment: &Deployment, from: usize, two_way: bool) {
+        let TableCopy { instance, table, .. } = self.copies[from].clone();
+        for (channel, one) in deployment.directions().filter(|(_, one)| one.from == instance) {
+            if channel.is_two_way() != two_way || !channel.tables_at(&instance).chooses(&table) {
+                continue;
+            }
+            self.directions.push(DirectionName {
+                channel: channel.name.clone(),
+                from: instance.clone(),
+                to: one.to.clone(),
+            });
+            if self.copies.iter().all(|copy| copy.instance != one.to) {
+                let transform = channel.transforms(one).of(&table).cloned();
+                let table = transform.as_ref().map_or(&table, |transform| transform.target()).clone();
+                self.copies.push(TableCopy { instance: one.to.clone(), table, transform });
+            }
+        }
+    }
+
+    /// The instance's index.
+    ///
+    /// # Errors
+    /// Its rows do not reach the others.
+    pub fn writer(&self, instance: &str) -> Result<usize, RepairError> {
+        let names: Vec<&str> =
+            self.copies[..self.writers].iter().map(|copy| copy.instance.as_str()).collect();
+        names.iter().position(|name| *name == instance).ok_or_else(|| {
+            RepairError::Refused(format!(
+                "its rows do not travel from {instance}; right may be {}",
+                names.join(" or ")
+            ))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    /// Of channels such as `a=b` (both ways) and `a>c`; the first is named. Instances, writers and hops.
+    fn scope(channels: &str) -> Result<(String, usize, usize), String> {
+        let mut text = "cluster = 'shop'\n".to_owned();
+        for (site, port) in ["a", "b", "c"].into_iter().zip(7001..) {
+            text += &format!("[sites.{site}.instances.m]\nurl = 'mysql://weft@127.0.0.1:1{port}'\n");
+            text += &format!("[sites.{site}.nodes.{site}]\npeer = '127.0.0.1:{port}'\n");
+            text += &format!("admin = '127.0.0.1:2{port}'\ndata = '{site}'\n");
+        }
+        for (number, channel) in channels.split(' ').enumerate() {
+            let (from, to) = (&channel[..1], &channel[2..]);
+            text += &format!("[channels.c{number}]\ntables = ['shop.*']\n");
+            text += &match channel.contains('=') {
+                true => format!("between = ['{from}.m', '{to}.m']\n"),
+                false => format!("from = '{from}.m'\nto = '{to}.m'\n"),
+            };
+        }
+        let deployment = Deployment::parse(Path::new("weft.toml"), &text).expect("it may run");
+        let scope = TableScope::of(&deployment, "c0", &TableName::new("shop", "t"))
+            .map_err(|error| error.to_string())?;
+        Ok((scope.copies.iter().map(|copy| &copy.instance[..1]).collect(), scope.writers, scope.hops))
+    }
+
+    #[test]
+    fn whoever_gets_a_restated_row_is_compared() {
+        assert_eq!(scope("b=c a=b a=c"), Ok(("bca".into(), 3, 1)));
+        assert_eq!(scope("a=b b=c"), Ok(("abc".into(), 3, 3)));
+        assert_eq!(scope("a>c b>c a=b"), Ok(("abc".into(), 2, 1)));
+        assert_eq!(scope("a>b a>c"), Ok(("abc".into(), 1, 1)));
+    }
+
+    #[test]
+    fn a_table_that_two_sources_fill_is_refused() {
+        assert!(scope("a>c b>c").is_err_and(|why| why.contains("c.m gets its rows from b.m too")));
+    }
+}

@@ -1,0 +1,105 @@
+//! What a repair asks of the nodes that serve the instances.
+
+use futures::future::BoxFuture;
+use serde::{Deserialize, Serialize};
+use weft_core::repair::LedgerTimes;
+use weft_core::scn::Scn;
+use weft_core::tables::TableName;
+use weft_core::verify::RowKey;
+use weft_core::version::Version;
+
+use crate::verify::VerifyError;
+use crate::verify::session::SideServer;
+
+/// Instances go by their full names. Every request may arrive twice.
+pub trait RepairSites: Send + Sync {
+    /// Where queries at the instance are run.
+    fn server(&self, instance: &str) -> SideServer;
+    /// Has the node answer that serves the instance.
+    fn ask<'a>(
+        &'a self,
+        instance: &'a str,
+        request: RepairRequest,
+    ) -> BoxFuture<'a, Result<RepairAnswer, RepairError>>;
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum RepairRequest {
+    /// The SCN that holds everything committed there until now.
+    Tip,
+    /// Of a direction into the instance; refused unless it runs.
+    Watermark {
+        channel: String,
+        from: String,
+    },
+    Look {
+        table: TableName,
+        keys: Vec<RowKey>,
+    },
+    /// The first of these groups, and as many more as a second allows.
+    Restate {
+        channel: String,
+        who: String,
+        table: TableName,
+        groups: Vec<RestatedGroup>,
+    },
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub enum RepairAnswer {
+    /// To `Tip` and `Watermark`.
+    Scn(Option<Scn>),
+    Looked(Vec<StoredRow>, LedgerTimes),
+    /// So many groups were restated, or skipped as one of their rows was being written.
+    Handled(usize),
+    /// The table or one of its rows is in the way: asking again does not help.
+    Unfit(String),
+}
+
+/// What an instance has of a key.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredRow {
+    /// For the conflict log; None: there is no row.
+    pub json: Option<String>,
+    pub version: Option<Version>,
+}
+
+/// Rows that are restated in one transaction.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct RestatedGroup {
+    pub version: Version,
+    pub rows: Vec<RestatedRow>,
+    /// See [`RestateSession::restate`](weft_mysql::apply::restate::RestateSession::restate).
+    pub clears: bool,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct RestatedRow {
+    pub key: RowKey,
+    /// Its version when it was judged.
+    pub judged: Option<Version>,
+    /// What other instances have in its place.
+    pub replaces: Vec<(String, StoredRow)>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum RepairError {
+    /// The run ends: what the site has written and not sent would lose to a repair.
+    #[error("a repair needs all sites, and every direction between them: {0}")]
+    Away(String),
+    /// The table is left.
+    #[error("{0}")]
+    Refused(String),
+    #[error(transparent)]
+    Compare(#[from] VerifyError),
+}
+
+/// An answer in the place of the one that was asked for.
+impl From<RepairAnswer> for RepairError {
+    fn from(answer: RepairAnswer) -> RepairError {
+        match answer {
+            RepairAnswer::Unfit(why) => RepairError::Refused(why),
+            _ => RepairError::Away("a node answers something else; run the same release on all".to_owned()),
+        }
+    }
+}

@@ -1,0 +1,277 @@
+//! One table at any number of instances, each compared with the first: what a repair asks.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use weft_core::catalog::is_same_column;
+use weft_core::filter::transform::TableTransform;
+use weft_core::tables::TableName;
+use weft_core::time::Micros;
+use weft_core::verify::compare::{Ask, Comparison};
+use weft_core::verify::settle::Patience;
+use weft_core::verify::{RowKey, Side as Which};
+use weft_mysql::ask::TextRow;
+
+use super::session::SideServer;
+use super::side::Side;
+use super::tables::{InformationColumn, InformationTable, Plan};
+use super::{PairToCompare, VerifyError, answer};
+
+/// An instance that has the table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TableCopy {
+    /// Full name.
+    pub instance: String,
+    pub table: TableName,
+    /// What is done to rows on their way from the first.
+    pub transform: Option<TableTransform>,
+}
+
+/// A row beside the first instance's. Equal where two instances have the same.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RowDelta {
+    Same,
+    Missing,
+    /// With the hashes of its columns.
+    Extra(TextRow),
+    /// The columns that differ, with their hashes.
+    Changed(BTreeMap<String, Option<String>>),
+}
+
+/// A session at each instance. All lists are in their order.
+pub struct Survey {
+    sides: Vec<Side>,
+    /// The first has one too, of itself with itself.
+    plans: Vec<Plan>,
+    /// Their columns are `known_as` what the first calls them.
+    tables: Vec<InformationTable>,
+}
+
+/// The tables that either side has, by their names at the left.
+///
+/// # Errors
+/// Here and below: a server does not answer.
+pub async fn tables_of(pair: &PairToCompare) -> Result<BTreeSet<TableName>, VerifyError> {
+    let mut all = Side::connect(&pair.left, "").await?.tables(&pair.left_tables).await?;
+    for table in Side::connect(&pair.right, "").await?.tables(&pair.right_tables).await? {
+        all.insert(pair.transforms.into_target(&table).map_or(table, |transform| transform.table.clone()));
+    }
+    Ok(all)
+}
+
+impl Survey {
+    /// # Errors
+    /// Also: the table is missing somewhere, or has another primary key.
+    pub async fn open(
+        copies: &[TableCopy],
+        place: impl Fn(&str) -> SideServer,
+    ) -> Result<Survey, VerifyError> {
+        let mut survey = Survey { sides: Vec::new(), plans: Vec::new(), tables: Vec::new() };
+        for TableCopy { instance, table, transform } in copies {
+            let mut side = Side::connect(&(instance.clone(), place(instance)), "").await?;
+            let mut own = side.facts(table).await?;
+            if own.columns.is_empty() {
+                return Err(VerifyError::Unfit(format!(
+                    "the table is missing at {instance}; create it there"
+                )));
+            }
+            let first = survey.tables.first().unwrap_or(&own).clone().transformed(transform.as_ref());
+            let plan = Plan::new([&copies[0].table, table], &first, &own, transform.as_ref());
+            survey.plans.push(plan.map_err(VerifyError::Unfit)?);
+            for column in &mut own.columns {
+                if let Some(same) =
+                    first.columns.iter().find(|one| is_same_column(&one.known_as, &column.name))
+                {
+                    (column.known_as, column.mask) = (same.name.clone(), same.mask);
+                }
+            }
+            survey.sides.push(side);
+            survey.tables.push(own);
+        }
+        Ok(survey)
+    }
+
+    /// Keys that differ, or of which a change is under way. It ends early with `keys_max` or more. `compared` is told how
+    /// many rows were.
+    pub async fn suspects(
+        &mut self,
+        keys_max: usize,
+        compared: impl Fn(u64),
+    ) -> Result<BTreeSet<RowKey>, VerifyError> {
+        let mut keys = BTreeSet::new();
+        let (first, others) = self.sides.split_first_mut().expect("a channel has instances");
+        for (other, plan) in others.iter_mut().zip(&self.plans[1..]) {
+            let mut comparison = Comparison::new(Patience { quiet_us: 0, busy_us: 0, give_up_us: u64::MAX });
+            let mut ask = comparison.start();
+            while ask != Ask::Done && keys.len() < keys_max {
+                if let Ask::Again { wait_ms, .. } = &mut ask {
+                    *wait_ms = 0;
+                }
+                ask = comparison.next(answer(first, other, plan, &ask).await?, Micros::ZERO);
+                keys.extend(comparison.take_differences().into_iter().map(|difference| difference.key));
+                compared(comparison.findings().rows);
+            }
+        }
+        Ok(keys)
+    }
+
+    /// For each key, what each instance has.
+    pub async fn rows(&mut self, keys: &[RowKey]) -> Result<Vec<Vec<RowDelta>>, VerifyError> {
+        let mut rows = vec![vec![RowDelta::Same]; keys.len()];
+        let (first, others) = self.sides.split_first_mut().expect("a channel has instances");
+        for (other, plan) in others.iter_mut().zip(&self.plans[1..]) {
+            let (left, right) = tokio::try_join!(
+                hashes(first, plan, Which::Left, keys),
+                hashes(other, plan, Which::Right, keys)
+            )?;
+            for (row, pair) in rows.iter_mut().zip(left.into_iter().zip(right)) {
+                row.push(match pair {
+                    (left, right) if left == right => RowDelta::Same,
+                    (_, None) => RowDelta::Missing,
+                    (None, Some(right)) => RowDelta::Extra(right),
+                    (Some(left), Some(right)) => {
+                        let changed =
+                            plan.columns.iter().zip(left.into_iter().zip(right)).filter(|(_, (a, b))| a != b);
+                        RowDelta::Changed(
+                            changed.map(|(column, (_, hash))| (column.name.clone(), hash)).collect(),
+                        )
+                    }
+                });
+            }
+        }
+        Ok(rows)
+    }
+
+    /// Each of these keys with the others whose row has, at some instance, a unique value that its own has at some.
+    pub async fn rivals(&mut self, keys: &[RowKey]) -> Result<Vec<(RowKey, RowKey)>, VerifyError> {
+        let mut rivals = Vec::new();
+        for names in self.unique_keys() {
+            let mut held = BTreeSet::new();
+            for (at, side) in self.sides.iter_mut().enumerate() {
+                let (plan, Some(columns)) = (&self.plans[at], columns_of(&self.tables[at], &names)) else {
+                    continue;
+                };
+                let what = columns.iter().map(|column| column.key_text()).collect::<Vec<_>>().join(",");
+                let key: Vec<_> = plan.key(Which::Right).collect();
+                held.extend(paired(keys, side.look_up((plan, Which::Right), &what, &key, keys).await?));
+            }
+            let (owners, values): (Vec<RowKey>, Vec<RowKey>) = held.into_iter().unzip();
+            for (at, side) in self.sides.iter_mut().enumerate() {
+                let (plan, Some(columns)) = (&self.plans[at], columns_of(&self.tables[at], &names)) else {
+                    continue;
+                };
+                let what = plan.key_texts(Which::Right);
+                rivals.extend(paired(
+                    &owners,
+                    side.look_up((plan, Which::Right), &what, &columns, &values).await?,
+                ));
+            }
+        }
+        rivals.retain(|(a, b)| a != b);
+        Ok(rivals)
+    }
+
+    /// Of all instances, by the first one's names of their columns.
+    fn unique_keys(&self) -> BTreeSet<Vec<String>> {
+        let mut keys = BTreeSet::new();
+        for table in &self.tables {
+            let known_as =
+                |name: &String| Some(table.columns.iter().find(|one| one.name == *name)?.known_as.clone());
+            keys.extend(table.unique_keys.iter().filter_map(|key| key.iter().map(known_as).collect()));
+        }
+        keys
+    }
+
+    /// A column of this instance and another instance that lacks it: its rows would stop a direction.
+    pub fn lacking(&self, of: usize) -> Option<(&str, &str)> {
+        self.tables[of].columns.iter().filter(|column| !column.generated).find_map(|column| {
+            let lacks =
+                |table: &InformationTable| table.columns.iter().all(|one| one.known_as != column.known_as);
+            Some((column.name.as_str(), self.sides[self.tables.iter().position(lacks)?].name.as_str()))
+        })
+    }
+
+    /// Column names and values for people.
+    pub fn named_key(&self, key: &RowKey) -> Vec<(String, String)> {
+        self.plans[0].named_key(key)
+    }
+
+    /// A key as a person types it: see [`values_of`].
+    ///
+    /// # Errors
+    /// It is none of this table.
+    pub fn typed_key(&self, text: &str) -> Result<RowKey, VerifyError> {
+        let names = &self.tables[0].primary_key;
+        let typed = |values: Vec<&str>| {
+            self.plans[0].key(Which::Left).zip(values).map(|(column, value)| column.typed(value)).collect()
+        };
+        values_of(text, names).and_then(typed).map(RowKey).ok_or_else(|| {
+            let form: Vec<String> = names.iter().map(|name| format!("{name} = …")).collect();
+            VerifyError::Unfit(format!(
+                "{text:?} is no key of it; write it as weft verify does: {}",
+                form.join(", ")
+            ))
+        })
+    }
+}
+
+async fn hashes(
+    side: &mut Side,
+    plan: &Plan,
+    which: Which,
+    keys: &[RowKey],
+) -> Result<Vec<Option<TextRow>>, VerifyError> {
+    let key: Vec<_> = plan.key(which).collect();
+    side.look_up((plan, which), &plan.column_hashes(which), &key, keys).await
+}
+
+/// None: one is missing there, or masked.
+fn columns_of<'a>(table: &'a InformationTable, names: &[String]) -> Option<Vec<&'a InformationColumn>> {
+    names
+        .iter()
+        .map(|name| table.columns.iter().find(|one| one.known_as == *name && one.mask.is_none()))
+        .collect()
+}
+
+/// Each key with what was found for it, unless that has a NULL.
+fn paired(keys: &[RowKey], found: Vec<Option<TextRow>>) -> impl Iterator<Item = (RowKey, RowKey)> {
+    keys.iter()
+        .zip(found)
+        .filter_map(|(key, row)| Some((key.clone(), RowKey(row?.into_iter().collect::<Option<_>>()?))))
+}
+
+/// The values in `a = 1, b = x` or `a=1,b=x`, in any order; or in `1,x`, in the order of the key.
+fn values_of<'a>(text: &'a str, names: &[String]) -> Option<Vec<&'a str>> {
+    let named = |comma: &str, equals: &str| -> Option<Vec<&'a str>> {
+        // Where the name begins, with its comma, and where the value does.
+        let place = |name: &String| match (format!("{name}{equals}"), format!("{comma}{name}{equals}")) {
+            (first, _) if text.starts_with(&first) => Some((0, first.len())),
+            (_, later) => text.find(&later).map(|at| (at, at + later.len())),
+        };
+        let places: Vec<(usize, usize)> = names.iter().map(place).collect::<Option<_>>()?;
+        let end = |from: usize| {
+            places.iter().map(|(at, _)| *at).filter(|at| *at >= from).min().unwrap_or(text.len())
+        };
+        let values = places.iter().map(|(_, from)| &text[*from..end(*from)]);
+        places.iter().any(|(at, _)| *at == 0).then(|| values.collect())
+    };
+    let values =
+        [(", ", " = "), (", ", "="), (",", "=")].into_iter().find_map(|(comma, equals)| named(comma, equals));
+    Some(values.unwrap_or_else(|| text.splitn(names.len(), ',').collect()))
+        .filter(|values| values.len() == names.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_are_read_as_people_type_them() {
+        let names = ["a".to_owned(), "b".to_owned()];
+        for text in ["a = 1, b = x, y=", "b = x, y=, a = 1", "a=1,b=x, y=", "a=1, b=x, y=", "1,x, y="] {
+            assert_eq!(values_of(text, &names), Some(vec!["1", "x, y="]), "{text}");
+        }
+        assert_eq!(values_of("a = , b = ", &names), Some(vec!["", ""]));
+        assert_eq!(values_of("a = 1", &names), None);
+        assert_eq!(values_of("x,a=1", &names[..1]), Some(vec!["x,a=1"]));
+    }
+}
