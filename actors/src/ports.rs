@@ -2,6 +2,7 @@
 //! simulation gives them models.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use weft_core::binlog::begin::{BinlogPlace, StartAt};
@@ -282,6 +283,10 @@ pub trait Target: Send + Sync {
     /// Whether anything is there of what a statement of the source takes away.
     fn has_any<'a>(&'a self, _taken: &'a Taken) -> BoxFuture<'a, Result<bool, TargetError>> {
         Box::pin(std::future::ready(Ok(true)))
+    }
+    /// The address of a native replica that is further behind than this. To be asked several times a second.
+    fn lagging_replica(&self, _lag_max: Duration) -> BoxFuture<'_, Option<String>> {
+        Box::pin(std::future::ready(None))
     }
     /// Whether [`Target::rewind`] could do this. It changes nothing, and interrupts nobody.
     ///

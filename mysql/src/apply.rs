@@ -59,6 +59,7 @@ pub use weft_core::sink::apply::row_events;
 use super::ask::Ask;
 use super::conn::Conn;
 use super::connect::{ConnectError, Endpoint};
+use super::replicas::ReplicaWatch;
 use super::servers::{Primary, Servers};
 use errors::{StepFailure, classify};
 use history::TargetHistory;
@@ -127,6 +128,7 @@ pub struct ServerTarget {
     /// With the server of the last recovery.
     options: Mutex<Arc<TargetOptions>>,
     servers: Arc<Servers>,
+    replicas: ReplicaWatch,
     /// Nobody captures the instance, so each recovery looks for its primary.
     finds_primary: bool,
     ours: OurConnections,
@@ -152,6 +154,7 @@ impl ServerTarget {
     /// `options`.
     pub fn among(options: TargetOptions, servers: Arc<Servers>, captured: bool) -> ServerTarget {
         ServerTarget {
+            replicas: ReplicaWatch::new(&options.target, servers.clone()),
             options: Mutex::new(Arc::new(options)),
             servers,
             finds_primary: !captured,
@@ -226,6 +229,10 @@ impl Target for ServerTarget {
 
     fn has_any<'a>(&'a self, taken: &'a Taken) -> BoxFuture<'a, Result<bool, TargetError>> {
         Box::pin(async move { taken::has_any(&self.options(), taken).await })
+    }
+
+    fn lagging_replica(&self, lag_max: Duration) -> BoxFuture<'_, Option<String>> {
+        Box::pin(self.replicas.lagging(lag_max))
     }
 
     fn record_skip<'a>(&'a self, scn: Scn, what: &'a str) -> BoxFuture<'a, Result<(), TargetError>> {

@@ -20,6 +20,7 @@ mod lane;
 mod locate;
 pub mod names;
 pub mod probe;
+mod replicas;
 pub mod schema;
 pub mod servers;
 pub mod source;

@@ -66,6 +66,10 @@ impl Servers {
         Primary { endpoint: self.endpoints[index].clone(), server_id }
     }
 
+    pub(super) fn endpoints(&self) -> &[Endpoint] {
+        &self.endpoints
+    }
+
     /// Whether there is nothing to choose.
     pub fn is_one(&self) -> bool {
         self.endpoints.len() == 1

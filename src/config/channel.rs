@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use weft_core::binlog::begin::{NotAStart, StartAt};
+use weft_core::channel::throttle::RateLimit;
 use weft_core::delivery::Consistency;
 use weft_core::filter::decide::ConflictRule;
 use weft_core::filter::transform::Transforms;
@@ -13,7 +14,7 @@ use super::error::ConfigProblem;
 use super::raw::{RawChannel, RawConflict, RawStart};
 use super::rule::{self, RuleOptions};
 use super::transform;
-use super::units::{ByteSize, Count, Span, within};
+use super::units::{ByteSize, Count, Span, if_within, within};
 
 /// One direction of a channel, by full instance names.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -49,6 +50,10 @@ pub struct Channel {
     pub batch_rows_max: u32,
     /// How long a batch waits, under lock, for the ledger to catch up.
     pub fence_timeout: Duration,
+    /// Of each direction.
+    pub limit: RateLimit,
+    /// Nothing is applied while a native replica of the target is further behind.
+    pub replica_lag_max: Option<Duration>,
 }
 
 impl Channel {
@@ -88,6 +93,14 @@ impl Channel {
             in_flight: within(&of("in_flight"), in_flight.0, in_flight.1, in_flight.2, in_flight.3)?,
             batch_rows_max: u32::try_from(rows.0).expect("at most 1000000"),
             fence_timeout: within(&of("fence_timeout"), fence.0, fence.1, fence.2, fence.3)?.0,
+            limit: limit(&of("limit"), raw)?,
+            replica_lag_max: if_within(
+                &of("replica_lag_max"),
+                raw.replica_lag_max,
+                Span::secs(1),
+                Span::secs(3_600),
+            )?
+            .map(|lag| lag.0),
         })
     }
 
@@ -163,6 +176,16 @@ fn directions(key: &str, raw: &RawChannel) -> Result<Vec<Direction>, ConfigProbl
     let forth = Direction { from: a.clone(), to: b.clone() };
     let back = Direction { from: b.clone(), to: a.clone() };
     Ok(if two_way { vec![forth, back] } else { vec![forth] })
+}
+
+fn limit(key: &str, raw: &RawChannel) -> Result<RateLimit, ConfigProblem> {
+    let Some(raw) = &raw.limit else { return Ok(RateLimit::default()) };
+    let rows = if_within(&format!("{key}.rows"), raw.rows, Count(1), Count(100_000_000))?;
+    let bytes = if_within(&format!("{key}.bytes"), raw.bytes, ByteSize(1 << 10), ByteSize::gib(64))?;
+    Ok(RateLimit {
+        rows: rows.map(|rows| u64::try_from(rows.0).expect("at least 1")),
+        bytes: bytes.map(|bytes| bytes.0),
+    })
 }
 
 fn starts(

@@ -161,6 +161,8 @@ pub struct RawChannel {
     pub batch_rows_max: Option<Count>,
     pub batch_wait_max: Option<Span>,
     pub fence_timeout: Option<Span>,
+    pub limit: Option<RawLimit>,
+    pub replica_lag_max: Option<Span>,
     pub ddl: Option<RawDdl>,
     pub transform: Option<Vec<RawTransform>>,
 }
@@ -184,6 +186,14 @@ pub struct RawWebhook {
     pub retries: Option<Count>,
     pub concurrency: Option<Count>,
     pub fallback: Option<RawFallback>,
+}
+
+/// A second.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RawLimit {
+    pub rows: Option<Count>,
+    pub bytes: Option<ByteSize>,
 }
 
 impl fmt::Debug for RawWebhook {

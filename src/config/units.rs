@@ -172,6 +172,16 @@ pub(super) fn within<T: Copy + PartialOrd + fmt::Display>(
     })
 }
 
+/// The same of a key that has no default.
+pub(super) fn if_within<T: Copy + PartialOrd + fmt::Display>(
+    key: &str,
+    value: Option<T>,
+    least: T,
+    most: T,
+) -> Result<Option<T>, ConfigProblem> {
+    value.map(|value| within(key, None, value, least, most)).transpose()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

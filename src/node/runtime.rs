@@ -65,9 +65,16 @@ impl Runtime {
         refuse_what_cannot_work(&neighbours.deployment, node).await?;
         let traces = Traces::open(context, &neighbours)?;
         let opened = instance::open_all(context, &neighbours, traces.as_ref())?;
-        let directions = direction::plan_all(context, &neighbours, &opened, traces.as_ref())?;
-        let served = Served::of(opened.iter().map(|one| &one.captured));
         let deployment = &neighbours.deployment;
+        let used: Vec<_> = deployment.at_work(&node.site).collect();
+        let servers = |instance: &crate::config::Instance| {
+            let here = opened.iter().find(|one| one.captured.name == instance.name);
+            let known = here.map_or_else(|| instance::servers(instance), |one| Ok(one.servers.clone()))?;
+            Ok((instance.name.clone(), known))
+        };
+        let servers = used.iter().copied().map(servers).collect::<Result<BTreeMap<_, _>, NodeError>>()?;
+        let directions = direction::plan_all(context, &neighbours, &opened, &servers, traces.as_ref());
+        let served = Served::of(opened.iter().map(|one| &one.captured));
         let post = |instance: &crate::config::Instance| {
             let here: Option<&LocalInstance> = opened.iter().find(|one| one.captured.name == instance.name);
             let into = directions.iter().filter(|direction| direction.to == instance.name);
@@ -80,14 +87,7 @@ impl Runtime {
                 looked: Board::default(),
             }))
         };
-        let used: Vec<_> = deployment.at_work(&node.site).collect();
         let posts = used.iter().copied().map(post).collect::<Result<_, NodeError>>()?;
-        let servers = |instance: &crate::config::Instance| {
-            let here = opened.iter().find(|one| one.captured.name == instance.name);
-            let known = here.map_or_else(|| instance::servers(instance), |one| Ok(one.servers.clone()))?;
-            Ok((instance.name.clone(), known))
-        };
-        let servers = used.into_iter().map(servers).collect::<Result<BTreeMap<_, _>, NodeError>>()?;
         let copied = servers.keys().map(|name| (name.clone(), Board::default())).collect();
         Ok(Runtime { posts, servers, copied, served, traces, is_open: true, trouble: None, neighbours })
     }

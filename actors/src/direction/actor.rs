@@ -117,6 +117,7 @@ impl Actor for Direction {
             | DirectionMessage::Pulled(..)
             | DirectionMessage::PullEnded(..)
             | DirectionMessage::Shard(..) => {}
+            DirectionMessage::Wake => state.drive(&myself),
             DirectionMessage::Tick => state.tick(&myself),
             DirectionMessage::Command(command, reply) => state.command(&myself, command, reply),
             DirectionMessage::Rewind(to, reply) => state.rewind(&myself, to, reply),

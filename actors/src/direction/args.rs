@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use weft_core::channel::schedule::ScheduleConfig;
+use weft_core::channel::throttle::RateLimit;
 use weft_core::filter::transform::Transforms;
 use weft_core::ledger::Ledger;
 use weft_core::scn::Scn;
@@ -37,6 +38,8 @@ pub struct DirectionArgs {
     pub source: String,
     pub target_name: String,
     pub schedule: ScheduleConfig,
+    pub limit: RateLimit,
+    pub replica_lag_max: Option<Duration>,
     pub transforms: Transforms,
     pub apply: ApplyConfig,
     pub batch_rows_max: usize,

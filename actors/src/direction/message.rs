@@ -30,6 +30,8 @@ pub enum DirectionMessage {
     Judged(Incarnation, Option<Stop>),
     /// From the direction's own timer, twice a second: lag and stored watermark.
     Tick,
+    /// From its pacer: the throttle may be open again.
+    Wake,
     /// From the operator, through the admin API.
     Command(Command, RpcReplyPort<Result<(), String>>),
     /// From the direction's own task: the target can go back behind this SCN, as an operator wants.

@@ -9,6 +9,7 @@ pub mod actor;
 pub mod args;
 pub mod lag;
 pub mod message;
+mod pacer;
 pub mod recovery;
 pub mod run;
 

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use weft_core::channel::recovery::StoredWatermark;
 use weft_core::channel::runs::ShardRuns;
 use weft_core::channel::schedule::{Pushed, Scheduler, ShardId};
+use weft_core::channel::throttle::Throttle;
 use weft_core::delivery::Delivery;
 use weft_core::filter::transform::Transformer;
 use weft_core::instance::require_distinct_ids;
@@ -26,6 +27,7 @@ use weft_core::transaction::Body;
 use super::args::{DirectionArgs, PullFrom};
 use super::lag::Lag;
 use super::message::{DirectionMessage, Incarnation};
+use super::pacer::Pacer;
 use super::recovery::Ready;
 use crate::link::puller::{PULLED_MAX, PullControl, PullHandle};
 use crate::pulled::Pulled;
@@ -44,6 +46,7 @@ const PROVEN_AFTER: Duration = Duration::from_secs(1);
 pub struct Run {
     transformer: Transformer,
     scheduler: Scheduler,
+    pacer: Pacer,
     shards: Vec<RunningShard>,
     began: Instant,
     pull: JoinHandle<()>,
@@ -129,9 +132,11 @@ impl Run {
         let pull = task::spawn(forward(pull, myself.clone(), incarnation));
         let mut scheduler = Scheduler::new(args.schedule.clone(), ready.start);
         scheduler.clock_reads(args.clock.now());
+        scheduler.throttle = Throttle::new(args.limit);
         Ok(Run {
             transformer: Transformer::new(args.transforms.clone()),
             scheduler,
+            pacer: Pacer::start(myself, args),
             shards,
             began: Instant::now(),
             pull,
@@ -208,6 +213,8 @@ impl Run {
     /// Hands out what may be applied now, and gives credit back.
     pub fn drive(&mut self, now: Micros) {
         self.scheduler.clock_reads(now);
+        self.scheduler.throttle.clock_reads(self.began.elapsed());
+        self.scheduler.throttle.is_shut = self.pacer.waits_for_replica();
         if !self.holding {
             for assignment in self.scheduler.poll() {
                 self.trace.handed(&assignment.units);
@@ -295,11 +302,15 @@ impl Run {
         self.scheduler.skip_statement();
     }
 
-    /// What holds up the changes that the shards have in hand: what stands before what gets on.
+    /// What holds up changes, before the shards or with them: what stands before what gets on.
     pub fn held_up(&self) -> Option<HeldUp> {
         let in_hand = self.shards.iter().filter_map(|shard| shard.progress.in_hand());
         let (_, target, _) = &self.between;
-        in_hand.filter_map(|in_hand| held_up(target, &in_hand)).max_by_key(|held| held.stands)
+        let throttled = self.scheduler.is_throttled().then(|| self.pacer.held_up());
+        throttled
+            .into_iter()
+            .chain(in_hand.filter_map(|in_hand| held_up(target, &in_hand)))
+            .max_by_key(|held| held.stands)
     }
 
     /// Whether it shows by now that what ended the life before is gone: something was applied, or there was nothing to

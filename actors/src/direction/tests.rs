@@ -12,6 +12,7 @@ use ractor::{Actor, ActorRef};
 use tokio::sync::watch;
 use weft_core::channel::recovery::StoredWatermark;
 use weft_core::channel::schedule::ScheduleConfig;
+use weft_core::channel::throttle::RateLimit;
 use weft_core::delivery::Consistency;
 use weft_core::filter::decide::ConflictRule;
 use weft_core::filter::transform::Transforms;
@@ -151,6 +152,8 @@ pub(super) fn args_pulling(
         channel: "orders".into(),
         source: "sh.main".into(),
         target_name: "bj.main".into(),
+        limit: RateLimit::default(),
+        replica_lag_max: None,
         schedule: ScheduleConfig {
             consistency: Consistency::Transaction,
             shards: 2,

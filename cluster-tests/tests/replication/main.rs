@@ -18,6 +18,7 @@ mod flavours;
 mod hidden;
 mod hostile;
 mod large;
+mod limits;
 mod lines;
 mod links;
 mod load;

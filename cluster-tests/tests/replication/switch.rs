@@ -131,7 +131,7 @@ impl Sites {
     }
 }
 
-async fn replicate(replica: &Server, primary: &Server) {
+pub async fn replicate(replica: &Server, primary: &Server) {
     let port = primary.port();
     let sql = match replica.flavour() {
         Flavour::MariaDb | Flavour::MariaDb11 => format!(

@@ -8,5 +8,6 @@ pub mod routes;
 pub mod runs;
 pub mod schedule;
 pub mod statement;
+pub mod throttle;
 pub mod track;
 pub mod window;

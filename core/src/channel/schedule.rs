@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::channel::keys::{KeyMap, Uses};
+use crate::channel::throttle::Throttle;
 use crate::channel::track::{Tracker, Watermark};
 use crate::delivery::Consistency;
 use crate::delivery::Delivery;
@@ -86,6 +87,8 @@ pub enum Pushed {
 
 #[derive(Debug)]
 pub struct Scheduler {
+    /// Open, unless it is given a limit or shut.
+    pub throttle: Throttle,
     config: ScheduleConfig,
     tracker: Tracker,
     recovered: AppliedSet,
@@ -138,6 +141,7 @@ impl Scheduler {
     pub fn new(config: ScheduleConfig, start: ScheduleStart) -> Scheduler {
         Scheduler {
             in_flight: InFlight::new(config.shards),
+            throttle: Throttle::default(),
             config,
             tracker: Tracker::new(start.watermark),
             recovered: start.applied,
@@ -253,7 +257,11 @@ impl Scheduler {
         let busy = self.in_flight.busy();
         self.hand_out_waiting(&mut out);
         while let Some(head) = self.pending.front() {
-            if self.stopped || !self.may_follow_large(head) || self.in_flight.busy() > busy {
+            if self.stopped
+                || self.is_throttled()
+                || !self.may_follow_large(head)
+                || self.in_flight.busy() > busy
+            {
                 break;
             }
             match head {
@@ -274,6 +282,16 @@ impl Scheduler {
             }
         }
         out.assignments
+    }
+
+    /// Whether the next rows wait for the throttle. Those of a transaction that is begun never do: it holds locks.
+    pub fn is_throttled(&self) -> bool {
+        !self.throttle.is_open()
+            && match self.pending.front() {
+                Some(Pending::Whole(..)) => true,
+                Some(Pending::Part(_, sequence, _)) => self.alone != Some(*sequence),
+                Some(Pending::Statement(..)) | None => false,
+            }
     }
 
     /// The statement that the direction stands at, once everything before it is applied.

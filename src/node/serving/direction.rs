@@ -1,5 +1,6 @@
 //! A direction into this site: its ports, as the configuration has them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::watch;
@@ -16,13 +17,13 @@ use weft_core::sink::apply::ApplyConfig;
 use weft_core::sink::queue::{MANY_TABLES, ROWS_ENOUGH};
 
 use crate::config::{Channel as ChannelOptions, Direction};
-use crate::node::error::NodeError;
 use crate::node::neighbours::Neighbours;
 use crate::node::serving::context::NodeContext;
-use crate::node::serving::instance::{LocalInstance, servers};
+use crate::node::serving::instance::LocalInstance;
 use crate::node::serving::traces::Traces;
 use weft_mysql::apply::history::TargetHistory;
 use weft_mysql::apply::{ServerTarget, TargetOptions};
+use weft_mysql::servers::Servers;
 
 /// Bounds of a window of units that are joined at a time. More would only wait longer for the
 /// slowest of them.
@@ -32,16 +33,14 @@ const WINDOW_BYTES_MAX: usize = 16 << 20;
 /// Units above the watermark: bounds what marks carry and what a recovery reads.
 const ABOVE_WATERMARK_MAX: u64 = 50_000;
 
-/// Everything that runs into the node's site.
-///
-/// # Errors
-/// A password cannot be read.
+/// Everything that runs into the node's site. `servers` are those of its instances.
 pub fn plan_all(
     context: &NodeContext,
     neighbours: &Neighbours,
     here: &[LocalInstance],
+    servers: &BTreeMap<String, Arc<Servers>>,
     traces: Option<&Traces>,
-) -> Result<Vec<Arc<RunningDirection>>, NodeError> {
+) -> Vec<Arc<RunningDirection>> {
     let node = &context.node;
     neighbours
         .deployment
@@ -50,12 +49,19 @@ pub fn plan_all(
             let target = here.iter().find(|one| one.captured.name == direction.to);
             let trace =
                 traces.map(|traces| traces.of_direction(&channel.name, direction)).unwrap_or_default();
-            let planned = plan(context, neighbours, (channel, direction), target, trace)?;
+            let planned = plan(
+                context,
+                neighbours,
+                (channel, direction),
+                target,
+                servers[&direction.to].clone(),
+                trace,
+            );
             if let Some(target) = target {
                 let from = (channel.name.clone(), direction.from.clone());
                 target.captured.has_inbound(from, planned.board.clone());
             }
-            Ok(Arc::new(planned))
+            Arc::new(planned)
         })
         .collect()
 }
@@ -65,15 +71,12 @@ fn plan(
     neighbours: &Neighbours,
     (channel, direction): (&ChannelOptions, &Direction),
     target: Option<&LocalInstance>,
+    servers: Arc<Servers>,
     trace: DirectionTrace,
-) -> Result<RunningDirection, NodeError> {
+) -> RunningDirection {
     let NodeContext { node, watermarks, clock, peers, .. } = context;
     let deployment = &neighbours.deployment;
-    let (source, instance) = (&deployment.instances[&direction.from], &deployment.instances[&direction.to]);
-    let servers = match target {
-        Some(here) => here.servers.clone(),
-        None => servers(instance)?,
-    };
+    let source = &deployment.instances[&direction.from];
     let mut options =
         TargetOptions::new(servers.primary().endpoint, &direction.to, &channel.name, &direction.from);
     options.decides = channel.decider.as_deref() == Some(direction.to.as_str());
@@ -102,6 +105,8 @@ fn plan(
         channel: channel.name.clone(),
         source: direction.from.clone(),
         target_name: direction.to.clone(),
+        limit: channel.limit,
+        replica_lag_max: channel.replica_lag_max,
         schedule: ScheduleConfig {
             consistency: channel.consistency,
             shards: channel.shards,
@@ -137,5 +142,5 @@ fn plan(
         metrics: DirectionMetrics::new(&channel.name, &direction.from, &direction.to),
         trace,
     };
-    Ok(RunningDirection::new(args, paused))
+    RunningDirection::new(args, paused)
 }

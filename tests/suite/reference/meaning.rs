@@ -24,6 +24,10 @@ pub const SECTIONS: &[(&str, &str)] = &[
         "A node at the site, by the id that `weft node --node` takes: [cluster](cluster.md).",
     ),
     ("channels.NAME", "What goes from where to where. Either `between`, or `from` and `to`."),
+    (
+        "channels.NAME.limit",
+        "How much each direction applies at most: [spare a target](operations.md#spare-a-target).",
+    ),
     ("channels.NAME.webhook", "A program of yours that decides conflicts: [conflicts](conflicts.md)."),
     (
         "channels.NAME.transform[]",
@@ -174,6 +178,13 @@ pub const KEYS: &[(&str, &str, &str)] = &[
         "\"stop\"",
         "What TRUNCATE, DROP and RENAME of a replicated table do: the direction stops",
     ),
+    (
+        "channels.NAME.replica_lag_max",
+        "",
+        "Nothing is applied while a replica in the target's `urls` is further behind",
+    ),
+    ("channels.NAME.limit.rows", "", "Rows a second"),
+    ("channels.NAME.limit.bytes", "", "Bytes of row events a second"),
     ("channels.NAME.webhook.url", "", "`http://` address of the program"),
     ("channels.NAME.webhook.timeout", "\"2s\"", "How long one try may take"),
     ("channels.NAME.webhook.retries", "3", "Tries after the first"),

@@ -21,6 +21,7 @@ use weft_actors::report::metrics::DirectionMetrics;
 use weft_actors::trace::direction::DirectionTrace;
 use weft_actors::trace::source::SourceTrace;
 use weft_core::channel::schedule::ScheduleConfig;
+use weft_core::channel::throttle::RateLimit;
 use weft_core::filter::decide::ConflictRule;
 use weft_core::filter::transform::Transforms;
 use weft_core::gossip::roll::Members;
@@ -165,6 +166,8 @@ impl NodeSetup {
             channel,
             source: from.to_owned(),
             target_name: place.name(),
+            limit: RateLimit::default(),
+            replica_lag_max: None,
             schedule: ScheduleConfig {
                 consistency: setup.consistency,
                 shards: setup.shards,

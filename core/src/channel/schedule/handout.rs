@@ -87,6 +87,7 @@ impl Scheduler {
         while units.len() < self.config.window_units_max
             && rows < self.config.window_rows_max
             && bytes < self.config.window_bytes_max
+            && self.throttle.is_open()
         {
             let (delivery, sequence) = match self.pending.front() {
                 Some(Pending::Whole(delivery, sequence)) if *sequence < limit => {
@@ -95,7 +96,9 @@ impl Scheduler {
                 _ => break,
             };
             self.pending.pop_front();
-            rows += delivery.transaction.rows().map_or(0, |rows| rows.rows.len());
+            let count = delivery.transaction.rows().map_or(0, |rows| rows.rows.len());
+            self.throttle.spend(count, delivery.transaction.raw.len());
+            rows += count;
             bytes += delivery.transaction.raw.len();
             self.cut_units(&delivery, sequence, &mut units);
         }
@@ -276,6 +279,7 @@ impl Scheduler {
         self.part_bytes.push_back(bytes);
         let rows = 0..delivery.transaction.rows().map_or(0, |rows| rows.rows.len() as u32);
         let scn = delivery.transaction.header.scn.transaction();
+        self.throttle.spend(rows.len(), delivery.transaction.raw.len());
         self.in_flight.give(ShardId(0), sequence, rows.len());
         out.give(ShardId(0), vec![Unit::new(delivery, rows, scn, sequence)]);
     }

@@ -1,0 +1,68 @@
+//! Wakes a direction that has a throttle, and watches the target's replicas for it.
+
+use std::time::Duration;
+
+use ractor::ActorRef;
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+use weft_core::channel::throttle::RateLimit;
+use weft_core::sink::held_up::HeldUp;
+
+use super::args::DirectionArgs;
+use super::message::DirectionMessage;
+use crate::board::Board;
+use crate::task;
+
+const WAKE_EVERY: Duration = Duration::from_millis(50);
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+
+/// Ends when it is dropped.
+#[derive(Default)]
+pub(super) struct Pacer {
+    /// Which replica is waited for, in a line.
+    lagging: Board<Option<String>>,
+    tasks: JoinSet<()>,
+}
+
+impl Pacer {
+    pub fn start(direction: &ActorRef<DirectionMessage>, args: &DirectionArgs) -> Pacer {
+        let mut pacer = Pacer::default();
+        if let Some(lag_max) = args.replica_lag_max {
+            let (target, name, lagging) =
+                (args.target.clone(), args.target_name.clone(), pacer.lagging.clone());
+            task::spawn_in(&mut pacer.tasks, async move {
+                loop {
+                    let reason = target.lagging_replica(lag_max).await.map(|address| {
+                        format!(
+                            "replica {address} of {name} is further behind than replica_lag_max; it goes on by itself once \
+                             that has caught up, or is taken out of urls"
+                        )
+                    });
+                    lagging.update(|known| *known = reason);
+                    sleep(LOOK_EVERY).await;
+                }
+            });
+        }
+        if args.replica_lag_max.is_some() || args.limit != RateLimit::default() {
+            let direction = direction.clone();
+            task::spawn_in(&mut pacer.tasks, async move {
+                while direction.cast(DirectionMessage::Wake).is_ok() {
+                    sleep(WAKE_EVERY).await;
+                }
+            });
+        }
+        pacer
+    }
+
+    pub fn waits_for_replica(&self) -> bool {
+        self.lagging.get().is_some()
+    }
+
+    /// Why rows wait that the throttle holds back.
+    pub fn held_up(&self) -> HeldUp {
+        match self.lagging.get() {
+            Some(reason) => HeldUp { reason, stands: true },
+            None => HeldUp { reason: "changes wait for the channel's limit".to_owned(), stands: false },
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! How far the native replicas of an instance are behind its primary.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::join_all;
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+use weft_core::channel::throttle::PrimaryTrail;
+use weft_core::gtid::GtidPosition;
+
+use crate::connect::Endpoint;
+use crate::identify::gtids;
+use crate::lane::Lane;
+use crate::servers::Servers;
+
+const ANSWER_MAX: Duration = Duration::from_secs(2);
+
+/// Connects to nothing before it is asked.
+pub(crate) struct ReplicaWatch {
+    servers: Arc<Servers>,
+    /// One to each of them.
+    lanes: Vec<Lane>,
+    began: Instant,
+    trail: Mutex<PrimaryTrail>,
+}
+
+impl ReplicaWatch {
+    pub fn new(instance: &str, servers: Arc<Servers>) -> ReplicaWatch {
+        let lane =
+            |one: &Endpoint| Lane::new(Arc::new(Servers::new(instance, vec![one.clone()])), ANSWER_MAX);
+        let lanes = servers.endpoints().iter().map(lane).collect();
+        ReplicaWatch { servers, lanes, began: Instant::now(), trail: Mutex::default() }
+    }
+
+    /// The address of one that lacks what the primary had `lag_max` ago. One that does not answer is not waited for: a
+    /// primary that died stays among the servers.
+    pub async fn lagging(&self, lag_max: Duration) -> Option<String> {
+        let primary = self.servers.primary().endpoint;
+        let primary =
+            self.lanes.iter().position(|lane| lane.endpoint() == primary).filter(|_| self.lanes.len() > 1)?;
+        let now = self.began.elapsed();
+        let mut all = join_all(self.lanes.iter().map(committed)).await;
+        let mut trail = self.trail.lock().await;
+        let due = trail.note(now, all[primary].take()?, lag_max)?;
+        let behind = all.iter().position(|has| has.as_ref().is_some_and(|has| !has.contains(due)))?;
+        Some(self.lanes[behind].endpoint().address())
+    }
+}
+
+async fn committed(lane: &Lane) -> Option<GtidPosition> {
+    let asked = lane.run("asking how far a replica is", |conn| gtids(conn).boxed());
+    asked.await.ok()?.parse().ok()
+}
