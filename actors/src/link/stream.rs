@@ -5,14 +5,9 @@ use std::time::Duration;
 
 use ::metrics::Counter;
 use bytes::BytesMut;
-use rkyv::Archive;
-use rkyv::api::high::{HighDeserializer, HighSerializer, HighValidator};
-use rkyv::rancor::Error as Rancor;
-use rkyv::ser::allocator::ArenaHandle;
-use rkyv::util::AlignedVec;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
-use weft_core::link::codec::{CodecError, Decoder, Encoder, PREAMBLE_BYTES, read_preamble};
+use weft_core::link::codec::{CodecError, Decoder, Encoder, LinkMessage, PREAMBLE_BYTES, read_preamble};
 use weft_core::link::handshake::HandshakeRefusal;
 use weft_core::link::message::{FromClient, FromServer};
 use weft_core::link::pack::{Packer, Unpacker};
@@ -46,10 +41,6 @@ pub enum LinkError {
     #[error("{0}")]
     CannotServe(String),
 }
-
-/// A type that is sent as a message.
-pub trait Outbound: for<'a> rkyv::Serialize<HighSerializer<AlignedVec, ArenaHandle<'a>, Rancor>> {}
-impl<T> Outbound for T where T: for<'a> rkyv::Serialize<HighSerializer<AlignedVec, ArenaHandle<'a>, Rancor>> {}
 
 /// Reads messages. [`MessageReader::next`] may be dropped at any point without losing bytes.
 pub struct MessageReader<R> {
@@ -100,12 +91,7 @@ impl<R: AsyncRead + Unpin> MessageReader<R> {
     ///
     /// # Errors
     /// The stream ended or failed, or holds no message.
-    pub async fn next<T>(&mut self) -> Result<T, LinkError>
-    where
-        T: Archive,
-        T::Archived: for<'a> rkyv::bytecheck::CheckBytes<HighValidator<'a, Rancor>>
-            + rkyv::Deserialize<T, HighDeserializer<Rancor>>,
-    {
+    pub async fn next<T: LinkMessage>(&mut self) -> Result<T, LinkError> {
         loop {
             let message = match &mut self.unpacker {
                 None => self.decoder.feed(&mut self.buffer)?,
@@ -180,7 +166,7 @@ impl<W: AsyncWrite + Unpin> MessageWriter<W> {
     ///
     /// # Errors
     /// The message is too long or the stream failed.
-    pub async fn queue<T: Outbound>(&mut self, message: &T) -> Result<(), LinkError> {
+    pub async fn queue<T: LinkMessage>(&mut self, message: &T) -> Result<(), LinkError> {
         self.end_frames()?;
         self.encoder.encode_into(message, &mut self.out)?;
         if self.out.len() >= WRITE_BYTES { self.flush().await } else { Ok(()) }
@@ -237,7 +223,7 @@ impl<W: AsyncWrite + Unpin> MessageWriter<W> {
     ///
     /// # Errors
     /// As [`MessageWriter::queue`].
-    pub async fn send<T: Outbound>(&mut self, message: &T) -> Result<(), LinkError> {
+    pub async fn send<T: LinkMessage>(&mut self, message: &T) -> Result<(), LinkError> {
         self.queue(message).await?;
         self.flush().await
     }
@@ -246,7 +232,7 @@ impl<W: AsyncWrite + Unpin> MessageWriter<W> {
     ///
     /// # Errors
     /// It does not take it within [`DEAD_AFTER`], or as [`MessageWriter::queue`].
-    pub async fn answer<T: Outbound>(&mut self, message: &T) -> Result<(), LinkError> {
+    pub async fn answer<T: LinkMessage>(&mut self, message: &T) -> Result<(), LinkError> {
         timeout(DEAD_AFTER, self.send(message)).await.unwrap_or(Err(LinkError::Silent(DEAD_AFTER)))
     }
 

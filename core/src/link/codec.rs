@@ -18,13 +18,10 @@
 //! | 4..4+n | rkyv archive of the message |
 
 use bytes::Buf;
-use rkyv::api::high::{HighDeserializer, HighSerializer, HighValidator};
 use rkyv::rancor::Error as Rancor;
-use rkyv::ser::allocator::ArenaHandle;
 use rkyv::util::AlignedVec;
-use rkyv::{Archive, Deserialize, Serialize};
 
-use super::message::MESSAGE_BYTES_MAX;
+use super::message::{FromClient, FromServer, Hello, MESSAGE_BYTES_MAX};
 
 /// Length of the preamble in bytes.
 pub const PREAMBLE_BYTES: usize = 8;
@@ -74,6 +71,31 @@ pub fn read_preamble(bytes: [u8; PREAMBLE_BYTES]) -> Result<u16, CodecError> {
     Ok(u16::from_le_bytes([bytes[4], bytes[5]]))
 }
 
+/// What goes over a link. It has no blanket implementation: rkyv's loops over bytes would be compiled in the crate that
+/// names the socket, which is hardly optimised.
+pub trait LinkMessage: Sized {
+    /// Into an empty archive.
+    fn write(&self, archive: AlignedVec) -> AlignedVec;
+    fn read(archive: &AlignedVec) -> Option<Self>;
+}
+
+macro_rules! link_messages {
+    ($($message:ty),*) => {
+        $(impl LinkMessage for $message {
+            fn write(&self, archive: AlignedVec) -> AlignedVec {
+                rkyv::api::high::to_bytes_in::<_, Rancor>(self, archive)
+                    .expect("serializing into memory fails only without memory")
+            }
+
+            fn read(archive: &AlignedVec) -> Option<Self> {
+                rkyv::from_bytes::<Self, Rancor>(archive).ok()
+            }
+        })*
+    };
+}
+
+link_messages!(Hello, FromClient, FromServer);
+
 /// Turns messages into bytes, in memory that it uses again and again.
 #[derive(Debug, Default)]
 pub struct Encoder {
@@ -86,14 +108,10 @@ impl Encoder {
     ///
     /// # Errors
     /// [`CodecError::TooLong`] if the archive is longer than [`MESSAGE_BYTES_MAX`].
-    pub fn encode_into<T>(&mut self, message: &T, out: &mut Vec<u8>) -> Result<(), CodecError>
-    where
-        T: for<'a> Serialize<HighSerializer<AlignedVec, ArenaHandle<'a>, Rancor>>,
-    {
+    pub fn encode_into<T: LinkMessage>(&mut self, message: &T, out: &mut Vec<u8>) -> Result<(), CodecError> {
         let mut archive = std::mem::take(&mut self.archive);
         archive.clear();
-        let archive = rkyv::api::high::to_bytes_in::<_, Rancor>(message, archive)
-            .expect("serializing into memory fails only without memory");
+        let archive = message.write(archive);
         let length = u32::try_from(archive.len())
             .ok()
             .filter(|length| *length <= MESSAGE_BYTES_MAX)
@@ -112,10 +130,7 @@ impl Encoder {
 ///
 /// # Errors
 /// As [`Encoder::encode_into`].
-pub fn encode<T>(message: &T) -> Result<Vec<u8>, CodecError>
-where
-    T: for<'a> Serialize<HighSerializer<AlignedVec, ArenaHandle<'a>, Rancor>>,
-{
+pub fn encode<T: LinkMessage>(message: &T) -> Result<Vec<u8>, CodecError> {
     let mut out = Vec::new();
     Encoder::default().encode_into(message, &mut out)?;
     Ok(out)
@@ -160,12 +175,7 @@ impl Decoder {
     ///
     /// # Errors
     /// A length or an archive that is none of this protocol; the decoder is of no further use then.
-    pub fn feed<T>(&mut self, input: &mut impl Buf) -> Result<Option<T>, CodecError>
-    where
-        T: Archive,
-        T::Archived: for<'a> rkyv::bytecheck::CheckBytes<HighValidator<'a, Rancor>>
-            + Deserialize<T, HighDeserializer<Rancor>>,
-    {
+    pub fn feed<T: LinkMessage>(&mut self, input: &mut impl Buf) -> Result<Option<T>, CodecError> {
         while self.length_have < LENGTH_BYTES {
             if !input.has_remaining() {
                 return Ok(None);
@@ -187,8 +197,7 @@ impl Decoder {
         if self.archive.len() < length {
             return Ok(None);
         }
-        let message = rkyv::from_bytes::<T, Rancor>(&self.archive)
-            .map_err(|_| CodecError::NotAMessage { bytes: length });
+        let message = T::read(&self.archive).ok_or(CodecError::NotAMessage { bytes: length });
         self.length_have = 0;
         self.archive.clear();
         if self.archive.capacity() > KEPT_BYTES_MAX {
@@ -209,7 +218,7 @@ mod tests {
     use super::*;
     use crate::buffer::row_filter::RowFilter;
     use crate::instance::InstanceId;
-    use crate::link::message::{FromClient, FromServer, Hello, PROTOCOL, Pull, Purpose};
+    use crate::link::message::{PROTOCOL, Pull, Purpose};
     use crate::scn::Scn;
     use crate::tables::TableFilter;
     use crate::time::Micros;

@@ -5,14 +5,11 @@
 use std::io;
 
 use bytes::Buf;
-use rkyv::api::high::{HighDeserializer, HighValidator};
-use rkyv::rancor::Error as Rancor;
-use rkyv::{Archive, Deserialize};
 use zstd::stream::raw::{
     CParameter, DParameter, Decoder as Unzip, Encoder as Zip, InBuffer, Operation, OutBuffer,
 };
 
-use super::codec::{CodecError, Decoder};
+use super::codec::{CodecError, Decoder, LinkMessage};
 
 /// The first of zstd's fast levels: it makes frames as small as level 1 does, in two thirds of the time. A link should
 /// wait for its line, not for a processor.
@@ -86,12 +83,11 @@ impl Unpacker {
     ///
     /// # Errors
     /// What was packed is no message, or nothing was packed; both states are of no further use then.
-    pub fn feed<T>(&mut self, decoder: &mut Decoder, packed: &mut impl Buf) -> Result<Option<T>, CodecError>
-    where
-        T: Archive,
-        T::Archived: for<'a> rkyv::bytecheck::CheckBytes<HighValidator<'a, Rancor>>
-            + Deserialize<T, HighDeserializer<Rancor>>,
-    {
+    pub fn feed<T: LinkMessage>(
+        &mut self,
+        decoder: &mut Decoder,
+        packed: &mut impl Buf,
+    ) -> Result<Option<T>, CodecError> {
         loop {
             let mut plain = &self.plain[self.taken..];
             let message = decoder.feed(&mut plain)?;
