@@ -23,13 +23,14 @@ pub(super) fn boundary(plan: &Plan, side: Which, after: Option<&RowKey>, rows: u
 }
 
 /// Number of rows, number of hashes (fewer if a row was too long for one), and both halves of their
-/// exclusive or.
+/// exclusive or. Without a LIMIT the server puts the expression in the place of each `h`, and hashes each row three times.
 pub(super) fn digest(plan: &Plan, side: Which, range: &KeyRange) -> String {
     format!(
         "SELECT COUNT(*), COUNT(h), IFNULL(BIT_XOR(CAST(CONV(LEFT(h,16),16,10) AS UNSIGNED)),0), \
-         IFNULL(BIT_XOR(CAST(CONV(RIGHT(h,16),16,10) AS UNSIGNED)),0) FROM (SELECT {} h {}) d",
+         IFNULL(BIT_XOR(CAST(CONV(RIGHT(h,16),16,10) AS UNSIGNED)),0) FROM (SELECT {} h {} LIMIT {}) d",
         plan.row_hash(side),
-        from(plan, side, range)
+        from(plan, side, range),
+        i64::MAX
     )
 }
 

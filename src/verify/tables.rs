@@ -166,6 +166,8 @@ pub(super) struct ComparedColumn {
     pub name: String,
     /// The expressions of [`Plan::row_hash`], left and right.
     value: [String; 2],
+    /// They give hashes, which all have one length.
+    is_hashed: bool,
 }
 
 /// 32 hexadecimal digits of the value. MySQL from 9.6 on has no MD5 of its own.
@@ -221,7 +223,7 @@ impl Plan {
                     let plain = column.compared();
                     if long { hash(&plain) } else { plain }
                 });
-                ComparedColumn { name: pair[1].name.clone(), value }
+                ComparedColumn { name: pair[1].name.clone(), value, is_hashed: long }
             })
             .collect();
         let here = by_name(left);
@@ -249,7 +251,10 @@ impl Plan {
             .iter()
             .map(|column| {
                 let value = &column.value[index(side)];
-                format!("IFNULL(CONCAT(LENGTH({value}),':',{value}),'N')")
+                match column.is_hashed {
+                    true => format!("IFNULL({value},'N')"),
+                    false => format!("IFNULL(CONCAT(LENGTH({value}),':',{value}),'N')"),
+                }
             })
             .collect();
         hash(&format!("CONCAT('',{})", values.join(",")))
