@@ -26,6 +26,8 @@ pub mod proxy;
 pub mod servers;
 pub mod sim;
 #[cfg(feature = "servers")]
+pub mod thrift;
+#[cfg(feature = "servers")]
 pub mod types;
 #[cfg(feature = "servers")]
 pub mod wait;

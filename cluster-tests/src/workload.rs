@@ -120,7 +120,7 @@ enum WriteEnd {
 
 impl Client {
     async fn run(mut self, stop: Arc<AtomicBool>) -> WriterJournal {
-        let eases = std::env::var("NEXTEST_PROFILE").is_ok_and(|profile| profile == "default");
+        let eases = crate::thrift::is_thrifty();
         let mut conn = None;
         while !stop.load(Ordering::Relaxed) {
             let Some(open) = &mut conn else {

@@ -138,6 +138,10 @@ impl ServerOptions {
                 "--innodb-buffer-pool-instances=1",
             ]),
         };
+        if self.flavour == Flavour::MariaDb11 && crate::thrift::is_thrifty() {
+            // It would draw an RSA key at each start, for seconds.
+            command.arg("--skip-ssl");
+        }
         command.args(self.flavour.layout_args());
         command.args(match self.durable {
             true => ["--innodb-flush-log-at-trx-commit=1", "--sync-binlog=1"],

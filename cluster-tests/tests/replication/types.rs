@@ -4,6 +4,7 @@
 use cluster_tests::nodes::{PATIENCE, run_program, tail};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, has_mysql};
+use cluster_tests::thrift::is_thrifty;
 use cluster_tests::types::{KeyUse, TypeColumn, columns};
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
@@ -225,6 +226,11 @@ async fn all_go_there_and_back(flavours: [Flavour; 2], mut tables: Vec<Table>) {
     assert!(differing.is_empty() && identical, "{differing:#?}{err}");
     let conflicts = pair.sh.text("SELECT table_name, verdict FROM weft.conflict").await;
     assert!(conflicts.is_empty(), "{conflicts:?}");
+    if is_thrifty() {
+        // One table of each type: as a key where it may be one.
+        tables
+            .retain(|table| table.way == Way::Replay && table.in_key == (table.column.key == KeyUse::Whole));
+    }
     all_are_repaired(&pair, &tables).await;
 }
 
@@ -236,7 +242,12 @@ async fn all_are_repaired(pair: &Pair, tables: &[Table]) {
     let shapes = || pair.deployment.log(SH).matches("a new version of a table").count();
     let before = shapes();
     crate::repair::repair(&pair.deployment, "orders --right sh.main --apply", 0).await;
-    wait_same(pair, tables).await;
+    let mut differing = Vec::new();
+    for table in tables {
+        let (sh, bj) = (pair.sh.text(&table.rows()).await, pair.bj.text(&table.rows()).await);
+        differing.extend((sh != bj).then(|| format!("{}: {sh:.80?}, {bj:.80?}", table.column.definition)));
+    }
+    assert!(differing.is_empty(), "{differing:#?}");
     assert!(
         before > 0 && shapes() == before,
         "table maps differ from the server's: {}",
