@@ -126,6 +126,7 @@ impl Dialect {
     pub(super) fn settings(self, role: SessionRole) -> String {
         let (sql_mode, foreign_key_checks, net_write_timeout_s) = match role {
             SessionRole::Control => ("", 1, 60),
+            SessionRole::Compare => ("ALLOW_INVALID_DATES", 1, 60),
             SessionRole::Dump => ("", 1, 600),
             SessionRole::Apply => ("STRICT_ALL_TABLES,ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO", 0, 60),
         };

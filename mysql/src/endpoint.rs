@@ -33,6 +33,8 @@ impl fmt::Debug for Endpoint {
 pub enum SessionRole {
     /// Weft's own small statements, and reading tables.
     Control,
+    /// Looks up rows by their keys, whatever dates those have.
+    Compare,
     /// A binlog dump: nothing is sent while the reader waits for credit, so writes may stall long.
     Dump,
     /// Writes rows that another server checked already: foreign keys are not checked again, values

@@ -68,7 +68,7 @@ impl CompareSession {
     pub(super) async fn open(place: &SideServer) -> Result<(CompareSession, Dialect), OpenError> {
         match place {
             SideServer::Here(endpoint) => {
-                let conn = connect(endpoint, SessionRole::Control).await?;
+                let conn = connect(endpoint, SessionRole::Compare).await?;
                 let dialect = conn.dialect();
                 Ok((CompareSession::Here(Box::new(conn)), dialect))
             }
@@ -120,7 +120,7 @@ impl Reader {
     /// # Errors
     /// The server is not reached, or refuses Weft's account.
     pub async fn open(endpoint: &Endpoint) -> Result<Reader, String> {
-        let mut conn = connect(endpoint, SessionRole::Control).await.map_err(|error| error.to_string())?;
+        let mut conn = connect(endpoint, SessionRole::Compare).await.map_err(|error| error.to_string())?;
         let done = conn.query_drop("SET SESSION TRANSACTION READ ONLY").await;
         done.map_err(|error| error.to_string())?;
         Ok(Reader(conn))

@@ -72,6 +72,19 @@ pub(super) fn by_values(
                 let charset = collation.split('_').next().unwrap_or(collation);
                 format!("t.{}=CONVERT(k.{name} USING {charset}) COLLATE {collation}", quote(&column.name))
             }
+            // As a text, a day that its month has not is not looked for in the index.
+            None if column.data_type == "date" => format!("t.{}=CAST(k.{name} AS DATE)", quote(&column.name)),
+            None if column.data_type == "datetime" => {
+                format!("t.{}=CAST(k.{name} AS DATETIME(6))", quote(&column.name))
+            }
+            // MySQL printed fewer digits of it than tell one double from the next.
+            None if column.data_type == "float" => {
+                format!("t.{}=CAST(k.{name} AS FLOAT)", quote(&column.name))
+            }
+            // By itself it is compared as a floating-point number, or a signed one.
+            None if column.data_type == "set" => {
+                format!("CAST(t.{} AS UNSIGNED)=k.{name}", quote(&column.name))
+            }
             None => format!("t.{}=k.{name}", quote(&column.name)),
         })
         .collect();

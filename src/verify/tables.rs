@@ -121,7 +121,7 @@ impl InformationColumn {
         let name = format!("t.{}", quote(&self.name));
         match self.kind() {
             ValueKind::Number | ValueKind::Quoted => format!("CAST({name} AS CHAR)"),
-            ValueKind::Numbered => format!("CAST({name}+0 AS CHAR)"),
+            ValueKind::Numbered => format!("CAST(CAST({name} AS UNSIGNED) AS CHAR)"),
             ValueKind::Float => format!("CAST(CAST({name} AS DOUBLE) AS CHAR)"),
             ValueKind::Text => format!("HEX(CONVERT({name} USING utf8mb4))"),
             ValueKind::Bytes => format!("HEX({name})"),

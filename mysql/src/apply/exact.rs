@@ -36,8 +36,8 @@ fn literal_of(column: &Column) -> String {
     let is = |names: &[&str]| names.iter().any(|name| kind.starts_with(name));
     let hexadecimal = |introducer: &str, value: &str| format!("CONCAT('{introducer}X''',HEX({value}),'''')");
     if is(&["enum", "set"]) || is_bit(column) {
-        // By number: also the value that is no label.
-        return format!("CAST({name}+0 AS CHAR)");
+        // By number: also the value that is no label. To MySQL `+0` is a double, too short for a SET of 64.
+        return format!("CAST(CAST({name} AS UNSIGNED) AS CHAR)");
     }
     if has_no_text(column) || column.collation == BINARY {
         return hexadecimal("", &name);
