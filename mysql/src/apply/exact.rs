@@ -42,17 +42,27 @@ fn literal_of(column: &Column) -> String {
     if has_no_text(column) || column.collation == BINARY {
         return hexadecimal("", &name);
     }
-    if column.collation != 0 {
+    if column.collation != 0 || is(&["json"]) {
         return hexadecimal("_utf8mb4 ", &format!("CONVERT({name} USING utf8mb4)"));
     }
-    if is(&["float", "double"]) {
+    if is(&["float"]) {
         // A FLOAT prints fewer digits than it has; as a double it prints them all.
         return format!("CAST({name}+0e0 AS CHAR)");
     }
-    if is(&["tinyint", "smallint", "mediumint", "int", "bigint", "decimal", "year"]) {
+    if is(&["tinyint", "smallint", "mediumint", "int", "bigint", "decimal", "double", "year"]) {
         return format!("CAST({name} AS CHAR)");
     }
-    format!("CONCAT('''',CAST({name} AS CHAR),'''')")
+    format!("IF(ISNULL({name}),NULL,QUOTE(CAST({name} AS CHAR)))")
+}
+
+/// A literal from the conflict log, as it may go into a statement. The released build put MySQL's JSON between quotes as
+/// it was.
+pub(super) fn from_log(literal: Option<String>) -> String {
+    let Some(literal) = literal else { return "NULL".to_owned() };
+    match literal.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')) {
+        Some(text) if text.contains(['\'', '\\']) => text_literal(text),
+        _ => literal,
+    }
 }
 
 /// The literals of a decoded row.
@@ -88,4 +98,15 @@ fn literal(column: &Column, value: &Value<'_>) -> Result<Option<String>, Literal
     let mut text = String::new();
     write_literal(&mut text, value, column)?;
     Ok(Some(text))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn json_that_the_released_build_recorded_stays_a_value() {
+        assert_eq!(from_log(Some(r#"'"a'"'"#.into())), "_utf8mb4 X'22612722'");
+        assert_eq!(from_log(Some("'2026-01-01'".into())), "'2026-01-01'");
+    }
 }

@@ -16,7 +16,10 @@ on_both_flavours! {
 
 /// All columns, to the bit.
 const EXACT: &str = "SELECT CONCAT_WS('|', id, n, i, CAST(f AS DOUBLE), d, b+0, e+0, s+0, HEX(t), HEX(u), HEX(vb), HEX(bl), \
-                     HEX(j), da, dt, ts, ti, y, HEX(g), uu, ip, upd, gen) FROM shop.wide WHERE id = ";
+                     HEX(j), da, dt, ts, ti, y, HEX(g), uu, ip, upd, gen, bits) FROM shop.wide WHERE id = ";
+
+/// MySQL prints expressions of such numbers with fewer digits than they have, and JSON has no collation there.
+const HARD_TO_PRINT: &str = r#"d = -1.2345678901234567e-300, bits = 'b0,b62', j = JSON_ARRAY('it''s "so"')"#;
 
 /// Has the other row of a conflict written by way of the other site's node; gives the status and the answer.
 async fn replay(pair: &Pair, id: u64) -> (u16, String) {
@@ -54,10 +57,12 @@ async fn the_row_that_lost_comes_back_exactly_at_all_sites_while_nothing_came_af
         Flavour::MariaDb | Flavour::MariaDb11 => WIDE.to_owned(),
         Flavour::MySql => WIDE.replace("uu UUID, ip INET6", "uu CHAR(36), ip VARCHAR(39)"),
     };
+    let labels: Vec<String> = (0..64).map(|bit| format!("'b{bit}'")).collect();
+    let wide = format!("{wide}; ALTER TABLE wide ADD bits SET({})", labels.join(","));
     let create =
         format!("{wide}; INSERT INTO wide (id, n) VALUES ('a1', 1), ('a2', 1), ('a3', 1), ('a4', 1)");
     let mut pair = Pair::of(flavour, &create, &["shop.wide"], "").await;
-    let full = |id: u8| format!("UPDATE wide SET n = 100.5, {VALUES} WHERE id = 'a{id}'");
+    let full = |id: u8| format!("UPDATE wide SET n = 100.5, {VALUES}, {HARD_TO_PRINT} WHERE id = 'a{id}'");
     let (first, second) = (full(1), full(2));
     let later = "UPDATE wide SET n = 2 WHERE id";
     let (later_first, later_second) = (format!("{later} = 'a1'"), format!("{later} = 'a2'"));

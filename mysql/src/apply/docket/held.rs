@@ -17,7 +17,7 @@ use weft_core::version::Version;
 
 use super::{ENTRIES_MAX, Idle, Seat, keep, limited, position, unreadable};
 use crate::apply::errors::StepFailure;
-use crate::apply::exact::Literals;
+use crate::apply::exact::{self, Literals};
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KeyColumn};
 use crate::apply::{TargetOptions, recover};
@@ -126,7 +126,7 @@ impl HeldRow {
         let (columns, values): (Vec<String>, Vec<String>) = literals
             .into_iter()
             .filter(|(name, _)| stored(name))
-            .map(|(name, literal)| (name, literal.unwrap_or_else(|| "NULL".to_owned())))
+            .map(|(name, literal)| (name, exact::from_log(literal)))
             .unzip();
         Ok(Some(match self.row {
             Some(_) => sql::update(table, &found.key, &found.values, &columns, &values),
