@@ -5,7 +5,7 @@ use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};
 use weft_actors::status::ChannelState;
 
 use super::stopped;
-use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_rows};
+use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_metric, wait_rows};
 use crate::statements::command;
 
 /// Breaks a server, and says what ends that.
@@ -91,6 +91,17 @@ async fn what_is_advised_about_servers_and_the_configuration_ends_the_stop() {
     pair.deployment.start_all().await;
     pair.sh.execute("INSERT INTO crm.people VALUES (1, 1)").await;
 
+    // Nothing is too old for a ledger that has dropped nothing yet.
+    wait_metric(&pair.deployment, BJ, "weft_ledger_horizon_timestamp_seconds", |horizon| horizon > 0.0).await;
+    // As a binlog that is read back in has it.
+    pair.sh.execute("SET timestamp = UNIX_TIMESTAMP() - 3600; INSERT INTO crm.notes VALUES (1, 1)").await;
+    let reason = stopped(&pair, "notes", "skip this change, then copy the table again").await;
+    assert!(reason.contains("table crm.notes"), "{reason}");
+    command(&pair, "channel skip notes --to bj.main");
+    pair.bj.execute("SET sql_log_bin = 0; INSERT INTO crm.notes VALUES (1, 1)").await;
+    pair.sh.execute("INSERT INTO crm.notes VALUES (2, 2)").await;
+    wait_rows(&pair.bj, "SELECT id FROM crm.notes ORDER BY id", &["1", "2"]).await;
+
     break_and_mend(&pair, SETTINGS).await;
 
     stopped(&pair, "people", "there is no column regio in it; correct the transform").await;
@@ -108,15 +119,6 @@ async fn what_is_advised_about_servers_and_the_configuration_ends_the_stop() {
     command(&pair, &format!("apply --config {}", config.display()));
     wait_rows(&pair.bj, "SELECT id FROM shop.t WHERE id = 100", &["100"]).await;
     wait_rows(&pair.bj, "SELECT id FROM crm.people", &["1"]).await;
-
-    // As a binlog that is read back in has it.
-    pair.sh.execute("SET timestamp = UNIX_TIMESTAMP() - 3600; INSERT INTO crm.notes VALUES (1, 1)").await;
-    let reason = stopped(&pair, "notes", "skip this change, then copy the table again").await;
-    assert!(reason.contains("table crm.notes"), "{reason}");
-    command(&pair, "channel skip notes --to bj.main");
-    pair.bj.execute("SET sql_log_bin = 0; INSERT INTO crm.notes VALUES (1, 1)").await;
-    pair.sh.execute("INSERT INTO crm.notes VALUES (2, 2)").await;
-    wait_rows(&pair.bj, "SELECT id FROM crm.notes ORDER BY id", &["1", "2"]).await;
 
     // The table was altered before anybody read its first rows.
     assert_eq!(pair.deployment.terminate(SH), Some(0));
