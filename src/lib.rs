@@ -6,6 +6,7 @@ pub mod cause;
 pub mod check;
 pub mod cli;
 pub mod config;
+pub mod copy;
 pub mod error;
 pub mod gossip;
 pub mod log;

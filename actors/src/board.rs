@@ -21,6 +21,10 @@ impl<T: Clone> Board<T> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
+    pub fn set(&self, value: T) {
+        self.update(|known| *known = value);
+    }
+
     pub fn update(&self, change: impl FnOnce(&mut T)) {
         change(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner));
     }

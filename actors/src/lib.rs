@@ -3,7 +3,7 @@
 
 pub mod binlog;
 pub mod board;
-mod caught;
+pub mod caught;
 pub mod direction;
 pub mod link;
 pub mod metrics;

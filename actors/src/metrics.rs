@@ -220,8 +220,14 @@ declare! {
         "Spans that the collector of traces took.";
     TRACE_DROPPED = Counter "weft_trace_dropped_spans_total" ["reason"]
         "Spans that never reached the collector of traces, by reason: full (more than can be sent), unreachable, refused.";
+    COPY_ROWS = Counter "weft_copy_rows_total" ["channel", "source", "target"]
+        "Rows that copies have read or compared.";
+    COPY_ROWS_LEFT = Gauge "weft_copy_left_rows" ["channel", "source", "target"]
+        "Rows that are still to be read or compared, by the source's estimate.";
+    COPY_TABLES_LEFT = Gauge "weft_copy_left_tables" ["channel", "source", "target"]
+        "Tables whose copy is not done.";
     REPAIR_ROWS = Counter "weft_repair_rows_total" ["channel"]
-        "Rows that differed, and were equal at all sites after a `weft repair` that this node ran.";
+        "Rows that differed, and were equal at all sites after a `weft repair` or a copy that this node ran.";
     VERIFY_DIFFERENT = Gauge "weft_verify_different_keys" ["channel", "source", "target"]
         "Row keys, and tables and columns of one side alone, that differed when `weft verify --admin` last told this node.";
     VERIFY_END = Gauge "weft_verify_end_timestamp_seconds" ["channel", "source", "target"]
@@ -238,7 +244,7 @@ mod tests {
     fn names_follow_the_convention_and_are_unique() {
         let stages = [
             "node", "binlog", "stamp", "ledger", "buffer", "link", "gossip", "site", "channel", "shard",
-            "referee", "trace", "verify", "repair", "admin",
+            "referee", "trace", "verify", "repair", "copy", "admin",
         ];
         let mut seen = HashSet::new();
         for metric in ALL {

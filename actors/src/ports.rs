@@ -144,6 +144,8 @@ pub struct EpochStart {
     pub server_id: u32,
     /// Names of binlog files without the number.
     pub log_base: String,
+    /// File number 0: behind `gtid`, wherever that is.
+    pub at: LogPosition,
     /// What was captured under the epochs before.
     pub gtid: GtidPosition,
     /// The newest version that was.
@@ -299,6 +301,10 @@ pub trait Target: Send + Sync {
     /// # Errors
     /// `Refused` also where nothing behind `to` was ever applied.
     fn rewind(&self, to: Scn) -> BoxFuture<'_, Result<(), TargetError>>;
+    /// Takes the direction over, and has its marks say that everything up to `to` is applied.
+    fn skip_to(&self, _to: Scn) -> BoxFuture<'_, Result<(), TargetError>> {
+        Box::pin(std::future::ready(Err(TargetError::Refused("this target skips nothing".to_owned()))))
+    }
     /// Whether another owner took the direction over after our last recovery, and its sessions are alive
     /// at the target.
     fn owned_by_other(&self) -> BoxFuture<'_, Result<bool, TargetError>>;
@@ -389,6 +395,14 @@ pub trait Calls: Send + Sync {
     /// # Errors
     /// No answer came within some seconds, or the node serves none.
     fn call<'a>(&'a self, to: &'a Member, question: Vec<u8>) -> BoxFuture<'a, Result<Vec<u8>, CallError>>;
+    /// The same where the answer may take a minute.
+    fn call_patiently<'a>(
+        &'a self,
+        to: &'a Member,
+        question: Vec<u8>,
+    ) -> BoxFuture<'a, Result<Vec<u8>, CallError>> {
+        self.call(to, question)
+    }
 }
 
 /// Answers the questions of other nodes.

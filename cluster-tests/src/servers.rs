@@ -14,6 +14,7 @@ pub use options::ServerOptions;
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
@@ -110,6 +111,16 @@ impl Server {
     /// Where it has the disk of [`ServerOptions::with_small_disk`].
     pub fn small_disk(&self) -> PathBuf {
         self.directory.path().join(options::SMALL_DISK)
+    }
+
+    /// Has a client program connect to it, as root.
+    pub fn aim(&self, mut command: Command) -> Command {
+        let port = format!("--port={}", self.port());
+        command.args(["--no-defaults", "--host=127.0.0.1", "--protocol=tcp", "--user=root", &port]);
+        if self.flavour() == Flavour::MySql {
+            command.arg("--get-server-public-key");
+        }
+        command
     }
 
     /// Connection options of root.

@@ -148,7 +148,14 @@ fn scheduling(criterion: &mut Criterion) {
 
 /// Runs a batch of inserts to its end at a target where everything goes well.
 fn decide(rule: ConflictRule, units: Vec<Unit>, ledger: &Ledger) {
-    let config = ApplyConfig { rule, names_versions: false, source: SOURCE, passes_on: false, row_events };
+    let config = ApplyConfig {
+        rule,
+        names_versions: false,
+        source: SOURCE,
+        began_apart: false,
+        passes_on: false,
+        row_events,
+    };
     let base =
         MarkBase { watermark: scn(0), watermark_time: Micros::ZERO, runs: ShardRuns::recovered(Vec::new()) };
     let mut apply = Apply::new(Batch::new(config, units), base);

@@ -56,8 +56,22 @@ pub enum Consistency {
     Row,
 }
 
+/// Sequences from here on are of chunks, which have no place in the order of pulling.
+const FIRST_CHUNK: u64 = 1 << 63;
+
+/// Counts the chunks of a [copy](crate::copy) in one life of a direction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ChunkId(pub u64);
+
+impl ChunkId {
+    /// None: the unit with this sequence is no chunk.
+    pub fn of_sequence(sequence: u64) -> Option<ChunkId> {
+        sequence.checked_sub(FIRST_CHUNK).map(ChunkId)
+    }
+}
+
 /// The unit of scheduling and of the applied set: a whole transaction, one part of a large one, or
-/// one row (`consistency = "row"`).
+/// one row (`consistency = "row"`). A chunk is one too, but has no SCN and is in no applied set.
 #[derive(Debug, Clone)]
 pub struct Unit {
     pub delivery: Arc<Delivery>,
@@ -85,6 +99,15 @@ impl Unit {
             described.tables[usize::from(stamp.table)].version
         });
         Unit { delivery, rows, scn, sequence, part, table }
+    }
+
+    pub fn of_chunk(id: ChunkId, delivery: Arc<Delivery>) -> Unit {
+        let rows = 0..delivery.transaction.rows().map_or(0, |rows| rows.rows.len() as u32);
+        Unit::new(delivery, rows, Scn::ZERO, FIRST_CHUNK + id.0)
+    }
+
+    pub fn chunk(&self) -> Option<ChunkId> {
+        ChunkId::of_sequence(self.sequence)
     }
 
     /// Which part of a large transaction this is; None: a whole transaction or a row of one.

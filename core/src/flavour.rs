@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// The two servers share most of the binlog's format. Where they differ, bytes are read by flavour.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub enum Flavour {
     MariaDb,
     MySql,

@@ -16,7 +16,7 @@
 //! | `buffer`, `delivery` | transactions as they are kept, and as they arrive |
 //! | `filter`, `channel`, `sink` | what is wanted and who wins, in which order, and by which steps at the target |
 //! | `link`, `site`, `gossip` | what nodes say to each other, and agree on |
-//! | `verify`, `repair`, `trace` | comparing sites, making them equal, and following one transaction |
+//! | `verify`, `repair`, `copy`, `trace` | comparing sites, making them equal, filling one, and following one transaction |
 
 pub mod binlog;
 pub mod buffer;
@@ -24,6 +24,7 @@ pub mod capture;
 pub mod catalog;
 pub mod channel;
 pub mod charset;
+pub mod copy;
 pub mod cursor;
 pub mod delivery;
 pub mod filter;

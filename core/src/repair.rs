@@ -71,6 +71,64 @@ pub fn judge<R: PartialEq>(group: &[Vec<SeenRow<R>>], times: LedgerTimes) -> Jud
     right.map_or(Judgement::Undecided, Judgement::Newest)
 }
 
+/// Who is right where versions do not tell; sites by their index.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Authority {
+    Nobody,
+    /// Where another site has a newer change, the group is left alone: either way might undo thousands of rows.
+    Named(usize),
+    /// Named together with the rows: whatever versions tell.
+    Overruling(usize),
+    /// Of a copy: the first of these that has a row or a version of the group, else the last.
+    Ranked(Vec<usize>),
+}
+
+/// Why a site is right.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ground {
+    /// Only targets of one-way channels differ.
+    Source,
+    Newest,
+    Authority,
+}
+
+/// Why nobody is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Undecided {
+    NoAuthority,
+    NewerAt(usize),
+}
+
+impl Authority {
+    /// Who is right about a group, of which nothing is under way. `has_rows`: whether a site has any of them.
+    ///
+    /// # Errors
+    /// Nobody is.
+    pub fn choose<R: PartialEq>(
+        &self,
+        group: &[Vec<SeenRow<R>>],
+        times: LedgerTimes,
+        has_rows: impl Fn(usize) -> bool,
+    ) -> Result<(usize, Ground), Undecided> {
+        let differ = |a: usize, b: usize| group.iter().any(|key| key[a].row != key[b].row);
+        let knows = |site: &&usize| has_rows(**site) || group.iter().any(|key| key[**site].version.is_some());
+        let right = match (judge(group, times), self) {
+            (Judgement::Agreed, _) => return Ok((0, Ground::Source)),
+            (Judgement::Newest(newest), Authority::Named(named)) if differ(*named, newest) => {
+                return Err(Undecided::NewerAt(newest));
+            }
+            (Judgement::Newest(newest), Authority::Overruling(named)) if differ(*named, newest) => {
+                Some(named)
+            }
+            (Judgement::Newest(newest), _) => return Ok((newest, Ground::Newest)),
+            (Judgement::Undecided, Authority::Nobody) => None,
+            (Judgement::Undecided, Authority::Named(named) | Authority::Overruling(named)) => Some(named),
+            (Judgement::Undecided, Authority::Ranked(ranks)) => ranks.iter().find(knows).or(ranks.last()),
+        };
+        right.map(|right| (*right, Ground::Authority)).ok_or(Undecided::NoAuthority)
+    }
+}
+
 /// The version with which `by` restates the group: as old as it may be, so that a write made meanwhile wins.
 pub fn restated_version<R>(group: &[Vec<SeenRow<R>>], times: LedgerTimes, by: InstanceId) -> Version {
     let above = group.iter().flatten().filter_map(|seen| Some(seen.version?.time.plus(1)));
@@ -134,6 +192,29 @@ mod tests {
             ("a0 b2", Judgement::Undecided),
         ] {
             assert_eq!(judge(&group(text), TIMES), judgement, "{text}");
+        }
+    }
+
+    #[test]
+    fn an_authority_decides_where_versions_do_not() {
+        use Authority::{Named, Nobody, Overruling, Ranked};
+        for (text, authority, right) in [
+            ("a0 b0", Nobody, Err(Undecided::NoAuthority)),
+            ("a0 -0", Named(1), Ok(1)),
+            ("a4 b7", Named(0), Err(Undecided::NewerAt(1))),
+            ("a4 b7", Overruling(0), Ok(0)),
+            ("a4 b7", Ranked(vec![0, 1]), Ok(1)),
+            ("a0 b0", Ranked(vec![1, 0]), Ok(1)),
+            // A row of one site alone stays, unless the first has deleted it, has its unique value, or is ranked alone.
+            ("-0 b0", Ranked(vec![0, 1]), Ok(1)),
+            ("-4 b4", Ranked(vec![0, 1]), Ok(0)),
+            ("-0 b0, a0 -0", Ranked(vec![0, 1]), Ok(0)),
+            ("-0 b0", Ranked(vec![0]), Ok(0)),
+        ] {
+            let group = group(text);
+            let chosen =
+                authority.choose(&group, TIMES, |site| group.iter().any(|key| key[site].row != b'-'));
+            assert_eq!(chosen.map(|(site, _)| site), right, "{text} {authority:?}");
         }
     }
 

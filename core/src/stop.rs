@@ -4,9 +4,13 @@ use crate::scn::Scn;
 
 /// What is left to do where changes were lost and no server has them: the end of every reason that says so.
 /// `docs/operations.md` has the steps one by one.
-pub const BEGIN_ANEW: &str = "begin anew: stop the nodes, run `weft uninstall` for every instance, empty the data \
-                              directories, copy the tables from the site that is right and start the nodes \
-                              (docs/operations.md, \"Begin anew\")";
+pub const BEGIN_ANEW: &str = "begin anew: run `weft copy start CHANNEL --to INSTANCE`, which goes on from now and makes the \
+                              tables equal (docs/operations.md, \"Begin anew\")";
+
+/// Whether a reason says that changes were lost. Reasons cross the peer link as text.
+pub fn is_gap(reason: &str) -> bool {
+    reason.contains(BEGIN_ANEW)
+}
 
 /// Why a shard stops: what, where, how to go on.
 #[derive(Debug, Clone, PartialEq, Eq)]

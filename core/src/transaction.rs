@@ -239,6 +239,39 @@ impl Transaction {
     }
 }
 
+impl Rows {
+    /// The wanted rows with their unique stamps and tables, renumbered; spans still as they were. No silent keys.
+    #[must_use]
+    pub fn keeping(&self, wanted: impl Fn(&RowStamp) -> bool) -> Rows {
+        let mut kept = Rows { part: self.part, ..Rows::default() };
+        let mut new_table: Vec<Option<u16>> = vec![None; self.tables.len()];
+        let mut unique = self.unique.iter().peekable();
+        let mut parents = self.parents.iter().peekable();
+        for (old_row, row) in self.rows.iter().enumerate() {
+            let wanted = wanted(row);
+            let new_row = kept.rows.len() as u32;
+            while let Some(stamp) = unique.next_if(|stamp| stamp.row as usize <= old_row) {
+                if wanted && stamp.row as usize == old_row {
+                    kept.unique.push(UniqueStamp { row: new_row, ..*stamp });
+                }
+            }
+            while let Some(stamp) = parents.next_if(|stamp| stamp.row as usize <= old_row) {
+                if wanted && stamp.row as usize == old_row {
+                    kept.parents.push(ParentStamp { row: new_row, ..*stamp });
+                }
+            }
+            if wanted {
+                let table = *new_table[usize::from(row.table)].get_or_insert_with(|| {
+                    kept.tables.push(self.tables[usize::from(row.table)].clone());
+                    (kept.tables.len() - 1) as u16
+                });
+                kept.rows.push(RowStamp { table, ..row.clone() });
+            }
+        }
+        kept
+    }
+}
+
 impl RowStamp {
     /// SCN of this row, given any SCN of its transaction.
     pub const fn scn(&self, transaction: Scn) -> Scn {

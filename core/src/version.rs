@@ -41,6 +41,16 @@ impl Version {
         Version { time, origin, removed: false }
     }
 
+    /// What a mark names a [copied](crate::copy) row with. It stands for no version: the row comes into no ledger and no
+    /// event buffer.
+    pub const fn copied(source: InstanceId) -> Version {
+        Version::new(Micros::ZERO, source)
+    }
+
+    pub fn is_copied(self) -> bool {
+        self == Version::copied(self.origin)
+    }
+
     /// The version of the same row once it is evicted.
     pub const fn evicted(self) -> Version {
         Version { removed: true, ..self }

@@ -3,7 +3,7 @@
 //! | file | what |
 //! |---|---|
 //! | `recover` | takes the direction over: shuts the old owner out, raises the epoch, reads the marks |
-//! | `rewind` | has the marks say that the direction was not as far yet |
+//! | `rewind` | has the marks say that the direction was not as far yet, or is further |
 //! | `lock` | the locks by which an owner's sessions are known at the server |
 //! | `session` | a shard's session: one step, one answer |
 //! | `ahead` | saves round trips |
@@ -12,7 +12,7 @@
 //! | `history` | columns that the target had before |
 //! | `taken` | what is there of what a statement of the source takes away |
 //! | `docket` | the open conflicts in the conflict log, and writing the row that a rule wants |
-//! | `restate` | logs rows as they are, for a repair |
+//! | `table_session` | a session of a repair or a copy |
 //! | `exact` | rows as SQL literals, to be written again later |
 //! | `sql` | the text of statements by key |
 //! | `errors` | what the server's errors mean |
@@ -32,11 +32,11 @@ mod mapping;
 mod metadata_lock;
 mod notes;
 mod recover;
-pub mod restate;
 mod rewind;
 mod session;
 mod shape;
 mod sql;
+pub mod table_session;
 mod taken;
 mod values;
 mod working;
@@ -222,6 +222,14 @@ impl Target for ServerTarget {
         Box::pin(async move {
             let options = self.at_primary().await?;
             let epoch = rewind::rewind(&options, to).await?;
+            self.raised.store(epoch.0, Ordering::Relaxed);
+            Ok(())
+        })
+    }
+
+    fn skip_to(&self, to: Scn) -> BoxFuture<'_, Result<(), TargetError>> {
+        Box::pin(async move {
+            let epoch = rewind::skip_to(&*self.at_primary().await?, to).await?;
             self.raised.store(epoch.0, Ordering::Relaxed);
             Ok(())
         })

@@ -5,7 +5,7 @@
 //! question of Weft goes this way.
 
 use mysql_async::prelude::{FromValue, Queryable};
-use mysql_async::{Conn, Error, Params, Row, Value};
+use mysql_async::{Conn, Error, Params, QueryResult, Row, TextProtocol, Value};
 
 /// Characters that are told of a question, and of a value.
 const QUESTION_CHARS: usize = 300;
@@ -166,6 +166,14 @@ pub trait Ask {
         statement: Q,
         values: P,
     ) -> impl Future<Output = Result<(), Error>> + Send;
+}
+
+/// For an answer that may not fit into memory.
+pub(crate) async fn row_by_row(
+    conn: &mut Conn,
+    question: String,
+) -> Result<QueryResult<'_, 'static, TextProtocol>, Error> {
+    conn.query_iter(question).await
 }
 
 /// A statement as text.

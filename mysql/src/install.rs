@@ -168,9 +168,19 @@ async fn read(conn: &mut Conn, instance: String, new: bool) -> Result<Option<Sto
 
 /// See [`weft_actors::ports::Source::begin_epoch`]. Only at that very server, and over no later epoch.
 pub(super) async fn begin_epoch(lane: &Lane, instance: &str, start: EpochStart) -> Result<(), SourceError> {
-    let EpochStart { epoch, server_id, log_base, gtid, versions_to } = start;
-    let (file, gtid) = (log_name(&log_base, 0), gtid.to_string());
-    let row = (epoch, server_id, file, gtid.clone(), versions_to.0, instance.to_owned(), epoch, server_id);
+    let EpochStart { epoch, server_id, log_base, at, gtid, versions_to } = start;
+    let (file, gtid) = (log_name(&log_base, at.log_index), gtid.to_string());
+    let row = (
+        epoch,
+        server_id,
+        file,
+        at.log_pos,
+        gtid.clone(),
+        versions_to.0,
+        instance.to_owned(),
+        epoch,
+        server_id,
+    );
     let stored = lane
         .run("storing where the epoch begins", |conn| {
             store_epoch(conn, instance.to_owned(), row.clone()).boxed()
@@ -187,7 +197,7 @@ pub(super) async fn begin_epoch(lane: &Lane, instance: &str, start: EpochStart) 
 }
 
 /// A row of `weft.capture` for an epoch, and what it may replace: instance, epoch, server.
-type EpochRow = (u32, u32, String, String, u64, String, u32, u32);
+type EpochRow = (u32, u32, String, u64, String, u64, String, u32, u32);
 
 /// Gives what is stored then. It may run twice, and another node may have been first.
 async fn store_epoch(
@@ -197,7 +207,7 @@ async fn store_epoch(
 ) -> Result<Option<Stored>, mysql_async::Error> {
     conn.require_writable().await?;
     conn.exec_drop(
-        "UPDATE `weft`.`capture` SET `epoch` = ?, `server_id` = ?, `file` = ?, `position` = 0, `gtid` = ?, \
+        "UPDATE `weft`.`capture` SET `epoch` = ?, `server_id` = ?, `file` = ?, `position` = ?, `gtid` = ?, \
          `versions_to` = ? WHERE `instance` = ? AND `epoch` < ? AND @@GLOBAL.server_id = ?",
         row,
     )

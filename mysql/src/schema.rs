@@ -96,7 +96,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`mark` (
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
 
 /// One row per instance whose binlog this server has; its own is written by its node. Rows whose name begins with
-/// `/clock/` keep what the server's clock said where heartbeats were missing.
+/// `/clock/` keep what the server's clock said where heartbeats were missing, and `/copy` counts chunks.
 const HEARTBEAT: &str = "\
 CREATE TABLE IF NOT EXISTS `weft`.`heartbeat` (
   `instance` VARCHAR(130) NOT NULL,
@@ -160,6 +160,18 @@ CREATE TABLE IF NOT EXISTS `weft`.`conflict` (
   KEY `ruling` (`ruling`, `id`),
   KEY `key_hash` (`key_hash`, `id`)
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
+
+/// The copies into this instance. Made with the first, so that it is not among [`TABLES`].
+pub const COPY: &str = "\
+CREATE TABLE IF NOT EXISTS `weft`.`copy` (
+  `channel` VARCHAR(64) NOT NULL,
+  `source` VARCHAR(130) NOT NULL,
+  `table_schema` VARCHAR(64) NOT NULL,
+  `table_name` VARCHAR(64) NOT NULL COMMENT 'at the source; empty: the row says which tables start = copy has seen to',
+  `ordered` BIGINT UNSIGNED NOT NULL COMMENT 'how often',
+  `body` LONGTEXT NOT NULL COMMENT 'JSON',
+  PRIMARY KEY (`channel`, `source`, `table_schema`, `table_name`)
+) ENGINE = InnoDB ROW_FORMAT = DYNAMIC DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
 
 /// The statements that create the schema and everything in it, for a DBA to run.
 pub fn statements() -> impl Iterator<Item = &'static str> {

@@ -12,7 +12,7 @@
 //! | `channels` | commands for channels |
 //! | `nodes` | commands for nodes |
 //! | `instances` | the database servers: positions, schema history, another primary |
-//! | `conflicts`, `verify`, `repairs` | rows that met, whether both sides have the same, and making it so |
+//! | `conflicts`, `verify`, `repairs`, `copies` | rows that met, whether both sides have the same, and making it so |
 //! | `console` | the files of the web console |
 //! | `log` | what the node writes to its log |
 //! | `problem` | how a refusal is answered |
@@ -24,6 +24,7 @@ pub mod audit;
 mod channels;
 pub mod conflicts;
 mod console;
+pub mod copies;
 mod denials;
 mod error;
 pub mod instances;
@@ -52,6 +53,7 @@ pub use access::Caller;
 pub use audit::AuditEntry;
 pub use channels::{ChannelView, Commanded, Settings};
 use conflicts::Conflicts;
+use copies::Copies;
 pub use error::AdminError;
 use instances::Instances;
 pub use log::LogLevel;
@@ -110,6 +112,8 @@ pub trait AdminState: Send + Sync {
     fn conflicts(&self) -> &dyn Conflicts;
     /// The comparisons that this node makes.
     fn verifications(&self) -> &dyn Verifications;
+    /// The copies of all sites.
+    fn copies(&self) -> &dyn Copies;
     /// The repairs that this node runs.
     fn repairs(&self) -> &dyn Repairs;
     /// Brings the metrics up to date that are measured only when somebody asks for them.

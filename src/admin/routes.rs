@@ -16,8 +16,11 @@ use super::instances::{self, InstancePlace, InstanceView, SchemaView, SwitchBody
 use super::problem::{self, Refusal, not_served};
 use super::state::{self, Alive, Done, Ready};
 use super::verify::{self, Run, StartRun, Started};
-use super::{Applied, Caller, CommandBody, Compared, LogLevel, console, denials, log, nodes, repairs};
+use super::{
+    Applied, Caller, CommandBody, Compared, LogLevel, console, copies, denials, log, nodes, repairs,
+};
 use crate::config::Role::{self, Admin, Operator, Viewer};
+use crate::copy::report::{CopyOrder, DirectionCopy, PlannedTable};
 use crate::repair::report::{RepairOrder, RepairRun};
 use openapi::BodyShape;
 
@@ -106,7 +109,7 @@ fn delete(path: &'static str, needs: Role, answer: fn() -> Route, about: &'stati
 
 /// Every route. What is not here is not served.
 pub fn routes() -> Vec<Served> {
-    let all = [of_the_console(), of_the_node(), of_the_deployment(), of_channels(), of_data()];
+    let all = [of_the_console(), of_the_node(), of_the_deployment(), of_channels(), of_data(), of_copies()];
     all.into_iter().flatten().collect()
 }
 
@@ -187,6 +190,27 @@ fn of_the_deployment() -> Vec<Served> {
             || web::to(nodes::command),
             "Has a node hand over what it serves, or take part again: drain, undrain",
         ),
+    ]
+}
+
+fn of_copies() -> Vec<Served> {
+    vec![
+        get("/v1/copies", Viewer, || web::to(copies::list), "How far the copies of all sites are")
+            .giving(BodyShape::list_of::<DirectionCopy>()),
+        post(
+            "/v1/copies",
+            Operator,
+            || web::to(copies::start),
+            "Begins to copy tables, or to make them equal",
+        )
+        .taking([BodyShape::of::<CopyOrder>()])
+        .giving(BodyShape::list_of::<PlannedTable>()),
+        delete("/v1/copies", Operator, || web::to(copies::stop), "Stops copies; what has arrived stays")
+            .with_query(&[
+                ("channel", "only of this channel"),
+                ("to", "only into this instance"),
+                ("table", "only of this table"),
+            ]),
     ]
 }
 

@@ -11,6 +11,8 @@ pub enum Level {
     Error,
     /// It works, and there is something to know.
     Warning,
+    /// What will happen; there is nothing to fix.
+    Note,
 }
 
 /// One thing to fix or to know.
@@ -66,6 +68,7 @@ impl fmt::Display for Finding {
         let level = match self.level {
             Level::Error => "error",
             Level::Warning => "warning",
+            Level::Note => "note",
         };
         write!(f, "{level:<7}  {}", self.what)?;
         if let Some(instance) = &self.instance {
@@ -74,7 +77,7 @@ impl fmt::Display for Finding {
         if let Some(channel) = &self.channel {
             write!(f, ", channel {channel}")?;
         }
-        write!(f, "; fix: {}", self.fix)
+        if self.level == Level::Note { Ok(()) } else { write!(f, "; fix: {}", self.fix) }
     }
 }
 

@@ -3,6 +3,7 @@
 //! The facts of every instance are read once ([`facts`]); the probes are pure functions over them
 //! ([`probes`]), so that each can be tested without a server.
 
+mod copies;
 pub mod facts;
 mod finding;
 mod gather;
@@ -77,6 +78,7 @@ pub async fn run(deployment: &Deployment, site: Option<&str>) -> Result<Vec<Find
             findings.extend(starts::look(channel, &deployment.instances[&direction.from], from).await?);
         }
     }
+    findings.extend(copies::look(deployment, |instance| facts.contains_key(instance)).await);
     findings.extend(starts::too_late(deployment, &facts));
     let sites: BTreeSet<&str> = deployment.nodes.values().map(|node| node.site.as_str()).collect();
     let sites = sites.into_iter().filter(|name| site.is_none_or(|site| site == *name));

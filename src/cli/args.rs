@@ -2,6 +2,7 @@
 
 mod channel;
 mod conflicts;
+mod copy;
 mod instance;
 mod node;
 mod verify;
@@ -18,6 +19,7 @@ pub use channel::{
     ShowChannelArgs, SkipArgs,
 };
 pub use conflicts::{ConflictsArgs, ConflictsVerbArgs, ListConflictsArgs};
+pub use copy::{CopyArgs, CopyVerbArgs, StartCopyArgs};
 pub use instance::{InstanceArgs, InstanceVerbArgs, SchemaArgs, SwitchArgs};
 pub use node::{NodeArgs, NodeVerbArgs, RunNodeArgs};
 pub use verify::{RepairArgs, StartVerifyArgs, VerifyArgs, VerifyHereArgs, VerifyVerbArgs};
@@ -68,6 +70,8 @@ pub enum Command {
     Audit(AuditArgs),
     /// Show or change what a node writes to its log, while it runs
     Log(LogArgs),
+    /// Copy the rows that tables have, or make both sides equal, while they are live
+    Copy(CopyArgs),
     /// Compare the tables of channels on both sides, also while they are live; have a node do it
     Verify(VerifyArgs),
     /// Show which rows differ, who is right and why; with --apply, mend them at all sites

@@ -37,7 +37,7 @@ fn lines(findings: &[Finding]) -> Lines {
     let mut lines = Lines::default();
     findings.iter().for_each(|finding| lines.add(finding));
     let errors = findings.iter().filter(|finding| finding.level == Level::Error).count();
-    lines.add(match (errors, findings.len()) {
+    lines.add(match (errors, findings.iter().filter(|finding| finding.level != Level::Note).count()) {
         (0, 0) => "ready".to_owned(),
         (0, warnings) => format!("ready, with {}", counted(warnings, "warning")),
         (errors, all) => {

@@ -9,6 +9,7 @@ mod client;
 mod comparisons;
 mod completions;
 mod conflicts;
+mod copy;
 mod drain;
 mod instance;
 mod log;
@@ -77,6 +78,7 @@ fn run(command: Command) -> Result<u8, Failure> {
             Command::Drain(args) => drain::run(&args, NodeVerb::Drain).await,
             Command::Undrain(args) => drain::run(&args, NodeVerb::Undrain).await,
             Command::Verify(verify) => verify::run(&verify).await,
+            Command::Copy(args) => copy::run(&args).await,
             Command::Repair(args) => repair::run(&args).await,
             Command::Token(args) => token::run(&args),
             Command::Completions(args) => completions::run(&args),

@@ -12,7 +12,7 @@ use super::out;
 use crate::error::Failure;
 use crate::repair::report::{RepairKey, RepairOrder, RepairRun, RepairState, RepairTable};
 use crate::verify::Verdict;
-use crate::words::counted;
+use crate::words::{counted, time_left};
 
 /// A long run has a long report, and is asked for less often.
 const PAUSE_MIN: Duration = Duration::from_millis(200);
@@ -52,17 +52,22 @@ pub async fn run(args: &RepairArgs) -> Result<u8, Failure> {
 /// Until it has ended; with a bar where standard error is a terminal.
 async fn watch(client: &AdminClient, path: &str) -> Result<RepairRun, Failure> {
     let style =
-        ProgressStyle::with_template("{bar:20} {pos}/{len} tables {wide_msg}").expect("a constant template");
-    let bar = ProgressBar::new(0).with_style(style);
+        ProgressStyle::with_template("{bar:20} {percent:>3}% {wide_msg}").expect("a constant template");
+    let bar = ProgressBar::new(1).with_style(style);
     loop {
         let run: RepairRun = client.ask(client.get(path)).await?;
         if run.state != RepairState::Running {
             return Ok(run);
         }
-        bar.set_length(run.tables.len() as u64);
-        if let Some(at) = run.tables.iter().position(|table| !table.done) {
-            bar.set_position(at as u64);
-            bar.set_message(Lines::of(counts(&run.tables[at])).as_str().trim_end().to_owned());
+        bar.set_length((run.rows() + run.rows_left()).max(1));
+        bar.set_position(run.rows());
+        if let Some(table) = run.tables.iter().find(|table| !table.done) {
+            let pace = run
+                .seconds_left
+                .map(|left| format!("{} a second, {}; ", run.rows_per_second, time_left(left)));
+            bar.set_message(
+                Lines::of(pace.unwrap_or_default() + &counts(table)).as_str().trim_end().to_owned(),
+            );
         }
         tokio::time::sleep((bar.elapsed() / 10).clamp(PAUSE_MIN, PAUSE_MAX)).await;
     }
@@ -107,7 +112,6 @@ fn render(run: &RepairRun) -> Lines {
 }
 
 fn line(one: &RepairKey) -> String {
-    let key: Vec<String> = one.key.iter().map(|(name, value)| format!("{name} = {value}")).collect();
     let listed =
         |words: &str, names: &[String]| (!names.is_empty()).then(|| format!("{words} {}", names.join(", ")));
     let how: Vec<String> = [listed("is missing at", &one.missing_at), listed("differs in", &one.columns)]
@@ -121,5 +125,5 @@ fn line(one: &RepairKey) -> String {
         if one.repaired { "" } else { "to be " },
         if deletes { "deleted" } else { "written" }
     );
-    format!("key ({}) {how}; {}{}", key.join(", "), one.why, listed(&deed, &one.wrong).unwrap_or_default())
+    format!("key ({}) {how}; {}{}", one.named(), one.why, listed(&deed, &one.wrong).unwrap_or_default())
 }

@@ -42,6 +42,8 @@ pub struct Channel {
     pub decider: Option<String>,
     /// Where it is told to begin, by the full name of the instance that it reads from there.
     starts: BTreeMap<String, StartAt>,
+    /// `start = "copy"`: it begins now, and brings the rows that its tables have.
+    pub copies: bool,
     /// 1 to 256.
     pub shards: u16,
     /// Bytes of transactions that may be pulled and not yet applied.
@@ -85,6 +87,7 @@ impl Channel {
             ruling,
             decider: None,
             starts: starts(&of("start"), raw.start.as_ref(), &directions)?,
+            copies: raw.start == Some(RawStart::Copy),
             directions,
             tables: transforms.at_source(&tables),
             transforms,

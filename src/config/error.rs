@@ -62,7 +62,7 @@ pub enum ConfigProblem {
     Transition { what: String, instead: String },
     #[error(
         "channels.{name} ran before and was taken out: it would go on where it was then, without what was written to its \
-         tables meanwhile; give it a name that no channel had, and begin with the same rows at both sites"
+         tables meanwhile; give it a name that no channel had, and start = \"copy\""
     )]
     RanBefore { name: String },
     #[error("there is no node {name} in it; known: {known}")]

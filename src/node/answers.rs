@@ -7,6 +7,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::ports::Answers;
 
+use crate::copy::sites::CopyRequest;
 use crate::node::configuration::editions;
 use crate::node::operators::conflicts::ConflictRequest;
 use crate::node::operators::instances::InstanceQuery;
@@ -33,6 +34,7 @@ impl Answers for NodeAnswers {
                 instances,
                 comparisons,
                 repairs,
+                copies,
                 settings,
                 audit,
                 seats,
@@ -52,6 +54,10 @@ impl Answers for NodeAnswers {
                 RequestKind::Repairs => {
                     serve(own, payload, |asked| repairs.sites.router.route::<RepairRequest>(asked)).await
                 }
+                RequestKind::Copies => {
+                    serve(own, payload, |asked| repairs.sites.router.route::<CopyRequest>(asked)).await
+                }
+                RequestKind::Chunks => serve(own, payload, |asked| copies.readers.answer(asked)).await,
                 RequestKind::Settings => serve(own, payload, |asked| settings.answer(asked)).await,
                 RequestKind::Trials => serve(own, payload, |asked| settings.trial.answer(asked)).await,
                 RequestKind::Editions => {

@@ -66,6 +66,7 @@ use neighbours::clocks::Clocks;
 use neighbours::heard::Heard;
 use operators::audit::AuditLog;
 use operators::conflicts::ConflictLogs;
+use operators::copy::NodeCopies;
 use operators::instances::InstanceQueries;
 use operators::orders::Orders;
 use operators::repair::NodeRepairs;
@@ -131,6 +132,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
     let heard = Heard::default();
     let audit = AuditLog::new(node.site.clone(), group.clone(), current.clone(), rpc.clone());
     let router = || InstanceRouter { current: current.clone(), rpc: rpc.clone() };
+    let repairs = NodeRepairs::new(router());
     let state = Arc::new(NodeState {
         node: node.clone(),
         current: current.clone(),
@@ -144,7 +146,8 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         },
         conflicts: ConflictLogs(router()),
         instances: InstanceQueries(router()),
-        repairs: NodeRepairs::new(router()),
+        copies: NodeCopies::new(repairs.sites.clone()),
+        repairs,
         comparisons: Comparisons::new(current.clone(), rpc.clone()),
         settings: Arc::new(ClusterSettings {
             node: node.clone(),

@@ -39,7 +39,7 @@ impl Looking {
     }
 }
 
-/// Begins to look.
+/// Begins to look, and to see to copies.
 pub fn look_out(state: Arc<NodeState>, runtime: Arc<Runtime>) -> Looking {
     Looking(task::spawn(async move {
         let lookouts = runtime.posts.iter().map(|post| {
@@ -48,10 +48,10 @@ pub fn look_out(state: Arc<NodeState>, runtime: Arc<Runtime>) -> Looking {
             join3(
                 keep_asking(servers.clone(), answered.clone()),
                 Lookout::new(&state, &runtime, post, answered).keep_looking(),
-                keep_looking_for_copies(servers, post, &runtime.copied[&post.instance]),
+                keep_looking_for_copies(servers, post, &runtime.altered[&post.instance]),
             )
         });
-        join_all(lookouts).await;
+        tokio::join!(join_all(lookouts), state.copies.attend(&runtime));
     }))
 }
 

@@ -41,10 +41,13 @@ pub enum RequestKind {
     Seats = b'n',
     /// A repair's questions about rows, and its order to restate them.
     Repairs = b'p',
+    /// A copy's questions and orders, and its rows.
+    Copies = b'y',
+    Chunks = b'u',
 }
 
 impl RequestKind {
-    const ALL: [RequestKind; 12] = [
+    const ALL: [RequestKind; 14] = [
         RequestKind::Group,
         RequestKind::Orders,
         RequestKind::Conflicts,
@@ -57,6 +60,8 @@ impl RequestKind {
         RequestKind::Audit,
         RequestKind::Seats,
         RequestKind::Repairs,
+        RequestKind::Copies,
+        RequestKind::Chunks,
     ];
 
     /// The kind of a request, and its payload; None: a newer release asks.
@@ -92,6 +97,8 @@ impl<T: Serialize + DeserializeOwned> Payload for T {
 /// What one node may ask of another. It may arrive twice.
 pub trait NodeRequest: Payload {
     const KIND: RequestKind;
+    /// The answer may take a minute.
+    const IS_SLOW: bool = false;
     type Answer: Payload;
 
     /// The answer of a node that cannot decode the request; None: an empty one.
@@ -123,7 +130,8 @@ impl Rpc {
     /// # Errors
     /// No answer came within some seconds, or none that can be read.
     pub async fn ask<R: NodeRequest>(&self, to: &Member, request: &R) -> Result<R::Answer, RpcError> {
-        let answer = self.0.call(to, R::KIND.before(&request.encode())).await?;
+        let call = if R::IS_SLOW { Calls::call_patiently } else { Calls::call };
+        let answer = call(&*self.0, to, R::KIND.before(&request.encode())).await?;
         R::Answer::decode(&answer).map_err(|_| RpcError::Unreadable { node: to.name.clone() })
     }
 

@@ -13,6 +13,7 @@ use weft_core::site::file_digest;
 use weft_core::tables::TableName;
 
 use crate::config::Deployment;
+use crate::copy::book::CopyBook;
 use crate::node::error::NodeError;
 use crate::node::neighbours::Neighbours;
 use crate::node::preflight::refuse_what_cannot_work;
@@ -33,7 +34,9 @@ pub struct Runtime {
     /// The servers of each instance that this node has a post for.
     pub servers: BTreeMap<String, Arc<Servers>>,
     /// For each of these, the tables that pt-online-schema-change copies there, as they were seen last.
-    pub copied: BTreeMap<String, Board<Vec<TableName>>>,
+    pub altered: BTreeMap<String, Board<Vec<TableName>>>,
+    /// Of each direction into this site.
+    pub books: Vec<CopyBook>,
     served: Served,
     /// None: nothing is traced.
     pub traces: Option<Traces>,
@@ -49,7 +52,8 @@ impl Runtime {
             trouble,
             posts: Vec::new(),
             servers: BTreeMap::new(),
-            copied: BTreeMap::new(),
+            altered: BTreeMap::new(),
+            books: Vec::new(),
             served: Served::of([]),
             traces: None,
         }
@@ -88,13 +92,32 @@ impl Runtime {
             }))
         };
         let posts = used.iter().copied().map(post).collect::<Result<_, NodeError>>()?;
-        let copied = servers.keys().map(|name| (name.clone(), Board::default())).collect();
-        Ok(Runtime { posts, servers, copied, served, traces, is_open: true, trouble: None, neighbours })
+        let altered = servers.keys().map(|name| (name.clone(), Board::default())).collect();
+        let books = directions
+            .iter()
+            .map(|one| CopyBook::new(one.clone(), deployment.channels[&one.channel].copies))
+            .collect();
+        Ok(Runtime {
+            posts,
+            servers,
+            altered,
+            books,
+            served,
+            traces,
+            is_open: true,
+            trouble: None,
+            neighbours,
+        })
+    }
+
+    /// Of an instance that this node serves.
+    pub fn served(&self, instance: &str) -> Option<&Post> {
+        self.posts.iter().find(|post| post.instance == instance && post.is_served()).map(|post| &**post)
     }
 
     /// Whether this node serves the instance.
     pub fn serves(&self, instance: &str) -> bool {
-        self.posts.iter().any(|post| post.instance == instance && post.is_served())
+        self.served(instance).is_some()
     }
 
     /// Whether this is what the node does under that configuration.

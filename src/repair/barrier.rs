@@ -21,7 +21,7 @@ pub(super) async fn require_running(sites: &dyn RepairSites, scope: &TableScope)
     Ok(())
 }
 
-pub(super) async fn pass(sites: &dyn RepairSites, scope: &TableScope) -> Result<(), RepairError> {
+pub async fn pass(sites: &dyn RepairSites, scope: &TableScope) -> Result<(), RepairError> {
     for _ in 0..scope.hops {
         let all: Vec<_> = scope.directions.iter().map(|direction| arrival(sites, direction)).collect();
         futures::future::try_join_all(all).await?;

@@ -7,16 +7,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use weft_actors::metrics;
 use weft_core::instance::InstanceId;
-use weft_core::repair::{Judgement, LedgerTimes, SeenRow, groups, judge, restated_version};
-use weft_core::verify::RowKey;
+use weft_core::repair::{Authority, Ground, LedgerTimes, SeenRow, Undecided, groups, restated_version};
+use weft_core::verify::{RowKey, SurveyCursor};
 use weft_core::version::Version;
 
+use super::barrier;
 use super::report::RepairKey;
 use super::scope::TableScope;
-use super::sites::{RepairAnswer, RepairError, RepairRequest, RestatedGroup, RestatedRow, StoredRow};
-use super::{Repair, barrier};
+use super::sites::{
+    RepairAnswer, RepairError, RepairRequest, RepairSites, RestatedGroup, RestatedRow, StoredRow,
+};
 use crate::verify::survey::{RowDelta, Survey};
 
+/// A table is left at so many keys that are not mended: they are kept in memory.
+const LEFT_MAX: usize = 100_000;
+/// Of a row as JSON. Larger ones are not held in memory by the hundred.
+const SMALL_BYTES: usize = 2 << 10;
 const ROUNDS_MAX: usize = 8;
 /// Rows that one transaction locks. No rivals are looked for further away either.
 const GROUP_ROWS_MAX: usize = 200;
@@ -44,35 +50,69 @@ type KeyStates = BTreeMap<RowKey, KeyState>;
 /// Who is right, if anybody is, and why.
 type GroupVerdict = (Option<usize>, String);
 
-pub(super) struct TableMender<'a> {
-    repair: &'a Repair<'a>,
-    /// In the report.
-    index: usize,
+/// On whose word rows are mended.
+pub struct MendTerms<'a> {
+    pub channel: &'a str,
+    /// For the conflict log.
+    pub who: &'a str,
+    pub authority: Authority,
+    /// Else they are only reported.
+    pub applies: bool,
+}
+
+pub struct TableMender<'a> {
+    sites: &'a dyn RepairSites,
+    terms: MendTerms<'a>,
+    /// Is told of each key that differed, once it is mended or left.
+    report: &'a (dyn Fn(RepairKey) + Sync),
     scope: TableScope,
     survey: Survey,
-    /// Whom the operator named.
-    named: Option<usize>,
     times: LedgerTimes,
     /// Not seen to be equal yet.
     restated: BTreeMap<RowKey, (Version, RepairKey)>,
-    /// A group may reach into the next batch.
-    reported: BTreeSet<RowKey>,
+    /// A group may reach into the next stretch.
+    left: BTreeSet<RowKey>,
 }
 
 impl<'a> TableMender<'a> {
-    pub fn new(
-        repair: &'a Repair<'a>,
-        index: usize,
+    /// # Errors
+    /// Here and below: a site is away, or the table cannot be compared.
+    pub async fn open(
+        sites: &'a dyn RepairSites,
         scope: TableScope,
-        survey: Survey,
-        named: Option<usize>,
-    ) -> Self {
-        let (times, restated, reported) = Default::default();
-        TableMender { repair, index, scope, survey, named, times, restated, reported }
+        terms: MendTerms<'a>,
+        report: &'a (dyn Fn(RepairKey) + Sync),
+    ) -> Result<TableMender<'a>, RepairError> {
+        barrier::require_running(sites, &scope).await?;
+        let survey = Survey::open(&scope.copies, |instance| sites.server(instance)).await?;
+        let (times, restated, left) = Default::default();
+        Ok(TableMender { sites, terms, report, scope, survey, times, restated, left })
     }
 
-    pub async fn mend(&mut self, keys: &[RowKey]) -> Result<(), RepairError> {
-        let mut open: Vec<RowKey> = keys.iter().filter(|key| !self.reported.contains(key)).cloned().collect();
+    /// The rows of keys as a person types them.
+    pub async fn mend_typed(&mut self, typed: &[String]) -> Result<(), RepairError> {
+        let keys: Vec<RowKey> =
+            typed.iter().map(|text| self.survey.typed_key(text)).collect::<Result<_, _>>()?;
+        self.mend(&keys).await
+    }
+
+    /// The rows behind the cursor, some seconds' worth. Gives how many of the table's are done; None: all were.
+    pub async fn mend_stretch(&mut self, cursor: &mut SurveyCursor) -> Result<Option<u64>, RepairError> {
+        if self.left.len() >= LEFT_MAX {
+            let left = self.left.len();
+            return Err(RepairError::Refused(format!(
+                "comparing ended at {left} keys; once these are repaired, run it again"
+            )));
+        }
+        let Some(keys) = self.survey.suspects(cursor).await? else { return Ok(None) };
+        if !keys.is_empty() {
+            self.mend(&keys).await?;
+        }
+        Ok(Some(cursor.rows / (self.scope.copies.len() as u64 - 1)))
+    }
+
+    async fn mend(&mut self, keys: &[RowKey]) -> Result<(), RepairError> {
+        let mut open: Vec<RowKey> = keys.iter().filter(|key| !self.left.contains(key)).cloned().collect();
         let mut before = KeyStates::new();
         for round in 1..=ROUNDS_MAX {
             let groups = self.groups(&open).await?;
@@ -102,7 +142,7 @@ impl<'a> TableMender<'a> {
             for (right, orders) in orders.iter().enumerate() {
                 self.restate(right, orders).await?;
             }
-            barrier::pass(self.repair.sites, &self.scope).await?;
+            barrier::pass(self.sites, &self.scope).await?;
             before = now;
         }
         Ok(())
@@ -117,7 +157,7 @@ impl<'a> TableMender<'a> {
     ) -> Option<(usize, RestatedGroup)> {
         let verdict = self.verdict(group, now);
         let order =
-            verdict.0.filter(|_| self.repair.order.apply).map(|right| (right, self.order(group, now, right)));
+            verdict.0.filter(|_| self.terms.applies).map(|right| (right, self.order(group, now, right)));
         for key in differing {
             let found = self.finding(key, &now[key], &verdict);
             match &order {
@@ -154,7 +194,7 @@ impl<'a> TableMender<'a> {
         for (at, copy) in self.scope.copies.iter().enumerate() {
             for (keys, states) in keys.chunks(REQUEST_KEYS).zip(states.chunks_mut(REQUEST_KEYS)) {
                 let request = RepairRequest::Look { table: copy.table.clone(), keys: keys.to_vec() };
-                let (rows, times) = match self.repair.sites.ask(&copy.instance, request).await? {
+                let (rows, times) = match self.sites.ask(&copy.instance, request).await? {
                     RepairAnswer::Looked(rows, times) if rows.len() == keys.len() => (rows, times),
                     other => return Err(other.into()),
                 };
@@ -180,7 +220,7 @@ impl<'a> TableMender<'a> {
             let why = if is_over { found.why.clone() } else { stands.to_owned() };
             self.report(key, RepairKey { repaired: is_over, why, ..found });
         }
-        !is_over && !self.reported.contains(key)
+        !is_over && !self.left.contains(key)
     }
 
     fn sightings<'s>(&self, group: &[RowKey], now: &'s KeyStates) -> Vec<Vec<SeenRow<&'s RowDelta>>> {
@@ -194,27 +234,23 @@ impl<'a> TableMender<'a> {
 
     fn verdict(&self, group: &[RowKey], now: &KeyStates) -> GroupVerdict {
         let name = |at: usize| &self.scope.copies[at].instance;
-        let agree = |a: usize, b: usize| group.iter().all(|key| now[key].deltas[a] == now[key].deltas[b]);
-        let (right, because) = match (judge(&self.sightings(group, now), self.times), self.named) {
-            (Judgement::Agreed, _) => (0, "it is the source"),
-            (Judgement::Newest(newest), named) if named.is_none_or(|named| agree(named, newest)) => {
-                (newest, "it has the newest change")
-            }
-            // Either way might undo thousands of rows that the operator wanted kept.
-            (Judgement::Newest(newest), _) if self.repair.order.keys.is_empty() => {
-                return (
-                    None,
-                    format!(
-                        "{} has a newer change; leave out --right to take it, or name the row with --key",
-                        name(newest)
-                    ),
-                );
-            }
-            (_, Some(named)) => (named, "it was named"),
-            (_, None) => {
-                return (None, "versions do not tell who is right; name an instance with --right".to_owned());
-            }
-        };
+        let has_rows = |at: usize| group.iter().any(|key| now[key].stored[at].json.is_some());
+        let (right, because) =
+            match self.terms.authority.choose(&self.sightings(group, now), self.times, has_rows) {
+                Ok((right, Ground::Source)) => (right, "it is the source"),
+                Ok((right, Ground::Newest)) => (right, "it has the newest change"),
+                Ok((right, Ground::Authority)) => (right, "it was named"),
+                Err(Undecided::NewerAt(newest)) => {
+                    let instead = "leave out --right to take it, or name the row with --key";
+                    return (None, format!("{} has a newer change; {instead}", name(newest)));
+                }
+                Err(Undecided::NoAuthority) => {
+                    return (
+                        None,
+                        "versions do not tell who is right; name an instance with --right".to_owned(),
+                    );
+                }
+            };
         match self.obstacle(group, now, right) {
             Some(why) => (None, why),
             None => (Some(right), format!("{} is right: {because}", name(right))),
@@ -224,7 +260,8 @@ impl<'a> TableMender<'a> {
     fn obstacle(&self, group: &[RowKey], now: &KeyStates, right: usize) -> Option<String> {
         if group.len() > GROUP_ROWS_MAX {
             return Some(format!(
-                "over {GROUP_ROWS_MAX} rows have each other's unique values; copy the table again"
+                "over {GROUP_ROWS_MAX} rows have each other's unique values; empty the table where it is wrong, \
+                 without a log, and copy it again"
             ));
         }
         if let Some((column, instance)) = self.survey.lacking(right) {
@@ -259,12 +296,16 @@ impl<'a> TableMender<'a> {
                 InstanceId::of(&copies[right].instance),
             ),
             rows: group.iter().map(row).collect(),
+            is_small: group
+                .iter()
+                .flat_map(|key| &now[key].stored[right].json)
+                .all(|json| json.len() < SMALL_BYTES),
             clears: group.len() > 1 && copies.len() > *writers,
         }
     }
 
     async fn restate(&self, right: usize, mut groups: &[RestatedGroup]) -> Result<(), RepairError> {
-        let (Repair { sites, order, who, .. }, copy) = (self.repair, &self.scope.copies[right]);
+        let (sites, copy) = (self.sites, &self.scope.copies[right]);
         while let [first, rest @ ..] = groups {
             let mut rows = first.rows.len();
             let fits = |group: &&RestatedGroup| {
@@ -272,7 +313,8 @@ impl<'a> TableMender<'a> {
                 rows <= REQUEST_KEYS
             };
             let some = std::iter::once(first).chain(rest.iter().take_while(fits)).cloned().collect();
-            let (channel, who, table) = (order.channel.clone(), (*who).to_owned(), copy.table.clone());
+            let (channel, who, table) =
+                (self.terms.channel.to_owned(), self.terms.who.to_owned(), copy.table.clone());
             match sites
                 .ask(&copy.instance, RepairRequest::Restate { channel, who, table, groups: some })
                 .await?
@@ -308,10 +350,8 @@ impl<'a> TableMender<'a> {
 
     fn report(&mut self, key: &RowKey, found: RepairKey) {
         self.restated.remove(key);
-        self.reported.insert(key.clone());
-        metrics::REPAIR_ROWS
-            .counter(&[("channel", &self.repair.order.channel)])
-            .increment(found.repaired.into());
-        self.repair.found.update(|tables| tables[self.index].add(found));
+        self.left.extend((!found.repaired).then(|| key.clone()));
+        metrics::REPAIR_ROWS.counter(&[("channel", self.terms.channel)]).increment(found.repaired.into());
+        (self.report)(found);
     }
 }

@@ -1,6 +1,6 @@
 //! `weft repair`: finds the rows that differ, says who is right, and has that site restate them.
 //!
-//! The decisions are [`weft_core::repair`]'s. A node runs it, and keeps nothing: each group of rows is one transaction,
+//! The decisions are [`weft_core::repair`]'s. A node runs it, and keeps nothing: each group of rows is committed whole,
 //! and a repair that broke off is simply run again.
 //!
 //! | file | what |
@@ -11,28 +11,24 @@
 //! | `barrier` | waits until what is under way has arrived |
 //! | `mend` | the rounds in which some keys are looked at, restated, and seen to be equal |
 
-mod barrier;
-mod mend;
+pub mod barrier;
+pub mod mend;
 pub mod report;
-mod scope;
+pub mod scope;
 pub mod sites;
 
 use weft_actors::board::Board;
+use weft_core::repair::Authority;
 use weft_core::tables::TableName;
-use weft_core::verify::RowKey;
+use weft_core::verify::SurveyCursor;
 
 use crate::config::Deployment;
 use crate::verify::pairs;
-use crate::verify::survey::{Survey, tables_of};
-use mend::TableMender;
+use crate::verify::survey::tables_of;
+use mend::{MendTerms, TableMender};
 use report::{RepairOrder, RepairTable};
 use scope::TableScope;
 use sites::{RepairError, RepairSites};
-
-/// A table is left at so many keys that differ: they are kept in memory.
-const KEYS_MAX: usize = 100_000;
-/// Keys that wait at a barrier together.
-const BATCH_KEYS: usize = 1_000;
 
 /// One run.
 pub struct Repair<'a> {
@@ -50,9 +46,13 @@ impl Repair<'_> {
     /// What keeps all tables from being repaired. What keeps one stands with it.
     pub async fn run(&self) -> Result<(), RepairError> {
         let tables = self.tables().await?;
-        let waiting = |name: &TableName| RepairTable { table: name.to_string(), ..RepairTable::default() };
+        let waiting = |(name, rows): &(TableName, u64)| RepairTable {
+            table: name.to_string(),
+            rows_expected: *rows,
+            ..RepairTable::default()
+        };
         self.found.update(|found| *found = tables.iter().map(waiting).collect());
-        for (index, table) in tables.iter().enumerate() {
+        for (index, (table, _)) in tables.iter().enumerate() {
             let problem = match self.table(index, table).await {
                 Err(error @ RepairError::Away(_)) => return Err(error),
                 ended => ended.err().map(|error| error.to_string()),
@@ -63,14 +63,14 @@ impl Repair<'_> {
     }
 
     /// By their names at the channel's first instance.
-    async fn tables(&self) -> Result<Vec<TableName>, RepairError> {
+    async fn tables(&self) -> Result<Vec<(TableName, u64)>, RepairError> {
         let RepairOrder { channel, table, .. } = self.order;
         let pair =
             pairs::of(self.deployment, Some(channel), |instance| self.sites.server(instance)).remove(0);
-        let mut all = Vec::from_iter(tables_of(&pair).await?);
+        let mut all = tables_of(&pair).await?;
         let Some(wanted) = table else { return Ok(all) };
         let is_wanted = |name: &TableName| name.to_string() == *wanted || name.table == wanted;
-        all.retain(|name| {
+        all.retain(|(name, _)| {
             is_wanted(name) || pair.transforms.of(name).is_some_and(|one| is_wanted(one.target()))
         });
         match all.len() {
@@ -80,33 +80,29 @@ impl Repair<'_> {
             ))),
             _ => Err(RepairError::Refused(format!(
                 "several tables are called {wanted}; name one, such as {}",
-                all[0]
+                all[0].0
             ))),
         }
     }
 
     async fn table(&self, index: usize, table: &TableName) -> Result<(), RepairError> {
         let scope = TableScope::of(self.deployment, &self.order.channel, table)?;
-        let named = self.order.right.as_ref().map(|instance| scope.writer(instance)).transpose()?;
-        barrier::require_running(self.sites, &scope).await?;
-        let mut survey = Survey::open(&scope.copies, |instance| self.sites.server(instance)).await?;
-        let compared = |rows: u64| self.found.update(|found| found[index].rows = rows.max(found[index].rows));
-        let keys: Vec<RowKey> = match self.order.keys.as_slice() {
-            [] => survey.suspects(KEYS_MAX, compared).await?.into_iter().collect(),
-            typed => {
-                compared(typed.len() as u64);
-                typed.iter().map(|text| survey.typed_key(text)).collect::<Result<_, _>>()?
-            }
+        let RepairOrder { channel, keys, right, apply, .. } = self.order;
+        let authority = match right.as_ref().map(|instance| scope.writer(instance)).transpose()? {
+            None => Authority::Nobody,
+            Some(named) if keys.is_empty() => Authority::Named(named),
+            Some(named) => Authority::Overruling(named),
         };
-        let mut mender = TableMender::new(self, index, scope, survey, named);
-        for keys in keys.chunks(BATCH_KEYS) {
-            mender.mend(keys).await?;
+        let terms = MendTerms { channel, who: self.who, authority, applies: *apply };
+        let report = |key| self.found.update(|found| found[index].add(key));
+        let mut mender = TableMender::open(self.sites, scope, terms, &report).await?;
+        if !keys.is_empty() {
+            self.found.update(|found| found[index].rows = keys.len() as u64);
+            return mender.mend_typed(keys).await;
         }
-        if keys.len() >= KEYS_MAX {
-            return Err(RepairError::Refused(format!(
-                "comparing ended at {} keys; once these are repaired, run it again",
-                keys.len()
-            )));
+        let mut cursor = SurveyCursor::default();
+        while let Some(rows) = mender.mend_stretch(&mut cursor).await? {
+            self.found.update(|found| found[index].rows = rows);
         }
         Ok(())
     }

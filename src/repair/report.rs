@@ -37,6 +37,30 @@ pub struct RepairRun {
     pub tables: Vec<RepairTable>,
     /// Why it ended before the last table.
     pub problem: Option<String>,
+    /// Compared, since its start.
+    pub rows_per_second: u64,
+    /// While it runs, and has got anywhere.
+    pub seconds_left: Option<u64>,
+}
+
+impl RepairRun {
+    pub fn rows(&self) -> u64 {
+        self.tables.iter().map(|table| table.rows).sum()
+    }
+
+    pub fn rows_left(&self) -> u64 {
+        let open = self.tables.iter().filter(|table| !table.done);
+        open.map(|table| table.rows_expected.saturating_sub(table.rows)).sum()
+    }
+
+    /// With its pace up to now.
+    #[must_use]
+    pub fn timed(self, now_ms: u64) -> RepairRun {
+        let spent_ms = self.ended_ms.unwrap_or(now_ms).saturating_sub(self.started_ms);
+        let rows_per_second = self.rows() * 1_000 / spent_ms.max(1);
+        let seconds_left = self.rows_left().checked_div(rows_per_second).filter(|_| self.ended_ms.is_none());
+        RepairRun { rows_per_second, seconds_left, ..self }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
@@ -72,6 +96,8 @@ pub struct RepairTable {
     pub done: bool,
     /// Rows compared so far.
     pub rows: u64,
+    /// The server's estimate.
+    pub rows_expected: u64,
     /// Keys that differed.
     pub different: u64,
     /// Of these, how many were seen to be equal after their repair.
@@ -107,4 +133,35 @@ pub struct RepairKey {
     /// Who is right and why, or what to do.
     pub why: String,
     pub repaired: bool,
+}
+
+impl RepairKey {
+    /// `id = 7, part = a`.
+    pub fn named(&self) -> String {
+        self.key.iter().map(|(name, value)| format!("{name} = {value}")).collect::<Vec<_>>().join(", ")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_left_is_that_of_the_tables_that_are_not_done() {
+        let table = |done, rows| RepairTable { done, rows, rows_expected: 1_000, ..RepairTable::default() };
+        let run = RepairRun {
+            id: 1,
+            order: serde_json::from_str(r#"{"channel": "orders"}"#).expect("an order"),
+            state: RepairState::Running,
+            started_ms: 5_000,
+            ended_ms: None,
+            tables: vec![table(true, 600), table(false, 400), table(false, 0)],
+            problem: None,
+            rows_per_second: 0,
+            seconds_left: None,
+        };
+        let run = run.timed(15_000);
+        assert_eq!((run.rows_per_second, run.seconds_left), (100, Some(16)));
+        assert_eq!(RepairRun { ended_ms: Some(15_000), ..run }.timed(20_000).seconds_left, None);
+    }
 }

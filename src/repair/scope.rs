@@ -8,7 +8,7 @@ use crate::config::Deployment;
 use crate::verify::survey::TableCopy;
 
 #[derive(Debug)]
-pub(super) struct TableScope {
+pub struct TableScope {
     /// The channel's first instance, those joined with it both ways, then their one-way targets.
     pub copies: Vec<TableCopy>,
     /// So many of the first may be right.

@@ -69,8 +69,10 @@ pub struct StoredRow {
 pub struct RestatedGroup {
     pub version: Version,
     pub rows: Vec<RestatedRow>,
-    /// See [`RestateSession::restate`](weft_mysql::apply::restate::RestateSession::restate).
+    /// See [`TableSession::restate`](weft_mysql::apply::table_session::TableSession::restate).
     pub clears: bool,
+    /// It may share its transaction with other such groups.
+    pub is_small: bool,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

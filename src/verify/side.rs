@@ -1,6 +1,6 @@
 //! One side of a comparison: a session that answers its questions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mysql_async::Row;
 use weft_core::key::PRIMARY;
@@ -78,6 +78,14 @@ impl Side {
         let filter = case.filter(filter.clone());
         let names = all.base_tables().map(|(name, _)| name.clone());
         Ok(names.filter(|name| filter.chooses(&case.name(name.clone()))).collect())
+    }
+
+    /// How many rows the server takes its tables to have.
+    pub(super) async fn sizes(&mut self) -> Result<BTreeMap<TableName, u64>, VerifyError> {
+        let sql = "SELECT TABLE_SCHEMA, TABLE_NAME, IFNULL(TABLE_ROWS, 0) FROM information_schema.TABLES";
+        let all: Vec<(String, String, u64)> =
+            self.query("asking for the sizes of tables", sql.to_owned()).await?;
+        Ok(all.iter().map(|(schema, table, rows)| (TableName::new(schema, table), *rows)).collect())
     }
 
     /// Columns and primary key of the table.

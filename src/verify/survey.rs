@@ -8,13 +8,17 @@ use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_core::verify::compare::{Ask, Comparison};
 use weft_core::verify::settle::Patience;
-use weft_core::verify::{RowKey, Side as Which};
+use weft_core::verify::{RowKey, Side as Which, SurveyCursor};
 use weft_mysql::ask::TextRow;
 
 use super::session::SideServer;
 use super::side::Side;
 use super::tables::{InformationColumn, InformationTable, Plan};
 use super::{PairToCompare, VerifyError, answer};
+
+/// A stretch ends at so many rows, or keys that differ.
+const STRETCH_ROWS: u64 = 50_000;
+const STRETCH_KEYS: usize = 1_000;
 
 /// An instance that has the table.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,16 +50,17 @@ pub struct Survey {
     tables: Vec<InformationTable>,
 }
 
-/// The tables that either side has, by their names at the left.
+/// The tables that either side has, by their names at the left, and about how many rows they have there.
 ///
 /// # Errors
 /// Here and below: a server does not answer.
-pub async fn tables_of(pair: &PairToCompare) -> Result<BTreeSet<TableName>, VerifyError> {
-    let mut all = Side::connect(&pair.left, "").await?.tables(&pair.left_tables).await?;
+pub async fn tables_of(pair: &PairToCompare) -> Result<Vec<(TableName, u64)>, VerifyError> {
+    let mut left = Side::connect(&pair.left, "").await?;
+    let (mut all, mut sizes) = (left.tables(&pair.left_tables).await?, left.sizes().await?);
     for table in Side::connect(&pair.right, "").await?.tables(&pair.right_tables).await? {
         all.insert(pair.transforms.into_target(&table).map_or(table, |transform| transform.table.clone()));
     }
-    Ok(all)
+    Ok(all.into_iter().map(|table| sizes.remove_entry(&table).unwrap_or((table, 0))).collect())
 }
 
 impl Survey {
@@ -90,28 +95,33 @@ impl Survey {
         Ok(survey)
     }
 
-    /// Keys that differ, or of which a change is under way. It ends early with `keys_max` or more. `compared` is told how
-    /// many rows were.
-    pub async fn suspects(
-        &mut self,
-        keys_max: usize,
-        compared: impl Fn(u64),
-    ) -> Result<BTreeSet<RowKey>, VerifyError> {
-        let mut keys = BTreeSet::new();
-        let (first, others) = self.sides.split_first_mut().expect("a channel has instances");
-        for (other, plan) in others.iter_mut().zip(&self.plans[1..]) {
-            let mut comparison = Comparison::new(Patience { quiet_us: 0, busy_us: 0, give_up_us: u64::MAX });
-            let mut ask = comparison.start();
-            while ask != Ask::Done && keys.len() < keys_max {
-                if let Ask::Again { wait_ms, .. } = &mut ask {
-                    *wait_ms = 0;
-                }
-                ask = comparison.next(answer(first, other, plan, &ask).await?, Micros::ZERO);
-                keys.extend(comparison.take_differences().into_iter().map(|difference| difference.key));
-                compared(comparison.findings().rows);
-            }
+    /// Compares the next stretch, and moves the cursor behind it. Gives the keys that differ, or of which a change is under
+    /// way; None: all is compared.
+    pub async fn suspects(&mut self, cursor: &mut SurveyCursor) -> Result<Option<Vec<RowKey>>, VerifyError> {
+        let names: Vec<&str> = self.sides.iter().map(|side| side.name.as_str()).collect();
+        let of = format!("{}: {}", names.join(", "), self.tables[0].primary_key.join(", "));
+        if cursor.of != of {
+            *cursor = SurveyCursor { of, ..SurveyCursor::default() };
         }
-        Ok(keys)
+        let (first, others) = self.sides.split_first_mut().expect("a channel has instances");
+        let Some(other) = others.get_mut(cursor.done) else { return Ok(None) };
+        let patience = Patience { quiet_us: 0, busy_us: 0, give_up_us: u64::MAX };
+        let mut comparison = Comparison::new(patience).behind(cursor.after.take());
+        let mut ask = comparison.start();
+        while !matches!(ask, Ask::Done | Ask::Again { .. }) {
+            let is_enough =
+                comparison.watched() >= STRETCH_KEYS || comparison.findings().rows >= STRETCH_ROWS;
+            if is_enough && matches!(ask, Ask::Boundary { .. }) {
+                break;
+            }
+            ask = comparison
+                .next(answer(first, other, &self.plans[cursor.done + 1], &ask).await?, Micros::ZERO);
+        }
+        cursor.rows += comparison.findings().rows;
+        let (after, mut keys) = comparison.into_suspects();
+        (cursor.done, cursor.after) = (cursor.done + usize::from(after.is_none()), after);
+        keys.sort();
+        Ok(Some(keys))
     }
 
     /// For each key, what each instance has.

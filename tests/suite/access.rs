@@ -78,6 +78,7 @@ fn change_by(route: &Served) -> &'static str {
         "/v1/conflicts/{instance}/{id}/replay" | "/v1/verify/{id}" | "/v1/repairs/{id}" => "",
         "/v1/instances/{name}/switch" => "{\"to\":\"db2:3306\"}",
         "/v1/verify" | "/v1/repairs" => "{\"channel\":\"orders\"}",
+        "/v1/copies" => "{\"channel\":\"orders\",\"to\":\"bj.main\"}",
         "/v1/config" => "cluster",
         "/v1/log" => "{\"level\":\"info\"}",
         "/v1/compared" => {

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft::admin::conflicts::Conflicts;
+use weft::admin::copies::Copies;
 use weft::admin::instances::Instances;
 use weft::admin::repairs::Repairs;
 use weft::admin::verify::Verifications;
@@ -17,7 +18,7 @@ use weft_actors::status::{NodeStatus, StatusReport};
 use weft_core::site::audit::Record;
 
 use crate::config::TWO_SITES;
-use crate::operations::{FakeDatabases, FakeLog, FakeRepairs, FakeRuns};
+use crate::operations::{FakeCopies, FakeDatabases, FakeLog, FakeRepairs, FakeRuns};
 use crate::program::{Ended, weft};
 
 #[derive(Default)]
@@ -133,6 +134,10 @@ impl AdminState for FakeNode {
 
     fn conflicts(&self) -> &dyn Conflicts {
         &FakeLog
+    }
+
+    fn copies(&self) -> &dyn Copies {
+        &FakeCopies
     }
 
     fn repairs(&self) -> &dyn Repairs {

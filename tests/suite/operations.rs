@@ -5,12 +5,14 @@ use futures::future::{BoxFuture, ready};
 use serde_json::{Value, json};
 use weft::admin::CommandError;
 use weft::admin::conflicts::{Conflict, ConflictList, ConflictQuery, Conflicts};
+use weft::admin::copies::Copies;
 use weft::admin::instances::{
     ColumnView, InstancePlace, Instances, SchemaQuery, SchemaView, StatementView, TableView,
 };
 use weft::admin::repairs::{Repairs, no_such_repair};
 use weft::admin::verify::{Run, RunState, Verifications, no_such_run};
 use weft::config::Address;
+use weft::copy::report::{CopyChoice, CopyOrder, DirectionCopy, PlannedTable};
 use weft::repair::report::{RepairOrder, RepairRun};
 
 use crate::admin::{command, get, start, words};
@@ -227,4 +229,21 @@ async fn a_repair_that_is_not_understood_or_was_lost_says_so() {
     let lost = command(words(&format!("repair orders --admin {address}"))).await;
     assert!(lost.status == 3 && lost.one_line().contains("run the repair again"), "{lost:?}");
     server.stop().await;
+}
+
+/// Takes every order, and has nothing to do.
+pub struct FakeCopies;
+
+impl Copies for FakeCopies {
+    fn start(&self, _: CopyOrder) -> BoxFuture<'_, Result<Vec<PlannedTable>, CommandError>> {
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
+    fn list(&self) -> BoxFuture<'_, Vec<DirectionCopy>> {
+        Box::pin(async { Vec::new() })
+    }
+
+    fn stop(&self, _: CopyChoice) -> BoxFuture<'_, Result<(), CommandError>> {
+        Box::pin(async { Ok(()) })
+    }
 }

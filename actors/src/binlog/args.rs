@@ -76,3 +76,16 @@ pub struct ReplicatorArgs {
     pub board: Board<SourceHealth>,
     pub trace: SourceTrace,
 }
+
+impl ReplicatorArgs {
+    /// No change that was captured of the instance has a later time.
+    pub(super) fn versions_to(&self) -> Micros {
+        let heartbeat = self.ledger.read().heartbeat().unwrap_or_else(|| self.clock.now());
+        heartbeat.max(self.board.get().raised_stamp)
+    }
+
+    /// The SCN that holds all that was captured.
+    pub fn tip(&self) -> Scn {
+        self.buffer.newest().unwrap_or_else(|| self.reached.get().scn)
+    }
+}

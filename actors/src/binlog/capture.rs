@@ -80,7 +80,7 @@ fn gets_on(args: &ReplicatorArgs) {
     args.ledger.stand_still(None);
     args.board.update(|status| {
         (status.running, status.fails_here, status.lacks_history) = (true, false, false);
-        (status.reason, status.standstill) = (None, None);
+        (status.reason, status.standstill, status.begins_anew) = (None, None, false);
     });
 }
 

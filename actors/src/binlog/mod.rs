@@ -6,14 +6,17 @@
 //! [`restore`] brings the ledger to where the buffer ends, `resume` finds the place in the binlog, and `starts`
 //! stores where channels begin.
 //! [`refill`] reads history that the buffer does not hold any more from the instance again. [`follow`] copies
-//! what another node captures, and `replace` puts a first copy in the place of what was held.
+//! what another node captures, and `replace` puts a first copy in the place of what was held. [`gap`] goes on
+//! behind changes that were lost, and [`chunk`] places the rows that a copy has read.
 
 pub mod actor;
 pub mod args;
 pub mod capture;
 pub mod checkpoint;
+pub mod chunk;
 pub mod error;
 pub mod follow;
+pub mod gap;
 pub mod heartbeat;
 pub mod ledger;
 pub mod metrics;

@@ -19,6 +19,7 @@ use weft_core::time::Micros;
 use super::args::{Reached, ReplicatorArgs};
 use super::checkpoint::Checkpoints;
 use super::error::CaptureError;
+use super::gap;
 use super::names::name_case;
 use super::place::Place;
 use super::replace::hold_nothing;
@@ -37,6 +38,8 @@ const LISTED_WITHIN: Duration = Duration::from_secs(15);
 pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureError> {
     let this = args.clone();
     let reached = args.ledger.blocking(move || restore_ledger(&this)).await??;
+    let is_anew = gap::begin_anew_if_told(args).await?;
+    let reached = if is_anew { Reached::default() } else { reached };
     let last = CapturedServer::newest_of(&args.buffer.catalog())
         .map(|CapturedServer { server_id, .. }| LastCaptured { server_id, gtids: reached.gtids.clone() });
     let found = args.source.identify(last.clone()).await?;
@@ -44,7 +47,9 @@ pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureErro
     let (start, places) = begin_history(args).await?;
     // A history that begins just now begins behind where the binlog ended before.
     let identity = if start.new { args.source.identify(last.clone()).await? } else { found };
-    forget_earlier_epochs(args, &start);
+    if !is_anew {
+        forget_earlier_epochs(args, &start);
+    }
     let this = (args.clone(), start.clone());
     let captured = args.ledger.blocking(move || captured(&this.0, &this.1, reached)).await??;
     let (place, server) = go_on(args, &captured, &identity, last, start.epoch).await?;
@@ -170,13 +175,13 @@ async fn begin_epoch(
     tracing::warn!(
         instance = args.instance, epoch, server_id, address, %gtids, "capture goes on by GTID, in another epoch"
     );
-    let heartbeat = args.ledger.read().heartbeat().unwrap_or_else(|| args.clock.now());
     let start = EpochStart {
         epoch,
         server_id,
         log_base,
+        at: LogPosition::default(),
         gtid: gtids.clone(),
-        versions_to: heartbeat.max(args.board.get().raised_stamp),
+        versions_to: args.versions_to(),
     };
     args.source.begin_epoch(start).await?;
     metrics::BINLOG_SOURCE_SWITCHES.counter(&[("database", &args.instance)]).increment(1);

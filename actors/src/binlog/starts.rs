@@ -7,7 +7,6 @@ use std::sync::Arc;
 use weft_core::binlog::begin::{BinlogPlace, StartAt};
 use weft_core::binlog::resume::split_log_name;
 use weft_core::scn::Scn;
-use weft_core::stop::BEGIN_ANEW;
 
 use super::args::{Outgoing, ReplicatorArgs};
 use super::error::CaptureError;
@@ -88,8 +87,7 @@ async fn first_start(
     };
     if captured.is_behind(&found) {
         let why = format!(
-            "{} was captured beyond that without the channel's tables; pause their writes and begin now, or \
-             {BEGIN_ANEW}",
+            "{} was captured beyond that without the channel's tables; write start = \"copy\" instead",
             args.instance
         );
         return Err(named(SourceError::Refused(why), channel, start));

@@ -20,6 +20,8 @@ pub struct SourceHealth {
     pub lacks_history: bool,
     /// What is held here is another history than the site's, or too old to go on with, and is being replaced.
     pub is_superseded: bool,
+    /// An operator has the capture give up what it cannot read, and go on where the binlog ends.
+    pub begins_anew: bool,
     pub scn: Option<Scn>,
     /// GTID position captured, as the server writes it.
     pub gtid: String,

@@ -1,6 +1,7 @@
 //! The direction actor: its life and its state.
 
 mod commands;
+mod standing;
 mod statement;
 
 use std::sync::Arc;
@@ -9,22 +10,22 @@ use std::time::Duration;
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, RpcReplyPort, SupervisionEvent};
 use tokio::task::JoinSet;
 use weft_core::scn::Scn;
-use weft_core::sink::held_up::HeldUp;
 use weft_core::stop::Stop;
 use weft_core::stop::StopKind;
 
 use super::args::DirectionArgs;
 use super::message::{DirectionMessage, Incarnation};
 use super::recovery::{self, Ready, RecoveryContext, RecoveryError};
-use super::run::{Applied, Run, Trouble};
+use super::run::{Applied, Run};
 use crate::caught::caught;
 use crate::pace::Backoff;
-use crate::ports::TargetError;
+use crate::ports::{Target, TargetError};
 use crate::pulled::Pulled;
 use crate::report::status::DirectionStatus;
 use crate::report::status::Phase;
 use crate::sink::progress::Broken;
 use crate::task;
+use standing::standing;
 
 /// How often the cause of a stop is tried again.
 const RETRY: Duration = Duration::from_secs(3);
@@ -111,7 +112,20 @@ impl Actor for Direction {
             DirectionMessage::Shard(of, report) if of == state.incarnation => state.shard(&myself, report),
             DirectionMessage::PullEnded(of) if of == state.incarnation => state.pull_ended(&myself),
             DirectionMessage::Judged(of, stop) if of == state.incarnation => state.judged(&myself, stop),
+            DirectionMessage::OpenChunk(table, reply) => {
+                if let Life::Running(run) = &mut state.life {
+                    let (id, outcome) = run.chunks.open(table);
+                    let _ = reply.send((state.incarnation, id, outcome));
+                }
+            }
+            DirectionMessage::Chunk(of, id, chunk) if of == state.incarnation => {
+                if let Life::Running(run) = &mut state.life {
+                    run.chunks.windows.arrived(id, *chunk);
+                }
+                state.drive(&myself);
+            }
             DirectionMessage::Again(..)
+            | DirectionMessage::Chunk(..)
             | DirectionMessage::Recovered(..)
             | DirectionMessage::Judged(..)
             | DirectionMessage::Pulled(..)
@@ -120,7 +134,7 @@ impl Actor for Direction {
             DirectionMessage::Wake => state.drive(&myself),
             DirectionMessage::Tick => state.tick(&myself),
             DirectionMessage::Command(command, reply) => state.command(&myself, command, reply),
-            DirectionMessage::Rewind(to, reply) => state.rewind(&myself, to, reply),
+            DirectionMessage::Rewind(to, reply) => state.move_marks(&myself, (to, Target::rewind), reply),
             DirectionMessage::Drain(reply) => state.drain(reply),
         }
         state.rest_if_drained();
@@ -179,6 +193,9 @@ impl DirectionState {
             result,
             Ok(_) | Err(RecoveryError::ProbeLost { .. } | RecoveryError::NotCaptured { .. })
         );
+        if self.owned_once {
+            self.args.copy.recovered.notify_one();
+        }
         match result {
             Ok(ready) => {
                 self.waiting = None;
@@ -371,12 +388,12 @@ impl DirectionState {
             let (lag_us, lag_bytes) = (run.lag_us(now), run.lag_bytes());
             let behind_bytes = run.behind_bytes();
             let (watermark, stored) = (run.watermark(), run.stored_watermark());
-            let passed_time = run.passed_time();
+            let passed_time = (!self.args.copy.is_filling.get()).then(|| run.passed_time());
             self.args.board.update(|status| {
                 (status.lag_us, status.lag_bytes) = (lag_us, lag_bytes);
                 status.behind_bytes = behind_bytes;
                 status.passed(watermark, now);
-                status.passed_time = passed_time;
+                status.passed_time = passed_time.unwrap_or(status.passed_time);
             });
             self.args.watermarks.save(&self.args.direction(), stored);
         } else {
@@ -402,33 +419,16 @@ impl DirectionState {
         let (phase, reason) = match (&self.life, &self.stopped_at) {
             (Life::Resting, _) if self.paused || self.leaving => (Phase::Paused, None),
             (_, Some(stop)) => (Phase::Stopped, Some(stop.reason.clone())),
-            (Life::Running(run), None) => standing(run),
+            (Life::Running(run), None) => standing(run, self.args.copy.standing.get()),
             (_, None) => (Phase::Starting, self.waiting.as_ref().map(|(reason, _)| reason.clone())),
         };
         let stopped_at = self.stopped_at.as_ref().and_then(|stop| stop.scn);
         self.args.board.update(|status| {
+            status.is_refused =
+                matches!(&self.life, Life::Running(run) if run.trouble().is_some_and(|one| one.refused));
             (status.phase, status.reason, status.stopped_at) = (phase, reason, stopped_at);
         });
     }
-}
-
-/// What a direction does that nothing has stopped.
-fn standing(run: &Run) -> (Phase, Option<String>) {
-    let held_up = run.held_up();
-    match (run.trouble(), held_up) {
-        (Some(Trouble { reason, refused: true }), _) => (Phase::Stopped, Some(reason.clone())),
-        (_, Some(HeldUp { reason, stands: true })) => (Phase::Stopped, Some(reason)),
-        (Some(trouble), _) => (Phase::Running, Some(trouble.reason.clone())),
-        (None, Some(held_up)) => (Phase::Running, Some(held_up.reason)),
-        (None, None) => (Phase::Running, run.renews_to().map(renewing)),
-    }
-}
-
-/// What a direction does that an operator had begin again.
-fn renewing(to: Scn) -> String {
-    format!(
-        "writes again what was changed up to SCN {to}, as an operator had it; new changes come after that"
-    )
 }
 
 /// Whether a recovery alone does not show that the cause is gone: that shows at the change itself, or

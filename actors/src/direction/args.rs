@@ -11,6 +11,7 @@ use weft_core::ledger::Ledger;
 use weft_core::scn::Scn;
 use weft_core::sink::apply::ApplyConfig;
 
+use super::chunks::CopySignals;
 use crate::binlog::ledger::SharedLedger;
 use crate::board::Board;
 use crate::link::puller::PullHandle;
@@ -52,6 +53,7 @@ pub struct DirectionArgs {
     pub is_relayed: bool,
     /// What the site agreed on: an operator stopped the direction, until one resumes it.
     pub paused: watch::Receiver<bool>,
+    pub copy: Arc<CopySignals>,
     pub watermarks: Arc<dyn WatermarkStore>,
     pub clock: Arc<dyn Clock>,
     pub board: Board<DirectionStatus>,

@@ -1,9 +1,13 @@
 //! What may be said to a direction, and by whom.
 
 use ractor::RpcReplyPort;
+use tokio::sync::oneshot;
+use weft_core::delivery::{ChunkId, Delivery};
 use weft_core::scn::Scn;
 use weft_core::stop::Stop;
+use weft_core::tables::TableName;
 
+use crate::direction::chunks::ChunkOutcome;
 use crate::direction::recovery::{Ready, RecoveryError};
 use crate::pulled::Pulled;
 use crate::sink::shard::FromShard;
@@ -32,6 +36,10 @@ pub enum DirectionMessage {
     Tick,
     /// From its pacer: the throttle may be open again.
     Wake,
+    /// From a copy, before it asks for a chunk of this table. Not answered unless the direction runs.
+    OpenChunk(TableName, RpcReplyPort<(Incarnation, ChunkId, oneshot::Receiver<ChunkOutcome>)>),
+    /// From a copy: the chunk that it has read since.
+    Chunk(Incarnation, ChunkId, Box<Delivery>),
     /// From the operator, through the admin API.
     Command(Command, RpcReplyPort<Result<(), String>>),
     /// From the direction's own task: the target can go back behind this SCN, as an operator wants.
@@ -54,4 +62,6 @@ pub enum Command {
     MayRewind(Scn),
     /// Begin again behind this SCN.
     Rewind(Scn),
+    /// Go on behind this SCN: what came before it cannot be had, and a copy makes up for it.
+    SkipTo(Scn),
 }

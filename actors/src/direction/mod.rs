@@ -7,6 +7,7 @@
 
 pub mod actor;
 pub mod args;
+pub mod chunks;
 pub mod lag;
 pub mod message;
 mod pacer;

@@ -25,10 +25,12 @@ use weft_core::time::Micros;
 use weft_core::transaction::Body;
 
 use super::args::{DirectionArgs, PullFrom};
+use super::chunks::{ChunkOutcome, OpenChunks};
 use super::lag::Lag;
 use super::message::{DirectionMessage, Incarnation};
 use super::pacer::Pacer;
 use super::recovery::Ready;
+use crate::board::Board;
 use crate::link::puller::{PULLED_MAX, PullControl, PullHandle};
 use crate::pulled::Pulled;
 use crate::report::metrics::DirectionMetrics;
@@ -46,6 +48,8 @@ const PROVEN_AFTER: Duration = Duration::from_secs(1);
 pub struct Run {
     transformer: Transformer,
     scheduler: Scheduler,
+    pub(super) chunks: OpenChunks,
+    is_unplanned: Board<bool>,
     pacer: Pacer,
     shards: Vec<RunningShard>,
     began: Instant,
@@ -136,6 +140,8 @@ impl Run {
         Ok(Run {
             transformer: Transformer::new(args.transforms.clone()),
             scheduler,
+            chunks: OpenChunks::default(),
+            is_unplanned: args.copy.is_unplanned.clone(),
             pacer: Pacer::start(myself, args),
             shards,
             began: Instant::now(),
@@ -185,6 +191,7 @@ impl Run {
                     }
                     self.held_bytes += bytes;
                     let scn = delivery.transaction.header.scn;
+                    self.chunks.windows.pulled(&delivery.transaction, |scn| self.scheduler.was_applied(scn));
                     let delivery = self.transformer.transform(delivery);
                     if self.scheduler.push(delivery, bytes) == Pushed::Broken {
                         return again(format!("{scn} came while a large transaction was not complete"));
@@ -215,7 +222,8 @@ impl Run {
         self.scheduler.clock_reads(now);
         self.scheduler.throttle.clock_reads(self.began.elapsed());
         self.scheduler.throttle.is_shut = self.pacer.waits_for_replica();
-        if !self.holding {
+        if !self.holding && !self.is_unplanned.get() {
+            self.chunks.schedule(&mut self.scheduler, &mut self.transformer);
             for assignment in self.scheduler.poll() {
                 self.trace.handed(&assignment.units);
                 let shard = &self.shards[usize::from(assignment.shard.0)];
@@ -232,6 +240,7 @@ impl Run {
             self.control.credit(freed);
         }
         let watermark = self.scheduler.watermark();
+        self.chunks.answer(watermark.scn);
         self.lag.passed(watermark.scn, now);
         self.floor.iter_mut().for_each(|heard| heard.passed(watermark.scn));
         self.watermark.send_if_modified(|current| {
@@ -250,6 +259,15 @@ impl Run {
             FromShard::Stopped { stop, .. } => Err(stop),
             FromShard::Written { shard, units } => {
                 self.scheduler.acked(ShardId(shard), &units);
+                Ok(Applied::default())
+            }
+            FromShard::Chunk { shard, unit, result } => {
+                let outcome = result.map_or_else(ChunkOutcome::Refused, |report| ChunkOutcome::Written {
+                    inserted: report.rows_applied,
+                    in_doubt: report.rows_in_doubt,
+                });
+                self.chunks.ended(unit.chunk().expect("it is reported as one"), outcome);
+                self.scheduler.acked(ShardId(shard), &[unit]);
                 Ok(Applied::default())
             }
             FromShard::Applied { shard, units, report, took } => {

@@ -154,6 +154,7 @@ pub(super) fn args_pulling(
         target_name: "bj.main".into(),
         limit: RateLimit::default(),
         replica_lag_max: None,
+        copy: Arc::default(),
         schedule: ScheduleConfig {
             consistency: Consistency::Transaction,
             shards: 2,
@@ -170,6 +171,7 @@ pub(super) fn args_pulling(
             rule: ConflictRule::None,
             names_versions: false,
             source: InstanceId(1),
+            began_apart: false,
             passes_on: false,
             row_events,
         },

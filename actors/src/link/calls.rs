@@ -16,10 +16,12 @@ use weft_core::link::message::{CALL_BYTES_MAX, FromClient, FromServer, Hello, Pu
 use weft_core::site::Member;
 
 use super::stream::{LinkError, MessageReader, MessageWriter, hear};
+use crate::pace::DEAD_AFTER;
 use crate::ports::{Answers, CallError, Calls, PeerError, PeerStream, Peers};
 
 /// The longest that a call takes, connecting included.
 const CALL_MAX: Duration = Duration::from_secs(5);
+const PATIENT_CALL_MAX: Duration = Duration::from_secs(60);
 /// A connection is not used again after this; the other side closes it after [`DEAD_AFTER`].
 const IDLE_MAX: Duration = Duration::from_secs(5);
 /// Idle connections kept to one node.
@@ -53,7 +55,11 @@ where
                 );
                 return Err(LinkError::CannotServe(cause));
             }
-            writer.answer(&FromServer::Answer(answer)).await?;
+            // Each MiB gets a second more: the line between two sites may be thin.
+            let patience = DEAD_AFTER + Duration::from_secs(answer.len() as u64 >> 20);
+            timeout(patience, writer.send(&FromServer::Answer(answer)))
+                .await
+                .map_err(|_| LinkError::Silent(patience))??;
         }
     }
 }
@@ -123,23 +129,37 @@ impl PeerCalls {
         self.keep(&to.peer, stream);
         Ok(answer)
     }
+
+    async fn call_within(
+        &self,
+        patience: Duration,
+        to: &Member,
+        question: Vec<u8>,
+    ) -> Result<Vec<u8>, CallError> {
+        if question.len() > CALL_BYTES_MAX as usize {
+            let bytes = question.len();
+            return Err(CallError::Unheard(format!(
+                "a question of {bytes} bytes is longer than the {CALL_BYTES_MAX} allowed"
+            )));
+        }
+        let silent = || format!("node {} does not answer within {} s", to.name, patience.as_secs());
+        timeout(patience, self.exchange(to, question))
+            .await
+            .unwrap_or_else(|_| Err(CallError::Unanswered(silent())))
+    }
 }
 
 impl Calls for PeerCalls {
     fn call<'a>(&'a self, to: &'a Member, question: Vec<u8>) -> BoxFuture<'a, Result<Vec<u8>, CallError>> {
-        async move {
-            if question.len() > CALL_BYTES_MAX as usize {
-                let bytes = question.len();
-                return Err(CallError::Unheard(format!(
-                    "a question of {bytes} bytes is longer than the {CALL_BYTES_MAX} allowed"
-                )));
-            }
-            let silent = || format!("node {} does not answer within {} s", to.name, CALL_MAX.as_secs());
-            timeout(CALL_MAX, self.exchange(to, question))
-                .await
-                .unwrap_or_else(|_| Err(CallError::Unanswered(silent())))
-        }
-        .boxed()
+        self.call_within(CALL_MAX, to, question).boxed()
+    }
+
+    fn call_patiently<'a>(
+        &'a self,
+        to: &'a Member,
+        question: Vec<u8>,
+    ) -> BoxFuture<'a, Result<Vec<u8>, CallError>> {
+        self.call_within(PATIENT_CALL_MAX, to, question).boxed()
     }
 }
 

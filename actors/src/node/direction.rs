@@ -12,6 +12,7 @@ use super::supervisor::{Child, ChildKind};
 use crate::board::Board;
 use crate::direction::actor::Direction;
 use crate::direction::args::DirectionArgs;
+use crate::direction::chunks::CopySignals;
 use crate::direction::message::{Command, DirectionMessage};
 use crate::report::status::DirectionStatus;
 use crate::report::status::Phase;
@@ -23,6 +24,7 @@ pub struct RunningDirection {
     pub from: String,
     pub to: String,
     pub board: Board<DirectionStatus>,
+    pub copy: Arc<CopySignals>,
     args: Arc<DirectionArgs>,
     paused: watch::Sender<bool>,
     running: Arc<Mutex<Option<ActorRef<DirectionMessage>>>>,
@@ -36,6 +38,7 @@ impl RunningDirection {
             from: args.source.clone(),
             to: args.target_name.clone(),
             board: args.board.clone(),
+            copy: args.copy.clone(),
             args: Arc::new(args),
             paused,
             running: Arc::default(),
@@ -91,6 +94,13 @@ impl RunningDirection {
         }
     }
 
+    /// Has it look at its [`CopySignals`] now.
+    pub fn wake(&self) {
+        if let Some(actor) = self.actor() {
+            let _ = actor.cast(DirectionMessage::Wake);
+        }
+    }
+
     /// Has what is in flight finished and committed.
     pub async fn drain(&self) {
         if let Some(actor) = self.actor() {
@@ -106,7 +116,7 @@ impl RunningDirection {
         self.args.metrics.rest();
     }
 
-    fn actor(&self) -> Option<ActorRef<DirectionMessage>> {
+    pub(super) fn actor(&self) -> Option<ActorRef<DirectionMessage>> {
         self.running.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }

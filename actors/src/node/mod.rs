@@ -6,12 +6,14 @@
 //! | `post` | what the node does for one instance: it serves it, or follows who does |
 //! | `captured` | the replicator or the follower of an instance, and what readers get of it |
 //! | `direction` | a direction into an instance |
+//! | `fill` | copies a table's rows through a direction |
 //! | `facts` | what the node tells the others, and what the leader of its site plans on |
 //! | `supervisor` | keeps the actors of a post alive |
 
 pub mod captured;
 pub mod direction;
 pub mod facts;
+pub mod fill;
 pub mod post;
 pub mod seat;
 pub mod supervisor;

@@ -118,6 +118,7 @@ impl DirectionMetrics {
     fn show_phase(&self, now: Option<Phase>) {
         for (phase, state) in [
             (Phase::Starting, "starting"),
+            (Phase::Copying, "copying"),
             (Phase::Running, "running"),
             (Phase::Paused, "paused"),
             (Phase::Stopped, "stopped"),

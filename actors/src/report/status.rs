@@ -7,9 +7,18 @@ use weft_core::time::Micros;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
     Starting,
+    /// It runs, and a copy into it is not done.
+    Copying,
     Running,
     Paused,
     Stopped,
+}
+
+impl Phase {
+    /// Whether changes are applied.
+    pub fn runs(self) -> bool {
+        matches!(self, Phase::Copying | Phase::Running)
+    }
 }
 
 /// One direction now.
@@ -20,6 +29,8 @@ pub struct DirectionStatus {
     pub reason: Option<String>,
     /// The change that the direction stopped at, until it is past it.
     pub stopped_at: Option<Scn>,
+    /// The source's node answers, and does not serve the pull.
+    pub is_refused: bool,
     pub watermark: Option<Scn>,
     /// Time up to which the changes of all origins that the direction brings are applied: the source time
     /// of the watermark, or what the source passes on has come less far.
@@ -52,6 +63,7 @@ impl Default for DirectionStatus {
             phase: Phase::Starting,
             reason: None,
             stopped_at: None,
+            is_refused: false,
             watermark: None,
             passed_time: Micros::ZERO,
             lag_us: 0,

@@ -4,10 +4,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use weft_core::delivery::Unit;
 use weft_core::scn::LogPosition;
 use weft_core::sink::apply::Apply;
 use weft_core::sink::step::{Outcome, Report, RetryCause, Step};
-use weft_core::stop::Stop;
+use weft_core::stop::{Stop, StopKind};
 
 use crate::binlog::ledger::SharedLedger;
 use crate::ports::Session;
@@ -29,6 +30,25 @@ pub enum BatchEnd {
     /// A large transaction goes on: the target transaction is open, and `Apply` waits for the next
     /// part.
     NeedPart,
+}
+
+impl BatchEnd {
+    /// What comes of these units if they are a chunk, and it is not tried again. One that cannot be written is given back,
+    /// as changes of its keys wait behind it.
+    pub fn of_chunk(&self, units: &[Unit]) -> Option<Result<Report, String>> {
+        units.first()?.chunk()?;
+        match self {
+            BatchEnd::Done(report) => Some(Ok(report.clone())),
+            BatchEnd::Retry(RetryCause::Deadlock) => {
+                Some(Err("another session holds locks at the target; it goes on by itself once that ends"
+                    .to_owned()))
+            }
+            BatchEnd::Stop(Stop { kind: StopKind::DoesNotFit | StopKind::Refused, reason, .. }) => {
+                Some(Err(reason.clone()))
+            }
+            BatchEnd::Retry(_) | BatchEnd::Stop(_) | BatchEnd::NeedPart => None,
+        }
+    }
 }
 
 /// What the steps need of the shard.

@@ -58,7 +58,10 @@ impl ShardProgress {
 
     /// If the shard dies now, it is for these.
     pub fn risks(&self, units: &[Unit]) {
-        let broken = units.first().map(|first| Broken { first: first.scn, units: units.len() });
+        let broken = units
+            .first()
+            .filter(|first| first.chunk().is_none())
+            .map(|first| Broken { first: first.scn, units: units.len() });
         self.0.update(|at| at.broke_at = broken);
     }
 

@@ -46,6 +46,8 @@ pub enum FromShard {
     /// These parts of a large transaction are written, but not committed: their bytes may be freed.
     /// The last part is reported as applied.
     Written { shard: u16, units: Arc<Vec<Unit>> },
+    /// This chunk of a copy is committed; or why nothing of it is. Changes go on either way.
+    Chunk { shard: u16, unit: Unit, result: Result<Report, String> },
     /// The shard cannot go on.
     Stopped { shard: u16, stop: Stop },
 }
@@ -131,12 +133,9 @@ impl Actor for Shard {
         myself: ActorRef<ShardMessage>,
         args: ShardArgs,
     ) -> Result<ShardState, ActorProcessingErr> {
-        let (target, shard, epoch) = (args.target.clone(), args.shard, args.epoch);
-        args.context.progress.connects();
         // Ends with the actor.
         drop(myself.send_interval(LOOK_EVERY, || ShardMessage::Look));
-        // A shard that is gone needs no session: dropping it closes the connection.
-        beside(&myself, async move { ShardMessage::Session(target.session(shard, epoch).await) });
+        open_session(&myself, &args);
         let runs = args.runs.clone();
         // The batch that it died for, and the one that was worked out meanwhile.
         let one_by_one = if args.finds_broken { 2 * args.batch_rows_max } else { 0 };
@@ -319,6 +318,9 @@ impl ShardState {
         end: BatchEnd,
     ) {
         let Work::Running { units } = std::mem::replace(&mut self.work, Work::Stopped) else { return };
+        if let Some(result) = end.of_chunk(&units) {
+            return self.chunk_ended(myself, session, units[0].clone(), result);
+        }
         match end {
             BatchEnd::Done(report) => {
                 self.args.context.progress.done();
@@ -362,6 +364,22 @@ impl ShardState {
             }
             BatchEnd::Stop(stop) => self.stop(stop),
         }
+    }
+
+    fn chunk_ended(
+        &mut self,
+        myself: &ActorRef<ShardMessage>,
+        session: Box<dyn Session>,
+        unit: Unit,
+        result: Result<Report, String>,
+    ) {
+        self.opened(Ok(session));
+        // What an operator sets or grants for it holds only for new sessions.
+        if result.is_err() {
+            self.work = Work::Opening;
+            open_session(myself, &self.args);
+        }
+        (self.args.report)(FromShard::Chunk { shard: self.args.shard, unit, result });
     }
 
     /// Takes the batch apart, and the one behind it.
@@ -424,6 +442,13 @@ impl ShardState {
         self.work = Work::Stopped;
         (self.args.report)(FromShard::Stopped { shard: self.args.shard, stop });
     }
+}
+
+fn open_session(myself: &ActorRef<ShardMessage>, args: &ShardArgs) {
+    let (target, shard, epoch) = (args.target.clone(), args.shard, args.epoch);
+    args.context.progress.connects();
+    // A shard that is gone needs no session: dropping it closes the connection.
+    beside(myself, async move { ShardMessage::Session(target.session(shard, epoch).await) });
 }
 
 /// Does work beside the shard that ends with a message to it.

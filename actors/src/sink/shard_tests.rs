@@ -119,6 +119,7 @@ async fn start(
             rule: ConflictRule::None,
             names_versions: false,
             source: InstanceId(1),
+            began_apart: false,
             passes_on: false,
             row_events,
         },
@@ -146,7 +147,7 @@ async fn apply(target: Awkward, transactions: u64, at_once: usize) -> (Vec<Scn>,
         match hears.recv().await.expect("the shard lives") {
             FromShard::Applied { units, .. } => reported.extend(units.iter().map(|unit| unit.scn)),
             FromShard::Stopped { stop, .. } => stopped = Some(stop),
-            FromShard::Written { .. } => unreachable!("no transaction is large"),
+            FromShard::Written { .. } | FromShard::Chunk { .. } => unreachable!("all are small transactions"),
         }
     }
     shard.stop(None);

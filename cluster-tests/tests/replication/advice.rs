@@ -95,7 +95,7 @@ async fn follow(pair: &Pair, name: &str, reason: &str, typed: Typed) {
 }
 
 /// Waits until the direction from sh to bj stopped for a reason with these words, and gives it.
-async fn stopped(pair: &Pair, channel: &str, words: &str) -> String {
+pub async fn stopped(pair: &Pair, channel: &str, words: &str) -> String {
     wait_until(PATIENCE, &format!("{channel} is stopped: {words}"), async || {
         let now = pair.deployment.direction(BJ, channel, "sh.main").await?;
         let reason = now.reason.clone().unwrap_or_default();

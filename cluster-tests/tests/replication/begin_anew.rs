@@ -1,63 +1,84 @@
 //! Changes were lost, and the direction says what is left to do: the steps of the guide, one by one.
 
-use std::time::Duration;
-
 use cluster_tests::nodes::{run_program, wait_equal};
 use cluster_tests::on_both_flavours;
-use cluster_tests::oracle;
 use cluster_tests::servers::Flavour;
-use cluster_tests::workload::{TABLES, TABLES_SQL, WorkloadWriter};
+use cluster_tests::workload::{TABLES_SQL, WorkloadWriter};
+use mysql_async::prelude::Queryable;
 use weft_core::stop::BEGIN_ANEW;
 
-use super::pair::{BJ, BOTH_WAYS, Pair, SH, wait_rows};
+use super::copy::{ended, make_users, weft};
+use super::mesh::assert_alike;
+use super::pair::{BOTH_WAYS, Pair, SH, wait_rows};
 use super::refill::purge;
-use super::start_over_dump::{begin_at, dump, dump_table, load, place};
+use super::repair::assert_says;
+use super::start_over_dump::{dump_table, load};
+use super::support::finish;
 
 on_both_flavours! {
     sites_begin_anew_after_a_binlog_was_purged_before_it_was_read
     one_table_is_copied_again_and_its_rows_do_not_travel_on
 }
 
-/// The site that is right takes writes all the while.
+/// Both sites take writes all the while.
 async fn sites_begin_anew_after_a_binlog_was_purged_before_it_was_read(flavour: Flavour) {
     let mut pair = Pair::bare([flavour; 2], BOTH_WAYS).await;
     for server in [&pair.sh, &pair.bj] {
         server.execute(TABLES_SQL).await;
+        make_users(server, 3).await;
     }
     pair.deployment.start_all().await;
-    let before = WorkloadWriter::start(&pair.bj, 2, 2);
-    tokio::time::sleep(Duration::from_millis(500)).await;
-    let before = before.finish().await;
-    wait_equal(&[&pair.sh, &pair.bj], &TABLES).await;
+    let writers = vec![WorkloadWriter::start(&pair.sh, 1, 1), WorkloadWriter::start(&pair.bj, 2, 2)];
+    wait_rows(&pair.sh, "SELECT COUNT(*) > 100 FROM shop.log", &["1"]).await;
     assert_eq!(pair.deployment.terminate(SH), Some(0));
-    let here = WorkloadWriter::start(&pair.sh, 1, 1);
-    tokio::time::sleep(Duration::from_millis(500)).await;
-    pair.sh.execute("FLUSH BINARY LOGS").await;
+    pair.sh.execute("DELETE FROM shop.users WHERE id = 1; UPDATE shop.users SET v = 'sh' WHERE id = 2; FLUSH BINARY LOGS").await;
+    pair.bj.execute("UPDATE shop.users SET v = 'bj' WHERE id = 3").await;
     purge(&pair.sh).await;
     pair.deployment.start(SH);
+    let Pair { sh, bj, deployment } = &pair;
     let reason = pair.stopped().await;
     assert!(reason.contains("purged") && reason.contains(BEGIN_ANEW), "{reason}");
 
-    assert_eq!((pair.deployment.terminate(SH), pair.deployment.terminate(BJ)), (Some(0), Some(0)));
-    let config = pair.deployment.config().display().to_string();
-    for (site, instance) in [(SH, "sh.main"), (BJ, "bj.main")] {
-        let (status, out, err) = run_program(&["uninstall", "--config", &config, "--instance", instance]);
-        assert_eq!(status, Some(0), "{out}{err}");
-        std::fs::remove_dir_all(&pair.deployment.sites[site].data).expect("the node is down");
-    }
-    let file = pair.deployment.directory.path().join("shop.sql");
-    dump(&pair.sh, &file).await;
-    load(&pair.bj, &file).await;
-    let text = std::fs::read_to_string(&file).expect("SQL is text here");
-    begin_at(&pair, &format!("{{ \"sh.main\" = \"{}\" }}", place(flavour, &text, true)));
-    pair.deployment.start_all().await;
+    assert_says(
+        &weft(deployment, "copy start orders --to bj.main --table users", 1).await,
+        &["leave out --table"],
+    );
+    weft(deployment, "copy start orders --to bj.main --right sh.main", 0).await;
+    ended(deployment).await;
+    assert_alike(deployment, &[sh, bj], &finish(writers).await).await;
+    assert_eq!(bj.text("SELECT v FROM shop.users ORDER BY id").await, ["sh", "bj"]);
+}
 
-    let there = WorkloadWriter::start(&pair.bj, 3, 3);
-    let journals = [before, here.finish().await, there.finish().await];
-    wait_equal(&[&pair.sh, &pair.bj], &TABLES).await;
-    for server in [&pair.sh, &pair.bj] {
-        oracle::assert_holds(server, &journals).await;
+/// Its binlog is shorter than what was captured, and has older rows. Another channel of it must not go on unasked.
+#[tokio::test]
+async fn a_server_that_was_set_back_gets_its_rows_again_channel_by_channel() {
+    let notes = "[channels.notes]\nfrom = 'sh.main'\nto = 'bj.main'\ntables = ['crm.*']\n";
+    let create = "CREATE TABLE t (id INT PRIMARY KEY); CREATE DATABASE crm; CREATE TABLE crm.t LIKE t";
+    let mut pair = Pair::start(create, &format!("{BOTH_WAYS}{notes}")).await;
+    pair.sh.execute("INSERT INTO shop.t VALUES (1), (2)").await;
+    wait_rows(&pair.bj, "SELECT id FROM shop.t", &["1", "2"]).await;
+    assert_eq!(pair.deployment.terminate(SH), Some(0));
+    for id in
+        pair.sh.text("SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'Binlog Dump'").await
+    {
+        let _ = pair.sh.conn().await.query_drop(format!("KILL {id}")).await;
     }
+    wait_rows(&pair.sh, "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID()", &[])
+        .await;
+    pair.sh.execute("DELETE FROM shop.t WHERE id = 2; INSERT INTO crm.t VALUES (1); RESET MASTER").await;
+    pair.deployment.start(SH);
+    assert_says(&pair.stopped().await, &[BEGIN_ANEW]);
+    weft(&pair.deployment, "copy start orders --to bj.main --right bj.main", 0).await;
+    ended(&pair.deployment).await;
+    assert_eq!(pair.sh.text("SELECT id FROM shop.t").await, ["1", "2"]);
+
+    pair.deployment.kill9(SH);
+    pair.deployment.start(SH);
+    pair.sh.execute("INSERT INTO crm.t VALUES (2); INSERT INTO shop.t VALUES (3)").await;
+    wait_rows(&pair.bj, "SELECT id FROM shop.t", &["1", "2", "3"]).await;
+    crate::advice::stopped(&pair, "notes", BEGIN_ANEW).await;
+    weft(&pair.deployment, "copy start notes --to bj.main", 0).await;
+    wait_rows(&pair.bj, "SELECT id FROM crm.t", &["1", "2"]).await;
 }
 
 async fn one_table_is_copied_again_and_its_rows_do_not_travel_on(flavour: Flavour) {

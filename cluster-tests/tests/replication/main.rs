@@ -11,6 +11,7 @@ mod commands;
 mod compressed;
 mod consistency;
 mod console;
+mod copy;
 mod crashes;
 mod dashboards;
 mod differential;

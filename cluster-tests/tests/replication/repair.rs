@@ -33,7 +33,7 @@ pub async fn repair(deployment: &Deployment, arguments: &str, status: i32) -> St
     out + &err
 }
 
-fn assert_says(said: &str, lines: &[&str]) {
+pub fn assert_says(said: &str, lines: &[&str]) {
     assert!(lines.iter().all(|line| said.contains(line)), "{lines:#?} in\n{said}");
 }
 

@@ -53,15 +53,6 @@ fn the_guide_gives_the_commands_that_are_tested() {
     }
 }
 
-fn at(mut command: Command, server: &Server) -> Command {
-    let port = format!("--port={}", server.port());
-    command.args(["--no-defaults", "--host=127.0.0.1", "--protocol=tcp", "--user=root", &port]);
-    if server.flavour() == Flavour::MySql {
-        command.arg("--get-server-public-key");
-    }
-    command
-}
-
 async fn run(mut command: Command) {
     let ended = tokio::task::spawn_blocking(move || command.output().expect("it runs"));
     let ended = ended.await.expect("running a program does not panic");
@@ -70,7 +61,7 @@ async fn run(mut command: Command) {
 
 /// Dumps the schema `shop` into the file, as the guide says.
 pub async fn dump(server: &Server, file: &Path) {
-    let mut command = at(server.flavour().dump_program(), server);
+    let mut command = server.aim(server.flavour().dump_program());
     command.args(dump_options(server.flavour()).split(' '));
     command.stdout(File::create(file).expect("writable"));
     run(command).await;
@@ -78,14 +69,14 @@ pub async fn dump(server: &Server, file: &Path) {
 
 /// Adds a dump of one table to the file; likewise.
 pub async fn dump_table(server: &Server, schema: &str, table: &str, file: &Path) {
-    let mut command = at(server.flavour().dump_program(), server);
+    let mut command = server.aim(server.flavour().dump_program());
     command.args(table_options(server.flavour()).split(' ')).args([schema, table]);
     command.stdout(File::options().append(true).open(file).expect("it is there"));
     run(command).await;
 }
 
 pub async fn load(server: &Server, file: &Path) {
-    let mut command = at(server.flavour().client_program(), server);
+    let mut command = server.aim(server.flavour().client_program());
     command.stdin(Stdio::from(File::open(file).expect("the dump is there")));
     run(command).await;
 }

@@ -23,7 +23,7 @@ on_both_flavours! {
 }
 
 /// As the guide has them: neither account may write to a read-only server.
-fn accounts(flavour: Flavour) -> String {
+pub fn accounts(flavour: Flavour) -> String {
     let rights = match flavour {
         Flavour::MariaDb | Flavour::MariaDb11 => {
             "REPLICATION SLAVE, BINLOG MONITOR, BINLOG REPLAY, BINLOG ADMIN, SLAVE MONITOR"

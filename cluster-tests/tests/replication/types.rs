@@ -232,6 +232,7 @@ async fn all_go_there_and_back(flavours: [Flavour; 2], mut tables: Vec<Table>) {
             .retain(|table| table.way == Way::Replay && table.in_key == (table.column.key == KeyUse::Whole));
     }
     all_are_repaired(&pair, &tables).await;
+    all_are_copied(&pair, &tables).await;
 }
 
 /// Rows that are read with SELECT arrive as those of the binlog did, and rows are deleted by their keys alone.
@@ -242,12 +243,7 @@ async fn all_are_repaired(pair: &Pair, tables: &[Table]) {
     let shapes = || pair.deployment.log(SH).matches("a new version of a table").count();
     let before = shapes();
     crate::repair::repair(&pair.deployment, "orders --right sh.main --apply", 0).await;
-    let mut differing = Vec::new();
-    for table in tables {
-        let (sh, bj) = (pair.sh.text(&table.rows()).await, pair.bj.text(&table.rows()).await);
-        differing.extend((sh != bj).then(|| format!("{}: {sh:.80?}, {bj:.80?}", table.column.definition)));
-    }
-    assert!(differing.is_empty(), "{differing:#?}");
+    assert_same_rows(pair, tables).await;
     assert!(
         before > 0 && shapes() == before,
         "table maps differ from the server's: {}",
@@ -336,4 +332,31 @@ async fn tables_of_300_columns_pass_by_replay_and_by_sql(flavour: Flavour) {
         })
         .await;
     }
+}
+
+/// The same of rows that no ledger knows, so that chunks bring them.
+async fn all_are_copied(pair: &Pair, tables: &[Table]) {
+    let unlogged = "USE shop; SET sql_log_bin = 0, sql_mode = 'ALLOW_INVALID_DATES'";
+    run_all(
+        &pair.sh,
+        unlogged,
+        tables.iter().map(|table| format!("UPDATE {} SET id = id + 20000", table.name)),
+    )
+    .await;
+    run_all(&pair.bj, unlogged, tables.iter().map(|table| format!("DELETE FROM {}", table.name))).await;
+    let named: String = tables.iter().map(|table| format!(" --table {}", table.name)).collect();
+    crate::copy::weft(&pair.deployment, &format!("copy start orders --to bj.main{named}"), 0).await;
+    crate::copy::ended(&pair.deployment).await;
+    let listed = crate::copy::weft(&pair.deployment, "copy list", 0).await;
+    assert!(!listed.contains("repaired"), "{listed}");
+    assert_same_rows(pair, tables).await;
+}
+
+async fn assert_same_rows(pair: &Pair, tables: &[Table]) {
+    let mut differing = Vec::new();
+    for table in tables {
+        let (sh, bj) = (pair.sh.text(&table.rows()).await, pair.bj.text(&table.rows()).await);
+        differing.extend((sh != bj).then(|| format!("{}: {sh:.80?}, {bj:.80?}", table.column.definition)));
+    }
+    assert!(differing.is_empty(), "{differing:#?}");
 }

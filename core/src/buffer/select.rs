@@ -8,8 +8,7 @@ use crate::instance::InstanceId;
 use crate::tables::TableName;
 use crate::transaction::packed::ArchivedPackedStamp;
 use crate::transaction::{
-    Body, ParentStamp, RowKind, RowStamp, Rows, Span, Transaction, TransactionHeader, UniqueStamp,
-    names_chosen_table,
+    Body, RowKind, RowStamp, Rows, Span, Transaction, TransactionHeader, names_chosen_table,
 };
 
 /// What is left of a transaction for a reader.
@@ -119,7 +118,7 @@ impl Compaction<'_> {
 }
 
 fn cut_down(transaction: &Transaction, rows: &Rows, wanted: impl Fn(&RowStamp) -> bool) -> Transaction {
-    let mut kept = keep_stamps(rows, wanted);
+    let mut kept = rows.keeping(wanted);
     let spans = kept.tables.iter().map(|table| table.table_map);
     let spans = spans.chain(kept.rows.iter().flat_map(|row| [row.before, row.after]));
     let bytes: u64 = spans.map(|span| u64::from(span.len)).sum();
@@ -140,36 +139,6 @@ fn cut_down(transaction: &Transaction, rows: &Rows, wanted: impl Fn(&RowStamp) -
     let TransactionHeader { scn, server_id, ref gtid, commit_time, format, .. } = transaction.header;
     let (gtid, body) = (gtid.clone(), Body::Rows(kept));
     Transaction { header: TransactionHeader { scn, server_id, gtid, commit_time, format, body }, raw }
-}
-
-/// The wanted rows with their unique stamps and tables, renumbered; spans still as they were.
-fn keep_stamps(rows: &Rows, wanted: impl Fn(&RowStamp) -> bool) -> Rows {
-    let mut kept = Rows { part: rows.part, ..Rows::default() };
-    let mut new_table: Vec<Option<u16>> = vec![None; rows.tables.len()];
-    let mut unique = rows.unique.iter().peekable();
-    let mut parents = rows.parents.iter().peekable();
-    for (old_row, row) in rows.rows.iter().enumerate() {
-        let wanted = wanted(row);
-        let new_row = kept.rows.len() as u32;
-        while let Some(stamp) = unique.next_if(|stamp| stamp.row as usize <= old_row) {
-            if wanted && stamp.row as usize == old_row {
-                kept.unique.push(UniqueStamp { row: new_row, ..*stamp });
-            }
-        }
-        while let Some(stamp) = parents.next_if(|stamp| stamp.row as usize <= old_row) {
-            if wanted && stamp.row as usize == old_row {
-                kept.parents.push(ParentStamp { row: new_row, ..*stamp });
-            }
-        }
-        if wanted {
-            let table = *new_table[usize::from(row.table)].get_or_insert_with(|| {
-                kept.tables.push(rows.tables[usize::from(row.table)].clone());
-                (kept.tables.len() - 1) as u16
-            });
-            kept.rows.push(RowStamp { table, ..row.clone() });
-        }
-    }
-    kept
 }
 
 #[cfg(test)]

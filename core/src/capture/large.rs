@@ -82,6 +82,7 @@ impl SecondPass {
         effects: &mut EffectQueue,
     ) {
         let Scanned { mut rows, raw, marks, .. } = scanned;
+        let count = rows.rows.len() as u32;
         {
             let mut ledger = memory.ledger_mut();
             stamp::stamp_rows(&mut rows, &marks, &mut self.naming, &mut ledger, self.local);
@@ -89,15 +90,20 @@ impl SecondPass {
                 stamp::finish(&mut rows, &mut self.naming, &mut ledger);
             }
         }
+        // All of them were copied.
+        let raw = if count > 0 && rows.rows.is_empty() { Bytes::new() } else { raw };
         let mut part = PendingPart { first_row: self.rows_before, rows, raw };
-        self.rows_before += part.rows.rows.len() as u32;
+        self.rows_before += count;
         // SCNs of parts rise by their rows, so a chunk without any gives the keys that it names to its neighbour.
         match self.pending.take() {
             Some(mut before) if part.rows.rows.is_empty() => {
                 before.rows.silent.extend(part.rows.silent);
                 part = before;
             }
-            Some(before) if before.rows.rows.is_empty() => part.rows.silent.extend(before.rows.silent),
+            Some(before) if before.rows.rows.is_empty() => {
+                part.first_row = before.first_row;
+                part.rows.silent.extend(before.rows.silent);
+            }
             Some(before) => self.hand_out(head, before, false, effects),
             None => {}
         }

@@ -126,6 +126,7 @@ enum Pending {
     /// One part of a large transaction, and its bytes.
     Part(Arc<Delivery>, u64, u64),
     Statement(Arc<Delivery>, u64),
+    Chunk(Unit),
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -197,6 +198,17 @@ impl Scheduler {
         Pushed::Taken
     }
 
+    /// The SCN behind which a chunk would go now; None: amid a large transaction.
+    pub fn pushed_to(&self) -> Option<Scn> {
+        self.large.is_none().then_some(self.newest.transaction())
+    }
+
+    /// Takes a chunk of a copy. It stays in order with the changes of its keys, as a transaction does.
+    pub fn push_chunk(&mut self, chunk: Unit) {
+        assert!(self.large.is_none(), "a chunk goes between two transactions");
+        self.pending.push_back(Pending::Chunk(chunk));
+    }
+
     /// Says what the target's node takes the time for. A source may be ahead of it by no more than a commit may be of
     /// its own clock.
     pub fn clock_reads(&mut self, now: Micros) {
@@ -223,7 +235,9 @@ impl Scheduler {
                     continue;
                 }
             }
-            self.freed_bytes += self.tracker.applied(unit.sequence);
+            if unit.chunk().is_none() {
+                self.freed_bytes += self.tracker.applied(unit.sequence);
+            }
             if !self.waiting.is_empty() && !self.look_again {
                 self.look_again = self.frees_a_waiting_group(unit);
             }
@@ -277,6 +291,7 @@ impl Scheduler {
                 Pending::Part(_, sequence, _) if self.alone == Some(*sequence) || self.drained() => {
                     self.hand_out_part(&mut out);
                 }
+                Pending::Chunk(_) => self.hand_out_chunk(&mut out),
                 Pending::Statement(..) if self.drained() => self.pass_statement(),
                 Pending::Part(..) | Pending::Statement(..) => break,
             }
@@ -288,7 +303,7 @@ impl Scheduler {
     pub fn is_throttled(&self) -> bool {
         !self.throttle.is_open()
             && match self.pending.front() {
-                Some(Pending::Whole(..)) => true,
+                Some(Pending::Whole(..) | Pending::Chunk(_)) => true,
                 Some(Pending::Part(_, sequence, _)) => self.alone != Some(*sequence),
                 Some(Pending::Statement(..)) | None => false,
             }

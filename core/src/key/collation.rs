@@ -49,6 +49,15 @@ pub fn supported(collation: u16) -> bool {
     collation == BINARY || find(collation).is_some() || Uca1400::of(collation).is_some()
 }
 
+/// Whether it is one of MariaDB's `nopad`. A CHAR in it stands in its index as if padded, and is compared as if not: a
+/// range of that index may miss rows.
+pub fn is_nopad(collation: u16) -> bool {
+    match collation {
+        NOPAD..uca1400::FIRST_ID => true,
+        id => id >= uca1400::FIRST_ID && id & 4 != 0,
+    }
+}
+
 /// Whether an earlier release did not weigh the collation, so that keys in it have other hashes in its frames.
 pub fn is_newly_supported(collation: u16) -> bool {
     Uca1400::of(collation).is_some()

@@ -39,7 +39,7 @@ pub const SUB_MAPS: usize = 256;
 ///
 /// Sub-maps are shared with checkpoints under way and copied when next written: a checkpoint of a
 /// live ledger is exact and costs its writer at most one copy of each sub-map.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Ledger {
     sub_maps: Vec<Arc<VersionTable>>,
     scn: Scn,
@@ -88,6 +88,11 @@ impl Ledger {
     /// Number of entries held in memory, those below the horizon included until they are swept.
     pub fn len(&self) -> usize {
         self.sub_maps.iter().map(|table| table.len()).sum()
+    }
+
+    /// The time of the newest version in one of the [`SUB_MAPS`].
+    pub fn newest_time(&self, sub_map: usize) -> Option<Micros> {
+        self.sub_maps[sub_map].iter().map(|(_, version)| version.time).max()
     }
 
     /// Whether no entry is held.

@@ -87,12 +87,12 @@ impl Queue {
     }
 
     /// Takes units from the front while they hold no more than `rows_max` rows together; at least
-    /// one. A part of a large transaction comes alone.
+    /// one. A part of a large transaction comes alone, and so does a chunk.
     pub fn take(&mut self, rows_max: usize) -> Vec<Unit> {
         let mut batch: Vec<Unit> = Vec::with_capacity(rows_max.min(self.units.len()));
         let mut taken = 0;
         while let Some(next) = self.units.front() {
-            let alone = next.part().is_some();
+            let alone = next.part().is_some() || next.chunk().is_some();
             if !batch.is_empty() && (alone || taken + next.rows.len() > rows_max) {
                 break;
             }

@@ -211,6 +211,8 @@ pub struct Report {
     /// Harmless differences that were skipped (a delete of a row already gone, an insert of a
     /// row that is there).
     pub rows_mended: u64,
+    /// Of a chunk: rows that are missing at the target and were not inserted. Only a comparison tells whether rightly.
+    pub rows_in_doubt: u64,
     pub conflicts: Vec<(Verdict, u64)>,
     /// The target committed a mark: false where there was nothing to write.
     pub committed: bool,

@@ -8,6 +8,7 @@
 //!   named there.
 //! - A row that a mark carries with a version of this instance is restated by a repair. It is its own base: what it
 //!   replaces was seen, and is no conflict that a rule might decide the other way.
+//! - A row that a mark names as [copied](Version::copied) is no change, and is taken out.
 //! - All other rows are local changes: one version for all of them, whose time is the commit time,
 //!   raised above every version that the ledger knows of any of their keys.
 //!
@@ -72,17 +73,27 @@ pub fn stamp_rows(
     local: Version,
 ) {
     let carried = carried_keys(rows);
-    let Rows { rows, silent, .. } = rows;
+    let Rows { rows: stamps, silent, .. } = rows;
+    let mut has_copied = false;
     let mut ahead = marks.iter().peekable();
-    for (index, row) in rows.iter_mut().enumerate() {
+    for (index, row) in stamps.iter_mut().enumerate() {
         while let Some(placed) = ahead.next_if(|placed| placed.rows_before <= index) {
             note_silent(naming.mark(&placed.mark, &carried), silent, ledger);
         }
         stamp_row(row, silent, naming, ledger, local);
+        has_copied |= is_copied(row, local);
     }
     for placed in ahead {
         note_silent(naming.mark(&placed.mark, &carried), silent, ledger);
     }
+    if has_copied {
+        let silent = std::mem::take(silent);
+        *rows = Rows { silent, ..rows.keeping(|row| !is_copied(row, local)) };
+    }
+}
+
+fn is_copied(row: &RowStamp, local: Version) -> bool {
+    row.version.is_copied() && row.version != local
 }
 
 /// Ends a transaction behind its last rows: records the keys that its last marks name and that left no
@@ -96,7 +107,8 @@ fn carried_keys(rows: &Rows) -> HashSet<KeyHash> {
     rows.rows.iter().filter(|row| row.version != UNSTAMPED).map(|row| row.key).collect()
 }
 
-fn note_silent(keys: Vec<SilentKey>, silent: &mut ThinVec<SilentKey>, ledger: &mut Ledger) {
+fn note_silent(mut keys: Vec<SilentKey>, silent: &mut ThinVec<SilentKey>, ledger: &mut Ledger) {
+    keys.retain(|key| !key.version.is_copied());
     for key in &keys {
         ledger.record(key.key, key.version);
     }
@@ -119,6 +131,9 @@ fn stamp_row(
         let named = naming.row(row.key);
         named_old = row.old_key().and_then(|old_key| naming.row(old_key));
         row.version = named.or(named_old).unwrap_or(local);
+        if is_copied(row, local) {
+            return;
+        }
         if row.kind == RowKind::Delete && row.version.removed {
             row.kind = RowKind::Evict;
         }

@@ -70,6 +70,23 @@ impl Comparison {
         }
     }
 
+    /// Leaves out the rows up to this key.
+    #[must_use]
+    pub fn behind(self, key: Option<RowKey>) -> Comparison {
+        Comparison { done_upto: key, ..self }
+    }
+
+    /// Ends it early: the key up to which it has compared, None at the table's end; and the keys that differ or may.
+    pub fn into_suspects(self) -> (Option<RowKey>, Vec<RowKey>) {
+        let found = self.findings.differences.into_iter().map(|difference| difference.key);
+        (self.done_upto, found.chain(self.suspects.keys()).collect())
+    }
+
+    /// How many keys are under watch.
+    pub fn watched(&self) -> usize {
+        self.suspects.len()
+    }
+
     /// The first question.
     pub fn start(&mut self) -> Ask {
         self.ask_boundary(Side::Left)

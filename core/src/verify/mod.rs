@@ -12,6 +12,18 @@ pub mod settle;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct RowKey(pub Vec<String>);
 
+/// How far a table was compared at several instances, each with the first.
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct SurveyCursor {
+    /// The instances and the key's columns. With others the walk begins again.
+    pub of: String,
+    /// So many instances are done.
+    pub done: usize,
+    pub after: Option<RowKey>,
+    /// Up to there.
+    pub rows: u64,
+}
+
 /// The bytes of such a value; None: it is not hexadecimal.
 pub fn from_hex(text: &str) -> Option<Vec<u8>> {
     let digit = |byte: &u8| char::from(*byte).to_digit(16);

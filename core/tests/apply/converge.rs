@@ -136,6 +136,7 @@ impl World {
             rule: self.rule,
             names_versions: true,
             source: SOURCE,
+            began_apart: false,
             passes_on: false,
             row_events: |delivery, _, image, _| Ok(delivery.transaction.bytes(image).to_vec()),
         }

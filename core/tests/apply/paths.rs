@@ -37,6 +37,7 @@ fn batch_of(rule: ConflictRule, passes_on: bool, deliveries: &[Arc<Delivery>]) -
         rule,
         names_versions: false,
         source: SOURCE,
+        began_apart: false,
         passes_on,
         row_events: |delivery, _, image, _| Ok(delivery.transaction.bytes(image).to_vec()),
     };

@@ -1,5 +1,5 @@
 //! Has a direction begin again at an earlier change: its marks say that it was not further, and the conflict log keeps how
-//! far it had been, in one transaction.
+//! far it had been, in one transaction. Or has it go on at a later one.
 
 use weft_actors::ports::TargetError;
 use weft_core::mark::{Epoch, Mark};
@@ -49,27 +49,58 @@ async fn reached_behind(
 
 /// See [`weft_actors::ports::Target::rewind`]; gives the epoch of the marks.
 pub(super) async fn rewind(options: &TargetOptions, to: Scn) -> Result<Epoch, TargetError> {
-    let failed = |error| TargetError::from(options.failure(&error, "beginning again"));
-    let mut conn = connect(&options.endpoint, SessionRole::Apply).await?;
-    refuse_read_only(&mut conn, options).await?;
-    let known = read_marks(&mut conn, options, "").await?;
-    // What is in flight is committed or gone once its session is.
-    for shard in owned_shards(0, &known) {
-        lock::shut_out(&mut conn, options, shard).await?;
-    }
-    conn.query_drop("START TRANSACTION").await.map_err(failed)?;
-    let rows = read_marks(&mut conn, options, "FOR UPDATE").await?;
-    let before = Epoch(rows.iter().map(|(_, epoch, _)| *epoch).max().unwrap_or(0));
-    let mut marks = decoded(options, &rows)?;
-    let reached = reached_behind(&mut conn, options, to, &marks).await?;
-    for (_, mark) in &mut marks {
+    let mut held = HeldMarks::take(options).await?;
+    let reached = reached_behind(&mut held.conn, options, to, &held.marks).await?;
+    for (_, mark) in &mut held.marks {
         (mark.watermark, mark.watermark_time) = (to, Micros::ZERO);
         mark.runs.clear();
     }
-    let epoch = write_marks(&mut conn, options, before, &marks).await?;
     let what = format!("an operator had the channel begin again behind {to}");
-    notes::note(&mut conn, options, reached, &what, notes::REWOUND).await?;
-    conn.query_drop("COMMIT").await.map_err(failed)?;
-    conn.disconnect().await.map_err(failed)?;
-    Ok(epoch)
+    notes::note(&mut held.conn, options, reached, &what, notes::REWOUND).await?;
+    held.commit(options).await
+}
+
+/// See [`weft_actors::ports::Target::skip_to`]; gives the epoch of the marks.
+pub(super) async fn skip_to(options: &TargetOptions, to: Scn) -> Result<Epoch, TargetError> {
+    let mut held = HeldMarks::take(options).await?;
+    for (_, mark) in &mut held.marks {
+        mark.watermark = mark.watermark.max(to);
+        mark.runs.retain(|run| run.last.transaction() > to);
+    }
+    let what = "skipped: all changes up to here, as some were lost; a copy compares the tables";
+    notes::note(&mut held.conn, options, to, what, notes::SKIPPED).await?;
+    held.commit(options).await
+}
+
+/// The marks of a direction whose owner is shut out, locked in an open transaction.
+struct HeldMarks {
+    conn: Conn,
+    before: Epoch,
+    marks: Vec<(u16, Mark)>,
+}
+
+impl HeldMarks {
+    async fn take(options: &TargetOptions) -> Result<HeldMarks, TargetError> {
+        let mut conn = connect(&options.endpoint, SessionRole::Apply).await?;
+        refuse_read_only(&mut conn, options).await?;
+        let known = read_marks(&mut conn, options, "").await?;
+        // What is in flight is committed or gone once its session is.
+        for shard in owned_shards(0, &known) {
+            lock::shut_out(&mut conn, options, shard).await?;
+        }
+        conn.query_drop("START TRANSACTION")
+            .await
+            .map_err(|error| options.failure(&error, "beginning again"))?;
+        let rows = read_marks(&mut conn, options, "FOR UPDATE").await?;
+        let before = Epoch(rows.iter().map(|(_, epoch, _)| *epoch).max().unwrap_or(0));
+        Ok(HeldMarks { conn, before, marks: decoded(options, &rows)? })
+    }
+
+    async fn commit(mut self, options: &TargetOptions) -> Result<Epoch, TargetError> {
+        let failed = |error| options.failure(&error, "beginning again");
+        let epoch = write_marks(&mut self.conn, options, self.before, &self.marks).await?;
+        self.conn.query_drop("COMMIT").await.map_err(failed)?;
+        self.conn.disconnect().await.map_err(failed)?;
+        Ok(epoch)
+    }
 }

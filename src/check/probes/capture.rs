@@ -20,7 +20,11 @@ pub(super) fn binlog_in_engine(subject: &Subject<'_>) -> Vec<Finding> {
 /// A pattern that is misspelt chooses nothing, and nothing else shows it.
 pub(super) fn patterns_without_tables(subject: &Subject<'_>) -> Vec<Finding> {
     let facts = subject.facts;
-    let reads_here = |channel: &&&Channel| channel.directions.iter().any(|one| one.from == facts.instance);
+    // A copy is to make the tables of the second instance.
+    let sources = |channel: &Channel| if channel.copies { 1 } else { 2 };
+    let reads_here = |channel: &&&Channel| {
+        channel.directions.iter().take(sources(channel)).any(|one| one.from == facts.instance)
+    };
     let mut findings = Vec::new();
     for channel in subject.channels.iter().filter(reads_here) {
         let tables = channel.tables_at(&facts.instance);

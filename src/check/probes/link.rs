@@ -143,7 +143,8 @@ fn differing(
             name.quoted(),
             link.from.instance
         );
-        return Some(Finding::warning("no-table", instance, what, fix).of_channel(&link.channel.name));
+        return (!link.channel.copies)
+            .then(|| Finding::warning("no-table", instance, what, fix).of_channel(&link.channel.name));
     };
     if let Some(column) = compared_otherwise(table, there).filter(|_| link.channel.is_two_way()) {
         let what = format!(

@@ -39,7 +39,7 @@ impl Deployment {
 
     /// The two-way channels that are joined with this one through shared tables and instances, itself included, by
     /// name.
-    pub(super) fn group(&self, channel: &Channel) -> Vec<&Channel> {
+    pub fn group(&self, channel: &Channel) -> Vec<&Channel> {
         self.groups[&channel.name].iter().map(|name| &self.channels[name]).collect()
     }
 }

@@ -3,7 +3,8 @@
 //! A channel begins with what is written from then on. Where its instances get each other's changes by other channels
 //! already, these pass on less from that moment, and what they have not brought yet would never arrive. And where a new
 //! site gets a table from two others at once, a row that one of them deleted just before could come back by the other.
-//! So channels that lie on one ring begin together, and none of them ends while the others go on.
+//! So channels that lie on one ring begin together, and none of them ends while the others go on. But one with
+//! `start = "copy"` may begin at any time: it compares all sites once it runs, and versions tell what each has missed.
 
 use std::collections::BTreeMap;
 
@@ -57,7 +58,9 @@ impl Deployment {
 
 fn check(old: &Channels, new: &Channels) -> Result<(), ConfigProblem> {
     let parts = parts(old, new);
-    let changed = parts.all().filter(|(part, _)| part.fate != Fate::GoesOn);
+    let changed = parts
+        .all()
+        .filter(|(part, _)| part.fate == Fate::Ends || part.fate == Fate::Begins && !part.channel.copies);
     changed.filter_map(|(part, tables)| misfit(&parts, part, tables)).next().map_or(Ok(()), Err)
 }
 
@@ -139,13 +142,13 @@ fn problem(part: &ChannelPart<'_>, other: &ChannelPart<'_>) -> ConfigProblem {
             format!(
                 "channels.{name} cannot begin now: channels.{other_name} brings some of its tables between {a} and {b}"
             ),
-            format!("leave them in channels.{other_name}"),
+            format!("leave them in channels.{other_name}, or give it start = \"copy\""),
         ),
         _ => (
             format!(
                 "channels.{name} cannot begin now: it closes a ring with channels.{other_name}, which runs already"
             ),
-            "leave it out, as changes come by way of the others".to_owned(),
+            "give it start = \"copy\"".to_owned(),
         ),
     };
     ConfigProblem::Transition { what, instead }
@@ -205,6 +208,14 @@ mod tests {
         let both = ["one: sh bj shop.*", "a: bj gz shop.*", "b: bj hk shop.*", "c: gz hk shop.*"];
         assert_eq!(refused(&both[..1], &both), None);
         assert_eq!(refused(&MESH, &MESH[..1]), None, "and leaves them all");
+    }
+
+    #[test]
+    fn a_channel_that_copies_may_close_a_ring_and_still_not_leave_it() {
+        let mut mesh = deployment(&MESH);
+        mesh.channels.get_mut("direct").expect("it is there").copies = true;
+        assert!(deployment(&CHAIN).check_transition(&mesh).is_ok());
+        assert!(mesh.check_transition(&deployment(&CHAIN)).is_err());
     }
 
     #[test]

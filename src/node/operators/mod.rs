@@ -6,6 +6,7 @@
 //! | `conflicts` | operators' questions about conflicts |
 //! | `instances` | operators' questions about instances |
 //! | `orders` | operators' commands, carried out by the node that serves the target |
+//! | `copy` | copies into the instances that the node serves, and its part in anybody's |
 //! | `repair`, `restate` | repairs that the node runs, and its part in anybody's |
 //! | `rewind` | where a direction begins again |
 //! | `seats` | nodes that an operator has serve nothing |
@@ -14,6 +15,7 @@
 
 pub mod audit;
 pub mod conflicts;
+pub mod copy;
 pub mod instances;
 pub mod orders;
 pub mod repair;

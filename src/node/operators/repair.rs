@@ -97,8 +97,17 @@ impl Repairs for NodeRepairs {
         }
         let id = last.map_or(1, |last| last.id + 1);
         let (state, started_ms) = (RepairState::Running, now_ms());
-        let run =
-            RepairRun { id, order, state, started_ms, ended_ms: None, tables: Vec::new(), problem: None };
+        let run = RepairRun {
+            id,
+            order,
+            state,
+            started_ms,
+            ended_ms: None,
+            tables: Vec::new(),
+            problem: None,
+            rows_per_second: 0,
+            seconds_left: None,
+        };
         let (run, found) = (Board::new(run), Board::default());
         let task =
             task::spawn(work(deployment, self.sites.clone(), who, run.clone(), found.clone())).abort_handle();
@@ -111,7 +120,7 @@ impl Repairs for NodeRepairs {
         // The tables are read last: those of a run that has ended are whole.
         let shown = |kept: &KeptRepair| {
             let run = kept.run.get();
-            RepairRun { tables: kept.found.get(), ..run }
+            RepairRun { tables: kept.found.get(), ..run }.timed(now_ms())
         };
         self.lock().iter().map(shown).collect()
     }

@@ -10,7 +10,8 @@ use weft_actors::report::status::Phase;
 use weft_core::repair::LedgerTimes;
 use weft_core::tables::TableName;
 use weft_core::verify::RowKey;
-use weft_mysql::apply::restate::{RepairRecord, RestateSession};
+use weft_mysql::apply::table_session::TableSession;
+use weft_mysql::apply::table_session::restate::RepairRecord;
 
 use crate::admin::CommandError;
 use crate::node::peers::forward::{InstanceRequest, refused};
@@ -74,8 +75,14 @@ async fn carry_out(
         }
         RepairRequest::Restate { channel, who, table, groups } => {
             let (mut session, began, mut handled) = (open(runtime, post).await?, Instant::now(), 0);
+            if groups.iter().all(|group| group.is_small)
+                && restate(&mut session, source()?, (&channel, &who), &table, &groups).await?
+            {
+                handled = groups.len();
+            }
             while handled < groups.len() && (handled == 0 || began.elapsed() < RESTATE_FOR) {
-                restate(&mut session, source()?, (&channel, &who), &table, &groups[handled]).await?;
+                restate(&mut session, source()?, (&channel, &who), &table, &groups[handled..=handled])
+                    .await?;
                 handled += 1;
             }
             RepairAnswer::Handled(handled)
@@ -86,19 +93,19 @@ async fn carry_out(
 fn watermark(post: &Post, channel: &str, from: &str) -> Result<RepairAnswer, TargetError> {
     let direction = post.directions.iter().find(|one| one.channel == channel && one.from == from);
     let state = match direction.map(|direction| direction.board.get()) {
-        Some(status) if status.phase == Phase::Running => return Ok(RepairAnswer::Scn(status.watermark)),
+        Some(status) if status.phase.runs() => return Ok(RepairAnswer::Scn(status.watermark)),
         Some(status) if status.phase == Phase::Paused => "is paused; resume it",
         _ => "does not run; look at weft status",
     };
     Err(TargetError::Unreachable(format!("{channel} from {from} to {} {state}", post.instance)))
 }
 
-async fn open(runtime: &Runtime, post: &Post) -> Result<RestateSession, TargetError> {
-    RestateSession::open(runtime.servers[&post.instance].primary().endpoint, &post.instance).await
+pub(super) async fn open(runtime: &Runtime, post: &Post) -> Result<TableSession, TargetError> {
+    TableSession::open(runtime.servers[&post.instance].primary().endpoint, &post.instance).await
 }
 
 /// Waits until the ledger has everything that the session's server has committed.
-async fn fence(session: &mut RestateSession, capture: &ReplicatorArgs) -> Result<(), TargetError> {
+async fn fence(session: &mut TableSession, capture: &ReplicatorArgs) -> Result<(), TargetError> {
     let (server_id, position) = session.position().await?;
     match capture.ledger.passed(server_id, position, FENCE_TIMEOUT).await {
         true => Ok(()),
@@ -109,26 +116,30 @@ async fn fence(session: &mut RestateSession, capture: &ReplicatorArgs) -> Result
     }
 }
 
-/// Does nothing where a row was written since it was judged, by an application or by this very request.
+/// In one transaction; false: somebody else holds one of the rows. A group is left out where a row was written since it was
+/// judged, by an application or by this very request.
 async fn restate(
-    session: &mut RestateSession,
+    session: &mut TableSession,
     capture: &ReplicatorArgs,
     (channel, who): (&str, &str),
     table: &TableName,
-    group: &RestatedGroup,
-) -> Result<(), TargetError> {
-    let keys: Vec<RowKey> = group.rows.iter().map(|row| row.key.clone()).collect();
-    let Some(held) = session.hold(table, &keys).await? else { return Ok(()) };
+    groups: &[RestatedGroup],
+) -> Result<bool, TargetError> {
+    let keys: Vec<RowKey> = groups.iter().flat_map(|group| &group.rows).map(|row| row.key.clone()).collect();
+    let Some(mut all) = session.hold(table, &keys).await? else { return Ok(false) };
     fence(session, capture).await?;
-    if held.iter().zip(&group.rows).any(|(held, row)| capture.ledger.newest(&held.key) > row.judged) {
-        return Ok(());
-    }
-    session.restate(&held, group.version, group.clears).await?;
-    for (held, row) in held.iter().zip(&group.rows) {
-        for (at, other) in &row.replaces {
-            let (replaced, kept) = ((other.json.as_deref(), other.version), (held, row.judged));
-            session.record(table, RepairRecord { channel, who, at, replaced, kept }).await?;
+    for group in groups {
+        let held: Vec<_> = all.drain(..group.rows.len()).collect();
+        if held.iter().zip(&group.rows).any(|(held, row)| capture.ledger.newest(&held.key) > row.judged) {
+            continue;
+        }
+        session.restate(&held, group.version, group.clears).await?;
+        for (held, row) in held.iter().zip(&group.rows) {
+            for (at, other) in &row.replaces {
+                let (replaced, kept) = ((other.json.as_deref(), other.version), (held, row.judged));
+                session.record(table, RepairRecord { channel, who, at, replaced, kept }).await?;
+            }
         }
     }
-    session.commit().await
+    session.commit().await.map(|()| true)
 }

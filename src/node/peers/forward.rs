@@ -10,11 +10,13 @@ use crate::node::rpc::{NodeRequest, RequestKind, Rpc, RpcError};
 use crate::node::runtime::{CurrentRuntime, Runtime};
 
 /// How often a question is passed on: to the other site, and there to who serves the instance.
-const HOPS_MAX: u8 = 3;
+pub const HOPS_MAX: u8 = 3;
 
 /// What may be asked of an instance.
 pub trait InstanceRequest: Serialize + DeserializeOwned + Send {
     const KIND: RequestKind;
+    /// See [`NodeRequest::IS_SLOW`].
+    const IS_SLOW: bool = false;
     type Answer: Serialize + DeserializeOwned + Send;
 
     /// Whether the node with this runtime can answer it.
@@ -44,6 +46,7 @@ pub struct ForwardedRequest<Q> {
 
 impl<Q: InstanceRequest> NodeRequest for ForwardedRequest<Q> {
     const KIND: RequestKind = Q::KIND;
+    const IS_SLOW: bool = Q::IS_SLOW;
     type Answer = Result<Q::Answer, CommandError>;
 
     fn not_understood(_: &str, _: String) -> Option<Self::Answer> {

@@ -124,6 +124,7 @@ fn plan(
             rule: channel.rule,
             names_versions: deployment.is_source(&direction.to),
             source: source.id,
+            began_apart: channel.is_two_way() && deployment.group(channel).iter().any(|one| one.copies),
             passes_on: deployment.passes_on(channel, &direction.to),
             row_events: weft_core::sink::apply::row_events,
         },
@@ -135,6 +136,7 @@ fn plan(
             puller::spawn(peers.clone(), PullerConfig { after, renews_to, ..puller.clone() })
         }),
         is_relayed: !deployment.behind(channel, direction).is_empty(),
+        copy: Arc::default(),
         paused: paused.subscribe(),
         watermarks: watermarks.clone(),
         clock: clock.clone(),

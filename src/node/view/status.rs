@@ -15,6 +15,7 @@ use weft_actors::status::{ChannelState, ChannelStatus, NodeStatus, SourceRole, S
 use weft_core::site::audit::Record;
 
 use crate::admin::conflicts::Conflicts;
+use crate::admin::copies::Copies;
 use crate::admin::instances::Instances;
 use crate::admin::repairs::Repairs;
 use crate::admin::verify::Verifications;
@@ -27,6 +28,7 @@ use crate::node::neighbours::clocks::Clocks;
 use crate::node::neighbours::heard::{ALIVE_MAX, Heard, NodeReport, config_text};
 use crate::node::operators::audit::AuditLog;
 use crate::node::operators::conflicts::ConflictLogs;
+use crate::node::operators::copy::NodeCopies;
 use crate::node::operators::instances::InstanceQueries;
 use crate::node::operators::orders::Orders;
 use crate::node::operators::repair::NodeRepairs;
@@ -49,6 +51,7 @@ pub struct NodeState {
     pub instances: InstanceQueries,
     pub comparisons: Comparisons,
     pub repairs: NodeRepairs,
+    pub copies: NodeCopies,
     pub settings: Arc<ClusterSettings>,
     pub audit: AuditLog,
     pub seats: Seats,
@@ -123,7 +126,7 @@ impl NodeState {
     /// What an operator does at the target loses rows that arrive there.
     fn altering(&self, direction: &RunningDirection) -> Option<String> {
         let runtime = self.current.get();
-        let copied = runtime.copied.get(&direction.to)?.get();
+        let copied = runtime.altered.get(&direction.to)?.get();
         let channel = runtime.neighbours.deployment.channels.get(&direction.channel)?;
         let tables = copied.first().map(|_| channel.tables_at(&direction.to))?;
         let table = copied.iter().find(|table| tables.chooses(table))?;
@@ -154,6 +157,7 @@ impl NodeState {
 fn state_of(status: &DirectionStatus) -> ChannelState {
     match status.phase {
         Phase::Starting => ChannelState::Starting,
+        Phase::Copying => ChannelState::Copying,
         Phase::Running => ChannelState::Running,
         Phase::Paused => ChannelState::Paused,
         Phase::Stopped => ChannelState::Stopped,
@@ -295,6 +299,10 @@ impl AdminState for NodeState {
 
     fn conflicts(&self) -> &dyn Conflicts {
         &self.conflicts
+    }
+
+    fn copies(&self) -> &dyn Copies {
+        &self.copies
     }
 
     fn repairs(&self) -> &dyn Repairs {

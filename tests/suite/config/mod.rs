@@ -147,7 +147,6 @@ fn unbuilt_keys_at_their_default_are_let_be() {
 #[test]
 fn unbuilt_settings_are_refused_by_name() {
     for (line, key) in [
-        ("start = \"copy\"", "start"),
         ("batch_wait_max = \"5ms\"", "batch_wait_max"),
         ("ddl = \"replicate\"", "ddl"),
         ("ddl = \"ignore\"", "ddl"),

@@ -128,7 +128,7 @@ pub const KEYS: &[(&str, &str, &str)] = &[
     (
         "channels.NAME.start",
         "\"now\"",
-        "Where it begins. Positions are `{ \"sh.main\" = \"gtid:…\" }` or `\"file:NAME:POSITION\"`: \
+        "Where it begins. `\"copy\"` brings the rows that are there. Positions are `{ \"sh.main\" = \"gtid:…\" }` or `\"file:NAME:POSITION\"`: \
          [existing data](existing-data.md)",
     ),
     (
@@ -217,7 +217,6 @@ pub const KEYS: &[(&str, &str, &str)] = &[
 pub const NOT_BUILT: &[(&str, &str)] = &[
     ("sites.NAME.instances.NAME.apply", "{ user = \"weft_apply\" }"),
     ("sites.NAME.instances.NAME.tls.mode", "\"verify-ca\""),
-    ("channels.NAME.start", "\"copy\""),
     ("channels.NAME.batch_wait_max", "\"1ms\""),
     ("channels.NAME.ddl", "\"replicate\""),
     ("channels.NAME.ddl", "\"ignore\""),

@@ -1,5 +1,6 @@
 //! What an operator, or the end of the node, asks of a direction.
 
+use futures::future::BoxFuture;
 use ractor::{ActorRef, RpcReplyPort};
 use weft_core::delivery::Consistency;
 use weft_core::scn::Scn;
@@ -8,8 +9,11 @@ use weft_core::stop::StopKind;
 use super::{DirectionState, Life};
 use crate::caught::caught;
 use crate::direction::message::{Command, DirectionMessage};
-use crate::ports::TargetError;
+use crate::ports::{Target, TargetError};
 use crate::task;
+
+/// Back or forth.
+type MoveMarks = for<'a> fn(&'a (dyn Target + 'static), Scn) -> BoxFuture<'a, Result<(), TargetError>>;
 
 impl DirectionState {
     pub(super) fn command(
@@ -45,6 +49,7 @@ impl DirectionState {
                 });
             }
             Command::Rewind(scn) => self.rewind_if_it_may(myself, scn, reply),
+            Command::SkipTo(scn) => self.move_marks(myself, (scn, Target::skip_to), reply),
         }
     }
 
@@ -127,11 +132,11 @@ impl DirectionState {
         });
     }
 
-    /// Has the marks say that it was not further than `to`, and recovers from them.
-    pub(super) fn rewind(
+    /// Has the marks say that it has come to `to`, and recovers from them.
+    pub(super) fn move_marks(
         &mut self,
         myself: &ActorRef<DirectionMessage>,
-        to: Scn,
+        (to, by): (Scn, MoveMarks),
         reply: RpcReplyPort<Result<(), String>>,
     ) {
         if self.leaving {
@@ -144,7 +149,7 @@ impl DirectionState {
         self.rest();
         let (target, myself) = (self.args.target.clone(), myself.clone());
         task::spawn(async move {
-            let _ = reply.send(answer(target.rewind(to)).await);
+            let _ = reply.send(answer(by(&*target, to)).await);
             let _ = myself.cast(DirectionMessage::Begin);
         });
     }

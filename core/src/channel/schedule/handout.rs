@@ -35,7 +35,7 @@ impl Handout {
 
 impl Scheduler {
     /// Whether the unit was applied in an earlier life of the direction.
-    pub(super) fn was_applied(&self, scn: Scn) -> bool {
+    pub fn was_applied(&self, scn: Scn) -> bool {
         is_applied(&self.recovered, scn)
     }
 
@@ -282,6 +282,15 @@ impl Scheduler {
         self.throttle.spend(rows.len(), delivery.transaction.raw.len());
         self.in_flight.give(ShardId(0), sequence, rows.len());
         out.give(ShardId(0), vec![Unit::new(delivery, rows, scn, sequence)]);
+    }
+
+    pub(super) fn hand_out_chunk(&mut self, out: &mut Handout) {
+        let Some(Pending::Chunk(chunk)) = self.pending.pop_front() else {
+            unreachable!("called with a chunk at the head")
+        };
+        self.alone = None;
+        self.throttle.spend(chunk.rows.len(), chunk.delivery.transaction.raw.len());
+        self.schedule(vec![chunk], out);
     }
 
     /// Skips the statement at the head, or stops at it.

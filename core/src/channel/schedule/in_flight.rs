@@ -6,6 +6,7 @@ use std::hash::BuildHasherDefault;
 
 use super::ShardId;
 use crate::channel::keys::{AlreadyHashed, KeyMap, Use, spread};
+use crate::delivery::ChunkId;
 use crate::key_hash::KeyHash;
 
 /// Keys noted before those that nobody has any more are thrown out.
@@ -36,6 +37,8 @@ struct Shard {
     units: VecDeque<(u64, u32)>,
     /// Rows of all of them.
     rows: u64,
+    /// How many of them are chunks.
+    chunks: u32,
     /// Those of them that it is done with before others: it puts what it commits together in the order of pulling.
     early: HashSet<u64>,
 }
@@ -53,6 +56,7 @@ impl Shard {
         if pops {
             self.units.pop_front();
             self.rows -= u64::from(rows);
+            self.chunks -= u32::from(ChunkId::of_sequence(sequence).is_some());
             self.done += 1;
         }
         pops
@@ -84,6 +88,7 @@ impl InFlight {
         let shard = &mut self.shards[usize::from(shard.0)];
         let rows = rows as u32;
         shard.rows += u64::from(rows);
+        shard.chunks += u32::from(ChunkId::of_sequence(sequence).is_some());
         shard.units.push_back((sequence, rows));
         shard.done + shard.units.len() as u64
     }
@@ -118,9 +123,9 @@ impl InFlight {
         self.shards.iter().all(|shard| shard.rows >= rows)
     }
 
-    /// The shard that has the fewest units.
+    /// The shard that has the fewest units. Changes do not wait behind a chunk where they need not.
     pub fn least_busy(&self) -> ShardId {
-        let busy = self.shards.iter().map(|shard| shard.units.len()).zip(0..);
+        let busy = self.shards.iter().map(|shard| (shard.chunks, shard.units.len())).zip(0..);
         ShardId(busy.min().map_or(0, |(_, shard)| shard))
     }
 

@@ -26,7 +26,7 @@ use smallvec::SmallVec;
 use super::uca::{WeightTable, entry_bytes, put_entry};
 use super::{put, put_ill_formed, unpack};
 
-const FIRST_ID: u16 = 1 << 11;
+pub(super) const FIRST_ID: u16 = 1 << 11;
 
 macro_rules! names {
     ($($charset:literal $id:literal),*) => {

@@ -11,7 +11,7 @@ use crate::sink::apply::carry::Carrier;
 use crate::sink::apply::change::Changes;
 use crate::sink::apply::plan::{self, Plan};
 use crate::sink::apply::steps::NoLedger;
-use crate::sink::apply::{ApplyConfig, is_in_parts};
+use crate::sink::apply::{ApplyConfig, is_chunk, is_in_parts};
 
 /// Units for one transaction at the target, worked out as far as they alone tell.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ impl Batch {
         units.sort_by_key(|unit| (unit.sequence, unit.rows.start));
         assert!(!is_in_parts(&units) || units.len() == 1, "parts of large transactions stand alone");
         let changes = Changes::of(&units);
-        let plan = (config.rule == ConflictRule::None)
+        let plan = (config.rule == ConflictRule::None && !is_chunk(&units))
             .then(|| config.plan(&changes, KeyMap::default(), &NoLedger, false));
         Batch { config, units: Arc::new(units), changes, plan }
     }
@@ -59,7 +59,11 @@ impl ApplyConfig {
         ledger: &L,
         converts: bool,
     ) -> Result<Plan, CannotPlan> {
-        let names = self.names_versions || self.rule != ConflictRule::None;
-        plan::plan(changes, self.rule, names, there, ledger, self.carrier(converts))
+        plan::plan(changes, self.rule, self.names(), there, ledger, self.carrier(converts))
+    }
+
+    /// Whether marks name the rows that follow.
+    pub(super) fn names(&self) -> bool {
+        self.names_versions || self.rule != ConflictRule::None
     }
 }

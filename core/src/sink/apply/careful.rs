@@ -224,7 +224,7 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
             state.fate = RowFate::Evicted;
             let change = state.change;
             let rival = self.locate(loser.row, loser.to, claimants);
-            self.planner.record(change, Verdict::IncomingEvicted, claimants[loser.to].1, rival);
+            self.planner.plan.record(change, Verdict::IncomingEvicted, claimants[loser.to].1, rival);
             self.planner.plan.applied -= change.counted();
             self.planner.plan.skipped += change.counted();
             self.evict_incoming(change)?
@@ -233,7 +233,7 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
             let change = self.states[loser.to].change;
             let holder = self.locate(loser.to, loser.row, claimants);
             let LockBy::UniqueKey(unique) = holder.by else { unreachable!("it is found by a value") };
-            self.planner.record(change, Verdict::LocalEvicted, claimants[loser.row].1, holder);
+            self.planner.plan.record(change, Verdict::LocalEvicted, claimants[loser.row].1, holder);
             self.planner.push_write(change, WriteOp::DeleteHolder { image: change.image, unique });
             Vec::new()
         };
@@ -249,7 +249,7 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
             if let Some(holder) = holders.iter().find(|holder| holder.key != change.key) {
                 let version = self.planner.version_of(holder.key);
                 let row = holder_by(change, holder.unique);
-                self.planner.record(change, Verdict::IncomingEvicted, version, row);
+                self.planner.plan.record(change, Verdict::IncomingEvicted, version, row);
             }
         }
     }

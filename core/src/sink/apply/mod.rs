@@ -23,12 +23,14 @@
 //!   back to the savepoint behind its mark. What holds others up for a while holds them up too, and no more: they
 //!   would cost as much again, and meet the same again. See [`Apply::waits_on`]. Rows that meet others in a unique
 //!   value are postponed to the last part, as a part before it may give the value up.
+//! - A chunk of a copy inserts what is missing: see `fill`.
 
 mod batch;
 mod cannot_plan;
 mod careful;
 mod carry;
 mod change;
+mod fill;
 mod plan;
 mod steps;
 
@@ -72,6 +74,8 @@ pub struct ApplyConfig {
     /// The target passes rows on to instances that have no channel with their origin: marks carry the
     /// changes that may leave no event there.
     pub passes_on: bool,
+    /// The sites began with different rows: an insert that replaces a row which nobody changed is a conflict.
+    pub began_apart: bool,
     pub row_events: RowEvents,
 }
 
@@ -291,7 +295,7 @@ impl Apply {
     /// Has the marks from here on say that the units are applied. Only what is complete is claimed: the last
     /// mark of a large transaction is the one that stays.
     fn claim(&mut self) {
-        if !self.is_partial() {
+        if !self.is_partial() && !is_chunk(&self.units) {
             self.base.runs.extend(self.units.iter());
         }
     }
@@ -317,6 +321,10 @@ impl Apply {
     fn is_partial(&self) -> bool {
         self.units.iter().any(|unit| unit.part().is_some_and(|part| !part.last))
     }
+}
+
+fn is_chunk(units: &[Unit]) -> bool {
+    units.first().is_some_and(|unit| unit.chunk().is_some())
 }
 
 fn is_in_parts(units: &[Unit]) -> bool {

@@ -77,9 +77,28 @@ pub(super) struct Plan {
     pub applied: u64,
     pub skipped: u64,
     pub mended: u64,
+    pub in_doubt: u64,
 }
 
 impl Plan {
+    /// Notes a conflict with the row that `local_row` finds.
+    pub fn record(&mut self, change: &Change, verdict: Verdict, local: Option<Version>, local_row: LockRow) {
+        self.conflicts.push(ConflictRecord {
+            delivery: change.delivery.clone(),
+            table: change.table,
+            scn: change.scn(),
+            key: change.key,
+            image: change.image,
+            incoming: change.present.then_some(change.image),
+            local: Some(self.to_read.len() as u32),
+            incoming_version: change.version(),
+            base: change.base(),
+            local_version: local,
+            verdict,
+        });
+        self.to_read.push(ReadRow { row: local_row, before: None });
+    }
+
     /// Nothing to write, to name or to record: the target need not hear of the batch.
     pub fn is_empty(&self) -> bool {
         self.writes.is_empty()
@@ -133,7 +152,7 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
         }
         let decision = decide(self.rule, change.version(), change.base(), local, self.ledger.horizon());
         if let Some(verdict) = decision.conflict {
-            self.record(change, verdict, local, change.row_by_primary_key());
+            self.plan.record(change, verdict, local, change.row_by_primary_key());
             if let Some(asked) = self.plan.to_read.last_mut().filter(|_| verdict == Verdict::IncomingWon) {
                 asked.before = change.made_upon();
             }
@@ -166,24 +185,6 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
         !change.present && untouched && self.there.get(&change.key) == Some(&false)
     }
 
-    /// Notes a conflict with the row that `local_row` finds.
-    pub fn record(&mut self, change: &Change, verdict: Verdict, local: Option<Version>, local_row: LockRow) {
-        self.plan.conflicts.push(ConflictRecord {
-            delivery: change.delivery.clone(),
-            table: change.table,
-            scn: change.scn(),
-            key: change.key,
-            image: change.image,
-            incoming: change.present.then_some(change.image),
-            local: Some(self.plan.to_read.len() as u32),
-            incoming_version: change.version(),
-            base: change.base(),
-            local_version: local,
-            verdict,
-        });
-        self.plan.to_read.push(ReadRow { row: local_row, before: None });
-    }
-
     /// Notes the rows that go because another site evicted them, each with the row of the batch that has its unique value
     /// now, if that comes along. Where it came before, the row went then.
     pub fn record_evictions(&mut self, changes: &Changes) {
@@ -197,7 +198,7 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
         for (eviction, local) in &evictions {
             let taker = eviction.unique_before().find_map(|value| takers.get(&value).copied());
             let by = taker.filter(|taker| taker.key != eviction.key).unwrap_or(eviction);
-            self.record(by, Verdict::LocalEvicted, *local, eviction.row_by_primary_key());
+            self.plan.record(by, Verdict::LocalEvicted, *local, eviction.row_by_primary_key());
         }
     }
 

@@ -1,6 +1,6 @@
 //! Which step follows which.
 
-use super::{Apply, Asked, Awaits, Care, LOCK_WAITS_MAX, Then, careful, plan};
+use super::{Apply, Asked, Awaits, Care, LOCK_WAITS_MAX, Then, careful, fill, is_chunk, plan};
 use crate::channel::keys::KeyMap;
 use crate::filter::decide::ConflictRule;
 use crate::filter::verdict::Verdict;
@@ -34,6 +34,10 @@ impl Apply {
 
     /// The first step of deciding, inside the transaction.
     pub(super) fn look(&mut self) -> Step {
+        self.look_knowing(None)
+    }
+
+    fn look_knowing(&mut self, ledger: Option<&dyn LedgerView>) -> Step {
         let by_version = self.config.rule != ConflictRule::None;
         let sound = plan::require_transformed(&self.units)
             .and_then(|()| plan::require_keys(&self.changes))
@@ -41,11 +45,16 @@ impl Apply {
         if let Err(cause) = sound {
             return self.roll_back(Then::Stop(cause.stop()));
         }
-        if self.config.rule == ConflictRule::None && self.care == Care::Usual {
+        if self.config.rule == ConflictRule::None && self.care == Care::Usual && !is_chunk(&self.units) {
             self.there = KeyMap::default();
             return self.decide(&NoLedger);
         }
-        let (mut rows, keys) = self.changes.lock_rows();
+        let (mut rows, keys) = match ledger {
+            Some(ledger) if by_version && self.care == Care::Usual && is_chunk(&self.units) => {
+                fill::glance(&self.changes, ledger)
+            }
+            _ => self.changes.lock_rows(),
+        };
         let mut holders_of = Vec::new();
         if self.care == Care::Careful {
             let (holder_rows, of_change) = careful::lock_holders(&self.changes);
@@ -59,7 +68,7 @@ impl Apply {
 
     pub(super) fn go_on(&mut self, awaited: Awaits, outcome: Outcome, ledger: &dyn LedgerView) -> Step {
         match (awaited, outcome) {
-            (Awaits::Begin, Outcome::Ok) => self.look(),
+            (Awaits::Begin, Outcome::Ok) => self.look_knowing(Some(ledger)),
             (Awaits::Lock, Outcome::Locked(found)) => self.locked(&found),
             (Awaits::Position, Outcome::Position(position)) => {
                 self.awaits = Awaits::Ledger;
@@ -136,10 +145,20 @@ impl Apply {
 
     /// Plans, now that all is known, and begins to write.
     fn decide(&mut self, ledger: &dyn LedgerView) -> Step {
+        if is_chunk(&self.units) && !fill::has_seen_enough(&self.changes, &self.there, ledger) {
+            return self.look();
+        }
         let binlog = ledger;
         let ledger = &WithEvicted { ledger, evicted: &self.evicted };
         let there = std::mem::take(&mut self.there);
+        let overwrites = match self.config.began_apart && !is_chunk(&self.units) {
+            true => fill::overwrites(&self.changes, &there, ledger),
+            false => Vec::new(),
+        };
         let planned = match (self.ahead.take(), self.care) {
+            _ if is_chunk(&self.units) => {
+                Ok(fill::plan(&self.config, &self.changes, &there, &self.holders, ledger))
+            }
             (Some(planned), Care::Usual) => planned,
             (_, Care::Careful) => {
                 let given = careful::Given {
@@ -158,6 +177,7 @@ impl Apply {
             Ok(plan) => plan,
             Err(cause) => return self.roll_back(Then::Stop(cause.stop())),
         };
+        overwrites.into_iter().for_each(|change| fill::record_overwrite(&mut self.plan, change));
         if self.asks_for_more && !self.plan.evictions.is_empty() && !self.is_in_parts() {
             return self.roll_back(Then::Retry(RetryCause::Contested));
         }
@@ -231,6 +251,10 @@ impl Apply {
     /// A row was not as planned.
     pub(super) fn write_failed(&mut self, duplicate: bool) -> Step {
         match (self.config.rule, self.care) {
+            (_, Care::Usual) if is_chunk(&self.units) => {
+                self.care = Care::Careful;
+                self.look_again()
+            }
             (ConflictRule::None, Care::Usual) => {
                 self.care = Care::Corrected;
                 self.look_again()
@@ -275,11 +299,12 @@ impl Apply {
 
     fn never_fits(&self) -> Stop {
         let single = (self.units.len() == 1).then(|| self.units[0].scn);
-        let first = self.units.first().map(|unit| unit.scn).unwrap_or_default();
+        let first = self.units.first().filter(|unit| unit.chunk().is_none());
+        let at = first.map(|unit| format!(" at SCN {}", unit.scn)).unwrap_or_default();
         Stop {
             scn: single,
             reason: format!(
-                "{} at SCN {first} has a unique value that another row has at the target; delete that row \
+                "{}{at} has a unique value that another row has at the target; delete that row \
                  there or give it another value, it goes on by itself",
                 self.changes.named()
             ),
@@ -316,6 +341,7 @@ impl Apply {
         self.report.rows_applied += plan.applied;
         self.report.rows_skipped += plan.skipped;
         self.report.rows_mended += plan.mended;
+        self.report.rows_in_doubt += plan.in_doubt;
         if self.is_partial() {
             self.awaits = Awaits::Part;
             return Step::NeedPart;

@@ -31,7 +31,7 @@ pub(super) struct PackedTable {
     pub shape: Arc<Shape>,
     map: Vec<u8>,
     /// As a reader of `map` sees it.
-    table: TableVersion,
+    pub table: TableVersion,
     key: Vec<KeyColumn>,
     flavour: Flavour,
 }
@@ -118,11 +118,16 @@ impl PackedTable {
         if !holds {
             return sql::read(dialect, &what, &self.table.name, &self.key, keys);
         }
+        let what = format!("{what}, {}", self.printed());
+        sql::select(dialect, &what, &self.table.name, &self.key, keys)
+    }
+
+    /// What [`Self::row_image`] takes, of the table `t`.
+    pub fn printed(&self) -> String {
         let named = || self.table.columns.iter().map(|column| (column, format!("t.{}", quote(&column.name))));
         let nulls: Vec<String> = named().map(|(_, name)| format!("ISNULL({name})")).collect();
         let printed: Vec<String> = named().map(|(column, name)| pack::printed(column, &name)).collect();
-        let what = format!("{what}, CONCAT({}), {}", nulls.join(","), printed.join(","));
-        sql::select(dialect, &what, &self.table.name, &self.key, keys)
+        format!("CONCAT({}), {}", nulls.join(","), printed.join(","))
     }
 
     pub fn row_image(
@@ -136,12 +141,12 @@ impl PackedTable {
         };
         // A server prints NULL, with a warning, for what its packets have no room for.
         if nulls.iter().zip(values).any(|(is_null, value)| *is_null == b'0' && value.is_none()) {
-            return Err(unfit(&"a value is longer than max_allowed_packet"));
+            return Err(unfit(&"a value is longer than max_allowed_packet, which must be raised there"));
         }
         pack::image(&self.table.columns, values, |_| false).map_err(|error| unfit(&error))
     }
 
-    /// What a mark carries of the row.
+    /// Table map and rows event of an image, or of several in a row.
     pub fn events(&self, kind: RowsKind, image: &[u8]) -> Vec<u8> {
         row_event(kind, &self.map, image, self.flavour).expect("the map was read when it was made")
     }
@@ -170,5 +175,7 @@ async fn in_charset(
 
 fn unfit(options: &TargetOptions, table: &TableVersion, cause: &dyn Display) -> StepFailure {
     let (place, name) = (options.place(), &table.name);
-    StepFailure::does_not_fit(format!("{place}: {name}: {cause}; write the right row once more yourself"))
+    StepFailure::does_not_fit(format!(
+        "{place}: {name}: {cause}; mend that, or bring such rows over yourself"
+    ))
 }

@@ -1,34 +1,24 @@
-//! A session that restates rows for a [repair](weft_core::repair).
+//! Restates rows for a [repair](weft_core::repair).
 //!
 //! No row of the table is written, so no trigger fires here. Each row goes into the binlog as what a mark carries; the
 //! mark's own row is inserted and deleted in the same transaction.
 
-mod table;
-
-use std::sync::Arc;
-
 use mysql_async::{Params, Row as SqlRow};
 use weft_actors::ports::TargetError;
-use weft_core::binlog::pack::MapHead;
 use weft_core::binlog::rows::RowsKind;
 use weft_core::key_hash::KeyHash;
 use weft_core::mark::{Carried, Mark};
-use weft_core::scn::{LogPosition, Scn};
+use weft_core::scn::Scn;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_core::verify::RowKey;
 use weft_core::version::Version;
 
-use super::ahead::Ahead;
-use super::errors::StepFailure;
-use super::shape::Shapes;
-use super::values::{printed_values, row_number};
-use super::{TargetOptions, recover};
+use super::TableSession;
+use crate::apply::errors::StepFailure;
+use crate::apply::recover;
+use crate::apply::values::{printed_values, row_number};
 use crate::ask::Ask;
-use crate::conn::Conn;
-use crate::connect::{Endpoint, SessionRole, connect};
-use crate::identify::no_binlog;
-use table::PackedTable;
 
 /// Of the marks. No channel can have this name.
 const MARK_CHANNEL: &str = "/repair";
@@ -55,41 +45,7 @@ pub struct RepairRecord<'a> {
     pub kept: (&'a KeyedRow, Option<Version>),
 }
 
-/// Dropping it rolls back what is not committed.
-pub struct RestateSession {
-    conn: Conn,
-    options: TargetOptions,
-    head: MapHead,
-    shapes: Shapes,
-    /// What was read last.
-    table: Option<Arc<PackedTable>>,
-}
-
-impl RestateSession {
-    /// # Errors
-    /// Here and below: the server does not answer or refuses, or a value cannot be packed.
-    pub async fn open(endpoint: Endpoint, instance: &str) -> Result<RestateSession, TargetError> {
-        let mut conn = connect(&endpoint, SessionRole::Apply).await?;
-        let options = TargetOptions::new(endpoint, instance, "", "");
-        // Applications wait for the rows that it holds already.
-        let settings = "SET SESSION innodb_lock_wait_timeout = 1, lock_wait_timeout = 1; USE weft";
-        conn.query_drop(settings).await.map_err(|error| failed(&options, &error))?;
-        let said = conn.query_first("SELECT @@GLOBAL.server_id, UNIX_TIMESTAMP()").await;
-        let (server_id, timestamp) = said.map_err(|error| failed(&options, &error))?.unwrap_or_default();
-        let head = MapHead { flavour: conn.dialect().flavour(), server_id, timestamp, has_hidden_key: false };
-        Ok(RestateSession { conn, options, head, shapes: Shapes::default(), table: None })
-    }
-
-    /// The server's id, and where its binlog is now.
-    pub async fn position(&mut self) -> Result<(u32, LogPosition), TargetError> {
-        let position =
-            recover::position(&mut self.conn).await.map_err(|error| failed(&self.options, &error))?;
-        Ok((
-            self.head.server_id,
-            position.ok_or_else(|| TargetError::Refused(no_binlog(&self.options.place())))?,
-        ))
-    }
-
+impl TableSession {
     /// The rows of these keys, in their order. It locks none.
     pub async fn look(&mut self, table: &TableName, keys: &[RowKey]) -> Result<Vec<KeyedRow>, TargetError> {
         let rows = self.read(table, keys, false).await?;
@@ -112,8 +68,7 @@ impl RestateSession {
         keys: &[RowKey],
         holds: bool,
     ) -> Result<Option<Vec<KeyedRow>>, TargetError> {
-        self.run("ROLLBACK; START TRANSACTION").await?;
-        self.shapes.transaction_ended();
+        self.begin().await?;
         match self.read_rows(table, keys, holds).await {
             Err(StepFailure::Deadlock | StepFailure::LockTimedOut) => Ok(None),
             rows => Ok(Some(rows?)),
@@ -126,13 +81,8 @@ impl RestateSession {
         keys: &[RowKey],
         holds: bool,
     ) -> Result<Vec<KeyedRow>, StepFailure> {
-        let RestateSession { conn, options, .. } = self;
-        let shape = self.shapes.prove(conn, &mut Ahead::default(), options, name).await?;
-        let table = match self.table.take().filter(|table| table.shape.table == shape.table) {
-            Some(table) => table,
-            None => Arc::new(PackedTable::new(conn, options, shape, self.head).await?),
-        };
-        self.table = Some(table.clone());
+        let table = self.packed(name).await?;
+        let TableSession { conn, options, .. } = self;
         let (mut rows, mut literals) = (Vec::new(), Vec::new());
         for key in keys {
             let image = table.key_image(conn, options, key).await?;
@@ -206,20 +156,4 @@ impl RestateSession {
                       VALUES ('', NOW(6), ?, ?, ?, ?, ?, ?, ?, LEFT(?, 64), ?, ?, ?, ?, ?, ?)";
         self.execute(insert, Params::Positional(values)).await
     }
-
-    pub async fn commit(&mut self) -> Result<(), TargetError> {
-        self.run("COMMIT").await
-    }
-
-    async fn run(&mut self, sql: &str) -> Result<(), TargetError> {
-        self.conn.query_drop(sql).await.map_err(|error| failed(&self.options, &error))
-    }
-
-    async fn execute(&mut self, sql: &str, values: Params) -> Result<(), TargetError> {
-        self.conn.exec_drop(sql, values).await.map_err(|error| failed(&self.options, &error))
-    }
-}
-
-fn failed(options: &TargetOptions, error: &mysql_async::Error) -> TargetError {
-    options.failure(error, "repairing rows").into()
 }

@@ -1,0 +1,25 @@
+//! Gives rows that were read for a copy their place in the captured history.
+
+use std::time::Duration;
+
+use weft_core::catalog::CatalogItem;
+use weft_core::copy::chunk::{Chunk, ChunkRows};
+use weft_core::scn::LogPosition;
+
+use super::args::ReplicatorArgs;
+
+const CAPTURED_WITHIN: Duration = Duration::from_secs(3);
+
+/// `position` is where the binlog of that server ended behind the read. None: capture does not get there.
+pub async fn seal(
+    args: &ReplicatorArgs,
+    rows: ChunkRows,
+    (server_id, position): (u32, LogPosition),
+) -> Option<Chunk> {
+    args.ledger.passed(server_id, position, CAPTURED_WITHIN).await.then_some(())?;
+    let format = args.buffer.catalog().iter().rev().find_map(|entry| match &entry.what {
+        CatalogItem::Format(event) => Some(event.clone()),
+        _ => None,
+    })?;
+    Some(Chunk { rows, format, high: args.tip(), read_at: args.clock.now() })
+}

@@ -1,0 +1,54 @@
+//! Capture goes on behind changes that cannot be read any more, where an operator says so.
+//!
+//! The history begins again, in a new epoch and an empty buffer. So no reader gets over the gap by itself: each is refused
+//! until a copy has it skip, and compares its tables.
+
+use std::sync::Arc;
+
+use weft_core::binlog::begin::StartAt;
+use weft_core::binlog::resume::split_log_name;
+use weft_core::scn::LogPosition;
+use weft_core::stop::is_gap;
+
+use super::args::ReplicatorArgs;
+use super::error::CaptureError;
+use super::replace::hold_nothing;
+use crate::ports::EpochStart;
+
+/// Tells a capture that stands at a gap to begin anew at its next try. Any other is left alone.
+pub fn give_up(args: &ReplicatorArgs) {
+    args.board.update(|status| status.begins_anew |= status.standstill.as_deref().is_some_and(is_gap));
+}
+
+/// Whether it was told. The ledger stays: changes of other sites that waited meanwhile are decided by it.
+pub(super) async fn begin_anew_if_told(args: &Arc<ReplicatorArgs>) -> Result<bool, CaptureError> {
+    if !args.board.get().begins_anew {
+        return Ok(false);
+    }
+    let now = args.source.identify(None).await?;
+    let Some((log_base, log_index)) = split_log_name(&now.file) else { return Ok(false) };
+    // The GTIDs that a busy server lists are a moment off its position. They must do where the file is damaged.
+    let exact = args.source.locate(&StartAt::File { file: now.file.clone(), position: now.position }).await;
+    let start = EpochStart {
+        // A server that was set back has an older epoch than readers have seen.
+        epoch: args.source.begin(None).await?.epoch.max(args.tip().epoch) + 1,
+        server_id: now.server.server_id,
+        log_base: log_base.to_owned(),
+        at: LogPosition { log_index, log_pos: now.position },
+        gtid: exact.map_or_else(|_| now.server.gtids.clone(), |place| place.gtids),
+        versions_to: args.versions_to(),
+    };
+    tracing::warn!(instance = args.instance, epoch = start.epoch, "capture begins anew, as an operator says");
+    args.source.begin_epoch(start).await?;
+    let this = args.clone();
+    args.ledger.blocking(move || keep_the_ledger_alone(&this)).await??;
+    args.board.update(|status| (status.begins_anew, status.standstill) = (false, None));
+    Ok(true)
+}
+
+fn keep_the_ledger_alone(args: &ReplicatorArgs) -> Result<(), CaptureError> {
+    let kept = args.ledger.read().clone();
+    hold_nothing(args)?;
+    args.ledger.write(|ledger| *ledger = kept);
+    Ok(())
+}

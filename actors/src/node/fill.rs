@@ -1,0 +1,106 @@
+//! Fills one table through a direction: the next chunk is read while those before it are written.
+
+use futures::future::BoxFuture;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+use ractor::rpc::CallResult;
+use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
+use weft_core::copy::chunk::{Chunk, ChunkSize, KeyCursor};
+use weft_core::tables::TableName;
+
+use super::direction::RunningDirection;
+use crate::direction::chunks::ChunkOutcome;
+use crate::direction::message::DirectionMessage;
+use crate::ports::TargetError;
+
+/// Chunks of one table that are read or written at a time.
+const CHUNKS_AHEAD: usize = 3;
+
+/// Why a copy does not get on. It is tried again, from what is stored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum CopyError {
+    /// No table would: a node or a server is away, or the direction does not run.
+    #[error("{0}")]
+    Interrupted(String),
+    /// This table waits, and others go on.
+    #[error("{0}")]
+    Waits(String),
+    #[error("the source has no such table any more")]
+    Dropped,
+}
+
+impl From<TargetError> for CopyError {
+    fn from(error: TargetError) -> CopyError {
+        match error {
+            TargetError::Refused(why) => CopyError::Waits(why),
+            TargetError::Unreachable(why) | TargetError::Fenced(why) => CopyError::Interrupted(why),
+        }
+    }
+}
+
+/// The rows of a table behind a key.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct ChunkQuery {
+    pub table: TableName,
+    /// None: from the first row.
+    pub after: Option<KeyCursor>,
+    pub size: ChunkSize,
+}
+
+/// The node that captures the source. All that it has sent before it is asked is visible in the chunk.
+pub trait ChunkSource: Send + Sync {
+    fn read(&self, query: ChunkQuery) -> BoxFuture<'_, Result<Chunk, CopyError>>;
+}
+
+/// A chunk that is committed, with all before it.
+#[derive(Debug, Clone)]
+pub struct FilledChunk {
+    /// None: it was the last.
+    pub next: Option<KeyCursor>,
+    pub read: u64,
+    pub inserted: u64,
+    /// See [`Report::rows_in_doubt`](weft_core::sink::step::Report::rows_in_doubt).
+    pub in_doubt: u64,
+}
+
+/// The chunks from `first` to the table's end. Nothing behind an error counts.
+pub fn fill<'a>(
+    direction: &'a RunningDirection,
+    source: &'a dyn ChunkSource,
+    first: ChunkQuery,
+) -> BoxStream<'a, Result<FilledChunk, CopyError>> {
+    let size_max = first.size;
+    let handed = stream::try_unfold(Some(first), move |query| async move {
+        let Some(query) = query else { return Ok(None) };
+        let actor = direction.actor().ok_or_else(not_running)?;
+        let opened = actor.call(|reply| DirectionMessage::OpenChunk(query.table.clone(), reply), None).await;
+        let Ok(CallResult::Success((life, id, outcome))) = opened else { return Err(not_running()) };
+        let chunk = source.read(query.clone()).await?;
+        let (next, read, size) = (chunk.rows.next.clone(), chunk.rows.count, size_max.behind(&chunk.rows));
+        let unreadable = |error| CopyError::Waits(format!("its rows cannot be read: {error}; report this"));
+        let delivery = Box::new(chunk.into_delivery().map_err(unreadable)?);
+        actor.cast(DirectionMessage::Chunk(life, id, delivery)).map_err(|_| not_running())?;
+        let following = next.clone().map(|key| ChunkQuery { after: Some(key), size, ..query });
+        Ok(Some((written(outcome, next, read), following)))
+    });
+    handed.try_buffered(CHUNKS_AHEAD).boxed()
+}
+
+async fn written(
+    outcome: oneshot::Receiver<ChunkOutcome>,
+    next: Option<KeyCursor>,
+    read: u64,
+) -> Result<FilledChunk, CopyError> {
+    match outcome.await.map_err(|_| not_running())? {
+        ChunkOutcome::Written { inserted, in_doubt } => Ok(FilledChunk { next, read, inserted, in_doubt }),
+        ChunkOutcome::Void => {
+            Err(CopyError::Interrupted("the source changed under a chunk, which is read again".to_owned()))
+        }
+        ChunkOutcome::Refused(why) => Err(CopyError::Waits(why)),
+    }
+}
+
+pub fn not_running() -> CopyError {
+    CopyError::Interrupted("the direction does not run; look at weft status".to_owned())
+}

@@ -1,0 +1,100 @@
+//! A third site.
+
+use cluster_tests::nodes::{Deployment, wait_equal};
+use cluster_tests::servers::{Server, ServerOptions};
+use cluster_tests::workload::{TABLES_SQL, WorkloadWriter};
+
+use super::{COPY, Churn, compared_under_load, edit, ended, make_users, waits_for, weft};
+use crate::mesh::{SITES, assert_alike, mesh};
+use crate::pair::wait_rows;
+use crate::relay::chain;
+use crate::repair::assert_says;
+use crate::support::finish;
+
+async fn servers() -> [Server; 3] {
+    let start = |id| Server::start(ServerOptions::new(id));
+    tokio::join!(start(11), start(12), start(13)).into()
+}
+
+fn channel(a: &str, b: &str) -> String {
+    format!("[channels.{a}-{b}]\nbetween = ['{a}.main', '{b}.main']\ntables = ['shop.*']\n")
+}
+
+#[tokio::test]
+async fn a_third_site_joins_behind_one_and_is_meshed_while_changes_are_on_their_way() {
+    let [sh, bj, gz] = &servers().await;
+    for server in [sh, bj] {
+        server.execute(TABLES_SQL).await;
+        make_users(server, 3_000).await;
+    }
+    let mut deployment =
+        Deployment::new(&SITES, &[sh, bj, gz], "", &format!("{}# more", channel("sh", "bj")));
+    deployment.start_all().await;
+    let deployment = &deployment;
+    let mut writers = vec![WorkloadWriter::start(sh, 1, 1), WorkloadWriter::start(bj, 2, 2)];
+    let churn = Churn::start(sh, 2_000);
+    edit(deployment, "# more", &format!("{}{COPY}batch_rows_max = 200\n# more", channel("bj", "gz")));
+    weft(deployment, "apply", 0).await;
+    waits_for(deployment, "shop.users").await;
+    ended(deployment).await;
+    writers.push(WorkloadWriter::start(gz, 3, 3));
+
+    // These two never come by way of bj, and lie before the direct channel.
+    weft(deployment, "channel pause bj-gz --to gz.main", 0).await;
+    sh.execute("DELETE FROM shop.users WHERE id = 3000; UPDATE shop.users SET v = 'missed' WHERE id = 2999")
+        .await;
+    edit(deployment, "# more", &format!("{}# more", channel("gz", "sh")));
+    for command in ["check", "apply"] {
+        assert_says(&weft(deployment, command, 1).await, &["closes a ring", "give it start = \"copy\""]);
+    }
+    edit(deployment, "# more", COPY);
+    weft(deployment, "apply", 0).await;
+    waits_for(deployment, "is paused; resume it").await;
+    weft(deployment, "channel resume bj-gz --to gz.main", 0).await;
+    compared_under_load(deployment).await;
+    let journals = finish(writers).await;
+    ended(deployment).await;
+    churn.finish().await;
+    wait_rows(gz, "SELECT v FROM shop.users WHERE id >= 2999", &["missed"]).await;
+    assert_alike(deployment, &[sh, bj, gz], &journals).await;
+}
+
+#[tokio::test]
+async fn a_mesh_becomes_a_chain_while_changes_are_on_their_way() {
+    let servers = servers().await;
+    let [sh, bj, gz] = &servers;
+    for server in &servers {
+        make_users(server, 300).await;
+    }
+    let mut deployment = Deployment::new(&SITES, &[sh, bj, gz], "", &mesh());
+    deployment.start_all().await;
+    let (deployment, churn) = (&deployment, Churn::start(bj, 200));
+    weft(deployment, "channel pause sh-gz --to sh.main", 0).await;
+    gz.execute("DELETE FROM shop.users WHERE id = 300; UPDATE shop.users SET v = 'missed' WHERE id = 299")
+        .await;
+    let last = "SELECT v FROM shop.users WHERE id >= 299";
+    wait_rows(bj, last, &["missed"]).await;
+    edit(deployment, &mesh(), &[channel("bj", "sh"), channel("gz", "bj")].map(|one| one + COPY).concat());
+    weft(deployment, "apply", 0).await;
+    wait_rows(sh, last, &["missed"]).await;
+    ended(deployment).await;
+    churn.finish().await;
+    wait_equal(&[sh, bj, gz], &["shop.users"]).await;
+    assert_eq!(sh.text(last).await, ["missed"]);
+}
+
+#[tokio::test]
+async fn two_empty_sites_begin_together_with_a_filled_one() {
+    for channels in [chain(), mesh()] {
+        let [sh, bj, gz] = &servers().await;
+        make_users(sh, 3_000).await;
+        let channels = channels.replace("tables =", &format!("{COPY}limit.rows = 2000\ntables ="));
+        let mut deployment = Deployment::new(&SITES, &[sh, bj, gz], "", &channels);
+        let churn = Churn::start(sh, 2_000);
+        deployment.start_all().await;
+        ended(&deployment).await;
+        assert_eq!(gz.text("SELECT COUNT(*) FROM shop.users WHERE id > 2000").await, ["1000"]);
+        churn.finish().await;
+        wait_equal(&[sh, bj, gz], &["shop.users"]).await;
+    }
+}

@@ -1,0 +1,120 @@
+//! Rows of one read, as they travel between nodes: archived with rkyv, then packed with zstd.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use rkyv::rancor::Error as Rancor;
+use rkyv::util::AlignedVec;
+use rkyv::{Archive, Deserialize, Serialize};
+
+use crate::binlog::format::Format;
+use crate::catalog::{CatalogId, TableVersion};
+use crate::channel::throttle::RateLimit;
+use crate::cursor::Malformed;
+use crate::delivery::Delivery;
+use crate::link::message::MESSAGE_BYTES_MAX;
+use crate::scn::Scn;
+use crate::stamp::{Resolved, ScanError, Scanner};
+use crate::time::Micros;
+use crate::transaction::{Body, Transaction, TransactionHeader};
+
+/// A chunk brings its own table version and format, which no catalog has.
+const UNLISTED: CatalogId = CatalogId(u32::MAX);
+/// The first of zstd's fast levels.
+const LEVEL: i32 = -1;
+
+/// The primary key of the row that was read last.
+#[derive(
+    Archive, Serialize, Deserialize, serde::Serialize, serde::Deserialize, Debug, Clone, PartialEq, Eq,
+)]
+pub struct KeyCursor {
+    /// Names, types and collations of the key's columns. Under others rows are in another order, and the walk begins again.
+    pub order: String,
+    /// As [`printed`](crate::binlog::pack::printed) gives them.
+    pub values: Vec<Vec<u8>>,
+}
+
+/// Most that a chunk has. A single row may have more bytes.
+#[derive(serde::Serialize, serde::Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ChunkSize {
+    pub rows: u64,
+    pub bytes: u64,
+}
+
+impl ChunkSize {
+    /// Changes wait until the chunks before them are paid for, so one takes a twentieth of a second's limit. The mark that
+    /// names its keys must fit the target's packets.
+    pub fn within(limit: RateLimit, batch_rows_max: u64, packet_bytes: u64) -> ChunkSize {
+        let share = |limit: Option<u64>| limit.map_or(u64::MAX, |limit| limit / 20);
+        ChunkSize {
+            rows: share(limit.rows).min(batch_rows_max).min(packet_bytes / 64).clamp(1, 2_500),
+            bytes: share(limit.bytes).clamp(1, 3 << 19),
+        }
+    }
+
+    /// Asks for no more rows than fit, if they are about as long as these: a read that is cut off costs its session.
+    #[must_use]
+    pub fn behind(self, last: &ChunkRows) -> ChunkSize {
+        let fit = self.bytes * 3 / 4 * last.count / last.events.len().max(1) as u64;
+        ChunkSize { rows: fit.clamp(1, self.rows), ..self }
+    }
+}
+
+/// What one SELECT gave.
+#[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq)]
+pub struct ChunkRows {
+    pub table: TableVersion,
+    /// Canonical table map and write rows events; none without rows.
+    pub events: Vec<u8>,
+    pub count: u64,
+    /// None: the table ends here.
+    pub next: Option<KeyCursor>,
+}
+
+#[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq)]
+pub struct Chunk {
+    pub rows: ChunkRows,
+    /// The source's format description event, canonical.
+    pub format: Vec<u8>,
+    /// The read saw no change behind this.
+    pub high: Scn,
+    pub read_at: Micros,
+}
+
+impl Chunk {
+    pub fn pack(&self) -> Vec<u8> {
+        let archive = rkyv::to_bytes::<Rancor>(self).expect("plain data is always archived");
+        zstd::bulk::compress(&archive, LEVEL).expect("zstd packs any bytes")
+    }
+
+    /// None: the bytes are something else.
+    pub fn unpack(packed: &[u8]) -> Option<Chunk> {
+        let bytes = zstd::zstd_safe::get_frame_content_size(packed).ok()??;
+        let mut archive = AlignedVec::<16>::new();
+        archive.resize((bytes <= MESSAGE_BYTES_MAX.into()).then_some(bytes as usize)?, 0);
+        zstd::bulk::decompress_to_buffer(packed, &mut archive).ok()?;
+        rkyv::from_bytes::<Chunk, Rancor>(&archive).ok().filter(|chunk| chunk.rows.table.is_sound())
+    }
+
+    /// As a transaction at `high` that inserts the rows.
+    ///
+    /// # Errors
+    /// The events are not of the table.
+    pub fn into_delivery(self) -> Result<Delivery, ScanError> {
+        let (table, events) = (Arc::new(self.rows.table), Bytes::from(self.rows.events));
+        let format =
+            Format::parse(&self.format).map_err(|_| Malformed::Short { what: "format of a chunk" })?;
+        let scanned =
+            Scanner::new("").scan(&events, &format, 0, &mut |_| Resolved::Wanted(UNLISTED, table.clone()))?;
+        let header = TransactionHeader {
+            scn: self.high,
+            server_id: 0,
+            gtid: None,
+            commit_time: self.read_at,
+            format: UNLISTED,
+            body: Body::Rows(scanned.rows),
+        };
+        let transaction = Transaction { header, raw: scanned.raw };
+        Ok(Delivery { transaction, tables: [table].into(), format: self.format.into(), refused: None })
+    }
+}

@@ -1,0 +1,204 @@
+//! What is done for one table: decided once from what both instances have, and kept at the target as JSON.
+//!
+//! | at the target | made | filled | compared |
+//! |---|---|---|---|
+//! | no table | yes | yes | where it is [shared](CopyTerms::is_shared) |
+//! | no rows | | yes | likewise |
+//! | less than half of the source's rows | | yes | yes |
+//! | more | | | yes |
+
+use serde::{Deserialize, Serialize};
+
+use super::chunk::KeyCursor;
+use crate::flavour::Flavour;
+use crate::tables::TableName;
+use crate::verify::SurveyCursor;
+
+/// A table as an instance has it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InspectedTable {
+    /// `SHOW CREATE TABLE`.
+    pub definition: String,
+    /// The default of its schema.
+    pub collation: String,
+    /// The server's estimate; 0 only where it has none at all.
+    pub rows: u64,
+    /// Why it cannot take part in a copy, and what to do.
+    pub obstacle: Option<String>,
+}
+
+/// Some tables of an instance.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Inspection {
+    pub flavour: Flavour,
+    /// As they were asked for; None: there is no such table.
+    pub tables: Vec<Option<InspectedTable>>,
+}
+
+/// What the topology and the operator say of a table.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct CopyTerms {
+    /// Rows reach the target by another way too, or did before: an empty table there proves nothing.
+    pub is_shared: bool,
+    /// Several sources bring rows of their own, so that the target is equal to none.
+    pub is_fan_in: bool,
+    /// Another instance than the source is right.
+    pub source_yields: bool,
+}
+
+/// In the order in which they are taken.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum CopyStep {
+    /// The table is made if it is missing.
+    Prepare,
+    /// The channel's directions go on behind changes that were lost.
+    Bridge,
+    Fill,
+    Compare,
+    Done,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TableJob {
+    /// At the source.
+    pub table: TableName,
+    /// At the target.
+    pub into: TableName,
+    pub step: CopyStep,
+    /// By an operator, at that step.
+    pub is_stopped: bool,
+    /// The target had no such table.
+    pub makes: bool,
+    /// Its table is renamed to this first.
+    pub aside: Option<TableName>,
+    pub bridges: bool,
+    pub fills: bool,
+    pub compares: bool,
+    /// Full name of the instance that the operator says is right.
+    pub right: Option<String>,
+    /// Instances that get the source's rows by way of the target were told to fill the table in turn.
+    pub is_announced: bool,
+    pub filled_to: Option<KeyCursor>,
+    pub compared_to: SurveyCursor,
+    pub rows_expected: u64,
+    pub rows_filled: u64,
+    pub rows_compared: u64,
+    pub rows_mended: u64,
+}
+
+impl TableJob {
+    /// See the table above. `target_rows` is None where there is no table.
+    pub fn plan(
+        table: TableName,
+        into: TableName,
+        (rows, target_rows): (u64, Option<u64>),
+        terms: CopyTerms,
+    ) -> TableJob {
+        let there = target_rows.unwrap_or_default();
+        TableJob {
+            table,
+            into,
+            step: CopyStep::Prepare,
+            is_stopped: false,
+            makes: target_rows.is_none(),
+            aside: None,
+            bridges: false,
+            fills: !terms.source_yields && (there == 0 || there < rows / 2 || terms.is_fan_in),
+            compares: !terms.is_fan_in && (there > 0 || terms.is_shared || terms.source_yields),
+            right: None,
+            is_announced: false,
+            filled_to: None,
+            compared_to: SurveyCursor::default(),
+            rows_expected: rows,
+            rows_filled: 0,
+            rows_compared: 0,
+            rows_mended: 0,
+        }
+    }
+
+    /// Takes the place of another job, and keeps what that one still owed.
+    #[must_use]
+    pub fn succeeding(mut self, before: &TableJob) -> TableJob {
+        if before.is_open() {
+            self.bridges |= before.owes(CopyStep::Bridge);
+            self.fills |= before.owes(CopyStep::Fill) && self.right.is_none();
+            self.compares |= before.compares && self.aside.is_none();
+        }
+        self
+    }
+
+    pub fn is_open(&self) -> bool {
+        self.step != CopyStep::Done && !self.is_stopped
+    }
+
+    /// Whether it is at this step, or will be.
+    pub fn owes(&self, step: CopyStep) -> bool {
+        let takes = match step {
+            CopyStep::Prepare | CopyStep::Done => true,
+            CopyStep::Bridge => self.bridges,
+            CopyStep::Fill => self.fills,
+            CopyStep::Compare => self.compares,
+        };
+        takes && self.is_open() && self.step <= step
+    }
+
+    /// The present step is taken.
+    pub fn advance(&mut self) {
+        if self.step == CopyStep::Fill {
+            self.rows_expected = self.rows_filled;
+        }
+        let later = [CopyStep::Bridge, CopyStep::Fill, CopyStep::Compare];
+        self.step =
+            later.into_iter().find(|step| *step > self.step && self.owes(*step)).unwrap_or(CopyStep::Done);
+    }
+
+    /// Rows that are still to be filled, and to be compared, about.
+    pub fn rows_left(&self) -> u64 {
+        let steps = [(CopyStep::Fill, self.rows_filled), (CopyStep::Compare, self.rows_compared)];
+        let owed = steps.into_iter().filter(|(step, _)| self.owes(*step));
+        owed.map(|(_, done)| self.rows_expected.saturating_sub(done)).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::CopyStep::*;
+    use super::*;
+
+    fn job(there: Option<u64>, terms: CopyTerms) -> TableJob {
+        TableJob::plan(TableName::new("a", "t"), TableName::new("a", "t"), (100, there), terms)
+    }
+
+    fn steps(mut job: TableJob) -> Vec<CopyStep> {
+        let next = || {
+            job.advance();
+            job.is_open().then_some(job.step)
+        };
+        std::iter::from_fn(next).collect()
+    }
+
+    #[test]
+    fn what_the_target_has_decides_the_steps() {
+        let plain = CopyTerms::default();
+        for (there, terms, wanted) in [
+            (None, plain, &[Fill][..]),
+            (Some(0), plain, &[Fill]),
+            (Some(1), plain, &[Fill, Compare]),
+            (Some(90), plain, &[Compare]),
+            (None, CopyTerms { is_shared: true, ..plain }, &[Fill, Compare]),
+            (Some(900), CopyTerms { is_shared: true, is_fan_in: true, ..plain }, &[Fill]),
+            (Some(1), CopyTerms { source_yields: true, ..plain }, &[Compare]),
+        ] {
+            assert_eq!(steps(job(there, terms)), wanted, "{there:?} {terms:?}");
+        }
+    }
+
+    #[test]
+    fn a_second_order_does_not_drop_the_comparison_behind_a_gap() {
+        let gap = TableJob { bridges: true, ..job(Some(90), CopyTerms::default()) };
+        let fill = || job(Some(0), CopyTerms::default());
+        assert_eq!(steps(fill().succeeding(&gap)), [Bridge, Fill, Compare]);
+        assert_eq!(steps(fill().succeeding(&TableJob { step: Done, ..gap })), [Fill]);
+    }
+}

@@ -1,0 +1,94 @@
+//! The chunks that were asked for and have no place in the stream yet, with the keys that were pulled meanwhile.
+
+use std::collections::BTreeMap;
+
+use crate::channel::keys::KeyMap;
+use crate::delivery::{ChunkId, Delivery};
+use crate::scn::Scn;
+use crate::tables::{NameCase, TableName};
+use crate::transaction::{Body, Transaction};
+
+/// A chunk is read again rather than more keys noted for it.
+const CHANGED_MAX: usize = 200_000;
+
+#[derive(Debug, Default)]
+pub struct ChunkWindows {
+    open: BTreeMap<ChunkId, ChunkWindow>,
+    opened: u64,
+}
+
+#[derive(Debug)]
+struct ChunkWindow {
+    /// At the source.
+    table: TableName,
+    /// None: keys do not tell what changed.
+    changed: Option<KeyMap<()>>,
+    chunk: Option<Delivery>,
+}
+
+impl ChunkWindows {
+    /// Before the chunk is asked for.
+    pub fn open(&mut self, table: TableName) -> ChunkId {
+        self.opened += 1;
+        let id = ChunkId(self.opened);
+        self.open.insert(id, ChunkWindow { table, changed: Some(KeyMap::default()), chunk: None });
+        id
+    }
+
+    pub fn close(&mut self, id: ChunkId) {
+        self.open.remove(&id);
+    }
+
+    /// Notes what the pull brought, before any transform. A row that `was_applied` in an earlier life is not written again,
+    /// so the chunk keeps it.
+    pub fn pulled(&mut self, transaction: &Transaction, was_applied: impl Fn(Scn) -> bool) {
+        for ChunkWindow { table, changed, .. } in self.open.values_mut() {
+            match (&transaction.header.body, changed.as_mut()) {
+                (Body::Rows(rows), Some(keys)) => {
+                    let of_table = rows
+                        .rows
+                        .iter()
+                        .filter(|row| is_same(&rows.tables[usize::from(row.table)].name, table));
+                    let new = of_table.filter(|row| !was_applied(row.scn(transaction.header.scn)));
+                    keys.extend(new.flat_map(|row| row.keys()).map(|key| (key, ())));
+                    changed.take_if(|keys| keys.len() > CHANGED_MAX);
+                }
+                (Body::Ddl(ddl), _) => {
+                    let names = |name: &TableName| name.table == "*" || is_same(name, table);
+                    changed.take_if(|_| ddl.tables.is_empty() || ddl.tables.iter().any(names));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// The chunk has come; its SCN is its `high`.
+    pub fn arrived(&mut self, id: ChunkId, chunk: Delivery) {
+        if let Some(window) = self.open.get_mut(&id) {
+            window.chunk = Some(chunk);
+        }
+    }
+
+    /// Closes the next window whose chunk may go behind `pulled`, and gives what is left of that. No delivery: it is void.
+    pub fn take_due(&mut self, pulled: Scn) -> Option<(ChunkId, Option<Delivery>)> {
+        let is_due = |chunk: &Delivery| chunk.transaction.header.scn <= pulled;
+        let id = *self.open.iter().find(|(_, window)| window.chunk.as_ref().is_some_and(is_due))?.0;
+        let window = self.open.remove(&id)?;
+        let mut chunk = window.chunk?;
+        let header = &mut chunk.transaction.header;
+        // A later epoch may still bring what the server before had when it was read.
+        let changed = window.changed.filter(|_| header.scn.epoch == pulled.epoch);
+        let (Some(changed), Body::Rows(rows)) = (changed, &mut header.body) else { return Some((id, None)) };
+        if rows.rows.iter().any(|row| changed.contains_key(&row.key)) {
+            *rows = rows.keeping(|row| !changed.contains_key(&row.key));
+        }
+        Some((id, Some(chunk)))
+    }
+}
+
+/// In any case, as some servers have it: to note too much does no harm.
+fn is_same(a: &TableName, b: &TableName) -> bool {
+    a == b
+        || a.table.len() == b.table.len()
+            && NameCase::Ignored.name(a.clone()) == NameCase::Ignored.name(b.clone())
+}

@@ -1,0 +1,87 @@
+//! The plan of a chunk of a [copy](crate::copy): it inserts rows, and never overwrites, deletes or evicts one.
+//!
+//! | the target has the row | its key has a version | another row has its unique value | then it is |
+//! |---|---|---|---|
+//! | yes | any | any | skipped |
+//! | no | no | no | inserted |
+//! | no | yes | any | in doubt |
+//! | no | any | yes | in doubt |
+
+use super::ApplyConfig;
+use super::careful::Holders;
+use super::change::{Change, Changes};
+use super::plan::Plan;
+use crate::channel::keys::KeyMap;
+use crate::filter::verdict::Verdict;
+use crate::key_hash::KeyHash;
+use crate::ledger::LedgerView;
+use crate::mark::Named;
+use crate::sink::step::{LockRow, RowWrite, WriteOp};
+use crate::version::Version;
+
+/// The rows worth looking for: those that changes have brought, and the first, which tells of a table that had some. Any
+/// other that is there meets its insert.
+pub(super) fn glance(changes: &Changes, ledger: &dyn LedgerView) -> (Vec<LockRow>, Vec<KeyHash>) {
+    let likely = changes
+        .all
+        .iter()
+        .enumerate()
+        .filter(|(at, change)| *at == 0 || ledger.newest(&change.key).is_some());
+    likely.map(|(_, change)| (change.row_by_primary_key(), change.key)).unzip()
+}
+
+/// Whether all rows were looked for, or nothing speaks against that the others are missing.
+pub(super) fn has_seen_enough(changes: &Changes, there: &KeyMap<bool>, ledger: &dyn LedgerView) -> bool {
+    let is_as_thought = |change: &Change| match ledger.newest(&change.key) {
+        Some(_) => there.contains_key(&change.key),
+        None => there.get(&change.key) != Some(&true),
+    };
+    changes.all.iter().all(|change| there.contains_key(&change.key)) || changes.all.iter().all(is_as_thought)
+}
+
+/// `holders` are asked for only once a write has met one.
+pub(super) fn plan(
+    config: &ApplyConfig,
+    changes: &Changes,
+    there: &KeyMap<bool>,
+    holders: &Holders,
+    ledger: &dyn LedgerView,
+) -> Plan {
+    let mut plan = Plan::default();
+    for (change, holders) in changes.all.iter().zip(holders) {
+        if there.get(&change.key) == Some(&true) {
+            continue;
+        }
+        if ledger.newest(&change.key).is_some() || !holders.is_empty() {
+            plan.in_doubt += 1;
+            continue;
+        }
+        let op = WriteOp::Insert { after: change.image };
+        plan.writes.push(RowWrite { delivery: change.delivery.clone(), table: change.table, op });
+        plan.inserted.push((change.key, None));
+    }
+    plan.applied = plan.writes.len() as u64;
+    if config.names() && !plan.inserted.is_empty() {
+        let keys = plan.inserted.iter().map(|(key, _)| *key).collect();
+        plan.named.push(Named { version: Version::copied(config.source), keys });
+    }
+    plan
+}
+
+/// Inserts that replace a row which nobody changed: their site took the key before the copy had brought it.
+pub(super) fn overwrites<'a>(
+    changes: &'a Changes,
+    there: &KeyMap<bool>,
+    ledger: &dyn LedgerView,
+) -> Vec<&'a Change> {
+    let inserts = changes.all.iter().filter(|change| !change.expected && change.base().is_none());
+    inserts
+        .filter(|change| there.get(&change.key) == Some(&true) && ledger.newest(&change.key).is_none())
+        .collect()
+}
+
+/// The row that goes is kept in the conflict log, unless it is the same.
+pub(super) fn record_overwrite(plan: &mut Plan, change: &Change) {
+    plan.record(change, Verdict::IncomingWon, None, change.row_by_primary_key());
+    plan.to_read.last_mut().expect("just recorded").before = Some(change.image);
+}

@@ -1,0 +1,163 @@
+//! Reads a table in the order of its primary key, a chunk at a time.
+
+use weft_actors::node::fill::{ChunkQuery, CopyError};
+use weft_actors::ports::TargetError;
+use weft_core::binlog::image::{ENUM, SET, STRING, real_type};
+use weft_core::binlog::pack;
+use weft_core::binlog::rows::RowsKind;
+use weft_core::catalog::Column;
+use weft_core::copy::chunk::{ChunkRows, KeyCursor};
+use weft_core::key::collation::is_nopad;
+use weft_core::scn::LogPosition;
+use weft_core::tables::quote;
+
+use super::TableSession;
+use super::inspect::NO_KEY;
+use super::packed::PackedTable;
+use crate::apply::errors::StepFailure;
+use crate::apply::values::printed_values;
+use crate::ask::row_by_row;
+use crate::dialect::TAKES_WRITES;
+
+impl TableSession {
+    /// The rows, the server's id, and where its binlog ended behind the read.
+    pub async fn chunk(&mut self, query: &ChunkQuery) -> Result<(ChunkRows, (u32, LogPosition)), CopyError> {
+        let server_id = self.head.server_id;
+        self.see_all_that_is_logged().await?;
+        self.begin().await?;
+        let (rows, is_cut) = match self.walk(query).await {
+            Ok(read) => read,
+            Err(StepFailure::LockTimedOut) => {
+                return Err(CopyError::Waits(format!(
+                    "it is locked at {}; it goes on by itself",
+                    self.options.target
+                )));
+            }
+            Err(StepFailure::Refused { .. }) if self.is_missing(&query.table).await => {
+                return Err(CopyError::Dropped);
+            }
+            Err(failure) => return Err(TargetError::from(failure).into()),
+        };
+        if is_cut {
+            // The rest of the answer may be gigabytes, and the driver would read it all.
+            let id = self.conn.id();
+            let mut next = TableSession::open(self.options.endpoint.clone(), &self.options.target).await?;
+            if next.head.server_id != server_id {
+                return Err(CopyError::Interrupted(format!("{} is another server now", self.options.target)));
+            }
+            next.run(&format!("KILL QUERY {id}")).await?;
+            *self = next;
+        }
+        self.run("ROLLBACK").await?;
+        Ok((rows, self.position().await?))
+    }
+
+    /// A transaction is in the binlog a moment before reads see it. They become visible in that order, so all are that
+    /// came before a commit of ours.
+    async fn see_all_that_is_logged(&mut self) -> Result<(), TargetError> {
+        self.run(&format!(
+            "INSERT INTO weft.heartbeat (instance, written, node) SELECT '/copy', 0, '' FROM DUAL WHERE {TAKES_WRITES} \
+             ON DUPLICATE KEY UPDATE written = written + 1"
+        ))
+        .await?;
+        match self.conn.affected_rows() {
+            0 => Err(TargetError::Unreachable(crate::apply::recover::read_only(&self.options))),
+            _ => Ok(()),
+        }
+    }
+
+    /// True: there were enough bytes before the answer ended.
+    async fn walk(
+        &mut self,
+        ChunkQuery { table: name, after, size }: &ChunkQuery,
+    ) -> Result<(ChunkRows, bool), StepFailure> {
+        let table = self.packed(name).await?;
+        let (key, order) = (&table.table.primary_key, order_of(&table));
+        if key.is_empty() {
+            return Err(StepFailure::refused(NO_KEY.to_owned()));
+        }
+        let behind =
+            after.as_ref().filter(|after| after.order == order).and_then(|after| self.behind(&table, after));
+        let sql = format!(
+            "SELECT {} FROM {} t FORCE INDEX (PRIMARY) WHERE {} ORDER BY {} LIMIT {}",
+            table.printed(),
+            name.quoted(),
+            behind.as_deref().unwrap_or("TRUE"),
+            key_columns(&table).map(sorted).collect::<Vec<_>>().join(","),
+            size.rows
+        );
+        let failed = |error| self.options.failure(&error, &format!("reading rows of {name}"));
+        let mut answer = row_by_row(&mut self.conn, sql).await.map_err(failed)?;
+        let (mut images, mut count, mut last, mut is_cut) = (Vec::new(), 0, Vec::new(), false);
+        while !is_cut && let Some(row) = answer.next().await.map_err(failed)? {
+            last = printed_values(row, 0);
+            images.extend(table.row_image(&self.options, &last)?);
+            count += 1;
+            is_cut = images.len() as u64 >= size.bytes && count < size.rows;
+        }
+        if !is_cut {
+            answer.drop_result().await.map_err(failed)?;
+        }
+        let value = |at: &u16| last.get(usize::from(*at) + 1).cloned().flatten().unwrap_or_default();
+        let next = (is_cut || count == size.rows)
+            .then(|| KeyCursor { order, values: key.iter().map(value).collect() });
+        let events = if count == 0 { Vec::new() } else { table.events(RowsKind::Write, &images) };
+        Ok((ChunkRows { table: table.table.clone(), events, count, next }, is_cut))
+    }
+
+    /// `a > x OR a = x AND (b > y OR …)`: servers make no range of a comparison of whole rows. The values come from another
+    /// instance, and go into no statement as they are. None: they are none of this key.
+    fn behind(&self, table: &PackedTable, cursor: &KeyCursor) -> Option<String> {
+        let (columns, key) = (&table.table.columns, &table.table.primary_key);
+        let mut values = vec![None; columns.len()];
+        key.iter().zip(&cursor.values).for_each(|(at, value)| values[usize::from(*at)] = Some(value.clone()));
+        let image = pack::image(columns, &values, |at| !key.contains(&at)).ok()?;
+        let (_, literals) = table.key_of(&self.options, &image).ok()?;
+        let parts = key_columns(table).zip(literals).zip(&cursor.values);
+        let bounds: Vec<_> =
+            parts.map(|((column, literal), printed)| bounds(column, &literal, printed)).collect();
+        bounds.into_iter().rfold(None, |rest, [greater, equal]| match rest {
+            None => Some(greater),
+            Some(rest) => Some(format!("{greater} OR {equal} AND ({rest})")),
+        })
+    }
+}
+
+fn key_columns(table: &PackedTable) -> impl Iterator<Item = &Column> {
+    table.table.primary_key.iter().map(|at| &table.table.columns[usize::from(*at)])
+}
+
+fn order_of(table: &PackedTable) -> String {
+    let part = |Column { name, column_type, collation, .. }: &Column| {
+        format!("{name} {} {collation}", column_type.as_deref().unwrap_or_default())
+    };
+    key_columns(table).map(part).collect::<Vec<_>>().join(", ")
+}
+
+/// The server has no one order for it: its index, a sort and a comparison each have their own.
+fn goes_by_bytes(column: &Column) -> bool {
+    real_type(column.type_code, column.meta) == STRING && is_nopad(column.collation)
+}
+
+/// What rows are sorted and bounded by.
+fn sorted(column: &Column) -> String {
+    let name = format!("t.{}", quote(&column.name));
+    if goes_by_bytes(column) { format!("HEX({name})") } else { name }
+}
+
+/// That the column is greater than a value, and that it is equal. ENUM and SET are sorted by their numbers.
+fn bounds(column: &Column, literal: &str, printed: &[u8]) -> [String; 2] {
+    let name = sorted(column);
+    let number: u64 = String::from_utf8_lossy(printed).parse().unwrap_or_default();
+    match real_type(column.type_code, column.meta) {
+        // Only a list of them is looked up in the index.
+        ENUM => {
+            let later = (number.saturating_add(1)..=column.labels.len() as u64)
+                .map(|later| format!(" OR {name} = {later}"));
+            [format!("FALSE{}", later.collect::<String>()), format!("{name} = {number}")]
+        }
+        SET => [">", "="].map(|sign| format!("CAST({name} AS UNSIGNED) {sign} {number}")),
+        _ if goes_by_bytes(column) => [">", "="].map(|sign| format!("{name} {sign} HEX({literal})")),
+        _ => [">", "="].map(|sign| format!("{name} {sign} {literal}")),
+    }
+}

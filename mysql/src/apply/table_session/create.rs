@@ -1,0 +1,73 @@
+//! Makes tables for a copy, and sets them aside. All of it is logged: the target's own replicas need it too.
+
+use weft_actors::ports::TargetError;
+use weft_core::tables::{TableName, quote};
+
+use super::{MISSING, TableSession, failed, is_among};
+use crate::apply::recover::refuse_read_only;
+use crate::ask::Ask;
+use crate::connect::is_connection_lost;
+
+/// ER_TABLE_EXISTS_ERROR.
+const EXISTS: u16 = 1050;
+
+impl TableSession {
+    /// Makes the table, and its schema with this collation if need be. False: somebody else was first.
+    pub async fn create(
+        &mut self,
+        table: &TableName,
+        statement: &str,
+        collation: &str,
+    ) -> Result<bool, TargetError> {
+        refuse_read_only(&mut self.conn, &self.options).await?;
+        // Or a TIMESTAMP would get a default that the source's has not. MariaDB has it by session since 10.5.17.
+        let _ = self.conn.query_drop("SET SESSION explicit_defaults_for_timestamp = ON").await;
+        let mut made = self.conn.query_drop(statement).await;
+        if made.as_ref().is_err_and(|error| is_among(error, &MISSING)) {
+            let schema = format!(
+                "CREATE DATABASE IF NOT EXISTS {} COLLATE {}",
+                quote(&table.schema),
+                quote(collation)
+            );
+            made = self.conn.query_drop(format!("{schema}; {statement}")).await;
+        }
+        match made {
+            Err(error) if is_among(&error, &[EXISTS]) => Ok(false),
+            made => made.map(|()| true).map_err(|error| self.cannot(&error, "CREATE, REFERENCES", statement)),
+        }
+    }
+
+    /// Renames the table, unless that was done. Nothing is lost where a node dies before the new one is made.
+    pub async fn set_aside(&mut self, table: &TableName, aside: &TableName) -> Result<(), TargetError> {
+        refuse_read_only(&mut self.conn, &self.options).await?;
+        if !self.is_missing(aside).await || self.is_missing(table).await {
+            return Ok(());
+        }
+        let rename = format!("RENAME TABLE {} TO {}", table.quoted(), aside.quoted());
+        self.conn
+            .query_drop(&rename)
+            .await
+            .map_err(|error| self.cannot(&error, "ALTER, DROP, CREATE", &rename))
+    }
+
+    /// Has the table give out no number below this one.
+    pub async fn count_from(&mut self, table: &TableName, number: u64) -> Result<(), TargetError> {
+        refuse_read_only(&mut self.conn, &self.options).await?;
+        let alter = format!("ALTER TABLE {} AUTO_INCREMENT = {number}", table.quoted());
+        self.conn.query_drop(&alter).await.map_err(|error| self.cannot(&error, "ALTER", &alter))
+    }
+
+    fn cannot(&self, error: &mysql_async::Error, privileges: &str, statement: &str) -> TargetError {
+        let server = match error {
+            mysql_async::Error::Server(server) if !is_connection_lost(error) => server,
+            _ => return failed(&self.options, error),
+        };
+        let grant = match server.code {
+            1044 | 1142 => format!("grant {privileges} on its schema to Weft's account there, or "),
+            _ => String::new(),
+        };
+        let line =
+            format!("{}: {}; {grant}do it yourself: {statement}", self.options.place(), server.message);
+        TargetError::Refused(line.replace("\n  ", " ").replace('\n', " "))
+    }
+}

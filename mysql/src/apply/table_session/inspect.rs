@@ -1,0 +1,106 @@
+//! Which tables there are, and what a copy must know of them.
+
+use weft_actors::ports::TargetError;
+use weft_core::copy::job::{InspectedTable, Inspection};
+use weft_core::flavour::Flavour;
+use weft_core::tables::{TableFilter, TableName};
+use weft_core::time::Micros;
+
+use super::{MISSING, TableSession, failed, is_among};
+use crate::apply::errors::StepFailure;
+use crate::ask::Ask;
+use crate::definition::{Aspect, Definitions, Scope};
+use crate::names::name_case;
+
+pub(super) const NO_KEY: &str = "it has no primary key; add one, or take the table out of the channel";
+
+impl TableSession {
+    /// Those that `chosen` takes in and `without` does not.
+    pub async fn tables(
+        &mut self,
+        chosen: &TableFilter,
+        without: &TableFilter,
+    ) -> Result<Vec<TableName>, TargetError> {
+        let failed = |error| failed(&self.options, &error);
+        let all = Definitions::read(&mut self.conn, Scope::All, &[Aspect::Storage]).await.map_err(failed)?;
+        let case = name_case(&mut self.conn).await.map_err(failed)?;
+        let [chosen, without] = [chosen, without].map(|filter| case.filter(filter.clone()));
+        let names = all.base_tables().map(|(name, _)| case.name(name.clone()));
+        Ok(names.filter(|name| chosen.chooses(name) && !without.chooses(name)).collect())
+    }
+
+    pub async fn inspect(&mut self, names: &[TableName]) -> Result<Inspection, TargetError> {
+        let (flavour, mut tables, mut is_ordered) = (self.head.flavour, Vec::new(), true);
+        if flavour == Flavour::MySql {
+            self.run("SET SESSION information_schema_stats_expiry = 0").await?;
+            is_ordered = self.first("SELECT @@GLOBAL.binlog_order_commits").await? != Some(0_u8);
+        }
+        for name in names {
+            tables.push(match self.inspect_one(name, is_ordered).await {
+                Ok(table) => Some(table),
+                Err(error) if is_among(&error, &MISSING) => None,
+                Err(error) => match self.options.failure(&error, "looking at it") {
+                    lost @ StepFailure::Lost(_) => return Err(lost.into()),
+                    // It may have rows.
+                    why => Some(InspectedTable {
+                        rows: 1,
+                        obstacle: Some(why.to_string()),
+                        ..InspectedTable::default()
+                    }),
+                },
+            });
+        }
+        Ok(Inspection { flavour, tables })
+    }
+
+    async fn inspect_one(
+        &mut self,
+        name: &TableName,
+        is_ordered: bool,
+    ) -> Result<InspectedTable, mysql_async::Error> {
+        let (quoted, at) = (name.quoted(), &self.options.target);
+        let any: Option<u8> = self.conn.query_first(format!("SELECT 1 FROM {quoted} LIMIT 1")).await?;
+        let shown: Option<(String, Vec<u8>)> =
+            self.conn.query_first(format!("SHOW CREATE TABLE {quoted}")).await?;
+        let definition = String::from_utf8_lossy(&shown.unwrap_or_default().1).into_owned();
+        let about = "SELECT IFNULL(TABLE_ROWS, 0), (SELECT DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA WHERE \
+                     SCHEMA_NAME = ? LIMIT 1) FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?";
+        let about = self.conn.exec_first(about, (&*name.schema, &*name.schema, &*name.table)).await?;
+        let (estimate, collation): (u64, String) = about.unwrap_or_default();
+        let obstacle = if !definition.contains("\n  PRIMARY KEY ") {
+            Some(format!("at {at} {NO_KEY}"))
+        } else if definition.contains("/* mariadb-5.3 */") || definition.contains("` year(2)") {
+            Some(format!(
+                "at {at} it has times in the layout of old servers; rebuild it there, with YEAR(4) for YEAR(2)"
+            ))
+        } else {
+            (!is_ordered).then(|| {
+                format!("a read at {at} may miss what is logged; SET GLOBAL binlog_order_commits = ON there")
+            })
+        };
+        Ok(InspectedTable { definition, collation, rows: any.map_or(0, |_| estimate.max(1)), obstacle })
+    }
+
+    pub(super) async fn is_missing(&mut self, name: &TableName) -> bool {
+        let looked = self.conn.query_drop(format!("SELECT 1 FROM {} LIMIT 0", name.quoted())).await;
+        looked.is_err_and(|error| is_among(&error, &MISSING))
+    }
+
+    /// Whether a trigger or a foreign key would go with the table where it is renamed.
+    pub async fn is_tied(&mut self, name: &TableName) -> Result<bool, TargetError> {
+        let ties = "SELECT 1 FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = ? AND EVENT_OBJECT_TABLE = ? UNION \
+                    SELECT 1 FROM information_schema.KEY_COLUMN_USAGE WHERE REFERENCED_TABLE_NAME IS NOT NULL AND \
+                    (TABLE_SCHEMA = ? AND TABLE_NAME = ? OR REFERENCED_TABLE_SCHEMA = ? AND REFERENCED_TABLE_NAME = ?)";
+        let found = self.conn.exec_first::<u8, _, _>(ties, [&*name.schema, &*name.table].repeat(3)).await;
+        Ok(found.map_err(|error| failed(&self.options, &error))?.is_some())
+    }
+
+    /// The server's clock, in whole seconds as commit times are.
+    pub async fn clock(&mut self) -> Result<Micros, TargetError> {
+        Ok(Micros::from_secs(self.first("SELECT UNIX_TIMESTAMP()").await?.unwrap_or_default()))
+    }
+
+    pub async fn packet_bytes(&mut self) -> Result<u64, TargetError> {
+        Ok(self.first("SELECT @@max_allowed_packet").await?.unwrap_or_default())
+    }
+}

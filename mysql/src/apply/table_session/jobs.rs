@@ -1,0 +1,103 @@
+//! `weft.copy`: the jobs of the copies into an instance. The table is made with the first of them.
+//!
+//! They lie beside the rows, and are written behind them: a server that loses its last commits loses the word of them too.
+
+use weft_actors::ports::TargetError;
+use weft_core::copy::job::TableJob;
+use weft_core::site::DirectionName;
+use weft_core::tables::{TableFilter, TableName, WEFT_SCHEMA};
+
+use super::{MISSING, TableSession, failed, is_among};
+use crate::apply::recover::refuse_read_only;
+use crate::ask::Ask;
+use crate::dialect::TAKES_WRITES;
+use crate::schema::COPY;
+
+/// What is stored of one direction.
+#[derive(Debug, Default)]
+pub struct StoredJobs {
+    /// The tables that `start = "copy"` was carried out for.
+    pub planned: TableFilter,
+    pub jobs: Vec<StoredJob>,
+}
+
+#[derive(Debug, Clone)]
+pub struct StoredJob {
+    /// Rises with each order about the table: progress of an earlier one is not saved over it.
+    pub order: u64,
+    pub job: TableJob,
+}
+
+impl TableSession {
+    pub async fn jobs(&mut self, of: &DirectionName) -> Result<StoredJobs, TargetError> {
+        let select = "SELECT table_name = '', ordered, body FROM weft.copy WHERE channel = ? AND source = ?";
+        let rows: Vec<(bool, u64, String)> = match self.conn.exec(select, (&of.channel, &of.from)).await {
+            Err(error) if is_among(&error, &MISSING) => Vec::new(),
+            rows => rows.map_err(|error| failed(&self.options, &error))?,
+        };
+        let unreadable = |error| {
+            TargetError::Refused(format!(
+                "a row of weft.copy at {} cannot be read: {error}; delete it",
+                of.to
+            ))
+        };
+        let mut stored = StoredJobs::default();
+        for (is_plan, order, body) in rows {
+            match is_plan {
+                true => stored.planned = serde_json::from_str(&body).map_err(unreadable)?,
+                false => stored
+                    .jobs
+                    .push(StoredJob { order, job: serde_json::from_str(&body).map_err(unreadable)? }),
+            }
+        }
+        Ok(stored)
+    }
+
+    /// Puts the jobs in the place of those of their tables, all or none.
+    pub async fn order(
+        &mut self,
+        of: &DirectionName,
+        jobs: &[TableJob],
+        planned: Option<&TableFilter>,
+    ) -> Result<(), TargetError> {
+        refuse_read_only(&mut self.conn, &self.options).await?;
+        if self.is_missing(&TableName::new(WEFT_SCHEMA, "copy")).await {
+            self.run(COPY).await?;
+        }
+        self.begin().await?;
+        let put = "INSERT INTO weft.copy (channel, source, table_schema, table_name, ordered, body) VALUES (?, ?, ?, ?, 1, ?) \
+                   ON DUPLICATE KEY UPDATE ordered = ordered + 1, body = VALUES(body)";
+        for job in jobs {
+            let body = serde_json::json!(job).to_string();
+            self.execute(put, (&of.channel, &of.from, &*job.table.schema, &*job.table.table, body).into())
+                .await?;
+        }
+        if let Some(planned) = planned {
+            self.execute(put, (&of.channel, &of.from, "", "", serde_json::json!(planned).to_string()).into())
+                .await?;
+        }
+        self.commit().await
+    }
+
+    /// Only by a session that was opened before the rows were committed: a later one may find a server that lost them.
+    pub async fn save(
+        &mut self,
+        of: &DirectionName,
+        StoredJob { order, job }: &StoredJob,
+    ) -> Result<(), TargetError> {
+        let update = format!(
+            "UPDATE weft.copy SET body = ? WHERE channel = ? AND source = ? AND table_schema = ? AND table_name = ? AND \
+             ordered = ? AND {TAKES_WRITES}"
+        );
+        let body = serde_json::json!(job).to_string();
+        self.execute(
+            &update,
+            (body, &of.channel, &of.from, &*job.table.schema, &*job.table.table, order).into(),
+        )
+        .await?;
+        match self.conn.affected_rows() {
+            0 => Err(TargetError::Fenced(format!("{} is read-only, or another copy was ordered", of.to))),
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! `/v1/copies`: has tables copied or made equal, and says how far that is.
+
+use std::sync::Arc;
+
+use actix_web::http::StatusCode;
+use actix_web::{HttpResponse, web};
+use futures::future::BoxFuture;
+
+use super::access::Caller;
+use super::audit::{Change, Outcome, carry_out};
+use super::problem::Refusal;
+use super::state::Done;
+use super::{AdminState, CommandError, fresh};
+use crate::copy::report::{CopyChoice, CopyOrder, DirectionCopy, PlannedTable};
+
+/// What the routes need of the node. Any node answers for all sites.
+pub trait Copies: Send + Sync {
+    /// Answers once the order is stored at the target. Where one table is refused, all are.
+    fn start(&self, order: CopyOrder) -> BoxFuture<'_, Result<Vec<PlannedTable>, CommandError>>;
+    /// Of the directions that have had one, or of which it is not known.
+    fn list(&self) -> BoxFuture<'_, Vec<DirectionCopy>>;
+    fn stop(&self, choice: CopyChoice) -> BoxFuture<'_, Result<(), CommandError>>;
+}
+
+impl Outcome for Vec<PlannedTable> {}
+
+pub(super) async fn start(
+    caller: Caller,
+    body: web::Bytes,
+    state: web::Data<dyn AdminState>,
+) -> Result<HttpResponse, Refusal> {
+    let order: CopyOrder = serde_json::from_slice(&body).map_err(|error| {
+        Refusal::bad(format!(
+            "the body is not understood: {error}; send {{\"channel\": \"orders\", \"to\": \"bj.main\"}}"
+        ))
+    })?;
+    if order.dry_run {
+        return Ok(fresh(StatusCode::OK, state.copies().start(order).await?));
+    }
+    let mut detail = vec![format!("to {}", order.to)];
+    detail.extend(order.right.iter().map(|right| format!("{right} is right")));
+    detail.extend(order.anew.then(|| "anew".to_owned()));
+    detail.extend(order.tables.clone());
+    let change =
+        Change { action: "copy", subject: format!("channel {}", order.channel), detail: detail.join("; ") };
+    let work = |state: Arc<dyn AdminState>| async move { state.copies().start(order).await };
+    Ok(fresh(StatusCode::ACCEPTED, carry_out(&state, &caller, change, work).await?))
+}
+
+pub(super) async fn list(state: web::Data<dyn AdminState>) -> HttpResponse {
+    fresh(StatusCode::OK, state.copies().list().await)
+}
+
+pub(super) async fn stop(
+    caller: Caller,
+    choice: web::Query<CopyChoice>,
+    state: web::Data<dyn AdminState>,
+) -> Result<HttpResponse, Refusal> {
+    let choice = choice.into_inner();
+    let detail: Vec<&str> =
+        [&choice.channel, &choice.to, &choice.table].into_iter().filter_map(Option::as_deref).collect();
+    let change = Change { action: "stop", subject: "copies".to_owned(), detail: detail.join("; ") };
+    carry_out(&state, &caller, change, |state| async move { state.copies().stop(choice).await }).await?;
+    Ok(fresh(StatusCode::OK, Done { done: true }))
+}

@@ -1,0 +1,117 @@
+//! `weft copy`: orders copies, shows them, stops them.
+
+use std::io::IsTerminal;
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressStyle};
+use weft_core::lines::Lines;
+
+use super::args::{CopyArgs, CopyVerbArgs, StartCopyArgs};
+use super::client::AdminClient;
+use super::out;
+use crate::copy::report::{CopiedTable, CopyChoice, CopyOrder, CopyState, DirectionCopy, PlannedTable};
+use crate::error::Failure;
+use crate::words::counted;
+
+/// Each table is looked at, at both ends.
+const PLANNED_WITHIN: Duration = Duration::from_secs(300);
+const PAUSE_MIN: Duration = Duration::from_millis(200);
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+
+pub async fn run(args: &CopyArgs) -> Result<u8, Failure> {
+    match &args.verb {
+        CopyVerbArgs::Start(args) => start(args).await,
+        CopyVerbArgs::List(args) => {
+            let chosen =
+                |copy: &DirectionCopy| args.channel.as_ref().is_none_or(|channel| *channel == copy.channel);
+            let copies = watch(&AdminClient::new(&args.look.admin)?, chosen, args.wait).await?;
+            out::answer(&copies, args.look.json, |copies| render(copies)).map(|()| 0)
+        }
+        CopyVerbArgs::Stop(args) => {
+            let client = AdminClient::new(&args.admin)?;
+            let choice = CopyChoice {
+                channel: Some(args.channel.clone()),
+                to: args.to.clone(),
+                table: args.table.clone(),
+            };
+            client.ask::<serde_json::Value>(client.delete("/v1/copies").query(&choice)).await?;
+            out::print(&Lines::of("stopped: the tables may differ until weft copy start")).map(|()| 0)
+        }
+    }
+}
+
+async fn start(args: &StartCopyArgs) -> Result<u8, Failure> {
+    let StartCopyArgs { channel, to, table, right, anew, dry_run, wait, look } = args;
+    let (tables, right) = (table.clone(), right.clone());
+    let order =
+        CopyOrder { channel: channel.clone(), to: to.clone(), tables, right, anew: *anew, dry_run: *dry_run };
+    let client = AdminClient::new(&look.admin)?;
+    let planned: Vec<PlannedTable> =
+        client.ask(client.post("/v1/copies").json(&order).timeout(PLANNED_WITHIN)).await?;
+    out::answer(&planned, look.json, |planned| render_plan(planned, *dry_run))?;
+    if *dry_run || !(*wait || std::io::stdout().is_terminal()) {
+        return Ok(planned.iter().any(|table| table.refused.is_some()).into());
+    }
+    let copies = watch(&client, |copy| copy.channel == *channel && copy.to == *to, true).await?;
+    let mut ours = copies
+        .iter()
+        .flat_map(|copy| &copy.tables)
+        .filter(|one| planned.iter().any(|ours| ours.table == one.table));
+    if !look.json {
+        ours.clone().try_for_each(|table| out::print(&Lines::of(line(table))))?;
+    }
+    Ok(ours.any(|table| table.state != CopyState::Done).into())
+}
+
+/// With `waits`, once all have ended; with a bar where standard error is a terminal.
+async fn watch(
+    client: &AdminClient,
+    chosen: impl Fn(&DirectionCopy) -> bool,
+    waits: bool,
+) -> Result<Vec<DirectionCopy>, Failure> {
+    let style = ProgressStyle::with_template("{bar:20} {percent:>3}% {msg}").expect("a constant template");
+    let bar = ProgressBar::new(1).with_style(style);
+    loop {
+        let mut copies: Vec<DirectionCopy> = client.ask(client.get("/v1/copies")).await?;
+        copies.retain(&chosen);
+        let Some(open) = copies.iter().find(|copy| waits && !copy.ended) else { return Ok(copies) };
+        bar.set_length((open.rows + open.rows_left).max(1));
+        bar.set_position(open.rows);
+        bar.set_message(Lines::of(open.line()).as_str().trim_end().to_owned());
+        tokio::time::sleep((bar.elapsed() / 20).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+    }
+}
+
+fn render_plan(planned: &[PlannedTable], dry_run: bool) -> Lines {
+    let mut text = Lines::default();
+    planned.iter().for_each(|table| text.add(table));
+    let tables = counted(planned.len(), "table");
+    text.add(if dry_run {
+        format!("{tables}; nothing is changed")
+    } else {
+        format!("{tables}; weft copy list says how far it is")
+    });
+    text
+}
+
+fn render(copies: &[DirectionCopy]) -> Lines {
+    let mut text = if copies.is_empty() { Lines::of("no copies") } else { Lines::default() };
+    for copy in copies {
+        text.add(format!("{} from {} to {}: {}", copy.channel, copy.from, copy.to, copy.line()));
+        copy.tables.iter().for_each(|table| text.add(format!("  {}", line(table))));
+    }
+    text
+}
+
+fn line(table: &CopiedTable) -> String {
+    let counts = [
+        (table.rows_copied, "copied"),
+        (table.rows_compared, "compared"),
+        (table.rows_repaired, "repaired"),
+        (table.rows_left, "left"),
+    ];
+    let counts =
+        counts.into_iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!(", {count} {what}"));
+    let problem = table.problem.iter().map(|problem| format!("; {problem}"));
+    format!("{}: {}{}", table.table, table.state.as_str(), counts.chain(problem).collect::<String>())
+}

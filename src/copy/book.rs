@@ -1,0 +1,257 @@
+//! The jobs of one direction: what `weft.copy` has of them, with what only the node that does them knows.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::time::Instant;
+use weft_actors::metrics;
+use weft_actors::node::direction::RunningDirection;
+use weft_actors::node::fill::CopyError;
+use weft_core::copy::job::{CopyStep, TableJob};
+use weft_core::copy::rate::RowRate;
+use weft_core::site::DirectionName;
+use weft_core::tables::{TableFilter, TableName};
+use weft_mysql::apply::table_session::TableSession;
+use weft_mysql::apply::table_session::jobs::StoredJob;
+
+use super::report::{CopiedTable, CopyState, DirectionCopy};
+use super::route::CopyRoute;
+
+const UNPLANNED: &str = "looking which tables are to be copied";
+
+pub struct CopyBook {
+    pub direction: Arc<RunningDirection>,
+    /// The jobs were replaced: what is being done is dropped, and begun again from what is stored.
+    pub(super) ordered: Notify,
+    pages: Mutex<BookPages>,
+    opened: Instant,
+}
+
+#[derive(Default)]
+struct BookPages {
+    is_loaded: bool,
+    entries: BTreeMap<TableName, BookEntry>,
+    /// What keeps all tables waiting.
+    problem: Option<String>,
+    rate: RowRate,
+    /// Read and compared by this node.
+    rows: u64,
+}
+
+struct BookEntry {
+    stored: StoredJob,
+    /// Why it waits, and until when.
+    problem: Option<(String, Instant)>,
+}
+
+impl CopyBook {
+    /// `copies`: the channel has `start = "copy"`.
+    pub fn new(direction: Arc<RunningDirection>, copies: bool) -> CopyBook {
+        direction.copy.is_unplanned.set(copies);
+        direction.copy.standing.set(copies.then(|| UNPLANNED.to_owned()));
+        CopyBook { direction, ordered: Notify::new(), pages: Mutex::default(), opened: Instant::now() }
+    }
+
+    fn pages(&self) -> MutexGuard<'_, BookPages> {
+        self.pages.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Reads the jobs again; gives the tables that `start = "copy"` has seen to.
+    pub(super) async fn load(
+        &self,
+        route: CopyRoute<'_>,
+        session: &mut TableSession,
+    ) -> Result<TableFilter, CopyError> {
+        let stored = session.jobs(&route.name()).await?;
+        let mut pages = self.pages();
+        let mut before = std::mem::take(&mut pages.entries);
+        for stored in stored.jobs.into_iter().filter(|stored| route.carries(&stored.job.table)) {
+            let same = before.remove(&stored.job.table).filter(|before| before.stored.order == stored.order);
+            pages.entries.insert(
+                stored.job.table.clone(),
+                BookEntry { stored, problem: same.and_then(|same| same.problem) },
+            );
+        }
+        pages.is_loaded = true;
+        Ok(stored.planned)
+    }
+
+    /// Stores jobs in the place of those of their tables, and has them done.
+    ///
+    /// # Errors
+    /// Here and below: the target does not take them.
+    pub async fn order(
+        &self,
+        route: CopyRoute<'_>,
+        session: &mut TableSession,
+        jobs: Vec<TableJob>,
+        planned: Option<&TableFilter>,
+    ) -> Result<(), CopyError> {
+        self.load(route, session).await?;
+        let succeeding = |job: TableJob| match self.pages().entries.get(&job.table) {
+            Some(before) => job.succeeding(&before.stored.job),
+            None => job,
+        };
+        let jobs: Vec<TableJob> = jobs.into_iter().map(succeeding).collect();
+        session.order(&route.name(), &jobs, planned).await?;
+        let loaded = self.load(route, session).await;
+        self.show();
+        self.ordered.notify_one();
+        loaded.map(drop)
+    }
+
+    /// Stops the open jobs, or that of one table; says how many.
+    pub async fn stop(
+        &self,
+        route: CopyRoute<'_>,
+        session: &mut TableSession,
+        table: Option<&str>,
+    ) -> Result<usize, CopyError> {
+        let open = session
+            .jobs(&route.name())
+            .await?
+            .jobs
+            .into_iter()
+            .map(|stored| stored.job)
+            .filter(TableJob::is_open);
+        let chosen = open.filter(|job| table.is_none_or(|name| route.is_called(&job.table, name)));
+        let stopped: Vec<TableJob> = chosen.map(|job| TableJob { is_stopped: true, ..job }).collect();
+        let count = stopped.len();
+        if count > 0 {
+            self.order(route, session, stopped, None).await?;
+        }
+        Ok(count)
+    }
+
+    /// The open jobs at this step that need not wait any longer.
+    pub(super) fn due(&self, step: CopyStep) -> Vec<StoredJob> {
+        let is_due = |BookEntry { stored, problem }: &&BookEntry| {
+            stored.job.is_open()
+                && stored.job.step == step
+                && problem.as_ref().is_none_or(|(_, until)| *until <= Instant::now())
+        };
+        self.pages().entries.values().filter(is_due).map(|entry| entry.stored.clone()).collect()
+    }
+
+    /// The job got on, by so many rows.
+    pub(super) fn got_on(&self, stored: &StoredJob, rows: u64) {
+        metrics::COPY_ROWS.counter(&self.labels()).increment(rows);
+        let mut pages = self.pages();
+        (pages.rows, pages.problem) = (pages.rows + rows, None);
+        if let Some(entry) =
+            pages.entries.get_mut(&stored.job.table).filter(|entry| entry.stored.order == stored.order)
+        {
+            *entry = BookEntry { stored: stored.clone(), problem: None };
+        }
+    }
+
+    pub(super) fn waits(&self, table: &TableName, why: String, pause: Duration) {
+        let mut pages = self.pages();
+        let Some(entry) = pages.entries.get_mut(table) else { return };
+        if entry.problem.as_ref().is_none_or(|(told, _)| *told != why) {
+            tracing::warn!(direction = %self.direction.name(), %table, reason = why, "the copy of a table waits");
+        }
+        entry.problem = Some((why, Instant::now() + pause));
+    }
+
+    /// Why all tables wait; None: they do not.
+    pub(super) fn interrupted(&self, why: Option<String>) {
+        self.pages().problem = why;
+    }
+
+    pub(super) fn has_work(&self) -> bool {
+        self.direction.copy.is_unplanned.get()
+            || self.pages().entries.values().any(|entry| entry.stored.job.is_open())
+    }
+
+    /// Whether rows are still to be filled into the table of this name at the target, or that is not known yet.
+    pub fn is_filling(&self, table: &TableName) -> bool {
+        let pages = self.pages();
+        let mut jobs = pages.entries.values().map(|entry| &entry.stored.job);
+        !pages.is_loaded
+            || self.direction.copy.is_unplanned.get()
+            || jobs.any(|job| job.into == *table && job.owes(CopyStep::Fill))
+    }
+
+    pub fn report(&self) -> DirectionCopy {
+        let (has_work, pages) = (self.has_work(), self.pages());
+        let tables: Vec<CopiedTable> = pages.entries.values().map(BookEntry::report).collect();
+        let rows_left = tables.iter().map(|table| table.rows_left).sum();
+        let (ended, is_unknown) =
+            (pages.is_loaded && !has_work, !pages.is_loaded || self.direction.copy.is_unplanned.get());
+        let DirectionName { channel, from, to } = self.direction.name();
+        DirectionCopy {
+            channel,
+            from,
+            to,
+            ended,
+            rows: tables.iter().map(|table| table.rows_copied + table.rows_compared).sum(),
+            rows_left,
+            rows_per_second: if ended { 0 } else { pages.rate.per_second() },
+            seconds_left: pages.rate.seconds_for(rows_left).filter(|_| !ended),
+            problem: pages
+                .problem
+                .clone()
+                .filter(|_| !ended)
+                .or_else(|| is_unknown.then(|| UNPLANNED.to_owned())),
+            tables,
+        }
+    }
+
+    /// Brings the rate, the direction's status and the metrics up to date.
+    pub(super) fn show(&self) {
+        let has_work = self.has_work();
+        let open = {
+            let BookPages { rate, rows, entries, .. } = &mut *self.pages();
+            match has_work {
+                true => rate.note(self.opened.elapsed(), *rows),
+                false => *rate = RowRate::default(),
+            }
+            entries.values().filter(|entry| entry.stored.job.is_open()).count()
+        };
+        let report = has_work.then(|| self.report());
+        metrics::COPY_ROWS.counter(&self.labels()).increment(0);
+        metrics::COPY_TABLES_LEFT.gauge(&self.labels()).set(open as f64);
+        metrics::COPY_ROWS_LEFT
+            .gauge(&self.labels())
+            .set(report.as_ref().map_or(0, |report| report.rows_left) as f64);
+        self.direction.copy.standing.set(report.map(|report| report.line()));
+    }
+
+    /// Another node does the copies from now on, or none.
+    pub fn close(&self) {
+        *self.pages() = BookPages::default();
+        self.direction.copy.is_filling.set(false);
+        self.show();
+    }
+
+    fn labels(&self) -> [(&'static str, &str); 3] {
+        let RunningDirection { channel, from, to, .. } = &*self.direction;
+        [("channel", channel), ("source", from), ("target", to)]
+    }
+}
+
+impl BookEntry {
+    fn report(&self) -> CopiedTable {
+        let job = &self.stored.job;
+        let state = match job.step {
+            _ if job.is_stopped => CopyState::Stopped,
+            _ if self.problem.is_some() => CopyState::Waiting,
+            CopyStep::Done => CopyState::Done,
+            CopyStep::Fill if job.rows_filled > 0 => CopyState::Copying,
+            CopyStep::Compare if !job.compared_to.of.is_empty() => CopyState::Comparing,
+            _ => CopyState::Waiting,
+        };
+        CopiedTable {
+            table: job.table.to_string(),
+            state,
+            rows_copied: job.rows_filled,
+            rows_compared: job.rows_compared,
+            rows_repaired: job.rows_mended,
+            rows_left: job.rows_left(),
+            problem: self.problem.as_ref().map(|(why, _)| why.clone()),
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Makes a table equal at all instances that have it: a repair that goes on where it was.
+
+use weft_actors::board::Board;
+use weft_actors::node::fill::CopyError;
+use weft_core::repair::Authority;
+use weft_mysql::apply::table_session::jobs::StoredJob;
+
+use super::{Copier, CopyPass};
+use crate::copy::sites::DirectionRequest;
+use crate::repair::barrier;
+use crate::repair::mend::{MendTerms, TableMender};
+use crate::repair::report::RepairKey;
+use crate::repair::scope::TableScope;
+use crate::repair::sites::RepairError;
+
+/// In the conflict log.
+const WHO: &str = "copy";
+
+impl CopyPass<'_> {
+    pub(super) async fn compare(&self, mut stored: StoredJob) -> Result<StoredJob, CopyError> {
+        let Copier { route, book, repairs, .. } = self.copier;
+        let scope = route.scope(&stored.job.table)?;
+        self.require_filled(&scope).await?;
+        let ranks = match &stored.job.right {
+            Some(right) => vec![scope.writer(right)?],
+            None => route.ranks(&scope),
+        };
+        if scope.copies.len() > 2 {
+            // What was under way between two of them when a channel began may never reach the third.
+            barrier::pass(repairs, &scope).await?;
+        }
+        let (mended, left) = (Board::new(stored.job.rows_mended), Board::new(None));
+        let report = |key: RepairKey| match key.repaired {
+            true => mended.update(|mended| *mended += 1),
+            false => left.set(Some(format!("key ({}): {}", key.named(), key.why))),
+        };
+        let terms = MendTerms {
+            channel: &route.channel.name,
+            who: WHO,
+            authority: Authority::Ranked(ranks),
+            applies: true,
+        };
+        let mut mender = match TableMender::open(repairs, scope, terms, &report).await {
+            Err(_) if self.copier.planner().inspect(&[stored.job.table.clone()]).await?.is_empty() => {
+                Err(CopyError::Dropped)
+            }
+            opened => opened.map_err(CopyError::from),
+        }?;
+        let mut cursor = stored.job.compared_to.clone();
+        while let Some(rows) = mender.mend_stretch(&mut cursor).await? {
+            let more = rows.saturating_sub(stored.job.rows_compared);
+            (stored.job.rows_compared, stored.job.rows_mended) =
+                (stored.job.rows_compared + more, mended.get());
+            // The next try begins before the first row that was left.
+            if left.get().is_none() {
+                stored.job.compared_to = cursor.clone();
+            }
+            self.save(&stored).await?;
+            book.got_on(&stored, more);
+        }
+        left.get().map_or(Ok(stored), |why| Err(CopyError::Waits(why)))
+    }
+
+    /// Rows that chunks are about to bring would be mended one by one.
+    async fn require_filled(&self, scope: &TableScope) -> Result<(), CopyError> {
+        for direction in &scope.directions {
+            let Some(copy) = scope.copies.iter().find(|copy| copy.instance == direction.to) else { continue };
+            if self
+                .copier
+                .sites
+                .ask_direction(direction, DirectionRequest::IsFilling(copy.table.clone()))
+                .await?
+            {
+                return Err(CopyError::Waits(format!("it is compared once {} has its rows", direction.to)));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl From<RepairError> for CopyError {
+    fn from(error: RepairError) -> CopyError {
+        match error {
+            RepairError::Away(why) => CopyError::Interrupted(format!("comparing needs all sites: {why}")),
+            error => CopyError::Waits(error.to_string()),
+        }
+    }
+}

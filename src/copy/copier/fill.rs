@@ -1,0 +1,137 @@
+//! Brings the rows of tables, in chunks.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::{FutureExt, TryStreamExt};
+use tokio::time::{Instant, sleep_until};
+use weft_actors::node::fill::{ChunkQuery, CopyError, fill, not_running};
+use weft_core::copy::chunk::ChunkSize;
+use weft_core::copy::job::{CopyStep, CopyTerms, TableJob};
+use weft_core::site::DirectionName;
+use weft_core::time::{JUMP_MAX_US, Micros};
+use weft_mysql::apply::table_session::jobs::StoredJob;
+
+use super::{Copier, CopyPass, TABLE_AGAIN_AFTER, in_time};
+use crate::copy::sites::{CopyRequest, DirectionRequest};
+
+const SAVE_EVERY: Duration = Duration::from_secs(1);
+/// The first so many rows are offered once more at the end.
+const PROBE_ROWS: u64 = 100;
+
+impl CopyPass<'_> {
+    pub(super) async fn fill(&self) -> Result<(), CopyError> {
+        let Copier { route, book, .. } = self.copier;
+        if book.due(CopyStep::Fill).is_empty() {
+            return Ok(());
+        }
+        if !book.direction.board.get().phase.runs() {
+            return Err(not_running());
+        }
+        self.announce().await?;
+        let packet_bytes = in_time(self.session.lock().await.packet_bytes()).await?;
+        let size = ChunkSize::within(route.channel.limit, route.channel.batch_rows_max.into(), packet_bytes);
+        let writable_at = self.writable_at().await?;
+        let one = |stored| async move {
+            let filled = self.fill_table(stored, size).await?;
+            sleep_until(writable_at).await;
+            Ok(filled)
+        };
+        self.each(CopyStep::Fill, |stored| one(stored).boxed()).await
+    }
+
+    /// Copied rows do not travel on: who gets the source's changes by way of the target fills the table from there.
+    async fn announce(&self) -> Result<(), CopyError> {
+        let Copier { route, book, sites, .. } = self.copier;
+        let (mut orders, mut announced) =
+            (BTreeMap::<DirectionName, Vec<TableJob>>::new(), book.due(CopyStep::Fill));
+        announced
+            .retain(|stored| !stored.job.is_announced && !route.downstream(&stored.job.table).is_empty());
+        for StoredJob { job, .. } in &announced {
+            for next in route.downstream(&job.table) {
+                let rows = (job.rows_expected, Some(0));
+                let onward =
+                    TableJob::plan(job.into.clone(), next.target_of(&job.into), rows, CopyTerms::default());
+                orders.entry(next.name()).or_default().push(onward);
+            }
+        }
+        let mut unheard = None;
+        for (next, jobs) in orders {
+            if let Err(error) = sites.ask_direction::<()>(&next, DirectionRequest::Order(jobs)).await {
+                unheard = Some(format!("{} is to get its rows too: {error}", next.to));
+            }
+        }
+        for mut stored in announced {
+            if let Some(why) = &unheard {
+                book.waits(&stored.job.table, why.clone(), TABLE_AGAIN_AFTER);
+                continue;
+            }
+            stored.job.is_announced = true;
+            self.save(&stored).await?;
+            book.got_on(&stored, 0);
+        }
+        Ok(())
+    }
+
+    /// When the target's clock has passed the versions that the source knows. Copied rows bring none, so that nothing else
+    /// makes a write at the target newer than the row that it is made upon.
+    async fn writable_at(&self) -> Result<Instant, CopyError> {
+        let Copier { route, sites, .. } = self.copier;
+        if !route.channel.is_two_way() {
+            return Ok(Instant::now());
+        }
+        let newest: Micros = sites.ask(&route.direction.from, CopyRequest::NewestVersion).await?;
+        let clock = in_time(self.session.lock().await.clock()).await?;
+        Ok(Instant::now() + Duration::from_micros(newest.plus(1_000_000).since(clock).min(JUMP_MAX_US)))
+    }
+
+    async fn fill_table(&self, mut stored: StoredJob, size: ChunkSize) -> Result<StoredJob, CopyError> {
+        let Copier { route, book, sites, chunks, .. } = self.copier;
+        let table = stored.job.table.clone();
+        if !stored.job.is_announced && !route.downstream(&table).is_empty() {
+            return Err(CopyError::Waits("the instances behind the target are told first".to_owned()));
+        }
+        for before in route.upstream(&table) {
+            if sites.ask_direction(&before, DirectionRequest::IsFilling(table.clone())).await? {
+                return Err(CopyError::Waits(format!(
+                    "{} gets its rows from {} first",
+                    before.to, before.from
+                )));
+            }
+        }
+        self.walk(&mut stored, size).await?;
+        if stored.job.compares || stored.job.filled_to.is_none() {
+            return Ok(stored);
+        }
+        // The first rows are missing again where somebody emptied the target's table meanwhile.
+        let first =
+            ChunkQuery { table, after: None, size: ChunkSize { rows: size.rows.min(PROBE_ROWS), ..size } };
+        let again = fill(&book.direction, chunks, first).try_next().await?;
+        if again.is_some_and(|again| again.inserted + again.in_doubt > 0) {
+            let compares = !route.terms(&stored.job.table).is_fan_in;
+            stored.job = TableJob { compares, filled_to: None, rows_filled: 0, ..stored.job };
+            self.save(&stored).await?;
+            self.walk(&mut stored, size).await?;
+        }
+        Ok(stored)
+    }
+
+    /// To the table's end. The cursor stays before the last chunk.
+    async fn walk(&self, stored: &mut StoredJob, size: ChunkSize) -> Result<(), CopyError> {
+        let Copier { book, chunks, .. } = self.copier;
+        let first = ChunkQuery { table: stored.job.table.clone(), after: stored.job.filled_to.clone(), size };
+        let (mut filled, mut due) = (fill(&book.direction, chunks, first), Instant::now());
+        while let Some(chunk) = filled.try_next().await? {
+            stored.job.rows_filled += chunk.read;
+            stored.job.compares |= chunk.in_doubt > 0;
+            book.got_on(stored, chunk.read);
+            let Some(next) = chunk.next else { break };
+            stored.job.filled_to = Some(next);
+            if Instant::now() >= due {
+                self.save(stored).await?;
+                due = Instant::now() + SAVE_EVERY;
+            }
+        }
+        Ok(())
+    }
+}

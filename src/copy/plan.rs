@@ -1,0 +1,207 @@
+//! Looks at both instances, and says what is to be done for each table.
+
+use serde::de::DeserializeOwned;
+use weft_actors::node::fill::CopyError;
+use weft_core::copy::create::create_statement;
+use weft_core::copy::job::{CopyTerms, InspectedTable, Inspection, TableJob};
+use weft_core::tables::{TableFilter, TableName, WEFT_SCHEMA};
+use weft_core::time::Micros;
+
+use super::report::{CopyOrder, PlannedTable};
+use super::route::CopyRoute;
+use super::sites::{CopyRequest, CopySites, DirectionRequest, TableQuestion};
+
+/// Tables of one request: a node answers within seconds.
+pub const INSPECTED_AT_ONCE: usize = 100;
+
+/// A table at both ends.
+pub struct TablePair {
+    pub table: TableName,
+    pub source: InspectedTable,
+    pub target: Option<InspectedTable>,
+    /// Makes it at the target.
+    pub statement: String,
+    /// As it stands: the flavours are one, and it has no bytes that are no text.
+    pub is_runnable: bool,
+}
+
+impl TablePair {
+    /// What a person must see to first.
+    pub fn obstacle(&self, to: &str) -> Option<String> {
+        let by_hand = || {
+            let statement = self.statement.replace("\n  ", " ").replace('\n', " ");
+            format!("Weft does not translate its definition; create it at {to}, like this: {statement}")
+        };
+        self.source.obstacle.clone().or_else(|| match &self.target {
+            Some(target) => target.obstacle.clone(),
+            None => (!self.is_runnable).then(by_hand),
+        })
+    }
+}
+
+pub struct PlannedJob {
+    pub job: TableJob,
+    pub refused: Option<String>,
+}
+
+#[derive(Clone, Copy)]
+pub struct CopyPlanner<'a> {
+    pub route: CopyRoute<'a>,
+    pub sites: &'a dyn CopySites,
+}
+
+impl CopyPlanner<'_> {
+    /// What `start = "copy"` does, beyond the tables that it has seen to. The way back of a channel only brings what the
+    /// first instance has nothing of.
+    ///
+    /// # Errors
+    /// Here and below: an instance cannot be asked.
+    pub async fn of_start(self, without: TableFilter) -> Result<Vec<PlannedJob>, CopyError> {
+        let tables: Vec<TableName> =
+            self.look(&self.route.direction.from, TableQuestion::Tables { without }).await?;
+        let lacks = |pair: &TablePair| {
+            pair.target.as_ref().is_none_or(|target| target.rows == 0 && pair.source.rows > 0)
+        };
+        let pairs =
+            self.inspect(&tables).await?.into_iter().filter(|pair| self.route.is_first() || lacks(pair));
+        Ok(pairs.map(|pair| self.job(&pair, self.route.terms(&pair.table))).collect())
+    }
+
+    /// What an operator's order does.
+    ///
+    /// # Errors
+    /// Also: it cannot be carried out as a whole.
+    pub async fn of_order(self, order: &CopyOrder, now: Micros) -> Result<Vec<PlannedJob>, CopyError> {
+        let (route, from) = (self.route, &self.route.direction.from);
+        let bridges = self.sites.ask_direction(&route.name(), DirectionRequest::IsAtGap).await?;
+        if let Some(why) = self.objection(order, bridges) {
+            return Err(CopyError::Waits(why));
+        }
+        let mut planned = Vec::new();
+        for mut pair in self.inspect(&self.named(&order.tables).await?).await? {
+            let mut terms = route.terms(&pair.table);
+            // The target's ledger may know rows that its table has lost.
+            terms.is_shared |= route.channel.is_two_way() || bridges;
+            terms.source_yields = order.right.as_ref().is_some_and(|right| right != from);
+            let refused = self.refusal(order, &pair, terms).await?;
+            let old = pair.target.as_mut().filter(|_| order.anew).map(|target| target.rows = 0);
+            let PlannedJob { job, refused: obstacle } = self.job(&pair, terms);
+            let aside = format!("old_{}_{}_{}", now.0 / 1_000, planned.len(), job.into.table);
+            let aside = old.map(|()| TableName::new(WEFT_SCHEMA, aside.chars().take(56).collect::<String>()));
+            let job = TableJob { bridges, aside, right: order.right.clone(), ..job };
+            planned.push(PlannedJob { job, refused: refused.or(obstacle) });
+        }
+        Ok(planned)
+    }
+
+    fn objection(self, order: &CopyOrder, bridges: bool) -> Option<String> {
+        let channel = self.route.channel;
+        let sources: Vec<&str> = channel.directions.iter().map(|one| one.from.as_str()).collect();
+        if bridges && !order.tables.is_empty() {
+            Some("changes were lost, of any table; leave out --table".to_owned())
+        } else if order.anew && channel.is_two_way() {
+            Some(format!(
+                "--anew would drop what is written at {} meanwhile; use --right {}",
+                order.to, self.route.direction.from
+            ))
+        } else {
+            let right = order.right.as_deref().filter(|right| !sources.contains(right))?;
+            Some(format!(
+                "no rows of {} travel from {right}; right may be {}",
+                channel.name,
+                sources.join(" or ")
+            ))
+        }
+    }
+
+    /// What would cost rows that the operator hardly wants to lose.
+    async fn refusal(
+        self,
+        order: &CopyOrder,
+        pair: &TablePair,
+        terms: CopyTerms,
+    ) -> Result<Option<String>, CopyError> {
+        let (to, into) = (&order.to, self.route.target_of(&pair.table));
+        let is_empty = pair.target.as_ref().is_none_or(|target| target.rows == 0);
+        Ok(if terms.source_yields && is_empty && pair.source.rows > 0 {
+            Some(format!("{to} has no rows of it, so that all would be deleted; leave out --right"))
+        } else if order.anew && terms.is_fan_in {
+            Some(format!("{to} has rows of other sources in it; leave out --anew"))
+        } else if order.anew && self.look(to, TableQuestion::IsTied(into)).await? {
+            Some(format!(
+                "its triggers and foreign keys would go aside with it; empty it at {to}, and leave out --anew"
+            ))
+        } else {
+            None
+        })
+    }
+
+    /// The tables that a person means; all without a name.
+    async fn named(self, names: &[String]) -> Result<Vec<TableName>, CopyError> {
+        let (route, without) = (self.route, TableFilter::default());
+        let mut all: Vec<TableName> =
+            self.look(&route.direction.from, TableQuestion::Tables { without }).await?;
+        let is_one = |name: &&String| all.iter().filter(|table| route.is_called(table, name)).count() == 1;
+        if let Some(name) = names.iter().find(|name| !is_one(name)) {
+            let (channel, from) = (&route.channel.name, &route.direction.from);
+            return Err(CopyError::Waits(format!(
+                "{name} is not one table of {channel} at {from}; name it as schema.table"
+            )));
+        }
+        all.retain(|table| names.is_empty() || names.iter().any(|name| route.is_called(table, name)));
+        Ok(all)
+    }
+
+    /// Those that the source has.
+    pub async fn inspect(self, tables: &[TableName]) -> Result<Vec<TablePair>, CopyError> {
+        let CopyRoute { channel, direction, .. } = self.route;
+        let (transforms, mut pairs) = (channel.transforms(direction), Vec::new());
+        for tables in tables.chunks(INSPECTED_AT_ONCE) {
+            let there = tables.iter().map(|table| self.route.target_of(table)).collect();
+            let (from, to): (Inspection, Inspection) = tokio::try_join!(
+                self.look(&direction.from, TableQuestion::Inspect(tables.to_vec())),
+                self.look(&direction.to, TableQuestion::Inspect(there))
+            )?;
+            for ((table, source), target) in tables.iter().cloned().zip(from.tables).zip(to.tables) {
+                let Some(source) = source else { continue };
+                let statement = create_statement(&table, &source.definition, &transforms);
+                let is_runnable =
+                    from.flavour == to.flavour && !statement.contains(char::REPLACEMENT_CHARACTER);
+                pairs.push(TablePair { table, source, target, statement, is_runnable });
+            }
+        }
+        Ok(pairs)
+    }
+
+    fn job(self, pair: &TablePair, terms: CopyTerms) -> PlannedJob {
+        let rows = (pair.source.rows, pair.target.as_ref().map(|target| target.rows));
+        let job = TableJob::plan(pair.table.clone(), self.route.target_of(&pair.table), rows, terms);
+        PlannedJob { job, refused: pair.obstacle(&self.route.direction.to) }
+    }
+
+    /// For people.
+    pub fn shown(self, PlannedJob { job, refused }: &PlannedJob) -> PlannedTable {
+        let from = &self.route.direction.from;
+        let compared = match job.right.as_ref().or((!self.route.channel.is_two_way()).then_some(from)) {
+            Some(right) => format!("compared: {right} is right, and what it lacks is deleted"),
+            None => format!("compared: {from} is right, and rows of one side alone come to the other"),
+        };
+        let steps = [
+            job.aside.as_ref().map(|aside| format!("renamed to {aside}")),
+            (job.makes || job.aside.is_some()).then(|| "made".to_owned()),
+            job.fills.then(|| "copied".to_owned()),
+            job.compares.then_some(compared),
+        ];
+        let what = steps.into_iter().flatten().collect::<Vec<_>>().join(" and ");
+        PlannedTable { table: job.table.to_string(), rows: job.rows_expected, what, refused: refused.clone() }
+    }
+
+    async fn look<T: DeserializeOwned>(
+        self,
+        instance: &str,
+        question: TableQuestion,
+    ) -> Result<T, CopyError> {
+        let (channel, tables) = (self.route.channel.name.clone(), self.route.channel.tables_at(instance));
+        self.sites.ask(instance, CopyRequest::Look { channel, tables, question }).await
+    }
+}

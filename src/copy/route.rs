@@ -1,0 +1,122 @@
+//! One direction among the others: what they mean for the copy of a table.
+
+use weft_core::copy::job::CopyTerms;
+use weft_core::filter::transform::TableTransform;
+use weft_core::site::DirectionName;
+use weft_core::tables::{TableFilter, TableName};
+
+use crate::config::{Channel, Deployment, Direction};
+use crate::repair::scope::TableScope;
+use crate::repair::sites::RepairError;
+
+/// Tables go by their names at its source.
+#[derive(Clone, Copy)]
+pub struct CopyRoute<'a> {
+    pub deployment: &'a Deployment,
+    pub channel: &'a Channel,
+    pub direction: &'a Direction,
+}
+
+impl<'a> CopyRoute<'a> {
+    pub fn all(deployment: &'a Deployment) -> impl Iterator<Item = CopyRoute<'a>> {
+        deployment.directions().map(move |(channel, direction)| CopyRoute { deployment, channel, direction })
+    }
+
+    pub fn find(deployment: &'a Deployment, channel: &str, to: &str) -> Option<CopyRoute<'a>> {
+        CopyRoute::all(deployment).find(|route| route.channel.name == channel && route.direction.to == to)
+    }
+
+    pub fn name(self) -> DirectionName {
+        let Direction { from, to } = self.direction.clone();
+        DirectionName { channel: self.channel.name.clone(), from, to }
+    }
+
+    /// Whether it leads from the channel's first instance.
+    pub fn is_first(self) -> bool {
+        self.channel.directions[0] == *self.direction
+    }
+
+    pub fn tables(self) -> TableFilter {
+        self.channel.tables_at(&self.direction.from)
+    }
+
+    pub fn carries(self, table: &TableName) -> bool {
+        chooses(&self.tables(), table)
+    }
+
+    /// The table's name at the target.
+    pub fn target_of(self, table: &TableName) -> TableName {
+        self.channel.transforms(self.direction).of(table).map_or(table, TableTransform::target).clone()
+    }
+
+    /// Whether a person means the table by this name, at either end.
+    pub fn is_called(self, table: &TableName, name: &str) -> bool {
+        [table, &self.target_of(table)].into_iter().any(|one| one.to_string() == name || one.table == name)
+    }
+
+    /// Who is compared.
+    ///
+    /// # Errors
+    /// A one-way target gets the table from elsewhere too.
+    pub fn scope(self, table: &TableName) -> Result<TableScope, RepairError> {
+        let at_first = if self.is_first() { table.clone() } else { self.target_of(table) };
+        TableScope::of(self.deployment, &self.channel.name, &at_first)
+    }
+
+    pub fn terms(self, table: &TableName) -> CopyTerms {
+        let is_shared = self.bringing(&self.direction.to, &self.target_of(table)).len() > 1;
+        let is_fan_in = is_shared && !self.channel.is_two_way() && self.scope(table).is_err();
+        CopyTerms { is_shared, is_fan_in, source_yields: false }
+    }
+
+    /// The directions into the source whose changes this one passes on. Their copied rows it does not: it waits for them.
+    pub fn upstream(self, table: &TableName) -> Vec<DirectionName> {
+        let before = self.bringing(&self.direction.from, table).into_iter();
+        before.filter(|before| self.passes_on(&before.direction.from, table)).map(CopyRoute::name).collect()
+    }
+
+    /// The directions out of the target that pass this one's changes on.
+    pub fn downstream(self, table: &TableName) -> Vec<CopyRoute<'a>> {
+        let there = self.target_of(table);
+        let onward = CopyRoute::all(self.deployment).filter(|next| next.direction.from == self.direction.to);
+        onward.filter(|next| next.carries(&there) && next.passes_on(&self.direction.from, &there)).collect()
+    }
+
+    /// The writers of `scope` by who is right first, the same for all copies that one file orders: the source comes before
+    /// the target, and behind the instance that it is itself copied from.
+    pub fn ranks(self, scope: &TableScope) -> Vec<usize> {
+        let copies = |route: &CopyRoute<'_>| {
+            route.channel.copies && route.is_first() && scope.directions.contains(&route.name())
+        };
+        let forward: Vec<&Direction> =
+            CopyRoute::all(self.deployment).filter(copies).map(|route| route.direction).collect();
+        let mut names = vec![&self.direction.from, &self.direction.to];
+        while let Some(before) = forward.iter().find(|one| one.to == *names[0] && !names.contains(&&one.from))
+        {
+            names.insert(0, &before.from);
+        }
+        let mut ranks: Vec<usize> = (0..scope.writers).collect();
+        ranks.sort_by_key(|at| {
+            names.iter().position(|name| **name == scope.copies[*at].instance).unwrap_or(usize::MAX)
+        });
+        ranks
+    }
+
+    /// The directions that bring the table of this name there.
+    fn bringing(self, instance: &str, table: &TableName) -> Vec<CopyRoute<'a>> {
+        let into = CopyRoute::all(self.deployment).filter(|other| other.direction.to == instance);
+        into.filter(|other| chooses(&other.channel.tables_at(instance), table)).collect()
+    }
+
+    fn passes_on(self, origin: &str, table: &TableName) -> bool {
+        let id = self.deployment.instances[origin].id;
+        let direct = || self.deployment.row_filter(self.channel, self.direction).direct;
+        origin != self.direction.to
+            && !direct().iter().any(|(of, tables)| *of == id && chooses(tables, table))
+    }
+}
+
+/// Some servers have names in lower case alone.
+fn chooses(filter: &TableFilter, table: &TableName) -> bool {
+    filter.chooses(table) || filter.in_lower_case().chooses(table)
+}

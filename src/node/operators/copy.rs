@@ -1,0 +1,197 @@
+//! Copies: takes operators' orders, and runs a copier for each direction that this node applies.
+//!
+//! | file | what |
+//! |---|---|
+//! | `answer` | what the node that serves an instance says and does for a copy |
+//! | `chunks` | rows of the source, from the node that captures it |
+
+mod answer;
+mod chunks;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, join_all};
+use serde_json::Value;
+use weft_actors::node::fill::CopyError;
+use weft_actors::node::post::Role;
+use weft_actors::ports::Clock;
+use weft_core::site::DirectionName;
+
+use super::repair::ServingNodes;
+use crate::admin::CommandError;
+use crate::admin::copies::Copies;
+use crate::copy::book::CopyBook;
+use crate::copy::copier::Copier;
+use crate::copy::plan::CopyPlanner;
+use crate::copy::report::{CopyChoice, CopyOrder, DirectionCopy, PlannedTable};
+use crate::copy::route::CopyRoute;
+use crate::copy::sites::{CopyRequest, CopySites, DirectionRequest};
+use crate::node::peers::forward::refused;
+use crate::node::runtime::Runtime;
+use crate::node::wall_clock::WallClock;
+use chunks::{ChunkReaders, DirectionChunks};
+
+/// A list does not wait longer for a site.
+const LISTED_WITHIN: Duration = Duration::from_secs(3);
+
+pub struct NodeCopies {
+    nodes: Arc<ServingNodes>,
+    pub readers: ChunkReaders,
+}
+
+/// Closes the book however its copier ends.
+struct OpenBook<'a>(&'a CopyBook);
+
+impl Drop for OpenBook<'_> {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
+impl NodeCopies {
+    pub fn new(nodes: Arc<ServingNodes>) -> NodeCopies {
+        NodeCopies { readers: ChunkReaders::new(nodes.clone()), nodes }
+    }
+
+    /// For as long as the configuration runs.
+    pub fn attend<'a>(&'a self, runtime: &'a Runtime) -> BoxFuture<'a, ()> {
+        let copiers = join_all(runtime.books.iter().map(|book| self.attend_to(runtime, book)));
+        futures::future::join(copiers, self.readers.keep_closing()).map(drop).boxed()
+    }
+
+    async fn attend_to(&self, runtime: &Runtime, book: &CopyBook) {
+        let (name, deployment) = (book.direction.name(), &runtime.neighbours.deployment);
+        let route = CopyRoute::find(deployment, &name.channel, &name.to).expect("the runtime is made of it");
+        let post =
+            runtime.posts.iter().find(|post| post.instance == name.to).expect("a direction has its post");
+        let (servers, chunks) =
+            (&*runtime.servers[&name.to], DirectionChunks { readers: &self.readers, route });
+        let copier =
+            Copier { route, book, sites: self.sites(), repairs: &*self.nodes, chunks: &chunks, servers };
+        let mut role = post.role.subscribe();
+        while let Ok(serving) =
+            role.wait_for(|role| matches!(role, Role::Serve { .. })).await.map(|role| role.clone())
+        {
+            let _open = OpenBook(book);
+            tokio::select! {
+                never = copier.run() => match never {},
+                _ = role.wait_for(|role| *role != serving) => {}
+            }
+        }
+    }
+
+    fn sites(&self) -> &dyn CopySites {
+        &*self.nodes
+    }
+
+    async fn order(&self, order: CopyOrder) -> Result<Vec<PlannedTable>, CommandError> {
+        let deployment = self.nodes.router.current.get().neighbours.deployment.clone();
+        let route = CopyRoute::find(&deployment, &order.channel, &order.to).ok_or_else(|| {
+            let known: Vec<String> =
+                deployment.directions().map(|(of, one)| format!("{} --to {}", of.name, one.to)).collect();
+            CommandError::NotFound(format!(
+                "no channel {} leads to {}; there are {}",
+                order.channel,
+                order.to,
+                known.join(", ")
+            ))
+        })?;
+        let planner = CopyPlanner { route, sites: self.sites() };
+        let planned = planner.of_order(&order, WallClock.now()).await?;
+        let shown: Vec<PlannedTable> = planned.iter().map(|planned| planner.shown(planned)).collect();
+        if order.dry_run {
+            return Ok(shown);
+        }
+        if let Some((table, why)) = shown.iter().find_map(|one| Some((&one.table, one.refused.as_ref()?))) {
+            return Err(refused(format!("nothing is copied, as {table} cannot be: {why}")));
+        }
+        let jobs = planned.into_iter().map(|planned| planned.job).collect();
+        self.sites().ask_direction::<()>(&route.name(), DirectionRequest::Order(jobs)).await?;
+        Ok(shown)
+    }
+
+    fn directions(&self, choice: &CopyChoice) -> Vec<DirectionName> {
+        let fits =
+            |wanted: &Option<String>, name: &String| wanted.as_ref().is_none_or(|wanted| wanted == name);
+        let runtime = self.nodes.router.current.get();
+        let all = CopyRoute::all(&runtime.neighbours.deployment).map(CopyRoute::name);
+        all.filter(|name| fits(&choice.channel, &name.channel) && fits(&choice.to, &name.to)).collect()
+    }
+
+    /// Of an instance that does not answer, nothing is known to have ended.
+    async fn list_into(&self, instance: &str) -> Vec<DirectionCopy> {
+        let why =
+            match tokio::time::timeout(LISTED_WITHIN, self.sites().ask(instance, CopyRequest::List)).await {
+                Ok(Ok(copies)) => return copies,
+                Ok(Err(error)) => error.to_string(),
+                Err(_) => format!("no node answers for {instance}; look at weft status"),
+            };
+        let unknown = |DirectionName { channel, from, to }| DirectionCopy {
+            channel,
+            from,
+            to,
+            problem: Some(why.clone()),
+            ..DirectionCopy::default()
+        };
+        self.directions(&CopyChoice { to: Some(instance.to_owned()), ..CopyChoice::default() })
+            .into_iter()
+            .map(unknown)
+            .collect()
+    }
+}
+
+impl Copies for NodeCopies {
+    fn start(&self, order: CopyOrder) -> BoxFuture<'_, Result<Vec<PlannedTable>, CommandError>> {
+        self.order(order).boxed()
+    }
+
+    fn list(&self) -> BoxFuture<'_, Vec<DirectionCopy>> {
+        async move {
+            let targets: BTreeSet<String> =
+                self.directions(&CopyChoice::default()).into_iter().map(|one| one.to).collect();
+            let mut all = join_all(targets.iter().map(|instance| self.list_into(instance))).await.concat();
+            all.retain(|copy| !copy.ended || !copy.tables.is_empty());
+            all
+        }
+        .boxed()
+    }
+
+    fn stop(&self, choice: CopyChoice) -> BoxFuture<'_, Result<(), CommandError>> {
+        async move {
+            let mut stopped = 0;
+            for direction in self.directions(&choice) {
+                stopped += self
+                    .sites()
+                    .ask_direction::<usize>(&direction, DirectionRequest::Stop(choice.table.clone()))
+                    .await?;
+            }
+            match stopped {
+                0 => Err(CommandError::NotFound(
+                    "no such copy is under way; look at weft copy list".to_owned(),
+                )),
+                _ => Ok(()),
+            }
+        }
+        .boxed()
+    }
+}
+
+impl CopySites for ServingNodes {
+    fn answer<'a>(
+        &'a self,
+        instance: &'a str,
+        request: CopyRequest,
+    ) -> BoxFuture<'a, Result<Value, CopyError>> {
+        let asked = self.router.ask(instance.to_owned(), request);
+        asked.map(|answer| answer.map_err(|error| CopyError::Interrupted(error.to_string()))?).boxed()
+    }
+}
+
+impl From<CopyError> for CommandError {
+    fn from(error: CopyError) -> CommandError {
+        refused(error.to_string())
+    }
+}

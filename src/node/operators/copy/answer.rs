@@ -1,0 +1,131 @@
+//! What the node that serves an instance says and does for a copy, wherever that runs.
+
+use std::time::Duration;
+
+use futures::FutureExt;
+use serde_json::{Value, json};
+use weft_actors::binlog::gap;
+use weft_actors::direction::message::Command;
+use weft_actors::node::fill::CopyError;
+use weft_actors::node::post::Post;
+use weft_core::ledger::SUB_MAPS;
+use weft_core::site::DirectionName;
+use weft_core::stop::is_gap;
+use weft_core::tables::TableFilter;
+
+use crate::admin::CommandError;
+use crate::copy::book::CopyBook;
+use crate::copy::route::CopyRoute;
+use crate::copy::sites::{CopyRequest, DirectionRequest};
+use crate::node::operators::restate::open;
+use crate::node::peers::forward::{InstanceRequest, refused};
+use crate::node::rpc::RequestKind;
+use crate::node::runtime::Runtime;
+
+/// Whoever asked has given up soon after.
+pub const SILENCE_MAX: Duration = Duration::from_secs(50);
+
+impl InstanceRequest for CopyRequest {
+    const KIND: RequestKind = RequestKind::Copies;
+    const IS_SLOW: bool = true;
+    type Answer = Result<Value, CopyError>;
+
+    fn is_for(&self, runtime: &Runtime, instance: &str) -> bool {
+        runtime.serves(instance)
+    }
+
+    async fn answer(self, runtime: &Runtime, instance: &str) -> Result<Self::Answer, CommandError> {
+        let silent = || refused(format!("{instance} does not answer"));
+        let post = runtime.served(instance).ok_or_else(silent)?;
+        tokio::time::timeout(SILENCE_MAX, carry_out(self, runtime, post).boxed()).await.map_err(|_| silent())
+    }
+}
+
+async fn carry_out(request: CopyRequest, runtime: &Runtime, post: &Post) -> Result<Value, CopyError> {
+    let capture = || post.captured.as_ref().map(|captured| &*captured.args).ok_or_else(|| disagrees(post));
+    Ok(match request {
+        CopyRequest::Look { channel, tables, question } => {
+            require_captured(runtime, post, &channel, &tables)?;
+            question.answer(&mut open(runtime, post).await?, &tables).await?
+        }
+        CopyRequest::NewestVersion => {
+            let ledger = &capture()?.ledger;
+            json!((0..SUB_MAPS).filter_map(|at| ledger.read().newest_time(at)).max().unwrap_or_default())
+        }
+        CopyRequest::Tip => {
+            gap::give_up(capture()?);
+            json!(
+                capture()?
+                    .board
+                    .get()
+                    .running
+                    .then_some(capture()?.tip())
+                    .ok_or_else(|| not_captured(post))?
+            )
+        }
+        CopyRequest::List => {
+            let books = runtime.books.iter().filter(|book| book.direction.to == post.instance);
+            json!(books.map(CopyBook::report).collect::<Vec<_>>())
+        }
+        CopyRequest::Direction(name, request) => of_direction(runtime, post, &name, request).await?,
+    })
+}
+
+async fn of_direction(
+    runtime: &Runtime,
+    post: &Post,
+    name: &DirectionName,
+    request: DirectionRequest,
+) -> Result<Value, CopyError> {
+    let route = CopyRoute::find(&runtime.neighbours.deployment, &name.channel, &name.to);
+    let book = runtime.books.iter().find(|book| book.direction.name() == *name);
+    let (route, book) = route.zip(book).ok_or_else(|| disagrees(post))?;
+    let status = book.direction.board.get();
+    let is_at_gap = status.reason.as_deref().is_some_and(is_gap);
+    Ok(match request {
+        DirectionRequest::Order(jobs) => {
+            json!(book.order(route, &mut open(runtime, post).await?, jobs, None).await?)
+        }
+        DirectionRequest::Stop(table) => {
+            json!(book.stop(route, &mut open(runtime, post).await?, table.as_deref()).await?)
+        }
+        DirectionRequest::IsFilling(table) => json!(book.is_filling(&table)),
+        DirectionRequest::IsAtGap => json!(is_at_gap),
+        DirectionRequest::Reach(tip) => {
+            // A reason that is only left over from when the target was not captured is none to skip anything.
+            if is_at_gap && status.is_refused && status.watermark < Some(tip) {
+                book.direction.command(Command::SkipTo(tip)).await.map_err(CopyError::Interrupted)?;
+            }
+            json!(status.phase.runs() && status.watermark >= Some(tip))
+        }
+    })
+}
+
+/// Refuses unless all that is written to these tables from now on travels, or is known not to.
+pub fn require_captured(
+    runtime: &Runtime,
+    post: &Post,
+    channel: &str,
+    tables: &TableFilter,
+) -> Result<(), CopyError> {
+    let known = runtime.neighbours.deployment.channels.get(channel);
+    let known =
+        known.filter(|known| known.tables_at(&post.instance) == *tables).ok_or_else(|| disagrees(post))?;
+    let is_read = known.directions.iter().any(|direction| direction.from == post.instance);
+    let Some(captured) = post.captured.as_ref().filter(|_| is_read) else { return Ok(()) };
+    let is_at_gap = captured.args.board.get().standstill.as_deref().is_some_and(is_gap);
+    (is_at_gap || captured.args.starts.get().contains_key(channel))
+        .then_some(())
+        .ok_or_else(|| not_captured(post))
+}
+
+pub fn not_captured(post: &Post) -> CopyError {
+    CopyError::Interrupted(format!(
+        "the binlog of {} is not read up to now; look at weft status",
+        post.instance
+    ))
+}
+
+fn disagrees(post: &Post) -> CopyError {
+    CopyError::Interrupted(format!("the node of {} runs another configuration; weft apply", post.instance))
+}

@@ -1,0 +1,168 @@
+//! Rows of a source, from the node that captures it. They come by a call, so that no change waits behind them in the pull.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep, timeout};
+use weft_actors::binlog::chunk::seal;
+use weft_actors::node::fill::{ChunkQuery, ChunkSource, CopyError};
+use weft_actors::node::post::Post;
+use weft_core::copy::chunk::Chunk;
+use weft_core::link::message::CALL_BYTES_MAX;
+use weft_core::tables::{TableFilter, TableName};
+use weft_mysql::apply::table_session::TableSession;
+
+use super::answer::{SILENCE_MAX, not_captured, require_captured};
+use crate::copy::route::CopyRoute;
+use crate::copy::sites::other_release;
+use crate::node::operators::repair::ServingNodes;
+use crate::node::operators::restate::open;
+use crate::node::peers::forward::HOPS_MAX;
+use crate::node::rpc::{NodeRequest, Payload, RequestKind};
+use crate::node::runtime::Runtime;
+
+/// A session that nobody reads with for so long is closed.
+const IDLE_MAX: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ChunkRequest {
+    /// Full name of the source.
+    instance: String,
+    channel: String,
+    tables: TableFilter,
+    query: ChunkQuery,
+    hops: u8,
+}
+
+/// A 0 and the packed chunk, or why there is none as JSON.
+pub struct ChunkAnswer(Result<Vec<u8>, CopyError>);
+
+impl Payload for ChunkAnswer {
+    fn encode(&self) -> Vec<u8> {
+        self.0.as_ref().map_or_else(Payload::encode, |packed| [&[0], packed.as_slice()].concat())
+    }
+
+    fn decode(bytes: &[u8]) -> Result<ChunkAnswer, String> {
+        Ok(ChunkAnswer(match bytes {
+            [0, packed @ ..] => Ok(packed.to_vec()),
+            error => Err(CopyError::decode(error)?),
+        }))
+    }
+}
+
+impl NodeRequest for ChunkRequest {
+    const KIND: RequestKind = RequestKind::Chunks;
+    const IS_SLOW: bool = true;
+    type Answer = ChunkAnswer;
+}
+
+/// Reads chunks of the instances that this node serves, and has others read the rest.
+pub struct ChunkReaders {
+    nodes: Arc<ServingNodes>,
+    idle: Mutex<Vec<IdleReader>>,
+}
+
+struct IdleReader {
+    instance: String,
+    /// Whose shape it has at hand.
+    table: TableName,
+    session: TableSession,
+    since: Instant,
+}
+
+impl ChunkReaders {
+    pub fn new(nodes: Arc<ServingNodes>) -> ChunkReaders {
+        ChunkReaders { nodes, idle: Mutex::default() }
+    }
+
+    fn idle(&self) -> MutexGuard<'_, Vec<IdleReader>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub async fn keep_closing(&self) {
+        loop {
+            sleep(IDLE_MAX).await;
+            self.idle().retain(|reader| reader.since.elapsed() < IDLE_MAX);
+        }
+    }
+
+    pub async fn answer(&self, request: ChunkRequest) -> ChunkAnswer {
+        ChunkAnswer(self.route(request).boxed().await)
+    }
+
+    async fn route(&self, request: ChunkRequest) -> Result<Vec<u8>, CopyError> {
+        let (router, instance) = (&self.nodes.router, request.instance.clone());
+        let (runtime, away) = (router.current.get(), |why: &str| {
+            CopyError::Interrupted(format!("{instance} is not read: {why}"))
+        });
+        if let Some(post) = runtime.served(&instance) {
+            return timeout(SILENCE_MAX, self.read(&runtime, post, request))
+                .await
+                .map_err(|_| away("it does not answer"))?;
+        }
+        let next = runtime.neighbours.toward(&instance).filter(|_| request.hops < HOPS_MAX);
+        let next = next.ok_or_else(|| away("no node gets at it now"))?;
+        // A machine that is gone leaves the call without an answer.
+        let replaced = async {
+            while runtime.neighbours.toward(&instance).is_some_and(|now| now.name == next.name) {
+                sleep(Duration::from_secs(1)).await;
+            }
+        };
+        let onward = ChunkRequest { hops: request.hops + 1, ..request };
+        tokio::select! {
+            answer = router.rpc.ask(&next, &onward) => answer.map_err(|error| away(&error.to_string()))?.0,
+            () = replaced => Err(away("another node serves it now")),
+        }
+    }
+
+    async fn read(
+        &self,
+        runtime: &Runtime,
+        post: &Post,
+        request: ChunkRequest,
+    ) -> Result<Vec<u8>, CopyError> {
+        let ChunkRequest { instance, channel, tables, query, .. } = request;
+        require_captured(runtime, post, &channel, &tables)?;
+        let mut routes = CopyRoute::all(&runtime.neighbours.deployment);
+        let is_sent = routes.any(|route| route.direction.from == instance && route.carries(&query.table));
+        let capture = post.captured.as_ref().filter(|_| is_sent).ok_or(CopyError::Dropped)?;
+        let mut session = match self.take_idle(&instance, &query.table) {
+            Some(session) => session,
+            None => open(runtime, post).await?,
+        };
+        let (rows, position) = session.chunk(&query).await?;
+        let chunk = seal(&capture.args, rows, position).await.ok_or_else(|| not_captured(post))?;
+        self.idle().push(IdleReader { instance, table: query.table, session, since: Instant::now() });
+        if chunk.rows.events.len() + (1 << 20) > CALL_BYTES_MAX as usize {
+            return Err(CopyError::Waits(
+                "a row has over 60 MiB; stop its copy, and bring the table by a dump".to_owned(),
+            ));
+        }
+        Ok(chunk.pack())
+    }
+
+    fn take_idle(&self, instance: &str, table: &TableName) -> Option<TableSession> {
+        let mut idle = self.idle();
+        let at = (0..idle.len())
+            .filter(|at| idle[*at].instance == instance)
+            .max_by_key(|at| idle[*at].table == *table)?;
+        Some(idle.swap_remove(at).session)
+    }
+}
+
+/// The chunks of one direction.
+pub struct DirectionChunks<'a> {
+    pub readers: &'a ChunkReaders,
+    pub route: CopyRoute<'a>,
+}
+
+impl ChunkSource for DirectionChunks<'_> {
+    fn read(&self, query: ChunkQuery) -> BoxFuture<'_, Result<Chunk, CopyError>> {
+        let (name, tables) = (self.route.name(), self.route.tables());
+        let request = ChunkRequest { instance: name.from, channel: name.channel, tables, query, hops: 0 };
+        self.readers.route(request).map(|packed| Chunk::unpack(&packed?).ok_or_else(other_release)).boxed()
+    }
+}
