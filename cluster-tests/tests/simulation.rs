@@ -136,6 +136,19 @@ fn sites_end_equal_though_ledgers_forget_and_cuts_outlast_the_conflict_window() 
 }
 
 #[test]
+fn a_site_is_filled_while_others_write_and_anything_fails() {
+    holds(Scene::Copy, &[Shape::OneWay, Shape::Pair, Shape::Chain], 6, &[CopyResumed, ChunksLost]);
+}
+
+#[test]
+fn a_chunk_that_is_not_of_its_place_in_the_stream_brings_wrong_rows() {
+    for mutation in [Mutation::StaleChunks, Mutation::EarlyChunks] {
+        let oracles = [Broken::Repeated, Broken::SitesDiffer, Broken::StoppedForNothing, Broken::Split];
+        is_seen(mutation, Scene::Copy, Shape::OneWay, &oracles);
+    }
+}
+
+#[test]
 fn a_seed_is_the_same_run_every_time() {
     for (scene, shape) in [(Scene::Cluster, Shape::OneWay), (Scene::Failover, Shape::Chain)] {
         let options = RunOptions { scene: Some(scene), shape: Some(shape), mutation: None };

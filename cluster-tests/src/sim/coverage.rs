@@ -82,6 +82,10 @@ pub enum Situation {
     Joined,
     /// A site left the others.
     Left,
+    /// A copy went on behind the key that it had stored.
+    CopyResumed,
+    /// A server lost chunks, and the word of them.
+    ChunksLost,
 }
 
 thread_local! {

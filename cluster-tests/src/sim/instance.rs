@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use weft_actors::binlog::args::ReplicatorArgs;
 use weft_actors::ports::{CaptureStart, ChannelStart, Clock};
 use weft_core::stamp::ClockQuestion;
 use weft_core::time::Micros;
 
+use super::coverage::{Situation, saw_if};
 use super::database::{Database, Logged, SessionId};
+use super::row::{RowPlace, TABLES};
 use super::time::{MachineClock, now_ms};
 use super::topology::InstancePlace;
 
@@ -37,6 +40,10 @@ pub struct ModelServer {
     pub starts: BTreeMap<String, ChannelStart>,
     /// The first answer to each.
     pub clocks: BTreeMap<ClockQuestion, Micros>,
+    /// `weft.copy`: the table and the last id that are filled, each with the length of the binlog then.
+    pub filled: Vec<(RowPlace, usize)>,
+    /// Of the node that serves the instance now.
+    pub capturer: Option<Arc<ReplicatorArgs>>,
     /// Nobody answers.
     pub is_down: bool,
     /// Most milliseconds that an answer takes.
@@ -65,6 +72,14 @@ impl ModelServer {
     /// The client of the session cannot say that it is gone.
     pub fn abandon(&mut self, session: SessionId) {
         self.abandoned.push((now_ms() + ABANDONED_MS, session));
+    }
+
+    pub fn filled_to(&self) -> RowPlace {
+        self.filled.last().map_or((0, 0), |(place, _)| *place)
+    }
+
+    pub fn is_filled(&self) -> bool {
+        self.filled_to().0 == TABLES
     }
 
     pub fn end_abandoned(&mut self) {
@@ -100,6 +115,8 @@ impl ModelServer {
 
     fn lose(&mut self, kept: usize) {
         self.lost.extend_from_slice(&self.database.binlog[kept..]);
+        let chunks = self.filled.extract_if(.., |(_, logged)| *logged > kept).count();
+        saw_if(chunks > 0, Situation::ChunksLost);
         self.is_set_back |= self.sent > kept;
     }
 }

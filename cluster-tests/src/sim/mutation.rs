@@ -31,4 +31,8 @@ pub enum Mutation {
     NoRelayFloor,
     /// Channels begin and end though their sites go on with each other by way of others.
     NoRingRule,
+    /// A chunk is read without the last commits, which the pull has brought already.
+    StaleChunks,
+    /// A chunk is written at once, before the changes that it has seen.
+    EarlyChunks,
 }

@@ -31,6 +31,8 @@ pub enum Scene {
     Refill,
     /// Ledgers forget keys, and sites are cut off for longer than the conflict window.
     Window,
+    /// The last site begins empty, and is filled while the others write.
+    Copy,
 }
 
 impl Scene {
@@ -47,6 +49,7 @@ impl Scene {
             // Who joins does not know the versions of what it begins with: its clock must have passed them.
             Scene::Clocks => &[Pair, Pair, Mesh, Chain, LongChain, Star, Tail],
             Scene::Conflicts | Scene::Window => &[Pair, Mesh, Chain, LongChain, Star, Tail, Changing],
+            Scene::Copy => &[OneWay, OneWay, Pair, Chain],
             Scene::Crashes | Scene::Failover | Scene::Refill => {
                 &[OneWay, Pair, Pair, Mesh, Chain, LongChain, Star, Tail, Changing]
             }
@@ -213,6 +216,7 @@ impl Setup {
                 (self.tick_ms, self.fault_every_ms) = (10, 1_000);
             }
             Scene::Crashes => {}
+            Scene::Copy => (self.eras, self.apart) = (10, false),
             Scene::Clocks => {
                 // A ledger takes any clock for right until it has stored a horizon, which waits for the floor of each relay.
                 self.calm_ms = if self.shape.has_relays() { 9_000 } else { 4_000 };
@@ -239,6 +243,11 @@ impl Setup {
 
     pub fn has(&self, mutation: Mutation) -> bool {
         self.mutation == Some(mutation)
+    }
+
+    /// Whether a copy is to fill the site.
+    pub fn is_filled(&self, site: usize) -> bool {
+        self.scene == Scene::Copy && site + 1 == self.shape.sites()
     }
 
     pub fn is_one_way(&self) -> bool {

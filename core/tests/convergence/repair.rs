@@ -13,7 +13,7 @@ const KEYS: [Pk; 5] = [0, 1, 2, 3, 4];
 
 /// A rule that is left out.
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum Mutation {
+pub enum Mutation {
     EachRowAlone,
     EachRowItsOwnVersion,
     BelowEvictions,
@@ -56,12 +56,23 @@ fn run(seed: u64, mutation: Option<Mutation>) -> Result<(), String> {
     if *rows == right { Ok(()) } else { Err(format!("{rows:?} in place of {right:?}")) }
 }
 
-fn differing(world: &World, mutation: Option<Mutation>) -> Vec<Vec<Pk>> {
+pub fn differing(world: &World, mutation: Option<Mutation>) -> Vec<Vec<Pk>> {
     let rows = || world.sites.iter().flat_map(|site| &site.rows);
     let meet = |a: &Row, b: &Row| a.unique.iter().zip(b.unique).any(|(a, b)| a.is_some() && *a == b);
     let rivals =
         rows().flat_map(|(a, of_a)| rows().filter(move |(_, of_b)| meet(of_a, of_b)).map(|(b, _)| (*a, *b)));
     groups(&KEYS, &rivals.filter(|_| mutation != Some(Mutation::EachRowAlone)).collect::<Vec<_>>())
+}
+
+/// For each key, what each site has.
+pub fn seen(world: &World, keys: &[Pk]) -> Vec<Vec<SeenRow<Option<Row>>>> {
+    let sight = |pk: &Pk| {
+        let sites = world.sites.iter();
+        sites
+            .map(|site| SeenRow { row: site.rows.get(pk).copied(), version: site.ledger.newest(&hash(*pk)) })
+            .collect()
+    };
+    keys.iter().map(sight).collect()
 }
 
 fn restate(world: &mut World, all: Vec<Vec<Pk>>, mutation: Option<Mutation>) {
@@ -72,16 +83,7 @@ fn restate(world: &mut World, all: Vec<Vec<Pk>>, mutation: Option<Mutation>) {
     for mut keys in all {
         // A relay hands them on in its own order.
         keys.shuffle(&mut world.rng);
-        let sight = |pk: &Pk| {
-            let sites = world.sites.iter();
-            sites
-                .map(|site| SeenRow {
-                    row: site.rows.get(pk).copied(),
-                    version: site.ledger.newest(&hash(*pk)),
-                })
-                .collect()
-        };
-        let seen: Vec<Vec<_>> = keys.iter().map(sight).collect();
+        let seen = seen(world, &keys);
         match judge(&seen, times) {
             Judgement::Agreed => continue,
             judgement => assert_eq!(judgement, Judgement::Undecided, "no version tells of damage: {seen:?}"),

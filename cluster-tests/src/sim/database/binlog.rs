@@ -34,6 +34,12 @@ impl Logged {
         matches!(self.events[..], [BinlogEvent::Heartbeat(_)])
     }
 
+    /// Whether it is a chunk of a copy, at a site that is captured.
+    pub fn is_chunk(&self) -> bool {
+        let names_copied = |mark: &Mark| mark.named.iter().any(|named| named.version.is_copied());
+        matches!(self.events.first(), Some(BinlogEvent::Mark { mark, .. }) if names_copied(mark))
+    }
+
     /// What it left at each place, in order.
     pub fn changes(&self) -> Vec<(RowPlace, Option<Row>)> {
         let mut changes = Vec::new();

@@ -48,6 +48,8 @@ pub struct NodeSetup {
     pub everyone: Vec<String>,
     /// Of its site, by group.
     pub instances: Vec<Instance>,
+    /// Whose rows it copies into its own.
+    pub fills_from: Option<Instance>,
     pub net: Net,
     pub disk: Disk,
     pub clock: MachineClock,
@@ -117,6 +119,7 @@ impl NodeLife {
         let peers = node.net.peers_of(&node.name);
         let clock: Arc<dyn Clock> = Arc::new(node.clock.clone());
         let posts = node.posts(&ProcessPorts { peers: &peers, clock: &clock, members: &members });
+        node.start_copier(&posts[0]);
         let NodeSetup { name, setup, everyone, net, disk, .. } = node;
         let own = Own::new(CLUSTER, &name);
         let site = site_of(&name).to_owned();

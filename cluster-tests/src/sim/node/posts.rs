@@ -35,6 +35,7 @@ use crate::sim::instance::Instance;
 use crate::sim::mutation::Mutation;
 use crate::sim::net::site_of;
 use crate::sim::ports::ServerRoute;
+use crate::sim::ports::copy::ModelCopier;
 use crate::sim::ports::lossy::LossyPeers;
 use crate::sim::ports::source::ModelSource;
 use crate::sim::ports::target::ModelTarget;
@@ -53,6 +54,13 @@ impl NodeSetup {
     /// One for each instance of the site.
     pub(super) fn posts(&self, own: &ProcessPorts<'_>) -> Vec<Arc<Post>> {
         self.instances.iter().map(|instance| Arc::new(self.post(own, instance))).collect()
+    }
+
+    pub(super) fn start_copier(&self, post: &Post) {
+        if let Some(from) = &self.fills_from {
+            let (source, target) = (self.way(from), self.way(&self.instances[0]));
+            tokio::spawn(ModelCopier { source, target, direction: post.directions[0].clone() }.run());
+        }
     }
 
     fn way(&self, instance: &Instance) -> ServerRoute {
@@ -168,6 +176,7 @@ impl NodeSetup {
             target_name: place.name(),
             limit: RateLimit::default(),
             replica_lag_max: None,
+            copy: Arc::default(),
             schedule: ScheduleConfig {
                 consistency: setup.consistency,
                 shards: setup.shards,
@@ -184,6 +193,7 @@ impl NodeSetup {
                 rule: if captured.is_some() { ConflictRule::LastWriteWins } else { ConflictRule::None },
                 names_versions: captured.is_some(),
                 source: source.id(),
+                began_apart: false,
                 passes_on: self.topology.passes_on(place.site),
                 row_events,
             },

@@ -93,7 +93,7 @@ pub fn settled(setup: &Setup, databases: &[(usize, &Database)]) -> Result<(), Fa
 fn one_way(setup: &Setup, source: &Database, target: &Database) -> Result<(), Failure> {
     let history = |database: &Database| {
         let mut history: BTreeMap<RowPlace, Vec<Option<Row>>> = BTreeMap::new();
-        for (place, row) in database.binlog.iter().flat_map(Logged::changes) {
+        for (place, row) in database.loaded.iter().chain(&database.binlog).flat_map(Logged::changes) {
             history.entry(place).or_default().push(row);
         }
         history

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use weft_core::instance::InstanceId;
 use weft_core::key_hash::KeyHash;
 use weft_core::scn::Scn;
 use weft_core::transaction::{RowKind, RowStamp, Transaction};
@@ -10,8 +11,9 @@ use weft_core::version::Version;
 use super::{Broken, Failure};
 use crate::sim::coverage::{Situation, saw, saw_if};
 use crate::sim::database::{Database, Logged};
+use crate::sim::ports::copy::first_rows;
 use crate::sim::row::{self, Row, RowPlace, TABLES, TableId};
-use crate::sim::setup::Setup;
+use crate::sim::setup::{Scene, Setup};
 use crate::sim::time::{BEGINNING, is_ahead};
 use crate::sim::topology::InstancePlace;
 
@@ -42,7 +44,9 @@ impl VersionOracle {
         let ids = setup.ids * setup.eras * setup.shape.sites() as u16;
         let places =
             (0..TABLES).flat_map(|table| (1..=ids).map(move |id| (row::key(table, id), (table, id))));
-        VersionOracle { places: places.collect(), ..VersionOracle::default() }
+        let first = (setup.scene == Scene::Copy).then(|| first_rows(setup).changes()).into_iter().flatten();
+        let expected = first.map(|(place, row)| (place, (Version::copied(InstanceId(0)), row))).collect();
+        VersionOracle { expected, places: places.collect(), ..VersionOracle::default() }
     }
 
     /// For the journal: `kind table.id time@origin` of each row.
@@ -202,7 +206,7 @@ impl VersionOracle {
     pub fn knows_all(&self, site: usize) -> Result<(), Failure> {
         for (place, (greatest, _)) in &self.expected {
             let known = self.known.get(&(site, *place));
-            if known != Some(greatest) {
+            if known != Some(greatest).filter(|greatest| !greatest.is_copied()) {
                 return Err(Failure::new(
                     Broken::Lost,
                     format!("site {site} knows {place:?} as {known:?}, not {greatest:?}"),

@@ -100,6 +100,11 @@ pub fn transaction(place: InstancePlace, logged: &Logged) -> Vec<Vec<u8>> {
     events
 }
 
+/// Table map and rows event that insert a row.
+pub fn insert(table: TableId, inserted: Row) -> [Vec<u8>; 2] {
+    row(Head { server_id: 0, second: 0, log_pos: 0 }, table, None, Some(inserted))
+}
+
 fn row(head: Head, table: TableId, before: Option<Row>, after: Option<Row>) -> [Vec<u8>; 2] {
     let name = row::name(table);
     let map = table_map(

@@ -40,6 +40,23 @@ fn unreachable() -> SourceError {
     SourceError::Unreachable("the server does not answer".into())
 }
 
+pub(super) fn facts(table: &TableName) -> TableFacts {
+    let column = |(name, column_type): (&str, &str)| ColumnFacts {
+        name: name.into(),
+        column_type: column_type.into(),
+        collation: 0,
+        nullable: name == "u",
+        default: None,
+        generated: false,
+    };
+    let columns =
+        [("t", "smallint(6)"), ("id", "smallint(6)"), ("u", "smallint(6)"), ("value", "bigint(20)")];
+    let columns = columns.into_iter().map(column).collect();
+    let unique = UniqueKey { name: "u".into(), columns: vec![2] };
+    let unique_keys = if *table == row::name(WITH_UNIQUE) { vec![unique] } else { vec![] };
+    TableFacts { columns, primary_key: vec![1], unique_keys, foreign_keys: vec![] }
+}
+
 impl ModelSource {
     async fn ask<T>(&self, what: impl FnOnce(&mut ModelServer) -> T) -> Result<T, SourceError> {
         self.way.ask(what).await.ok_or_else(unreachable)
@@ -120,24 +137,7 @@ impl Source for ModelSource {
         &'a self,
         table: &'a TableName,
     ) -> BoxFuture<'a, Result<Option<TableFacts>, SourceError>> {
-        async {
-            let column = |(name, column_type): (&str, &str)| ColumnFacts {
-                name: name.into(),
-                column_type: column_type.into(),
-                collation: 0,
-                nullable: name == "u",
-                default: None,
-                generated: false,
-            };
-            let columns =
-                [("t", "smallint(6)"), ("id", "smallint(6)"), ("u", "smallint(6)"), ("value", "bigint(20)")];
-            let columns = columns.into_iter().map(column).collect();
-            let unique = UniqueKey { name: "u".into(), columns: vec![2] };
-            let unique_keys = if *table == row::name(WITH_UNIQUE) { vec![unique] } else { vec![] };
-            let facts = TableFacts { columns, primary_key: vec![1], unique_keys, foreign_keys: vec![] };
-            self.ask(|_| Some(facts)).await
-        }
-        .boxed()
+        self.ask(|_| Some(facts(table))).boxed()
     }
 
     fn history(&self) -> BoxFuture<'_, Result<Option<CaptureStart>, SourceError>> {
@@ -171,9 +171,10 @@ impl Source for ModelSource {
     }
 
     fn begin_epoch(&self, start: EpochStart) -> BoxFuture<'_, Result<(), SourceError>> {
-        let EpochStart { epoch, server_id, log_base, gtid, versions_to } = start;
-        let file = log_name(&log_base, 0);
-        let start = CaptureStart { epoch, server_id, file, position: 0, gtid, versions_to, new: false };
+        let EpochStart { epoch, server_id, log_base, at, gtid, versions_to } = start;
+        let file = log_name(&log_base, at.log_index);
+        let start =
+            CaptureStart { epoch, server_id, file, position: at.log_pos, gtid, versions_to, new: false };
         let store = move |server: &mut ModelServer| {
             let stored = server.capture.as_mut().expect("history has begun");
             if stored.epoch < epoch && server.database.server_id == server_id {

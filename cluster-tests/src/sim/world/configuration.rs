@@ -52,7 +52,7 @@ impl World {
         }
     }
 
-    fn needs_a_person(&self) -> bool {
+    pub(super) fn needs_a_person(&self) -> bool {
         self.sites.iter().any(ModelSite::is_halted) || self.is_cut_off()
     }
 

@@ -103,6 +103,7 @@ fn kinds(setup: &Setup) -> Vec<FaultKind> {
     match setup.scene {
         Scene::TakeOver | Scene::TwoOwners => return vec![FreezeServing, IsolateServing],
         Scene::Cluster => kinds.extend([Kill, FreezeServing, IsolateServing, Partition, Partition]),
+        Scene::Copy => kinds.extend([Kill, ResetLinks, Promote, CrashServer]),
         Scene::Crashes => kinds.extend([Kill, PowerOff, ResetLinks, ResetLinks, ResetLinks]),
         Scene::Clocks => kinds.extend([ClockJump; 6]),
         Scene::Failover => kinds.extend([Promote, Promote, Promote, CrashServer, CrashServer, CrashServer]),

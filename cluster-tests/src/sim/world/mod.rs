@@ -181,6 +181,9 @@ impl World {
             for node in 0..self.setup.nodes {
                 self.run_node(site, node);
             }
+            if self.setup.is_filled(site + 1) {
+                self.sites[site].show_capturer();
+            }
         }
         if PANICKED.get() {
             return Err(Failure::new(Broken::Panicked, "a task of a node"));
@@ -220,6 +223,8 @@ impl World {
     fn start_node(&mut self, site: usize, node: usize) {
         let everyone =
             self.sites.iter().flat_map(|site| &site.machines).map(|one| one.name.clone()).collect();
+        let fills_from =
+            self.setup.is_filled(site).then(|| self.sites[site - 1].instances[0].instance.clone());
         let ModelSite { machines, instances, topology, .. } = &mut self.sites[site];
         let machine = &mut machines[node];
         self.net.darken(&machine.name, false);
@@ -229,6 +234,7 @@ impl World {
             setup: self.setup.clone(),
             topology: topology.clone(),
             everyone,
+            fills_from,
             instances: instances.iter().map(|one| one.instance.clone()).collect(),
             net: self.net.clone(),
             disk: machine.disk.clone(),

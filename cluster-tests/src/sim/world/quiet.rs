@@ -33,7 +33,10 @@ impl World {
             let (written, changed) = binlogs.fold((began, began), |(written, changed), one| {
                 (written.max(one.binlog.written_ms), changed.max(one.binlog.changed_ms))
             });
-            if rests_since.is_some_and(|since| changed > since) && !self.is_cut_off() {
+            if rests_since.is_some_and(|since| changed > since)
+                && !self.is_cut_off()
+                && !self.places().any(|place| self.is_unfilled(place))
+            {
                 return Err(Failure::new(Broken::NotQuiet, "rows were written after all had been applied"));
             }
             let unsettled = self.unsettled();
@@ -81,9 +84,17 @@ impl World {
         if let Some(from) = site.topology.sources(place.site).find(|from| !self.has_applied(*from, place)) {
             return Some(format!("{} is {:?}", place.direction(from), self.status(from, place)));
         }
+        if self.is_unfilled(place) && !self.needs_a_person() {
+            return Some(format!("{} is not filled", place.name()));
+        }
         let is_quiet = site.instances[place.group].instance.server().database.is_quiet();
         (!is_quiet || !self.is_captured(place))
             .then(|| format!("{} is not captured to its end", place.name()))
+    }
+
+    fn is_unfilled(&self, place: InstancePlace) -> bool {
+        self.setup.is_filled(place.site)
+            && !self.sites[place.site].instances[place.group].instance.server().is_filled()
     }
 
     /// Whether all but heartbeats was read of the server that answers now.
@@ -151,6 +162,7 @@ impl World {
         let (halted, running): (Vec<_>, Vec<_>) =
             self.places().partition(|place| self.sites[place.site].is_halted());
         if self.is_cut_off()
+            || running.iter().any(|place| self.is_unfilled(*place))
             || halted.iter().any(|place| self.sites[place.site].topology.passes_on(place.site))
         {
             return Ok(true);
@@ -163,8 +175,10 @@ impl World {
                 servers.iter().map(|(site, server)| (*site, &server.database)).collect();
             for (site, database) in databases.iter().filter(|(site, _)| self.setup.is_source(*site)) {
                 let frames = &self.sites[*site].instances[group].frames;
-                if let Some(lost) =
-                    database.binlog.iter().find(|one| !frames.has(one) && !one.changes().is_empty())
+                if let Some(lost) = database
+                    .binlog
+                    .iter()
+                    .find(|one| !frames.has(one) && !one.is_chunk() && !one.changes().is_empty())
                 {
                     return Err(Failure::new(
                         Broken::Lost,

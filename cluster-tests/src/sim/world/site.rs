@@ -14,7 +14,8 @@ use crate::sim::oracle::binlogs::BinlogOracle;
 use crate::sim::oracle::frames::FrameOracle;
 use crate::sim::oracle::serving::ServingOracle;
 use crate::sim::oracle::stops::{StopOracle, halted};
-use crate::sim::setup::{Setup, one_of};
+use crate::sim::ports::copy::first_rows;
+use crate::sim::setup::{Scene, Setup, one_of};
 use crate::sim::time::{MachineClock, now_ms};
 use crate::sim::topology::{InstancePlace, SITES, Shape, Topology};
 
@@ -104,6 +105,9 @@ impl ModelSite {
             let clock = MachineClock::new(rng.random_range(0..=setup.skew_ms));
             let instance = Instance::new(InstancePlace { site, group }, clock, one_of(rng, &[0, 40]));
             instance.server().lose_connection = setup.lose_connection;
+            if setup.scene == Scene::Copy && !setup.is_filled(site) {
+                instance.server().database.load(&[first_rows(setup)]);
+            }
             WatchedInstance {
                 instance,
                 writers: (0..writers).map(|_| SimWriter::default()).collect(),
@@ -136,6 +140,9 @@ impl ModelSite {
         }
         let now_ms = now_ms();
         for WatchedInstance { instance, writers, .. } in &mut self.instances {
+            if setup.is_filled(instance.place.site) && !instance.server().is_filled() {
+                continue;
+            }
             for writer in writers {
                 if writer.due_ms <= now_ms {
                     writer.step(instance, setup, values, rng);
@@ -157,6 +164,12 @@ impl ModelSite {
     pub fn serving(&self, group: usize) -> Option<(&NodeMachine, &Post)> {
         let machine = &self.machines[self.instances[group].serving.node()?];
         Some((machine, machine.awake()?.posts().get(group)?))
+    }
+
+    /// For a copy that asks the site for chunks.
+    pub fn show_capturer(&self) {
+        let capturer = self.serving(0).and_then(|(_, post)| Some(post.captured.as_ref()?.args.clone()));
+        self.instances[0].instance.server().capturer = capturer;
     }
 
     /// Its capture stands still until a person comes.
