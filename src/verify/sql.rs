@@ -12,7 +12,7 @@ pub(super) const KEYS_MAX: usize = 1_000;
 /// The key of the `rows`-th row after `after`.
 pub(super) fn boundary(plan: &Plan, side: Which, after: Option<&RowKey>, rows: u32) -> String {
     let range = KeyRange { after: after.cloned(), upto: None };
-    let order: Vec<String> = plan.key(side).map(|column| format!("t.{}", quote(&column.name))).collect();
+    let order: Vec<String> = plan.key(side).map(|column| column.sorted()).collect();
     format!(
         "SELECT {} {} ORDER BY {} LIMIT 1 OFFSET {}",
         plan.key_texts(side),
@@ -118,25 +118,21 @@ fn bound(plan: &Plan, side: Which, key: &RowKey, sign: char) -> String {
 
 fn first(plan: &Plan, side: Which, key: &RowKey, sign: char) -> String {
     let mut columns = plan.key(side).zip(&key.0);
-    let bound = columns
-        .next()
-        .map(|(column, text)| format!("t.{}{sign}={}", quote(&column.name), column.literal(text)));
+    let bound =
+        columns.next().map(|(column, text)| format!("{}{sign}={}", column.sorted(), column.literal(text)));
     bound.unwrap_or_default()
 }
 
 /// `a>x OR (a=x AND (b>y OR …))`: the server makes no range of a comparison of whole rows.
 fn strictly(plan: &Plan, side: Which, key: &RowKey, sign: char) -> String {
-    let pairs: Vec<(String, String)> = plan
-        .key(side)
-        .zip(&key.0)
-        .map(|(column, text)| (quote(&column.name), column.literal(text)))
-        .collect();
+    let pairs: Vec<(String, String)> =
+        plan.key(side).zip(&key.0).map(|(column, text)| (column.sorted(), column.literal(text))).collect();
     let mut condition = String::new();
     for (name, literal) in pairs.iter().rev() {
         condition = if condition.is_empty() {
-            format!("t.{name}{sign}{literal}")
+            format!("{name}{sign}{literal}")
         } else {
-            format!("t.{name}{sign}{literal} OR (t.{name}={literal} AND ({condition}))")
+            format!("{name}{sign}{literal} OR ({name}={literal} AND ({condition}))")
         };
     }
     condition

@@ -128,6 +128,13 @@ impl InformationColumn {
         }
     }
 
+    /// What rows are sorted and bounded by; see [`weft_core::key::collation::is_nopad`].
+    pub(super) fn sorted(&self) -> String {
+        let is_nopad = self.collation.as_ref().is_some_and(|collation| collation.contains("_nopad_"));
+        let name = format!("t.{}", quote(&self.name));
+        if self.data_type == "char" && is_nopad { format!("CONCAT({name})") } else { name }
+    }
+
     /// The text of a key as SQL.
     pub(super) fn literal(&self, text: &str) -> String {
         match self.kind() {
