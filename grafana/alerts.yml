@@ -180,7 +180,7 @@ groups:
             can go on from where it stands as long as the source's event buffer or binlog reaches back.
 
       - alert: WeftLinkDown
-        expr: weft_link_connected == 0 and on (instance, channel, source) weft_channel_state{state="running"} == 1
+        expr: weft_link_connected == 0 and on (instance, channel, source) weft_channel_state{state=~"running|copying"} == 1
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -229,6 +229,16 @@ groups:
           runbook: >-
             Look at the program behind `webhook`, and at weft_referee_webhook_failures_total by reason. `ruled_by` in
             weft.conflict names what the fallback decided.
+
+      - alert: WeftCopyStalled
+        expr: weft_copy_left_tables > 0 and delta(weft_copy_left_tables[5m]) == 0 and increase(weft_copy_rows_total[5m]) == 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The copy of channel {{ $labels.channel }} to {{ $labels.target }} does not get on"
+          runbook: >-
+            `weft copy list` says what each table waits for; it goes on by itself once that is mended. Until then
+            {{ $labels.target }} lacks rows. `weft copy stop {{ $labels.channel }}` gives it up.
 
       # A node that is started anew forgets what it was told; for a day that is no reason to be calm.
       - alert: WeftSitesDiffer

@@ -272,6 +272,23 @@ tests:
         eval_time: 24m
         exp_samples: []
 
+  - name: a copy is told once it stands still, not while it takes long
+    interval: 1m
+    input_series:
+      - series: 'weft_copy_left_tables{channel="orders", source="sh.main", target="bj.main"}'
+        values: "1x60"
+      - series: 'weft_copy_rows_total{channel="orders", source="sh.main", target="bj.main"}'
+        values: "0+100x30 3000x30"
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 50m
+        exp_samples:
+          - labels: 'ALERTS{alertname="WeftCopyStalled", alertstate="firing", severity="warning", channel="orders", source="sh.main", target="bj.main"}'
+            value: 1
+
   # The node that was told is restarted after ten minutes, and told anew after an hour.
   - name: sites that differ are told until they are compared again
     interval: 1m

@@ -173,7 +173,7 @@ def dashboard(name, about, variables, rows):
 
 LAG_STEPS = ((None, GREEN), (10, YELLOW), (60, RED))
 NODE_STATES = {0: ("down", RED), 1: ("no majority", RED), 2: ("follows", GREEN), 3: ("leads", BLUE)}
-CHANNEL_STATES = {1: ("starting", YELLOW), 2: ("running", GREEN), 3: ("paused", BLUE), 4: ("stopped", RED)}
+CHANNEL_STATES = {1: ("starting", YELLOW), 2: ("running", GREEN), 3: ("paused", BLUE), 4: ("stopped", RED), 5: ("copying", YELLOW)}
 
 
 def node_states(where=""):
@@ -310,6 +310,7 @@ def channel():
             graph("Rows a second", "Skipped: applied before, or the target's row is newer.", [
                 (rate("weft_shard_applied_rows_total"), f"{DIRECTION} applied"),
                 (rate("weft_shard_skipped_rows_total"), f"{DIRECTION} skipped"),
+                (rate("weft_copy_rows_total"), f"{DIRECTION} copied or compared"),
             ]),
         ]),
         (8, [

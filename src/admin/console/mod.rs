@@ -48,6 +48,7 @@ const ASSETS: &[Asset] = &assets! {
     "format.js": SCRIPT,
     "health.js": SCRIPT,
     "parts.js": SCRIPT,
+    "copies.js": SCRIPT,
     "dialogs.js": SCRIPT,
     "overview.js": SCRIPT,
     "channel.js": SCRIPT,

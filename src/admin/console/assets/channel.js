@@ -1,6 +1,7 @@
 // One channel: its directions, and why one is stopped.
 
 import { may } from "./api.js";
+import * as copies from "./copies.js";
 import { h } from "./dom.js";
 import { bytes, count, duration } from "./format.js";
 import { directionsOf, isHeard, stateOf } from "./health.js";
@@ -9,6 +10,7 @@ import { badge, empty, figure, heading, notice, sparkline, takes, way } from "./
 import { rewinder, verbs } from "./verbs.js";
 
 export const title = ({ name }) => name;
+export const { enter, leave } = copies;
 
 export function view({ name }) {
   const { report } = live;
@@ -18,6 +20,7 @@ export function view({ name }) {
   return [
     heading(name, h("a", { href: `#/conflicts?channel=${known}` }, "Conflicts"), h("a", { href: `#/verify?channel=${known}` }, "Compare both sides"), h("a", { href: `#/settings/${known}` }, "Settings")),
     takes("operator", "Commands"),
+    copies.repairing(name),
     directions.map((one) => card(report, one)),
   ];
 }
@@ -32,6 +35,7 @@ function card(report, direction) {
     state === "stopped" && notice({ weight: "bad", text: "Why it is stopped", more: direction.reason }, h("p", { class: "quiet" }, "It is tried again every few seconds: once the cause is gone it goes on by itself.")),
     state === "running" && direction.reason && notice({ weight: "warn", text: "It has trouble", more: direction.reason }),
     state === "unheard" && notice({ weight: "warn", text: `Node ${direction.node} is not heard of`, more: "This is what it said last." }),
+    copies.progress(direction),
     h("figure", null, sparkline(lags(direction), { width: 600, height: 64 }), h("figcaption", null, h("small", null, "how far behind, over the last two minutes"))),
     h(
       "dl",
@@ -45,7 +49,7 @@ function card(report, direction) {
       figure("applied by", direction.node),
     ),
     h("details", null, h("summary", null, "Position"), h("dl", { class: "positions" }, positions(report, direction))),
-    may("operator") && isHeard(report, direction) && [rewinder(report, direction), h("div", { class: "buttons" }, verbs(direction))],
+    may("operator") && isHeard(report, direction) && [rewinder(report, direction), h("div", { class: "buttons" }, verbs(direction), copies.button(direction))],
   );
 }
 

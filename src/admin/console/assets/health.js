@@ -50,6 +50,7 @@ export function findings(report) {
     const state = stateOf(report, direction);
     if (state === "stopped") add("bad", `${name} is stopped`, direction.reason, link);
     else if (state === "paused") add("note", `${name} is paused`, `It is ${duration(direction.lag_ms)} behind. Changes wait until you resume it.`, link);
+    else if (state === "copying") add("warn", `${name} is being copied`, direction.reason, link);
     else if (state === "running" && direction.reason) add("warn", `${name} has trouble`, direction.reason, link);
     else if (state === "running" && direction.lag_ms > LAG_MAX_MS) add("warn", `${name} is ${duration(direction.lag_ms)} behind`, null, link);
     else if (state === "unheard") add("warn", `Nobody says how ${name} is`, `Node ${direction.node} applied it last, and is not heard of.`, link);
