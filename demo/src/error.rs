@@ -26,6 +26,8 @@ pub enum DemoError {
     NotReady { what: String, waited_s: u64, seen: String, log: String },
     #[error("the server of {site}, {doing}: {}", connect::cause(cause))]
     Query { site: &'static str, doing: &'static str, cause: mysql_async::Error },
+    #[error("the copy did not end: {0}")]
+    NotCopied(String),
     #[error("no HTTP client: {0}")]
     Http(#[from] reqwest::Error),
     #[error("{0} did not end with status 0 within 10 s of SIGTERM: {1}")]

@@ -1,4 +1,4 @@
-//! The show itself: start, write, wait, compare.
+//! The show itself: start, copy, write, wait, compare.
 
 use std::fs;
 use std::path::Path;
@@ -38,6 +38,9 @@ pub async fn show(
     for node in &mut stage.nodes {
         node.wait_until_ready().await?;
     }
+
+    progress.step(&format!("copying the tables and rows of {} to {}, which has none", SITES[0], SITES[1]));
+    settle::settle(stage, SETTLE_WITHIN).await?.map_err(DemoError::NotCopied)?;
 
     progress.step(&format!("writing on both sides for {} s", write_for.as_secs_f32()));
     let counters = [Counters::default(), Counters::default()];
@@ -80,14 +83,12 @@ async fn start_servers(
     for (site, ports) in SITES.into_iter().zip(ports) {
         stage.servers.push(DemoServer::start(directory, site, ports.server).await?);
     }
-    for (server, site) in stage.servers.iter().zip(SITES) {
-        let failed = |cause| DemoError::Query { site, doing: "making the tables", cause };
-        let mut conn = server.conn().await?;
-        for statement in plan::schema() {
-            conn.query_drop(statement).await.map_err(failed)?;
-        }
-        conn.disconnect().await.map_err(failed)?;
+    let failed = |cause| DemoError::Query { site: SITES[0], doing: "making the tables", cause };
+    let mut conn = stage.servers[0].conn().await?;
+    for statement in plan::schema() {
+        conn.query_drop(statement).await.map_err(failed)?;
     }
+    conn.disconnect().await.map_err(failed)?;
     Ok(ports)
 }
 

@@ -45,7 +45,7 @@ pub fn config(ports: &[SitePorts; 2]) -> String {
             ports.server, ports.peer, ports.admin
         ));
     }
-    text.push_str("\n[channels.orders]\nbetween = [\"sh.main\", \"bj.main\"]\ntables = [\"shop.*\"]\n");
+    text.push_str("\n[channels.orders]\nbetween = [\"sh.main\", \"bj.main\"]\ntables = [\"shop.*\"]\nstart = \"copy\"\n");
     text
 }
 
