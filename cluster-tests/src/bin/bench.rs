@@ -11,7 +11,7 @@ use cluster_tests::bench::backlog::Backlog;
 use cluster_tests::bench::lines::Race;
 use cluster_tests::bench::prepared::Prepared;
 use cluster_tests::bench::report::Report;
-use cluster_tests::bench::{capture, delay, distance, scale, two_ways};
+use cluster_tests::bench::{capture, copy, delay, distance, scale, two_ways};
 use cluster_tests::servers::Flavour;
 
 /// What can be measured alone.
@@ -28,6 +28,8 @@ enum BenchPart {
     C,
     /// What the source's node does alone: from the binlog to the event buffer, and from there to a reader.
     Capture,
+    /// Five million rows into an empty site: by a dump, and by `start = "copy"`.
+    Copy,
     /// Last-write-wins, and both directions at once.
     TwoWays,
     /// From the commit at the source until the row is seen at the target.
@@ -130,6 +132,7 @@ async fn measure(args: &BenchArgs, part: BenchPart, flavour: Flavour, report: &m
     let (percent, rounds) = (args.percent, args.rounds);
     report.others.extend(match part {
         BenchPart::Capture => capture::measure(flavour, percent, rounds).await,
+        BenchPart::Copy => copy::measure(flavour, percent, rounds).await,
         BenchPart::TwoWays => two_ways::measure(flavour, percent, rounds).await,
         BenchPart::Latency => delay::measure(flavour, rounds).await,
         BenchPart::Tables => scale::tables(flavour, percent, rounds).await,
