@@ -99,6 +99,9 @@ pub struct Scheduler {
     waiting: VecDeque<Vec<Unit>>,
     /// How often the waiting groups use each key.
     waiting_keys: KeyMap<Uses>,
+    /// Alone takes groups that have waited, while many do. Spread over the shards, they would each time have the next
+    /// ones wait again, and a backlog with hot rows be committed ten transactions at a time.
+    untangler: Option<ShardId>,
     /// A key that a waiting group has was released.
     look_again: bool,
     in_flight: InFlight,
@@ -150,6 +153,7 @@ impl Scheduler {
             pending: VecDeque::new(),
             waiting: VecDeque::new(),
             waiting_keys: KeyMap::default(),
+            untangler: None,
             look_again: false,
             is_spread: false,
             alone: None,

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 use weft_core::catalog::CatalogId;
-use weft_core::channel::schedule::{Pushed, Scheduler, ShardId, ShardUnits};
+use weft_core::channel::schedule::{Pushed, ScheduleConfig, Scheduler, ShardId, ShardUnits};
 use weft_core::delivery::Consistency;
 use weft_core::delivery::Delivery;
 use weft_core::delivery::Unit;
@@ -400,4 +402,41 @@ fn a_source_time_that_nobody_has_reached_is_not_taken_for_passed() {
     scheduler.clock_reads(Micros(21 * day));
     scheduler.progress(scn(20), Micros(21 * day));
     assert_eq!(scheduler.watermark().time, Micros(21 * day));
+}
+
+/// A backlog with hot rows came in thin slices. What had waited for two shards was spread over them again, so that the
+/// next had to wait too: ten transactions went into a commit to the end, slower than one thread of a native replica.
+#[test]
+fn a_tangled_backlog_is_committed_in_few_batches() {
+    let mut rng = StdRng::seed_from_u64(1);
+    let roomy = ScheduleConfig {
+        enough_rows: 20_000,
+        above_watermark_max: 50_000,
+        ..config(Consistency::Transaction, 4)
+    };
+    let (mut scheduler, mut handed) = (scheduler(roomy, Vec::new()), Vec::new());
+    for n in 10..3_010 {
+        let ids: [u64; 3] = std::array::from_fn(|at| 200 * at as u64 + rng.random_range(1..200));
+        let all =
+            ids.into_iter().fold(Builder::new(n), |all, id| all.insert(Row { id, unique: 0, value: n }, n));
+        scheduler.push(all.build(), 1);
+        handed.extend(hand_out(&mut scheduler));
+    }
+    // What a shard gets while it commits is its next batch.
+    let (mut batches, mut committing) = (0, std::collections::VecDeque::<ShardUnits>::new());
+    loop {
+        for shard in (0..4).map(ShardId) {
+            let is_free = committing.iter().all(|batch| batch.shard != shard);
+            let units: Vec<Unit> = handed
+                .extract_if(.., |one| is_free && one.shard == shard)
+                .flat_map(|one| one.units)
+                .collect();
+            committing.extend((!units.is_empty()).then_some(ShardUnits { shard, units }));
+        }
+        let Some(batch) = committing.pop_front() else { break };
+        scheduler.acked(batch.shard, &batch.units);
+        handed.extend(hand_out(&mut scheduler));
+        batches += 1;
+    }
+    assert!(scheduler.idle() && batches <= 12, "{batches} batches");
 }

@@ -18,6 +18,9 @@ use crate::time::Micros;
 use crate::transaction::names_chosen_table;
 use crate::transaction::{Body, Ddl, DdlKind, RowStamp, Rows};
 
+/// So many groups wait where a few rows are changed all the time.
+const TANGLED_FROM: usize = 64;
+
 /// Collects units by shard; at most one assignment a shard.
 #[derive(Default)]
 pub(super) struct Handout {
@@ -226,8 +229,11 @@ impl Scheduler {
         }
         let mut claimed: KeyMap<Uses> = KeyMap::default();
         let free = self.in_flight.least_busy();
+        let is_tangled = self.waiting.len() >= TANGLED_FROM && !self.is_spread;
+        self.untangler.take_if(|_| !is_tangled);
         for group in std::mem::take(&mut self.waiting) {
-            match self.place(&group, free, &claimed) {
+            let placed = self.place(&group, self.untangler.unwrap_or(free), &claimed);
+            match placed.filter(|shard| !is_tangled || shard == self.untangler.get_or_insert(*shard)) {
                 Some(shard) => {
                     group.iter().for_each(|unit| for_each_use(unit, |key, of| self.wants_no_more(key, of)));
                     self.hand_out(shard, group, out);
@@ -240,6 +246,7 @@ impl Scheduler {
                 }
             }
         }
+        self.untangler.take_if(|_| self.waiting.is_empty());
     }
 
     /// A group that waited for this use of the key goes.
