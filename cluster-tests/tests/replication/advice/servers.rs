@@ -2,6 +2,7 @@
 
 use cluster_tests::nodes::has_small_disks;
 use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};
+use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
 
 use super::stopped;
@@ -147,11 +148,13 @@ async fn what_is_advised_about_servers_and_the_configuration_ends_the_stop() {
 async fn break_and_mend(pair: &Pair, settings: &[Setting]) {
     for (id, Setting { at_source, breaks, words, typed }) in settings.iter().enumerate() {
         let server = if *at_source { &pair.sh } else { &pair.bj };
-        server.execute(breaks).await;
+        // Whoever knocks at a full server takes the operator's spare session for a moment.
+        let mut operator = server.conn().await;
+        operator.query_drop(*breaks).await.expect(breaks);
         new_sessions(pair, *at_source).await;
         pair.sh.execute(&format!("INSERT INTO shop.t VALUES ({id}, REPEAT('x', 2000000))")).await;
         stopped(pair, "orders", words).await;
-        server.execute(typed.unwrap_or(words)).await;
+        operator.query_drop(typed.unwrap_or(words)).await.expect(words);
         wait_rows(&pair.bj, &format!("SELECT id FROM shop.t WHERE id = {id}"), &[&id.to_string()]).await;
     }
 }
