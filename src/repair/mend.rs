@@ -96,6 +96,11 @@ impl<'a> TableMender<'a> {
         self.mend(&keys).await
     }
 
+    /// See [`Survey::aim`].
+    pub fn aim(&self, cursor: &mut SurveyCursor) {
+        self.survey.aim(cursor);
+    }
+
     /// The rows behind the cursor, some seconds' worth. Gives how many of the table's are done; None: all were.
     pub async fn mend_stretch(&mut self, cursor: &mut SurveyCursor) -> Result<Option<u64>, RepairError> {
         if self.left.len() >= LEFT_MAX {

@@ -95,14 +95,19 @@ impl Survey {
         Ok(survey)
     }
 
-    /// Compares the next stretch, and moves the cursor behind it. Gives the keys that differ, or of which a change is under
-    /// way; None: all is compared.
-    pub async fn suspects(&mut self, cursor: &mut SurveyCursor) -> Result<Option<Vec<RowKey>>, VerifyError> {
+    /// Sets a cursor of no survey, or of another, to the first row.
+    pub fn aim(&self, cursor: &mut SurveyCursor) {
         let names: Vec<&str> = self.sides.iter().map(|side| side.name.as_str()).collect();
         let of = format!("{}: {}", names.join(", "), self.tables[0].primary_key.join(", "));
         if cursor.of != of {
             *cursor = SurveyCursor { of, ..SurveyCursor::default() };
         }
+    }
+
+    /// Compares the next stretch, and moves the cursor behind it. Gives the keys that differ, or of which a change is under
+    /// way; None: all is compared.
+    pub async fn suspects(&mut self, cursor: &mut SurveyCursor) -> Result<Option<Vec<RowKey>>, VerifyError> {
+        self.aim(cursor);
         let (first, others) = self.sides.split_first_mut().expect("a channel has instances");
         let Some(other) = others.get_mut(cursor.done) else { return Ok(None) };
         let patience = Patience { quiet_us: 0, busy_us: 0, give_up_us: u64::MAX };

@@ -46,6 +46,8 @@ impl CopyPass<'_> {
             }
             opened => opened.map_err(CopyError::from),
         }?;
+        mender.aim(&mut stored.job.compared_to);
+        book.got_on(&stored, 0);
         let mut cursor = stored.job.compared_to.clone();
         while let Some(rows) = mender.mend_stretch(&mut cursor).await? {
             let more = rows.saturating_sub(stored.job.rows_compared);

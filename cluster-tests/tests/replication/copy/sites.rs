@@ -49,7 +49,7 @@ async fn a_third_site_joins_behind_one_and_is_meshed_while_changes_are_on_their_
     }
     edit(deployment, "# more", COPY);
     weft(deployment, "apply", 0).await;
-    waits_for(deployment, "is paused; resume it").await;
+    waits_for(deployment, "gz-sh").await;
     weft(deployment, "channel resume bj-gz --to gz.main", 0).await;
     compared_under_load(deployment).await;
     let journals = finish(writers).await;
