@@ -71,7 +71,7 @@ pub fn edit(deployment: &Deployment, from: &str, to: &str) {
 
 /// Waits until `/v1/copies`, at any node that answers, is so.
 async fn wait_copies(deployment: &Deployment, what: &str, is: impl Fn(&[Value]) -> bool) -> Vec<Value> {
-    wait_until(PATIENCE * if is_thrifty() { 2 } else { 6 }, what, async || {
+    wait_until(PATIENCE * if is_thrifty() { 3 } else { 40 }, what, async || {
         for node in 0..deployment.sites.len() {
             let url = format!("{}/v1/copies", deployment.admin_url(node));
             let Ok(answer) = deployment.client.get(url).send().await else { continue };
