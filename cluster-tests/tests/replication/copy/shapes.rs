@@ -33,11 +33,10 @@ async fn each_row_is_read_once_in_the_order_of_any_key(flavour: Flavour) {
     let mut pair = Pair::bare([flavour; 2], &format!("{ONE_WAY}{COPY}batch_rows_max = 1\n")).await;
     let applicable =
         "SELECT ID, FULL_COLLATION_NAME FROM information_schema.COLLATION_CHARACTER_SET_APPLICABILITY";
-    let listed = if flavour.is_mariadb() {
-        applicable
-    } else {
-        "SELECT ID, COLLATION_NAME FROM information_schema.COLLATIONS"
-    };
+    let lacks_ids =
+        !pair.sh.text("SELECT 1 FROM information_schema.COLLATIONS WHERE ID IS NULL").await.is_empty();
+    let listed =
+        if lacks_ids { applicable } else { "SELECT ID, COLLATION_NAME FROM information_schema.COLLATIONS" };
     let collations =
         pair.sh.query::<(u16, String)>(listed).await.into_iter().filter(|(id, _)| supported(*id));
     let collations = collations.step_by(if is_thrifty() { 12 } else { 1 });
