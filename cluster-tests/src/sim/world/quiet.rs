@@ -22,7 +22,7 @@ impl World {
     /// Waits until all is at rest and stays so; gives how many milliseconds that took.
     pub(super) fn settle(&mut self) -> Result<u64, Failure> {
         let began = now_ms();
-        let mut rests_since = None;
+        let (mut rests_since, mut applied) = (None, (0, began));
         loop {
             self.tick()?;
             let now = now_ms();
@@ -45,7 +45,11 @@ impl World {
             if let Some(since) = rests_since.filter(|since| now - written.max(*since) >= STEADY_MS) {
                 return Ok(since - began);
             }
-            if now - changed > STALLED_MAX_MS
+            // A backlog of changes that all lose gets on without a row written.
+            if let Some(count) = Some(self.transactions_applied()).filter(|count| *count != applied.0) {
+                applied = (count, now);
+            }
+            if now - changed.max(applied.1) > STALLED_MAX_MS
                 || now - began > STALLED_MAX_MS + BACKLOG_TICKS * self.setup.tick_ms
             {
                 return Err(match unsettled {
@@ -62,6 +66,12 @@ impl World {
     pub(super) fn places(&self) -> impl Iterator<Item = InstancePlace> {
         let sites = self.sites.iter().filter(|site| site.stage.has_nodes());
         sites.flat_map(|site| &site.instances).map(|one| one.instance.place)
+    }
+
+    /// By all directions, as their status has it.
+    fn transactions_applied(&self) -> u64 {
+        let posts = self.places().filter_map(|place| self.sites[place.site].serving(place.group));
+        posts.flat_map(|(_, post)| &post.directions).map(|one| one.board.get().transactions_applied).sum()
     }
 
     /// Something that is left to do.
