@@ -42,12 +42,26 @@ impl<'a> SqlType<'a> {
                 if c == '\'' && rest.next_if_eq(&'\'').is_none() {
                     break;
                 }
-                label.push(c);
+                label.push(if c == '\\' { rest.next().map_or(c, unescaped) } else { c });
             }
             labels.push(label);
         }
         labels
     }
+}
+
+fn unescaped(c: char) -> char {
+    match c {
+        'n' => '\n',
+        'r' => '\r',
+        '0' => '\0',
+        other => other,
+    }
+}
+
+/// Whether servers print the label so. They describe tables in utf8mb3, with a `?` for each character that it lacks.
+pub fn is_printed_as(label: &str, printed: &str) -> bool {
+    label.chars().map(|c| if c.len_utf8() == 4 { '?' } else { c }).eq(printed.chars())
 }
 
 #[cfg(test)]
@@ -71,6 +85,7 @@ mod tests {
     #[test]
     fn labels_and_their_quotes_are_read() {
         let of = |text| SqlType::read(text).labels();
+        assert_eq!(of(r"set('a\\n','\n\r\0','\\')"), [r"a\n", "\n\r\0", "\\"]);
         assert_eq!(of("enum('a','it''s',',(',')')"), ["a", "it's", ",(", ")"]);
         assert_eq!(of("set('x')"), ["x"]);
         assert_eq!(of("varchar(3)"), Vec::<String>::new());

@@ -6,7 +6,7 @@
 //! that the target's column holds what the source's would after the same `ALTER`.
 
 use crate::binlog::value::Value;
-use crate::catalog::sql_type::SqlType;
+use crate::catalog::sql_type::{SqlType, is_printed_as};
 use crate::catalog::{ADDRESSES, Column};
 use crate::charset;
 use crate::charset::character_bytes_max;
@@ -267,7 +267,8 @@ fn fraction(value: &Value<'_>, source: &Column) -> Result<String, LiteralError> 
 fn unlabelled(value: &Value<'_>, source: &Column, labels: &[String]) -> Option<String> {
     let is_there = |label: &str| {
         let label = label.trim_end_matches(' ').to_lowercase();
-        labels.iter().any(|one| one.to_lowercase() == label)
+        // Where a `?` stands for another character, the server refuses the text: it is no number.
+        labels.iter().map(|one| one.to_lowercase()).any(|one| one == label || is_printed_as(&label, &one))
     };
     let missing = |label: &str| (!is_there(label)).then(|| format!("the label '{label}' in it"));
     let unknown = || "a label that is not known any more in it".to_owned();

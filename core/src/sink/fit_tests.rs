@@ -64,6 +64,13 @@ fn labels_go_by_their_text_and_one_that_is_missing_waits() {
 }
 
 #[test]
+fn a_label_with_an_emoji_is_there_where_the_target_prints_a_question_mark() {
+    let mood = source("enum('😀 yes','no')", ENUM, UTF8MB4);
+    assert_eq!(write(&Value::Enum(1), &mood, "enum('? yes')"), Ok("_utf8mb4 X'F09F988020796573'".into()));
+    assert!(write(&Value::Enum(1), &mood, "enum('? no')").is_err());
+}
+
+#[test]
 fn moments_keep_their_fraction_their_day_and_their_zone() {
     let moment = |micros| Value::DateTime {
         year: 2026,

@@ -59,6 +59,9 @@ const ONE_WAY: Case = Case {
     columns: "*",
 };
 
+/// Servers print none of these labels as it is.
+const LABELS: &str = r"SET NAMES utf8mb4; CREATE TABLE t (id INT PRIMARY KEY, e ENUM('😀', '😎'), s SET('😀', '😎'), b ENUM('a\\b', 'c\nd')) COLLATE utf8mb4_bin";
+
 const PARTS: &str = "CREATE TABLE t (id INT PRIMARY KEY, v INT) PARTITION BY RANGE (id) (PARTITION p VALUES LESS THAN (9)); \
                      CREATE TABLE u (id INT PRIMARY KEY, v INT); INSERT INTO t VALUES (1, 1)";
 
@@ -97,6 +100,13 @@ pub const CASES: &[Case] = &[
         only: Some(Flavour::MySql),
         target: "CREATE TABLE t (id INT PRIMARY KEY, v INT) ENGINE = MyISAM",
         advice: &[("ALTER that table there to ENGINE = InnoDB", Words("ALTER TABLE t ENGINE = InnoDB"))],
+        ..ONE_WAY
+    },
+    Case {
+        name: "odd_labels",
+        source: LABELS,
+        target: LABELS,
+        write: "INSERT INTO t VALUES (1, 2, 2, 1), (2, 1, 3, 2)",
         ..ONE_WAY
     },
     Case {
