@@ -10,7 +10,7 @@ use weft_mysql::conn::Conn;
 use weft_mysql::definition::create_table::forbids_overlaps;
 use weft_mysql::definition::{
     Aspect, ColumnDefinition, Definitions, KeyDefinition, KeyPart, Reference, Scope, TableDefinition,
-    TableStorage,
+    TableStorage, transactional_engines,
 };
 use weft_mysql::foreign::{as_parent, parent_key};
 use weft_mysql::names::name_case;
@@ -29,8 +29,7 @@ pub(super) async fn read(conn: &mut Conn, filters: &[TableFilter]) -> Result<Vec
     if chosen.is_empty() {
         return Ok(Vec::new());
     }
-    let transactional: Vec<String> =
-        conn.query("SELECT engine FROM information_schema.engines WHERE transactions = 'YES'").await?;
+    let transactional = transactional_engines(conn).await?;
     let ids = collation::read(conn).await?;
     let all = Definitions::read(conn, Scope::All, &CHECKED).await?;
     let unseen = TableDefinition::default();

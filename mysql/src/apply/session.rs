@@ -237,7 +237,16 @@ impl TargetSession {
 
     /// The table's shape, which stays so until the end of the transaction.
     pub(super) async fn shape(&mut self, table: &TableName) -> Result<Arc<Shape>, StepFailure> {
-        self.shapes.prove(&mut self.conn, &mut self.ahead, &self.options, table).await
+        let shape = self.shapes.prove(&mut self.conn, &mut self.ahead, &self.options, table).await?;
+        if self.options.by_version && !shape.is_transactional {
+            return Err(StepFailure::does_not_fit(format!(
+                "{}: {table} is not transactional there, so that its rows would come back as new writes; ALTER TABLE {} \
+                 ENGINE = InnoDB there, it goes on by itself",
+                self.options.place(),
+                table.quoted()
+            )));
+        }
+        Ok(shape)
     }
 
     /// Does it, unless the session is lost, for as long as the server works on it; and what its failure means.

@@ -43,6 +43,8 @@ pub(super) struct Shape {
     pub table: TableVersion,
     /// Collation names, parallel to the columns; None where the column has no characters.
     pub collations: Vec<Option<String>>,
+    /// Else its rows are logged by themselves, without the mark.
+    pub is_transactional: bool,
     definition: DefinitionDigest,
 }
 
@@ -50,7 +52,7 @@ impl Shape {
     /// The shape of another table with the same definition.
     fn of_table(&self, name: &TableName) -> Shape {
         let table = TableVersion { name: name.clone(), ..self.table.clone() };
-        Shape { table, collations: self.collations.clone(), definition: self.definition }
+        Shape { table, collations: self.collations.clone(), ..*self }
     }
 
     /// The target's columns of these names, to find rows by.

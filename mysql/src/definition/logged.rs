@@ -37,6 +37,7 @@ pub(crate) struct LoggedTable {
     /// By name. One over the beginning of a column or an expression has no columns here: Weft does not know what the
     /// server compares.
     pub unique_keys: Vec<UniqueKey>,
+    pub engine: String,
 }
 
 /// Reads tables of one schema, in the order of their names.
@@ -51,9 +52,7 @@ pub(crate) async fn read(
 ) -> Result<Vec<LoggedTable>, Error> {
     let dialect = conn.dialect();
     let is_mariadb = dialect.flavour() == Flavour::MariaDb;
-    let mut aspects = vec![Aspect::Columns, Aspect::UniqueKeys];
-    // MySQL has no versioned tables.
-    aspects.extend(is_mariadb.then_some(Aspect::Storage));
+    let aspects = [Aspect::Columns, Aspect::UniqueKeys, Aspect::Storage];
     let all = Definitions::read(conn, Scope::Tables { schema, names: tables }, &aspects).await?;
     let tables: Vec<_> = tables.iter().map(|table| all.asked_as(&TableName::new(schema, *table))).collect();
     let collations: Vec<&str> = tables
@@ -80,6 +79,7 @@ fn as_logged(table: &TableDefinition, ids: &CollationIds, logged: Logged) -> Log
         columns: table.columns.iter().map(|own| column(own, ids)).collect(),
         collations: table.columns.iter().map(|column| column.collation.clone()).collect(),
         types: table.data_types(),
+        engine: table.storage.as_ref().map(|storage| storage.engine.clone()).unwrap_or_default(),
         ..LoggedTable::default()
     };
     for key in &table.unique_keys {

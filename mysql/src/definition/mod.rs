@@ -65,6 +65,14 @@ impl Definitions {
     }
 }
 
+/// The engines whose changes are part of a transaction.
+///
+/// # Errors
+/// The server does not answer.
+pub async fn transactional_engines(conn: &mut Conn) -> Result<Vec<String>, Error> {
+    conn.query("SELECT ENGINE FROM information_schema.ENGINES WHERE TRANSACTIONS = 'YES'").await
+}
+
 /// A table as the server shows it to this account. Each field is one [`Aspect`], and empty unless that was read.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TableDefinition {

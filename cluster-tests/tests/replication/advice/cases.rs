@@ -103,6 +103,14 @@ pub const CASES: &[Case] = &[
         ..ONE_WAY
     },
     Case {
+        name: "no_transactions",
+        only: Some(Flavour::MariaDb),
+        two_ways: true,
+        target: "CREATE TABLE t (id INT PRIMARY KEY, v INT) ENGINE = Aria",
+        advice: &[("its rows would come back", Statement)],
+        ..ONE_WAY
+    },
+    Case {
         name: "odd_labels",
         source: LABELS,
         target: LABELS,

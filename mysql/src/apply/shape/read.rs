@@ -11,6 +11,7 @@ use crate::collation::KnownCollations;
 use crate::conn::Conn;
 use crate::definition::create_table::DefinitionDigest;
 use crate::definition::logged::{self, LoggedTable};
+use crate::definition::transactional_engines;
 
 /// The shapes of locked tables, in any order, each found by its definition.
 pub(super) async fn read(
@@ -23,17 +24,18 @@ pub(super) async fn read(
         schemas.entry(&table.schema).or_default().push((table, *definition));
     }
     let mut shapes = Vec::with_capacity(tables.len());
+    let engines = if tables.is_empty() { Vec::new() } else { transactional_engines(conn).await? };
     for (schema, tables) in schemas {
         let names: Vec<&str> = tables.iter().map(|(table, _)| table.table.as_str()).collect();
         let read = logged::read(conn, collations, schema, &names).await?;
-        let shape =
-            |((table, definition), read): ((&TableName, DefinitionDigest), _)| shape(table, definition, read);
+        let shape = |((table, definition), read)| shape(table, definition, read, &engines);
         shapes.extend(tables.into_iter().zip(read).map(shape));
     }
     Ok(shapes)
 }
 
-fn shape(table: &TableName, definition: DefinitionDigest, read: LoggedTable) -> Shape {
+fn shape(table: &TableName, definition: DefinitionDigest, read: LoggedTable, engines: &[String]) -> Shape {
+    let is_transactional = engines.contains(&read.engine);
     let table = TableVersion {
         name: table.clone(),
         columns: read.columns.into_iter().map(column).collect(),
@@ -42,7 +44,7 @@ fn shape(table: &TableName, definition: DefinitionDigest, read: LoggedTable) -> 
         foreign_keys: Vec::new(),
         exact: true,
     };
-    Shape { table, collations: read.collations, definition }
+    Shape { table, collations: read.collations, is_transactional, definition }
 }
 
 fn column(facts: ColumnFacts) -> Column {
