@@ -1,6 +1,8 @@
 //! What a node says of the deployment: the JSON of `GET /v1/status`, and the parts of it that nodes
 //! tell each other. Names and order of the fields are a contract with users' scripts.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// The whole deployment as one node knows it. What cannot be reached is there with its last known
@@ -66,6 +68,9 @@ pub struct SourceStatus {
     /// Why no changes come into the buffer, and what to do; None: they do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// By channel: which changes of its tables the server does not log, and what to do.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub unlogged: BTreeMap<String, String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, utoipa::ToSchema)]
@@ -172,6 +177,7 @@ mod tests {
                 buffer_transactions: 2,
                 lag_ms: Some(3),
                 reason: None,
+                unlogged: BTreeMap::new(),
             }],
             channels: vec![ChannelStatus {
                 name: "orders".to_owned(),

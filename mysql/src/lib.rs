@@ -5,6 +5,7 @@ pub mod apply;
 pub mod ask;
 pub mod binlog_filter;
 pub mod binlog_store;
+pub mod cascades;
 pub mod collation;
 pub mod conn;
 pub mod connect;

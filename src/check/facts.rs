@@ -6,6 +6,7 @@ use weft_core::tables::{NameCase, TableFilter, TableName};
 use weft_mysql::binlog_filter::BinlogFilters;
 
 use super::grants::Grants;
+use weft_mysql::cascades::Cascade;
 use weft_mysql::dialect::Dialect;
 use weft_mysql::foreign::NoCommonKey;
 
@@ -106,13 +107,6 @@ pub struct KeyColumnFacts {
 pub struct Collation {
     pub name: String,
     pub id: u16,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Cascade {
-    pub constraint: String,
-    /// For example `ON DELETE CASCADE`.
-    pub rule: String,
 }
 
 impl InstanceFacts {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use mysql_async::Error;
 use weft_core::tables::{TableFilter, TableName};
 use weft_mysql::ask::Ask;
+use weft_mysql::cascades::Cascade;
 use weft_mysql::collation::{self, CollationIds};
 use weft_mysql::conn::Conn;
 use weft_mysql::definition::create_table::forbids_overlaps;
@@ -15,7 +16,7 @@ use weft_mysql::definition::{
 use weft_mysql::foreign::{as_parent, parent_key};
 use weft_mysql::names::name_case;
 
-use super::facts::{Cascade, Collation, ColumnFacts, KeyColumnFacts, TableFacts, Unordered};
+use super::facts::{Collation, ColumnFacts, KeyColumnFacts, TableFacts, Unordered};
 
 /// Schemas that are never replicated, as a list for `NOT IN`.
 const INTERNAL: &str = "('mysql', 'information_schema', 'performance_schema', 'sys', 'weft')";
@@ -48,7 +49,7 @@ pub(super) async fn read(conn: &mut Conn, filters: &[TableFilter]) -> Result<Vec
             columns: table.data_columns().map(column).collect(),
             keys: key_columns(table, &ids),
             triggers: table.triggers.clone(),
-            cascades: cascades(table),
+            cascades: Cascade::all_of(table),
             unordered: among_chosen.filter_map(|key| unordered(table, key, all.get(&key.parent)?)).collect(),
         });
     }
@@ -116,18 +117,6 @@ fn key_columns(table: &TableDefinition, ids: &CollationIds) -> Vec<KeyColumnFact
 fn key_types(table: &TableDefinition) -> Vec<Vec<&str>> {
     let types = |key| parts(table, key).filter_map(|(_, column)| Some(&*column?.column_type)).collect();
     table.unique_keys.iter().map(types).collect()
-}
-
-fn cascades(table: &TableDefinition) -> Vec<Cascade> {
-    let mut cascades = Vec::new();
-    for rules in &table.reference_rules {
-        for (event, rule) in [("DELETE", &rules.on_delete), ("UPDATE", &rules.on_update)] {
-            if matches!(rule.as_str(), "CASCADE" | "SET NULL" | "SET DEFAULT") {
-                cascades.push(Cascade { constraint: rules.name.clone(), rule: format!("ON {event} {rule}") });
-            }
-        }
-    }
-    cascades
 }
 
 /// None: child and parent share a key.

@@ -13,6 +13,7 @@
 //! | `vitals` | what the node measures when it is scraped, and what it is told to show |
 //! | `operators` | commands, questions and comparisons of operators |
 //! | `view` | what status, probes and metrics show |
+//! | `hazards` | looks for what loses rows while every direction runs |
 //! | `reach` | looks whether the node gets at what serving takes |
 //! | `answers` | who serves each request of another node |
 //!
@@ -21,6 +22,7 @@
 mod answers;
 mod configuration;
 pub mod error;
+mod hazards;
 mod neighbours;
 mod operators;
 mod peers;

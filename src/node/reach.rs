@@ -13,20 +13,17 @@ use weft_actors::node::post::{Looked, Post, Role};
 use weft_actors::task;
 use weft_core::site::Sight;
 use weft_core::site::pulse::{Pulse, Rhythm};
-use weft_core::tables::TableName;
 use weft_core::time::Micros;
 
+use crate::node::hazards;
 use crate::node::runtime::Runtime;
 use crate::node::view::status::NodeState;
-use weft_mysql::altering;
 use weft_mysql::probe::PrimaryProbe;
 use weft_mysql::servers::Servers;
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// The pause between two questions to a database.
 const ASK_AFTER: Duration = Duration::from_millis(300);
-/// Whoever copies a table for less than this is done before anybody reads of it.
-const COPIES_EVERY: Duration = Duration::from_secs(10);
 
 /// Looks for all instances of one configuration, until it is told to end.
 pub struct Looking(JoinHandle<()>);
@@ -46,9 +43,9 @@ pub fn look_out(state: Arc<NodeState>, runtime: Arc<Runtime>) -> Looking {
             let servers = runtime.servers[&post.instance].clone();
             let answered = Board::default();
             join3(
-                keep_asking(servers.clone(), answered.clone()),
+                keep_asking(servers, answered.clone()),
                 Lookout::new(&state, &runtime, post, answered).keep_looking(),
-                keep_looking_for_copies(servers, post, &runtime.altered[&post.instance]),
+                hazards::keep_looking(&runtime, post),
             )
         });
         tokio::join!(join_all(lookouts), state.copies.attend(&runtime));
@@ -63,19 +60,6 @@ async fn keep_asking(servers: Arc<Servers>, answered: Board<Option<Instant>>) {
             answered.update(|at| *at = Some(Instant::now()));
         }
         sleep(ASK_AFTER).await;
-    }
-}
-
-/// Notes which tables are being copied at an instance that this node writes to.
-async fn keep_looking_for_copies(servers: Arc<Servers>, post: &Post, copied: &Board<Vec<TableName>>) {
-    loop {
-        if post.is_served()
-            && !post.directions.is_empty()
-            && let Some(tables) = altering::look(&servers).await
-        {
-            copied.update(|known| *known = tables);
-        }
-        sleep(COPIES_EVERY).await;
     }
 }
 

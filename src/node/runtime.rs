@@ -35,6 +35,8 @@ pub struct Runtime {
     pub servers: BTreeMap<String, Arc<Servers>>,
     /// For each of these, the tables that pt-online-schema-change copies there, as they were seen last.
     pub altered: BTreeMap<String, Board<Vec<TableName>>>,
+    /// Likewise, by channel: a cascade of its tables that is not logged there, in a line.
+    pub unlogged: BTreeMap<String, Board<BTreeMap<String, String>>>,
     /// Of each direction into this site.
     pub books: Vec<CopyBook>,
     served: Served,
@@ -53,6 +55,7 @@ impl Runtime {
             posts: Vec::new(),
             servers: BTreeMap::new(),
             altered: BTreeMap::new(),
+            unlogged: BTreeMap::new(),
             books: Vec::new(),
             served: Served::of([]),
             traces: None,
@@ -93,6 +96,7 @@ impl Runtime {
         };
         let posts = used.iter().copied().map(post).collect::<Result<_, NodeError>>()?;
         let altered = servers.keys().map(|name| (name.clone(), Board::default())).collect();
+        let unlogged = servers.keys().map(|name| (name.clone(), Board::default())).collect();
         let books = directions
             .iter()
             .map(|one| CopyBook::new(one.clone(), deployment.channels[&one.channel].copies))
@@ -101,6 +105,7 @@ impl Runtime {
             posts,
             servers,
             altered,
+            unlogged,
             books,
             served,
             traces,

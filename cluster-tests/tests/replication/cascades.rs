@@ -1,10 +1,11 @@
 //! Foreign keys that change rows by themselves, where the server logs those rows: they arrive as any others,
-//! and the target adds none of its own.
+//! and the target adds none of its own. Where it does not, the status says so.
 
-use cluster_tests::nodes::{run_program, wait_equal};
+use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
 use cluster_tests::servers::{Flavour, has_mysql};
+use cluster_tests::wait::wait_until;
 
-use crate::pair::{BJ, BOTH_WAYS, Pair, SH, wait_rows};
+use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 
 /// A parent, rows that go or change with it, and rows that go with those.
 const TABLES: &str = "\
@@ -76,4 +77,29 @@ async fn rows_that_cascades_change_arrive_by_sql() {
         let wider = NAMES.map(|table| format!("ALTER TABLE {table} ADD COLUMN own INT DEFAULT 9 FIRST"));
         cascaded_rows_arrive("transaction", &wider.join("; ")).await;
     }
+}
+
+#[tokio::test]
+async fn a_cascade_that_is_not_logged_is_named_by_its_direction_for_as_long_as_it_is_there() {
+    let tables = "CREATE TABLE parent (id INT PRIMARY KEY); CREATE TABLE child (id INT PRIMARY KEY); CREATE DATABASE own; \
+                  CREATE TABLE own.t (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES shop.parent (id) ON DELETE CASCADE)";
+    let pair = Pair::start(tables, ONE_WAY).await;
+    let reason = async |is_there: bool| {
+        wait_until(PATIENCE, "the status follows", async || {
+            let reason = pair.deployment.direction(BJ, "orders", "sh.main").await?.reason.unwrap_or_default();
+            let is_so = if is_there { reason.contains("foreign key") } else { reason.is_empty() };
+            if is_so { Ok(reason) } else { Err(reason) }
+        })
+        .await
+    };
+    let cascade = "ADD CONSTRAINT up FOREIGN KEY (id) REFERENCES parent (id) ON DELETE CASCADE";
+    pair.sh.execute(&format!("ALTER TABLE shop.child {cascade}")).await;
+    let said = reason(true).await;
+    assert!(
+        said.starts_with("at sh.main, foreign key up of table shop.child is ON DELETE CASCADE"),
+        "{said}"
+    );
+    let (_, advice) = said.split_once("; ").expect("it says what to do");
+    pair.sh.execute(advice.split(", and add").next().unwrap_or_default()).await;
+    reason(false).await;
 }

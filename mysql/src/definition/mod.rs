@@ -59,6 +59,11 @@ impl Definitions {
         self.get(name).or_else(in_any_case).cloned().unwrap_or_default()
     }
 
+    /// Those of which anything was read, by name.
+    pub fn tables(&self) -> impl Iterator<Item = (&TableName, &TableDefinition)> {
+        self.0.iter()
+    }
+
     /// The tables that [`Aspect::Storage`] lists, by name.
     pub fn base_tables(&self) -> impl Iterator<Item = (&TableName, &TableStorage)> {
         self.0.iter().filter_map(|(name, table)| Some((name, table.storage.as_ref()?)))

@@ -207,28 +207,14 @@ fn supported_like(name: &str) -> String {
     if names.is_empty() { "utf8mb4_general_ci".to_owned() } else { names.join(", ") }
 }
 
-/// Many servers do not log the rows that a cascade changes, and the target does not cascade: it applies
-/// what the source checked without checking again.
+/// Where the server does not log the rows that they change.
 pub(super) fn cascades(subject: &Subject<'_>) -> Vec<Finding> {
     if subject.facts.logs_cascades() {
         return Vec::new();
     }
     let found = sent(subject).flat_map(|(channel, table)| {
         table.cascades.iter().map(move |cascade| {
-            let what = format!(
-                "foreign key {} of table {} is {}: the server does not log the rows that it changes, so the sites \
-                 would differ",
-                cascade.constraint, table.name, cascade.rule
-            );
-            let fix = if subject.facts.dialect().can_log_cascades() {
-                "start the server with innodb_native_foreign_keys = OFF".to_owned()
-            } else {
-                format!(
-                    "ALTER TABLE {} DROP FOREIGN KEY {}, and add it again with RESTRICT",
-                    table.name.quoted(),
-                    weft_core::tables::quote(&cascade.constraint)
-                )
-            };
+            let (what, fix) = (cascade.what(&table.name), cascade.fix(&table.name, subject.facts.dialect()));
             Finding::error("cascade", &subject.facts.instance, what, fix).of_channel(&channel.name)
         })
     });

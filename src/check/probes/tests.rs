@@ -4,11 +4,10 @@ use std::path::Path;
 
 use weft_core::tables::TableName;
 use weft_mysql::binlog_filter::BinlogFilters;
+use weft_mysql::cascades::Cascade;
 
 use super::*;
-use crate::check::facts::{
-    Cascade, Collation, ColumnFacts, KeyColumnFacts, NativeSource, TableFacts, Unordered,
-};
+use crate::check::facts::{Collation, ColumnFacts, KeyColumnFacts, NativeSource, TableFacts, Unordered};
 use crate::check::finding::Level;
 use crate::check::grants::Grants;
 use crate::config::Deployment;

@@ -61,12 +61,14 @@ pub fn of_standing(direction: &RunningDirection) -> Option<String> {
 }
 
 /// A direction has nothing to apply, and no trouble of its own, where its source is not read: then that is its reason.
+/// Nor does it know what its source leaves out of the binlog.
 pub fn pass_on(report: &mut StatusReport) {
     for channel in report.channels.iter_mut().filter(|channel| channel.reason.is_none()) {
         let mut sources = report.sources.iter().filter(|source| source.role == SourceRole::Master);
-        let source = sources.find(|source| source.instance == channel.from);
-        let why = source.and_then(|source| source.reason.as_ref());
-        channel.reason = why.map(|why| format!("{} is not read: {why}", channel.from));
+        let Some(source) = sources.find(|source| source.instance == channel.from) else { continue };
+        let unread = source.reason.as_ref().map(|why| format!("{} is not read: {why}", channel.from));
+        let unlogged = || Some(format!("at {}, {}", channel.from, source.unlogged.get(&channel.name)?));
+        channel.reason = unread.or_else(unlogged);
     }
 }
 

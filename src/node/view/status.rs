@@ -95,7 +95,7 @@ impl NodeState {
                 reason: Some(self.own_reasons(&runtime).join("; ")).filter(|reason| !reason.is_empty()),
             }],
             leader: view.leader,
-            sources: runtime.posts.iter().filter_map(|post| self.source(post)).collect(),
+            sources: runtime.posts.iter().filter_map(|post| self.source(&runtime, post)).collect(),
             channels: channels.collect(),
         }
     }
@@ -104,7 +104,7 @@ impl NodeState {
         reasons::of_node(&self.node.site, &self.node.id, &self.group, runtime)
     }
 
-    fn source(&self, post: &Post) -> Option<SourceStatus> {
+    fn source(&self, runtime: &Runtime, post: &Post) -> Option<SourceStatus> {
         let args: &ReplicatorArgs = &post.captured.as_ref()?.args;
         let status = args.board.get();
         let (buffer_bytes, buffer_transactions) = args.buffer.size();
@@ -120,6 +120,7 @@ impl NodeState {
             buffer_transactions,
             lag_ms: status.heartbeat.map(|_| status.lag_us(WallClock.now()) / 1_000),
             reason: reasons::of_source(post),
+            unlogged: runtime.unlogged[&post.instance].get(),
         })
     }
 
