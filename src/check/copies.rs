@@ -44,8 +44,12 @@ impl CopySites for DirectSites<'_> {
     }
 }
 
-/// Of the channels whose instances both `answer`.
-pub(super) async fn look(deployment: &Deployment, answers: impl Fn(&str) -> bool) -> Vec<Finding> {
+/// Of the channels whose instances both `answer`. `before`: what else was found.
+pub(super) async fn look(
+    deployment: &Deployment,
+    before: &[Finding],
+    answers: impl Fn(&str) -> bool,
+) -> Vec<Finding> {
     let mut findings = Vec::new();
     let routes = CopyRoute::all(deployment)
         .filter(|route| route.channel.copies && route.channel.instances().all(&answers));
@@ -55,9 +59,15 @@ pub(super) async fn look(deployment: &Deployment, answers: impl Fn(&str) -> bool
             let (what, fix) = line.split_once("; ").unwrap_or((&line, "see to that, and check again"));
             Finding::error("copy-refused", to, what, fix)
         };
+        let note = |what: String| Finding { level: Level::Note, ..Finding::error("copy", to, what, "") };
+        let has_error = |table: &PlannedTable| {
+            let mut own = before.iter().filter(|one| one.channel.as_ref() == Some(&route.channel.name));
+            own.any(|one| one.table.as_ref() == Some(&table.table))
+        };
         let of_table = |table: &PlannedTable| match table.refused {
             Some(_) => error(format!("the copy of {table}")),
-            None => Finding { level: Level::Note, ..Finding::error("copy", to, table.to_string(), "") },
+            None if has_error(table) => note(format!("once its error is mended, {table}")),
+            None => note(table.to_string()),
         };
         let planned = DirectSites(deployment).plan(route).await;
         let found =

@@ -24,6 +24,9 @@ pub struct Finding {
     /// Full name of the instance to be changed.
     pub instance: Option<String>,
     pub channel: Option<String>,
+    /// The one whose rows cannot travel until it is mended.
+    #[serde(skip)]
+    pub table: Option<String>,
     pub what: String,
     /// What to do: a statement where one does it.
     pub fix: String,
@@ -42,6 +45,7 @@ impl Finding {
             code,
             instance: Some(instance.to_owned()),
             channel: None,
+            table: None,
             what: what.into(),
             fix: fix.into(),
         }

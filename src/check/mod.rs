@@ -78,7 +78,7 @@ pub async fn run(deployment: &Deployment, site: Option<&str>) -> Result<Vec<Find
             findings.extend(starts::look(channel, &deployment.instances[&direction.from], from).await?);
         }
     }
-    findings.extend(copies::look(deployment, |instance| facts.contains_key(instance)).await);
+    findings.extend(copies::look(deployment, &findings, |instance| facts.contains_key(instance)).await);
     findings.extend(starts::too_late(deployment, &facts));
     let sites: BTreeSet<&str> = deployment.nodes.values().map(|node| node.site.as_str()).collect();
     let sites = sites.into_iter().filter(|name| site.is_none_or(|site| site == *name));

@@ -25,7 +25,15 @@ pub(super) fn even(site: &str, nodes: usize) -> Option<Finding> {
             format!("name {} or {} nodes of the site", nodes - 1, nodes + 1),
         ),
     };
-    Some(Finding { level: Level::Warning, code: "even-site", instance: None, channel: None, what, fix })
+    Some(Finding {
+        level: Level::Warning,
+        code: "even-site",
+        instance: None,
+        channel: None,
+        table: None,
+        what,
+        fix,
+    })
 }
 
 #[cfg(test)]

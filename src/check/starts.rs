@@ -89,6 +89,7 @@ pub(super) fn too_late(deployment: &Deployment, facts: &BTreeMap<String, Instanc
         code: "closes-ring",
         instance: None,
         channel: None,
+        table: None,
         what: what.to_owned(),
         fix: fix.to_owned(),
     })

@@ -181,6 +181,7 @@ impl CopyBook {
         let rows_left = tables.iter().map(|table| table.rows_left).sum();
         let (ended, is_unknown) =
             (pages.is_loaded && !has_work, !pages.is_loaded || self.direction.copy.is_unplanned.get());
+        let is_moving = pages.entries.values().any(|one| one.stored.job.is_open() && one.problem.is_none());
         let DirectionName { channel, from, to } = self.direction.name();
         DirectionCopy {
             channel,
@@ -190,7 +191,7 @@ impl CopyBook {
             rows: tables.iter().map(|table| table.rows_copied + table.rows_compared).sum(),
             rows_left,
             rows_per_second: if ended { 0 } else { pages.rate.per_second() },
-            seconds_left: pages.rate.seconds_for(rows_left).filter(|_| !ended),
+            seconds_left: pages.rate.seconds_for(rows_left).filter(|_| is_moving),
             problem: pages
                 .problem
                 .clone()

@@ -2,7 +2,7 @@
 
 use serde::de::DeserializeOwned;
 use weft_actors::node::fill::CopyError;
-use weft_core::copy::create::create_statement;
+use weft_core::copy::create::{create_statement, may_be_garbled};
 use weft_core::copy::job::{CopyTerms, InspectedTable, Inspection, TableJob};
 use weft_core::tables::{TableFilter, TableName, WEFT_SCHEMA};
 use weft_core::time::Micros;
@@ -14,6 +14,10 @@ use super::sites::{CopyRequest, CopySites, DirectionRequest, TableQuestion};
 /// Tables of one request: a node answers within seconds.
 pub const INSPECTED_AT_ONCE: usize = 100;
 
+const UNTRANSLATED: &str = "Weft does not translate its definition";
+const GARBLED: &str =
+    "the server prints ? in its definition for emoji and other bytes, which you must put back";
+
 /// A table at both ends.
 pub struct TablePair {
     pub table: TableName,
@@ -21,20 +25,20 @@ pub struct TablePair {
     pub target: Option<InspectedTable>,
     /// Makes it at the target.
     pub statement: String,
-    /// As it stands: the flavours are one, and it has no bytes that are no text.
-    pub is_runnable: bool,
+    /// Why not as it stands; None: it may be run.
+    pub by_hand: Option<&'static str>,
 }
 
 impl TablePair {
     /// What a person must see to first.
     pub fn obstacle(&self, to: &str) -> Option<String> {
-        let by_hand = || {
+        let by_hand = |why| {
             let statement = self.statement.replace("\n  ", " ").replace('\n', " ");
-            format!("Weft does not translate its definition; create it at {to}, like this: {statement}")
+            format!("{why}; create it at {to}, like this: {statement}")
         };
         self.source.obstacle.clone().or_else(|| match &self.target {
             Some(target) => target.obstacle.clone(),
-            None => (!self.is_runnable).then(by_hand),
+            None => self.by_hand.map(by_hand),
         })
     }
 }
@@ -165,9 +169,9 @@ impl CopyPlanner<'_> {
             for ((table, source), target) in tables.iter().cloned().zip(from.tables).zip(to.tables) {
                 let Some(source) = source else { continue };
                 let statement = create_statement(&table, &source.definition, &transforms);
-                let is_runnable =
-                    from.flavour == to.flavour && !statement.contains(char::REPLACEMENT_CHARACTER);
-                pairs.push(TablePair { table, source, target, statement, is_runnable });
+                let by_hand = may_be_garbled(&statement).then_some(GARBLED);
+                let by_hand = by_hand.or((from.flavour != to.flavour).then_some(UNTRANSLATED));
+                pairs.push(TablePair { table, source, target, statement, by_hand });
             }
         }
         Ok(pairs)

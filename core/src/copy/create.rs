@@ -16,6 +16,28 @@ pub fn create_statement(table: &TableName, definition: &str, transforms: &Transf
     lines.join("\n")
 }
 
+/// Whether the definition may say less than the table has: servers print bytes that are no text as they are, and `?` for
+/// each character that utf8mb3 lacks. Comments do not count.
+pub fn may_be_garbled(definition: &str) -> bool {
+    let has_wide_text = ["utf8mb4", "utf16", "utf32"].iter().any(|charset| definition.contains(charset));
+    let (mut rest, mut is_comment) = (definition, false);
+    while has_wide_text && let Some(at) = rest.find(['`', '\'']) {
+        let (before, quoted) = rest.split_at(at);
+        if let Some((_, behind)) = quoted_name(quoted) {
+            rest = behind;
+            continue;
+        }
+        let (text, behind) = quoted.split_at(text_len(quoted));
+        is_comment =
+            before.trim_end_matches([' ', '=']).ends_with("COMMENT") || is_comment && before.is_empty();
+        if !is_comment && text.contains('?') {
+            return true;
+        }
+        rest = behind;
+    }
+    definition.contains(char::REPLACEMENT_CHARACTER)
+}
+
 /// The number that the table gives out next; None: the first, or none.
 pub fn auto_increment(definition: &str) -> Option<u64> {
     let options = definition.split('\n').find(|line| line.starts_with(") "))?;
@@ -113,6 +135,20 @@ mod tests {
   CONSTRAINT `own` FOREIGN KEY (`pin`) REFERENCES `crm`.`u` (`no`)
 ) ENGINE=InnoDB AUTO_INCREMENT=8 COMMENT=' AUTO_INCREMENT=9 '";
         assert_eq!(create_statement(&table, DEFINITION, &Transforms { list: vec![transform] }), wanted);
+    }
+
+    #[test]
+    fn a_question_mark_may_stand_for_an_emoji_where_it_makes_a_difference() {
+        for (column, charset, garbled) in [
+            ("`e` enum('a','?')", "utf8mb4", true),
+            ("`e` char(1) DEFAULT '?' COMMENT 'a'", "utf16", true),
+            ("`e` binary(1) DEFAULT '\u{fffd}'", "latin1", true),
+            ("`e` enum('a','?')", "latin1", false),
+            ("`it's?` int DEFAULT '1' COMMENT 'isn''t it?'", "utf8mb4", false),
+        ] {
+            let definition = format!("CREATE TABLE `t` (\n  {column}\n) CHARSET={charset} COMMENT='why?'");
+            assert_eq!(may_be_garbled(&definition), garbled, "{definition}");
+        }
     }
 
     #[test]

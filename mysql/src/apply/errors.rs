@@ -104,9 +104,10 @@ pub(super) fn classify(error: &mysql_async::Error, place: &str, doing: &str) -> 
         1049 => StepFailure::does_not_fit(format!(
             "{what}; create the database and its tables there, it goes on by itself"
         )),
-        1146 | 1347 => {
-            StepFailure::does_not_fit(format!("{what}; create the table there, it goes on by itself"))
-        }
+        1146 => StepFailure::does_not_fit(format!(
+            "{what}; create the table there, or have weft copy start do that with --table; it goes on by itself"
+        )),
+        1347 => StepFailure::does_not_fit(format!("{what}; create the table there, it goes on by itself")),
         1054 | 1105 | 1110 | 1136 | 1363 | 1535 | 1677 | 3105 => StepFailure::does_not_fit(format!(
             "{what}; alter the table there to the shape that it has at the source, it goes on by itself"
         )),

@@ -57,7 +57,8 @@ pub(super) fn keys_and_engines(subject: &Subject<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (channel, table) in chosen(subject) {
         let mut found = |code, what: String, fix: String| {
-            findings.push(Finding::error(code, instance, what, fix).of_channel(&channel.name));
+            let finding = Finding::error(code, instance, what, fix).of_channel(&channel.name);
+            findings.push(Finding { table: Some(table.name.to_string()), ..finding });
         };
         let name = table.name.quoted();
         if !table.has_primary_key() {

@@ -41,7 +41,7 @@ impl CopyPass<'_> {
             session
                 .create(
                     &job.into,
-                    if pair.is_runnable { &pair.statement } else { &like },
+                    if pair.by_hand.is_none() { &pair.statement } else { &like },
                     &pair.source.collation,
                 )
                 .await?;

@@ -122,6 +122,39 @@ async fn between_flavours_the_operator_makes_the_table_with_the_statement_that_i
 }
 
 #[tokio::test]
+async fn a_table_that_cannot_be_made_or_filled_as_it_is_says_what_to_do() {
+    let mut pair = one_side(Flavour::MariaDb, BOTH_WAYS, 1).await;
+    let moods = "SET NAMES utf8mb4; CREATE TABLE shop.moods (id INT PRIMARY KEY, e ENUM('😀', '😎')) COLLATE utf8mb4_bin";
+    let others = "USE shop; INSERT INTO moods VALUES (1, 2); CREATE SEQUENCE next; CREATE TABLE drawn (id INT PRIMARY KEY \
+                  DEFAULT NEXTVAL(next)); INSERT INTO drawn VALUES (); CREATE TABLE old (id INT PRIMARY KEY) ENGINE = \
+                  MyISAM SELECT 1 id";
+    pair.sh.execute(&format!("{moods}; {others}")).await;
+    let found = [
+        "shop.moods is refused: the server prints ?",
+        "once its error is mended, shop.old (about 1 row) will be",
+    ];
+    assert_says(&weft(&pair.deployment, "check", 1).await, &found);
+    pair.deployment.start_all().await;
+    let Pair { sh, bj, deployment } = &pair;
+    for (words, typed) in [
+        ("shop.old is not transactional there", "ALTER TABLE shop.old ENGINE = InnoDB"),
+        ("'shop.next' doesn't exist; create that there", "CREATE SEQUENCE shop.next"),
+        ("which you must put back", moods),
+    ] {
+        waits_for(deployment, words).await;
+        bj.execute(typed).await;
+    }
+    ended(deployment).await;
+
+    sh.execute("CREATE TABLE shop.later (id INT PRIMARY KEY) SELECT 1 id").await;
+    assert_says(&pair.stopped().await, &["or have weft copy start do that with --table"]);
+    weft(deployment, "copy start orders --to bj.main --table later", 0).await;
+    ended(deployment).await;
+    weft(deployment, "verify", 0).await;
+    assert_eq!(deployment.direction(SH, "orders", "bj.main").await.expect("it runs").rows_applied, 0);
+}
+
+#[tokio::test]
 async fn the_guides_account_is_told_what_it_lacks_to_make_a_table() {
     let mut pair = one_side(Flavour::MariaDb, BOTH_WAYS, 10).await;
     let accounts = crate::switch::accounts(Flavour::MariaDb);

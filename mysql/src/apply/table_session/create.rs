@@ -62,12 +62,14 @@ impl TableSession {
             mysql_async::Error::Server(server) if !is_connection_lost(error) => server,
             _ => return failed(&self.options, error),
         };
-        let grant = match server.code {
-            1044 | 1142 => format!("grant {privileges} on its schema to Weft's account there, or "),
-            _ => String::new(),
+        let by_hand = format!("do it yourself: {statement}");
+        let advice = match server.code {
+            1044 | 1142 => format!("grant {privileges} on its schema to Weft's account there, or {by_hand}"),
+            // A sequence that a default draws from.
+            1146 => "create that there as the source has it, it goes on by itself".to_owned(),
+            _ => by_hand,
         };
-        let line =
-            format!("{}: {}; {grant}do it yourself: {statement}", self.options.place(), server.message);
+        let line = format!("{}: {}; {advice}", self.options.place(), server.message);
         TargetError::Refused(line.replace("\n  ", " ").replace('\n', " "))
     }
 }
