@@ -159,10 +159,14 @@ fn truncate(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
     Some((DdlKind::Destructive, vec![tokens.table(schema)?]))
 }
 
+fn drop_database(tokens: &mut SqlTokens<'_>) -> Recognised {
+    if_exists(tokens);
+    Some((DdlKind::Destructive, vec![TableName::new(tokens.name()?, ALL_TABLES)]))
+}
+
 fn drop(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
     if tokens.accept("DATABASE") || tokens.accept("SCHEMA") {
-        if_exists(tokens);
-        return Some((DdlKind::Destructive, vec![TableName::new(tokens.name()?, ALL_TABLES)]));
+        return drop_database(tokens);
     }
     let temporary = tokens.accept("TEMPORARY");
     if !tokens.accept("TABLE") && !tokens.accept("TABLES") {
@@ -201,6 +205,9 @@ fn rename(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
 
 fn create(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
     let replaces = tokens.accept("OR") && tokens.accept("REPLACE");
+    if replaces && (tokens.accept("DATABASE") || tokens.accept("SCHEMA")) {
+        return drop_database(tokens);
+    }
     let temporary = tokens.accept("TEMPORARY");
     if temporary || !tokens.accept("TABLE") {
         return None;

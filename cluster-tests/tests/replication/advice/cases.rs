@@ -96,6 +96,14 @@ pub const CASES: &[Case] = &[
         ..ONE_WAY
     },
     Case {
+        name: "replaced",
+        only: Some(Flavour::MariaDb),
+        write: "INSERT INTO t VALUES (1, 1); CREATE OR REPLACE DATABASE replaced; \
+                CREATE TABLE replaced.t (id INT PRIMARY KEY, v INT); INSERT INTO replaced.t VALUES (2, 2)",
+        advice: &[("the source ran 'CREATE OR REPLACE DATABASE", Run), ("create the table there", Create)],
+        ..ONE_WAY
+    },
+    Case {
         name: "no_engine",
         only: Some(Flavour::MySql),
         target: "CREATE TABLE t (id INT PRIMARY KEY, v INT) ENGINE = MyISAM",
