@@ -59,6 +59,8 @@ async fn rows_go_one_way_through_transforms_and_again_on_command(flavour: Flavou
                      rename_columns = { u = 'code' }\nwhere = 'u < 2000'\nmask = { v = 'sha256' }\n";
     let mut pair = Pair::bare([flavour; 2], &format!("{ONE_WAY}{COPY}{transform}")).await;
     make_users(&pair.sh, 3_000).await;
+    // Columns are found in the definition by their quotes.
+    pair.sh.execute("SET GLOBAL sql_quote_show_create = OFF").await;
     let churn = Churn::start(&pair.sh, 3_000);
     pair.deployment.start_all().await;
     let Pair { sh, bj, deployment } = &pair;
