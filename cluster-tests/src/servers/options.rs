@@ -138,9 +138,8 @@ impl ServerOptions {
                 "--innodb-buffer-pool-instances=1",
             ]),
         };
-        if self.flavour == Flavour::MariaDb11 && crate::thrift::is_thrifty() {
-            // It would draw an RSA key at each start, for seconds.
-            command.arg("--skip-ssl");
+        if crate::thrift::is_thrifty() {
+            command.args(thrifty_args(self.flavour));
         }
         command.args(self.flavour.layout_args());
         command.args(match self.durable {
@@ -152,5 +151,21 @@ impl ServerOptions {
             command.envs(an_hour_behind());
         }
         command
+    }
+}
+
+/// Half of what a start costs is the first touch of buffers that no test fills.
+fn thrifty_args(flavour: Flavour) -> &'static [&'static str] {
+    match flavour {
+        Flavour::MariaDb => &["--key-buffer-size=64K", "--aria-pagecache-buffer-size=4M"],
+        // It would draw an RSA key at each start, for seconds.
+        Flavour::MariaDb11 => &["--key-buffer-size=64K", "--aria-pagecache-buffer-size=4M", "--skip-ssl"],
+        // A killed process tears no page.
+        Flavour::MySql => &[
+            "--innodb-log-buffer-size=8M",
+            "--innodb-doublewrite=OFF",
+            "--innodb-read-io-threads=1",
+            "--innodb-write-io-threads=1",
+        ],
     }
 }
