@@ -125,14 +125,26 @@ pub(crate) fn of_collation(id: u16) -> Option<&'static str> {
     RANGES.get(index).filter(|&&(first, ..)| first <= id).map(|&(.., name)| name)
 }
 
-/// The text, where it is of a character set that this release reads: UTF-8, latin1, and ASCII of all others.
+/// The text, where it is of a character set that this release reads: those of Unicode, latin1, and ASCII of all others.
 pub(crate) fn text(collation: u16, bytes: &[u8]) -> Option<String> {
     match of_collation(collation) {
         Some("utf8mb3" | "utf8mb4") => Some(String::from_utf8_lossy(bytes).into_owned()),
         Some("latin1") => Some(bytes.iter().map(|&byte| latin1(byte)).collect()),
-        Some("ucs2" | "utf16" | "utf16le" | "utf32") => None,
+        Some("ucs2" | "utf16") => utf16(bytes, u16::from_be_bytes),
+        Some("utf16le") => utf16(bytes, u16::from_le_bytes),
+        Some("utf32") => whole(bytes)?.iter().map(|unit| char::from_u32(u32::from_be_bytes(*unit))).collect(),
         _ => bytes.is_ascii().then(|| String::from_utf8_lossy(bytes).into_owned()),
     }
+}
+
+fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
+    char::decode_utf16(whole(bytes)?.iter().copied().map(unit)).map(Result::ok).collect()
+}
+
+/// None: the last unit is cut.
+fn whole<const WIDTH: usize>(bytes: &[u8]) -> Option<&[[u8; WIDTH]]> {
+    let (units, rest) = bytes.as_chunks();
+    rest.is_empty().then_some(units)
 }
 
 /// What servers call latin1 is Windows' code page 1252.
@@ -166,7 +178,13 @@ mod tests {
         assert_eq!(text(8, b"caf\xe9 \x80").as_deref(), Some("café €"));
         assert_eq!(text(45, "Größe".as_bytes()).as_deref(), Some("Größe"));
         assert_eq!(text(28, b"open").as_deref(), Some("open"));
-        assert_eq!((text(28, b"\xc4\xe3"), text(35, b"\0a")), (None, None));
+        for (wide, bytes) in
+            [(54, &b"\0a\xd8\x3d\xde\0"[..]), (56, b"a\0\x3d\xd8\0\xde"), (60, b"\0\0\0a\0\x01\xf6\0")]
+        {
+            assert_eq!(text(wide, bytes).as_deref(), Some("a😀"), "{wide}");
+            assert_eq!(text(wide, &bytes[1..]), None);
+        }
+        assert_eq!((text(28, b"\xc4\xe3"), text(35, b"\xd8\x3d")), (None, None));
     }
 
     #[test]

@@ -99,7 +99,8 @@ impl<'a> Metadata<'a> {
             texts.iter().map(|label| charset::text(collation.unwrap_or(0), label)).collect();
         let may_be = |(read, told): (&Option<String>, &String)| match read {
             Some(read) => read == told,
-            None => !told.is_ascii(),
+            // MariaDB prints `?` for bytes that are no text.
+            None => !told.is_ascii() || told.contains('?'),
         };
         if read.len() == told.len() && read.iter().zip(&told).all(may_be) {
             return told;

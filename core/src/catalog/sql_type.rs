@@ -36,8 +36,12 @@ impl<'a> SqlType<'a> {
             return labels;
         }
         let mut rest = self.arguments.chars().peekable();
-        while rest.find(|&c| c == '\'').is_some() {
+        while let Some(first) = rest.find(|&c| matches!(c, '\'' | 'x')) {
             let mut label = String::new();
+            // `x'ff'`: bytes that are no text, and must not be taken for the text of their digits.
+            if first == 'x' && rest.next().is_some() {
+                label.push(char::REPLACEMENT_CHARACTER);
+            }
             while let Some(c) = rest.next() {
                 if c == '\'' && rest.next_if_eq(&'\'').is_none() {
                     break;
@@ -88,6 +92,7 @@ mod tests {
         assert_eq!(of(r"set('a\\n','\n\r\0','\\')"), [r"a\n", "\n\r\0", "\\"]);
         assert_eq!(of("enum('a','it''s',',(',')')"), ["a", "it's", ",(", ")"]);
         assert_eq!(of("set('x')"), ["x"]);
+        assert_eq!(of("enum(x'ff','ff',x'fe')"), ["\u{fffd}ff", "ff", "\u{fffd}fe"]);
         assert_eq!(of("varchar(3)"), Vec::<String>::new());
     }
 }

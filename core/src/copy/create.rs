@@ -19,9 +19,10 @@ pub fn create_statement(table: &TableName, definition: &str, transforms: &Transf
 /// Whether the definition may say less than the table has: servers print bytes that are no text as they are, and `?` for
 /// each character that utf8mb3 lacks. Comments do not count.
 pub fn may_be_garbled(definition: &str) -> bool {
-    let has_wide_text = ["utf8mb4", "utf16", "utf32"].iter().any(|charset| definition.contains(charset));
+    let may_lack =
+        ["utf8mb4", "utf16", "utf32", "SET binary"].iter().any(|charset| definition.contains(charset));
     let (mut rest, mut is_comment) = (definition, false);
-    while has_wide_text && let Some(at) = rest.find(['`', '\'']) {
+    while may_lack && let Some(at) = rest.find(['`', '\'']) {
         let (before, quoted) = rest.split_at(at);
         if let Some((_, behind)) = quoted_name(quoted) {
             rest = behind;
@@ -143,6 +144,7 @@ mod tests {
             ("`e` enum('a','?')", "utf8mb4", true),
             ("`e` char(1) DEFAULT '?' COMMENT 'a'", "utf16", true),
             ("`e` binary(1) DEFAULT '\u{fffd}'", "latin1", true),
+            ("`e` enum('?') CHARACTER SET binary", "latin1", true),
             ("`e` enum('a','?')", "latin1", false),
             ("`it's?` int DEFAULT '1' COMMENT 'isn''t it?'", "utf8mb4", false),
         ] {

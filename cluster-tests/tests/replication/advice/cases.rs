@@ -62,6 +62,9 @@ const ONE_WAY: Case = Case {
 /// Servers print none of these labels as it is.
 const LABELS: &str = r"SET NAMES utf8mb4; CREATE TABLE t (id INT PRIMARY KEY, e ENUM('😀', '😎'), s SET('😀', '😎'), b ENUM('a\\b', 'c\nd')) COLLATE utf8mb4_bin";
 
+const BYTE_LABELS: &str = "CREATE TABLE t (id INT PRIMARY KEY, e ENUM(X'FF', 'a') CHARACTER SET binary, \
+                           w ENUM('a', 'b') CHARACTER SET ucs2, x SET('a', 'é') CHARACTER SET utf32)";
+
 const PARTS: &str = "CREATE TABLE t (id INT PRIMARY KEY, v INT) PARTITION BY RANGE (id) (PARTITION p VALUES LESS THAN (9)); \
                      CREATE TABLE u (id INT PRIMARY KEY, v INT); INSERT INTO t VALUES (1, 1)";
 
@@ -123,6 +126,14 @@ pub const CASES: &[Case] = &[
         source: LABELS,
         target: LABELS,
         write: "INSERT INTO t VALUES (1, 2, 2, 1), (2, 1, 3, 2)",
+        ..ONE_WAY
+    },
+    Case {
+        name: "byte_labels",
+        source: BYTE_LABELS,
+        target: BYTE_LABELS,
+        write: "INSERT INTO t VALUES (1, 1, 1, 3), (2, 2, 2, 1)",
+        columns: "id, HEX(e), w, x",
         ..ONE_WAY
     },
     Case {
