@@ -76,7 +76,7 @@ pub struct WorkloadWriter {
 }
 
 impl WorkloadWriter {
-    /// Starts writing at the server. `number` tells writers apart: below 100.
+    /// Starts writing at the server. `number` distinguishes writers: below 100.
     pub fn start(server: &Server, number: u32, seed: u64) -> WorkloadWriter {
         WorkloadWriter::start_as(server.opts(), number, seed)
     }

@@ -172,7 +172,7 @@ async fn quiet_binlogs_grow_by_heartbeats_alone(flavours: [Flavour; 2]) {
     verify(&pair);
 }
 
-/// A trigger tells the ways apart: it fires for rows that come by SQL.
+/// A trigger distinguishes the ways: it fires for rows that come by SQL.
 async fn rows_are_replayed_within_a_flavour_and_go_by_sql_across(flavours: [Flavour; 2]) {
     let create = format!(
         "{TABLE}; CREATE DATABASE seen; CREATE TABLE seen.rows_written (id INT PRIMARY KEY); \

@@ -28,7 +28,7 @@ pub struct CaseColumn {
     pub phases: std::ops::Range<usize>,
     /// Its values from a phase on, in which it got another type.
     pub later: Option<(usize, Vec<String>)>,
-    /// An expression that tells its values apart.
+    /// An expression that distinguishes its values.
     pub shown: String,
 }
 

@@ -61,7 +61,7 @@ async fn every_type_and_kind_of_change_arrives_by_sql() {
     every_type_and_kind_of_change_arrives(Way::Sql).await;
 }
 
-/// The table has a trigger that only SQL fires: tells the two ways apart.
+/// The table has a trigger that only SQL fires: distinguishes the two ways.
 #[tokio::test]
 async fn rows_that_fit_are_replayed_and_fire_no_trigger() {
     for (way, fired) in [(Way::Replay, 0u64), (Way::Sql, 1)] {
