@@ -56,7 +56,11 @@ impl FrameOracle {
         };
         // A server that lost a transaction gives its GTID again, but in another file.
         let end = LogPosition { log_index: scn.log_index, log_pos: scn.log_pos };
-        let lost = server.lost.iter().find(|lost| (lost.gtid, lost.end) == (gtid, end));
+        let is_it = |logged: &&Logged| (logged.gtid, logged.end) == (gtid, end);
+        // What a promoted server has lost may still be read of the one before it, at that one's place.
+        let is_lost = server.lost.iter().any(|lost| lost.gtid == gtid);
+        let of_retired = server.retired.iter().filter(|_| is_lost).flat_map(|retired| &retired.binlog);
+        let lost = server.lost.iter().chain(of_retired).find(is_it);
         if self.lacks && lost.is_none() && scn > self.newest {
             return Err(Failure::new(
                 Broken::LossNotSeen,
