@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mysql_async::Row;
 use weft_core::key::PRIMARY;
+use weft_core::key::collation::misorders_char;
 use weft_core::tables::{NameCase, TableFilter, TableName};
 use weft_core::verify::{KeyRange, RangeDigest, RowHash, RowKey, Side as Which};
 
@@ -99,6 +100,8 @@ impl Side {
             .data_columns()
             .cloned()
             .map(|ColumnDefinition { name, data_type, collation, generated, .. }| InformationColumn {
+                is_misordered: data_type == "char"
+                    && collation.as_ref().is_some_and(|name| misorders_char(self.dialect.flavour(), name)),
                 known_as: name.clone(),
                 name,
                 mask: None,

@@ -20,6 +20,8 @@ pub(super) struct InformationColumn {
     /// Collation of a character column.
     pub collation: Option<String>,
     pub generated: bool,
+    /// See [`weft_core::key::collation::misorders_char`].
+    pub is_misordered: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -128,11 +130,10 @@ impl InformationColumn {
         }
     }
 
-    /// What rows are sorted and bounded by; see [`weft_core::key::collation::is_nopad`].
+    /// What rows are sorted and bounded by.
     pub(super) fn sorted(&self) -> String {
-        let is_nopad = self.collation.as_ref().is_some_and(|collation| collation.contains("_nopad_"));
         let name = format!("t.{}", quote(&self.name));
-        if self.data_type == "char" && is_nopad { format!("CONCAT({name})") } else { name }
+        if self.is_misordered { format!("CONCAT({name})") } else { name }
     }
 
     /// The text of a key as SQL.

@@ -13,6 +13,7 @@
 //!
 //! A test on a real server compares every character and random pairs of strings.
 
+use crate::flavour::Flavour;
 use std::io::Read;
 use std::sync::LazyLock;
 
@@ -49,13 +50,10 @@ pub fn supported(collation: u16) -> bool {
     collation == BINARY || find(collation).is_some() || Uca1400::of(collation).is_some()
 }
 
-/// Whether it is one of MariaDB's `nopad`. A CHAR in it stands in its index as if padded, and is compared as if not: a
-/// range of that index may miss rows.
-pub fn is_nopad(collation: u16) -> bool {
-    match collation {
-        NOPAD..uca1400::FIRST_ID => true,
-        id => id >= uca1400::FIRST_ID && id & 4 != 0,
-    }
+/// Whether a CHAR in the collation of this name stands in its index as if padded, and is compared as if not: a range of
+/// that index may miss rows. So it is in MariaDB's `nopad` ones, and in those that it has under MySQL's names.
+pub fn misorders_char(flavour: Flavour, name: &str) -> bool {
+    flavour == Flavour::MariaDb && (name.contains("_nopad_") || name.contains("_0900_"))
 }
 
 /// Whether an earlier release did not weigh the collation, so that keys in it have other hashes in its frames.
@@ -308,5 +306,16 @@ mod tests {
                 prop_assert!(weigh(collation, &value).is_some());
             }
         }
+    }
+
+    #[test]
+    fn char_is_misordered_on_mariadb_alone_and_under_the_names_of_mysql_too() {
+        for name in ["utf8mb4_nopad_bin", "utf8mb4_uca1400_nopad_ai_ci", "utf8mb4_0900_ai_ci"] {
+            assert!(
+                misorders_char(Flavour::MariaDb, name) && !misorders_char(Flavour::MySql, name),
+                "{name}"
+            );
+        }
+        assert!(!misorders_char(Flavour::MariaDb, "utf8mb4_uca1400_ai_ci"));
     }
 }

@@ -2,12 +2,11 @@
 
 use weft_actors::node::fill::{ChunkQuery, CopyError};
 use weft_actors::ports::TargetError;
-use weft_core::binlog::image::{ENUM, SET, STRING, real_type};
+use weft_core::binlog::image::{ENUM, SET, real_type};
 use weft_core::binlog::pack;
 use weft_core::binlog::rows::RowsKind;
 use weft_core::catalog::Column;
 use weft_core::copy::chunk::{ChunkRows, KeyCursor};
-use weft_core::key::collation::is_nopad;
 use weft_core::scn::LogPosition;
 use weft_core::tables::quote;
 
@@ -83,7 +82,7 @@ impl TableSession {
             table.printed(),
             name.quoted(),
             behind.as_deref().unwrap_or("TRUE"),
-            key_columns(&table).map(sorted).collect::<Vec<_>>().join(","),
+            key_columns(&table).map(|column| sorted(&table, column)).collect::<Vec<_>>().join(","),
             size.rows
         );
         let failed = |error| self.options.failure(&error, &format!("reading rows of {name}"));
@@ -115,7 +114,7 @@ impl TableSession {
         let (_, literals) = table.key_of(&self.options, &image).ok()?;
         let parts = key_columns(table).zip(literals).zip(&cursor.values);
         let bounds: Vec<_> =
-            parts.map(|((column, literal), printed)| bounds(column, &literal, printed)).collect();
+            parts.map(|((column, literal), printed)| bounds(table, column, &literal, printed)).collect();
         bounds.into_iter().rfold(None, |rest, [greater, equal]| match rest {
             None => Some(greater),
             Some(rest) => Some(format!("{greater} OR {equal} AND ({rest})")),
@@ -134,20 +133,15 @@ fn order_of(table: &PackedTable) -> String {
     key_columns(table).map(part).collect::<Vec<_>>().join(", ")
 }
 
-/// The server has no one order for it: its index, a sort and a comparison each have their own.
-fn goes_by_bytes(column: &Column) -> bool {
-    real_type(column.type_code, column.meta) == STRING && is_nopad(column.collation)
-}
-
 /// What rows are sorted and bounded by.
-fn sorted(column: &Column) -> String {
+fn sorted(table: &PackedTable, column: &Column) -> String {
     let name = format!("t.{}", quote(&column.name));
-    if goes_by_bytes(column) { format!("HEX({name})") } else { name }
+    if table.is_misordered(column) { format!("HEX({name})") } else { name }
 }
 
 /// That the column is greater than a value, and that it is equal. ENUM and SET are sorted by their numbers.
-fn bounds(column: &Column, literal: &str, printed: &[u8]) -> [String; 2] {
-    let name = sorted(column);
+fn bounds(table: &PackedTable, column: &Column, literal: &str, printed: &[u8]) -> [String; 2] {
+    let name = sorted(table, column);
     let number: u64 = String::from_utf8_lossy(printed).parse().unwrap_or_default();
     match real_type(column.type_code, column.meta) {
         // Only a list of them is looked up in the index.
@@ -157,7 +151,7 @@ fn bounds(column: &Column, literal: &str, printed: &[u8]) -> [String; 2] {
             [format!("FALSE{}", later.collect::<String>()), format!("{name} = {number}")]
         }
         SET => [">", "="].map(|sign| format!("CAST({name} AS UNSIGNED) {sign} {number}")),
-        _ if goes_by_bytes(column) => [">", "="].map(|sign| format!("{name} {sign} HEX({literal})")),
+        _ if table.is_misordered(column) => [">", "="].map(|sign| format!("{name} {sign} HEX({literal})")),
         _ => [">", "="].map(|sign| format!("{name} {sign} {literal}")),
     }
 }

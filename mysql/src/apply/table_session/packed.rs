@@ -12,6 +12,7 @@ use weft_core::catalog::sql_type::SqlType;
 use weft_core::catalog::{ADDRESSES, Column, TableVersion};
 use weft_core::flavour::Flavour;
 use weft_core::key::TableKeys;
+use weft_core::key::collation::misorders_char;
 use weft_core::key_hash::KeyHash;
 use weft_core::tables::quote;
 use weft_core::verify::{RowKey, from_hex};
@@ -72,6 +73,12 @@ impl PackedTable {
             read.to_table_version(Some(&TableShape::from(&shape.table))).map_err(|error| unfit(&error))?;
         let key = shape.key_columns(key.into_iter()).map_err(|error| unfit(&error))?;
         Ok(PackedTable { shape, map, table, key, flavour: head.flavour })
+    }
+
+    /// Whether the server has no one order for the column: its index, a sort and a comparison each have their own.
+    pub fn is_misordered(&self, column: &Column) -> bool {
+        real_type(column.type_code, column.meta) == STRING
+            && collation_of(&self.shape, column).is_some_and(|name| misorders_char(self.flavour, name))
     }
 
     /// An image with nothing but this key.
@@ -156,6 +163,10 @@ fn sql_type(column: &Column) -> SqlType<'_> {
     SqlType::read(column.column_type.as_deref().unwrap_or_default())
 }
 
+fn collation_of<'a>(shape: &'a Shape, column: &Column) -> Option<&'a str> {
+    shape.collations[shape.table.column(&column.name)?].as_deref()
+}
+
 /// UTF-8 as the column stores it.
 async fn in_charset(
     conn: &mut Conn,
@@ -164,8 +175,7 @@ async fn in_charset(
     column: &Column,
     text: Vec<u8>,
 ) -> Result<Vec<u8>, StepFailure> {
-    let collation = shape.table.column(&column.name).and_then(|at| shape.collations[at].as_deref());
-    let charset = collation.and_then(|collation| collation.split('_').next());
+    let charset = collation_of(shape, column).and_then(|collation| collation.split('_').next());
     let Some(charset) = charset.filter(|charset| !charset.starts_with("utf8")) else { return Ok(text) };
     let sql =
         format!("SELECT CAST(CONVERT(_utf8mb4 {} USING {charset}) AS BINARY)", sql::bytes_literal(&text));
