@@ -15,6 +15,8 @@ use crate::sim::topology::InstancePlace;
 const STALLED_MAX_MS: u64 = 60_000;
 /// However they get on, they are at rest within so many ticks more.
 const BACKLOG_TICKS: u64 = 60_000;
+/// And within so many times the way between two sites: with little credit a backlog takes it for every few changes.
+const BACKLOG_WAYS: u64 = 2_000;
 /// They have to stay so for this long: some heartbeats, none of which may be answered by a mark.
 const STEADY_MS: u64 = 3_000;
 
@@ -22,6 +24,7 @@ impl World {
     /// Waits until all is at rest and stays so; gives how many milliseconds that took.
     pub(super) fn settle(&mut self) -> Result<u64, Failure> {
         let began = now_ms();
+        let backlog_ms = BACKLOG_TICKS * self.setup.tick_ms + BACKLOG_WAYS * self.setup.distance_ms;
         let (mut rests_since, mut applied) = (None, (0, began));
         loop {
             self.tick()?;
@@ -49,9 +52,7 @@ impl World {
             if let Some(count) = Some(self.transactions_applied()).filter(|count| *count != applied.0) {
                 applied = (count, now);
             }
-            if now - changed.max(applied.1) > STALLED_MAX_MS
-                || now - began > STALLED_MAX_MS + BACKLOG_TICKS * self.setup.tick_ms
-            {
+            if now - changed.max(applied.1) > STALLED_MAX_MS || now - began > STALLED_MAX_MS + backlog_ms {
                 return Err(match unsettled {
                     Some(what) => {
                         Failure::new(Broken::NoEnd, format!("{} ms after the last fault {what}", now - began))
