@@ -13,7 +13,6 @@
 //!
 //! A test on a real server compares every character and random pairs of strings.
 
-use crate::flavour::Flavour;
 use std::io::Read;
 use std::sync::LazyLock;
 
@@ -24,6 +23,8 @@ mod uca1400;
 use list::{COLLATIONS, Collation, NO_PAD, NOPAD, Weights};
 use uca::Uca;
 use uca1400::Uca1400;
+
+use crate::flavour::Flavour;
 
 /// Id of `binary`.
 pub const BINARY: u16 = 63;
