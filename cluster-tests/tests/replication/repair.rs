@@ -6,6 +6,8 @@ use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use cluster_tests::workload::{TABLES_SQL, WorkloadWriter};
 use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
+use weft_core::mark::Mark;
+use weft_core::time::Micros;
 
 use crate::mesh::{SITES, assert_alike, mesh};
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_metric, wait_rows};
@@ -219,4 +221,19 @@ async fn the_third_site_is_repaired_while_all_write(channels: &str) {
     assert_says(&repair(&deployment, "sh-bj --right sh.main --apply", 0).await, &["25 of 25 keys"]);
     assert_alike(&deployment, &servers, &finish(writers).await).await;
     assert_eq!(gz.text(ALL_USERS).await, right);
+}
+
+/// A row was repaired in a node's first second, with a version from 1970. The other site's ledger had got its horizon
+/// meanwhile, and the direction stopped at a change that was too old.
+#[tokio::test]
+async fn a_row_is_restated_within_the_conflict_window_though_no_heartbeat_was_due() {
+    let mut pair = Pair::servers(USERS, "heartbeat = '1h'", BOTH_WAYS).await;
+    pair.deployment.start_all().await;
+    pair.bj.execute("SET sql_log_bin = 0; DELETE FROM shop.users WHERE id = 1").await;
+    repair(&pair.deployment, "orders --right sh.main --apply", 0).await;
+    let bodies: Vec<Vec<u8>> = pair.bj.query("SELECT body FROM weft.mark").await;
+    let named = bodies.iter().flat_map(|body| Mark::decode(body).expect("a mark").named);
+    let now = Micros::from_secs(pair.bj.query("SELECT UNIX_TIMESTAMP()").await[0]);
+    let days_ago: Vec<u64> = named.map(|named| now.since(named.version.time) / 86_400_000_000).collect();
+    assert_eq!(days_ago, [1], "a quarter of the window");
 }

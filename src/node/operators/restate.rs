@@ -63,6 +63,7 @@ async fn carry_out(
             let mut session = open(runtime, post).await?;
             let rows = session.look(&table, &keys).await?;
             if let Some(capture) = capture {
+                tell_the_time(capture).await?;
                 fence(&mut session, capture).await?;
             }
             let version = |key| capture?.ledger.newest(&key);
@@ -102,6 +103,16 @@ fn watermark(post: &Post, channel: &str, from: &str) -> Result<RepairAnswer, Tar
 
 pub(super) async fn open(runtime: &Runtime, post: &Post) -> Result<TableSession, TargetError> {
     TableSession::open(runtime.servers[&post.instance].primary().endpoint, &post.instance).await
+}
+
+/// Versions are chosen by the ledger's last heartbeat. There is none in a node's first second, and an old one behind a
+/// long outage, while the other sites' horizons may rise at any moment.
+async fn tell_the_time(capture: &ReplicatorArgs) -> Result<(), TargetError> {
+    if capture.heartbeat.is_some() {
+        let written = capture.source.heartbeat(capture.clock.now()).await;
+        written.map_err(|error| TargetError::Unreachable(error.to_string()))?;
+    }
+    Ok(())
 }
 
 /// Waits until the ledger has everything that the session's server has committed.
