@@ -18,6 +18,7 @@ pub mod repair;
 pub mod service;
 pub mod uninstall;
 pub mod verify;
+pub mod watch;
 pub mod words;
 
 pub use weft_demo::process;

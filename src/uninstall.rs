@@ -15,6 +15,7 @@ use weft_core::mark::runs::AppliedSet;
 use weft_core::tables::WEFT_SCHEMA;
 
 pub use report::{Inbound, UninstallReport};
+use weft_mysql::apply::LINES_GUARD;
 use weft_mysql::ask::Ask;
 use weft_mysql::conn::Conn;
 use weft_mysql::connect::{ConnectError, Endpoint, SessionRole, cause, connect};
@@ -42,6 +43,11 @@ pub enum UninstallError {
          that wrote it, or drop the schema weft by hand"
     )]
     Mark { address: String, channel: String, source_instance: String, shard: u16, cause: String },
+    #[error(
+        "channel {channel} holds tables at {address}, so that no one position says what they have; start its nodes and \
+         see to weft held list first, or drop the schema weft by hand"
+    )]
+    Held { address: String, channel: String },
     #[error("{what} at {address}: {cause}{fix}")]
     Statement { address: String, what: &'static str, cause: String, fix: String },
     #[error("{what} at {address}: no answer within {} s; try again", STATEMENT_TIMEOUT.as_secs())]
@@ -161,6 +167,9 @@ impl UninstallSession {
     fn inbound(&self, marks: Vec<MarkRow>) -> Result<Vec<Inbound>, UninstallError> {
         let mut inbound: Vec<Inbound> = Vec::new();
         for row in marks {
+            if row.shard == LINES_GUARD {
+                return Err(UninstallError::Held { address: self.address.clone(), channel: row.channel });
+            }
             let mark = Mark::decode(&row.body).map_err(|error| UninstallError::Mark {
                 address: self.address.clone(),
                 channel: row.channel.clone(),

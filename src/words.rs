@@ -8,13 +8,18 @@ pub fn counted<N: Display + From<u8> + PartialEq>(count: N, noun: &str) -> Strin
     format!("{count} {noun}{plural}")
 }
 
-/// `40 s left`, `12 min left`, `3 h left`.
-pub fn time_left(seconds: u64) -> String {
+/// `40 s`, `12 min`, `3 h`.
+pub fn time(seconds: u64) -> String {
     match seconds {
-        0..120 => format!("{seconds} s left"),
-        120..10_800 => format!("{} min left", (seconds + 30) / 60),
-        _ => format!("{} h left", (seconds + 1_800) / 3_600),
+        0..120 => format!("{seconds} s"),
+        120..10_800 => format!("{} min", (seconds + 30) / 60),
+        _ => format!("{} h", (seconds + 1_800) / 3_600),
     }
+}
+
+/// `40 s left`.
+pub fn time_left(seconds: u64) -> String {
+    format!("{} left", time(seconds))
 }
 
 #[cfg(test)]

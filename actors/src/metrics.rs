@@ -176,6 +176,8 @@ declare! {
         "1 for the state that the channel is in (starting, copying, running, paused, stopped), else 0; all 0 at a node that does not apply the direction.";
     CHANNEL_WATERMARK_AGE = Gauge "weft_channel_watermark_age_seconds" ["channel", "source", "target"]
         "Time since the watermark last moved; NaN at a node that does not apply the direction.";
+    CHANNEL_HELD = Gauge "weft_channel_held_tables" ["channel", "source", "target"]
+        "Tables that wait for an operator while the others go on; a whole schema counts as one.";
     CHANNEL_QUEUED = Gauge "weft_channel_queued_bytes" ["channel", "source", "target"]
         "Bytes received and not applied yet.";
     CHANNEL_BEHIND = Gauge "weft_channel_behind_bytes" ["channel", "source", "target"]
@@ -230,6 +232,16 @@ declare! {
         "Rows that differed, and were equal at all sites after a `weft repair` or a copy that this node ran.";
     VERIFY_DIFFERENT = Gauge "weft_verify_different_keys" ["channel", "source", "target"]
         "Row keys, and tables and columns of one side alone, that differed when `weft verify --admin` last told this node.";
+    VERIFY_TABLE_EQUAL = Gauge "weft_verify_table_equal_timestamp_seconds" ["channel", "table"]
+        "When a channel with `verify` last found all of the table equal (since the Unix epoch); NaN: never, or not at this node.";
+    VERIFY_TABLE_DIFFERENT = Gauge "weft_verify_table_different_keys" ["channel", "table"]
+        "Keys of the table that such a channel has found to differ.";
+    VERIFY_ROUND = Gauge "weft_verify_round_seconds" ["channel"]
+        "How long a round of comparing takes at the channel's load, as far as it was measured.";
+    VERIFY_EVERY = Gauge "weft_verify_every_seconds" ["channel"]
+        "How long it may take.";
+    VERIFY_LOAD_NEEDED = Gauge "weft_verify_load_needed_ratio" ["channel"]
+        "The load with which it would be in time; NaN where it is.";
     VERIFY_END = Gauge "weft_verify_end_timestamp_seconds" ["channel", "source", "target"]
         "When `weft verify --admin` last told this node what it found (since the Unix epoch).";
 }

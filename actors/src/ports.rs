@@ -1,6 +1,8 @@
 //! What the actors need of the world, as traits. The node gives them MySQL, mmap and TCP; the
 //! simulation gives them models.
 
+pub mod holding;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +16,7 @@ use weft_core::catalog::{CatalogEntry, CatalogId, ForeignKey, UniqueKey};
 use weft_core::channel::recovery::StoredWatermark;
 use weft_core::channel::statement::Taken;
 use weft_core::gtid::GtidPosition;
+use weft_core::hold::line::SideLines;
 use weft_core::link::message::{FromClient, FromServer, Hello};
 use weft_core::mark::{Epoch, Mark};
 use weft_core::scn::LogPosition;
@@ -327,6 +330,7 @@ pub struct Recovered {
     pub renews_to: Option<Scn>,
     /// Where the target's binlog was after the epoch was raised.
     pub position: LogPosition,
+    pub lines: SideLines,
 }
 
 /// A shard's connection to the target. After `ConnectionLost` it is dropped.

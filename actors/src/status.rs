@@ -119,6 +119,54 @@ pub struct ChannelStatus {
     /// SCN of the change that the direction stopped at, until it is past it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped_at: Option<String>,
+    /// Tables that wait while the others go on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub held: Vec<HeldStatus>,
+    /// With the first direction of a channel that is compared all the time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verify: Option<VerifyStatus>,
+}
+
+/// What the comparing that never ends has found. Times are milliseconds since 1970.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+pub struct VerifyStatus {
+    pub tables: u64,
+    /// Those that differ, or could not be compared.
+    pub tables_unequal: u64,
+    /// Keys that differ.
+    pub different: u64,
+    /// Every table was compared since then, and found equal since then; null: not each has been yet.
+    pub compared_ms: Option<u64>,
+    pub equal_ms: Option<u64>,
+    /// Of one round, as far as it was measured.
+    pub round_rows: Option<u64>,
+    pub round_ms: Option<u64>,
+    /// A round takes longer than `every`: the load that it needs, in percent.
+    pub load_needed: Option<u64>,
+    /// Why the comparing stands still.
+    pub problem: Option<String>,
+}
+
+/// Tables that wait together.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+pub struct HeldStatus {
+    /// What an operator names it by; null: it waits for nobody's word.
+    pub number: Option<u32>,
+    /// By the source's names; `*` stands for all.
+    pub tables: Vec<String>,
+    /// Milliseconds since 1970.
+    pub since_ms: u64,
+    /// Of what they wait at; null: they catch up.
+    pub scn: Option<String>,
+    pub why: String,
+    pub statement: Option<String>,
+    /// How many rows it takes away at the target, counted up to a million for a statement.
+    pub rows: Option<u64>,
+    /// What it does to pass it, and to skip it; null: that is no way out.
+    pub pass: Option<String>,
+    pub skip: Option<String>,
+    /// It takes rows or tables away, so that only an admin may pass it.
+    pub destroys: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, utoipa::ToSchema)]
@@ -194,6 +242,8 @@ mod tests {
                 rows_skipped: 0,
                 conflicts: 0,
                 stopped_at: None,
+                held: Vec::new(),
+                verify: None,
             }],
         };
         let json = serde_json::to_string(&report).expect("plain data");

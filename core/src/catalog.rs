@@ -35,7 +35,7 @@ pub enum CatalogItem {
     Table(TableVersion),
     /// A format description event, header included, without checksum, in-use flag cleared.
     Format(Vec<u8>),
-    /// A DDL statement seen in the binlog: recorded, not replicated.
+    /// A DDL statement seen in the binlog.
     Ddl {
         schema: String,
         statement: String,

@@ -11,10 +11,12 @@
 //! | `time`, `instance`, `scn`, `version`, `moment`, `flavour`, `tables`, `charset`, `cursor`, `gtid`, `lines` | words that all others use |
 //! | `catalog`, `key_hash`, `transaction`, `stop` | tables, and what changed them |
 //! | `binlog`, `schema_history` | what servers write, read and written |
+//! | `ddl` | what a statement does to a table, and whether another site may run it |
 //! | `key`, `mark`, `ledger`, `stamp` | which row a change is of, and which of two is the later |
 //! | `capture` | all of that as one engine: events in, frames out |
 //! | `buffer`, `delivery` | transactions as they are kept, and as they arrive |
 //! | `filter`, `channel`, `sink` | what is wanted and who wins, in which order, and by which steps at the target |
+//! | `hold` | tables that wait for an operator while the others go on |
 //! | `link`, `site`, `gossip` | what nodes say to each other, and agree on |
 //! | `verify`, `repair`, `copy`, `trace` | comparing sites, making them equal, filling one, and following one transaction |
 
@@ -26,11 +28,13 @@ pub mod channel;
 pub mod charset;
 pub mod copy;
 pub mod cursor;
+pub mod ddl;
 pub mod delivery;
 pub mod filter;
 pub mod flavour;
 pub mod gossip;
 pub mod gtid;
+pub mod hold;
 pub mod instance;
 pub mod key;
 pub mod key_hash;

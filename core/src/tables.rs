@@ -46,6 +46,11 @@ impl TableName {
         INTERNAL_SCHEMAS.contains(&self.schema.as_str())
     }
 
+    /// Whether it stands for all tables of its schema.
+    pub fn is_schema(&self) -> bool {
+        self.table == "*"
+    }
+
     /// The name as SQL, each part in backticks.
     pub fn quoted(&self) -> String {
         format!("{}.{}", quote(&self.schema), quote(&self.table))

@@ -23,7 +23,8 @@ use crate::version::Version;
 #[derive(Debug, Clone, PartialEq)]
 pub struct Transaction {
     pub header: TransactionHeader,
-    /// Canonical table map and rows events.
+    /// Canonical table map and rows events. A query event stands first where there is one: that of a statement, or
+    /// that which made the rows' table.
     pub raw: Bytes,
 }
 
@@ -202,10 +203,8 @@ pub struct Ddl {
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq)]
 #[rkyv(derive(Debug))]
 pub enum DdlKind {
-    /// Removes or replaces rows or the table itself (TRUNCATE, DROP, RENAME, EXCHANGE PARTITION):
-    /// stops a channel that replicates the table.
+    /// Removes or replaces rows or the table itself: TRUNCATE, DROP, RENAME, EXCHANGE PARTITION.
     Destructive,
-    /// Everything else: recorded.
     Other,
 }
 

@@ -1,7 +1,8 @@
 //! Tables that pt-online-schema-change copies into new ones at this moment.
 //!
-//! It has triggers bring the changes of the old table into the new one. Rows that Weft writes fire none, as a native
-//! replica's do not: those that arrive meanwhile are missing once the new table takes the old one's place.
+//! It has triggers bring the changes of the old table into the new one. Replayed rows fire none, as a native replica's do
+//! not. Where the target's binlog is read, Weft sees the triggers in time and writes by SQL; elsewhere the rows that arrive
+//! meanwhile are missing once the new table takes the old one's place.
 //! (<https://docs.percona.com/percona-toolkit/pt-online-schema-change.html>)
 
 use std::collections::BTreeSet;

@@ -4,12 +4,15 @@
 //! |---|---|
 //! | `recover` | takes the direction over: shuts the old owner out, raises the epoch, reads the marks |
 //! | `rewind` | has the marks say that the direction was not as far yet, or is further |
+//! | `marks` | the rows of the marks of one line |
+//! | `holding`, `lines` | side lines: parts them, joins them, keeps their orders |
+//! | `statements` | runs the source's statements, on record |
 //! | `lock` | the locks by which an owner's sessions are known at the server |
 //! | `session` | a shard's session: one step, one answer |
 //! | `ahead` | saves round trips |
 //! | `shape` | the tables as they are there now, checked in every transaction |
 //! | `mapping` | which column of the source's goes into which of the target's, and whether it holds the value |
-//! | `history` | columns that the target had before |
+//! | `history`, `filling` | columns that the target had before, and those that it has got since |
 //! | `taken` | what is there of what a statement of the source takes away |
 //! | `docket` | the open conflicts in the conflict log, and writing the row that a rule wants |
 //! | `table_session` | a session of a repair or a copy |
@@ -25,10 +28,14 @@ mod ahead;
 pub mod docket;
 mod errors;
 mod exact;
+mod filling;
 pub mod history;
+mod holding;
 mod json;
+mod lines;
 mod lock;
 mod mapping;
+mod marks;
 mod metadata_lock;
 mod notes;
 mod recover;
@@ -36,6 +43,7 @@ mod rewind;
 mod session;
 mod shape;
 mod sql;
+mod statements;
 pub mod table_session;
 mod taken;
 mod values;
@@ -51,6 +59,7 @@ use mysql_async::Row;
 use weft_actors::ports::{Recovered, Session, SourceError, Target, TargetError};
 use weft_core::channel::statement::Taken;
 use weft_core::filter::transform::Transforms;
+use weft_core::hold::line::LineId;
 use weft_core::instance::InstanceId;
 use weft_core::mark::Epoch;
 use weft_core::scn::Scn;
@@ -63,6 +72,7 @@ use super::replicas::ReplicaWatch;
 use super::servers::{Primary, Servers};
 use errors::{StepFailure, classify};
 use history::TargetHistory;
+pub use marks::LINES_GUARD;
 use shape::{KnownShapes, Shapes};
 
 /// What a target must know of its direction.
@@ -89,6 +99,10 @@ pub struct TargetOptions {
     /// What was done to the rows before they came here: masked columns must bear what they get.
     pub transforms: Transforms,
     pub history: TargetHistory,
+    /// The source's statements are run here.
+    pub replicates: bool,
+    /// None: the direction's main line.
+    pub line: Option<LineId>,
 }
 
 impl TargetOptions {
@@ -106,7 +120,19 @@ impl TargetOptions {
             by_version: false,
             transforms: Transforms::default(),
             history: TargetHistory::default(),
+            replicates: false,
+            line: None,
         }
+    }
+
+    /// The same for another line of the direction.
+    fn of_line(&self, line: Option<LineId>) -> TargetOptions {
+        TargetOptions { line, ..self.clone() }
+    }
+
+    /// The name that the line's marks and locks stand under.
+    fn marks(&self) -> String {
+        self.line.map_or_else(|| self.channel.clone(), |line| line.to_string())
     }
 
     fn source_id(&self) -> InstanceId {

@@ -77,9 +77,14 @@ async fn opened<T>(
 
 async fn open(endpoint: &Endpoint, role: SessionRole) -> Result<Conn, Error> {
     let mut conn = Conn::open(options(endpoint)).await?;
-    let settings = settings(conn.dialect(), role);
-    conn.query_drop(settings.join("; ")).await?;
+    set_up(&mut conn, role).await?;
     Ok(conn)
+}
+
+/// Gives the session the settings of this role.
+pub(super) async fn set_up(conn: &mut Conn, role: SessionRole) -> Result<(), Error> {
+    let settings = settings(conn.dialect(), role);
+    conn.query_drop(settings.join("; ")).await
 }
 
 async fn open_dump(endpoint: &Endpoint) -> Result<WireSession, Error> {

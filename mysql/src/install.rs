@@ -12,7 +12,7 @@ use super::ask::Ask;
 use super::conn::Conn;
 use super::identify::{consistent_position, no_binlog, parse_gtid};
 use super::lane::Lane;
-use super::schema::{ADDED, Added, CREATE_SCHEMA, TABLES};
+use super::schema::{ADDED, Added, CREATE_SCHEMA, TABLES, WeftTable};
 
 /// SCN epoch of an instance's first server. 0 stays free: below every history.
 const FIRST_EPOCH: u32 = 1;
@@ -104,6 +104,15 @@ pub(super) async fn create_missing(conn: &mut Conn) -> Result<(), mysql_async::E
         conn.query_drop(table.create).await?;
     }
     add_missing(conn).await
+}
+
+/// Makes a table that only some channels need.
+pub(super) async fn create_if_missing(conn: &mut Conn, table: WeftTable) -> Result<(), mysql_async::Error> {
+    let there = "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'weft' AND TABLE_NAME = ?";
+    match conn.exec_first::<u8, _, _>(there, (table.name,)).await? {
+        Some(_) => Ok(()),
+        None => conn.query_drop(table.create).await,
+    }
 }
 
 /// Gives tables of an earlier release what came later. Another node may do the same at the same time:

@@ -9,8 +9,10 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 use weft_core::channel::throttle::PrimaryTrail;
 use weft_core::gtid::GtidPosition;
+use weft_core::time::Micros;
 
-use crate::connect::Endpoint;
+use crate::ask::Ask;
+use crate::connect::{Endpoint, SessionRole, connect};
 use crate::identify::gtids;
 use crate::lane::Lane;
 use crate::servers::Servers;
@@ -52,4 +54,23 @@ impl ReplicaWatch {
 async fn committed(lane: &Lane) -> Option<GtidPosition> {
     let asked = lane.run("asking how far a replica is", |conn| gtids(conn).boxed());
     asked.await.ok()?.parse().ok()
+}
+
+/// A native replica of the instance that has the heartbeat of a moment ago; None: it has none that does.
+pub async fn up_to_date(instance: &str, servers: &Servers, now: Micros) -> Option<Endpoint> {
+    const BEHIND_MAX_US: u64 = 10_000_000;
+    let primary = servers.primary().endpoint;
+    for replica in servers.endpoints().iter().filter(|one| **one != primary) {
+        let asked = async {
+            let mut conn = connect(replica, SessionRole::Control).await.ok()?;
+            let written =
+                conn.exec_first("SELECT written FROM weft.heartbeat WHERE instance = ?", (instance,));
+            written.await.ok()?.map(Micros)
+        };
+        let written = tokio::time::timeout(ANSWER_MAX, asked).await.ok().flatten();
+        if written.is_some_and(|written| now.since(written) < BEHIND_MAX_US) {
+            return Some(replica.clone());
+        }
+    }
+    None
 }

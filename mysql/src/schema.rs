@@ -3,6 +3,7 @@
 //! All names compare by bytes (`utf8mb4_bin`), so that two channels whose names differ only in case
 //! never share a row. The tables are InnoDB, so that what is written there commits with the data.
 
+use weft_core::tables::TableName;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::dialect::Dialect;
@@ -173,6 +174,57 @@ CREATE TABLE IF NOT EXISTS `weft`.`copy` (
   PRIMARY KEY (`channel`, `source`, `table_schema`, `table_name`)
 ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
 
+/// The side lines of the directions into this instance. Made with the first.
+pub const LINE: WeftTable = WeftTable {
+    name: "line",
+    create: "\
+CREATE TABLE IF NOT EXISTS `weft`.`line` (
+  `channel` VARCHAR(64) NOT NULL,
+  `source` VARCHAR(130) NOT NULL,
+  `id` BIGINT UNSIGNED NOT NULL COMMENT 'when it parted, in microseconds; its marks are those of the channel line/ID',
+  `begins` VARCHAR(64) NOT NULL COMMENT 'SCN up to which all was applied then',
+  `held_at` VARCHAR(64) NOT NULL COMMENT 'SCN of what it parted for',
+  `tables` LONGTEXT NOT NULL COMMENT 'JSON; by the names of the source',
+  `why` LONGTEXT NOT NULL,
+  `orders` LONGTEXT NOT NULL COMMENT 'what is to be passed or skipped, a line of JSON each',
+  PRIMARY KEY (`channel`, `source`, `id`)
+) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
+};
+
+/// What became of the statements of sources. Made once a channel replicates them.
+pub const DDL: WeftTable = WeftTable {
+    name: "ddl",
+    create: "\
+CREATE TABLE IF NOT EXISTS `weft`.`ddl` (
+  `channel` VARCHAR(64) NOT NULL,
+  `source` VARCHAR(130) NOT NULL,
+  `scn` VARCHAR(64) NOT NULL,
+  `at` TIMESTAMP(6) NOT NULL DEFAULT CURRENT_TIMESTAMP(6),
+  `origin` VARCHAR(64) NOT NULL COMMENT 'where it was run first, as its signature says it',
+  `outcome` VARCHAR(16) NOT NULL COMMENT 'begun, ran, needless, twin, echo, skipped',
+  `twin` VARCHAR(64) NULL COMMENT 'origin of the statement here that says the same',
+  `definitions` TEXT NOT NULL COMMENT 'while it is begun: digests of its tables before',
+  `statement` LONGTEXT NOT NULL,
+  PRIMARY KEY (`channel`, `source`, `scn`),
+  KEY `origin` (`origin`),
+  KEY `twin` (`twin`),
+  KEY `at` (`at`)
+) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
+};
+
+/// How far the channels that are compared all the time have come with each table. Made with the first.
+pub const VERIFY: WeftTable = WeftTable {
+    name: "verify",
+    create: "\
+CREATE TABLE IF NOT EXISTS `weft`.`verify` (
+  `channel` VARCHAR(64) NOT NULL,
+  `table_schema` VARCHAR(64) NOT NULL,
+  `table_name` VARCHAR(64) NOT NULL COMMENT 'at the first instance of the channel',
+  `body` LONGTEXT NOT NULL COMMENT 'JSON',
+  PRIMARY KEY (`channel`, `table_schema`, `table_name`)
+) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
+};
+
 /// The statements that create the schema and everything in it, for a DBA to run.
 pub fn statements() -> impl Iterator<Item = &'static str> {
     std::iter::once(CREATE_SCHEMA).chain(TABLES.iter().map(|table| table.create))
@@ -201,6 +253,11 @@ pub fn account(user: &str) -> String {
 pub fn owner_lock(channel: &str, source: &str, shard: u16) -> String {
     let hash = xxh3_64(format!("{channel}\0{source}").as_bytes());
     format!("weft.{hash:016x}.{shard}")
+}
+
+/// Name of the lock that the session holds in which statements on the table are run.
+pub fn statement_lock(table: &TableName) -> String {
+    format!("weft.ddl.{:016x}", xxh3_64(table.quoted().to_lowercase().as_bytes()))
 }
 
 #[cfg(test)]

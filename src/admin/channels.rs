@@ -135,7 +135,10 @@ pub(super) async fn command(
 fn change(command: &ChannelCommand) -> Change {
     let to = command.to.iter().map(|to| format!("to {to}"));
     let scn = command.scn.iter().map(|scn| format!("change {scn}"));
-    let since = command.since.iter().map(|since| format!("since {since}"));
+    let since = command.since.iter().map(|moment| match command.verb {
+        ChannelVerb::RunUntil => format!("until {moment}"),
+        _ => format!("since {moment}"),
+    });
     Change {
         action: command.verb.as_str(),
         subject: format!("channel {}", command.channel),
@@ -161,14 +164,14 @@ fn read_command(
     };
     let query = query.map_err(|error| {
         Refusal::bad(format!(
-            "the query is not understood: {error}; use to, scn, statements, since and dry_run"
+            "the query is not understood: {error}; use to, scn, statements, since, until and dry_run"
         ))
     })?;
     let body = match body.is_empty() {
         true => CommandBody::default(),
         false => serde_json::from_slice(body).map_err(|error| {
             Refusal::bad(format!(
-                "the body is not understood: {error}; send to, scn, statements, since and dry_run as JSON"
+                "the body is not understood: {error}; send to, scn, statements, since, until and dry_run as JSON"
             ))
         })?,
     };
@@ -190,5 +193,12 @@ fn read_command(
         }
     };
     let (to, scn, since) = (body.to.or(query.to), body.scn.or(query.scn), body.since.or(query.since));
-    Ok(ChannelCommand { channel, verb, to, scn, since })
+    let (verb, since) = match (verb, body.until.or(query.until)) {
+        (verb, None) => (verb, since),
+        (ChannelVerb::Resume, until) => (ChannelVerb::RunUntil, until),
+        (verb, Some(_)) => {
+            return Err(Refusal::bad(format!("{} knows no until; only resume does", verb.as_str())));
+        }
+    };
+    Ok(ChannelCommand { channel, verb, to, scn, since, held: None })
 }

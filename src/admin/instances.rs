@@ -13,6 +13,7 @@ use super::problem::Refusal;
 use super::state::{ApplyParameters, is_dry_run, reconfigure};
 use super::{AdminState, CommandError, fresh};
 use crate::config::edit;
+use crate::watch::report::WatchedTable;
 
 /// What the routes need of the node. It has those asked who get at the instance, whichever site it is at.
 pub trait Instances: Send + Sync {
@@ -29,6 +30,8 @@ pub trait Instances: Send + Sync {
     /// # Errors
     /// The history does not reach there.
     fn schema(&self, wanted: SchemaQuery) -> BoxFuture<'_, Result<SchemaView, CommandError>>;
+    /// The tables of the channels that are compared all the time, from the nodes that do it.
+    fn watched(&self) -> BoxFuture<'_, Result<Vec<WatchedTable>, CommandError>>;
 }
 
 /// Where an instance is.
@@ -195,4 +198,8 @@ pub(super) async fn schema(
     }
     let wanted = SchemaQuery { instance: path.into_inner(), at, table };
     Ok(fresh(StatusCode::OK, state.instances().schema(wanted).await?))
+}
+
+pub(super) async fn watched(state: web::Data<dyn AdminState>) -> Result<HttpResponse, Refusal> {
+    Ok(fresh(StatusCode::OK, state.instances().watched().await?))
 }

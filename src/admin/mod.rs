@@ -10,6 +10,7 @@
 //! | `state` | what the node says of itself, and is told as a whole |
 //! | `audit` | who had what changed |
 //! | `channels` | commands for channels |
+//! | `held` | tables that wait for an operator |
 //! | `nodes` | commands for nodes |
 //! | `instances` | the database servers: positions, schema history, another primary |
 //! | `conflicts`, `verify`, `repairs`, `copies` | rows that met, whether both sides have the same, and making it so |
@@ -27,6 +28,7 @@ mod console;
 pub mod copies;
 mod denials;
 mod error;
+mod held;
 pub mod instances;
 mod log;
 pub mod metrics;
@@ -55,6 +57,7 @@ pub use channels::{ChannelView, Commanded, Settings};
 use conflicts::Conflicts;
 use copies::Copies;
 pub use error::AdminError;
+pub use held::HeldTables;
 use instances::Instances;
 pub use log::LogLevel;
 pub use nodes::{NodeCommand, NodeVerb};
@@ -154,9 +157,12 @@ pub struct ChannelCommand {
     pub to: Option<String>,
     /// With `skip`: the change that is meant, as the reason names it; None: the one it stopped at.
     pub scn: Option<String>,
-    /// With `rewind` and `may-rewind`: an SCN or a time, as [`Moment`](weft_core::moment::Moment) reads it.
+    /// With `rewind`, `may-rewind` and `run-until`: an SCN or a time, as [`Moment`](weft_core::moment::Moment) reads it.
     #[serde(default)]
     pub since: Option<String>,
+    /// With `pass-held` and `skip-held`: the number of what is held.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held: Option<u32>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -173,6 +179,10 @@ pub enum ChannelVerb {
     /// Only says whether `Rewind` would do that. A verb of its own, so that a node of another release does not take one
     /// for the other.
     MayRewind,
+    /// Goes on to just before a moment, and pauses there.
+    RunUntil,
+    PassHeld,
+    SkipHeld,
 }
 
 impl ChannelVerb {
@@ -185,6 +195,9 @@ impl ChannelVerb {
             ChannelVerb::SkipStatements => "skip-statements",
             ChannelVerb::Rewind => "rewind",
             ChannelVerb::MayRewind => "may-rewind",
+            ChannelVerb::RunUntil => "run-until",
+            ChannelVerb::PassHeld => "pass-held",
+            ChannelVerb::SkipHeld => "skip-held",
         }
     }
 }
@@ -203,6 +216,9 @@ pub struct CommandBody {
     /// With `rewind`: an SCN, or a time in UTC such as 2026-12-17T13:45:07Z.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,
+    /// With `resume`: go on without any delay to just before this SCN, or up to this time in UTC, and pause there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<String>,
     /// With `rewind`: only say whether it would be done, and from where.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,

@@ -17,11 +17,13 @@ use super::problem::{self, Refusal, not_served};
 use super::state::{self, Alive, Done, Ready};
 use super::verify::{self, Run, StartRun, Started};
 use super::{
-    Applied, Caller, CommandBody, Compared, LogLevel, console, copies, denials, log, nodes, repairs,
+    Applied, Caller, CommandBody, Compared, HeldTables, LogLevel, console, copies, denials, held, log, nodes,
+    repairs,
 };
 use crate::config::Role::{self, Admin, Operator, Viewer};
 use crate::copy::report::{CopyOrder, DirectionCopy, PlannedTable};
 use crate::repair::report::{RepairOrder, RepairRun};
+use crate::watch::report::WatchedTable;
 use openapi::BodyShape;
 
 /// Longest body of a request in bytes, where nothing else is said.
@@ -109,7 +111,15 @@ fn delete(path: &'static str, needs: Role, answer: fn() -> Route, about: &'stati
 
 /// Every route. What is not here is not served.
 pub fn routes() -> Vec<Served> {
-    let all = [of_the_console(), of_the_node(), of_the_deployment(), of_channels(), of_data(), of_copies()];
+    let all = [
+        of_the_console(),
+        of_the_node(),
+        of_the_deployment(),
+        of_channels(),
+        of_held(),
+        of_data(),
+        of_copies(),
+    ];
     all.into_iter().flatten().collect()
 }
 
@@ -249,6 +259,25 @@ fn of_channels() -> Vec<Served> {
     ]
 }
 
+fn of_held() -> Vec<Served> {
+    vec![
+        get(
+            "/v1/held",
+            Viewer,
+            || web::to(held::list),
+            "Tables that wait at all sites, why, and the ways out",
+        )
+        .giving(BodyShape::list_of::<HeldTables>()),
+        post(
+            "/v1/held/{number}/{verb}",
+            Operator,
+            || web::to(held::command),
+            "Has them go on: pass, skip. Only an admin may pass a statement that takes rows or tables away",
+        )
+        .giving(BodyShape::of::<HeldTables>()),
+    ]
+}
+
 /// What became of rows: conflicts, and whether both sides have the same.
 fn of_data() -> Vec<Served> {
     vec![
@@ -268,6 +297,13 @@ fn of_data() -> Vec<Served> {
             || web::to(conflicts::replay),
             "Writes the row that lost, as an application would",
         ),
+        get(
+            "/v1/tables",
+            Viewer,
+            || web::to(instances::watched),
+            "When each table of the channels with verify was last found equal",
+        )
+        .giving(BodyShape::list_of::<WatchedTable>()),
         get("/v1/verify", Viewer, || web::to(verify::runs), "The last comparisons of this node")
             .giving(BodyShape::list_of::<Run>()),
         post("/v1/verify", Operator, || web::to(verify::start), "Begins to compare both sides of a channel")

@@ -3,6 +3,7 @@
 mod channel;
 mod conflicts;
 mod copy;
+mod held;
 mod instance;
 mod node;
 mod verify;
@@ -15,11 +16,12 @@ use clap::{Parser, Subcommand};
 use crate::config::{Role, Span};
 use crate::log::LogFormat;
 pub use channel::{
-    ChannelArgs, ChannelVerbArgs, DirectionArgs, PutChannelArgs, RemoveChannelArgs, RewindArgs,
+    ChannelArgs, ChannelVerbArgs, DirectionArgs, PutChannelArgs, RemoveChannelArgs, ResumeArgs, RewindArgs,
     ShowChannelArgs, SkipArgs,
 };
 pub use conflicts::{ConflictsArgs, ConflictsVerbArgs, ListConflictsArgs};
 pub use copy::{CopyArgs, CopyVerbArgs, StartCopyArgs};
+pub use held::{HeldArgs, HeldVerbArgs, WayOutArgs};
 pub use instance::{InstanceArgs, InstanceVerbArgs, SchemaArgs, SwitchArgs};
 pub use node::{NodeArgs, NodeVerbArgs, RunNodeArgs};
 pub use verify::{RepairArgs, StartVerifyArgs, VerifyArgs, VerifyHereArgs, VerifyVerbArgs};
@@ -57,6 +59,8 @@ pub enum Command {
     Apply(ApplyArgs),
     /// Show, add, change or remove a channel; pause, resume or skip one direction of it
     Channel(ChannelArgs),
+    /// Show tables that wait for an operator, and have them go on
+    Held(HeldArgs),
     /// Show the instances, what their tables looked like, or name another primary
     Instance(InstanceArgs),
     /// Show rows that met, and write the one that lost
@@ -160,6 +164,9 @@ pub struct StatusArgs {
     /// Print the node's JSON as it is
     #[arg(long)]
     pub json: bool,
+    /// Show only when each table was last found equal, of the channels that have verify
+    #[arg(long)]
+    pub tables: bool,
 }
 
 #[derive(Debug, clap::Args)]

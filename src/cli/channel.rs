@@ -8,8 +8,8 @@ use weft_core::lines::Lines;
 
 use super::apply::change;
 use super::args::{
-    ChannelArgs, ChannelVerbArgs, DirectionArgs, LookArgs, PutChannelArgs, RemoveChannelArgs, RewindArgs,
-    ShowChannelArgs, SkipArgs,
+    ChannelArgs, ChannelVerbArgs, DirectionArgs, LookArgs, PutChannelArgs, RemoveChannelArgs, ResumeArgs,
+    RewindArgs, ShowChannelArgs, SkipArgs,
 };
 use super::client::AdminClient;
 use super::{check_name, out, status};
@@ -28,8 +28,9 @@ pub async fn run(args: &ChannelArgs) -> Result<u8, Failure> {
         ChannelVerbArgs::Pause(direction) => {
             command(ChannelVerb::Pause, direction, CommandBody::default()).await
         }
-        ChannelVerbArgs::Resume(direction) => {
-            command(ChannelVerb::Resume, direction, CommandBody::default()).await
+        ChannelVerbArgs::Resume(ResumeArgs { direction, until }) => {
+            let body = CommandBody { until: until.map(|until| until.to_string()), ..CommandBody::default() };
+            command(ChannelVerb::Resume, direction, body).await
         }
         ChannelVerbArgs::Skip(SkipArgs { direction, scn, statements }) => {
             let (scn, statements) = (scn.map(|scn| scn.to_string()), *statements);
@@ -117,9 +118,12 @@ async fn command(verb: ChannelVerb, direction: &DirectionArgs, body: CommandBody
     let request = client.post(&format!("/v1/channels/{}/{}", direction.name, verb.as_str())).json(&body);
     let Commanded { done, to, behind } = client.ask(request.timeout(COMMAND_MAX)).await?;
     let to = to.as_ref().or(direction.to.as_ref()).map(|to| format!(" to {to}")).unwrap_or_default();
-    let became = match behind.filter(|_| !done) {
-        Some(scn) => format!("would begin again behind SCN {scn}; nothing was changed"),
-        None => "done".to_owned(),
+    let became = match behind {
+        Some(scn) if !done => format!("would begin again behind SCN {scn}; nothing was changed"),
+        Some(scn) if verb == ChannelVerb::Resume => {
+            format!("goes on to just before SCN {scn}, and pauses there")
+        }
+        _ => "done".to_owned(),
     };
     out::print(&Lines::of(format!("{} {}{to}: {became}", verb.as_str(), direction.name)))?;
     Ok(0)

@@ -7,7 +7,9 @@ use super::args::{InstanceArgs, InstanceVerbArgs, LookArgs, SchemaArgs, SwitchAr
 use super::client::AdminClient;
 use super::text::none;
 use super::{check_instance, out, status};
-use crate::admin::instances::{ColumnView, InstancePlace, InstanceView, SchemaView, SwitchBody, TableView};
+use crate::admin::instances::{
+    ColumnView, InstancePlace, InstanceView, SchemaView, StatementView, SwitchBody, TableView,
+};
 use crate::config::edit::check_place;
 use crate::error::Failure;
 
@@ -108,7 +110,7 @@ fn render_table(text: &mut Lines, one: &TableView) {
         let columns = key.columns.join(", ");
         text.add(format!("foreign key ({columns}) to {} of {}", key.parent_key, key.parent));
     }
-    for statement in &one.since {
-        text.add(format!("since then, without a change of rows: {}", statement.statement));
+    for StatementView { scn, statement } in &one.since {
+        text.add(format!("since then, without a change of rows: {statement} at SCN {scn}"));
     }
 }

@@ -19,12 +19,13 @@ const PAUSE_MIN: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_secs(3);
 
 pub async fn run(args: &RepairArgs) -> Result<u8, Failure> {
-    let RepairArgs { channel, table, key, right, apply, look } = args;
+    let RepairArgs { channel, table, key, right, undo, apply, look } = args;
     let order = RepairOrder {
         channel: channel.clone(),
         table: table.clone(),
         keys: key.clone(),
         right: right.clone(),
+        undo: *undo,
         apply: *apply,
     };
     let client = AdminClient::new(&look.admin)?;

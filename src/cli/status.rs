@@ -1,17 +1,23 @@
 //! `weft status`.
 
-use weft_actors::status::{ChannelStatus, NodeStatus, SourceStatus, StatusReport};
+use weft_actors::status::{ChannelStatus, NodeStatus, SourceStatus, StatusReport, VerifyStatus};
 use weft_core::lines::Lines;
 
 use super::args::StatusArgs;
 use super::client::AdminClient;
 use super::out;
-use super::text::{bytes, lag, none};
+use super::text::{bytes, lag, none, utc};
 use crate::admin::Problem;
 use crate::error::Failure;
+use crate::watch::report::WatchedTable;
+use crate::words::{counted, time};
 
 pub async fn run(args: &StatusArgs) -> Result<u8, Failure> {
     let client = AdminClient::new(&args.admin)?;
+    if args.tables {
+        let all: Vec<WatchedTable> = client.ask(client.get("/v1/tables")).await?;
+        return out::answer(&all, args.json, |all| tables(all)).map(|()| 0);
+    }
     let answer = client.send(client.get("/v1/status")).await?;
     let code = answer.status();
     let odd = || {
@@ -135,7 +141,51 @@ pub(super) fn reasons_of_channels(out: &mut Lines, channels: &[ChannelStatus]) {
         if let Some(reason) = &channel.reason {
             out.add(format!("{} {} to {}: {reason}", channel.name, channel.from, channel.to));
         }
+        if let Some(verify) = &channel.verify {
+            out.add(format!("{}: {}", channel.name, compared(verify)));
+        }
     }
+}
+
+fn compared(verify: &VerifyStatus) -> String {
+    let all = counted(verify.tables, "table");
+    let found = match verify.equal_ms {
+        _ if verify.tables_unequal > 0 => format!(
+            "{} of {all} not found equal, {}; see weft status --tables",
+            verify.tables_unequal,
+            counted(verify.different, "different key")
+        ),
+        Some(equal_ms) => format!("{all} found equal at {} UTC or later", utc(equal_ms)),
+        None => format!("{all} being compared for the first time"),
+    };
+    let round = verify
+        .round_rows
+        .zip(verify.round_ms)
+        .map(|(rows, ms)| format!("a round of {}: {}", counted(rows, "row"), time(ms / 1_000)));
+    let needed =
+        verify.load_needed.map(|percent| format!("longer than every, which needs load = \"{percent}%\""));
+    let problem = verify.problem.as_ref().map(|why| format!("comparing waits: {why}"));
+    [Some(found), round, needed, problem].into_iter().flatten().collect::<Vec<_>>().join("; ")
+}
+
+fn tables(all: &[WatchedTable]) -> Lines {
+    if all.is_empty() {
+        return Lines::of(
+            "no tables are compared all the time; give a channel verify = { load = \"3%\", every = \"7d\" }",
+        );
+    }
+    let row = |one: &WatchedTable| {
+        let equal = one.equal_ms.map_or_else(none, utc);
+        vec![one.channel.clone(), one.table.clone(), one.rows.to_string(), equal, one.different.to_string()]
+    };
+    let mut out = Lines::default();
+    out.table(&["CHANNEL", "TABLE", "ROWS", "LAST FOUND EQUAL (UTC)", "DIFFERENT"], all.iter().map(row));
+    for one in all {
+        let differs = (one.different > 0)
+            .then(|| format!("weft repair {} --table {} lists the keys", one.channel, one.table));
+        one.problem.iter().chain(&differs).for_each(|line| out.add(format!("{}: {line}", one.table)));
+    }
+    out
 }
 
 #[cfg(test)]

@@ -5,16 +5,19 @@ use std::time::Duration;
 
 use weft_core::binlog::begin::{NotAStart, StartAt};
 use weft_core::channel::throttle::RateLimit;
+use weft_core::ddl::DdlPolicy;
 use weft_core::delivery::Consistency;
 use weft_core::filter::decide::ConflictRule;
 use weft_core::filter::transform::Transforms;
+use weft_core::hold::fuse::FuseLimit;
 use weft_core::tables::TableFilter;
+use weft_core::verify::round::RoundLimits;
 
 use super::error::ConfigProblem;
 use super::raw::{RawChannel, RawConflict, RawStart};
 use super::rule::{self, RuleOptions};
 use super::transform;
-use super::units::{ByteSize, Count, Span, if_within, within};
+use super::units::{ByteSize, Count, Percent, Span, if_within, within};
 
 /// One direction of a channel, by full instance names.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -56,6 +59,12 @@ pub struct Channel {
     pub limit: RateLimit,
     /// Nothing is applied while a native replica of the target is further behind.
     pub replica_lag_max: Option<Duration>,
+    pub ddl: DdlPolicy,
+    pub fuse: Option<FuseLimit>,
+    /// Changes are applied so long after their commit.
+    pub delay: Option<Duration>,
+    /// None: its tables are compared when somebody asks.
+    pub verify: Option<RoundLimits>,
 }
 
 impl Channel {
@@ -86,6 +95,10 @@ impl Channel {
             rule: conflict_rule(&key, raw, directions.len() == 2)?,
             ruling,
             decider: None,
+            ddl: ddl(&key, raw, &transforms)?,
+            fuse: fuse(&of("fuse"), raw)?,
+            delay: delay(&key, raw, directions.len() == 2)?,
+            verify: verify(&of("verify"), raw)?,
             starts: starts(&of("start"), raw.start.as_ref(), &directions)?,
             copies: raw.start == Some(RawStart::Copy),
             directions,
@@ -189,6 +202,50 @@ fn limit(key: &str, raw: &RawChannel) -> Result<RateLimit, ConfigProblem> {
         rows: rows.map(|rows| u64::try_from(rows.0).expect("at least 1")),
         bytes: bytes.map(|bytes| bytes.0),
     })
+}
+
+fn ddl(key: &str, raw: &RawChannel, transforms: &Transforms) -> Result<DdlPolicy, ConfigProblem> {
+    let renames =
+        transforms.list.iter().any(|one| one.rename_table.is_some() || !one.rename_columns.is_empty());
+    match raw.ddl.unwrap_or_default() {
+        DdlPolicy::Replicate if renames => Err(clash(
+            format!("{key}.ddl"),
+            format!("{key}.transform"),
+            "statements have the names of their source, and a transform gives others",
+            "write ddl = \"ignore\" or \"stop\", or put the renamed tables into a channel of their own",
+        )),
+        policy => Ok(policy),
+    }
+}
+
+fn fuse(key: &str, raw: &RawChannel) -> Result<Option<FuseLimit>, ConfigProblem> {
+    let Some(raw) = &raw.fuse else { return Ok(None) };
+    let share = within(&format!("{key}.share"), raw.share, Percent(20), Percent(1), Percent(99))?;
+    let rows = within(&format!("{key}.rows"), raw.rows, Count(10_000), Count(0), Count(1_000_000_000))?;
+    Ok(Some(FuseLimit { percent: share.0, rows: rows.0.unsigned_abs() }))
+}
+
+fn delay(key: &str, raw: &RawChannel, two_way: bool) -> Result<Option<Duration>, ConfigProblem> {
+    let of = |field: &str| format!("{key}.{field}");
+    let Some(delay) = if_within(&of("delay"), raw.delay, Span::secs(1), Span::secs(30 * 86_400))? else {
+        return Ok(None);
+    };
+    if two_way {
+        let what = "applications at both sites would write over what they have not seen yet";
+        return Err(clash(of("delay"), of("between"), what, "remove delay, or use from and to"));
+    } else if raw.verify.is_some() {
+        let what = "a delayed copy is never equal to its source";
+        return Err(clash(of("delay"), of("verify"), what, "remove one of them"));
+    }
+    Ok(Some(delay.0))
+}
+
+fn verify(key: &str, raw: &RawChannel) -> Result<Option<RoundLimits>, ConfigProblem> {
+    let Some(raw) = &raw.verify else { return Ok(None) };
+    let load = within(&format!("{key}.load"), raw.load, Percent(3), Percent(1), Percent(100))?;
+    let (week, year) = (Span::secs(7 * 86_400), Span::secs(365 * 86_400));
+    let every = within(&format!("{key}.every"), raw.every, week, Span::secs(1), year)?;
+    Ok(Some(RoundLimits { load_percent: load.0, every: every.0 }))
 }
 
 fn starts(

@@ -7,11 +7,12 @@ use std::fmt;
 use serde::Deserialize;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, Deserializer, MapAccess, Visitor};
+use weft_core::ddl::DdlPolicy;
 use weft_core::delivery::Consistency;
 
 use super::error::ConfigProblem;
 use super::role::Role;
-use super::units::{ByteSize, Count, Span};
+use super::units::{ByteSize, Count, Percent, Span};
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -163,7 +164,10 @@ pub struct RawChannel {
     pub fence_timeout: Option<Span>,
     pub limit: Option<RawLimit>,
     pub replica_lag_max: Option<Span>,
-    pub ddl: Option<RawDdl>,
+    pub ddl: Option<DdlPolicy>,
+    pub fuse: Option<RawFuse>,
+    pub delay: Option<Span>,
+    pub verify: Option<RawVerify>,
     pub transform: Option<Vec<RawTransform>>,
 }
 
@@ -211,12 +215,18 @@ pub enum RawFallback {
     SitePriority,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum RawDdl {
-    Replicate,
-    Ignore,
-    Stop,
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RawFuse {
+    pub share: Option<Percent>,
+    pub rows: Option<Count>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RawVerify {
+    pub load: Option<Percent>,
+    pub every: Option<Span>,
 }
 
 #[derive(Debug, Deserialize)]

@@ -1,7 +1,7 @@
 //! Keys that are read but whose feature is not built yet. One that is set to anything but its
 //! default is refused by name, so that nobody believes a setting that does nothing.
 
-use super::raw::{RawChannel, RawDdl, RawDeployment, RawInstance, RawSite, RawTlsMode};
+use super::raw::{RawChannel, RawDeployment, RawInstance, RawSite, RawTlsMode};
 use super::units::Span;
 
 /// The keys of unbuilt features that are set, in the file's order of sections.
@@ -41,6 +41,5 @@ impl UnbuiltKeys {
     fn channel(&mut self, path: &str, channel: &RawChannel) {
         let waits = channel.batch_wait_max.is_some_and(|wait| wait > Span::ms(0));
         self.when(path, "batch_wait_max", waits);
-        self.when(path, "ddl", channel.ddl.is_some_and(|ddl| ddl != RawDdl::Stop));
     }
 }

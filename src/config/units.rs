@@ -1,4 +1,4 @@
-//! Sizes, spans of time and counts as the configuration writes them.
+//! Sizes, spans of time, shares and counts as the configuration writes them.
 
 use std::fmt;
 use std::str::FromStr;
@@ -20,6 +20,11 @@ pub struct Span(pub Duration);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Count(pub i64);
 
+/// A share. Written as a whole number with `%`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Percent(pub u64);
+
+const PERCENT_SHAPE: &str = "a share in quotes with %, such as \"20%\"";
 const SIZE_UNITS: [(&str, u64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
 const SPAN_UNITS: [(&str, u64); 5] =
     [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
@@ -85,6 +90,22 @@ impl FromStr for Span {
     }
 }
 
+impl FromStr for Percent {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Percent, String> {
+        in_units(text, &[("%", 1)])
+            .map(Percent)
+            .ok_or_else(|| format!("{text:?} is not a share; write {PERCENT_SHAPE}"))
+    }
+}
+
+impl fmt::Display for Percent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}%", self.0)
+    }
+}
+
 impl fmt::Display for ByteSize {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&with_unit(self.0, &SIZE_UNITS))
@@ -130,6 +151,12 @@ impl<'de> de::Deserialize<'de> for ByteSize {
 impl<'de> de::Deserialize<'de> for Span {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Span, D::Error> {
         deserializer.deserialize_str(Quoted { shape: SPAN_SHAPE, of: std::marker::PhantomData })
+    }
+}
+
+impl<'de> de::Deserialize<'de> for Percent {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Percent, D::Error> {
+        deserializer.deserialize_str(Quoted { shape: PERCENT_SHAPE, of: std::marker::PhantomData })
     }
 }
 

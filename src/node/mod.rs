@@ -125,6 +125,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         clock: clock.clone(),
         peers: peers.clone(),
         clocks: clocks.clone(),
+        sources: Arc::default(),
     };
     let current = CurrentRuntime::new(Runtime::closed(&context, file.clone(), None));
 
@@ -147,7 +148,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
             heard: heard.clone(),
         },
         conflicts: ConflictLogs(router()),
-        instances: InstanceQueries(router()),
+        instances: Arc::new(InstanceQueries(router())),
         copies: NodeCopies::new(repairs.sites.clone()),
         repairs,
         comparisons: Comparisons::new(current.clone(), rpc.clone()),
@@ -177,6 +178,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         heard,
         clocks,
     });
+    context.sources.0.get_or_init(|| Arc::downgrade(&state.instances) as _);
     let status = state.clone();
     let server = LinkServer {
         own,

@@ -16,6 +16,7 @@ use weft_core::site::pulse::{Pulse, Rhythm};
 use weft_core::time::Micros;
 
 use crate::node::hazards;
+use crate::node::operators::watch;
 use crate::node::runtime::Runtime;
 use crate::node::view::status::NodeState;
 use weft_mysql::probe::PrimaryProbe;
@@ -36,7 +37,7 @@ impl Looking {
     }
 }
 
-/// Begins to look, and to see to copies.
+/// Begins to look, and to see to copies and comparisons.
 pub fn look_out(state: Arc<NodeState>, runtime: Arc<Runtime>) -> Looking {
     Looking(task::spawn(async move {
         let lookouts = runtime.posts.iter().map(|post| {
@@ -48,7 +49,11 @@ pub fn look_out(state: Arc<NodeState>, runtime: Arc<Runtime>) -> Looking {
                 hazards::keep_looking(&runtime, post),
             )
         });
-        tokio::join!(join_all(lookouts), state.copies.attend(&runtime));
+        tokio::join!(
+            join_all(lookouts),
+            state.copies.attend(&runtime),
+            watch::attend(&runtime, &*state.repairs.sites)
+        );
     }))
 }
 

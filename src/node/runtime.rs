@@ -21,6 +21,7 @@ use crate::node::serving::context::NodeContext;
 use crate::node::serving::instance::{self, LocalInstance};
 use crate::node::serving::traces::Traces;
 use crate::node::serving::{direction, referee};
+use crate::watch::report::WatchReport;
 use weft_mysql::servers::Servers;
 
 /// What a node makes of one configuration.
@@ -37,6 +38,8 @@ pub struct Runtime {
     pub altered: BTreeMap<String, Board<Vec<TableName>>>,
     /// Likewise, by channel: a cascade of its tables that is not logged there, in a line.
     pub unlogged: BTreeMap<String, Board<BTreeMap<String, String>>>,
+    /// By channel: what its watcher has found, if that runs here.
+    pub watched: BTreeMap<String, Board<WatchReport>>,
     /// Of each direction into this site.
     pub books: Vec<CopyBook>,
     served: Served,
@@ -56,6 +59,7 @@ impl Runtime {
             servers: BTreeMap::new(),
             altered: BTreeMap::new(),
             unlogged: BTreeMap::new(),
+            watched: BTreeMap::new(),
             books: Vec::new(),
             served: Served::of([]),
             traces: None,
@@ -106,6 +110,7 @@ impl Runtime {
             servers,
             altered,
             unlogged,
+            watched: deployment.channels.keys().map(|name| (name.clone(), Board::default())).collect(),
             books,
             served,
             traces,

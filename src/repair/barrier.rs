@@ -16,24 +16,28 @@ const STILL_MAX: Duration = Duration::from_secs(60);
 /// So that nobody learns it only behind a comparison of hours.
 pub(super) async fn require_running(sites: &dyn RepairSites, scope: &TableScope) -> Result<(), RepairError> {
     for direction in &scope.directions {
-        watermark(sites, direction).await?;
+        watermark(sites, scope, direction).await?;
     }
     Ok(())
 }
 
 pub async fn pass(sites: &dyn RepairSites, scope: &TableScope) -> Result<(), RepairError> {
     for _ in 0..scope.hops {
-        let all: Vec<_> = scope.directions.iter().map(|direction| arrival(sites, direction)).collect();
+        let all: Vec<_> = scope.directions.iter().map(|direction| arrival(sites, scope, direction)).collect();
         futures::future::try_join_all(all).await?;
     }
     Ok(())
 }
 
-async fn arrival(sites: &dyn RepairSites, direction: &DirectionName) -> Result<(), RepairError> {
+async fn arrival(
+    sites: &dyn RepairSites,
+    scope: &TableScope,
+    direction: &DirectionName,
+) -> Result<(), RepairError> {
     let tip = scn(sites.ask(&direction.from, RepairRequest::Tip).await?)?;
     let mut moved = (None, Instant::now());
     loop {
-        match watermark(sites, direction).await? {
+        match watermark(sites, scope, direction).await? {
             now if now >= tip => return Ok(()),
             now if now != moved.0 => moved = (now, Instant::now()),
             _ if moved.1.elapsed() > STILL_MAX => {
@@ -48,9 +52,14 @@ async fn arrival(sites: &dyn RepairSites, direction: &DirectionName) -> Result<(
     }
 }
 
-async fn watermark(sites: &dyn RepairSites, direction: &DirectionName) -> Result<Option<Scn>, RepairError> {
+async fn watermark(
+    sites: &dyn RepairSites,
+    scope: &TableScope,
+    direction: &DirectionName,
+) -> Result<Option<Scn>, RepairError> {
     let DirectionName { channel, from, to } = direction.clone();
-    scn(sites.ask(&to, RepairRequest::Watermark { channel, from }).await?)
+    let table = scope.copies.iter().find(|copy| copy.instance == from).map(|copy| copy.table.clone());
+    scn(sites.ask(&to, RepairRequest::Watermark { channel, from, table }).await?)
 }
 
 fn scn(answer: RepairAnswer) -> Result<Option<Scn>, RepairError> {

@@ -116,7 +116,13 @@ impl<'a> TableMender<'a> {
         Ok(Some(cursor.rows / (self.scope.copies.len() as u64 - 1)))
     }
 
-    async fn mend(&mut self, keys: &[RowKey]) -> Result<(), RepairError> {
+    /// Of rows as the conflict log has them. One whose key cannot be read there is left out.
+    pub async fn mend_rows(&mut self, rows: &[String]) -> Result<(), RepairError> {
+        let keys: BTreeSet<RowKey> = rows.iter().filter_map(|row| self.survey.key_of(row)).collect();
+        self.mend(&Vec::from_iter(keys)).await
+    }
+
+    pub async fn mend(&mut self, keys: &[RowKey]) -> Result<(), RepairError> {
         let mut open: Vec<RowKey> = keys.iter().filter(|key| !self.left.contains(key)).cloned().collect();
         let mut before = KeyStates::new();
         for round in 1..=ROUNDS_MAX {

@@ -45,6 +45,15 @@ impl Repair<'_> {
     /// # Errors
     /// What keeps all tables from being repaired. What keeps one stands with it.
     pub async fn run(&self) -> Result<(), RepairError> {
+        let RepairOrder { channel, table, right, undo, .. } = self.order;
+        if self.deployment.channels[channel].delay.is_some() {
+            let instead = "weft copy start makes it equal, and leaves the delay off meanwhile";
+            return Err(RepairError::Refused(format!("channel {channel} is delayed; {instead}")));
+        } else if *undo && (table.is_none() || right.is_none()) {
+            return Err(RepairError::Refused(
+                "undo needs a table, and the instance that is right".to_owned(),
+            ));
+        }
         let tables = self.tables().await?;
         let waiting = |(name, rows): &(TableName, u64)| RepairTable {
             table: name.to_string(),
@@ -87,10 +96,10 @@ impl Repair<'_> {
 
     async fn table(&self, index: usize, table: &TableName) -> Result<(), RepairError> {
         let scope = TableScope::of(self.deployment, &self.order.channel, table)?;
-        let RepairOrder { channel, keys, right, apply, .. } = self.order;
+        let RepairOrder { channel, keys, right, apply, undo, .. } = self.order;
         let authority = match right.as_ref().map(|instance| scope.writer(instance)).transpose()? {
             None => Authority::Nobody,
-            Some(named) if keys.is_empty() => Authority::Named(named),
+            Some(named) if keys.is_empty() && !undo => Authority::Named(named),
             Some(named) => Authority::Overruling(named),
         };
         let terms = MendTerms { channel, who: self.who, authority, applies: *apply };

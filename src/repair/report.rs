@@ -19,6 +19,9 @@ pub struct RepairOrder {
     pub keys: Vec<String>,
     /// Full name of the instance that is right where versions do not tell; of rows in `keys`, whatever they tell.
     pub right: Option<String>,
+    /// Of the whole `table`, `right` is so whatever versions tell: newer changes of other sites are undone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub undo: bool,
     /// Without it nothing is changed.
     #[serde(default)]
     pub apply: bool,

@@ -4,7 +4,7 @@ use weft_core::site::DirectionName;
 use weft_core::tables::TableName;
 
 use super::sites::RepairError;
-use crate::config::Deployment;
+use crate::config::{Channel, Deployment};
 use crate::verify::survey::TableCopy;
 
 #[derive(Debug)]
@@ -28,13 +28,15 @@ impl TableScope {
         let first = TableCopy { instance, table: table.clone(), transform: None };
         let mut scope = TableScope { copies: vec![first], writers: 0, directions: Vec::new(), hops: 1 };
         while scope.writers < scope.copies.len() {
-            scope.add_targets(deployment, scope.writers, true);
+            scope.add_targets(deployment, scope.writers, Channel::is_two_way);
             scope.writers += 1;
         }
         if scope.directions.len() < scope.writers * (scope.writers - 1) {
             scope.hops = scope.writers;
         }
-        (0..scope.writers).for_each(|writer| scope.add_targets(deployment, writer, false));
+        // A delayed copy differs by design, and gets what is restated in its time.
+        let follows = |one: &Channel| !one.is_two_way() && (one.delay.is_none() || one.name == channel);
+        (0..scope.writers).for_each(|writer| scope.add_targets(deployment, writer, follows));
         for TableCopy { instance, table, .. } in &scope.copies[scope.writers..] {
             let mut into = deployment
                 .directions()
@@ -50,10 +52,10 @@ impl TableScope {
     }
 
     /// Where names differ, the configuration has a channel from the first to each of the others: that one is met first.
-    fn add_targets(&mut self, deployment: &Deployment, from: usize, two_way: bool) {
+    fn add_targets(&mut self, deployment: &Deployment, from: usize, takes_part: impl Fn(&Channel) -> bool) {
         let TableCopy { instance, table, .. } = self.copies[from].clone();
         for (channel, one) in deployment.directions().filter(|(_, one)| one.from == instance) {
-            if channel.is_two_way() != two_way || !channel.tables_at(&instance).chooses(&table) {
+            if !takes_part(channel) || !channel.tables_at(&instance).chooses(&table) {
                 continue;
             }
             self.directions.push(DirectionName {

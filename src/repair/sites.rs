@@ -15,6 +15,8 @@ use crate::verify::session::SideServer;
 pub trait RepairSites: Send + Sync {
     /// Where queries at the instance are run.
     fn server(&self, instance: &str) -> SideServer;
+    /// The same at a native replica of it that is not behind, where it has one.
+    fn replica(&self, instance: &str) -> SideServer;
     /// Has the node answer that serves the instance.
     fn ask<'a>(
         &'a self,
@@ -31,6 +33,9 @@ pub enum RepairRequest {
     Watermark {
         channel: String,
         from: String,
+        /// Refused also where this is held, by the source's name.
+        #[serde(default)]
+        table: Option<TableName>,
     },
     Look {
         table: TableName,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::PairToCompare;
 use super::session::SideServer;
-use crate::config::{ConfigError, Deployment, Instance, ServerAccess};
+use crate::config::{Channel, ConfigError, Deployment, Instance, ServerAccess};
 use weft_mysql::connect::Endpoint;
 use weft_mysql::servers::Servers;
 
@@ -24,9 +24,8 @@ pub fn of(
     channel: Option<&str>,
     place: impl Fn(&str) -> SideServer,
 ) -> Vec<PairToCompare> {
-    let wanted = |name: &str| channel.is_none_or(|channel| channel == name);
     let mut pairs: Vec<PairToCompare> = Vec::new();
-    for (channel, direction) in deployment.directions().filter(|(channel, _)| wanted(&channel.name)) {
+    for (channel, direction) in deployment.directions().filter(|(one, _)| is_wanted(one, channel)) {
         let there_and_back = |pair: &&PairToCompare| {
             pair.channel == channel.name && pair.left.0 == direction.to && pair.right.0 == direction.from
         };
@@ -44,6 +43,11 @@ pub fn of(
     pairs
 }
 
+/// A delayed copy differs by design: it is compared only where it is named.
+fn is_wanted(channel: &Channel, named: Option<&str>) -> bool {
+    named.map_or(channel.delay.is_none(), |name| name == channel.name)
+}
+
 /// The same for a program that gets at all of them.
 ///
 /// # Errors
@@ -52,8 +56,7 @@ pub async fn from_here(
     deployment: &Deployment,
     channel: Option<&str>,
 ) -> Result<Vec<PairToCompare>, WhereError> {
-    let wanted = |name: &str| channel.is_none_or(|channel| channel == name);
-    let directions = deployment.directions().filter(|(channel, _)| wanted(&channel.name));
+    let directions = deployment.directions().filter(|(one, _)| is_wanted(one, channel));
     let names: BTreeSet<&String> = directions.flat_map(|(_, one)| [&one.from, &one.to]).collect();
     let mut places: BTreeMap<&str, SideServer> = BTreeMap::new();
     for name in names {

@@ -210,6 +210,16 @@ impl Survey {
         self.plans[0].named_key(key)
     }
 
+    /// The key of a row that is a JSON object of its columns.
+    pub fn key_of(&self, row: &str) -> Option<RowKey> {
+        let values: BTreeMap<String, serde_json::Value> = serde_json::from_str(row).ok()?;
+        let value = |column: &InformationColumn| match values.get(&column.name)? {
+            serde_json::Value::String(text) => column.typed(text),
+            number => column.typed(&number.to_string()),
+        };
+        self.plans[0].key(Which::Left).map(value).collect::<Option<_>>().map(RowKey)
+    }
+
     /// A key as a person types it: see [`values_of`].
     ///
     /// # Errors

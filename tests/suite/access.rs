@@ -30,13 +30,14 @@ fn path(route: &Served) -> String {
     let (name, verb, id) = match route.path.split('/').nth(2) {
         Some("nodes") => ("sh-1", "drain", ""),
         Some("instances") => ("sh.main", "", ""),
+        Some("held") => ("", "skip", ""),
         Some("conflicts") => ("", "", "7"),
         Some("verify" | "repairs") => ("", "", "3"),
         Some("{name}") => ("main.js", "", ""),
         _ => ("orders", "pause", ""),
     };
     let path = route.path.replace("{name}", name).replace("{verb}", verb);
-    path.replace("{instance}", "bj.main").replace("{id}", id)
+    path.replace("{instance}", "bj.main").replace("{id}", id).replace("{number}", "123456")
 }
 
 async fn status_of(request: RequestBuilder) -> u16 {
@@ -45,7 +46,8 @@ async fn status_of(request: RequestBuilder) -> u16 {
 
 #[tokio::test]
 async fn every_route_asks_for_its_role() {
-    let (_, server, address) = start_as(accounts(), None).await;
+    let (node, server, address) = start_as(accounts(), None).await;
+    node.hold();
     let client = Client::new();
     for route in routes() {
         let path = path(&route);
@@ -69,12 +71,38 @@ async fn every_route_asks_for_its_role() {
     server.stop().await;
 }
 
+#[tokio::test]
+async fn only_an_admin_passes_what_takes_rows_away_and_who_else_tried_is_on_record() {
+    let (node, server, address) = start_as(accounts(), None).await;
+    node.hold();
+    let held = async |line: &str, who: &str| {
+        let token = tempfile::NamedTempFile::new().expect("a file");
+        fs::write(token.path(), who).expect("writable");
+        command(words(&format!("held {line} --admin {address} --token-file {}", token.path().display())))
+            .await
+    };
+    assert_eq!(
+        held("list", "grafana").await.stdout,
+        "123456  shop.t: orders from sh.main to bj.main, since 1970-01-01 00:00:00 UTC\n  DROP TABLE t\n  takes 2 rows away \
+         at bj.main\n  why: it takes rows\n  weft held pass 123456: runs it\n  weft held skip 123456: goes on without it\n"
+    );
+    let denied = held("pass 123456", "oncall").await;
+    assert!(denied.status != 0 && denied.one_line().contains("this takes admin"), "{denied:?}");
+    let records = std::mem::take(&mut *node.records.lock().expect("nobody panicked"));
+    let [Record { who, action, outcome: Some(_), .. }] = records.as_slice() else { panic!("{records:?}") };
+    assert_eq!((who.as_str(), action.as_str()), ("oncall", "pass"));
+    assert_eq!(held("skip 123456", "oncall").await.stdout, "skip 123456: goes on without it\n");
+    assert_eq!(held("pass 123456", "deploy").await.stdout, "pass 123456: runs it\n");
+    assert!(held("pass 654321", "deploy").await.one_line().contains("nothing is held as 654321"));
+    server.stop().await;
+}
+
 /// What to send to a route so that it changes something.
 fn change_by(route: &Served) -> &'static str {
     match route.path {
         "/v1/channels/{name}/{verb}" => "{\"to\":\"bj.main\"}",
         "/v1/channels/{name}" => "{\"from\":\"sh.main\"}",
-        "/v1/nodes/{name}" | "/v1/nodes/{name}/{verb}" => "",
+        "/v1/nodes/{name}" | "/v1/nodes/{name}/{verb}" | "/v1/held/{number}/{verb}" => "",
         "/v1/conflicts/{instance}/{id}/replay" | "/v1/verify/{id}" | "/v1/repairs/{id}" => "",
         "/v1/instances/{name}/switch" => "{\"to\":\"db2:3306\"}",
         "/v1/verify" | "/v1/repairs" => "{\"channel\":\"orders\"}",
@@ -122,6 +150,7 @@ async fn why_a_node_is_not_ready_is_told_only_to_who_may_look() {
 #[tokio::test]
 async fn every_change_is_in_the_audit_log_with_who_made_it_and_what_became_of_it() {
     let (node, server, address) = start_as(accounts(), None).await;
+    node.hold();
     for route in routes().iter().filter(|route| route.method != "GET") {
         let (path, body) = (path(route), change_by(route));
         let request = Client::new().request(method(route), format!("http://{address}{path}"));

@@ -14,7 +14,7 @@ use weft::admin::{
     Compared, Edit, NodeCommand, Problem, metrics, serve,
 };
 use weft::config::{Account, Address};
-use weft_actors::status::{NodeStatus, StatusReport};
+use weft_actors::status::{ChannelState, ChannelStatus, HeldStatus, NodeStatus, StatusReport};
 use weft_core::site::audit::Record;
 
 use crate::config::TWO_SITES;
@@ -29,6 +29,44 @@ pub struct FakeNode {
     /// Why its channel stands, if it does.
     pub channel: Mutex<Option<String>>,
     commands: Mutex<Vec<ChannelCommand>>,
+    /// It has none until it holds a table.
+    direction: Mutex<Option<ChannelStatus>>,
+}
+
+impl FakeNode {
+    /// A DROP waits, as 123456.
+    pub fn hold(&self) {
+        let held = HeldStatus {
+            number: Some(123_456),
+            tables: vec!["shop.t".to_owned()],
+            since_ms: 0,
+            scn: None,
+            why: "it takes rows".to_owned(),
+            statement: Some("DROP TABLE\n  t".to_owned()),
+            rows: Some(2),
+            pass: Some("runs it".to_owned()),
+            skip: Some("goes on without it".to_owned()),
+            destroys: true,
+        };
+        *self.direction.lock().expect("nobody panicked") = Some(ChannelStatus {
+            name: "orders".to_owned(),
+            from: "sh.main".to_owned(),
+            to: "bj.main".to_owned(),
+            node: "sh-1".to_owned(),
+            state: ChannelState::Running,
+            reason: None,
+            watermark: None,
+            lag_ms: None,
+            lag_bytes: 0,
+            transactions_applied: 0,
+            rows_applied: 0,
+            rows_skipped: 0,
+            conflicts: 0,
+            stopped_at: None,
+            held: vec![held],
+            verify: None,
+        });
+    }
 }
 
 impl AdminState for FakeNode {
@@ -68,7 +106,7 @@ impl AdminState for FakeNode {
             leader: None,
             nodes: vec![node],
             sources: Vec::new(),
-            channels: Vec::new(),
+            channels: Vec::from_iter(self.direction.lock().expect("nobody panicked").clone()),
         }
     }
 
@@ -243,6 +281,7 @@ async fn channel_commands_reach_the_node_and_its_reason_reaches_the_operator() {
         to: Some("bj.main".to_owned()),
         scn: Some("00001-0000000001-000000000000007-0000000000".to_owned()),
         since: None,
+        held: None,
     };
     assert_eq!(node.commands.lock().expect("nobody panicked").pop(), Some(expected));
     let rewind = format!("channel rewind orders --since 1-1-7 --admin {address}");

@@ -14,6 +14,7 @@ use weft::admin::verify::{Run, RunState, Verifications, no_such_run};
 use weft::config::Address;
 use weft::copy::report::{CopyChoice, CopyOrder, DirectionCopy, PlannedTable};
 use weft::repair::report::{RepairOrder, RepairRun};
+use weft::watch::report::WatchedTable;
 
 use crate::admin::{command, get, start, words};
 
@@ -61,6 +62,10 @@ impl Instances for FakeDatabases {
     fn places(&self) -> Vec<InstancePlace> {
         let servers = vec!["db1:3306".to_owned()];
         vec![InstancePlace { instance: "sh.main".to_owned(), site: "sh".to_owned(), servers }]
+    }
+
+    fn watched(&self) -> BoxFuture<'_, Result<Vec<WatchedTable>, CommandError>> {
+        Box::pin(async { Ok(Vec::new()) })
     }
 
     fn successor(&self, _: String, to: String) -> BoxFuture<'_, Result<Vec<String>, CommandError>> {

@@ -68,7 +68,7 @@ async fn a_table_is_shown_as_it_was() {
     let (_, server, address) = start().await;
     let shown = said(&address, "instance schema sh.main --table shop.t --at 2026-12-17T13:45:07Z").await;
     let wanted = "sh.main at SCN 2026-12-17 13:45:07\n\nshop.t\nCOLUMN  TYPE     NULL  PRIMARY KEY  DEFAULT\n\
-                  id      int(11)  no    1            -\nsince then, without a change of rows: ALTER TABLE orders\n";
+                  id      int(11)  no    1            -\nsince then, without a change of rows: ALTER TABLE orders at SCN 1-1-5\n";
     assert_eq!(shown, wanted);
     let json = said(&address, "instance schema sh.main --json").await;
     let json: serde_json::Value = serde_json::from_str(&json).expect("JSON");

@@ -1,6 +1,8 @@
 //! The direction actor: its life and its state.
 
 mod commands;
+mod gate;
+mod sides;
 mod standing;
 mod statement;
 
@@ -9,6 +11,9 @@ use std::time::Duration;
 
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, RpcReplyPort, SupervisionEvent};
 use tokio::task::JoinSet;
+use tokio::time::Instant;
+use weft_core::hold::fuse::Fuse;
+use weft_core::hold::line::SideLines;
 use weft_core::scn::Scn;
 use weft_core::stop::Stop;
 use weft_core::stop::StopKind;
@@ -25,6 +30,7 @@ use crate::report::status::DirectionStatus;
 use crate::report::status::Phase;
 use crate::sink::progress::Broken;
 use crate::task;
+use sides::Sides;
 use standing::standing;
 
 /// How often the cause of a stop is tried again.
@@ -51,6 +57,20 @@ pub struct DirectionState {
     /// The node gives the direction up: nothing begins any more.
     pub(super) leaving: bool,
     pub(super) draining: Option<RpcReplyPort<()>>,
+    /// Though paused, it goes on to just before this SCN; whether it is there.
+    before: Option<(Scn, bool)>,
+    /// Between two lives.
+    fuse: Option<Fuse>,
+    /// As the last recovery found them.
+    lines: SideLines,
+    /// Of the main line.
+    sides: Sides,
+    /// A line is parted or joined, and the recovery behind that is not over.
+    is_regrouping: bool,
+    /// Of a side line: what it waited at last, since when.
+    waits_since: Option<(Scn, Instant)>,
+    /// Of the next life.
+    shards: u16,
 }
 
 pub(super) enum Life {
@@ -83,6 +103,13 @@ impl Actor for Direction {
         let reason = reason.filter(|_| phase == Phase::Stopped);
         let stopped_at = reason.map(|reason| Stop { scn, reason, kind: StopKind::Broken });
         Ok(DirectionState {
+            before: None,
+            fuse: args.holding.as_ref().and_then(|holding| holding.fuse).map(Fuse::new),
+            lines: SideLines::default(),
+            sides: Sides::default(),
+            is_regrouping: false,
+            waits_since: None,
+            shards: if args.side().is_some() { 1 } else { args.schedule.shards },
             args,
             incarnation: Incarnation(0),
             life: Life::Resting,
@@ -107,13 +134,27 @@ impl Actor for Direction {
             DirectionMessage::Again(of) if of == state.incarnation => state.begin(&myself),
             DirectionMessage::Recovered(of, result) if of == state.incarnation => {
                 state.recovered(&myself, result).await?;
+                state.keep_sides(&myself).await?;
             }
             DirectionMessage::Pulled(of, pulled) if of == state.incarnation => state.pulled(&myself, pulled),
             DirectionMessage::Shard(of, report) if of == state.incarnation => state.shard(&myself, report),
             DirectionMessage::PullEnded(of) if of == state.incarnation => state.pull_ended(&myself),
             DirectionMessage::Judged(of, stop) if of == state.incarnation => state.judged(&myself, stop),
+            DirectionMessage::Found(of, finding, took) if of == state.incarnation => {
+                state.found(&myself, finding, took)
+            }
+            DirectionMessage::TakesLong(of, scn, runs) if of == state.incarnation => {
+                state.takes_long(&myself, scn, runs)
+            }
+            DirectionMessage::Regrouped(of, result) if of == state.incarnation => {
+                state.regrouped(&myself, result)
+            }
+            DirectionMessage::Joining(of) if of == state.incarnation => state.look_at_join(&myself),
+            DirectionMessage::Retry(of) if of.is_none_or(|of| of == state.incarnation) => {
+                state.begin_anew(&myself)
+            }
             DirectionMessage::OpenChunk(table, reply) => {
-                if let Life::Running(run) = &mut state.life {
+                if let (Life::Running(run), None) = (&mut state.life, state.lines.owner(&table)) {
                     let (id, outcome) = run.chunks.open(table);
                     let _ = reply.send((state.incarnation, id, outcome));
                 }
@@ -128,16 +169,37 @@ impl Actor for Direction {
             | DirectionMessage::Chunk(..)
             | DirectionMessage::Recovered(..)
             | DirectionMessage::Judged(..)
+            | DirectionMessage::Found(..)
+            | DirectionMessage::TakesLong(..)
+            | DirectionMessage::Regrouped(..)
+            | DirectionMessage::Joining(..)
+            | DirectionMessage::Retry(..)
             | DirectionMessage::Pulled(..)
             | DirectionMessage::PullEnded(..)
             | DirectionMessage::Shard(..) => {}
             DirectionMessage::Wake => state.drive(&myself),
-            DirectionMessage::Tick => state.tick(&myself),
+            DirectionMessage::Tick => {
+                state.keep_sides(&myself).await?;
+                state.tick(&myself);
+            }
             DirectionMessage::Command(command, reply) => state.command(&myself, command, reply),
             DirectionMessage::Rewind(to, reply) => state.move_marks(&myself, (to, Target::rewind), reply),
             DirectionMessage::Drain(reply) => state.drain(reply),
         }
         state.rest_if_drained();
+        state.report();
+        Ok(())
+    }
+
+    /// A pull would go on until it has something to say.
+    async fn post_stop(
+        &self,
+        _: ActorRef<DirectionMessage>,
+        state: &mut DirectionState,
+    ) -> Result<(), ActorProcessingErr> {
+        if let Life::Running(run) = std::mem::replace(&mut state.life, Life::Resting) {
+            run.end();
+        }
         Ok(())
     }
 
@@ -156,8 +218,12 @@ impl Actor for Direction {
 }
 
 impl DirectionState {
+    fn is_to_rest(&self) -> bool {
+        self.leaving || self.paused && self.before.is_none_or(|(_, is_there)| is_there)
+    }
+
     fn begin(&mut self, myself: &ActorRef<DirectionMessage>) {
-        if self.paused || self.leaving || !matches!(self.life, Life::Resting) {
+        if self.is_to_rest() || !matches!(self.life, Life::Resting) {
             return;
         }
         self.incarnation.0 += 1;
@@ -165,9 +231,10 @@ impl DirectionState {
         let context = RecoveryContext {
             target: self.args.target.clone(),
             target_name: self.args.target_name.clone(),
-            channel: self.args.channel.clone(),
+            channel: self.args.side().map_or_else(|| self.args.channel.clone(), |side| side.id.to_string()),
+            is_side: self.args.side().is_some(),
             source_name: self.args.source.clone(),
-            shards: self.args.schedule.shards,
+            shards: self.shards,
             ledger: self.args.ledger.clone(),
             watermarks: self.args.watermarks.clone(),
             direction,
@@ -198,20 +265,25 @@ impl DirectionState {
         }
         match result {
             Ok(ready) => {
-                self.waiting = None;
+                (self.waiting, self.is_regrouping, self.lines) = (None, false, ready.lines.clone());
                 let watermark = ready.start.watermark.scn;
                 match self.stopped_at.as_ref().filter(|stop| shows_later(stop)) {
+                    _ if self.args.side().is_some() => {}
                     // Tried again every few seconds: whether it goes on is told when it does.
                     Some(_) => tracing::debug!(direction, %watermark, "recovered; trying the change again"),
                     None => {
                         tracing::info!(direction, epoch = ready.epoch.0, %watermark, "recovered; pulling")
                     }
                 }
-                self.args.metrics.recovered();
+                if self.args.side().is_none() {
+                    self.args.metrics.recovered();
+                }
                 let broke = |stop: &Stop| stop.kind == StopKind::Broken && stop.scn.is_none();
                 let finds_broken = self.stopped_at.as_ref().is_some_and(broke);
-                let run = Run::start(myself, &self.args, self.incarnation, ready, finds_broken).await?;
+                let known = (finds_broken, self.fuse.take());
+                let run = Run::start(myself, &self.args, self.incarnation, ready, known).await?;
                 self.life = Life::Running(Box::new(run));
+                self.limit_intake();
                 self.show();
             }
             Err(error) => {
@@ -233,8 +305,9 @@ impl DirectionState {
     }
 
     fn pulled(&mut self, myself: &ActorRef<DirectionMessage>, pulled: Vec<Pulled>) {
+        self.limit_intake();
         let Life::Running(run) = &mut self.life else { return };
-        if let Some(stop) = run.pulled(pulled) {
+        if let Some(stop) = run.pulled(pulled, self.args.clock.now()) {
             return self.stop(myself, stop);
         }
         if run.has_distinct_ids()
@@ -255,7 +328,7 @@ impl DirectionState {
                 self.forget_stop();
                 self.drive(myself);
             }
-            Err(stop) => self.stop(myself, stop),
+            Err((stop, tables)) => self.does_not_go(myself, stop, tables),
         }
     }
 
@@ -289,11 +362,34 @@ impl DirectionState {
         }
     }
 
+    /// How far behind its source the direction stays, in microseconds. A copy, and an operator who names an end, want
+    /// changes now.
+    fn delay_us(&self) -> u64 {
+        let delay = self.args.holding.as_ref().map_or(Duration::ZERO, |holding| holding.delay);
+        let is_off = delay.is_zero() || self.before.is_some() || self.args.copy.standing.get().is_some();
+        if is_off { 0 } else { delay.as_micros() as u64 }
+    }
+
+    fn limit_intake(&mut self) {
+        let delay_us = self.delay_us();
+        let Life::Running(run) = &mut self.life else { return };
+        run.intake.until = self.args.side().map(|side| side.bound.get()).or(self.sides.joins_at());
+        (run.intake.before, run.intake.delay_us) = (self.before.map(|(scn, _)| scn), delay_us);
+    }
+
     pub(super) fn drive(&mut self, myself: &ActorRef<DirectionMessage>) {
+        self.limit_intake();
         let Life::Running(run) = &mut self.life else { return };
         let now = self.args.clock.now();
+        if let Some(stop) = run.admit(now) {
+            return self.stop(myself, stop);
+        }
         run.drive(now);
         let watermark = run.watermark();
+        self.sides.let_up_to(watermark);
+        if let Some((_, is_there)) = &mut self.before {
+            *is_there |= run.is_at_its_end();
+        }
         let has_renewed = run.take_renewed();
         let passed = self.stopped_at.as_ref().and_then(|stop| stop.scn);
         let passed = passed.filter(|scn| watermark >= scn.transaction());
@@ -313,6 +409,7 @@ impl DirectionState {
         // Last: whoever sees the watermark there finds no reason any more that held before it.
         self.args.board.update(|status| status.passed(watermark, now));
         self.look_at_statement(myself);
+        self.look_at_gate(myself);
     }
 
     /// The source's node is not there yet, or has not reached its instance: no trouble, but a start.
@@ -346,6 +443,10 @@ impl DirectionState {
         }
         self.args.metrics.stopped(stop.kind);
         self.rest();
+        // They are the new owner's too.
+        if stop.kind == StopKind::Fenced {
+            self.lines = SideLines::default();
+        }
         self.stopped_at = Some(stop);
         self.show();
         let incarnation = self.incarnation;
@@ -356,14 +457,16 @@ impl DirectionState {
     /// Ends what runs, and makes everything that it still says stale.
     pub(super) fn rest(&mut self) {
         self.incarnation.0 += 1;
+        self.is_regrouping = false;
+        self.sides.call_off_join();
         if let Life::Running(run) = std::mem::replace(&mut self.life, Life::Resting) {
             self.args.watermarks.save(&self.args.direction(), run.stored_watermark());
-            run.end();
+            self.fuse = run.end();
         }
     }
 
     fn rest_if_drained(&mut self) {
-        let holding = self.paused || self.leaving;
+        let holding = self.is_to_rest();
         let drained = match &self.life {
             Life::Resting => true,
             Life::Recovering { .. } => true,
@@ -383,9 +486,11 @@ impl DirectionState {
 
     fn tick(&mut self, myself: &ActorRef<DirectionMessage>) {
         self.heed_site(myself);
-        let now = self.args.clock.now();
+        self.drive(myself);
+        let (now, delay_us) = (self.args.clock.now(), self.delay_us());
         if let Life::Running(run) = &mut self.life {
-            let (lag_us, lag_bytes) = (run.lag_us(now), run.lag_bytes());
+            let (lag_us, lag_bytes) = (run.lag_us(now).saturating_sub(delay_us), run.lag_bytes());
+            let is_delayed = run.intake.waits_for_delay(now);
             let behind_bytes = run.behind_bytes();
             let (watermark, stored) = (run.watermark(), run.stored_watermark());
             let passed_time = (!self.args.copy.is_filling.get()).then(|| run.passed_time());
@@ -393,7 +498,9 @@ impl DirectionState {
                 (status.lag_us, status.lag_bytes) = (lag_us, lag_bytes);
                 status.behind_bytes = behind_bytes;
                 status.passed(watermark, now);
-                status.passed_time = passed_time.unwrap_or(status.passed_time);
+                status.watermark_moved = if is_delayed { now } else { status.watermark_moved };
+                let of_sides = status.held.iter().map(|held| held.passed_time);
+                status.passed_time = of_sides.fold(passed_time.unwrap_or(status.passed_time), Ord::min);
             });
             self.args.watermarks.save(&self.args.direction(), stored);
         } else {
@@ -402,11 +509,23 @@ impl DirectionState {
         }
         self.forget_stop();
         self.show();
-        self.args.metrics.show(&self.args.board.get(), now);
+        match (self.args.side(), &self.life) {
+            (None, _) => {
+                self.args.metrics.show(&self.args.board.get(), now);
+                self.look_at_sides(myself);
+            }
+            (Some(_), Life::Running(run))
+                if run.is_short_of(self.args.schedule.shards) && run.may_regroup() =>
+            {
+                self.shards = self.args.schedule.shards;
+                self.begin_anew(myself);
+            }
+            (Some(_), _) => {}
+        }
     }
 
     fn count(&self, applied: Applied) {
-        self.args.board.update(|status| {
+        self.args.side().map_or(&self.args.board, |side| &side.main).update(|status| {
             status.transactions_applied += applied.transactions;
             status.rows_applied += applied.rows;
             status.rows_skipped += applied.skipped;
@@ -417,7 +536,10 @@ impl DirectionState {
     /// Brings phase and reason up to date.
     fn show(&self) {
         let (phase, reason) = match (&self.life, &self.stopped_at) {
-            (Life::Resting, _) if self.paused || self.leaving => (Phase::Paused, None),
+            (Life::Resting, _) if self.is_to_rest() => {
+                (Phase::Paused, self.before.map(|(scn, _)| format!("everything before SCN {scn} is applied")))
+            }
+            (_, None) if self.is_regrouping => return,
             (_, Some(stop)) => (Phase::Stopped, Some(stop.reason.clone())),
             (Life::Running(run), None) => standing(run, self.args.copy.standing.get()),
             (_, None) => (Phase::Starting, self.waiting.as_ref().map(|(reason, _)| reason.clone())),

@@ -10,8 +10,10 @@ use weft_core::filter::transform::Transforms;
 use weft_core::ledger::Ledger;
 use weft_core::scn::Scn;
 use weft_core::sink::apply::ApplyConfig;
+use weft_core::tables::TableName;
 
 use super::chunks::CopySignals;
+use super::holding::{Holding, SideLink};
 use crate::binlog::ledger::SharedLedger;
 use crate::board::Board;
 use crate::link::puller::PullHandle;
@@ -33,6 +35,7 @@ pub struct PullFrom {
 pub type StartPull = Arc<dyn Fn(PullFrom) -> PullHandle + Send + Sync>;
 
 /// What a direction is made with.
+#[derive(Clone)]
 pub struct DirectionArgs {
     pub channel: String,
     /// Full names of the instances.
@@ -54,6 +57,8 @@ pub struct DirectionArgs {
     /// What the site agreed on: an operator stopped the direction, until one resumes it.
     pub paused: watch::Receiver<bool>,
     pub copy: Arc<CopySignals>,
+    /// None: its target holds no tables, and runs no statements.
+    pub holding: Option<Holding>,
     pub watermarks: Arc<dyn WatermarkStore>,
     pub clock: Arc<dyn Clock>,
     pub board: Board<DirectionStatus>,
@@ -65,6 +70,26 @@ impl DirectionArgs {
     /// `channel:source>target`: the direction's name in logs, metrics and files.
     pub fn direction(&self) -> String {
         format!("{}:{}>{}", self.channel, self.source, self.target_name)
+    }
+
+    /// Where its intake has asked something, or it has side lines.
+    pub(super) fn holding(&self) -> &Holding {
+        self.holding.as_ref().expect("without it nothing is asked, and no line parts")
+    }
+
+    /// None: this is the main line.
+    pub(super) fn side(&self) -> Option<&SideLink> {
+        self.holding.as_ref()?.side.as_ref()
+    }
+
+    /// The target's name of a table of the source.
+    pub(super) fn at_target(&self, table: &TableName) -> TableName {
+        self.transforms.of(table).map_or(table, |transform| transform.target()).clone()
+    }
+
+    /// The other way round.
+    pub(super) fn at_source(&self, table: &TableName) -> TableName {
+        self.transforms.into_target(table).map_or(table, |transform| &transform.table).clone()
     }
 
     /// One-way channels ask no ledger, but the engine wants one to ask.

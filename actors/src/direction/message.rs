@@ -1,14 +1,19 @@
 //! What may be said to a direction, and by whom.
 
+use std::time::Duration;
+
 use ractor::RpcReplyPort;
 use tokio::sync::oneshot;
 use weft_core::delivery::{ChunkId, Delivery};
+use weft_core::hold::waiting::WayOut;
 use weft_core::scn::Scn;
 use weft_core::stop::Stop;
 use weft_core::tables::TableName;
 
 use crate::direction::chunks::ChunkOutcome;
+use crate::direction::holding::Finding;
 use crate::direction::recovery::{Ready, RecoveryError};
+use crate::ports::TargetError;
 use crate::pulled::Pulled;
 use crate::sink::shard::FromShard;
 
@@ -32,6 +37,16 @@ pub enum DirectionMessage {
     Shard(Incarnation, FromShard),
     /// From the direction's own task: why the statement that it stands at stops it; None: it is skipped.
     Judged(Incarnation, Option<Stop>),
+    /// From the direction's own task: what its intake asked, and how long it took to find out.
+    Found(Incarnation, Finding, Duration),
+    /// From its own timer: the statement with this SCN may still run; what it is to say then.
+    TakesLong(Incarnation, Scn, Finding),
+    /// From its own task: a side line was parted or joined, or why not.
+    Regrouped(Incarnation, Result<(), TargetError>),
+    /// From its own timer, while it waits for a side line to come up to it.
+    Joining(Incarnation),
+    /// To a side line: try again what it waits at. From its own timer; or from the main line, which has given it an order.
+    Retry(Option<Incarnation>),
     /// From the direction's own timer, twice a second: lag and stored watermark.
     Tick,
     /// From its pacer: the throttle may be open again.
@@ -64,4 +79,8 @@ pub enum Command {
     Rewind(Scn),
     /// Go on behind this SCN: what came before it cannot be had, and a copy makes up for it.
     SkipTo(Scn),
+    /// Of a paused direction: go on, without any delay, to just before this SCN.
+    RunUntil(Scn),
+    /// Of the tables that are held under this number.
+    WayOut(u32, WayOut),
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use weft_core::channel::recovery::{StoredWatermark, start_after};
 use weft_core::channel::schedule::ScheduleStart;
 use weft_core::channel::track::Watermark;
+use weft_core::hold::line::SideLines;
 use weft_core::mark::{Epoch, ScnRange};
 use weft_core::scn::Scn;
 
@@ -29,6 +30,8 @@ pub struct Ready {
     pub renews_to: Option<Scn>,
     /// Each shard's own runs.
     pub runs: Vec<(u16, Vec<ScnRange>)>,
+    pub shards: u16,
+    pub lines: SideLines,
 }
 
 /// Why a recovery failed. All are tried again.
@@ -60,7 +63,10 @@ pub enum RecoveryError {
 pub struct RecoveryContext {
     pub target: Arc<dyn Target>,
     pub target_name: String,
+    /// The name that the marks stand under: the channel's, or a side line's.
     pub channel: String,
+    /// Its marks are made when it parts: where there are none, it has been joined.
+    pub is_side: bool,
     pub source_name: String,
     pub shards: u16,
     /// The target's ledger, where the target is captured too: the probe comes back there.
@@ -96,6 +102,8 @@ pub async fn recover(context: &RecoveryContext, start: Option<Scn>) -> Result<Re
         start,
         renews_to: recovered.renews_to,
         runs: marks.iter().map(|(shard, mark)| (*shard, mark.runs.clone())).collect(),
+        shards: context.shards,
+        lines: recovered.lines.clone(),
     };
     if let Some(ledger) = &context.ledger {
         let (server_id, probe) = (recovered.server_id, (&*context.channel, &*context.source_name));
@@ -134,7 +142,7 @@ pub async fn take_over(
         return Err(RecoveryError::Target(TargetError::Fenced(reason)));
     }
     match recover(context, None).await {
-        Err(RecoveryError::NoMarks) => {
+        Err(RecoveryError::NoMarks) if !context.is_side => {
             let start = ask_start(&pulls).await?;
             recover(context, Some(start)).await
         }

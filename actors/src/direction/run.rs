@@ -6,14 +6,16 @@ use std::time::Duration;
 
 use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef};
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 use weft_core::channel::recovery::StoredWatermark;
 use weft_core::channel::runs::ShardRuns;
-use weft_core::channel::schedule::{Pushed, Scheduler, ShardId};
+use weft_core::channel::schedule::{Pushed, ScheduleConfig, Scheduler, ShardId};
 use weft_core::channel::throttle::Throttle;
 use weft_core::delivery::Delivery;
 use weft_core::filter::transform::Transformer;
+use weft_core::hold::fuse::Fuse;
+use weft_core::hold::intake::{Arrival, Gate, Intake, IntakeRules};
 use weft_core::instance::require_distinct_ids;
 use weft_core::link::floor::HeardFloor;
 use weft_core::mark::{Epoch, ScnRange as AppliedRun};
@@ -21,6 +23,7 @@ use weft_core::scn::Scn;
 use weft_core::sink::held_up::{HeldUp, held_up};
 use weft_core::stop::Stop;
 use weft_core::stop::StopKind;
+use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_core::transaction::Body;
 
@@ -43,9 +46,17 @@ use crate::trace::direction::DirectionTrace;
 
 /// A life that had nothing to do for so long would have met what ended the one before.
 const PROVEN_AFTER: Duration = Duration::from_secs(1);
+/// A side line begins with one shard: most only wait. One that is still at work after this gets all.
+const SHORT_AFTER: Duration = Duration::from_secs(3);
 
 /// A running direction.
 pub struct Run {
+    pub(super) intake: Intake,
+    /// What the intake asks is being found out.
+    is_at_gate: bool,
+    /// A change does not fit: what is to become of its tables is being found out.
+    has_given_up: bool,
+    beside: JoinSet<()>,
     transformer: Transformer,
     scheduler: Scheduler,
     pub(super) chunks: OpenChunks,
@@ -105,7 +116,7 @@ pub struct Applied {
 }
 
 impl Run {
-    /// Starts the shards and the pull. `finds_broken`: see [`ShardArgs::finds_broken`].
+    /// Starts the shards and the pull. `finds_broken`: see [`ShardArgs::finds_broken`]. `fuse` has counted in the lives before.
     ///
     /// # Errors
     /// When an actor cannot be spawned, which is a broken runtime.
@@ -114,12 +125,12 @@ impl Run {
         args: &DirectionArgs,
         incarnation: Incarnation,
         ready: Ready,
-        finds_broken: bool,
+        (finds_broken, fuse): (bool, Option<Fuse>),
     ) -> Result<Run, ActorProcessingErr> {
         let (watermark, epoch, target_server_id) = (ready.start.watermark, ready.epoch, ready.server_id);
         let (watermark_tx, watermark_rx) = watch::channel((watermark.scn, watermark.time));
         let mut shards = Vec::new();
-        for shard in 0..args.schedule.shards {
+        for shard in 0..ready.shards {
             let runs = ready
                 .runs
                 .iter()
@@ -134,10 +145,22 @@ impl Run {
         let pull = (args.pulls)(PullFrom { after: Some(watermark.scn), renews_to: ready.renews_to });
         let control = pull.control.clone();
         let pull = task::spawn(forward(pull, myself.clone(), incarnation));
-        let mut scheduler = Scheduler::new(args.schedule.clone(), ready.start);
+        let rules = args.holding.as_ref().map(|holding| IntakeRules {
+            policy: holding.policy,
+            source: args.apply.source,
+            filter: holding.filter.clone(),
+            lines: ready.lines,
+            own: holding.side.as_ref().map(|side| side.id),
+        });
+        let config = ScheduleConfig { shards: ready.shards, ..args.schedule.clone() };
+        let mut scheduler = Scheduler::new(config, ready.start);
         scheduler.clock_reads(args.clock.now());
         scheduler.throttle = Throttle::new(args.limit);
         Ok(Run {
+            intake: Intake::new(rules, watermark.scn, fuse),
+            is_at_gate: false,
+            has_given_up: false,
+            beside: JoinSet::new(),
             transformer: Transformer::new(args.transforms.clone()),
             scheduler,
             chunks: OpenChunks::default(),
@@ -167,8 +190,7 @@ impl Run {
     }
 
     /// Takes what the pull brought. Some reason: the life must end.
-    pub fn pulled(&mut self, pulled: Vec<Pulled>) -> Option<Stop> {
-        let again = |reason| Some(Stop { scn: None, reason, kind: StopKind::ConnectionLost });
+    pub fn pulled(&mut self, pulled: Vec<Pulled>, now: Micros) -> Option<Stop> {
         self.trace.pulled(&pulled);
         for one in pulled {
             match one {
@@ -186,21 +208,13 @@ impl Run {
                 Pulled::OutOfCredit => self.scheduler.source_waits(),
                 Pulled::Delivery(delivery, bytes) => {
                     self.trouble = None;
-                    if let Body::Heartbeat { written } = delivery.transaction.header.body {
-                        self.lag.heartbeat(delivery.transaction.header.scn, written);
-                    }
                     self.held_bytes += bytes;
-                    let scn = delivery.transaction.header.scn;
-                    self.chunks.windows.pulled(&delivery.transaction, |scn| self.scheduler.was_applied(scn));
-                    let delivery = self.transformer.transform(delivery);
-                    if self.scheduler.push(delivery, bytes) == Pushed::Broken {
-                        return again(format!("{scn} came while a large transaction was not complete"));
-                    }
+                    self.intake.push(Arrival::Delivery(delivery, bytes), now);
                 }
                 Pulled::Progress { scn, source_time, behind_bytes, .. } => {
                     self.trouble = None;
                     self.behind_bytes = behind_bytes;
-                    self.scheduler.progress(scn, source_time);
+                    self.intake.push(Arrival::Progress(scn, source_time), now);
                 }
                 Pulled::Floor { scn, floor } => {
                     self.floor.iter_mut().for_each(|heard| heard.hear(scn, floor));
@@ -213,8 +227,93 @@ impl Run {
                     ));
                 }
             }
+            if let Some(stop) = self.admit(now) {
+                return Some(stop);
+            }
         }
         None
+    }
+
+    /// Gives the scheduler what the intake lets in. Some reason: the life must end.
+    pub fn admit(&mut self, now: Micros) -> Option<Stop> {
+        while let Some(arrival) = self.intake.next(now, |scn| self.scheduler.was_applied(scn)) {
+            match arrival {
+                Arrival::Delivery(delivery, bytes) => {
+                    let scn = delivery.transaction.header.scn;
+                    if let Body::Heartbeat { written } = delivery.transaction.header.body {
+                        self.lag.heartbeat(scn, written);
+                    }
+                    self.chunks.windows.pulled(&delivery.transaction, |scn| self.scheduler.was_applied(scn));
+                    let delivery = self.transformer.transform(delivery);
+                    if self.scheduler.push(delivery, bytes) == Pushed::Broken {
+                        return again(format!("{scn} came while a large transaction was not complete"));
+                    }
+                }
+                Arrival::Progress(scn, source_time) => self.scheduler.progress(scn, source_time),
+                Arrival::Settled(delivery, bytes) => self.scheduler.push_statement(&delivery, bytes, false),
+                Arrival::Deferred(delivery, bytes) => self.scheduler.push_statement(&delivery, bytes, true),
+            }
+        }
+        None
+    }
+
+    /// What the intake asks, once all before it is applied. Given once.
+    pub fn take_gate(&mut self) -> Option<Gate> {
+        let gate = self.intake.gate().filter(|_| !self.is_at_gate && !self.holding)?.clone();
+        if !self.scheduler.idle() || self.is_unplanned.get() {
+            return None;
+        }
+        if let Gate::Statement(statement) = &gate {
+            self.chunks.windows.altered(&statement.change.ddl);
+        }
+        self.is_at_gate = true;
+        Some(gate)
+    }
+
+    pub fn open_gate(&mut self) {
+        self.is_at_gate = false;
+        self.intake.open();
+    }
+
+    pub fn defer_statement(&mut self) {
+        self.is_at_gate = false;
+        self.intake.defer();
+    }
+
+    /// Hands out nothing more, as a shard has stopped; false: another had already.
+    pub fn give_up(&mut self) -> bool {
+        self.hold();
+        !std::mem::replace(&mut self.has_given_up, true)
+    }
+
+    /// Does this until the life ends.
+    pub fn beside(&mut self, work: impl Future<Output = ()> + Send + 'static) {
+        task::spawn_in(&mut self.beside, work);
+    }
+
+    /// The newest transaction of which anything was let in, or applied in an earlier life.
+    pub fn reached(&self) -> Scn {
+        self.intake.admitted().max(self.scheduler.applied_before())
+    }
+
+    /// Whether it gets on, so that it can stop where it likes.
+    pub fn may_regroup(&self) -> bool {
+        !self.holding && self.intake.gate().is_none()
+    }
+
+    /// Whether all is applied that stands before the end which an operator gave it.
+    pub fn is_at_its_end(&self) -> bool {
+        self.intake.is_at_its_end() && self.scheduler.idle()
+    }
+
+    /// Whether it has fewer shards than these, and has had work for a while that more could share.
+    pub fn is_short_of(&self, shards: u16) -> bool {
+        let has_work = !self.scheduler.idle() && !self.scheduler.is_amid_large();
+        has_work && self.shards.len() < usize::from(shards) && self.began.elapsed() > SHORT_AFTER
+    }
+
+    pub fn epoch(&self) -> Epoch {
+        self.epoch
     }
 
     /// Hands out what may be applied now, and gives credit back.
@@ -253,10 +352,10 @@ impl Run {
     /// Takes a shard's report.
     ///
     /// # Errors
-    /// The stop that the shard reported.
-    pub fn shard(&mut self, report: FromShard) -> Result<Applied, Stop> {
+    /// The stop that the shard reported, and the tables of the change that it is at.
+    pub fn shard(&mut self, report: FromShard) -> Result<Applied, (Stop, Vec<TableName>)> {
         match report {
-            FromShard::Stopped { stop, .. } => Err(stop),
+            FromShard::Stopped { stop, tables, .. } => Err((stop, tables)),
             FromShard::Written { shard, units } => {
                 self.scheduler.acked(ShardId(shard), &units);
                 Ok(Applied::default())
@@ -389,12 +488,18 @@ impl Run {
 
     /// Ends the shards and the pull. A batch under way may still commit: the next recovery shuts its
     /// session out before it reads the marks.
-    pub fn end(self) {
+    /// Gives what its fuse has counted.
+    pub fn end(self) -> Option<Fuse> {
         self.pull.abort();
         for shard in self.shards {
             shard.actor.stop(None);
         }
+        self.intake.fuse
     }
+}
+
+fn again(reason: String) -> Option<Stop> {
+    Some(Stop { scn: None, reason, kind: StopKind::ConnectionLost })
 }
 
 /// Passes on what is pulled, in batches; ends with the direction, or says that the pull ended.

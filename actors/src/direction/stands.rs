@@ -84,6 +84,7 @@ impl Target for Faulty {
                 carried: Vec::new(),
             };
             Ok(Recovered {
+                lines: Default::default(),
                 epoch: Epoch(epoch + 1),
                 before: Epoch(epoch),
                 server_id: 2,

@@ -97,7 +97,16 @@ impl Target for Stuck {
         let (before, marks) = (Epoch(epoch.0 - 1), Some(vec![(0, mark)]));
         let position = LogPosition::default();
         let (skipped, renews_to) = (Vec::new(), self.renews_to);
-        let recovered = Recovered { epoch, before, server_id: 2, marks, skipped, renews_to, position };
+        let recovered = Recovered {
+            epoch,
+            before,
+            server_id: 2,
+            marks,
+            skipped,
+            renews_to,
+            position,
+            lines: Default::default(),
+        };
         async { Ok(recovered) }.boxed()
     }
 
@@ -155,6 +164,7 @@ pub(super) fn args_pulling(
         limit: RateLimit::default(),
         replica_lag_max: None,
         copy: Arc::default(),
+        holding: None,
         schedule: ScheduleConfig {
             consistency: Consistency::Transaction,
             shards: 2,

@@ -24,6 +24,7 @@ pub struct DirectionMetrics {
     batch_duration: Histogram,
     fence_wait: Histogram,
     lag: Gauge,
+    held: Gauge,
     queued: Gauge,
     behind: Gauge,
     watermark_age: Gauge,
@@ -42,6 +43,7 @@ impl DirectionMetrics {
             batch_duration: metrics::SHARD_BATCH_DURATION.histogram(&of),
             fence_wait: metrics::SHARD_FENCE_WAIT.histogram(&of),
             lag: metrics::CHANNEL_LAG.gauge(&of),
+            held: metrics::CHANNEL_HELD.gauge(&of),
             queued: metrics::CHANNEL_QUEUED.gauge(&of),
             behind: metrics::CHANNEL_BEHIND.gauge(&of),
             watermark_age: metrics::CHANNEL_WATERMARK_AGE.gauge(&of),
@@ -56,6 +58,7 @@ impl DirectionMetrics {
     pub fn rest(&self) {
         self.lag.set(f64::NAN);
         self.watermark_age.set(f64::NAN);
+        self.held.set(0.0);
         self.queued.set(0.0);
         self.behind.set(0.0);
         self.show_phase(None);
@@ -108,7 +111,9 @@ impl DirectionMetrics {
 
     /// Twice a second; `now` is the node's clock.
     pub fn show(&self, status: &DirectionStatus, now: Micros) {
-        self.lag.set(status.lag_us as f64 / 1e6);
+        self.lag.set(status.greatest_lag_us() as f64 / 1e6);
+        let waiting = status.held.iter().filter(|held| held.shown.number.is_some());
+        self.held.set(waiting.map(|held| held.line.tables.len()).sum::<usize>() as f64);
         self.queued.set(status.lag_bytes.saturating_sub(status.behind_bytes) as f64);
         self.behind.set(status.behind_bytes as f64);
         self.watermark_age.set(now.since(status.watermark_moved) as f64 / 1e6);

@@ -1,7 +1,11 @@
 //! What a direction shows of itself. Written by its actor, read by the admin API.
 
+use weft_core::hold::line::SideLines;
 use weft_core::scn::Scn;
+use weft_core::tables::TableName;
 use weft_core::time::Micros;
+
+use super::held::HeldLine;
 
 /// As `/v1/status` names them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,6 +35,7 @@ pub struct DirectionStatus {
     pub stopped_at: Option<Scn>,
     /// The source's node answers, and does not serve the pull.
     pub is_refused: bool,
+    /// Of the main line, as the lag is.
     pub watermark: Option<Scn>,
     /// Time up to which the changes of all origins that the direction brings are applied: the source time
     /// of the watermark, or what the source passes on has come less far.
@@ -45,9 +50,26 @@ pub struct DirectionStatus {
     pub rows_applied: u64,
     pub rows_skipped: u64,
     pub conflicts: u64,
+    /// The side lines.
+    pub held: Vec<HeldLine>,
 }
 
 impl DirectionStatus {
+    /// Of all its lines.
+    pub fn lowest_watermark(&self) -> Option<Scn> {
+        self.watermark.map(|main| self.held.iter().map(|held| held.watermark).fold(main, Scn::min))
+    }
+
+    /// Of all its lines.
+    pub fn greatest_lag_us(&self) -> u64 {
+        self.held.iter().map(|held| held.lag_us).fold(self.lag_us, u64::max)
+    }
+
+    /// Whether the table, by the source's name, is in a side line.
+    pub fn holds(&self, table: &TableName) -> bool {
+        SideLines(self.held.iter().map(|held| held.line.clone()).collect()).owner(table).is_some()
+    }
+
     /// Everything up to there is applied.
     pub fn passed(&mut self, watermark: Scn, now: Micros) {
         if self.watermark != Some(watermark) {
@@ -74,6 +96,7 @@ impl Default for DirectionStatus {
             rows_applied: 0,
             rows_skipped: 0,
             conflicts: 0,
+            held: Vec::new(),
         }
     }
 }

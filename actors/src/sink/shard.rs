@@ -20,6 +20,7 @@ use weft_core::sink::queue::Queue;
 use weft_core::sink::step::{Outcome, Report, RetryCause, Step};
 use weft_core::stop::Stop;
 use weft_core::stop::StopKind;
+use weft_core::tables::TableName;
 use weft_core::time::Micros;
 
 use super::batch::{self, BatchContext, BatchEnd};
@@ -48,8 +49,8 @@ pub enum FromShard {
     Written { shard: u16, units: Arc<Vec<Unit>> },
     /// This chunk of a copy is committed; or why nothing of it is. Changes go on either way.
     Chunk { shard: u16, unit: Unit, result: Result<Report, String> },
-    /// The shard cannot go on.
-    Stopped { shard: u16, stop: Stop },
+    /// The shard cannot go on. `tables`: those of the change that it stops at.
+    Stopped { shard: u16, stop: Stop, tables: Vec<TableName> },
 }
 
 /// What a shard is made with.
@@ -362,7 +363,13 @@ impl ShardState {
                 self.put_back(units);
                 self.work = Work::Idle(session);
             }
-            BatchEnd::Stop(stop) => self.stop(stop),
+            BatchEnd::Stop(stop) => {
+                let at = stop.scn.map(Scn::transaction);
+                let units = units.iter().filter(|unit| Some(unit.scn.transaction()) == at);
+                let rows = units.filter_map(|unit| unit.delivery.transaction.rows());
+                let tables = rows.flat_map(|rows| &rows.tables).map(|table| table.name.clone()).collect();
+                (self.args.report)(FromShard::Stopped { shard: self.args.shard, stop, tables });
+            }
         }
     }
 
@@ -440,7 +447,7 @@ impl ShardState {
     /// Drops the session, and with it the target transaction, and says why.
     fn stop(&mut self, stop: Stop) {
         self.work = Work::Stopped;
-        (self.args.report)(FromShard::Stopped { shard: self.args.shard, stop });
+        (self.args.report)(FromShard::Stopped { shard: self.args.shard, stop, tables: Vec::new() });
     }
 }
 
@@ -459,7 +466,7 @@ fn beside(shard: &ActorRef<ShardMessage>, work: impl Future<Output = ShardMessag
     });
 }
 
-fn stop_of(error: TargetError) -> Stop {
+pub(crate) fn stop_of(error: TargetError) -> Stop {
     let (kind, reason) = match error {
         TargetError::Unreachable(reason) => (StopKind::ConnectionLost, reason),
         TargetError::Refused(reason) => (StopKind::Refused, reason),

@@ -14,6 +14,7 @@ mod console;
 mod copy;
 mod crashes;
 mod dashboards;
+mod ddl;
 mod differential;
 mod flavours;
 mod hidden;

@@ -72,7 +72,8 @@ pub struct RawTransaction {
     pub server_id: u32,
     /// MySQL's commit in microseconds; else of the event that begins the transaction, in seconds.
     pub commit_time: Micros,
-    /// Canonical table map and rows events, in order; empty if nothing was changed.
+    /// Canonical table map and rows events, in order, behind the query event that made their table if one did; empty if
+    /// nothing was changed.
     pub events: Bytes,
     /// How many chunks went before.
     pub chunks: u32,
@@ -107,6 +108,8 @@ pub struct RawDdl {
     pub server_id: u32,
     pub commit_time: Micros,
     pub ddl: Ddl,
+    /// Its canonical query event.
+    pub event: Bytes,
 }
 
 /// Why the stream stops. Reading the same bytes again gives the same.

@@ -168,6 +168,9 @@ fn drop(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
     if tokens.accept("DATABASE") || tokens.accept("SCHEMA") {
         return drop_database(tokens);
     }
+    if tokens.accept("INDEX") {
+        return indexed(tokens, schema);
+    }
     let temporary = tokens.accept("TEMPORARY");
     if !tokens.accept("TABLE") && !tokens.accept("TABLES") {
         return None;
@@ -205,8 +208,13 @@ fn rename(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
 
 fn create(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
     let replaces = tokens.accept("OR") && tokens.accept("REPLACE");
-    if replaces && (tokens.accept("DATABASE") || tokens.accept("SCHEMA")) {
-        return drop_database(tokens);
+    if tokens.accept("DATABASE") || tokens.accept("SCHEMA") {
+        let kind = if replaces { DdlKind::Destructive } else { DdlKind::Other };
+        return drop_database(tokens).map(|(_, all)| (kind, all));
+    }
+    tokens.skip_any(&["UNIQUE", "FULLTEXT", "SPATIAL", "VECTOR"]);
+    if tokens.accept("INDEX") {
+        return indexed(tokens, schema);
     }
     let temporary = tokens.accept("TEMPORARY");
     if temporary || !tokens.accept("TABLE") {
@@ -217,6 +225,20 @@ fn create(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
     // Its rows are in the binlog where it is logged as a table that is empty.
     let kind = if replaces || selects(tokens) { DdlKind::Destructive } else { DdlKind::Other };
     Some((kind, vec![table]))
+}
+
+/// The table behind `CREATE INDEX` or `DROP INDEX`.
+fn indexed(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
+    Some((DdlKind::Other, vec![table_behind(tokens, "ON", schema)?]))
+}
+
+/// Without a name it is about the session's schema.
+fn alter_database(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
+    const OPTIONS: [&str; 7] =
+        ["DEFAULT", "CHARACTER", "CHARSET", "COLLATE", "COMMENT", "ENCRYPTION", "READ"];
+    let is_unnamed = tokens.peek().is_some_and(|token| OPTIONS.iter().any(|option| token.is(option)));
+    let name = if is_unnamed { schema.to_owned() } else { tokens.name()? };
+    Some((DdlKind::Other, vec![TableName::new(name, ALL_TABLES)]))
 }
 
 /// Whether the rest of a CREATE TABLE brings rows of other tables.
@@ -230,6 +252,9 @@ fn selects(tokens: &mut SqlTokens<'_>) -> bool {
 }
 
 fn alter(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
+    if tokens.accept("DATABASE") || tokens.accept("SCHEMA") {
+        return alter_database(tokens, schema);
+    }
     tokens.skip_any(&["ONLINE", "OFFLINE", "IGNORE"]);
     if !tokens.accept("TABLE") {
         return None;

@@ -8,6 +8,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::event::{EventHeader, EventType, HEADER_BYTES};
 use super::format::Format;
+use super::query::leading;
 use super::rows::StatementPart;
 use super::table_map::TableMap;
 use crate::catalog::TableVersion;
@@ -128,7 +129,7 @@ impl MissingRows {
 /// An event ends early.
 pub fn tables_with_rows(events: &[u8], format: &Format) -> Result<BTreeSet<TableName>, Malformed> {
     let (mut maps, mut with_rows) = (HashMap::new(), BTreeSet::new());
-    let mut rest = events;
+    let mut rest = &events[leading(events).map_or(0, <[u8]>::len)..];
     while !rest.is_empty() {
         let header = EventHeader::parse(rest)?;
         let (event, behind) = rest.split_at((header.event_size as usize).clamp(1, rest.len()));

@@ -33,6 +33,7 @@ pub mod query;
 pub mod resume;
 pub mod rows;
 pub mod search_back;
+pub mod settings;
 mod shape;
 pub mod sql;
 pub mod successor;
@@ -40,7 +41,7 @@ pub mod table_map;
 pub mod table_map_names;
 #[cfg(test)]
 pub(crate) mod testing;
-mod text;
+pub(crate) mod text;
 mod then;
 pub mod value;
 pub mod write;

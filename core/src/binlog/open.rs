@@ -102,9 +102,11 @@ impl Open {
     }
 
     /// A DDL belongs to the transaction. What it takes away no row of it shows.
-    pub(super) fn ddl(&mut self, ddl: Ddl) {
+    pub(super) fn ddl(&mut self, ddl: Ddl, event: &[u8]) {
         if ddl.kind == DdlKind::Destructive {
             self.missing.add_statement(&ddl);
+        } else if self.events.is_empty() && self.chunks == 0 {
+            self.events.extend_from_slice(event);
         }
         self.statements.push(ddl);
     }

@@ -5,10 +5,6 @@
 //! byte, the statement. MariaDB's compressed query events compress the statement. An execute load query
 //! event has 13 bytes more behind the post-header. Source: MariaDB Knowledge Base, "QUERY_EVENT",
 //! "EXECUTE_LOAD_QUERY_EVENT".
-//!
-//! Status variables are a code byte and a value each. Before that of the client's character set (4: its
-//! collation, and four bytes more) come only these, in any order: 0 (4 bytes), 1 (8), 2 (length byte, text, zero
-//! byte), 3 (4), 6 (length byte, text). Source: `Query_event` in MySQL's `libs/mysql/binlog/event`.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -16,6 +12,7 @@ use std::ops::Range;
 use super::event::{self, EventHeader, EventType};
 use super::format::Format;
 use super::rows::{RowsError, unpacked};
+use super::settings::SessionSettings;
 use super::text::decode;
 use crate::cursor::Cursor;
 use crate::cursor::Malformed;
@@ -29,6 +26,7 @@ pub struct Query<'a> {
     pub schema: Cow<'a, str>,
     /// From the client's character set; what cannot be read there is replaced.
     pub statement: Cow<'a, str>,
+    pub settings: SessionSettings,
 }
 
 /// Where the parts of a query event are.
@@ -59,20 +57,11 @@ fn layout(event: &[u8], format: &Format) -> Result<QueryLayout, Malformed> {
     Ok(QueryLayout { error_code, status, schema, statement_at })
 }
 
-/// Collation of the client's character set; None: the event does not say it.
-fn client_collation(mut status: &[u8]) -> Option<u16> {
-    loop {
-        let (code, value) = status.split_first()?;
-        let length = match code {
-            0 | 3 => 4,
-            1 => 8,
-            2 => usize::from(*value.first()?) + 2,
-            4 => return value.first_chunk().map(|bytes| u16::from_le_bytes(*bytes)),
-            6 => usize::from(*value.first()?) + 1,
-            _ => return None,
-        };
-        status = value.get(length..)?;
-    }
+/// The query event that raw bytes begin with: those of a statement, or of the rows of `CREATE TABLE … SELECT`.
+pub fn leading(raw: &[u8]) -> Option<&[u8]> {
+    let header = EventHeader::parse(raw).ok()?;
+    let is_query = matches!(header.kind, EventType::Query | EventType::QueryCompressed);
+    raw.get(..header.event_size as usize).filter(|_| is_query)
 }
 
 /// Whether a canonical query event is the plain BEGIN that each transaction of MySQL has: it need not be taken apart.
@@ -91,13 +80,15 @@ impl<'a> Query<'a> {
     pub fn parse(event: &'a [u8], format: &Format) -> Result<Query<'a>, RowsError> {
         let found = layout(event, format)?;
         let schema = String::from_utf8_lossy(&event[found.schema]);
-        let collation = client_collation(&event[found.status]);
-        let statement = if EventHeader::parse(event)?.kind == EventType::QueryCompressed {
+        let header = EventHeader::parse(event)?;
+        let settings = SessionSettings::read(&event[found.status], header.timestamp, format.flavour);
+        let collation = settings.collations.map(|collations| collations.client);
+        let statement = if header.kind == EventType::QueryCompressed {
             let plain = unpacked(event, EventType::Query, found.statement_at)?;
             Cow::Owned(decode(collation, &plain[found.statement_at..]).into_owned())
         } else {
             decode(collation, &event[found.statement_at..])
         };
-        Ok(Query { error_code: found.error_code, schema, statement })
+        Ok(Query { error_code: found.error_code, schema, statement, settings })
     }
 }

@@ -1,5 +1,7 @@
 //! Just enough of SQL's lexical rules to tell what a statement in the binlog is about.
 
+use std::ops::Range;
+
 use crate::tables::TableName;
 
 /// A token of a statement.
@@ -19,7 +21,7 @@ impl SqlToken {
         matches!(self, SqlToken::Word(word) if word.eq_ignore_ascii_case(keyword))
     }
 
-    fn name(&self) -> Option<&str> {
+    pub(crate) fn name(&self) -> Option<&str> {
         match self {
             SqlToken::Word(name) | SqlToken::Quoted(name) => Some(name),
             SqlToken::Text | SqlToken::Mark(_) => None,
@@ -31,13 +33,55 @@ impl SqlToken {
 /// wrote the binlog ran it.
 #[derive(Clone)]
 pub(crate) struct SqlTokens<'a> {
-    chars: std::iter::Peekable<std::str::Chars<'a>>,
+    chars: Unread<'a>,
     peeked: Option<SqlToken>,
+    /// Bytes that were unread where the last token began.
+    left_at_token: usize,
+}
+
+/// A token, and where it stands in its statement, in bytes.
+pub(crate) type PlacedToken = (SqlToken, Range<usize>);
+
+/// All tokens of a statement.
+pub(crate) fn placed_tokens(statement: &str) -> Vec<PlacedToken> {
+    let (mut tokens, end) = (SqlTokens::new(statement), statement.len());
+    std::iter::from_fn(|| Some((tokens.lex()?, end - tokens.left_at_token..end - tokens.chars.0.len())))
+        .collect()
+}
+
+/// The rest of a statement.
+#[derive(Clone)]
+struct Unread<'a>(&'a str);
+
+impl Unread<'_> {
+    fn next_if(&mut self, wanted: impl FnOnce(&char) -> bool) -> Option<char> {
+        let next = self.0.chars().next().filter(wanted)?;
+        self.0 = &self.0[next.len_utf8()..];
+        Some(next)
+    }
+
+    fn next_if_eq(&mut self, wanted: char) -> Option<char> {
+        self.next_if(|next| *next == wanted)
+    }
+
+    /// Behind a dash. Two of them before anything but a space are two signs.
+    fn begins_comment(&self) -> bool {
+        let is_space = |next: char| next.is_ascii_control() || next == ' ';
+        self.0.strip_prefix('-').is_some_and(|rest| rest.chars().next().is_none_or(is_space))
+    }
+}
+
+impl Iterator for Unread<'_> {
+    type Item = char;
+
+    fn next(&mut self) -> Option<char> {
+        self.next_if(|_| true)
+    }
 }
 
 impl<'a> SqlTokens<'a> {
     pub(crate) fn new(statement: &'a str) -> SqlTokens<'a> {
-        SqlTokens { chars: statement.chars().peekable(), peeked: None }
+        SqlTokens { chars: Unread(statement), peeked: None, left_at_token: 0 }
     }
 
     pub(crate) fn peek(&mut self) -> Option<&SqlToken> {
@@ -100,16 +144,17 @@ impl<'a> SqlTokens<'a> {
 
     fn lex(&mut self) -> Option<SqlToken> {
         loop {
+            self.left_at_token = self.chars.0.len();
             let c = self.chars.next()?;
             match c {
                 _ if c.is_whitespace() => {}
                 '#' => self.skip_line(),
-                '-' if self.chars.peek() == Some(&'-') => self.skip_line(),
-                '/' if self.chars.peek() == Some(&'*') => {
+                '-' if self.chars.begins_comment() => self.skip_line(),
+                '/' if self.chars.0.starts_with('*') => {
                     self.chars.next();
                     self.comment();
                 }
-                '*' if self.chars.peek() == Some(&'/') => {
+                '*' if self.chars.0.starts_with('/') => {
                     self.chars.next();
                 }
                 '`' | '"' => return Some(SqlToken::Quoted(self.quoted(c))),
@@ -129,8 +174,8 @@ impl<'a> SqlTokens<'a> {
 
     /// Skips a comment, or over the head of one whose content is run: `/*!50003`, `/*M!100100`.
     fn comment(&mut self) {
-        let maria = self.chars.next_if_eq(&'M').is_some();
-        if self.chars.next_if_eq(&'!').is_some() {
+        let maria = self.chars.next_if_eq('M').is_some();
+        if self.chars.next_if_eq('!').is_some() {
             while self.chars.next_if(char::is_ascii_digit).is_some() {}
             return;
         }
@@ -146,7 +191,7 @@ impl<'a> SqlTokens<'a> {
     fn quoted(&mut self, quote: char) -> String {
         let mut name = String::new();
         while let Some(c) = self.chars.next() {
-            if c == quote && self.chars.next_if_eq(&quote).is_none() {
+            if c == quote && self.chars.next_if_eq(quote).is_none() {
                 break;
             }
             name.push(c);

@@ -12,7 +12,7 @@ use encoding_rs::{
 use crate::charset;
 
 /// Stands for what cannot be read.
-pub(super) const UNREADABLE: char = char::REPLACEMENT_CHARACTER;
+pub(crate) const UNREADABLE: char = char::REPLACEMENT_CHARACTER;
 
 /// Character sets of clients, and the encoding that has their letters.
 const ENCODINGS: &[(&str, &Encoding)] = &[

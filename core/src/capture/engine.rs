@@ -13,6 +13,8 @@ use crate::binlog::assembler::{Assembled, Assembler, AssemblerConfig, RawDdl, Ra
 use crate::binlog::event::{EventHeader, EventType};
 use crate::binlog::events::Events;
 use crate::binlog::log_file::{LogFile, LogFiles, Replaced};
+use crate::binlog::missing_rows::MissingRows;
+use crate::binlog::query::leading;
 use crate::binlog::resume::{log_name, split_log_name};
 use crate::binlog::table_map::TableShape;
 use crate::catalog::CatalogId;
@@ -242,8 +244,20 @@ impl CaptureEngine {
     fn commit(&mut self, mut raw: RawTransaction, memory: &impl CaptureMemory) -> Result<(), EngineError> {
         let head = self.head(&mut raw);
         self.stamper.prepare(&head, memory, &mut self.effects);
-        for ddl in &raw.statements {
-            self.schema.take_ddl(ddl, head.scn, &memory.catalog(), &mut self.effects);
+        let mut made = None;
+        for ddl in raw.statements {
+            let taken = self.schema.take_ddl(ddl, head.scn, &memory.catalog(), &mut self.effects);
+            made.get_or_insert(taken);
+        }
+        // CREATE TABLE … SELECT found no row.
+        if let Some(ddl) = made
+            && self.spilled.is_none()
+            && raw.missing == MissingRows::default()
+            && leading(&raw.events).is_some_and(|event| event.len() == raw.events.len())
+        {
+            self.effects.push(CaptureEffect::Frame(head.frame(Body::Ddl(ddl), raw.events)));
+            self.committing = Some(Committing::done(head));
+            return Ok(());
         }
         let events = (self.spilled.take(), raw.events);
         self.committing =
@@ -266,12 +280,11 @@ impl CaptureEngine {
     }
 
     fn statement(&mut self, raw: RawDdl, memory: &impl CaptureMemory) {
-        let RawDdl { log_index, log_pos, gtid, server_id, commit_time, mut ddl } = raw;
+        let RawDdl { log_index, log_pos, gtid, server_id, commit_time, ddl, event } = raw;
         let scn = Scn::of_transaction(self.epoch, log_index, log_pos);
         let head = FrameHead { scn, server_id, gtid, commit_time, format: self.schema.format_id() };
-        self.schema.take_ddl(&ddl, scn, &memory.catalog(), &mut self.effects);
-        ddl.tables = ddl.tables.into_iter().map(|name| self.schema.names.name(name)).collect();
-        self.effects.push(CaptureEffect::Frame(head.frame(Body::Ddl(ddl), Bytes::new())));
+        let ddl = self.schema.take_ddl(ddl, scn, &memory.catalog(), &mut self.effects);
+        self.effects.push(CaptureEffect::Frame(head.frame(Body::Ddl(ddl), event)));
         self.committing = Some(Committing::done(head));
     }
 

@@ -13,12 +13,13 @@ use crate::binlog::event::{EventHeader, EventType};
 use crate::binlog::format::Format;
 use crate::binlog::table_map::{TableMap, TableShape};
 use crate::catalog::{CatalogEntry, CatalogId, CatalogItem, TableVersion};
+use crate::ddl::tools::{HelperTables, ToolStep};
 use crate::flavour::Flavour;
 use crate::schema_history::at::standing;
 use crate::scn::Scn;
 use crate::stamp::{Resolved, ScanError, Scanned, Scanner};
 use crate::tables::{NameCase, TableFilter};
-use crate::transaction::Ddl;
+use crate::transaction::{Ddl, DdlKind};
 
 /// A format with its place in the catalog.
 pub(super) type CatalogedFormat = (CatalogId, Format);
@@ -95,19 +96,33 @@ impl StreamSchema {
     }
 
     /// After a DDL no table is known any more: a unique key may have come or gone without the table map showing it.
+    /// Gives the statement as other sites are to get it.
     pub fn take_ddl(
         &mut self,
-        ddl: &Ddl,
+        ddl: Ddl,
         began: Scn,
         catalog: &[Arc<CatalogEntry>],
         effects: &mut EffectQueue,
-    ) {
+    ) -> Ddl {
         self.known.clear();
-        let what = CatalogItem::Ddl { schema: ddl.schema.clone(), statement: ddl.statement.clone() };
-        // Read again, it would stand behind the versions that it led to, and seem to have altered them.
-        if !catalog.iter().any(|entry| entry.began == began && entry.what == what) {
-            effects.push(CaptureEffect::AddToCatalog { began, what });
-        }
+        let mut record = |ddl: &Ddl| {
+            let what = CatalogItem::Ddl { schema: ddl.schema.clone(), statement: ddl.statement.clone() };
+            // Read again, it would stand behind the versions that it led to, and seem to have altered them.
+            if !catalog.iter().any(|entry| entry.began == began && entry.what == what) {
+                effects.push(CaptureEffect::AddToCatalog { began, what });
+            }
+        };
+        record(&ddl);
+        let mut ddl = match HelperTables::before(catalog, began, self.names).take(&ddl) {
+            ToolStep::None => ddl,
+            ToolStep::Hidden => Ddl { kind: DdlKind::Other, tables: Vec::new(), ..ddl },
+            ToolStep::StandsFor(meant) => {
+                record(&meant);
+                meant
+            }
+        };
+        ddl.tables = ddl.tables.into_iter().map(|name| self.names.name(name)).collect();
+        ddl
     }
 
     /// What was added to the catalog last has this id.
@@ -205,6 +220,10 @@ impl StreamSchema {
         let (format, is_foreign) = self.format_of(&unknown)?;
         let map = TableMap::parse(&unknown.event, &format)?;
         let (fingerprint, began) = (map.fingerprint(), unknown.began);
+        if HelperTables::hide(catalog, began, self.names, &map.name()) {
+            self.known.insert(fingerprint, Resolved::LeftOut);
+            return Ok(());
+        }
         let shape = if is_foreign { shape.map(of_other_flavour) } else { shape };
         let version = map.to_table_version_then(shape.as_ref(), standing(catalog, &map.name(), began))?;
         if version.is_sequence() {

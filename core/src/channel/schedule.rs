@@ -202,6 +202,26 @@ impl Scheduler {
         Pushed::Taken
     }
 
+    /// Takes a statement that is nothing to the shards. While one `is_open`, the watermark stays below it.
+    pub fn push_statement(&mut self, delivery: &Delivery, bytes: u64, is_open: bool) {
+        let header = &delivery.transaction.header;
+        self.freed_bytes += bytes;
+        if header.scn <= self.newest {
+            return;
+        }
+        self.newest = header.scn;
+        if is_open {
+            self.tracker.pulled(header.scn, header.commit_time, 1, 0);
+        } else {
+            self.tracker.passed(header.scn, header.commit_time);
+        }
+    }
+
+    /// The newest transaction of which anything was applied in an earlier life of the direction.
+    pub fn applied_before(&self) -> Scn {
+        self.recovered.newest().transaction()
+    }
+
     /// The SCN behind which a chunk would go now; None: amid a large transaction.
     pub fn pushed_to(&self) -> Option<Scn> {
         self.large.is_none().then_some(self.newest.transaction())
@@ -323,6 +343,11 @@ impl Scheduler {
 
     pub fn watermark(&self) -> Watermark {
         self.tracker.watermark()
+    }
+
+    /// Whether a large transaction is with a shard.
+    pub fn is_amid_large(&self) -> bool {
+        self.alone.is_some() && (self.large.is_some() || !self.idle())
     }
 
     /// Whether no shard has anything of the direction.

@@ -6,7 +6,7 @@ use crate::channel::keys::KeyMap;
 use crate::delivery::{ChunkId, Delivery};
 use crate::scn::Scn;
 use crate::tables::{NameCase, TableName};
-use crate::transaction::{Body, Transaction};
+use crate::transaction::{Body, Ddl, Transaction};
 
 /// A chunk is read again rather than more keys noted for it.
 const CHANGED_MAX: usize = 200_000;
@@ -42,23 +42,26 @@ impl ChunkWindows {
     /// Notes what the pull brought, before any transform. A row that `was_applied` in an earlier life is not written again,
     /// so the chunk keeps it.
     pub fn pulled(&mut self, transaction: &Transaction, was_applied: impl Fn(Scn) -> bool) {
+        let rows = match &transaction.header.body {
+            Body::Rows(rows) => rows,
+            Body::Ddl(ddl) => return self.altered(ddl),
+            Body::Heartbeat { .. } => return,
+        };
         for ChunkWindow { table, changed, .. } in self.open.values_mut() {
-            match (&transaction.header.body, changed.as_mut()) {
-                (Body::Rows(rows), Some(keys)) => {
-                    let of_table = rows
-                        .rows
-                        .iter()
-                        .filter(|row| is_same(&rows.tables[usize::from(row.table)].name, table));
-                    let new = of_table.filter(|row| !was_applied(row.scn(transaction.header.scn)));
-                    keys.extend(new.flat_map(|row| row.keys()).map(|key| (key, ())));
-                    changed.take_if(|keys| keys.len() > CHANGED_MAX);
-                }
-                (Body::Ddl(ddl), _) => {
-                    let names = |name: &TableName| name.table == "*" || is_same(name, table);
-                    changed.take_if(|_| ddl.tables.is_empty() || ddl.tables.iter().any(names));
-                }
-                _ => {}
-            }
+            let Some(keys) = changed.as_mut() else { continue };
+            let of_table =
+                rows.rows.iter().filter(|row| is_same(&rows.tables[usize::from(row.table)].name, table));
+            let new = of_table.filter(|row| !was_applied(row.scn(transaction.header.scn)));
+            keys.extend(new.flat_map(|row| row.keys()).map(|key| (key, ())));
+            changed.take_if(|keys| keys.len() > CHANGED_MAX);
+        }
+    }
+
+    /// The chunks of the statement's tables are void.
+    pub fn altered(&mut self, ddl: &Ddl) {
+        for ChunkWindow { table, changed, .. } in self.open.values_mut() {
+            let names = |name: &TableName| name.is_schema() || is_same(name, table);
+            changed.take_if(|_| ddl.tables.is_empty() || ddl.tables.iter().any(names));
         }
     }
 

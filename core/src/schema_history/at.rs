@@ -120,6 +120,10 @@ fn version(entry: &CatalogEntry) -> Option<(Scn, &TableVersion)> {
 fn altering(entry: &CatalogEntry) -> Option<Altering<'_>> {
     let CatalogItem::Ddl { schema, statement } = &entry.what else { return None };
     match classify(schema, statement) {
+        // Defaults of a schema are for tables to come.
+        Statement::Ddl(ddl) if ddl.kind == DdlKind::Other && ddl.tables.iter().any(TableName::is_schema) => {
+            None
+        }
         Statement::Ddl(ddl) => Some(Altering { scn: entry.began, statement, tables: ddl.tables }),
         _ => None,
     }

@@ -18,6 +18,7 @@ use super::present::PresentRows;
 use crate::binlog::event::{EventHeader, EventType, HEADER_BYTES};
 use crate::binlog::format::Format;
 use crate::binlog::image::Values;
+use crate::binlog::query;
 use crate::binlog::rows::{RowImages, RowsEvent, RowsKind};
 use crate::binlog::table_map::TableMap;
 use crate::binlog::value::Value;
@@ -115,7 +116,8 @@ impl Scanner {
             passing: Vec::new(),
             heartbeat: None,
         };
-        scan.events(events, 0, format)?;
+        let statement_bytes = query::leading(events).map_or(0, <[u8]>::len);
+        scan.events(&events[statement_bytes..], statement_bytes, format)?;
         let raw = scan.append_carried(events)?;
         let Scan { rows, marks, passing, heartbeat, .. } = scan;
         Ok(Scanned { rows, raw, marks, passing, heartbeat })

@@ -5,6 +5,7 @@
 //! The caller carries out what is asked, on both sides, and tells the time.
 
 pub mod compare;
+pub mod round;
 pub mod settle;
 
 /// The values of a row's primary key, as the server prints them; BIT, ENUM and SET as numbers, bytes and UTF-8 in

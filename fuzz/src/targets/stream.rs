@@ -6,6 +6,7 @@ use bytes::Bytes;
 use weft_core::binlog::assembler::{AssembleError, Assembled, Assembler, AssemblerConfig};
 use weft_core::binlog::event::{EventHeader, EventType, HEADER_BYTES};
 use weft_core::binlog::format::Format;
+use weft_core::binlog::query::Query;
 use weft_core::binlog::rows::{RowsEvent, unpacked_type};
 use weft_core::binlog::table_map::TableMap;
 use weft_core::binlog::write::ReplayBuilder;
@@ -155,7 +156,7 @@ fn captured(events: &Bytes, format: Option<&Format>, ledger: &mut Ledger) {
 fn images(events: &[u8], format: &Format) {
     let mut maps = std::collections::HashMap::new();
     let mut replay = ReplayBuilder::new(1 << 20, format.flavour);
-    for event in split(events) {
+    for event in split(events).filter(|event| Query::parse(event, format).is_err()) {
         if event[4] == EventType::TableMap.code() {
             let map = TableMap::parse(event, format).expect("assembled table maps can be read");
             maps.insert(map.table_id, (event, map));

@@ -27,7 +27,7 @@ pub(super) async fn shut_out(
     options: &TargetOptions,
     shard: u16,
 ) -> Result<(), TargetError> {
-    let name = owner_lock(&options.channel, &options.source, shard);
+    let name = owner_lock(&options.marks(), &options.source, shard);
     let failed = |error| TargetError::from(options.failure(&error, "taking the channel over"));
     let began = std::time::Instant::now();
     loop {
@@ -75,7 +75,7 @@ pub(super) async fn shut_out(
 /// Takes the shard's lock for a session; the recovery before it has freed it.
 pub(super) async fn take(conn: &mut Conn, options: &TargetOptions, shard: u16) -> Result<(), TargetError> {
     const WAIT_S: u32 = 5;
-    let name = owner_lock(&options.channel, &options.source, shard);
+    let name = owner_lock(&options.marks(), &options.source, shard);
     let failed = |error| TargetError::from(options.failure(&error, "taking the shard's lock"));
     let taken: Option<Option<u8>> =
         conn.exec_first("SELECT GET_LOCK(?, ?)", (&name, WAIT_S)).await.map_err(failed)?;
@@ -111,7 +111,7 @@ pub(super) async fn owned_by_other(
         let marks: Vec<(u16, u64)> = conn
             .exec(
                 "SELECT shard, epoch FROM weft.mark WHERE channel = ? AND source = ?",
-                (&options.channel, &options.source),
+                (options.marks(), &options.source),
             )
             .await
             .map_err(failed)?;
@@ -119,7 +119,7 @@ pub(super) async fn owned_by_other(
             break;
         }
         for (shard, _) in marks {
-            let name = owner_lock(&options.channel, &options.source, shard);
+            let name = owner_lock(&options.marks(), &options.source, shard);
             let holder: Option<Option<u64>> =
                 conn.exec_first("SELECT IS_USED_LOCK(?)", (&name,)).await.map_err(failed)?;
             other |= holder.flatten().is_some_and(|id| !lock_ids(ours).contains(&id));

@@ -28,6 +28,8 @@ pub(super) struct Mapping<'a> {
     pub leaves_generated_out: bool,
     /// Places in the target's table of columns that the source's does not have, as far as they may be written.
     pub only_there: Vec<usize>,
+    /// Those of them that are on their way to the source, and what its rows will hold in them there.
+    pub filled: Vec<(String, String)>,
 }
 
 /// A column that the target does not have.
@@ -58,6 +60,7 @@ impl<'a> Mapping<'a> {
             absent: Vec::new(),
             leaves_generated_out: false,
             only_there: Vec::new(),
+            filled: Vec::new(),
         };
         let mut met = vec![false; shape.table.columns.len()];
         for (at, column) in source.columns.iter().enumerate() {
@@ -82,6 +85,13 @@ impl<'a> Mapping<'a> {
         }
         let may_be_written = |at: &usize| !met[*at] && !shape.table.columns[*at].generated;
         mapping.only_there = (0..met.len()).filter(may_be_written).collect();
+        if options.replicates && options.by_version {
+            let columns = mapping.only_there.iter().map(|at| &shape.table.columns[*at]);
+            let filled = |column: &Column| {
+                Some((column.name.clone(), options.history.filling(&shape.table.name, column)?))
+            };
+            mapping.filled = columns.filter_map(filled).collect();
+        }
         Ok(mapping)
     }
 
@@ -135,6 +145,11 @@ impl<'a> Mapping<'a> {
             }
         };
         Ok((self.written.iter().zip(&self.columns).map(literal).collect::<Result<_, _>>()?, dropped))
+    }
+
+    /// The columns written, and behind them those that are filled.
+    pub(super) fn all_columns(&self) -> Vec<String> {
+        self.columns.iter().chain(self.filled.iter().map(|(name, _)| name)).cloned().collect()
     }
 
     /// Whether a change of the source's changes none of the columns that the target has.

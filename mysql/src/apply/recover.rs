@@ -2,16 +2,18 @@
 //! marks are read.
 
 use weft_actors::ports::{Recovered, TargetError};
+use weft_core::hold::regroup::LineMarks;
 use weft_core::mark::{Epoch, Mark};
 use weft_core::scn::{LogPosition, Scn};
 use weft_core::time::Micros;
 
-use super::{TargetOptions, lock, notes, working};
+use super::{TargetOptions, lock, marks, notes, working};
 use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
 use crate::identify::{binlog_position, no_binlog};
 use crate::install;
+use crate::schema::DDL;
 
 /// See [`weft_actors::ports::Target::recover`].
 pub(super) async fn recover(
@@ -38,7 +40,10 @@ async fn take_over(
     refuse_without_rows(options, &sql_log_bin, &format)?;
     // At a first start the replicator of this instance may not have come to it yet.
     install::create_missing(&mut conn).await.map_err(|error| failed(options, &error))?;
-    let known = read_marks(&mut conn, options, "").await?;
+    if options.replicates {
+        install::create_if_missing(&mut conn, DDL).await.map_err(|error| failed(options, &error))?;
+    }
+    let known = marks::read(&mut conn, options, "").await?;
     for shard in owned_shards(shards, &known) {
         lock::shut_out(&mut conn, options, shard).await?;
     }
@@ -51,7 +56,12 @@ async fn take_over(
     if !options.decides {
         notes::close_undecided(&mut conn, options).await?;
     }
-    let (skipped, renews_to) = on_record(&mut conn, options, raised.as_ref()).await?;
+    let (mut skipped, renews_to) = on_record(&mut conn, options, raised.as_ref()).await?;
+    let lines = marks::lines(&mut conn, options, "").await?;
+    // What the conflict log says of a transaction may be of its part in another line.
+    if let Some(line) = options.line {
+        skipped = lines.get(line).into_iter().flat_map(|line| line.skipped()).collect();
+    }
     // The locks go with the connection; the sessions wait for them. Whoever takes one in between has
     // raised the epoch above ours first.
     conn.disconnect().await.map_err(|error| failed(options, &error))?;
@@ -59,10 +69,10 @@ async fn take_over(
         Some(Raised { epoch, before, marks }) => (epoch, before, Some(marks)),
         None => (Epoch(0), Epoch(0), None),
     };
-    Ok(Recovered { epoch, before, server_id, marks, position, skipped, renews_to })
+    Ok(Recovered { epoch, before, server_id, marks, position, skipped, renews_to, lines })
 }
 
-async fn server_id(conn: &mut Conn) -> Result<u32, mysql_async::Error> {
+pub(super) async fn server_id(conn: &mut Conn) -> Result<u32, mysql_async::Error> {
     Ok(conn.query_first("SELECT @@GLOBAL.server_id").await?.unwrap_or_default())
 }
 
@@ -122,21 +132,6 @@ struct Raised {
     marks: Vec<(u16, Mark)>,
 }
 
-pub(super) async fn read_marks(
-    conn: &mut Conn,
-    options: &TargetOptions,
-    locking: &str,
-) -> Result<Vec<(u16, u64, Vec<u8>)>, TargetError> {
-    conn.exec(
-        format!(
-            "SELECT shard, epoch, body FROM weft.mark WHERE channel = ? AND source = ? ORDER BY shard {locking}"
-        ),
-        (&options.channel, &options.source),
-    )
-    .await
-    .map_err(|error| failed(options, &error))
-}
-
 /// Raises the epoch in all mark rows in one transaction and reads them. None: there are none, and
 /// nothing to create them with.
 async fn raise(
@@ -146,13 +141,7 @@ async fn raise(
     start: Option<Scn>,
 ) -> Result<Option<Raised>, TargetError> {
     conn.query_drop("START TRANSACTION").await.map_err(|error| failed(options, &error))?;
-    let rows = read_marks(conn, options, "FOR UPDATE").await?;
-    let mut before = Epoch(0);
-    let mut marks: Vec<(u16, Mark)> = Vec::new();
-    for (shard, stored, body) in rows {
-        before = before.max(Epoch(stored));
-        marks.push((shard, decode(options, shard, &body)?));
-    }
+    let LineMarks { epoch: before, mut marks } = marks::lock(conn, options).await?;
     let Some((watermark, watermark_time)) = marks
         .iter()
         .map(|(_, mark)| (mark.watermark, mark.watermark_time))
@@ -177,45 +166,9 @@ async fn raise(
         }
     }
     marks.sort_by_key(|(shard, _)| *shard);
-    let epoch = write_marks(conn, options, before, &marks).await?;
+    let epoch = marks::write(conn, options, before, &marks).await?;
     conn.query_drop("COMMIT").await.map_err(|error| failed(options, &error))?;
     Ok(Some(Raised { epoch, before, marks }))
-}
-
-/// The mark in a row, as it stands alone: no rows follow in this transaction, so it names none.
-pub(super) fn decode(options: &TargetOptions, shard: u16, body: &[u8]) -> Result<Mark, TargetError> {
-    let mark = Mark::decode(body).map_err(|error| {
-        TargetError::Refused(format!(
-            "{}: the mark of shard {shard} of channel {} cannot be read: {error}",
-            options.place(),
-            options.channel
-        ))
-    })?;
-    Ok(Mark { named: Vec::new(), evictions: Vec::new(), carried: Vec::new(), ..mark })
-}
-
-/// Writes the marks under an epoch above `before`, and gives it.
-pub(super) async fn write_marks(
-    conn: &mut Conn,
-    options: &TargetOptions,
-    before: Epoch,
-    marks: &[(u16, Mark)],
-) -> Result<Epoch, TargetError> {
-    let now: Option<u64> = conn
-        .query_first("SELECT CAST(UNIX_TIMESTAMP(NOW(6)) * 1000000 AS UNSIGNED)")
-        .await
-        .map_err(|error| failed(options, &error))?;
-    let epoch = before.raised(Micros(now.unwrap_or_default()));
-    for (shard, mark) in marks {
-        conn.exec_drop(
-            "INSERT INTO weft.mark (channel, source, shard, epoch, body) VALUES (?, ?, ?, ?, ?) \
-             ON DUPLICATE KEY UPDATE epoch = VALUES(epoch), body = VALUES(body)",
-            (&options.channel, &options.source, shard, epoch.0, mark.encode()),
-        )
-        .await
-        .map_err(|error| failed(options, &error))?;
-    }
-    Ok(epoch)
 }
 
 /// What operators had done that no watermark has passed: the changes that they skipped, and how far the direction

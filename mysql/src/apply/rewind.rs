@@ -2,12 +2,13 @@
 //! far it had been, in one transaction. Or has it go on at a later one.
 
 use weft_actors::ports::TargetError;
+use weft_core::hold::regroup::LineMarks;
 use weft_core::mark::{Epoch, Mark};
 use weft_core::scn::Scn;
 use weft_core::time::Micros;
 
-use super::recover::{decode, owned_shards, read_marks, refuse_read_only, write_marks};
-use super::{TargetOptions, lock, notes};
+use super::recover::{owned_shards, refuse_read_only};
+use super::{TargetOptions, lock, marks, notes};
 use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
@@ -16,14 +17,10 @@ use crate::connect::{SessionRole, connect};
 pub(super) async fn may_rewind(options: &TargetOptions, to: Scn) -> Result<(), TargetError> {
     let mut conn = connect(&options.endpoint, SessionRole::Control).await?;
     refuse_read_only(&mut conn, options).await?;
-    let rows = read_marks(&mut conn, options, "").await?;
-    reached_behind(&mut conn, options, to, &decoded(options, &rows)?).await?;
+    let rows = marks::read(&mut conn, options, "").await?;
+    reached_behind(&mut conn, options, to, &marks::decoded(options, &rows)?.marks).await?;
     let failed = |error| TargetError::from(options.failure(&error, "looking how far the channel is"));
     conn.disconnect().await.map_err(failed)
-}
-
-fn decoded(options: &TargetOptions, rows: &[(u16, u64, Vec<u8>)]) -> Result<Vec<(u16, Mark)>, TargetError> {
-    rows.iter().map(|(shard, _, body)| Ok((*shard, decode(options, *shard, body)?))).collect()
 }
 
 /// How far the direction has ever been, which is behind `to`.
@@ -83,7 +80,7 @@ impl HeldMarks {
     async fn take(options: &TargetOptions) -> Result<HeldMarks, TargetError> {
         let mut conn = connect(&options.endpoint, SessionRole::Apply).await?;
         refuse_read_only(&mut conn, options).await?;
-        let known = read_marks(&mut conn, options, "").await?;
+        let known = marks::read(&mut conn, options, "").await?;
         // What is in flight is committed or gone once its session is.
         for shard in owned_shards(0, &known) {
             lock::shut_out(&mut conn, options, shard).await?;
@@ -91,14 +88,13 @@ impl HeldMarks {
         conn.query_drop("START TRANSACTION")
             .await
             .map_err(|error| options.failure(&error, "beginning again"))?;
-        let rows = read_marks(&mut conn, options, "FOR UPDATE").await?;
-        let before = Epoch(rows.iter().map(|(_, epoch, _)| *epoch).max().unwrap_or(0));
-        Ok(HeldMarks { conn, before, marks: decoded(options, &rows)? })
+        let LineMarks { epoch: before, marks } = marks::lock(&mut conn, options).await?;
+        Ok(HeldMarks { conn, before, marks })
     }
 
     async fn commit(mut self, options: &TargetOptions) -> Result<Epoch, TargetError> {
         let failed = |error| options.failure(&error, "beginning again");
-        let epoch = write_marks(&mut self.conn, options, self.before, &self.marks).await?;
+        let epoch = marks::write(&mut self.conn, options, self.before, &self.marks).await?;
         self.conn.query_drop("COMMIT").await.map_err(failed)?;
         self.conn.disconnect().await.map_err(failed)?;
         Ok(epoch)

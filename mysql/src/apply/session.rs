@@ -163,7 +163,7 @@ async fn prepare(
     let stored: Option<u64> = conn
         .exec_first(
             "SELECT epoch FROM weft.mark WHERE channel = ? AND source = ? AND shard = ?",
-            (&options.channel, &options.source, shard),
+            (options.marks(), &options.source, shard),
         )
         .await
         .map_err(failed)?;
@@ -219,7 +219,9 @@ impl TargetSession {
         let mut columns = source.columns.iter().zip(&here.table.columns);
         let keeps_generated =
             columns.any(|(column, there)| column.generated && !(there.generated && computes));
-        self.replayer.takes(format, keeps_generated) && source.images_fit(&here.table)
+        self.replayer.takes(format, keeps_generated)
+            && source.images_fit(&here.table)
+            && !self.options.history.is_followed_by_triggers(&here.table.name)
     }
 
     /// Has the shapes of tables in which so many rows are to be found or written.
@@ -367,7 +369,7 @@ impl TargetSession {
     /// server is not read-only: it was demoted then, and the account may be one that could write all the same.
     fn update_of(&self, mark: &Mark) -> String {
         let body = bytes_literal(&mark.encode());
-        let [channel, source] = [&self.options.channel, &self.options.source].map(|name| text_literal(name));
+        let [channel, source] = [&self.options.marks(), &self.options.source].map(|name| text_literal(name));
         let (epoch, shard) = (self.epoch.0, self.shard);
         format!(
             "UPDATE weft.mark SET epoch = {epoch}, body = {body} WHERE channel = {channel} AND source = {source} \

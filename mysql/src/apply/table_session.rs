@@ -8,6 +8,7 @@
 //! | `create` | makes tables, and sets them aside |
 //! | `chunks` | reads a table in the order of its key |
 //! | `jobs` | `weft.copy` |
+//! | `rounds` | `weft.verify` |
 
 mod chunks;
 mod create;
@@ -15,6 +16,7 @@ mod inspect;
 pub mod jobs;
 mod packed;
 pub mod restate;
+mod rounds;
 
 use std::sync::Arc;
 

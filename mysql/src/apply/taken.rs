@@ -7,7 +7,7 @@ use weft_core::binlog::classify::ALL_TABLES;
 use weft_core::channel::statement::Taken;
 use weft_core::tables::TableName;
 
-use super::TargetOptions;
+use super::{TargetOptions, working};
 use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
@@ -31,6 +31,25 @@ pub(super) async fn has_any(options: &TargetOptions, taken: &Taken) -> Result<bo
         Ok(found) => found.map_err(|error| options.failure(&error, "looking for tables").into()),
         Err(_) => Ok(true),
     }
+}
+
+/// See [`weft_actors::ports::holding::HoldingTarget::count`].
+pub(super) async fn count(
+    options: &TargetOptions,
+    table: &TableName,
+    most: u64,
+) -> Result<Option<u64>, TargetError> {
+    let mut conn = connect(&options.endpoint, SessionRole::Control).await?;
+    let id = u64::from(conn.id());
+    let counted = async {
+        if !any_there(&mut conn, std::slice::from_ref(table)).await? {
+            return Ok(None);
+        }
+        conn.query_first(format!("SELECT COUNT(*) FROM (SELECT 1 FROM {} LIMIT {most}) t", table.quoted()))
+            .await
+    };
+    let failed = |error| TargetError::from(options.failure(&error, &format!("counting the rows of {table}")));
+    working::answered(options, id, async { counted.await.map_err(failed) }).await
 }
 
 async fn any_there(conn: &mut Conn, tables: &[TableName]) -> Result<bool, mysql_async::Error> {

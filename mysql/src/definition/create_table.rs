@@ -43,6 +43,12 @@ impl DefinitionDigest {
     }
 }
 
+impl std::fmt::Display for DefinitionDigest {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{:032x}", self.0)
+    }
+}
+
 async fn text(conn: &mut Conn, table: &TableName) -> Result<Option<String>, Error> {
     /// ER_BAD_DB_ERROR, ER_TABLEACCESS_DENIED_ERROR and ER_NO_SUCH_TABLE.
     const NOT_THERE: [u16; 3] = [1049, 1142, 1146];

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use weft_core::ddl::DdlPolicy;
 use weft_core::tables::WEFT_SCHEMA;
 
 use super::Subject;
@@ -11,6 +12,7 @@ use weft_mysql::schema;
 
 /// To lock rows, and to write them by SQL where they cannot be replayed.
 const SQL: [&str; 4] = ["SELECT", "INSERT", "UPDATE", "DELETE"];
+const DDL: [&str; 5] = ["CREATE", "ALTER", "DROP", "INDEX", "REFERENCES"];
 /// In Weft's own schema.
 const OWN: [&str; 6] = ["CREATE", "DROP", "SELECT", "INSERT", "UPDATE", "DELETE"];
 
@@ -23,6 +25,7 @@ pub(super) fn missing(subject: &Subject<'_>) -> Vec<Finding> {
     findings.extend(own_schema(subject.facts));
     findings.extend(replaying(subject));
     findings.extend(tables(subject));
+    findings.extend(altering(subject));
     findings.extend(seeing_native_replication(subject.facts));
     findings
 }
@@ -111,6 +114,27 @@ fn tables(subject: &Subject<'_>) -> Vec<Finding> {
         Some(Finding::error("grant-sql", &facts.instance, what, fix))
     });
     whole.chain(single).collect()
+}
+
+/// Where statements are replicated. Tables that are yet to be made are covered only by a grant on their schema.
+fn altering(subject: &Subject<'_>) -> Vec<Finding> {
+    let facts = subject.facts;
+    let runs_here = |channel: &&&crate::config::Channel| {
+        channel.ddl == DdlPolicy::Replicate && channel.directions.iter().any(|one| one.to == facts.instance)
+    };
+    let named =
+        subject.channels.iter().filter(runs_here).flat_map(|channel| named_schemas(channel, &facts.instance));
+    let found = BTreeSet::from_iter(named).into_iter().filter_map(|schema| {
+        let lacking = lacking(&DDL, |privilege| facts.grants.on_schema(privilege, &schema));
+        let what = format!(
+            "{} lacks {} on the schema {schema} to run statements",
+            facts.grants.account,
+            lacking.join(", ")
+        );
+        let fix = grant(&lacking, &format!("{}.*", weft_core::tables::quote(&schema)), facts);
+        (!lacking.is_empty()).then(|| Finding::error("grant-ddl", &facts.instance, what, fix))
+    });
+    found.collect()
 }
 
 /// Schemas that the channel's globs name in full.

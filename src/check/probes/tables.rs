@@ -240,10 +240,13 @@ pub(super) fn unordered(subject: &Subject<'_>) -> Vec<Finding> {
     findings
 }
 
-/// What pt-online-schema-change copies at a target will lack the rows that arrive meanwhile.
+/// What pt-online-schema-change copies at a target will lack the rows that arrive meanwhile, unless the target's own
+/// binlog is read and tells of its triggers.
 pub(super) fn copied(subject: &Subject<'_>) -> Vec<Finding> {
     let facts = subject.facts;
-    let writes_here = |channel: &&&Channel| channel.directions.iter().any(|one| one.to == facts.instance);
+    let writes_here = |channel: &&&Channel| {
+        !subject.is_source && channel.directions.iter().any(|one| one.to == facts.instance)
+    };
     let found = subject.channels.iter().filter(writes_here).flat_map(|channel| {
         let tables = channel.tables_at(&facts.instance);
         let copied = facts.copied.iter().filter(move |table| tables.chooses(table));

@@ -86,12 +86,16 @@ fn table(name: &str) -> TableFacts {
 
 /// Codes found at one two-way instance whose facts were changed.
 fn found(change: impl FnOnce(&mut InstanceFacts)) -> Vec<(Level, &'static str)> {
+    found_at(true, change)
+}
+
+fn found_at(is_source: bool, change: impl FnOnce(&mut InstanceFacts)) -> Vec<(Level, &'static str)> {
     let deployment = deployment();
     let mut facts = good("sh.main", 1);
     change(&mut facts);
     let subject = Subject {
         facts: &facts,
-        is_source: true,
+        is_source,
         is_target: true,
         conflict_window: Duration::from_secs(604_800),
         channels: deployment.channels.values().collect(),
@@ -394,10 +398,13 @@ fn tables_that_cannot_be_replicated_are_errors_of_their_channel() {
 }
 
 #[test]
-fn a_table_that_pt_online_schema_change_copies_is_named_where_rows_arrive() {
-    let copied = |table: &'static str| found(move |facts| facts.copied = vec![TableName::new("shop", table)]);
-    assert_eq!(copied("orders"), [(Level::Warning, "pt-osc")]);
-    assert_eq!(copied("audit_log"), [], "it is of no channel");
+fn a_table_that_pt_online_schema_change_copies_is_named_where_rows_arrive_and_no_binlog_is_read() {
+    let copied = |is_source, table: &'static str| {
+        found_at(is_source, move |facts| facts.copied = vec![TableName::new("shop", table)])
+    };
+    assert_eq!(copied(false, "orders"), [(Level::Warning, "pt-osc")]);
+    assert_eq!(copied(true, "orders"), []);
+    assert_eq!(copied(false, "audit_log"), [], "it is of no channel");
 }
 
 #[test]

@@ -40,8 +40,9 @@ pub enum ChannelVerbArgs {
     #[command(after_help = "Example:\n  weft channel pause orders --to bj.main")]
     Pause(DirectionArgs),
     /// Go on from where it stands
-    #[command(after_help = "Example:\n  weft channel resume orders --to bj.main")]
-    Resume(DirectionArgs),
+    #[command(after_help = "Example:\n  weft channel resume orders --to bj.main\n  \
+                            weft channel resume safety --until 2026-12-17T13:45:07Z")]
+    Resume(ResumeArgs),
     /// Skip the one change that it stopped at, on the record
     #[command(after_help = "Example:\n  weft channel skip orders --to bj.main\n  \
                             weft channel skip orders --to bj.main --statements\n\n\
@@ -97,6 +98,15 @@ pub struct DirectionArgs {
     pub to: Option<String>,
     #[command(flatten)]
     pub admin: AdminArgs,
+}
+
+#[derive(Debug, Clone, clap::Args)]
+pub struct ResumeArgs {
+    #[command(flatten)]
+    pub direction: DirectionArgs,
+    /// Go on without any delay to just before this SCN, or up to this time in UTC, and pause there
+    #[arg(long, value_name = "SCN|TIME")]
+    pub until: Option<Moment>,
 }
 
 #[derive(Debug, Clone, clap::Args)]

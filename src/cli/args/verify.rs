@@ -101,6 +101,9 @@ pub struct RepairArgs {
     /// Who is right where versions do not tell; of rows named by --key, whatever they tell
     #[arg(long, value_name = "INSTANCE")]
     pub right: Option<String>,
+    /// --right is so for the whole --table, whatever versions tell: newer changes of other sites are undone
+    #[arg(long, requires = "table", requires = "right")]
+    pub undo: bool,
     /// Mend the rows; without it nothing is changed
     #[arg(long)]
     pub apply: bool,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use weft_core::channel::routes::Routes;
+use weft_core::ddl::DdlPolicy;
 
 use super::Deployment;
 use crate::config::channel::{Channel, Direction};
@@ -62,6 +63,16 @@ pub(super) fn check(deployment: &Deployment) -> Result<(), ConfigProblem> {
     check_copies(deployment)?;
     for channel in deployment.channels.values().filter(|channel| channel.is_two_way()) {
         let group = deployment.group(channel);
+        let replicates = |one: &Channel| one.ddl == DdlPolicy::Replicate;
+        if let Some(other) = group.iter().find(|other| replicates(channel) && !replicates(other)) {
+            return Err(ConfigProblem::Clash {
+                key: format!("channels.{}.ddl", channel.name),
+                other: format!("channels.{}.ddl", other.name),
+                what: "they share tables, and a statement would reach only some of their instances"
+                    .to_owned(),
+                fix: "write ddl = \"replicate\" in both, or in neither".to_owned(),
+            });
+        }
         let routes = routes_of(&group);
         let mut instances = group.iter().flat_map(|channel| channel.instances());
         let Some(relay) = instances.find(|instance| routes.passes_on(instance)) else { continue };

@@ -1,6 +1,8 @@
 //! Operators' questions about instances, answered by the node that serves the instance.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -8,13 +10,19 @@ use serde::{Deserialize, Serialize};
 use weft_actors::binlog::args::ReplicatorArgs;
 use weft_actors::binlog::when::committed_by;
 use weft_actors::ports::BufferError;
+use weft_actors::ports::holding::{SourceTables, TableLook};
 use weft_core::binlog::primary::LastCaptured;
 use weft_core::binlog::resume::{CapturedServer, captured_flavour};
 use weft_core::binlog::successor::CapturedHistory;
 use weft_core::catalog::TableVersion;
+use weft_core::ddl::history::TableHistory;
+use weft_core::instance::InstanceId;
 use weft_core::moment::{Moment, NotAMoment};
 use weft_core::schema_history::at::{TableAt, altered_since, tables_at};
 use weft_core::scn::Scn;
+use weft_core::tables::TableName;
+use weft_core::time::Micros;
+use weft_mysql::apply::table_session::TableSession;
 
 use crate::admin::CommandError;
 use crate::admin::instances::{
@@ -25,6 +33,7 @@ use crate::config::{Deployment, Instance, ServerAccess, edit};
 use crate::node::peers::forward::{self, InstanceRouter, other_release, refused};
 use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
+use crate::watch::report::WatchedTable;
 
 /// Characters of a statement in a reason.
 const STATEMENT_MAX: usize = 100;
@@ -39,6 +48,13 @@ pub enum InstanceQuery {
     Schema(SchemaQuery),
     /// Where this channel begins again that is to write what was changed since.
     Since(String, String),
+    /// The last transaction up to this moment.
+    CommittedBy(String),
+    Look(TableName, Micros),
+    /// Whose statements were run on the table behind this SCN.
+    AlteredBy(TableName, String),
+    /// The tables of the channels that its node compares all the time.
+    Watched,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -46,6 +62,9 @@ pub enum InstanceAnswer {
     Stay(Vec<String>),
     Scn(String),
     Schema(SchemaView),
+    Look(TableLook),
+    AlteredBy(Vec<u32>),
+    Watched(Vec<WatchedTable>),
 }
 
 impl Instances for InstanceQueries {
@@ -62,7 +81,7 @@ impl Instances for InstanceQueries {
         async move {
             match self.0.ask(instance, InstanceQuery::Successor(to)).await? {
                 InstanceAnswer::Stay(stay) => Ok(stay),
-                InstanceAnswer::Schema(_) | InstanceAnswer::Scn(_) => Err(other_release()),
+                _ => Err(other_release()),
             }
         }
         .boxed()
@@ -72,7 +91,59 @@ impl Instances for InstanceQueries {
         async move {
             match self.0.ask(wanted.instance.clone(), InstanceQuery::Schema(wanted)).await? {
                 InstanceAnswer::Schema(schema) => Ok(schema),
-                InstanceAnswer::Stay(_) | InstanceAnswer::Scn(_) => Err(other_release()),
+                _ => Err(other_release()),
+            }
+        }
+        .boxed()
+    }
+
+    fn watched(&self) -> BoxFuture<'_, Result<Vec<WatchedTable>, CommandError>> {
+        async move {
+            let deployment = self.0.current.get().neighbours.deployment.clone();
+            let watched = deployment.channels.values().filter(|channel| channel.verify.is_some());
+            let mut all = Vec::new();
+            for instance in BTreeSet::from_iter(watched.map(|channel| channel.directions[0].to.clone())) {
+                match self.0.ask(instance, InstanceQuery::Watched).await? {
+                    InstanceAnswer::Watched(tables) => all.extend(tables),
+                    _ => return Err(other_release()),
+                }
+            }
+            Ok(all)
+        }
+        .boxed()
+    }
+}
+
+impl SourceTables for InstanceQueries {
+    fn look<'a>(
+        &'a self,
+        instance: &'a str,
+        table: &'a TableName,
+        time: Micros,
+    ) -> BoxFuture<'a, Result<TableLook, String>> {
+        async move {
+            match self.0.ask(instance.to_owned(), InstanceQuery::Look(table.clone(), time)).await {
+                Ok(InstanceAnswer::Look(look)) => Ok(look),
+                other => Err(other.err().unwrap_or_else(other_release).to_string()),
+            }
+        }
+        .boxed()
+    }
+
+    fn altered_by<'a>(
+        &'a self,
+        instance: &'a str,
+        table: &'a TableName,
+        since: Scn,
+    ) -> BoxFuture<'a, Result<Vec<InstanceId>, String>> {
+        async move {
+            match self
+                .0
+                .ask(instance.to_owned(), InstanceQuery::AlteredBy(table.clone(), since.to_string()))
+                .await
+            {
+                Ok(InstanceAnswer::AlteredBy(origins)) => Ok(origins.into_iter().map(InstanceId).collect()),
+                other => Err(other.err().unwrap_or_else(other_release).to_string()),
             }
         }
         .boxed()
@@ -80,6 +151,23 @@ impl Instances for InstanceQueries {
 }
 
 impl InstanceQueries {
+    /// The SCN before which a direction ends that is to have nothing of this SCN, or nothing from behind this time.
+    ///
+    /// # Errors
+    /// It is neither, or the history does not reach there.
+    pub async fn end_of(&self, instance: &str, until: &str) -> Result<Scn, CommandError> {
+        if let Moment::Scn(scn) = until.parse().map_err(|error: NotAMoment| refused(error.to_string()))? {
+            return Ok(scn.transaction());
+        }
+        match self.0.ask(instance.to_owned(), InstanceQuery::CommittedBy(until.to_owned())).await? {
+            InstanceAnswer::Scn(last) => last
+                .parse()
+                .map(|last: Scn| Scn { log_pos: last.log_pos + 1, ..last })
+                .map_err(|_| other_release()),
+            _ => Err(other_release()),
+        }
+    }
+
     /// The SCN behind which a channel that reads from the instance begins again, to write what was changed since.
     ///
     /// # Errors
@@ -92,7 +180,7 @@ impl InstanceQueries {
     ) -> Result<String, CommandError> {
         match self.0.ask(instance.to_owned(), InstanceQuery::Since(channel.to_owned(), since)).await? {
             InstanceAnswer::Scn(scn) => Ok(scn),
-            InstanceAnswer::Stay(_) | InstanceAnswer::Schema(_) => Err(other_release()),
+            _ => Err(other_release()),
         }
     }
 }
@@ -112,6 +200,27 @@ impl forward::InstanceRequest for InstanceQuery {
             InstanceQuery::Since(channel, since) => {
                 begin_again(runtime, instance, &channel, &since).await.map(InstanceAnswer::Scn)
             }
+            InstanceQuery::CommittedBy(moment) => {
+                let args = capture_of(runtime, instance)
+                    .ok_or_else(|| refused(format!("no channel reads from {instance}")))?;
+                let moment = moment.parse().map_err(|error: NotAMoment| refused(error.to_string()))?;
+                Ok(InstanceAnswer::Scn(scn_of(args.clone(), moment).await?.to_string()))
+            }
+            InstanceQuery::Look(table, time) => {
+                let endpoint = runtime.servers[instance].primary().endpoint;
+                weft_mysql::look::at(&endpoint, &table, time).await.map(InstanceAnswer::Look).map_err(refused)
+            }
+            InstanceQuery::AlteredBy(table, since) => {
+                let since = since.parse().map_err(|_| other_release())?;
+                altered_by(runtime, instance, table, since).await.map(InstanceAnswer::AlteredBy)
+            }
+            InstanceQuery::Watched => {
+                let channels = runtime.neighbours.deployment.channels.values();
+                let here = channels.filter(|channel| channel.directions[0].to == instance);
+                Ok(InstanceAnswer::Watched(
+                    here.flat_map(|channel| runtime.watched[&channel.name].get().tables).collect(),
+                ))
+            }
         }
     }
 }
@@ -119,6 +228,27 @@ impl forward::InstanceRequest for InstanceQuery {
 fn capture_of<'a>(runtime: &'a Runtime, instance: &str) -> Option<&'a Arc<ReplicatorArgs>> {
     let post = runtime.posts.iter().find(|post| post.instance == instance)?;
     Some(&post.captured.as_ref()?.args)
+}
+
+async fn altered_by(
+    runtime: &Runtime,
+    instance: &str,
+    table: TableName,
+    since: Scn,
+) -> Result<Vec<u32>, CommandError> {
+    /// Who asks does so again.
+    const READ_WITHIN: Duration = Duration::from_secs(2);
+    let not_read = || refused(format!("the binlog of {instance} is not read up to now"));
+    let args = capture_of(runtime, instance).ok_or_else(not_read)?;
+    let position = async {
+        TableSession::open(runtime.servers[instance].primary().endpoint, instance).await?.position().await
+    };
+    let (server_id, position) = position.await.map_err(|error| refused(error.to_string()))?;
+    if !args.ledger.passed(server_id, position, READ_WITHIN).await {
+        return Err(not_read());
+    }
+    let history = TableHistory::of(&args.buffer.catalog(), (args.id, since), &[table]);
+    Ok(history.ids().map(|id| id.origin.0).collect())
 }
 
 /// Asks the server that an operator names, and those that the instance has.

@@ -12,6 +12,7 @@
 //! | `seats` | nodes that an operator has serve nothing |
 //! | `skip` | up to where statements are skipped |
 //! | `verify` | comparisons that operators have the node make |
+//! | `watch` | those that a channel has it make all the time |
 
 pub mod audit;
 pub mod conflicts;
@@ -24,3 +25,4 @@ pub mod rewind;
 pub mod seats;
 pub mod skip;
 pub mod verify;
+pub mod watch;

@@ -10,6 +10,7 @@ use weft_actors::node::direction::RunningDirection;
 use weft_actors::node::post::Post;
 use weft_actors::ports::CallError;
 use weft_actors::site::Group;
+use weft_core::hold::waiting::WayOut;
 use weft_core::scn::Scn;
 use weft_core::site::SiteCommand;
 
@@ -62,7 +63,7 @@ impl Orders {
     pub async fn take(&self, command: ChannelCommand) -> Result<(), CommandError> {
         let to = self.target(&command)?;
         let scn = match (command.scn, command.verb) {
-            (_, ChannelVerb::Pause) => None,
+            (_, ChannelVerb::Pause | ChannelVerb::PassHeld | ChannelVerb::SkipHeld) => None,
             (Some(scn), _) => Some(scn),
             (None, verb) => self.settle(&command.channel, &to, verb).await?,
         };
@@ -177,10 +178,15 @@ impl Orders {
             }
             ChannelVerb::Rewind => Command::Rewind(scn.ok_or_else(since)?),
             ChannelVerb::MayRewind => Command::MayRewind(scn.ok_or_else(since)?),
+            ChannelVerb::RunUntil => {
+                Command::RunUntil(scn.ok_or_else(|| refused(&"it does not say until when"))?)
+            }
+            ChannelVerb::PassHeld => Command::WayOut(command.held.unwrap_or_default(), WayOut::Pass),
+            ChannelVerb::SkipHeld => Command::WayOut(command.held.unwrap_or_default(), WayOut::Skip),
         };
         for direction in meant {
-            if matches!(command.verb, ChannelVerb::Pause | ChannelVerb::Resume) {
-                self.agree(direction, command.verb == ChannelVerb::Pause).await?;
+            if matches!(command.verb, ChannelVerb::Pause | ChannelVerb::Resume | ChannelVerb::RunUntil) {
+                self.agree(direction, command.verb != ChannelVerb::Resume).await?;
             }
             direction.command(verb).await.map_err(CommandError::Conflict)?;
         }

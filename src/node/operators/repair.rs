@@ -54,6 +54,10 @@ impl RepairSites for ServingNodes {
         self.readers.place(instance)
     }
 
+    fn replica(&self, instance: &str) -> SideServer {
+        self.readers.replica(instance)
+    }
+
     fn ask<'a>(
         &'a self,
         instance: &'a str,

@@ -54,7 +54,9 @@ async fn carry_out(
     let source =
         || capture.ok_or_else(|| TargetError::Refused(format!("no channel reads from {}", post.instance)));
     Ok(match request {
-        RepairRequest::Watermark { channel, from } => watermark(post, &channel, &from)?,
+        RepairRequest::Watermark { channel, from, table } => {
+            watermark(post, (&channel, &from), table.as_ref())?
+        }
         RepairRequest::Tip => {
             fence(&mut open(runtime, post).await?, source()?).await?;
             RepairAnswer::Scn(source()?.buffer.newest())
@@ -91,9 +93,19 @@ async fn carry_out(
     })
 }
 
-fn watermark(post: &Post, channel: &str, from: &str) -> Result<RepairAnswer, TargetError> {
+fn watermark(
+    post: &Post,
+    (channel, from): (&str, &str),
+    table: Option<&TableName>,
+) -> Result<RepairAnswer, TargetError> {
     let direction = post.directions.iter().find(|one| one.channel == channel && one.from == from);
     let state = match direction.map(|direction| direction.board.get()) {
+        Some(status) if table.is_some_and(|table| status.holds(table)) => {
+            return Err(TargetError::Refused(format!(
+                "it is held on its way to {}; see weft held list",
+                post.instance
+            )));
+        }
         Some(status) if status.phase.runs() => return Ok(RepairAnswer::Scn(status.watermark)),
         Some(status) if status.phase == Phase::Paused => "is paused; resume it",
         _ => "does not run; look at weft status",

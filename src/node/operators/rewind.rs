@@ -1,6 +1,6 @@
-//! Where a direction begins again that an operator has write what was changed since a moment.
+//! Moments that an operator names: where a direction begins again to write what was changed since, or where it ends.
 //!
-//! Its source's node looks the moment up, and sends from there on only changes that no later one of the same row has
+//! The source's node looks the moment up. From a beginning on it sends only changes that no later one of the same row has
 //! replaced: so rows are written as they are now, and the target shows no older state meanwhile.
 
 use crate::admin::{ChannelCommand, CommandError};
@@ -39,4 +39,21 @@ pub async fn settle(
     let since = since.ok_or_else(|| refused("since when? Name an SCN or a time with since".to_owned()))?;
     let scn = instances.begin_again(&direction.from, name, since).await?;
     Ok(ChannelCommand { to: Some(to), scn: Some(scn), since: None, ..command })
+}
+
+/// The command to go on until a moment, with the SCN before which the direction ends.
+///
+/// # Errors
+/// The source's history does not reach there.
+pub async fn settle_end(
+    (orders, instances, current): (&Orders, &InstanceQueries, &CurrentRuntime),
+    command: ChannelCommand,
+) -> Result<ChannelCommand, CommandError> {
+    let (to, runtime) = (orders.target(&command)?, current.get());
+    let mut directions = runtime.neighbours.deployment.directions();
+    let found = directions.find(|(channel, direction)| channel.name == command.channel && direction.to == to);
+    let (_, direction) =
+        found.ok_or_else(|| refused(format!("channel {} does not go to {to}", command.channel)))?;
+    let before = instances.end_of(&direction.from, command.since.as_deref().unwrap_or_default()).await?;
+    Ok(ChannelCommand { to: Some(to), scn: Some(before.to_string()), since: None, ..command })
 }

@@ -9,18 +9,23 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
+use weft_actors::ports::Clock;
 use weft_actors::task;
 
 use crate::node::rpc::{NodeRequest, RequestKind, Rpc, RpcError};
 use crate::node::runtime::CurrentRuntime;
+use crate::node::wall_clock::WallClock;
 use crate::verify::session::{Elsewhere, ReadStatement, Reader, SideServer, TextRows};
 use weft_mysql::connect::Endpoint;
+use weft_mysql::replicas;
 
 /// A session that nobody asks for so long is closed.
 const IDLE_MAX: Duration = Duration::from_secs(30);
 /// Questions that wait for a session: more askers than this wait to ask.
 const WAITING_MAX: usize = 4;
+/// A replica that was not behind is read for so long before it is looked at again.
+const REPLICA_FOR: Duration = Duration::from_secs(10);
 /// To a node of the site, and there to who knows the primary.
 const HOPS_MAX: u8 = 2;
 /// Between tries to reach the other site; then its comparison is given up.
@@ -34,8 +39,12 @@ pub struct Readers {
     rpc: Rpc,
     /// By the server's address.
     open: Arc<Mutex<HashMap<String, mpsc::Sender<PendingRead>>>>,
+    /// By instance.
+    replicas: Arc<Mutex<HashMap<String, ChosenReplica>>>,
 }
 
+/// None: the instance had none; and when that was seen.
+type ChosenReplica = (Option<Endpoint>, Instant);
 type ReadAnswer = Result<TextRows, String>;
 type PendingRead = (ReadStatement, oneshot::Sender<ReadAnswer>);
 
@@ -45,6 +54,9 @@ pub struct ForwardedRead {
     instance: String,
     statement: ReadStatement,
     hops: u8,
+    /// A native replica that is not behind may answer.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    at_replica: bool,
 }
 
 impl NodeRequest for ForwardedRead {
@@ -58,17 +70,40 @@ impl NodeRequest for ForwardedRead {
 
 impl Readers {
     pub fn new(current: CurrentRuntime, rpc: Rpc) -> Readers {
-        Readers { current, rpc, open: Arc::default() }
+        Readers { current, rpc, open: Arc::default(), replicas: Arc::default() }
     }
 
     /// Where queries at the instance are run.
     pub fn place(&self, instance: &str) -> SideServer {
         match self.primary(instance) {
             Some(endpoint) => SideServer::Here(endpoint),
-            None => {
-                SideServer::Elsewhere(Arc::new(Far { readers: self.clone(), instance: instance.to_owned() }))
-            }
+            None => self.far(instance, false),
         }
+    }
+
+    /// The same at a native replica of it that is not behind, where it has one.
+    pub fn replica(&self, instance: &str) -> SideServer {
+        let is_one = self.current.get().servers.get(instance).is_some_and(|servers| servers.is_one());
+        if is_one { self.place(instance) } else { self.far(instance, true) }
+    }
+
+    fn far(&self, instance: &str, at_replica: bool) -> SideServer {
+        SideServer::Elsewhere(Arc::new(Far {
+            readers: self.clone(),
+            instance: instance.to_owned(),
+            at_replica,
+        }))
+    }
+
+    async fn chosen_replica(&self, instance: &str) -> Option<Endpoint> {
+        let known = || self.replicas.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((chosen, _)) = known().get(instance).filter(|(_, at)| at.elapsed() < REPLICA_FOR) {
+            return chosen.clone();
+        }
+        let servers = self.current.get().servers.get(instance)?.clone();
+        let chosen = replicas::up_to_date(instance, &servers, WallClock.now()).await;
+        known().insert(instance.to_owned(), (chosen.clone(), Instant::now()));
+        chosen
     }
 
     /// The instance's primary, if it is this node's to know.
@@ -83,8 +118,10 @@ impl Readers {
         let Some(endpoint) = self.primary(&forwarded.instance) else {
             return self.pass_on(&forwarded).await.unwrap_or_else(Err);
         };
+        let replica =
+            if forwarded.at_replica { self.chosen_replica(&forwarded.instance).await } else { None };
         let (reply, answer) = oneshot::channel();
-        let session = self.session(endpoint);
+        let session = self.session(replica.unwrap_or(endpoint));
         let gone = || "the session was closed; start again".to_owned();
         session.send((forwarded.statement, reply)).await.map_err(|_| gone())?;
         answer.await.unwrap_or_else(|_| Err(gone()))
@@ -138,17 +175,26 @@ async fn serve(endpoint: Endpoint, mut asked: mpsc::Receiver<PendingRead>) {
     }
 }
 
-/// An instance that other nodes get at.
+/// An instance that other nodes get at, or of which the server is chosen for each query.
 struct Far {
     readers: Readers,
     instance: String,
+    at_replica: bool,
 }
 
 impl Elsewhere for Far {
     /// What only reads can be asked again: a comparison of hours must not end with one lost packet.
     fn run(&self, statement: ReadStatement) -> BoxFuture<'_, ReadAnswer> {
         async move {
-            let question = ForwardedRead { instance: self.instance.clone(), statement, hops: 0 };
+            let question = ForwardedRead {
+                instance: self.instance.clone(),
+                statement,
+                hops: 0,
+                at_replica: self.at_replica,
+            };
+            if self.readers.primary(&self.instance).is_some() {
+                return self.readers.read(question).await;
+            }
             for pause in PAUSES {
                 if let Ok(answer) = self.readers.pass_on(&question).await {
                     return answer;

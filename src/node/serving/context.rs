@@ -1,10 +1,16 @@
 //! What all that runs in a node has in common.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 
+use futures::future::BoxFuture;
 use tokio::sync::watch;
+use weft_actors::ports::holding::{SourceTables, TableLook};
 use weft_actors::ports::{Clock, Peers};
 use weft_core::gossip::roll::Members;
+use weft_core::instance::InstanceId;
+use weft_core::scn::Scn;
+use weft_core::tables::TableName;
+use weft_core::time::Micros;
 
 use crate::config::{Deployment, Node};
 use crate::node::neighbours::Neighbours;
@@ -21,6 +27,37 @@ pub struct NodeContext {
     pub clock: Arc<dyn Clock>,
     pub peers: Arc<dyn Peers>,
     pub clocks: Clocks,
+    pub sources: Arc<LateSources>,
+}
+
+/// Who asks other nodes is made after the context, and holds what is made of that.
+#[derive(Default)]
+pub struct LateSources(pub OnceLock<Weak<dyn SourceTables>>);
+
+impl LateSources {
+    fn asks(&self) -> Result<Arc<dyn SourceTables>, &'static str> {
+        self.0.get().and_then(Weak::upgrade).ok_or("the node ends")
+    }
+}
+
+impl SourceTables for LateSources {
+    fn look<'a>(
+        &'a self,
+        instance: &'a str,
+        table: &'a TableName,
+        time: Micros,
+    ) -> BoxFuture<'a, Result<TableLook, String>> {
+        Box::pin(async move { self.asks()?.look(instance, table, time).await })
+    }
+
+    fn altered_by<'a>(
+        &'a self,
+        instance: &'a str,
+        table: &'a TableName,
+        since: Scn,
+    ) -> BoxFuture<'a, Result<Vec<InstanceId>, String>> {
+        Box::pin(async move { self.asks()?.altered_by(instance, table, since).await })
+    }
 }
 
 impl NodeContext {

@@ -6,12 +6,14 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use weft_actors::board::Board;
 use weft_actors::direction::args::{DirectionArgs, PullFrom};
+use weft_actors::direction::holding::Holding;
 use weft_actors::link::addresses::Addresses;
 use weft_actors::link::puller::{self, PullerConfig};
 use weft_actors::node::direction::RunningDirection;
 use weft_actors::report::metrics::DirectionMetrics;
 use weft_actors::trace::direction::DirectionTrace;
 use weft_core::channel::schedule::ScheduleConfig;
+use weft_core::ddl::DdlPolicy;
 use weft_core::filter::decide::ConflictRule;
 use weft_core::sink::apply::ApplyConfig;
 use weft_core::sink::queue::{MANY_TABLES, ROWS_ENOUGH};
@@ -84,6 +86,19 @@ fn plan(
     options.transforms = channel.transforms(direction);
     options.history =
         target.map(|target| TargetHistory::of(target.captured.args.buffer.clone())).unwrap_or_default();
+    options.replicates = channel.ddl == DdlPolicy::Replicate;
+    let server = Arc::new(ServerTarget::among(options, servers, target.is_some()));
+    let holding = Holding {
+        policy: channel.ddl,
+        fuse: channel.fuse,
+        delay: channel.delay.unwrap_or_default(),
+        two_way: channel.is_two_way(),
+        filter: deployment.row_filter(channel, direction),
+        target: server.clone(),
+        source: context.sources.clone(),
+        history: target.map(|target| target.captured.args.buffer.clone()),
+        side: None,
+    };
     let peers = peers.clone();
     let puller = PullerConfig {
         addresses: Addresses::by({
@@ -94,7 +109,7 @@ fn plan(
         node: node.id.clone(),
         source: direction.from.clone(),
         channel: channel.name.clone(),
-        filter: deployment.row_filter(channel, direction),
+        filter: holding.filter.clone(),
         after: None,
         renews_to: None,
         window_bytes: channel.in_flight.0,
@@ -130,7 +145,8 @@ fn plan(
         },
         batch_rows_max: channel.batch_rows_max as usize,
         fence_timeout: channel.fence_timeout,
-        target: Arc::new(ServerTarget::among(options, servers, target.is_some())),
+        target: server,
+        holding: Some(holding),
         ledger: target.map(|target| target.captured.args.ledger.clone()),
         pulls: Arc::new(move |PullFrom { after, renews_to }| {
             puller::spawn(peers.clone(), PullerConfig { after, renews_to, ..puller.clone() })

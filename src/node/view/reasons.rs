@@ -42,14 +42,25 @@ pub fn of_post(post: &Post) -> Option<String> {
 
 /// What a direction says of itself. At a change that it is stopped at, all its tables wait.
 pub fn of_direction(status: &DirectionStatus) -> Option<String> {
-    let reason = status.reason.clone()?;
+    let Some(reason) = status.reason.clone() else { return of_held(status) };
     if status.phase != Phase::Stopped || status.stopped_at.is_none() {
         return Some(reason);
     }
     Some(format!(
-        "{reason}. The channel's other tables wait too: a table that is taken out of it (\"!schema.table\" in its tables) \
-         lets them go on, and is to be copied again later"
+        "{reason}. The channel's other tables wait too: with ddl = \"replicate\" or \"ignore\" in the channel they would \
+         go on"
     ))
+}
+
+/// The first that waits for an operator, or else the first.
+fn of_held(status: &DirectionStatus) -> Option<String> {
+    const NAMED_MAX: usize = 3;
+    let held = status.held.iter().map(|held| &held.shown).min_by_key(|held| held.number.is_none())?;
+    let others = status.held.iter().map(|held| held.line.tables.len()).sum::<usize>()
+        - held.tables.len().min(NAMED_MAX);
+    let more = if others > 0 { format!(" and {others} more") } else { String::new() };
+    let tables = held.tables[..held.tables.len().min(NAMED_MAX)].join(", ");
+    Some(format!("held: {tables}{more}: {}; see weft held list", held.why))
 }
 
 /// Why a direction that this node serves does not run.

@@ -48,7 +48,7 @@ pub struct NodeState {
     pub group: Group,
     pub orders: Orders,
     pub conflicts: ConflictLogs,
-    pub instances: InstanceQueries,
+    pub instances: Arc<InstanceQueries>,
     pub comparisons: Comparisons,
     pub repairs: NodeRepairs,
     pub copies: NodeCopies,
@@ -124,10 +124,11 @@ impl NodeState {
         })
     }
 
-    /// What an operator does at the target loses rows that arrive there.
+    /// What an operator does at the target loses rows that arrive there. A target that is captured tells of it in time.
     fn altering(&self, direction: &RunningDirection) -> Option<String> {
         let runtime = self.current.get();
-        let copied = runtime.altered.get(&direction.to)?.get();
+        let is_captured = runtime.neighbours.deployment.is_source(&direction.to);
+        let copied = runtime.altered.get(&direction.to).filter(|_| !is_captured)?.get();
         let channel = runtime.neighbours.deployment.channels.get(&direction.channel)?;
         let tables = copied.first().map(|_| channel.tables_at(&direction.to))?;
         let table = copied.iter().find(|table| tables.chooses(table))?;
@@ -135,7 +136,14 @@ impl NodeState {
     }
 
     fn channel(&self, direction: &Arc<RunningDirection>) -> ChannelStatus {
-        let status = direction.board.get();
+        let (status, runtime) = (direction.board.get(), self.current.get());
+        let channel = runtime.neighbours.deployment.channels.get(&direction.channel);
+        let watched = runtime
+            .watched
+            .get(&direction.channel)
+            .filter(|_| channel.is_some_and(|of| of.directions[0].to == direction.to));
+        let mut verify = None;
+        watched.into_iter().for_each(|watched| watched.update(|watched| verify = watched.status.clone()));
         ChannelStatus {
             name: direction.channel.clone(),
             from: direction.from.clone(),
@@ -143,14 +151,16 @@ impl NodeState {
             node: self.node.id.clone(),
             state: state_of(&status),
             reason: reasons::of_direction(&status).or_else(|| self.altering(direction)),
-            watermark: status.watermark.map(|scn| scn.to_string()),
-            lag_ms: Some(status.lag_us / 1_000),
+            watermark: status.lowest_watermark().map(|scn| scn.to_string()),
+            lag_ms: Some(status.greatest_lag_us() / 1_000),
             lag_bytes: status.lag_bytes,
             transactions_applied: status.transactions_applied,
             rows_applied: status.rows_applied,
             rows_skipped: status.rows_skipped,
             conflicts: status.conflicts,
             stopped_at: status.stopped_at.map(|scn| scn.to_string()),
+            held: status.held.into_iter().map(|held| held.shown).collect(),
+            verify,
         }
     }
 }
@@ -271,7 +281,17 @@ impl AdminState for NodeState {
                     },
                     None,
                 ),
-                ChannelVerb::Pause | ChannelVerb::Resume | ChannelVerb::Skip => (command, None),
+                ChannelVerb::RunUntil => {
+                    let settled =
+                        rewind::settle_end((&self.orders, &self.instances, &self.current), command).await?;
+                    let before = settled.scn.clone();
+                    (settled, before)
+                }
+                ChannelVerb::Pause
+                | ChannelVerb::Resume
+                | ChannelVerb::Skip
+                | ChannelVerb::PassHeld
+                | ChannelVerb::SkipHeld => (command, None),
             };
             self.orders.take(command).await.map(|()| behind)
         }
@@ -287,7 +307,7 @@ impl AdminState for NodeState {
     }
 
     fn instances(&self) -> &dyn Instances {
-        &self.instances
+        &*self.instances
     }
 
     fn reconfigure(&self, edit: Edit, dry_run: bool) -> BoxFuture<'_, Result<Applied, CommandError>> {

@@ -1,7 +1,9 @@
 //! Channels in configuration files: rules, tables, and what is passed on between more than two sites.
 
 use weft::config::Deployment;
+use weft_core::ddl::DdlPolicy;
 use weft_core::filter::decide::ConflictRule;
+use weft_core::hold::fuse::FuseLimit;
 use weft_core::instance::InstanceId;
 use weft_core::link::message::Pull;
 use weft_core::tables::TableFilter;
@@ -43,6 +45,32 @@ fn conflict_rules_fit_the_direction() {
     assert_eq!((orders.rule, orders.batch_rows_max), (ConflictRule::None, 40_000));
     assert!(!accepted.is_target("sh.main") && !accepted.is_source("bj.main"));
     assert!(refusal(&one_way("conflict = \"last-write-wins\"")).contains("a rule needs both directions"));
+}
+
+#[test]
+fn a_file_from_before_keeps_its_statements_to_itself_and_new_keys_are_refused_where_they_cannot_work() {
+    let orders = |lines: &str| parse(&with_channel(lines)).expect("accepted").channels["orders"].clone();
+    let before = orders("");
+    assert_eq!((before.ddl, before.fuse, before.delay, before.verify), (DdlPolicy::Stop, None, None, None));
+    let new = orders("ddl = 'replicate'\nfuse = { share = '5%' }\nverify = {}");
+    assert_eq!((new.ddl, new.fuse), (DdlPolicy::Replicate, Some(FuseLimit { percent: 5, rows: 10_000 })));
+    assert_eq!(new.verify.map(|limits| (limits.load_percent, limits.every.as_secs())), Some((3, 604_800)));
+    let third = "ddl = 'replicate'\n[sites.gz.instances.main]\nurl = 'mysql://root@127.0.0.1:3313'\n[sites.gz.nodes.gz-1]\n\
+                 peer = '127.0.0.1:7413'\nadmin = '127.0.0.1:7483'\ndata = 'gz'\n[channels.gz]\n\
+                 between = ['gz.main', 'bj.main']\ntables = ['shop.*', '!shop.audit_*']";
+    let renames =
+        "ddl = 'replicate'\n[[channels.orders.transform]]\ntable = 'shop.a'\nrename_table = 'shop.b'";
+    for (lines, cause) in [
+        ("delay = '1h'", "remove delay, or use from and to"),
+        ("fuse = { share = '100%' }", "channels.orders.fuse.share"),
+        ("verify = { load = '0%' }", "channels.orders.verify.load"),
+        ("verify = { load = '3' }", "%"),
+        (renames, "statements have the names of their source"),
+        (third, "would reach only some of their instances"),
+    ] {
+        let refused = refusal(&with_channel(lines));
+        assert!(refused.contains(cause), "{refused}");
+    }
 }
 
 #[test]

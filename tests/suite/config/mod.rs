@@ -146,14 +146,10 @@ fn unbuilt_keys_at_their_default_are_let_be() {
 
 #[test]
 fn unbuilt_settings_are_refused_by_name() {
-    for (line, key) in [
-        ("batch_wait_max = \"5ms\"", "batch_wait_max"),
-        ("ddl = \"replicate\"", "ddl"),
-        ("ddl = \"ignore\"", "ddl"),
-    ] {
-        let expected = format!("config key channels.orders.{key} is not built yet; remove it");
-        assert_eq!(refusal(&with_channel(line)), expected);
-    }
+    assert_eq!(
+        refusal(&with_channel("batch_wait_max = \"5ms\"")),
+        "config key channels.orders.batch_wait_max is not built yet; remove it"
+    );
 }
 
 #[test]

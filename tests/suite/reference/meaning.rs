@@ -28,6 +28,11 @@ pub const SECTIONS: &[(&str, &str)] = &[
         "channels.NAME.limit",
         "How much each direction applies at most: [spare a target](operations.md#spare-a-target).",
     ),
+    (
+        "channels.NAME.fuse",
+        "A table [is held](tables.md#a-fuse-for-deletes) that would lose more than both of these within a minute.",
+    ),
+    ("channels.NAME.verify", "The tables are [compared all the time](repair.md#comparing-all-the-time)."),
     ("channels.NAME.webhook", "A program of yours that decides conflicts: [conflicts](conflicts.md)."),
     (
         "channels.NAME.transform[]",
@@ -176,8 +181,18 @@ pub const KEYS: &[(&str, &str, &str)] = &[
     (
         "channels.NAME.ddl",
         "\"stop\"",
-        "What TRUNCATE, DROP and RENAME of a replicated table do: the direction stops",
+        "What becomes of [statements that change tables](tables.md): they run at the target, or their table waits; they \
+         are left out; or TRUNCATE, DROP and RENAME stop the direction",
     ),
+    ("channels.NAME.fuse.share", "\"20%\"", "Of its rows"),
+    ("channels.NAME.fuse.rows", "10000", "A number of rows"),
+    (
+        "channels.NAME.delay",
+        "",
+        "One way only: changes are applied [so long after their commit](tables.md#a-delayed-copy)",
+    ),
+    ("channels.NAME.verify.load", "\"3%\"", "Share of the time for which one session at each instance works"),
+    ("channels.NAME.verify.every", "\"7d\"", "A round that takes longer is alerted of"),
     (
         "channels.NAME.replica_lag_max",
         "",
@@ -218,6 +233,4 @@ pub const NOT_BUILT: &[(&str, &str)] = &[
     ("sites.NAME.instances.NAME.apply", "{ user = \"weft_apply\" }"),
     ("sites.NAME.instances.NAME.tls.mode", "\"verify-ca\""),
     ("channels.NAME.batch_wait_max", "\"1ms\""),
-    ("channels.NAME.ddl", "\"replicate\""),
-    ("channels.NAME.ddl", "\"ignore\""),
 ];

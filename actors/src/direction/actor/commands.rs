@@ -23,6 +23,12 @@ impl DirectionState {
         reply: RpcReplyPort<Result<(), String>>,
     ) {
         match command {
+            Command::MayRewind(_) | Command::Rewind(_) if !self.lines.0.is_empty() => {
+                let _ =
+                    reply.send(Err("tables of it are held; see to them first: weft held list".to_owned()));
+            }
+            Command::WayOut(number, way) => self.take_way_out((number, way), reply),
+            Command::RunUntil(scn) => drop(reply.send(self.run_until(myself, scn))),
             Command::Pause => {
                 self.pause();
                 let _ = reply.send(Ok(()));
@@ -57,8 +63,21 @@ impl DirectionState {
         self.stopped_at.as_ref().is_some_and(|stop| stop.kind == StopKind::Ddl)
     }
 
+    /// The site knows it as paused, so that it goes no further wherever it runs next.
+    fn run_until(&mut self, myself: &ActorRef<DirectionMessage>, before: Scn) -> Result<(), String> {
+        self.pause();
+        if let Some(watermark) = self.args.board.get().watermark.filter(|watermark| *watermark >= before) {
+            return Err(format!(
+                "the direction is paused, but has applied everything up to {watermark} already"
+            ));
+        }
+        self.before = Some((before, false));
+        self.begin_anew(myself);
+        Ok(())
+    }
+
     fn pause(&mut self) {
-        self.paused = true;
+        (self.paused, self.before) = (true, None);
         if let Life::Running(run) = &mut self.life {
             run.hold();
         }
@@ -66,6 +85,7 @@ impl DirectionState {
 
     /// A life that was held and has not drained yet would stay held: it ends, and the next one begins.
     fn resume(&mut self, myself: &ActorRef<DirectionMessage>) {
+        self.before = None;
         if std::mem::take(&mut self.paused) {
             self.rest();
         }

@@ -177,6 +177,7 @@ impl NodeSetup {
             limit: RateLimit::default(),
             replica_lag_max: None,
             copy: Arc::default(),
+            holding: None,
             schedule: ScheduleConfig {
                 consistency: setup.consistency,
                 shards: setup.shards,

@@ -173,6 +173,7 @@ impl Target for ModelTarget {
                 };
                 *self.raised() = (epoch, server_id);
                 return Ok(Recovered {
+                    lines: Default::default(),
                     epoch,
                     before,
                     server_id,

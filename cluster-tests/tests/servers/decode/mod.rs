@@ -12,6 +12,7 @@ use weft_core::binlog::event::{EventHeader, EventType};
 use weft_core::binlog::format::Format;
 use weft_core::binlog::image::Values;
 use weft_core::binlog::missing_rows::MissingRows;
+use weft_core::binlog::query::leading;
 use weft_core::binlog::rows::{RowsEvent, RowsKind};
 use weft_core::binlog::table_map::{ColumnShape, TableMap, TableShape};
 use weft_core::binlog::write::ReplayBuilder;
@@ -47,7 +48,8 @@ fn split(events: &[u8]) -> Vec<&[u8]> {
 fn changes_of(transaction: &RawTransaction, format: &Format, shape: Option<&TableShape>) -> Vec<Change> {
     let mut maps = std::collections::HashMap::new();
     let mut changes = Vec::new();
-    for event in split(&transaction.events) {
+    let statement = leading(&transaction.events).unwrap_or_default();
+    for event in split(&transaction.events[statement.len()..]) {
         if EventHeader::parse(event).expect("a header").kind == EventType::TableMap {
             maps.insert(TableMap::parse(event, format).expect("a table map").table_id, event);
             continue;

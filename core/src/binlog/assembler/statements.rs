@@ -1,5 +1,7 @@
 //! What the statements in the stream do to the transaction that is being read.
 
+use bytes::Bytes;
+
 use super::{AssembleError, Assembled, Assembler, Ending, RawDdl};
 use crate::binlog::classify::{Statement, classify};
 use crate::binlog::event::{EventHeader, EventType};
@@ -30,7 +32,7 @@ impl Assembler {
             return self.xa_statement(xa, header, out);
         }
         if self.open.as_ref().is_some_and(|open| open.begun) {
-            return self.statement_inside(statement, header, out);
+            return self.statement_inside((statement, event), header, out);
         }
         if statement == Statement::Begin {
             self.open.get_or_insert_with(|| Open::at(header)).begun = true;
@@ -40,12 +42,12 @@ impl Assembler {
         if self.open.is_none() {
             self.begin(Open::at(header))?;
         }
-        self.statement_alone(statement, header, out)
+        self.statement_alone((statement, event), header, out)
     }
 
     fn statement_inside(
         &mut self,
-        statement: Statement,
+        (statement, event): (Statement, &[u8]),
         header: EventHeader,
         out: &mut Vec<Assembled>,
     ) -> Result<(), AssembleError> {
@@ -63,7 +65,7 @@ impl Assembler {
             Statement::DataChange(change) => open.missing.add_statement(&change),
             // Temporary tables have no recognised name and concern nobody else.
             Statement::Ddl(ddl) if ddl.kind == DdlKind::Destructive || !ddl.tables.is_empty() => {
-                open.ddl(ddl)
+                open.ddl(ddl, event)
             }
             Statement::Ddl(_) | Statement::Begin | Statement::ReleaseSavepoint | Statement::Xa(_) => {}
         }
@@ -72,7 +74,7 @@ impl Assembler {
 
     fn statement_alone(
         &mut self,
-        statement: Statement,
+        (statement, event): (Statement, &[u8]),
         header: EventHeader,
         out: &mut Vec<Assembled>,
     ) -> Result<(), AssembleError> {
@@ -89,6 +91,7 @@ impl Assembler {
                     server_id: open.server_id,
                     commit_time: open.time,
                     ddl,
+                    event: Bytes::copy_from_slice(event),
                 }));
                 Ok(())
             }

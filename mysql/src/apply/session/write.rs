@@ -6,6 +6,7 @@ use std::sync::Arc;
 use weft_core::binlog::value::Value;
 use weft_core::catalog::TableVersion;
 use weft_core::sink::step::{RowWrite, WriteOp};
+use weft_core::tables::quote;
 
 use super::row_group::RowGroup;
 use super::{TargetSession, kept, row_events};
@@ -66,22 +67,27 @@ async fn by_sql(session: &mut TargetSession, run: &RowGroup<'_>, shape: &Shape) 
     let mut kept = kept::find(session, run, shape, &mapping).await?;
     let mut statements: Vec<Vec<String>> = Vec::new();
     let bytes_max = STATEMENT_BYTES.min(session.packet_bytes / 2);
-    let mut bytes = 0;
+    let (mut bytes, columns) = (0, mapping.all_columns());
     for (number, row) in run.rows.iter().enumerate() {
         let image = |span| values::decode(&options, table, row.delivery.transaction.bytes(span));
         let literals = match row.op {
             WriteOp::Insert { after } => {
-                let (values, dropped) = mapping.row(&image(after)?)?;
+                let (mut values, dropped) = mapping.row(&image(after)?)?;
                 session.unsettled.values_dropped += dropped;
+                values.extend(mapping.filled.iter().map(|(_, literal)| literal.clone()));
                 values
             }
             WriteOp::Update { before, after } => {
-                let (key, (values, dropped)) =
+                let (key, (mut values, dropped)) =
                     (mapping.key_literals(&image(before)?)?, mapping.row(&image(after)?)?);
                 session.unsettled.values_dropped += dropped;
                 vec![match kept.remove(&number) {
                     Some(kept) => kept.update(&mut session.unsettled, shape, &mapping, &key, values),
-                    None => sql::update(&table.name, &mapping.key, &key, &mapping.columns, &values),
+                    None => {
+                        // A column that follows the clock would change here alone, unless it is set to what it is.
+                        values.extend(mapping.filled.iter().map(|(name, _)| quote(name)));
+                        sql::update(&table.name, &mapping.key, &key, &columns, &values)
+                    }
                 }]
             }
             WriteOp::Delete { before } => mapping.key_literals(&image(before)?)?,
@@ -128,7 +134,7 @@ async fn run_literals(
     }
     let table = &run.table.name;
     let (text, each) = match run.rows[0].op {
-        WriteOp::Insert { .. } => (sql::insert(table, &mapping.columns, rows), rows.len() as u64),
+        WriteOp::Insert { .. } => (sql::insert(table, &mapping.all_columns(), rows), rows.len() as u64),
         WriteOp::Delete { .. } => {
             (sql::delete(session.dialect, table, &mapping.key, rows), rows.len() as u64)
         }

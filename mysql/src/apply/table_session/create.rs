@@ -1,6 +1,7 @@
 //! Makes tables for a copy, and sets them aside. All of it is logged: the target's own replicas need it too.
 
 use weft_actors::ports::TargetError;
+use weft_core::ddl::origin::OF_A_COPY;
 use weft_core::tables::{TableName, quote};
 
 use super::{MISSING, TableSession, failed, is_among};
@@ -22,14 +23,14 @@ impl TableSession {
         refuse_read_only(&mut self.conn, &self.options).await?;
         // Or a TIMESTAMP would get a default that the source's has not. MariaDB has it by session since 10.5.17.
         let _ = self.conn.query_drop("SET SESSION explicit_defaults_for_timestamp = ON").await;
-        let mut made = self.conn.query_drop(statement).await;
+        let mut made = self.conn.query_drop(format!("{OF_A_COPY}{statement}")).await;
         if made.as_ref().is_err_and(|error| is_among(error, &MISSING)) {
             let schema = format!(
                 "CREATE DATABASE IF NOT EXISTS {} COLLATE {}",
                 quote(&table.schema),
                 quote(collation)
             );
-            made = self.conn.query_drop(format!("{schema}; {statement}")).await;
+            made = self.conn.query_drop(format!("{OF_A_COPY}{schema}; {OF_A_COPY}{statement}")).await;
         }
         match made {
             Err(error) if is_among(&error, &[EXISTS]) => Ok(false),
@@ -54,7 +55,10 @@ impl TableSession {
     pub async fn count_from(&mut self, table: &TableName, number: u64) -> Result<(), TargetError> {
         refuse_read_only(&mut self.conn, &self.options).await?;
         let alter = format!("ALTER TABLE {} AUTO_INCREMENT = {number}", table.quoted());
-        self.conn.query_drop(&alter).await.map_err(|error| self.cannot(&error, "ALTER", &alter))
+        self.conn
+            .query_drop(format!("{OF_A_COPY}{alter}"))
+            .await
+            .map_err(|error| self.cannot(&error, "ALTER", &alter))
     }
 
     fn cannot(&self, error: &mysql_async::Error, privileges: &str, statement: &str) -> TargetError {

@@ -1,0 +1,210 @@
+//! What a line's intake asks, what is found out, and what the line does then: the main line gives the tables that must
+//! wait to a side line, and a side line waits with them.
+//!
+//! | file | what |
+//! |---|---|
+//! | `statement` | has a statement run at the target, once, or says why it waits |
+//! | `rows` | rows that blow the fuse, or do not fit |
+
+mod rows;
+mod statement;
+
+use std::time::Duration;
+
+use ractor::ActorRef;
+use tokio::time::Instant;
+use weft_core::ddl::DdlPolicy;
+use weft_core::hold::intake::Gate;
+use weft_core::hold::line::LineOrder;
+use weft_core::hold::waiting::{Hold, HoldKind};
+use weft_core::scn::Scn;
+use weft_core::stop::{Stop, StopKind, is_gap};
+use weft_core::tables::TableName;
+
+use self::statement::{StatementCase, waits};
+use super::{DirectionState, Life, RETRY};
+use crate::caught::caught;
+use crate::direction::holding::Finding;
+use crate::direction::message::DirectionMessage;
+use crate::ports::TargetError;
+use crate::sink::shard::stop_of;
+use crate::task;
+
+/// The main line waits so long for a statement. Then its tables wait for it alone; it runs on.
+const STATEMENT_MAX: Duration = Duration::from_millis(700);
+/// What a side line waits at is tried for one part in so many of the time at most: it may lock, or read a whole table.
+const REST_TIMES: u32 = 10;
+/// And ever more rarely, up to this.
+const RETRY_MAX: Duration = Duration::from_secs(20);
+
+impl DirectionState {
+    /// Begins to find out what the intake asks, once all before it is applied.
+    pub(super) fn look_at_gate(&mut self, myself: &ActorRef<DirectionMessage>) {
+        let Life::Running(run) = &mut self.life else { return };
+        let Some(gate) = run.take_gate() else { return };
+        let (args, epoch) = (self.args.clone(), run.epoch());
+        match gate {
+            Gate::Statement(statement) => {
+                let runs =
+                    waits(&statement, HoldKind::Running, format!("it is running at {}", args.target_name));
+                let (incarnation, scn) = (self.incarnation, statement.scn);
+                myself.send_after(STATEMENT_MAX, move || DirectionMessage::TakesLong(incarnation, scn, runs));
+                self.find(myself, async move {
+                    StatementCase { args: &args, holding: args.holding(), statement: &statement, epoch }
+                        .settle()
+                        .await
+                });
+            }
+            Gate::Shared(statement) => {
+                let why = "it is about other tables too, which wait at something before it";
+                self.found(myself, waits(&statement, HoldKind::Shared, why), Duration::ZERO);
+            }
+            Gate::Losses(losses) => {
+                self.find(myself, async move { rows::count(&args, args.holding(), losses).await })
+            }
+            Gate::Blown(at) => {
+                let side = args.side().expect("only a side line has orders").clone();
+                side.report.update(|report| report.hold = Some(rows::blown(at.clone(), args.holding().fuse)));
+                run.beside(rows::tally(args.pulls.clone(), run.watermark(), at, side));
+            }
+        }
+    }
+
+    /// Stops the whole line, unless the change's tables can wait alone.
+    pub(super) fn does_not_go(
+        &mut self,
+        myself: &ActorRef<DirectionMessage>,
+        stop: Stop,
+        tables: Vec<TableName>,
+    ) {
+        let holds =
+            self.args.holding.as_ref().is_some_and(|one| one.policy != DdlPolicy::Stop || one.side.is_some());
+        let is_of_rows = matches!(stop.kind, StopKind::DoesNotFit | StopKind::TooOld) && !tables.is_empty();
+        let (Some(scn), Life::Running(run)) = (stop.scn.filter(|_| holds && is_of_rows), &mut self.life)
+        else {
+            return self.stop(myself, stop);
+        };
+        if run.give_up() {
+            let args = self.args.clone();
+            self.find(myself, async move {
+                rows::misfit((&args, args.holding()), (scn, stop.reason), tables).await
+            });
+        }
+    }
+
+    /// Not ended with the life that asked: a statement that is begun is seen to its end.
+    fn find(
+        &self,
+        myself: &ActorRef<DirectionMessage>,
+        finding: impl Future<Output = Result<Finding, TargetError>> + Send + 'static,
+    ) {
+        let (myself, incarnation, began) = (myself.clone(), self.incarnation, Instant::now());
+        task::spawn(async move {
+            let broke = |panicked| {
+                Err(TargetError::Refused(format!("that broke on this node: {panicked}; report this")))
+            };
+            let finding = caught(finding).await.unwrap_or_else(broke).into();
+            let _ = myself.cast(DirectionMessage::Found(incarnation, finding, began.elapsed()));
+        });
+    }
+
+    /// `runs` says so, if the line still stands at the statement.
+    pub(super) fn takes_long(&mut self, myself: &ActorRef<DirectionMessage>, scn: Scn, runs: Finding) {
+        let Life::Running(run) = &self.life else { return };
+        let is_there = matches!(run.intake.gate(), Some(Gate::Statement(statement)) if statement.scn == scn);
+        match (runs, self.args.side()) {
+            (Finding::Waits(hold, tables), None) if is_there => self.part(myself, hold, tables),
+            (Finding::Waits(hold, _), Some(side)) if is_there => {
+                side.report.update(|report| _ = report.hold.get_or_insert(hold));
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn found(&mut self, myself: &ActorRef<DirectionMessage>, finding: Finding, took: Duration) {
+        let Life::Running(run) = &mut self.life else { return };
+        let side = self.args.side().cloned();
+        match (finding, side) {
+            (Finding::Settled, _) => run.open_gate(),
+            (Finding::Counted(losses, rows), side) => {
+                let blows = run.intake.fuse.as_mut().is_some_and(|fuse| fuse.blows(&losses, rows));
+                let (args, table) = (self.args.clone(), losses.at.table.clone());
+                match side {
+                    _ if !blows => run.open_gate(),
+                    None => self.part(myself, rows::blown(losses.at, args.holding().fuse), vec![table]),
+                    Some(side) => self.find(myself, async move {
+                        args.holding().target.add_order(side.id, &LineOrder::Blown(losses.at), None).await?;
+                        Ok(Finding::Ordered)
+                    }),
+                }
+            }
+            (Finding::Waits(hold, tables) | Finding::Defers(hold, tables), None) => {
+                self.part(myself, hold, tables)
+            }
+            (Finding::Waits(hold, _), Some(side)) => {
+                let stood = (hold.kind == HoldKind::Shared).then(|| run.stored_watermark());
+                side.report.update(|report| report.stood = stood);
+                self.rest();
+                self.wait_at(myself, hold, took);
+            }
+            (Finding::Defers(hold, _), Some(_)) => {
+                run.defer_statement();
+                self.wait_at(myself, hold, took);
+            }
+            (Finding::Ordered, _) => self.begin_anew(myself),
+            (Finding::Failed(error), _) => self.stop(myself, stop_of(error)),
+        }
+        self.drive(myself);
+    }
+
+    /// Of a side line: says what it waits at, and has that tried again.
+    fn wait_at(&mut self, myself: &ActorRef<DirectionMessage>, hold: Hold, took: Duration) {
+        let waited = self.waits_since.filter(|(scn, _)| *scn == hold.scn).map(|(_, since)| since.elapsed());
+        if waited.is_none() {
+            self.waits_since = Some((hold.scn, Instant::now()));
+        }
+        (self.shards, self.stopped_at) = (1, None);
+        let wait = match hold.kind {
+            HoldKind::Running => RETRY / 3,
+            _ => (waited.unwrap_or_default() / REST_TIMES).clamp(RETRY, RETRY_MAX).max(took * REST_TIMES),
+        };
+        let side = self.args.side().expect("the main line waits at nothing");
+        side.report.update(|report| {
+            if report.hold.as_ref().is_none_or(|told| (told.scn, &told.kind) != (hold.scn, &hold.kind)) {
+                let Hold { scn, why, statement, .. } = &hold;
+                tracing::warn!(direction = self.args.direction(), %scn, why, statement, "tables are held");
+            }
+            report.hold = Some(hold);
+        });
+        self.show();
+        let incarnation = self.incarnation;
+        myself.send_after(wait, move || DirectionMessage::Retry(Some(incarnation)));
+    }
+
+    /// Ends this life, and begins the next at once.
+    pub(super) fn begin_anew(&mut self, myself: &ActorRef<DirectionMessage>) {
+        self.rest();
+        self.begin(myself);
+    }
+
+    /// Of a side line: tells the main line where it is, and that it waits no more once it is past its hold.
+    pub(super) fn report(&self) {
+        let Some(side) = self.args.side() else { return };
+        let Life::Running(run) = &self.life else { return side.report.update(|report| report.place = None) };
+        let watermark = run.watermark();
+        let gap = run.trouble().filter(|trouble| trouble.refused && is_gap(&trouble.reason)).map(|_| Hold {
+            scn: watermark,
+            kind: HoldKind::Gap,
+            why: "the source has lost changes that waited".to_owned(),
+            statement: None,
+            rows: None,
+        });
+        let lasts_to = self.lines.get(side.id).map(|line| line.lasts_to());
+        side.report.update(|report| {
+            report.hold.take_if(|hold| hold.scn.transaction() <= watermark);
+            report.hold = gap.or(report.hold.take());
+            let may_end = report.hold.is_none() && run.intake.gate().is_none() && Some(watermark) >= lasts_to;
+            report.place = may_end.then(|| (run.stored_watermark(), run.reached()));
+        });
+    }
+}

@@ -1,0 +1,89 @@
+//! Rows that blow the fuse, or do not fit.
+
+use weft_core::hold::fuse::{FuseLimit, Losses, MINUTE_US, deletes};
+use weft_core::hold::line::BlownFuse;
+use weft_core::hold::waiting::{Hold, HoldKind, WayOut};
+use weft_core::scn::Scn;
+use weft_core::tables::TableName;
+use weft_core::transaction::Body;
+
+use super::statement::history_of;
+use crate::direction::args::{DirectionArgs, PullFrom, StartPull};
+use crate::direction::holding::{Finding, Holding, SideLink};
+use crate::ports::TargetError;
+use crate::pulled::Pulled;
+
+pub async fn count(args: &DirectionArgs, holding: &Holding, losses: Losses) -> Result<Finding, TargetError> {
+    let rows = holding.target.count(&args.at_target(&losses.at.table), losses.count_to).await?;
+    // A table that is not there loses nothing: its rows will say so.
+    Ok(Finding::Counted(losses.clone(), rows.unwrap_or(losses.count_to)))
+}
+
+pub fn blown(at: BlownFuse, limit: Option<FuseLimit>) -> Hold {
+    let over = limit.map(|limit| format!(", {}% and {}", limit.percent, limit.rows)).unwrap_or_default();
+    let why = format!("{} would lose more rows within a minute than the fuse allows{over}", at.table);
+    Hold { scn: at.scn, kind: HoldKind::Fuse(at), why, statement: None, rows: None }
+}
+
+/// Shows how many deletes wait for one word of the operator: those within a minute of the first. A pull of its own,
+/// which keeps nothing, as they may be more than any node holds.
+pub async fn tally(pulls: StartPull, after: Scn, at: BlownFuse, side: SideLink) {
+    let mut pull = pulls(PullFrom { after: Some(after), renews_to: None });
+    let (mut whole, mut open) = (0, 0);
+    while let Some(pulled) = pull.pulled.recv().await {
+        let transaction = match &pulled {
+            Pulled::Delivery(delivery, bytes) => {
+                pull.control.credit(*bytes);
+                &delivery.transaction
+            }
+            Pulled::Restarted { .. } => {
+                open = 0;
+                continue;
+            }
+            _ => continue,
+        };
+        match &transaction.header.body {
+            Body::Heartbeat { written } if written.since(at.time) > MINUTE_US => return,
+            Body::Rows(rows) if transaction.header.scn >= at.scn => open += deletes(rows, &at.table),
+            _ => {}
+        }
+        if open > 0 && transaction.completes().is_some() {
+            whole += std::mem::take(&mut open);
+            side.report.update(|report| report.hold.iter_mut().for_each(|hold| hold.rows = Some(whole)));
+        }
+    }
+}
+
+/// The change at `scn` does not fit. `tables`: its own, by the target's names.
+pub async fn misfit(
+    (args, holding): (&DirectionArgs, &Holding),
+    (scn, why): (Scn, String),
+    mut tables: Vec<TableName>,
+) -> Result<Finding, TargetError> {
+    // Where the reason names the wrong ones, the change stops the main line again, and the others follow.
+    if tables.iter().any(|table| why.contains(&table.to_string())) {
+        tables.retain(|table| why.contains(&table.to_string()));
+    }
+    let at_source = tables.iter().map(|table| args.at_source(table)).collect();
+    let mut hold = Hold { scn, kind: HoldKind::Misfit { missing: None }, why, statement: None, rows: None };
+    let Some(side) = &holding.side else { return Ok(Finding::Waits(hold, at_source)) };
+    for table in &tables {
+        if holding.target.count(table, 0).await?.is_some() {
+            continue;
+        }
+        hold.kind = HoldKind::Misfit { missing: Some(args.at_source(table)) };
+        // The source wrote them before it heard of that.
+        if holding.two_way
+            && history_of(args, holding, std::slice::from_ref(table), args.clock.now()).ends_with_drop()
+        {
+            let what = format!("skipped: the rows of {table} that wait, as it was dropped here");
+            holding
+                .target
+                .add_order(side.id, &hold.order(WayOut::Skip, side.bound.get()), Some((scn, &what)))
+                .await?;
+            return Ok(Finding::Ordered);
+        }
+        break;
+    }
+    Ok(Finding::Waits(hold, at_source))
+}

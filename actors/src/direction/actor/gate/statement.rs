@@ -1,0 +1,324 @@
+//! Has a statement run at the target, once, or says why it waits.
+//!
+//! A statement is in no transaction. So its record is written before it and completed behind it, by the one session that
+//! may run statements on its table. Whoever finds a record that is not complete knows that this session is gone, and sees
+//! from the target's history, or else from its definitions, whether the statement ran.
+
+use std::time::Duration;
+
+use weft_core::binlog::settings::SessionSettings;
+use weft_core::channel::statement::Direction;
+use weft_core::ddl::DdlPolicy;
+use weft_core::ddl::history::{PAIRED_WITHIN_US, Precedent, TableHistory};
+use weft_core::ddl::judge::{Circumstances, StatementFate, judge, lacking_rows, tool_command};
+use weft_core::hold::intake::ArrivedStatement;
+use weft_core::hold::waiting::{Hold, HoldKind};
+use weft_core::instance::InstanceId;
+use weft_core::mark::Epoch;
+use weft_core::moment::Moment;
+use weft_core::tables::TableName;
+use weft_core::time::Micros;
+use weft_core::transaction::DdlKind;
+
+use crate::binlog::when::committed_by;
+use crate::direction::args::DirectionArgs;
+use crate::direction::holding::{Finding, Holding};
+use crate::ports::TargetError;
+use crate::ports::holding::{
+    Settlement, StatementEntry, StatementRecord, StatementRefusal, StatementSession, TableLook,
+};
+
+/// For the target's own history to have all that was committed there.
+const FENCE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The rows that a statement would take are counted so far.
+const COUNTED_MAX: u64 = 1_000_000;
+
+/// The statement that a line stands at.
+pub struct StatementCase<'a> {
+    pub args: &'a DirectionArgs,
+    pub holding: &'a Holding,
+    pub statement: &'a ArrivedStatement,
+    pub epoch: Epoch,
+}
+
+/// The tables wait at the statement.
+pub fn waits(statement: &ArrivedStatement, kind: HoldKind, why: impl Into<String>) -> Finding {
+    Finding::Waits(hold(statement, kind, why.into()), statement.involved.clone())
+}
+
+fn hold(statement: &ArrivedStatement, kind: HoldKind, why: String) -> Hold {
+    Hold {
+        scn: statement.scn,
+        kind,
+        why,
+        statement: Some(statement.change.ddl.statement.clone()),
+        rows: None,
+    }
+}
+
+/// The target's statements on these tables, from a day before `time` on. Empty where it is not captured.
+pub(super) fn history_of(
+    args: &DirectionArgs,
+    holding: &Holding,
+    tables: &[TableName],
+    time: Micros,
+) -> TableHistory {
+    let Some(buffer) = holding.history.as_deref() else { return TableHistory::default() };
+    let since = committed_by(buffer, Moment::Time(time.minus(PAIRED_WITHIN_US))).ok().flatten();
+    TableHistory::of(
+        &buffer.catalog(),
+        (InstanceId::of(&args.target_name), since.unwrap_or_default()),
+        tables,
+    )
+}
+
+impl StatementCase<'_> {
+    pub async fn settle(&self) -> Result<Finding, TargetError> {
+        let StatementCase { holding, statement, .. } = *self;
+        for (order, side) in statement.orders.iter().zip(holding.side.iter().cycle()) {
+            holding.target.add_order(side.id, order, None).await?;
+        }
+        if holding.policy != DdlPolicy::Replicate {
+            return self.unreplicated().await;
+        }
+        let Some(first) = statement.involved.first() else { return Ok(Finding::Settled) };
+        let Some(mut session) = holding.target.statements(first).await? else {
+            let why = format!("a statement on the table is running at {}", self.args.target_name);
+            return Ok(waits(statement, HoldKind::Running, why));
+        };
+        let record = session.record(statement.scn).await?;
+        if record == Some(StatementRecord::Settled) {
+            return Ok(Finding::Settled);
+        }
+        match self.replicate(&mut *session, record).await? {
+            Ok(how) => {
+                session.settle(self.entry(&statement.change.ddl.statement), how).await?;
+                let (direction, scn, statement) =
+                    (self.args.direction(), statement.scn, &statement.change.ddl.statement);
+                tracing::info!(direction, %scn, statement, ?how, "a statement of the source is settled");
+                Ok(Finding::Settled)
+            }
+            Err(waiting) => Ok(waiting),
+        }
+    }
+
+    /// Of a channel that runs no statements.
+    async fn unreplicated(&self) -> Result<Finding, TargetError> {
+        let StatementCase { args, holding, statement, .. } = *self;
+        let ddl = &statement.change.ddl;
+        if statement.is_skipped {
+            return Ok(Finding::Settled);
+        } else if let Some(why) = lacking_rows(&statement.change) {
+            return Ok(waits(statement, HoldKind::Unrunnable, why));
+        } else if holding.policy == DdlPolicy::Ignore {
+            args.target.record_skip(statement.scn, &format!("ignored: {}", ddl.statement)).await?;
+            return Ok(Finding::Settled);
+        }
+        let DirectionArgs { channel, target_name: target, transforms, .. } = args;
+        let direction = Direction { channel, target, tables: &args.schedule.tables, transforms };
+        Ok(match direction.taken_by(ddl) {
+            Some(taken) if !args.target.has_any(&taken).await? => Finding::Settled,
+            _ => waits(
+                statement,
+                HoldKind::Unrunnable,
+                format!("the channel's ddl is \"stop\"; {}", self.by_hand()),
+            ),
+        })
+    }
+
+    /// What became of it, or why it waits.
+    async fn replicate(
+        &self,
+        session: &mut dyn StatementSession,
+        record: Option<StatementRecord>,
+    ) -> Result<Result<Settlement, Finding>, TargetError> {
+        let StatementCase { args, holding, statement, .. } = *self;
+        if statement.is_skipped {
+            return Ok(Ok(Settlement::Skipped));
+        } else if statement.is_echo {
+            return self.echo(session).await;
+        }
+        self.fence(session).await?;
+        let history = history_of(args, holding, &statement.tables, statement.time);
+        let accounted = session.accounted(history.ids().collect()).await?;
+        let precedent = history.precedent((statement.id, &statement.change), &accounted);
+        let mut looks = Vec::new();
+        for table in statement.tables.iter().filter(|table| !table.is_schema()) {
+            looks.push(session.look(table, statement.time).await?);
+        }
+        let definitions = looks.iter().map(|look| look.definition.as_deref().unwrap_or("-"));
+        let definitions = definitions.collect::<Vec<_>>().join(" ");
+        match (&precedent, record) {
+            (Precedent::Itself, _) => return Ok(Ok(Settlement::Ran)),
+            (Precedent::Twin(twin), _) => return Ok(Ok(Settlement::Twin(*twin))),
+            (_, Some(StatementRecord::Begun(before)))
+                if holding.history.is_none() && before != definitions =>
+            {
+                return Ok(Ok(Settlement::Ran));
+            }
+            (_, Some(_)) if holding.history.is_none() && statement.change.may_swap() => {
+                let why = format!(
+                    "it was interrupted, and the tables do not show whether it ran; {}",
+                    self.by_hand()
+                );
+                return Ok(Err(waits(statement, HoldKind::Unrunnable, why)));
+            }
+            _ => {}
+        }
+        let look = looks.into_iter().next().unwrap_or_default();
+        self.run_or_hold(session, (&look, &definitions), &precedent).await
+    }
+
+    /// What follows it in the stream was written behind it, so it must have been run here too.
+    async fn echo(
+        &self,
+        session: &mut dyn StatementSession,
+    ) -> Result<Result<Settlement, Finding>, TargetError> {
+        let StatementCase { holding, statement, .. } = *self;
+        if statement.id.origin == holding.filter.target || session.is_settled(statement.id).await? {
+            return Ok(Ok(Settlement::Echo));
+        }
+        let why =
+            format!("{} ran it for a third site, from which it has yet to be run here", self.args.source);
+        Ok(Err(waits(statement, HoldKind::Unrunnable, why)))
+    }
+
+    async fn run_or_hold(
+        &self,
+        session: &mut dyn StatementSession,
+        (look, definitions): (&TableLook, &str),
+        precedent: &Precedent,
+    ) -> Result<Result<Settlement, Finding>, TargetError> {
+        let StatementCase { holding, statement, .. } = *self;
+        let counts = self.rows_taken().await?;
+        let most = counts.iter().max().copied().unwrap_or(0);
+        if statement.change.changes_nothing(&counts) {
+            return Ok(Ok(Settlement::Needless));
+        }
+        let around = Circumstances {
+            two_way: holding.two_way,
+            tables: &holding.filter.tables,
+            settings: statement.settings.as_ref(),
+            key: &look.key,
+            precedent,
+            blows_fuse: holding.fuse.is_some_and(|fuse| most > fuse.rows),
+        };
+        let passable = HoldKind::Passable { destroys: statement.change.ddl.kind == DdlKind::Destructive };
+        let mut has_other_shape = false;
+        let (kind, mut why, defers) = match (judge(&statement.change, &around), &statement.settings) {
+            (StatementFate::Unrunnable(why), _) => {
+                (HoldKind::Unrunnable, format!("{why}; {}", self.by_hand()), false)
+            }
+            (StatementFate::Hold(why), _) if !statement.is_passed => (passable, why, false),
+            (_, settings) => {
+                let settings = settings.clone().expect("without them it cannot be run");
+                match self.run(session, settings, (look, definitions)).await? {
+                    None => return Ok(Ok(Settlement::Ran)),
+                    Some(StatementRefusal::Duplicates(why)) => {
+                        (passable, why, statement.change.is_of_indexes())
+                    }
+                    Some(StatementRefusal::OtherShape(why)) => {
+                        has_other_shape = true;
+                        (passable, why, false)
+                    }
+                    Some(StatementRefusal::Other(why)) => (passable, why, false),
+                }
+            }
+        };
+        if self.is_as_at_the_source(look).await && (has_other_shape || self.is_the_last_word().await) {
+            return Ok(Ok(Settlement::Needless));
+        }
+        if let Some(command) = tool_command(&statement.change) {
+            why = format!("{why}; to alter the table here as it was there: {command}");
+        }
+        let rows = (!counts.is_empty()).then(|| counts.iter().sum());
+        let (hold, tables) = (Hold { rows, ..hold(statement, kind, why) }, statement.involved.clone());
+        Ok(Err(if defers { Finding::Defers(hold, tables) } else { Finding::Waits(hold, tables) }))
+    }
+
+    /// Of each table that is there, where the statement takes all rows.
+    async fn rows_taken(&self) -> Result<Vec<u64>, TargetError> {
+        let StatementCase { holding, statement, .. } = *self;
+        let may_wait = !statement.is_passed && (holding.two_way || holding.fuse.is_some());
+        let most = if may_wait { COUNTED_MAX.max(holding.fuse.map_or(0, |fuse| fuse.rows + 1)) } else { 1 };
+        let mut counts = Vec::new();
+        for table in statement.tables.iter().filter(|_| statement.change.takes_all_rows()) {
+            counts.extend(holding.target.count(table, most).await?);
+        }
+        Ok(counts)
+    }
+
+    async fn run(
+        &self,
+        session: &mut dyn StatementSession,
+        mut settings: SessionSettings,
+        (look, definitions): (&TableLook, &str),
+    ) -> Result<Option<StatementRefusal>, TargetError> {
+        let StatementCase { holding, statement, epoch, .. } = *self;
+        if settings.time_zone.as_deref() == Some("SYSTEM") && look.definition.is_some() {
+            match self.at_the_source().await {
+                Ok(there) if there.system_offset == look.system_offset => {}
+                Ok(there) => settings.time_zone = Some(there.system_offset),
+                Err(why) => {
+                    return Ok(Some(StatementRefusal::Other(format!("its time zone is not known: {why}"))));
+                }
+            }
+        }
+        let online = holding.two_way && !statement.is_passed;
+        // The source has checked, and to do so again would lock the table.
+        settings.checks_foreign_keys &= !online;
+        if !statement.change.uses_time() {
+            settings.time = Micros::ZERO;
+        }
+        let text = statement.change.text(statement.id, &statement.tables, online);
+        let line = holding.side.as_ref().map(|side| side.id);
+        session.begin(self.entry(&text), definitions, (line, epoch)).await?;
+        let refusal = session.run(self.entry(&text), &statement.change.ddl.schema, &settings).await?;
+        // The rows that follow are written by what the history says of the table.
+        self.fence(session).await?;
+        Ok(refusal)
+    }
+
+    async fn is_as_at_the_source(&self, look: &TableLook) -> bool {
+        self.statement.change.shows_in_definition()
+            && look.definition.is_some()
+            && self.at_the_source().await.is_ok_and(|there| there.definition == look.definition)
+    }
+
+    /// A table that was altered and altered back looks as before, and has other rows: a column was narrowed, or dropped.
+    /// Asked behind the look at the source, so that nothing which that has seen is missed.
+    async fn is_the_last_word(&self) -> bool {
+        let StatementCase { args, holding, statement, .. } = *self;
+        let later = holding.source.altered_by(&args.source, &statement.involved[0], statement.scn).await;
+        later.is_ok_and(|origins| origins.iter().all(|origin| *origin == holding.filter.target))
+    }
+
+    /// Its first table.
+    async fn at_the_source(&self) -> Result<TableLook, String> {
+        let StatementCase { args, holding, statement, .. } = *self;
+        holding.source.look(&args.source, &statement.involved[0], statement.time).await
+    }
+
+    async fn fence(&self, session: &mut dyn StatementSession) -> Result<(), TargetError> {
+        let Some(ledger) = &self.args.ledger else { return Ok(()) };
+        let (server_id, position) = session.position().await?;
+        if ledger.passed_while_it_reads(server_id, position, FENCE_TIMEOUT).await {
+            return Ok(());
+        }
+        let target = &self.args.target_name;
+        Err(TargetError::Unreachable(format!(
+            "the binlog of {target} is not read up to now; look at weft status"
+        )))
+    }
+
+    fn entry<'a>(&self, text: &'a str) -> StatementEntry<'a> {
+        StatementEntry { scn: self.statement.scn, id: self.statement.id, text }
+    }
+
+    fn by_hand(&self) -> String {
+        format!(
+            "do at {} what it is to have of it, behind SET sql_log_bin = 0, then skip it",
+            self.args.target_name
+        )
+    }
+}

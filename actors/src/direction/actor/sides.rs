@@ -1,0 +1,306 @@
+//! The main line's care of its side lines: it parts them, has each run by a direction actor of its own, shows what they
+//! wait at, and joins them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use ractor::{Actor, ActorRef, ActorStatus, RpcReplyPort, SpawnErr};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use weft_core::channel::recovery::StoredWatermark;
+use weft_core::delivery::Consistency;
+use weft_core::hold::line::{LineId, LineOrder, SideLine};
+use weft_core::hold::regroup::{LineAt, Regroup};
+use weft_core::hold::waiting::{Hold, HoldKind, WayOut};
+use weft_core::scn::Scn;
+use weft_core::tables::{TableName, may_be_chosen};
+
+use super::{Direction, DirectionState, Life};
+use crate::board::Board;
+use crate::caught::caught;
+use crate::direction::args::DirectionArgs;
+use crate::direction::holding::{Holding, SideLink, SideReport, WatermarkInMemory};
+use crate::direction::message::{Command, DirectionMessage};
+use crate::ports::TargetError;
+use crate::report::held::{HeldIn, HeldLine, shown};
+use crate::report::status::{DirectionStatus, Phase};
+use crate::sink::shard::stop_of;
+use crate::task;
+
+/// The main line stands still for so long at most while a side line comes up to it.
+const JOIN_WITHIN: Duration = Duration::from_secs(1);
+/// Where that was in vain.
+const JOIN_AGAIN_AFTER: Duration = Duration::from_secs(5);
+const LOOK_EVERY: Duration = Duration::from_millis(10);
+
+#[derive(Default)]
+pub(super) struct Sides {
+    running: BTreeMap<LineId, RunningSide>,
+    /// See [`SideLink::bound`].
+    bound: Board<Scn>,
+    /// The same a tick ago: a line that has got there is close enough to be joined.
+    bound_before: Scn,
+    paused: watch::Sender<bool>,
+    joining: Option<Joining>,
+    join_after: Option<Instant>,
+}
+
+struct RunningSide {
+    actor: ActorRef<DirectionMessage>,
+    board: Board<DirectionStatus>,
+    report: Board<SideReport>,
+}
+
+struct Joining {
+    line: LineId,
+    at: Scn,
+    /// Since when the main line is there.
+    stands_since: Option<Instant>,
+}
+
+impl Sides {
+    /// Where the main line stops to be joined.
+    pub fn joins_at(&self) -> Option<Scn> {
+        self.joining.as_ref().map(|joining| joining.at)
+    }
+
+    pub fn call_off_join(&mut self) {
+        self.joining = None;
+    }
+
+    /// The main line has come so far.
+    pub fn let_up_to(&self, watermark: Scn) {
+        if !self.running.is_empty() && self.bound.get() != watermark {
+            self.bound.set(watermark);
+            self.running.values().for_each(|side| _ = side.actor.cast(DirectionMessage::Wake));
+        }
+    }
+
+    fn end(&mut self, line: LineId) {
+        self.running.remove(&line).into_iter().for_each(|side| side.actor.stop(None));
+    }
+}
+
+/// Boxed, as a direction's own future cannot hold that of another.
+fn spawn_side(
+    args: DirectionArgs,
+    main: ActorRef<DirectionMessage>,
+) -> BoxFuture<'static, Result<ActorRef<DirectionMessage>, SpawnErr>> {
+    async move { Ok(Actor::spawn_linked(None, Direction, Arc::new(args), main.get_cell()).await?.0) }.boxed()
+}
+
+impl DirectionState {
+    /// Has an actor run each side line that the last recovery found, and no other.
+    pub(super) async fn keep_sides(&mut self, myself: &ActorRef<DirectionMessage>) -> Result<(), SpawnErr> {
+        if self.args.side().is_some() || self.is_regrouping {
+            return Ok(());
+        }
+        let rests = self.leaving || self.paused && self.before.is_none();
+        self.sides.paused.send_if_modified(|known| std::mem::replace(known, rests) != rests);
+        let is_over = |(id, side): &(&LineId, &RunningSide)| {
+            self.lines.get(**id).is_none() || side.actor.get_status() == ActorStatus::Stopped
+        };
+        let over: Vec<LineId> = self.sides.running.iter().filter(is_over).map(|(id, _)| *id).collect();
+        over.into_iter().for_each(|line| self.sides.end(line));
+        for id in self.lines.0.iter().map(|line| line.id) {
+            if !self.sides.running.contains_key(&id) {
+                let args = self.side_args(id);
+                let (board, report) = (args.board.clone(), args.side().expect("just made").report.clone());
+                let actor = spawn_side(args, myself.clone()).await?;
+                self.sides.running.insert(id, RunningSide { actor, board, report });
+            }
+        }
+        self.show_sides();
+        Ok(())
+    }
+
+    fn side_args(&self, id: LineId) -> DirectionArgs {
+        let (main, holding) = (self.args.board.clone(), self.args.holding());
+        let side = SideLink { id, bound: self.sides.bound.clone(), report: Board::default(), main };
+        DirectionArgs {
+            target: holding.target.side(id),
+            holding: Some(Holding { side: Some(side), delay: Duration::ZERO, ..holding.clone() }),
+            paused: self.sides.paused.subscribe(),
+            copy: Arc::default(),
+            watermarks: Arc::new(WatermarkInMemory::default()),
+            board: Board::default(),
+            ..DirectionArgs::clone(&self.args)
+        }
+    }
+
+    fn show_sides(&self) {
+        let direction = self.args.direction();
+        let held = |line: &SideLine| {
+            let side = self.sides.running.get(&line.id)?;
+            let DirectionStatus { phase, reason, watermark, passed_time, lag_us, .. } = side.board.get();
+            let (hold, two_way) = (side.report.get().hold, self.args.holding().two_way);
+            let is_kept = phase == Phase::Stopped || hold.is_none();
+            let trouble =
+                reason.filter(|_| is_kept && hold.as_ref().is_none_or(|hold| hold.kind != HoldKind::Gap));
+            // Until it has got to where it parted, what was said then is all that is known.
+            let watermark = watermark.unwrap_or(line.begins);
+            let trouble = trouble.or((hold.is_none() && watermark < line.held_at).then(|| line.why.clone()));
+            let of = HeldIn { direction: &direction, target: &self.args.target_name, two_way };
+            let shown = shown(of, line, hold.as_ref(), trouble);
+            Some(HeldLine { line: line.clone(), watermark, passed_time, lag_us, shown })
+        };
+        let held = self.lines.0.iter().filter_map(held).collect();
+        self.args.board.update(|status| status.held = held);
+    }
+
+    /// Gives these tables, and those that are tied to them, to a new side line.
+    pub(super) fn part(&mut self, myself: &ActorRef<DirectionMessage>, hold: Hold, tables: Vec<TableName>) {
+        let Life::Running(run) = &self.life else { return };
+        let (args, lines, main) = (self.args.clone(), self.lines.clone(), run.stored_watermark());
+        self.regroup(myself, async move {
+            let holding = args.holding();
+            let tied =
+                holding.target.tied_to(tables.iter().map(|table| args.at_target(table)).collect()).await?;
+            let tied = tied.iter().map(|table| args.at_source(table));
+            let tied = tied.filter(|table| may_be_chosen(&holding.filter.tables, table));
+            // Commits in the source's order leave no table that could go on.
+            let tables = lines.to_part(tied.chain(tables), args.schedule.consistency == Consistency::Ordered);
+            let Hold { scn, kind, why, .. } = hold;
+            let orders =
+                if let HoldKind::Fuse(blown) = kind { vec![LineOrder::Blown(blown)] } else { Vec::new() };
+            let names = tables.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+            tracing::info!(direction = args.direction(), %scn, tables = names, why, "tables get a side line");
+            holding
+                .target
+                .regroup(Regroup::Part { main, tables, held_at: scn.transaction(), why, orders })
+                .await
+        });
+    }
+
+    /// Ends this life, does it, and recovers from what the target says then.
+    fn regroup(
+        &mut self,
+        myself: &ActorRef<DirectionMessage>,
+        work: impl Future<Output = Result<(), TargetError>> + Send + 'static,
+    ) {
+        self.rest();
+        let (myself, incarnation, mut regrouping) = (myself.clone(), self.incarnation, JoinSet::new());
+        task::spawn_in(&mut regrouping, async move {
+            let broke = |panicked| {
+                Err(TargetError::Refused(format!("that broke on this node: {panicked}; report this")))
+            };
+            let _ = myself
+                .cast(DirectionMessage::Regrouped(incarnation, caught(work).await.unwrap_or_else(broke)));
+        });
+        (self.life, self.is_regrouping) = (Life::Recovering { _taking_over: regrouping }, true);
+    }
+
+    pub(super) fn regrouped(&mut self, myself: &ActorRef<DirectionMessage>, result: Result<(), TargetError>) {
+        match result {
+            Ok(()) | Err(TargetError::Fenced(_)) => {
+                self.life = Life::Resting;
+                self.begin(myself);
+            }
+            Err(error) => self.stop(myself, stop_of(error)),
+        }
+    }
+
+    fn join(&mut self, myself: &ActorRef<DirectionMessage>, from: (LineId, StoredWatermark), into: LineAt) {
+        let (direction, line) = (self.args.direction(), from.0);
+        into.line.into_iter().chain([line]).for_each(|line| self.sides.end(line));
+        let target = self.args.holding().target.clone();
+        self.regroup(myself, async move {
+            let ends = into.line.is_none();
+            target.regroup(Regroup::Join { from, into }).await?;
+            if ends {
+                tracing::info!(direction, %line, "the tables of a side line have caught up");
+            }
+            Ok(())
+        });
+    }
+
+    /// Twice a second: begins to join a line that has caught up, or joins two that stand at one statement.
+    pub(super) fn look_at_sides(&mut self, myself: &ActorRef<DirectionMessage>) {
+        let Life::Running(run) = &self.life else { return };
+        let sides = &mut self.sides;
+        let close = std::mem::replace(&mut sides.bound_before, run.watermark());
+        let reached = run.reached();
+        if sides.joining.is_some()
+            || !run.may_regroup()
+            || sides.join_after.is_some_and(|after| after > Instant::now())
+        {
+            return;
+        }
+        let reports: Vec<(LineId, SideReport)> =
+            sides.running.iter().map(|(id, side)| (*id, side.report.get())).collect();
+        let mut standing = BTreeMap::new();
+        for (line, SideReport { hold, stood, place }) in reports {
+            if let Some((hold, stored)) = hold.filter(|hold| hold.kind == HoldKind::Shared).zip(stood) {
+                if let Some(into) =
+                    standing.insert(hold.scn, LineAt { line: Some(line), stored: stored.clone() })
+                {
+                    return self.join(myself, (line, stored), into);
+                }
+            } else if let Some((_, has)) = place.filter(|(stored, _)| stored.watermark >= close)
+                && self.lines.may_join(line)
+            {
+                sides.joining = Some(Joining { line, at: reached.max(has), stands_since: None });
+                return self.look_at_join(myself);
+            }
+        }
+    }
+
+    /// Joins the line once both are at one place.
+    pub(super) fn look_at_join(&mut self, myself: &ActorRef<DirectionMessage>) {
+        let (Some(joining), Life::Running(run)) = (&mut self.sides.joining, &self.life) else { return };
+        let place = self.sides.running.get(&joining.line).and_then(|side| side.report.get().place);
+        let is_there = run.watermark() == joining.at && run.is_drained();
+        let stood = is_there.then(|| joining.stands_since.get_or_insert_with(Instant::now).elapsed());
+        match place.filter(|_| run.may_regroup()) {
+            Some((stored, _)) if is_there && stored.watermark == joining.at => {
+                let (line, main) = (joining.line, LineAt { line: None, stored: run.stored_watermark() });
+                self.join(myself, (line, stored), main);
+            }
+            Some(_) if stood.is_none_or(|stood| stood < JOIN_WITHIN) => {
+                let incarnation = self.incarnation;
+                myself.send_after(LOOK_EVERY, move || DirectionMessage::Joining(incarnation));
+            }
+            _ => {
+                (self.sides.joining, self.sides.join_after) = (None, Some(Instant::now() + JOIN_AGAIN_AFTER));
+                self.drive(myself);
+            }
+        }
+    }
+
+    /// Has the line that waits under this number go on by this way.
+    pub(super) fn take_way_out(&self, (number, way): (u32, WayOut), reply: RpcReplyPort<Result<(), String>>) {
+        let (args, direction) = (self.args.clone(), self.args.direction());
+        let found = self.sides.running.iter().find_map(|(line, side)| {
+            let hold = side.report.get().hold.filter(|hold| hold.number(&direction, *line) == number)?;
+            hold.outcome(way, &args.target_name, args.holding().two_way)?;
+            Some((*line, side.actor.clone(), side.report.clone(), hold))
+        });
+        let Some((line, actor, report, hold)) = found else {
+            let _ = reply
+                .send(Err(format!("nothing waits as {number} for that any more; look at weft held list")));
+            return;
+        };
+        let waiting_to = self.sides.bound.get();
+        if hold.kind == HoldKind::Gap {
+            let _ = actor.cast(DirectionMessage::Command(Command::SkipTo(waiting_to), reply));
+            return;
+        }
+        task::spawn(async move {
+            let what = format!(
+                "skipped: {}",
+                hold.statement.iter().chain([&hold.why]).cloned().collect::<Vec<_>>().join(": ")
+            );
+            let skips = (way == WayOut::Skip).then_some((hold.scn, what.as_str()));
+            let stored = args.holding().target.add_order(line, &hold.order(way, waiting_to), skips).await;
+            if stored.is_ok() {
+                report.update(|report| _ = report.hold.take_if(|told| told.scn == hold.scn));
+                let _ = actor.cast(DirectionMessage::Retry(None));
+            }
+            let _ = reply.send(stored.map_err(|error| error.to_string()));
+        });
+    }
+}

@@ -1,0 +1,91 @@
+//! What a direction [holds tables](weft_core::hold) with, and what its lines tell each other.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use weft_core::buffer::row_filter::RowFilter;
+use weft_core::channel::recovery::StoredWatermark;
+use weft_core::ddl::DdlPolicy;
+use weft_core::hold::fuse::{FuseLimit, Losses};
+use weft_core::hold::line::LineId;
+use weft_core::hold::waiting::Hold;
+use weft_core::scn::Scn;
+use weft_core::tables::TableName;
+
+use crate::board::Board;
+use crate::ports::holding::{HoldingTarget, SourceTables};
+use crate::ports::{EventBuffer, TargetError, WatermarkStore};
+use crate::report::status::DirectionStatus;
+
+#[derive(Clone)]
+pub struct Holding {
+    pub policy: DdlPolicy,
+    pub fuse: Option<FuseLimit>,
+    /// Changes are applied so long after their commit.
+    pub delay: Duration,
+    pub two_way: bool,
+    pub filter: RowFilter,
+    pub target: Arc<dyn HoldingTarget>,
+    pub source: Arc<dyn SourceTables>,
+    /// The target's own, where it is captured.
+    pub history: Option<Arc<dyn EventBuffer>>,
+    /// None: this is the main line.
+    pub side: Option<SideLink>,
+}
+
+/// What a side line and its main line tell each other.
+#[derive(Clone)]
+pub struct SideLink {
+    pub(super) id: LineId,
+    /// The main line's watermark, which the side line never passes.
+    pub(super) bound: Board<Scn>,
+    pub(super) report: Board<SideReport>,
+    /// What the side line applies is counted there.
+    pub(super) main: Board<DirectionStatus>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct SideReport {
+    /// What it waits at.
+    pub hold: Option<Hold>,
+    /// Where it came to stand at a statement that is another line's too.
+    pub stood: Option<StoredWatermark>,
+    /// While it runs, and nothing stands against its end: where it is, and the newest that it has anything of.
+    pub place: Option<(StoredWatermark, Scn)>,
+}
+
+/// A side line stands at its hold or catches up, so that after a restart there is little to read again.
+#[derive(Default)]
+pub(super) struct WatermarkInMemory(Board<Option<StoredWatermark>>);
+
+impl WatermarkStore for WatermarkInMemory {
+    fn load(&self, _: &str) -> Option<StoredWatermark> {
+        self.0.get()
+    }
+
+    fn save(&self, _: &str, stored: StoredWatermark) {
+        self.0.set(Some(stored));
+    }
+}
+
+/// What was found out.
+#[derive(Debug)]
+pub enum Finding {
+    /// The statement is dealt with.
+    Settled,
+    /// The table has so many rows.
+    Counted(Losses, u64),
+    /// These tables wait, by the source's names.
+    Waits(Hold, Vec<TableName>),
+    /// The statement does, and rows may pass it.
+    Defers(Hold, Vec<TableName>),
+    /// The line has a new order.
+    Ordered,
+    Failed(TargetError),
+}
+
+impl From<Result<Finding, TargetError>> for Finding {
+    fn from(found: Result<Finding, TargetError>) -> Finding {
+        found.unwrap_or_else(Finding::Failed)
+    }
+}

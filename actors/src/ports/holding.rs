@@ -1,0 +1,161 @@
+//! What a direction needs of the world to hold tables and to run statements.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use serde::{Deserialize, Serialize};
+use weft_core::binlog::settings::SessionSettings;
+use weft_core::ddl::origin::StatementId;
+use weft_core::hold::line::{LineId, LineOrder};
+use weft_core::hold::regroup::Regroup;
+use weft_core::instance::InstanceId;
+use weft_core::mark::Epoch;
+use weft_core::scn::{LogPosition, Scn};
+use weft_core::tables::TableName;
+use weft_core::time::Micros;
+
+use super::{Target, TargetError};
+
+/// The target of a direction, for all its lines. Tables have the names of there.
+pub trait HoldingTarget: Send + Sync {
+    /// The same target under the marks of a side line.
+    fn side(&self, line: LineId) -> Arc<dyn Target>;
+    /// Shuts the sessions of the lines out, and does it in one transaction.
+    ///
+    /// # Errors
+    /// `Fenced`: a line is not where it was seen. Nothing is changed then.
+    fn regroup(&self, regroup: Regroup) -> BoxFuture<'_, Result<(), TargetError>>;
+    /// Adds an order to a side line; and with it, to the conflict log, that the change at this SCN is skipped.
+    fn add_order<'a>(
+        &'a self,
+        line: LineId,
+        order: &'a LineOrder,
+        skips: Option<(Scn, &'a str)>,
+    ) -> BoxFuture<'a, Result<(), TargetError>>;
+    /// These tables, and all that foreign keys join them with.
+    fn tied_to(&self, tables: Vec<TableName>) -> BoxFuture<'_, Result<Vec<TableName>, TargetError>>;
+    /// How many rows the table has, up to `most`; None: it is not there.
+    fn count<'a>(
+        &'a self,
+        table: &'a TableName,
+        most: u64,
+    ) -> BoxFuture<'a, Result<Option<u64>, TargetError>>;
+    /// The one session in which Weft may run statements on the table; None: another one lives. It may be that of a node
+    /// that died: the server goes on with its statement.
+    fn statements<'a>(
+        &'a self,
+        table: &'a TableName,
+    ) -> BoxFuture<'a, Result<Option<Box<dyn StatementSession>>, TargetError>>;
+}
+
+/// What is on record of a statement of the direction.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StatementRecord {
+    /// It was about to be run, when its tables had the definitions with this digest.
+    Begun(String),
+    Settled,
+}
+
+/// A statement of the direction, for the record.
+#[derive(Debug, Clone, Copy)]
+pub struct StatementEntry<'a> {
+    pub scn: Scn,
+    pub id: StatementId,
+    pub text: &'a str,
+}
+
+/// What became of a statement.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Settlement {
+    Ran,
+    /// It changed nothing, or the table was so already.
+    Needless,
+    /// The target has run this one, which says the same.
+    Twin(StatementId),
+    /// It only said that the source has run what came from here, or gets here by another way.
+    Echo,
+    Skipped,
+}
+
+/// Why the server did not run a statement, with what it says.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StatementRefusal {
+    /// Rows have the same value of a new unique key.
+    Duplicates(String),
+    /// What it adds is there, or what it changes or drops is not.
+    OtherShape(String),
+    Other(String),
+}
+
+/// Dropping it frees the table for the next one.
+pub trait StatementSession: Send {
+    fn record(&mut self, scn: Scn) -> BoxFuture<'_, Result<Option<StatementRecord>, TargetError>>;
+    /// Those of these that came by in this direction, or are the twins of some that did.
+    fn accounted(
+        &mut self,
+        ids: Vec<StatementId>,
+    ) -> BoxFuture<'_, Result<BTreeSet<StatementId>, TargetError>>;
+    /// Whether any direction is done with it.
+    fn is_settled(&mut self, id: StatementId) -> BoxFuture<'_, Result<bool, TargetError>>;
+    /// The server's id, and where its binlog is.
+    fn position(&mut self) -> BoxFuture<'_, Result<(u32, LogPosition), TargetError>>;
+    fn look<'a>(
+        &'a mut self,
+        table: &'a TableName,
+        time: Micros,
+    ) -> BoxFuture<'a, Result<TableLook, TargetError>>;
+    /// Puts on record that it is about to be run, unless the line has another epoch by now.
+    fn begin<'a>(
+        &'a mut self,
+        entry: StatementEntry<'a>,
+        before: &'a str,
+        owner: (Option<LineId>, Epoch),
+    ) -> BoxFuture<'a, Result<(), TargetError>>;
+    /// Runs it with this default schema; at the time of the settings, unless that is 0. It waits for the table's lock only a moment: whoever comes behind waits too.
+    /// One that is refused is taken off the record.
+    fn run<'a>(
+        &'a mut self,
+        entry: StatementEntry<'a>,
+        schema: &'a str,
+        settings: &'a SessionSettings,
+    ) -> BoxFuture<'a, Result<Option<StatementRefusal>, TargetError>>;
+    fn settle<'a>(
+        &'a mut self,
+        entry: StatementEntry<'a>,
+        how: Settlement,
+    ) -> BoxFuture<'a, Result<(), TargetError>>;
+}
+
+/// A table at a server, now.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TableLook {
+    /// Digest of its definition, but for its name and its counter; None: it is not there.
+    pub definition: Option<String>,
+    /// The columns of its primary key, and whether each has a collation.
+    pub key: Vec<(String, bool)>,
+    /// Of the zone that the server calls `SYSTEM`, at the time that was asked about: `+08:00`.
+    pub system_offset: String,
+}
+
+/// Asks the node that serves another instance.
+pub trait SourceTables: Send + Sync {
+    /// # Errors
+    /// Why there is no answer, in a line.
+    fn look<'a>(
+        &'a self,
+        instance: &'a str,
+        table: &'a TableName,
+        time: Micros,
+    ) -> BoxFuture<'a, Result<TableLook, String>>;
+    /// Whose statements the instance has run on the table behind this SCN, of all that it has committed by now.
+    ///
+    /// # Errors
+    /// Why there is no answer, in a line.
+    fn altered_by<'a>(
+        &'a self,
+        instance: &'a str,
+        table: &'a TableName,
+        since: Scn,
+    ) -> BoxFuture<'a, Result<Vec<InstanceId>, String>>;
+}

@@ -1,0 +1,53 @@
+//! What a direction shows of each of its side lines.
+
+use weft_core::hold::line::SideLine;
+use weft_core::hold::waiting::{Hold, HoldKind, WayOut};
+use weft_core::scn::Scn;
+use weft_core::time::Micros;
+
+use crate::status::HeldStatus;
+
+/// Most characters of a statement that are shown: every node is told them every second.
+const STATEMENT_CHARS_MAX: usize = 2_000;
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct HeldLine {
+    pub line: SideLine,
+    pub watermark: Scn,
+    pub passed_time: Micros,
+    pub lag_us: u64,
+    pub shown: HeldStatus,
+}
+
+/// Whose side line it is.
+#[derive(Debug, Clone, Copy)]
+pub struct HeldIn<'a> {
+    pub direction: &'a str,
+    pub target: &'a str,
+    pub two_way: bool,
+}
+
+/// `hold`: what the line waits at; `trouble`: what else keeps it.
+pub fn shown(of: HeldIn<'_>, line: &SideLine, hold: Option<&Hold>, trouble: Option<String>) -> HeldStatus {
+    let outcome = |way| hold?.outcome(way, of.target, of.two_way);
+    let (pass, skip) = (outcome(WayOut::Pass), outcome(WayOut::Skip));
+    let why = trouble.or(hold.map(|hold| hold.why.clone()));
+    let statement = hold.and_then(|hold| hold.statement.as_deref()).map(|text| {
+        match text.char_indices().nth(STATEMENT_CHARS_MAX) {
+            Some((end, _)) => format!("{}…", &text[..end]),
+            None => text.to_owned(),
+        }
+    });
+    HeldStatus {
+        number: hold.filter(|_| skip.is_some()).map(|hold| hold.number(of.direction, line.id)),
+        tables: line.tables.iter().map(ToString::to_string).collect(),
+        since_ms: line.id.0 / 1_000,
+        scn: hold.map(|hold| hold.scn.to_string()),
+        why: why.unwrap_or_else(|| "it catches up".to_owned()).replace(['\n', '\r'], " "),
+        statement,
+        rows: hold.and_then(|hold| hold.rows),
+        pass,
+        skip,
+        destroys: hold.is_some_and(|hold| hold.kind == HoldKind::Passable { destroys: true }),
+    }
+}

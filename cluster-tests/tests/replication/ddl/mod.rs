@@ -1,0 +1,13 @@
+//! Tables that change at every site, and tables that wait while the others go on.
+
+mod crashes;
+mod delay;
+mod frameworks;
+mod fuse;
+mod hard;
+mod kinds;
+mod lines;
+mod sites;
+mod support;
+mod tools;
+mod watch;

@@ -1,0 +1,190 @@
+//! What one clause of an `ALTER TABLE` does to the rows that are there, and to those that are under way.
+
+use super::words::Words;
+use crate::binlog::sql::SqlToken;
+
+/// The time of the statement, which another site can be told.
+pub(super) const NOW: [&str; 4] = ["CURRENT_TIMESTAMP", "NOW", "LOCALTIME", "LOCALTIMESTAMP"];
+
+/// Functions that give other values at another site, or a moment later.
+const VOLATILE: &str = "UUID UUID_SHORT UUID_V4 UUID_V7 SYS_GUID RAND RANDOM_BYTES NEXTVAL NEXT CONNECTION_ID USER \
+                        CURRENT_USER SESSION_USER SYSTEM_USER CURRENT_ROLE DATABASE VERSION SYSDATE CURDATE \
+                        CURRENT_DATE CURTIME CURRENT_TIME UTC_DATE UTC_TIME UTC_TIMESTAMP UNIX_TIMESTAMP \
+                        CURRENT_TIMESTAMP NOW LOCALTIME LOCALTIMESTAMP";
+
+const INDEXES: [&str; 6] = ["INDEX", "KEY", "UNIQUE", "FULLTEXT", "SPATIAL", "VECTOR"];
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Clause {
+    /// `LOCK` and `ALGORITHM`.
+    Hint,
+    Index,
+    /// Defaults, comments, constraints that go, foreign keys that only refuse: no row changes by it.
+    Rule,
+    AddColumn(FillKind),
+    DropColumn(String),
+    /// Type or name.
+    ChangeColumn(String),
+    /// The character set of all columns.
+    Convert,
+    PrimaryKey,
+    Other,
+}
+
+/// What a new column holds in the rows that are there.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum FillKind {
+    Constant,
+    Now,
+    Volatile,
+}
+
+/// Several where columns are added in parentheses.
+pub(super) fn read(mut words: Words<'_>) -> Vec<Clause> {
+    // What partitions a table follows the last clause without a comma.
+    if words.behind("PARTITION").or(words.behind("PARTITIONING")).is_some() {
+        return vec![Clause::Other, read_one(words)];
+    }
+    match added(&mut words) {
+        Some(list) => list.into_iter().map(add).collect(),
+        None => vec![read_one(words)],
+    }
+}
+
+/// What an `ADD` adds, each from its first word on.
+pub(super) fn added<'a>(words: &mut Words<'a>) -> Option<Vec<Words<'a>>> {
+    words.accept(&["ADD"]).then(|| {
+        words.skip(&["COLUMN", "IF", "NOT", "EXISTS"]);
+        words.group().map_or_else(|| vec![*words], |group| group.list().collect())
+    })
+}
+
+fn read_one(mut words: Words<'_>) -> Clause {
+    if words.accept(&["LOCK", "ALGORITHM"]) {
+        Clause::Hint
+    } else if let Some(list) = added(&mut words) {
+        list.into_iter().next().map_or(Clause::Other, add)
+    } else if words.accept(&["DROP"]) {
+        drop(words)
+    } else if words.accept(&["ALTER"]) {
+        if words.begins(&INDEXES) { Clause::Index } else { rule_if(words.behind("DEFAULT").is_some()) }
+    } else if words.accept(&["MODIFY", "CHANGE", "RENAME"]) {
+        change(words)
+    } else if words.accept(&["CONVERT"]) {
+        Clause::Convert
+    } else {
+        // Options need no comma between them.
+        let is_comment = words.accept(&["COMMENT"]);
+        words.accept_mark('=');
+        rule_if(is_comment && words.tokens().count() == 1)
+    }
+}
+
+fn rule_if(is_one: bool) -> Clause {
+    if is_one { Clause::Rule } else { Clause::Other }
+}
+
+/// Whether what is added is a column.
+pub(super) fn is_column(mut words: Words<'_>) -> bool {
+    let is_other = words.begins(&["CONSTRAINT", "PRIMARY", "FOREIGN", "CHECK", "PARTITION"]);
+    // These are not reserved: a column may be called so.
+    let (is_index, may_be_name) = (words.begins(&INDEXES), words.accept(&["VECTOR", "SYSTEM", "PERIOD"]));
+    match may_be_name {
+        true => !words.begins(&["INDEX", "KEY", "VERSIONING", "FOR", "IF"]),
+        false => !is_other && !is_index,
+    }
+}
+
+fn add(mut words: Words<'_>) -> Clause {
+    let has = |keyword: &str| words.behind(keyword).is_some();
+    let cascades = has("REFERENCES") && (has("CASCADE") || words.behind("REFERENCES").is_some_and(sets));
+    if has("PRIMARY") {
+        Clause::PrimaryKey
+    } else if cascades {
+        Clause::Other
+    } else if is_column(words) {
+        words.name();
+        column(words)
+    } else if has("FOREIGN") {
+        Clause::Rule
+    } else if words.begins(&INDEXES) || has("UNIQUE") {
+        Clause::Index
+    } else {
+        Clause::Other
+    }
+}
+
+/// `ON DELETE SET NULL`.
+fn sets(reference: Words<'_>) -> bool {
+    reference.behind("SET").is_some()
+}
+
+/// From its type on.
+fn column(words: Words<'_>) -> Clause {
+    let has = |keyword: &str| words.behind(keyword).is_some();
+    if has("KEY") && !has("UNIQUE") {
+        return Clause::PrimaryKey;
+    }
+    let is_volatile = |word: Words<'_>| {
+        word.text().starts_with('@') || VOLATILE.split_whitespace().any(|name| word.begins(&[name]))
+    };
+    Clause::AddColumn(match default_of(words) {
+        _ if has("AUTO_INCREMENT") || words.begins(&["SERIAL"]) => FillKind::Volatile,
+        Some(default) if is_now(default) => FillKind::Now,
+        Some(default) if default.each().any(is_volatile) => FillKind::Volatile,
+        _ => FillKind::Constant,
+    })
+}
+
+/// What stands behind `DEFAULT` in a column's definition, without parentheses around it.
+pub(super) fn default_of(definition: Words<'_>) -> Option<Words<'_>> {
+    let mut words = definition.behind("DEFAULT")?;
+    if let Some(expression) = words.group() {
+        return Some(expression);
+    }
+    let begins = words;
+    // The pieces of a number, a function with its arguments, or a text behind its character set.
+    let mut end = words.take(1);
+    while !words.is_empty() {
+        let is_text = words.tokens().next() == Some(&SqlToken::Text);
+        let follows_sign = matches!(end.tokens().next(), Some(SqlToken::Mark(_)));
+        if words.group().is_some() || !(is_text || follows_sign || words.span().start == end.span().end) {
+            break;
+        }
+        end = words.take(1);
+    }
+    Some(begins.before(words))
+}
+
+pub(super) fn is_now(mut default: Words<'_>) -> bool {
+    let is_time = default.accept(&NOW);
+    default.group();
+    is_time && default.is_empty()
+}
+
+fn drop(mut words: Words<'_>) -> Clause {
+    let is_index = words.accept(&["INDEX", "KEY"]);
+    let is_rule = words.accept(&["FOREIGN", "CONSTRAINT", "CHECK"]);
+    words.skip(&["COLUMN", "IF", "EXISTS"]);
+    match words.name() {
+        Some(name) if name.eq_ignore_ascii_case("PRIMARY") => Clause::PrimaryKey,
+        _ if is_index => Clause::Index,
+        _ if is_rule => Clause::Rule,
+        Some(name) if words.is_empty() || words.begins(&["RESTRICT", "CASCADE"]) => {
+            Clause::DropColumn(name.to_owned())
+        }
+        _ => Clause::Other,
+    }
+}
+
+fn change(mut words: Words<'_>) -> Clause {
+    if words.begins(&["INDEX", "KEY"]) {
+        return Clause::Index;
+    }
+    words.skip(&["COLUMN", "IF", "EXISTS"]);
+    match (words.name(), column(words)) {
+        (_, Clause::PrimaryKey) => Clause::PrimaryKey,
+        (Some(name), _) => Clause::ChangeColumn(name.to_owned()),
+        (None, _) => Clause::Other,
+    }
+}

@@ -1,0 +1,37 @@
+//! Statements that change tables, on their way to other sites: what is safe runs everywhere, and everything else
+//! waits for an operator.
+//!
+//! | file | what |
+//! |---|---|
+//! | `words` | a statement, word by word |
+//! | `clause` | what one clause of an `ALTER TABLE` does |
+//! | `statement` | what a whole statement does, and its text for another site |
+//! | `origin` | where it was run first: Weft signs what it runs, so that nothing goes round |
+//! | `history` | whether the target has run it already, or another one at the same time |
+//! | `judge` | whether it runs, waits, or is done with |
+//! | `filling` | what a new column holds in rows that were written without it |
+//! | `tools` | gh-ost and pt-online-schema-change, whose whole run is one `ALTER` |
+
+mod clause;
+pub mod filling;
+pub mod history;
+pub mod judge;
+pub mod origin;
+pub mod statement;
+#[cfg(test)]
+mod tests;
+pub mod tools;
+mod words;
+
+/// What a channel does with the statements of its source.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum DdlPolicy {
+    /// They run at the target, or their tables wait.
+    Replicate,
+    /// Rows go on by the names of their columns.
+    Ignore,
+    /// One that takes rows or tables away stops the direction.
+    #[default]
+    Stop,
+}

@@ -1,0 +1,265 @@
+//! What a whole statement does, and its text for another site.
+
+use std::ops::Range;
+
+use super::clause::{self, Clause};
+use super::origin::{OF_A_COPY, StatementId};
+use super::tools::Tool;
+use super::words::Words;
+use crate::binlog::sql::{SqlToken, placed_tokens};
+use crate::tables::{NameCase, TableName};
+use crate::transaction::{Ddl, DdlKind};
+
+/// A statement of a binlog, taken apart.
+#[derive(Debug, Clone, PartialEq)]
+pub struct SchemaChange {
+    pub ddl: Ddl,
+    pub(super) verb: Verb,
+    /// Tables that it hangs on: the one that it copies, and parents of its foreign keys.
+    pub related: Vec<TableName>,
+    /// Equal for two statements that say the same, however they are spaced, quoted, commented or told to lock.
+    pub(super) wording: String,
+    /// What makes it one that takes no lock: stretches of the text, in order, and what stands in their place.
+    unlocking: Vec<(Range<usize>, &'static str)>,
+    /// What of the text is run.
+    end: usize,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Verb {
+    /// `CREATE DATABASE`, `ALTER DATABASE`.
+    Schema,
+    Create {
+        like: Option<TableName>,
+    },
+    /// `CREATE INDEX` and `DROP INDEX` too. `text`: the clauses as they were written.
+    Alter {
+        clauses: Vec<Clause>,
+        text: String,
+    },
+    Truncate,
+    Drop,
+    /// It gives rows another name or takes some away, and no other site could keep step: what it does.
+    Grave(&'static str),
+    /// It stands for changes whose rows the binlog lacks.
+    MissingRows,
+}
+
+impl SchemaChange {
+    pub fn read(ddl: Ddl) -> SchemaChange {
+        let (text, tokens) = (ddl.statement.clone(), placed_tokens(&ddl.statement));
+        let mut words = Words::new(&text, &tokens);
+        let (related, wording, unlocking) = Default::default();
+        let mut change =
+            SchemaChange { ddl, verb: Verb::MissingRows, related, wording, unlocking, end: text.len() };
+        if words.begins(&["SET"]) {
+            words = words.behind("FOR").unwrap_or(words);
+        }
+        let is_several =
+            words.tokens().zip(words.tokens().skip(1)).any(|(one, _)| *one == SqlToken::Mark(';'));
+        if !is_several {
+            change.verb = change.verb_of(words);
+        }
+        change.relate(words);
+        change
+    }
+
+    fn verb_of(&mut self, mut words: Words<'_>) -> Verb {
+        let (all, is_destructive) = (words, self.ddl.kind == DdlKind::Destructive);
+        let is_schema = self.ddl.tables.iter().any(TableName::is_schema);
+        let verb = if words.accept(&["TRUNCATE"]) {
+            Verb::Truncate
+        } else if words.accept(&["RENAME"]) {
+            Verb::Grave("it renames a table")
+        } else if !words.accept(&["CREATE", "ALTER", "DROP"]) {
+            Verb::MissingRows
+        } else if is_schema {
+            if is_destructive { Verb::Grave("it drops a whole schema") } else { Verb::Schema }
+        } else if all.begins(&["ALTER"]) {
+            return self.alter(words);
+        } else if !is_destructive && words.behind("TABLE").is_none() {
+            return self.index(all);
+        } else if all.begins(&["DROP"]) {
+            Verb::Drop
+        } else if words.has(&["SELECT"]) || words.behind("AS").is_some() {
+            Verb::MissingRows
+        } else if is_destructive {
+            Verb::Grave("it replaces a table")
+        } else {
+            return self.create(words);
+        };
+        self.wording = match verb {
+            Verb::Drop | Verb::Truncate => wording([all.each().next().unwrap_or(all)]),
+            _ => wording([all]),
+        };
+        verb
+    }
+
+    fn create(&mut self, mut words: Words<'_>) -> Verb {
+        words.skip(&["TABLE", "IF", "NOT", "EXISTS"]);
+        words.table("");
+        // MySQL logs the table of CREATE TABLE … SELECT so, and takes it from no client.
+        if let Some(begins) = words.behind("START").filter(|rest| rest.begins(&["TRANSACTION"])) {
+            let before = words.before(begins);
+            words = { before }.take(before.tokens().count() - 1);
+            self.end = words.span().end;
+        }
+        self.wording = format!("create {}", wording([words]));
+        words.accept_mark('(');
+        Verb::Create { like: words.accept(&["LIKE"]).then(|| words.table(&self.ddl.schema)).flatten() }
+    }
+
+    fn alter(&mut self, all: Words<'_>) -> Verb {
+        let mut words = all;
+        words.skip(&["ONLINE", "OFFLINE", "IGNORE", "TABLE", "IF", "EXISTS"]);
+        let ignores = all.before(words).has(&["IGNORE"]);
+        words.table("");
+        let waits = words.accept(&["WAIT"]);
+        words.take(waits.into());
+        words.accept(&["NOWAIT"]);
+        let head = all.before(words).span().end;
+        self.unlocking.push((head..head, if words.is_empty() { " LOCK=NONE" } else { " LOCK=NONE," }));
+        self.unlock(words.list());
+        let said = || words.list().filter(|clause| !is_hint(*clause));
+        self.wording = format!("alter {}", wording(said()));
+        if self.ddl.kind == DdlKind::Destructive {
+            return Verb::Grave("it renames a table, or takes rows or partitions away");
+        } else if ignores {
+            return Verb::Grave("it deletes the rows that do not fit, which may be others at each site");
+        }
+        let text = said().map(Words::text).collect::<Vec<_>>().join(", ");
+        Verb::Alter { clauses: said().flat_map(clause::read).collect(), text }
+    }
+
+    /// `CREATE INDEX` or `DROP INDEX`.
+    fn index(&mut self, all: Words<'_>) -> Verb {
+        let mut rest = all.behind("ON").unwrap_or(all);
+        let head = all.before(rest);
+        rest.table("");
+        let hints = rest.behind("ALGORITHM").into_iter().chain(rest.behind("LOCK"));
+        let before_hints = hints.map(|hint| rest.before(hint).tokens().count() - 1).min();
+        let columns = rest.take(before_hints.unwrap_or(usize::MAX));
+        let end = all.span().end;
+        self.wording = wording([head, columns]);
+        // MariaDB's DROP INDEX knows no hint, and needs none.
+        if all.begins(&["CREATE"]) {
+            self.unlocking.push((if rest.is_empty() { end..end } else { rest.span() }, " LOCK=NONE"));
+        }
+        let is_primary =
+            |token: &SqlToken| token.name().is_some_and(|name| name.eq_ignore_ascii_case("PRIMARY"));
+        let clause = if head.tokens().any(is_primary) { Clause::PrimaryKey } else { Clause::Index };
+        Verb::Alter { clauses: vec![clause], text: String::new() }
+    }
+
+    /// Of two hints the later one counts, and some algorithms take no `LOCK`.
+    fn unlock<'a>(&mut self, clauses: impl Iterator<Item = Words<'a>>) {
+        for clause in clauses.filter(|clause| is_hint(*clause)) {
+            let mut value = clause;
+            value.take(1);
+            value.accept_mark('=');
+            let other = if clause.begins(&["LOCK"]) { "NONE" } else { "DEFAULT" };
+            self.unlocking.extend((!value.is_empty()).then(|| (value.take(1).span(), other)));
+        }
+    }
+
+    fn relate(&mut self, mut words: Words<'_>) {
+        let Some(own) = self.ddl.tables.first() else { return };
+        // The capture has brought its own table's name into the case of its server.
+        let is_as_written = words.tokens().any(|token| token.name() == Some(&own.table));
+        let case = if is_as_written { NameCase::Matters } else { NameCase::Ignored };
+        if let Verb::Create { like: Some(like) } = &mut self.verb {
+            *like = case.name(like.clone());
+            self.related.push(like.clone());
+        }
+        while !words.is_empty() {
+            if words.take(1).begins(&["REFERENCES"]) {
+                self.related.extend(words.table(&own.schema).map(|parent| case.name(parent)));
+            }
+        }
+    }
+
+    /// None: a person ran it where it was logged.
+    pub fn signature(&self) -> Option<StatementId> {
+        StatementId::signed(&self.ddl)
+    }
+
+    /// Whether a copy ran it, to make its target as the source is.
+    pub fn is_of_a_copy(&self) -> bool {
+        self.ddl.statement.starts_with(OF_A_COPY)
+    }
+
+    /// The tool whose run it stands for, or amid whose run it was.
+    pub fn tool(&self) -> Option<Tool> {
+        Tool::named_in(&self.ddl.statement)
+    }
+
+    /// The users' tables that it makes, changes or takes away; none: it is not known which.
+    pub fn tables(&self) -> impl Iterator<Item = &TableName> + Clone {
+        self.ddl.tables.iter().filter(|name| !name.is_internal())
+    }
+
+    /// Whether rows are written as well before it as behind it.
+    pub fn is_of_indexes(&self) -> bool {
+        matches!(&self.verb, Verb::Alter { clauses, .. } if clauses.iter().all(|one| *one == Clause::Index))
+    }
+
+    /// Whether it is done where the table looks as at the source: it does nothing to rows that its definition hides.
+    pub fn shows_in_definition(&self) -> bool {
+        matches!(self.verb, Verb::Create { .. } | Verb::Alter { .. })
+    }
+
+    /// Whether it is `TRUNCATE` or `DROP TABLE`.
+    pub fn takes_all_rows(&self) -> bool {
+        matches!(self.verb, Verb::Truncate | Verb::Drop)
+    }
+
+    /// Whether it finds nothing to take away. `rows`: of each of its tables that the target has.
+    pub fn changes_nothing(&self, rows: &[u64]) -> bool {
+        self.verb == Verb::Drop && rows.is_empty()
+            || self.verb == Verb::Truncate && rows.iter().all(|rows| *rows == 0)
+    }
+
+    /// Whether it may write its time into rows.
+    pub fn uses_time(&self) -> bool {
+        let signs = ["timestamp", "now", "localtime", "versioning"];
+        matches!(self.verb, Verb::Alter { .. }) && signs.iter().any(|sign| self.wording.contains(sign))
+    }
+
+    /// Whether it stands for changes whose rows the binlog lacks.
+    pub fn lacks_rows(&self) -> bool {
+        self.verb == Verb::MissingRows
+    }
+
+    /// Whether it may leave every definition as it was, and undo itself when it is run twice.
+    pub fn may_swap(&self) -> bool {
+        matches!(self.verb, Verb::Grave(_)) && self.tables().count() > 1
+    }
+
+    /// What the target runs. `tables`: those of [`SchemaChange::tables`] that it replicates. With `online`, the server
+    /// refuses it where applications would have to wait.
+    pub fn text(&self, id: StatementId, tables: &[TableName], online: bool) -> String {
+        if self.verb == Verb::Drop {
+            return id.dropping(tables);
+        }
+        let mut text = self.ddl.statement[..self.end].to_owned();
+        for (stretch, other) in self.unlocking.iter().rev().filter(|_| online) {
+            text.replace_range(stretch.clone(), other);
+        }
+        id.sign(&text)
+    }
+}
+
+fn is_hint(clause: Words<'_>) -> bool {
+    clause.begins(&["LOCK", "ALGORITHM"])
+}
+
+/// Names and keywords in one case and without quotes, texts as they are.
+fn wording<'a>(parts: impl IntoIterator<Item = Words<'a>>) -> String {
+    let spelled = |word: Words<'_>| match word.tokens().next() {
+        Some(SqlToken::Word(name)) => name.to_lowercase(),
+        Some(SqlToken::Quoted(name)) if word.text().starts_with('`') => name.to_lowercase(),
+        _ => word.text().to_owned(),
+    };
+    let said = parts.into_iter().flat_map(Words::each).filter(|word| !word.begins(&["COLUMN"]));
+    said.map(spelled).filter(|word| word != ";").collect::<Vec<_>>().join(" ")
+}

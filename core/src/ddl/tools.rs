@@ -1,0 +1,222 @@
+//! gh-ost and pt-online-schema-change: they make a helper table, alter it, copy all rows into it, and give it the real
+//! table's name. Other sites get none of that, and at the end one `ALTER` of the real table.
+//!
+//! A helper is known by how it was made, never by its name alone: a user's own `_orders_old` is a table like others.
+//! gh-ost names itself in a comment. pt-online-schema-change makes `_orders_new` from what `SHOW CREATE TABLE` prints, and
+//! before it copies, triggers that have its name in theirs.
+
+use std::borrow::Borrow;
+use std::collections::BTreeMap;
+
+use super::words::Words;
+use crate::binlog::classify::{Statement, classify};
+use crate::binlog::sql::placed_tokens;
+use crate::catalog::{CatalogEntry, CatalogItem};
+use crate::scn::Scn;
+use crate::tables::{NameCase, TableName};
+use crate::transaction::{Ddl, DdlKind};
+
+const OF_GH_OST: &str = "/* gh-ost */";
+const TRIGGERS_BEGIN: &str = "pt_osc_";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Tool {
+    GhOst,
+    PtOsc,
+}
+
+impl Tool {
+    /// Stands in what other sites get.
+    const fn comment(self) -> &'static str {
+        match self {
+            Tool::GhOst => "/* by gh-ost */",
+            Tool::PtOsc => "/* by pt-online-schema-change */",
+        }
+    }
+
+    pub(super) fn named_in(statement: &str) -> Option<Tool> {
+        [Tool::GhOst, Tool::PtOsc].into_iter().find(|tool| statement.contains(tool.comment()))
+    }
+}
+
+/// What a statement is in the run of a tool.
+#[derive(Debug, Clone, PartialEq)]
+pub enum ToolStep {
+    None,
+    /// It is about helpers alone.
+    Hidden,
+    /// Other sites get this in its place.
+    StandsFor(Ddl),
+}
+
+/// The helpers that an instance has at some point of its history.
+#[derive(Debug, Clone, Default)]
+pub struct HelperTables {
+    case: NameCase,
+    helpers: BTreeMap<TableName, Helper>,
+    /// The triggers of pt-online-schema-change, and their tables.
+    triggers: BTreeMap<TableName, TableName>,
+}
+
+#[derive(Debug, Clone)]
+struct Helper {
+    tool: Tool,
+    /// The table that it is to replace; None: it is the tool's notebook, or what was replaced.
+    replaces: Option<TableName>,
+    /// Whether the tool has shown itself beyond doubt.
+    is_proven: bool,
+    /// What was done to it.
+    clauses: Vec<String>,
+}
+
+impl HelperTables {
+    /// By the statements below `scn` (exclusive).
+    pub fn before<E: Borrow<CatalogEntry>>(catalog: &[E], scn: Scn, case: NameCase) -> HelperTables {
+        let mut tables = HelperTables { case, ..HelperTables::default() };
+        for entry in catalog.iter().map(Borrow::borrow).filter(|entry| entry.began < scn) {
+            let CatalogItem::Ddl { schema, statement } = &entry.what else { continue };
+            let is_at_work = !tables.helpers.is_empty() || !tables.triggers.is_empty();
+            let may_begin =
+                || [OF_GH_OST, "_new`", TRIGGERS_BEGIN].iter().any(|sign| statement.contains(sign));
+            if (is_at_work || may_begin())
+                && let Statement::Ddl(ddl) = classify(schema, statement)
+            {
+                tables.take(&ddl);
+            }
+        }
+        tables
+    }
+
+    /// Whether the table's rows at `scn` are a tool's.
+    pub fn hide<E: Borrow<CatalogEntry>>(catalog: &[E], scn: Scn, case: NameCase, table: &TableName) -> bool {
+        table.table.starts_with('_')
+            && HelperTables::before(catalog, scn, case).helpers.get(table).is_some_and(|one| one.is_proven)
+    }
+
+    /// The tables whose changes pt-online-schema-change follows with triggers.
+    pub fn triggered(&self) -> impl Iterator<Item = &TableName> {
+        self.triggers.values()
+    }
+
+    /// Takes the next statement.
+    pub fn take(&mut self, ddl: &Ddl) -> ToolStep {
+        let tokens = placed_tokens(&ddl.statement);
+        let words = Words::new(&ddl.statement, &tokens);
+        let tables: Vec<TableName> = ddl.tables.iter().map(|name| self.case.name(name.clone())).collect();
+        if tables.is_empty() {
+            self.trigger(words, &ddl.schema);
+            ToolStep::None
+        } else if words.begins(&["CREATE"]) && words.behind("TABLE").is_some() {
+            self.create(ddl, words, &tables[0])
+        } else if words.begins(&["DROP"]) && ddl.kind == DdlKind::Destructive {
+            self.drop(ddl, &tables)
+        } else if words.behind("RENAME").is_some() && tables.len() > 1 {
+            self.rename(ddl, &tables)
+        } else if let Some(helper) = self.helpers.get_mut(&tables[0]) {
+            helper.clauses.extend(clauses_of(words));
+            ToolStep::Hidden
+        } else {
+            ToolStep::None
+        }
+    }
+
+    fn trigger(&mut self, words: Words<'_>, schema: &str) -> Option<()> {
+        let mut rest = words.behind("TRIGGER")?;
+        rest.skip(&["IF", "NOT", "EXISTS"]);
+        let name = rest.table(schema).filter(|name| name.table.starts_with(TRIGGERS_BEGIN))?;
+        if words.begins(&["DROP"]) {
+            return self.triggers.remove(&name).map(drop);
+        }
+        let table = self.case.name(rest.behind("ON")?.table(schema)?);
+        let copies = self.helpers.values_mut().filter(|helper| helper.replaces.as_ref() == Some(&table));
+        copies.for_each(|helper| helper.is_proven = true);
+        self.triggers.insert(TableName::new(table.schema.clone(), name.table), table).map(drop)
+    }
+
+    fn create(&mut self, ddl: &Ddl, words: Words<'_>, table: &TableName) -> ToolStep {
+        let is_printed =
+            ddl.statement.starts_with(&format!("CREATE TABLE {} (\n  `", ddl.tables[0].quoted()));
+        let of_pt = table.table.strip_prefix('_').and_then(|name| name.strip_suffix("_new"));
+        let (tool, replaces) = match of_pt.filter(|_| is_printed) {
+            _ if ddl.statement.contains(OF_GH_OST) => {
+                (Tool::GhOst, words.behind("LIKE").and_then(|mut like| like.table(&ddl.schema)))
+            }
+            Some(name) => (Tool::PtOsc, Some(TableName::new(table.schema.clone(), name))),
+            None => {
+                self.helpers.remove(table);
+                return ToolStep::None;
+            }
+        };
+        // Where the helper of an earlier run was left, the next one has one more underscore.
+        let earlier = |name: &TableName| TableName::new(name.schema.clone(), format!("_{}_new", name.table));
+        let mut replaces = replaces.map(|name| self.case.name(name));
+        while let Some(name) = replaces.as_ref().filter(|_| tool == Tool::PtOsc)
+            && let Some(shorter) =
+                name.table.strip_prefix('_').map(|rest| TableName::new(name.schema.clone(), rest))
+            && self.helpers.contains_key(&earlier(&shorter))
+        {
+            replaces = Some(shorter);
+        }
+        let helper = Helper { tool, replaces, is_proven: tool == Tool::GhOst, clauses: Vec::new() };
+        self.helpers.insert(table.clone(), helper);
+        ToolStep::Hidden
+    }
+
+    fn drop(&mut self, ddl: &Ddl, tables: &[TableName]) -> ToolStep {
+        let are_helpers = tables.iter().all(|table| self.helpers.contains_key(table));
+        let is_dropped = |name: &TableName| {
+            tables.iter().any(|table| table == name || table.is_schema() && table.schema == name.schema)
+        };
+        let is_copied = self.triggers.values().any(|table| tables.contains(table));
+        self.helpers.retain(|name, _| !is_dropped(name));
+        self.triggers.retain(|_, table| !is_dropped(table));
+        match (are_helpers, is_copied) {
+            (true, _) => ToolStep::Hidden,
+            // With --alter-foreign-keys-method=drop_swap the real table goes before the helper gets its name.
+            (false, true) => ToolStep::StandsFor(Ddl {
+                statement: format!("{} {}", Tool::PtOsc.comment(), ddl.statement),
+                ..ddl.clone()
+            }),
+            (false, false) => ToolStep::None,
+        }
+    }
+
+    /// `tables` are pairs of an old and a new name.
+    fn rename(&mut self, ddl: &Ddl, tables: &[TableName]) -> ToolStep {
+        let pairs = || tables.chunks_exact(2).map(|pair| (&pair[0], &pair[1]));
+        let takes_over = pairs().find(|(from, to)| {
+            self.helpers
+                .get(from)
+                .is_some_and(|helper| helper.is_proven && helper.replaces.as_ref() == Some(to))
+        });
+        let cut_over = takes_over.and_then(|(from, to)| Some((self.helpers.remove(from)?, to)));
+        // gh-ost may do it in two steps.
+        let tool = cut_over.as_ref().map(|(helper, _)| helper.tool);
+        let Some(tool) = tool.or(ddl.statement.contains(OF_GH_OST).then_some(Tool::GhOst)) else {
+            self.helpers.retain(|name, _| !tables.contains(name));
+            return ToolStep::None;
+        };
+        for (from, old) in pairs().filter(|pair| Some(*pair) != takes_over) {
+            self.triggers.retain(|_, table| table != from);
+            self.helpers
+                .insert(old.clone(), Helper { tool, replaces: None, is_proven: true, clauses: Vec::new() });
+        }
+        let Some((helper, table)) = cut_over.filter(|(helper, _)| !helper.clauses.is_empty()) else {
+            return ToolStep::Hidden;
+        };
+        let alter =
+            format!("{} ALTER TABLE {} {}", tool.comment(), table.quoted(), helper.clauses.join(", "));
+        match classify(&ddl.schema, &alter) {
+            Statement::Ddl(alter) => ToolStep::StandsFor(alter),
+            _ => ToolStep::None,
+        }
+    }
+}
+
+/// What an `ALTER TABLE` does; None: it is none, or only moves the counter, which each site has for itself.
+fn clauses_of(mut words: Words<'_>) -> Option<String> {
+    words.accept(&["ALTER"]).then(|| words.skip(&["ONLINE", "IGNORE", "TABLE"]))?;
+    words.table("")?;
+    let is_counter = words.begins(&["AUTO_INCREMENT"]) && words.tokens().count() <= 3;
+    (!is_counter && !words.is_empty()).then(|| words.text().to_owned())
+}

@@ -1,0 +1,156 @@
+//! How many rows each table has lost within a minute of its source's time.
+//!
+//! A row that comes makes up for one that went, so a table that is a queue loses nothing. How many a table has is asked
+//! only when it has lost more than the fuse's count, and then no further than decides it.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::line::BlownFuse;
+use crate::scn::Scn;
+use crate::tables::TableName;
+use crate::time::Micros;
+use crate::transaction::{RowKind, Rows};
+
+/// Losses count together for so long, in microseconds.
+pub const MINUTE_US: u64 = 60_000_000;
+const SECOND_US: u64 = 1_000_000;
+
+/// A table is held that loses more than both.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FuseLimit {
+    /// Of its rows, in hundredths; 1 to 99.
+    pub percent: u64,
+    pub rows: u64,
+}
+
+/// A table would have lost more than the fuse's count: whether that is more than its share hangs on its size.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Losses {
+    pub at: BlownFuse,
+    /// With the transaction that is asked about.
+    pub lost: u64,
+    /// Of these, what the target has committed.
+    gone: u64,
+    /// Whether the table has more rows than this does not matter.
+    pub count_to: u64,
+}
+
+#[derive(Debug, Clone)]
+pub struct Fuse {
+    limit: FuseLimit,
+    tables: BTreeMap<TableName, TableLosses>,
+    /// What is pulled again up to here (inclusive) was counted.
+    counted_to: Scn,
+    /// Times of commits do not always rise.
+    now: Micros,
+}
+
+#[derive(Debug, Clone, Default)]
+struct TableLosses {
+    /// By the second, the oldest first.
+    seconds: VecDeque<(Micros, u64)>,
+    /// What its size allows, until when.
+    allowed: (u64, Micros),
+    /// A large transaction, and what its parts so far took.
+    open: (Scn, u64),
+}
+
+impl TableLosses {
+    fn lost(&mut self, now: Micros) -> u64 {
+        while self.seconds.front().is_some_and(|(time, _)| now.since(*time) > MINUTE_US) {
+            self.seconds.pop_front();
+        }
+        self.seconds.iter().map(|(_, rows)| rows).sum()
+    }
+
+    fn lose(&mut self, rows: u64, scn: Scn, now: Micros) {
+        match self.seconds.back_mut().filter(|(time, _)| now.since(*time) < SECOND_US) {
+            Some((_, lost)) => *lost += rows,
+            None => self.seconds.push_back((now, rows)),
+        }
+        self.open = (scn, rows + self.open_in(scn));
+    }
+
+    fn gain(&mut self, mut rows: u64) {
+        while let Some((_, lost)) = self.seconds.back_mut().filter(|_| rows > 0) {
+            let made_up = rows.min(*lost);
+            (rows, *lost) = (rows - made_up, *lost - made_up);
+            if *lost == 0 {
+                self.seconds.pop_back();
+            }
+        }
+    }
+
+    fn open_in(&self, scn: Scn) -> u64 {
+        if self.open.0 == scn { self.open.1 } else { 0 }
+    }
+}
+
+impl Fuse {
+    pub fn new(limit: FuseLimit) -> Fuse {
+        Fuse { limit, tables: BTreeMap::new(), counted_to: Scn::ZERO, now: Micros::ZERO }
+    }
+
+    /// Forgets the tables that another line has now.
+    pub fn keep(&mut self, is_own: impl Fn(&TableName) -> bool) {
+        self.tables.retain(|table, _| is_own(table));
+    }
+
+    /// Counts the rows of the tables that `counts`; or counts nothing, and says what must be known first.
+    pub fn admit(
+        &mut self,
+        rows: &Rows,
+        (scn, time): (Scn, Micros),
+        counts: impl Fn(&TableName) -> bool,
+    ) -> Option<Losses> {
+        if scn <= self.counted_to {
+            return None;
+        }
+        self.now = self.now.max(time);
+        let (now, transaction) = (self.now, scn.transaction());
+        let changed = || rows.tables.iter().map(|table| &table.name).zip(net_losses(rows));
+        for (name, more) in changed().filter(|(name, net)| *net > 0 && counts(name)) {
+            let table = self.tables.entry(name.clone()).or_default();
+            let before = table.lost(now);
+            let lost = before + more.unsigned_abs();
+            let allowed = if now <= table.allowed.1 { table.allowed.0 } else { 0 };
+            if lost > self.limit.rows.max(allowed) {
+                let at = BlownFuse { table: name.clone(), scn: transaction, time };
+                let gone = before.saturating_sub(table.open_in(transaction));
+                return Some(Losses { at, lost, gone, count_to: 2 * lost * 100 / self.limit.percent });
+            }
+        }
+        for (name, net) in changed().filter(|(name, _)| counts(name)) {
+            match self.tables.get_mut(name) {
+                Some(table) if net > 0 => table.lose(net.unsigned_abs(), transaction, now),
+                Some(table) => table.gain(net.unsigned_abs()),
+                None => {}
+            }
+        }
+        self.counted_to = scn;
+        None
+    }
+
+    /// Whether the losses are too many, where the table has so many rows at the target now.
+    pub fn blows(&mut self, losses: &Losses, rows: u64) -> bool {
+        let allowed = (rows + losses.gone) * self.limit.percent / 100;
+        self.tables.entry(losses.at.table.clone()).or_default().allowed = (allowed, self.now.plus(MINUTE_US));
+        losses.lost > allowed
+    }
+}
+
+/// For each of the tables, how many more rows go than come.
+fn net_losses(rows: &Rows) -> impl Iterator<Item = i64> {
+    let mut net: smallvec::SmallVec<[i64; 4]> = smallvec::smallvec![0; rows.tables.len()];
+    for row in &rows.rows {
+        net[usize::from(row.table)] +=
+            i64::from(row.kind == RowKind::Delete) - i64::from(row.kind == RowKind::Insert);
+    }
+    net.into_iter()
+}
+
+/// How many rows of the table these delete.
+pub fn deletes(rows: &Rows, table: &TableName) -> u64 {
+    let is_of = |at: u16| rows.tables[usize::from(at)].name == *table;
+    rows.rows.iter().filter(|row| row.kind == RowKind::Delete && is_of(row.table)).count() as u64
+}

@@ -1,0 +1,300 @@
+//! What a line lets in of what it pulls, and when: it stands between the pull and the scheduler.
+//!
+//! It keeps the order of pulling. What waits here holds its credit, so no more piles up than a pull may have under way.
+
+mod statement;
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use super::fuse::{Fuse, Losses};
+use super::line::{BlownFuse, LineId, LineOrder, SideLines};
+use crate::buffer::row_filter::RowFilter;
+use crate::ddl::DdlPolicy;
+use crate::delivery::Delivery;
+use crate::instance::InstanceId;
+use crate::scn::Scn;
+use crate::tables::TableName;
+use crate::time::Micros;
+use crate::transaction::{Body, DdlKind, RowKind, RowStamp, Rows, Transaction, TransactionHeader};
+pub use statement::ArrivedStatement;
+use statement::Route;
+
+/// Whose intake it is.
+#[derive(Debug, Clone)]
+pub struct IntakeRules {
+    pub policy: DdlPolicy,
+    pub source: InstanceId,
+    /// The direction's.
+    pub filter: RowFilter,
+    pub lines: SideLines,
+    /// None: the main line's.
+    pub own: Option<LineId>,
+}
+
+/// What goes in, and on to the scheduler. With each delivery go the bytes of its credit.
+#[derive(Debug, Clone)]
+pub enum Arrival {
+    Delivery(Arc<Delivery>, u64),
+    /// Everything up to here has come; the source's time there.
+    Progress(Scn, Micros),
+    /// A statement that leaves nothing to do.
+    Settled(Arc<Delivery>, u64),
+    /// One that is to be tried again: rows pass it, the watermark does not.
+    Deferred(Arc<Delivery>, u64),
+}
+
+/// What must be known before anything more goes in. It is asked once all before it is applied.
+#[derive(Debug, Clone)]
+pub enum Gate {
+    Statement(Arc<ArrivedStatement>),
+    /// A statement that is about another line's tables too.
+    Shared(Arc<ArrivedStatement>),
+    Losses(Losses),
+    Blown(BlownFuse),
+}
+
+#[derive(Debug)]
+pub struct Intake {
+    /// Nothing behind this (inclusive) goes in.
+    pub until: Option<Scn>,
+    /// Nor does this, or what follows it.
+    pub before: Option<Scn>,
+    /// A change goes in so long after its commit, in microseconds.
+    pub delay_us: u64,
+    pub fuse: Option<Fuse>,
+    rules: Option<IntakeRules>,
+    orders: Vec<LineOrder>,
+    /// Each with its time at the source.
+    queue: VecDeque<(Arrival, Micros)>,
+    gate: Option<Gate>,
+    /// The statement of the transaction with this SCN is dealt with.
+    opened: Scn,
+    /// A statement is to be tried again, so no later one may run.
+    defers: bool,
+    heartbeat: Micros,
+    /// The newest transaction that went in.
+    admitted: Scn,
+}
+
+impl Intake {
+    /// Behind the watermark. Without `rules` all goes in as it comes.
+    pub fn new(rules: Option<IntakeRules>, watermark: Scn, mut fuse: Option<Fuse>) -> Intake {
+        let own = rules.as_ref().and_then(|rules| rules.lines.get(rules.own?));
+        let orders = own.map(|line| line.orders.clone()).unwrap_or_default();
+        if let Some((fuse, rules)) = fuse.as_mut().zip(rules.as_ref()) {
+            fuse.keep(|table| rules.lines.owner(table) == rules.own);
+        }
+        Intake {
+            until: None,
+            before: None,
+            delay_us: 0,
+            fuse,
+            rules,
+            orders,
+            queue: VecDeque::new(),
+            gate: None,
+            opened: Scn::ZERO,
+            defers: false,
+            heartbeat: Micros::ZERO,
+            admitted: watermark,
+        }
+    }
+
+    /// Takes what the pull brought at `now`.
+    pub fn push(&mut self, arrival: Arrival, now: Micros) {
+        let committed = match &arrival {
+            Arrival::Delivery(delivery, _) => match delivery.transaction.header.body {
+                Body::Heartbeat { written } => {
+                    self.heartbeat = written;
+                    written
+                }
+                _ => delivery.transaction.header.commit_time,
+            },
+            _ => {
+                if matches!(self.queue.back(), Some((Arrival::Progress(..), _))) {
+                    self.queue.pop_back();
+                }
+                now
+            }
+        };
+        // A session may set its own time.
+        self.queue.push_back((arrival, committed.max(self.heartbeat).min(now)));
+    }
+
+    /// The next that goes in; None: nothing does now. `was_applied`: in an earlier life of the line.
+    pub fn next(&mut self, now: Micros, was_applied: impl Fn(Scn) -> bool) -> Option<Arrival> {
+        let (head, time) = self.queue.front().filter(|_| self.gate.is_none())?;
+        let (scn, time) = (head.scn(), *time);
+        if let Some(until) = self.until.filter(|until| scn.transaction() > *until) {
+            let is_news = until > self.admitted;
+            self.admitted = self.admitted.max(until);
+            return is_news.then_some(Arrival::Progress(until, Micros::ZERO));
+        }
+        if self.is_at_its_end() || self.waits_for_delay(now) {
+            return None;
+        }
+        let (mut arrival, _) = self.queue.pop_front()?;
+        if self.rules.is_some()
+            && let Arrival::Delivery(delivery, bytes) = arrival
+        {
+            arrival = self.look(delivery, bytes, time, was_applied(scn.transaction()));
+        }
+        if self.gate.is_some() {
+            self.queue.push_front((arrival, time));
+            return None;
+        }
+        self.admitted = self.admitted.max(scn.transaction());
+        Some(arrival)
+    }
+
+    /// Whether all has gone in that stands [before](Intake::before) its end.
+    pub fn is_at_its_end(&self) -> bool {
+        self.before.zip(self.queue.front()).is_some_and(|(before, (head, _))| head.scn() >= before)
+    }
+
+    /// Whether the next change is not old enough. A transaction that is begun never waits: it holds locks.
+    pub fn waits_for_delay(&self, now: Micros) -> bool {
+        let Some((Arrival::Delivery(delivery, _), time)) = self.queue.front().filter(|_| self.delay_us > 0)
+        else {
+            return false;
+        };
+        let is_due = match &delivery.transaction.header.body {
+            Body::Heartbeat { .. } => true,
+            Body::Rows(rows) => rows.part.is_some_and(|part| part.index > 0),
+            Body::Ddl(_) => false,
+        };
+        !is_due && now.since(*time) < self.delay_us
+    }
+
+    /// The delivery as it goes in, unless this shuts the gate before it.
+    fn look(&mut self, delivery: Arc<Delivery>, bytes: u64, time: Micros, was_applied: bool) -> Arrival {
+        let rules = self.rules.as_ref().expect("without rules nothing is looked at");
+        let scn = delivery.transaction.header.scn.transaction();
+        let route = match was_applied || scn == self.opened {
+            true => Route::Settled,
+            false => statement::route(rules, &mut self.orders, &delivery),
+        };
+        match (route, delivery.transaction.rows()) {
+            (Route::Gate(gate), _) => self.gate = Some(gate),
+            (_, Some(rows)) => {
+                let cut = self.cut(&delivery, rows, time).map_or(delivery, Arc::new);
+                if !was_applied {
+                    self.gate = self.count(&cut.transaction, time);
+                }
+                return Arrival::Delivery(cut, bytes);
+            }
+            // Any other is a barrier to the scheduler, which then passes it.
+            (Route::Settled, None) if is_destructive(&delivery) => return Arrival::Settled(delivery, bytes),
+            (Route::Settled | Route::Scheduler, None) => {}
+        }
+        Arrival::Delivery(delivery, bytes)
+    }
+
+    /// Without the rows of other lines, and those that are skipped; None: it has none.
+    fn cut(&self, delivery: &Delivery, rows: &Rows, time: Micros) -> Option<Delivery> {
+        let rules = self.rules.as_ref().filter(|rules| !rules.lines.0.is_empty())?;
+        let TransactionHeader { scn, server_id, ref gtid, commit_time, format, .. } =
+            delivery.transaction.header;
+        let are_own: Vec<bool> =
+            rows.tables.iter().map(|one| rules.lines.owner(&one.name) == rules.own).collect();
+        let wanted = |row: &RowStamp| {
+            let at = usize::from(row.table);
+            are_own[at] && !self.skips(&rows.tables[at].name, row.kind, scn.transaction(), time)
+        };
+        if rows.rows.iter().all(wanted) {
+            return None;
+        }
+        let kept = rows.keeping(wanted);
+        let place = |version| rows.tables.iter().position(|table| table.version == version);
+        let tables =
+            kept.tables.iter().filter_map(|table| Some(delivery.tables[place(table.version)?].clone()));
+        let tables = tables.collect();
+        let header = TransactionHeader {
+            scn,
+            server_id,
+            gtid: gtid.clone(),
+            commit_time,
+            format,
+            body: Body::Rows(kept),
+        };
+        let transaction = Transaction { header, raw: delivery.transaction.raw.clone() };
+        Some(Delivery { transaction, tables, format: delivery.format.clone(), refused: None })
+    }
+
+    fn skips(&self, table: &TableName, kind: RowKind, scn: Scn, time: Micros) -> bool {
+        let is_remade = |since: Scn| {
+            let remakes = |order: &LineOrder| matches!(order, LineOrder::Remade(of, at) if of == table && (since..=scn).contains(at));
+            self.orders.iter().any(remakes)
+        };
+        self.orders.iter().any(|order| match order {
+            LineOrder::SkipDeletes(stretch) => {
+                stretch.first == scn || kind == RowKind::Delete && stretch.covers(table, scn, time)
+            }
+            LineOrder::SkipRows(stretch) => stretch.covers(table, scn, time) && !is_remade(stretch.first),
+            _ => false,
+        })
+    }
+
+    /// Has the fuse count the rows, unless they wait for it.
+    fn count(&mut self, transaction: &Transaction, time: Micros) -> Option<Gate> {
+        let (scn, rows) = (transaction.header.scn, transaction.rows()?);
+        let decided = || {
+            self.orders.iter().filter_map(|order| match order {
+                LineOrder::PassDeletes(stretch) | LineOrder::SkipDeletes(stretch) => Some(stretch),
+                _ => None,
+            })
+        };
+        if decided().any(|stretch| stretch.first == scn.transaction()) {
+            return None;
+        }
+        let blown = self.orders.iter().find_map(|order| match order {
+            LineOrder::Blown(blown) if blown.scn == scn.transaction() => Some(Gate::Blown(blown.clone())),
+            _ => None,
+        });
+        let counts =
+            |table: &TableName| !decided().any(|stretch| stretch.covers(table, scn.transaction(), time));
+        blown.or_else(|| self.fuse.as_mut()?.admit(rows, (scn, time), counts).map(Gate::Losses))
+    }
+
+    /// What it waits for.
+    pub fn gate(&self) -> Option<&Gate> {
+        self.gate.as_ref().filter(|gate| !self.defers || matches!(gate, Gate::Losses(_) | Gate::Blown(_)))
+    }
+
+    /// Goes on: the statement is dealt with, or the fuse knows the table's size.
+    pub fn open(&mut self) {
+        if let Some(Gate::Statement(statement)) = self.gate.take() {
+            self.opened = statement.scn;
+        }
+    }
+
+    /// Goes on behind a statement that is to be tried again.
+    pub fn defer(&mut self) {
+        self.gate = None;
+        self.defers = true;
+        if let Some((Arrival::Delivery(delivery, bytes), time)) = self.queue.pop_front() {
+            self.queue.push_front((Arrival::Deferred(delivery, bytes), time));
+        }
+    }
+
+    /// The newest transaction that went in, wholly or in part.
+    pub fn admitted(&self) -> Scn {
+        self.admitted
+    }
+}
+
+fn is_destructive(delivery: &Delivery) -> bool {
+    matches!(&delivery.transaction.header.body, Body::Ddl(ddl) if ddl.kind == DdlKind::Destructive)
+}
+
+impl Arrival {
+    fn scn(&self) -> Scn {
+        match self {
+            Arrival::Progress(scn, _) => *scn,
+            Arrival::Delivery(delivery, _)
+            | Arrival::Settled(delivery, _)
+            | Arrival::Deferred(delivery, _) => delivery.transaction.header.scn,
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! Whether a statement is a line's matter.
+
+use std::sync::Arc;
+
+use super::{Gate, IntakeRules};
+use crate::binlog::classify::{Statement, classify};
+use crate::binlog::format::Format;
+use crate::binlog::query::{Query, leading};
+use crate::binlog::settings::SessionSettings;
+use crate::ddl::DdlPolicy;
+use crate::ddl::origin::StatementId;
+use crate::ddl::statement::SchemaChange;
+use crate::delivery::Delivery;
+use crate::hold::line::{LineOrder, everything};
+use crate::instance::InstanceId;
+use crate::scn::Scn;
+use crate::tables::{TableName, may_be_chosen};
+use crate::time::Micros;
+use crate::transaction::{Body, Ddl, DdlKind};
+
+/// A statement that a line stands at.
+#[derive(Debug, Clone)]
+pub struct ArrivedStatement {
+    pub scn: Scn,
+    pub time: Micros,
+    pub id: StatementId,
+    pub change: SchemaChange,
+    /// None: it came without its event.
+    pub settings: Option<SessionSettings>,
+    /// Those of the channel that it changes.
+    pub tables: Vec<TableName>,
+    /// These and those that it hangs on: they must be in one line.
+    pub involved: Vec<TableName>,
+    /// It is the target's own, or gets there by another way: here it only says that the source has run it.
+    pub is_echo: bool,
+    /// An operator had it pass.
+    pub is_passed: bool,
+    pub is_skipped: bool,
+    /// To be stored before anything is done about it.
+    pub orders: Vec<LineOrder>,
+}
+
+pub(super) enum Route {
+    Gate(Gate),
+    /// There is none, or nothing to do about it.
+    Settled,
+    /// It stops the whole direction, or is passed over: the scheduler knows.
+    Scheduler,
+}
+
+pub(super) fn route(rules: &IntakeRules, orders: &mut Vec<LineOrder>, delivery: &Delivery) -> Route {
+    let Some((ddl, settings)) = statement_of(delivery) else { return Route::Settled };
+    let (header, change) = (&delivery.transaction.header, SchemaChange::read(ddl));
+    let scn = header.scn.transaction();
+    let id = change.signature().unwrap_or(StatementId { origin: rules.source, scn });
+    let (tables, involved) = tables_of(rules, &change);
+    let is_echo = id.origin != rules.source && comes_otherwise(rules, id.origin, &tables);
+    let is_destructive = change.ddl.kind == DdlKind::Destructive;
+    let matters = rules.policy == DdlPolicy::Replicate || is_destructive && !is_echo;
+    // Defaults of a schema are nothing to the tables that it has.
+    let owners = match is_destructive {
+        true => rules.lines.owners(&involved),
+        false => involved.iter().map(|table| rules.lines.owner(table)).collect(),
+    };
+    if !matters || change.is_of_a_copy() || !owners.contains(&rules.own) {
+        return Route::Settled;
+    }
+    if owners.len() == 1 && rules.policy == DdlPolicy::Stop && rules.own.is_none() {
+        return Route::Scheduler;
+    }
+    let ends_skip = |order: &LineOrder| match order {
+        LineOrder::SkipRows(stretch) if scn > stretch.first && tables.contains(&stretch.table) => {
+            Some(LineOrder::Remade(stretch.table.clone(), scn))
+        }
+        _ => None,
+    };
+    let new: Vec<LineOrder> =
+        orders.iter().filter_map(ends_skip).filter(|new| !orders.contains(new)).collect();
+    orders.extend(new.clone());
+    let statement = Arc::new(ArrivedStatement {
+        scn,
+        time: header.commit_time,
+        id,
+        change,
+        settings,
+        tables,
+        involved,
+        is_echo,
+        is_passed: orders.contains(&LineOrder::PassStatement(scn)),
+        is_skipped: orders.contains(&LineOrder::SkipStatement(scn)),
+        orders: new,
+    });
+    Route::Gate(if owners.len() == 1 { Gate::Statement(statement) } else { Gate::Shared(statement) })
+}
+
+/// The statement that the delivery is, or that made the table of its rows.
+fn statement_of(delivery: &Delivery) -> Option<(Ddl, Option<SessionSettings>)> {
+    let query = leading(&delivery.transaction.raw)
+        .and_then(|event| Query::parse(event, &Format::parse(&delivery.format).ok()?).ok());
+    match (&delivery.transaction.header.body, query) {
+        (Body::Ddl(ddl), query) => Some((ddl.clone(), query.map(|query| query.settings))),
+        (Body::Rows(rows), Some(query)) => {
+            let Statement::Ddl(mut ddl) = classify(&query.schema, &query.statement) else { return None };
+            // As the source's server spells it.
+            let made = ddl.tables.first()?.to_string().to_lowercase();
+            let table = rows.tables.iter().find(|table| table.name.to_string().to_lowercase() == made)?;
+            ddl.tables = vec![table.name.clone()];
+            Some((ddl, Some(query.settings)))
+        }
+        _ => None,
+    }
+}
+
+/// See [`ArrivedStatement::tables`] and [`ArrivedStatement::involved`].
+fn tables_of(rules: &IntakeRules, change: &SchemaChange) -> (Vec<TableName>, Vec<TableName>) {
+    // The source's server may have names in lower case alone.
+    let filters = [rules.filter.tables.clone(), rules.filter.tables.in_lower_case()];
+    let is_chosen = |name: &&TableName| filters.iter().any(|filter| may_be_chosen(filter, name));
+    let tables: Vec<TableName> = change.tables().filter(is_chosen).cloned().collect();
+    let involved = match change.ddl.tables.is_empty() {
+        true => vec![everything()],
+        false => tables.iter().chain(change.related.iter().filter(is_chosen)).cloned().collect(),
+    };
+    (tables, involved)
+}
+
+fn comes_otherwise(rules: &IntakeRules, origin: InstanceId, tables: &[TableName]) -> bool {
+    let mut direct = rules.filter.direct.iter().filter(|(from, _)| *from == origin);
+    origin == rules.filter.target
+        || direct.any(|(_, filter)| tables.iter().any(|table| may_be_chosen(filter, table)))
+}

@@ -1,0 +1,22 @@
+//! Tables that wait for an operator while the others go on.
+//!
+//! A direction takes such tables out of its *main line* and gives them a *side line*, with a pull, marks and a watermark
+//! of its own. Every change is one line's, by its table. A side line never passes the main line's watermark; once it has
+//! caught up, both stop at one SCN and are joined. Parting and joining are one transaction at the target each, so that a
+//! recovery finds either state whole.
+//!
+//! | file | what |
+//! |---|---|
+//! | `line` | side lines as the target stores them, and whose a table is |
+//! | `regroup` | parting and joining |
+//! | `fuse` | how many rows each table has lost within a minute |
+//! | `intake` | what a line lets in of what it pulls, and when |
+//! | `waiting` | what a side line waits at, and the ways out |
+
+pub mod fuse;
+pub mod intake;
+pub mod line;
+pub mod regroup;
+#[cfg(test)]
+mod tests;
+pub mod waiting;

@@ -1,0 +1,276 @@
+use std::sync::Arc;
+
+use bytes::Bytes;
+use proptest::prelude::*;
+
+use super::fuse::{Fuse, FuseLimit};
+use super::intake::{Arrival, Gate, Intake, IntakeRules};
+use super::line::{LINES_MAX, LineId, LineOrder, SideLine, SideLines, Stretch, everything};
+use super::regroup::{LineMarks, joined};
+use crate::binlog::classify::{Statement, classify};
+use crate::buffer::row_filter::RowFilter;
+use crate::catalog::{CatalogId, TableVersion};
+use crate::channel::recovery::StoredWatermark;
+use crate::ddl::DdlPolicy;
+use crate::delivery::Delivery;
+use crate::instance::InstanceId;
+use crate::key_hash::KeyHash;
+use crate::mark::{Epoch, Mark, ScnRange};
+use crate::scn::Scn;
+use crate::tables::{TableFilter, TableName};
+use crate::time::Micros;
+use crate::transaction::{Body, RowKind, RowStamp, Rows, Span, TableUse, Transaction, TransactionHeader};
+use crate::version::Version;
+
+const NOW: Micros = Micros::from_secs(10_000);
+
+fn scn(at: u64) -> Scn {
+    Scn::of_transaction(1, 1, at)
+}
+
+fn table(name: &str) -> TableName {
+    let (schema, name) = name.split_once('.').unwrap_or(("shop", name));
+    TableName::new(schema, name)
+}
+
+/// Numbered from 0, each with its tables between spaces.
+fn lines(all: &[&str]) -> SideLines {
+    let line = |(id, tables): (u64, &&str)| SideLine {
+        id: LineId(id),
+        tables: tables.split(' ').map(table).collect(),
+        begins: Scn::ZERO,
+        held_at: Scn::ZERO,
+        why: String::new(),
+        orders: Vec::new(),
+    };
+    SideLines((0..).zip(all).map(line).collect())
+}
+
+/// So many rows come to each table, or go.
+fn rows(changes: &[(&str, i32)]) -> Rows {
+    let mut rows = Rows::default();
+    for (at, (name, count)) in (0..).zip(changes) {
+        rows.tables.push(TableUse {
+            name: table(name),
+            version: CatalogId(at.into()),
+            table_map: Span::NONE,
+        });
+        let kind = if *count < 0 { RowKind::Delete } else { RowKind::Insert };
+        let (key, version, none) = (KeyHash(1), Version::new(NOW, InstanceId(1)), Span::NONE);
+        let stamp = RowStamp {
+            row: 1,
+            table: at,
+            kind,
+            key,
+            moved: None,
+            version,
+            base: None,
+            before: none,
+            after: none,
+        };
+        rows.rows.extend(vec![stamp; count.unsigned_abs() as usize]);
+    }
+    rows
+}
+
+/// Committed so many seconds after 1970 as its SCN says.
+fn arrival(at: u64, body: Body) -> Arrival {
+    let version = |used: &TableUse| {
+        let (columns, primary_key, unique_keys, foreign_keys) = Default::default();
+        Arc::new(TableVersion {
+            name: used.name.clone(),
+            columns,
+            primary_key,
+            unique_keys,
+            foreign_keys,
+            exact: true,
+        })
+    };
+    let tables = if let Body::Rows(rows) = &body {
+        rows.tables.iter().map(version).collect()
+    } else {
+        Default::default()
+    };
+    let (commit_time, format) = (Micros::from_secs(at), CatalogId(0));
+    let header = TransactionHeader { scn: scn(at), server_id: 1, gtid: None, commit_time, format, body };
+    let transaction = Transaction { header, raw: Bytes::new() };
+    Arrival::Delivery(Arc::new(Delivery { transaction, tables, format: Arc::from([]), refused: None }), 0)
+}
+
+fn statement(text: &str) -> Body {
+    let Statement::Ddl(ddl) = classify("shop", text) else { panic!("{text} is no DDL") };
+    Body::Ddl(ddl)
+}
+
+fn intake(lines: &SideLines, own: Option<u64>, bodies: impl IntoIterator<Item = Body>) -> Intake {
+    let filter = RowFilter { tables: TableFilter::new(["*"]), target: InstanceId(2), direct: Vec::new() };
+    let (policy, source, lines) = (DdlPolicy::Replicate, InstanceId(1), lines.clone());
+    let mut intake = Intake::new(
+        Some(IntakeRules { policy, source, filter, lines, own: own.map(LineId) }),
+        Scn::ZERO,
+        None,
+    );
+    (1..).zip(bodies).for_each(|(at, body)| intake.push(arrival(at, body), NOW));
+    intake
+}
+
+/// The SCN and the table of each row that goes in now.
+fn admitted(intake: &mut Intake, now: Micros) -> Vec<(u64, String)> {
+    let mut all = Vec::new();
+    while let Some(arrival) = intake.next(now, |_| false) {
+        let Arrival::Delivery(delivery, _) = arrival else { continue };
+        let (at, stamps) =
+            (delivery.transaction.header.scn.log_pos, delivery.transaction.rows().map(|rows| &rows.rows));
+        all.extend(
+            stamps
+                .into_iter()
+                .flatten()
+                .map(|row| (at, delivery.tables[usize::from(row.table)].name.table.to_string())),
+        );
+    }
+    all
+}
+
+proptest! {
+    #[test]
+    fn each_row_goes_into_one_line_whatever_the_lines_are(
+        held in prop::sample::subsequence(vec!["a", "b crm.c", "shop.*", "*.*"], 0..=4),
+        changed in prop::collection::vec(prop::sample::subsequence(vec!["a", "b", "crm.c", "d", "crm.e"], 1..=5), 1..6),
+    ) {
+        let lines = lines(&held);
+        let bodies = || changed.iter().map(|tables| Body::Rows(rows(&Vec::from_iter(tables.iter().map(|name| (*name, 1))))));
+        let each = (0..held.len() as u64).map(Some).chain([None]);
+        let mut all: Vec<_> = each.flat_map(|own| admitted(&mut intake(&lines, own, bodies()), NOW)).collect();
+        all.sort();
+        prop_assert_eq!(all, admitted(&mut intake(&SideLines::default(), None, bodies()), NOW));
+    }
+}
+
+#[test]
+fn a_table_is_the_line_that_names_it_most_closely_and_goes_back_only_to_the_main_line() {
+    let held = lines(&["*.*", "a", "shop.*"]);
+    assert_eq!(
+        ["a", "b", "crm.c"].map(|name| held.owner(&table(name)).map(|id| id.0)),
+        [Some(1), Some(2), Some(0)]
+    );
+    assert_eq!([0, 1, 2].map(|id| held.may_join(LineId(id))), [true, false, false]);
+    assert_eq!(lines(&["a"]).to_part([table("a"), table("b")], false), [table("b")]);
+    assert_eq!(lines(&["a"; LINES_MAX]).to_part([table("b")], false), [everything()]);
+}
+
+#[test]
+fn a_statement_is_judged_by_the_one_line_that_has_all_its_tables_and_stops_all_that_have_some() {
+    let gates = |text: &str| {
+        let gate = |own| {
+            let mut intake = intake(&lines(&["a", "b"]), own, [statement(text)]);
+            admitted(&mut intake, NOW);
+            match intake.gate() {
+                Some(Gate::Statement(_)) => 'j',
+                Some(Gate::Shared(_)) => 's',
+                _ => '-',
+            }
+        };
+        String::from_iter([None, Some(0), Some(1)].map(gate))
+    };
+    let statements = [
+        "TRUNCATE a",
+        "TRUNCATE c",
+        "DROP TABLE a, b",
+        "CREATE TABLE c LIKE b",
+        "DROP DATABASE shop",
+        "CREATE DATABASE shop",
+    ];
+    assert_eq!(statements.map(gates), ["-j-", "j--", "-ss", "s-s", "sss", "j--"]);
+}
+
+#[test]
+fn rows_of_a_missing_table_are_skipped_until_a_statement_makes_it_anew() {
+    let mut held = lines(&["a"]);
+    held.0[0].orders.push(LineOrder::SkipRows(Stretch {
+        table: table("a"),
+        first: scn(1),
+        last: scn(9),
+        until: NOW,
+    }));
+    let row = || Body::Rows(rows(&[("a", 1)]));
+    let bodies = || [row(), row(), statement("CREATE TABLE a (id INT)"), row()];
+    let mut first = intake(&held, Some(0), bodies());
+    assert_eq!(admitted(&mut first, NOW), []);
+    let Some(Gate::Statement(at)) = first.gate().cloned() else { panic!("it stands at the statement") };
+    // A later life finds the statement applied.
+    held.0[0].orders.extend(at.orders.clone());
+    let mut later = intake(&held, Some(0), bodies());
+    admitted(&mut later, NOW);
+    for intake in [&mut first, &mut later] {
+        intake.open();
+        assert_eq!(admitted(intake, NOW), [(4, "a".to_owned())]);
+    }
+}
+
+#[test]
+fn nothing_goes_in_before_its_time_or_behind_the_end() {
+    let mut intake = intake(&SideLines::default(), None, (0..5).map(|_| Body::Rows(rows(&[("a", 1)]))));
+    let mut scns = |change: fn(&mut Intake), now_s| {
+        change(&mut intake);
+        Vec::from_iter(admitted(&mut intake, Micros::from_secs(now_s)).into_iter().map(|(at, _)| at))
+    };
+    assert_eq!(scns(|intake| intake.delay_us = 60_000_000, 62), [1, 2]);
+    assert_eq!(scns(|intake| intake.until = Some(scn(3)), 99), [3]);
+    assert_eq!(scns(|intake| (intake.until, intake.before) = (None, Some(scn(5))), 99), [4]);
+    assert!(intake.is_at_its_end());
+}
+
+/// The place of the transaction that blows a fuse of 20% and 100 rows, each at its second, in a table of so many rows.
+fn blown_at(mut size: i64, transactions: &[(u64, i32)]) -> Option<usize> {
+    let mut fuse = Fuse::new(FuseLimit { percent: 20, rows: 100 });
+    (1..).zip(transactions).position(|(at, (second, count))| {
+        while let Some(losses) =
+            fuse.admit(&rows(&[("a", *count)]), (scn(at), Micros::from_secs(*second)), |_| true)
+        {
+            if fuse.blows(&losses, size.unsigned_abs().min(losses.count_to)) {
+                return true;
+            }
+        }
+        size += i64::from(*count);
+        false
+    })
+}
+
+#[test]
+fn a_fuse_blows_before_the_transaction_that_takes_more_than_both_within_a_minute() {
+    assert_eq!(blown_at(100, &[(0, -100)]), None, "too few rows");
+    assert_eq!(blown_at(10_000, &[(0, -150), (1, -1_850), (2, -1)]), Some(2));
+    assert_eq!(blown_at(1_000, &[(0, -150), (61, -150), (122, -100)]), None, "not within a minute");
+    assert_eq!(blown_at(100, &[(0, -90), (0, 90), (1, -90), (1, 90), (2, -90)]), None, "a queue");
+    assert_eq!(blown_at(0, &[(0, 500), (0, -500)]), Some(1), "rows that have just come count too");
+}
+
+fn marks(epoch: u64, watermark: u64, runs: &[u64]) -> LineMarks {
+    let (named, evictions, carried) = Default::default();
+    let runs = runs.iter().map(|at| ScnRange::of(scn(*at))).collect();
+    let mark = Mark {
+        source: InstanceId(1),
+        watermark: scn(watermark),
+        watermark_time: NOW,
+        runs,
+        named,
+        evictions,
+        carried,
+    };
+    LineMarks { epoch: Epoch(epoch), marks: vec![(0, mark)] }
+}
+
+#[test]
+fn lines_are_joined_only_where_the_target_still_has_all_that_their_node_saw_committed() {
+    let seen = |epoch| StoredWatermark {
+        watermark: scn(50),
+        time: NOW,
+        epoch: Epoch(epoch),
+        committed: vec![scn(40)],
+    };
+    let with = |side| joined((side, &seen(7)), (marks(9, 45, &[]), &seen(9)));
+    assert_eq!(with(marks(7, 30, &[40])), Some(marks(9, 50, &[])));
+    assert_eq!(with(marks(7, 30, &[])), None, "it has lost a commit");
+    assert_eq!(with(marks(8, 50, &[])), None, "another owner has had it");
+    assert_eq!(with(marks(7, 40, &[60])), None, "it has more than the other line would know of");
+}

@@ -1,0 +1,151 @@
+//! Comparing that never ends: table after table, round after round, at a pace that takes a set share of the time.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::SurveyCursor;
+
+/// A round begins at most so often, however small the tables are.
+const ROUND_MIN: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RoundLimits {
+    /// Of the time of one session a side, in hundredths; 1 to 100.
+    pub load_percent: u64,
+    /// No round is to take longer.
+    pub every: Duration,
+}
+
+impl RoundLimits {
+    /// Behind work that took so long.
+    pub fn rest(self, worked: Duration) -> Duration {
+        worked.mul_f64((100 - self.load_percent) as f64 / self.load_percent as f64)
+    }
+
+    /// From the beginning of one round to that of the next, at least.
+    pub fn round_min(self) -> Duration {
+        ROUND_MIN.min(self.every / 4)
+    }
+
+    /// How long so much work takes with its rests.
+    pub fn spread(self, worked: Duration) -> Duration {
+        worked + self.rest(worked)
+    }
+
+    /// The load with which so much work would be done in time, in hundredths; None: this one does.
+    pub fn load_needed(self, worked: Duration) -> Option<u64> {
+        let needed = (worked.as_secs_f64() * 100.0 / self.every.as_secs_f64()).ceil() as u64;
+        (needed > self.load_percent).then_some(needed)
+    }
+}
+
+/// What is kept of one table, so that another node goes on where this one was. Times are milliseconds since 1970.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TableRounds {
+    /// The last round that has compared all of it; 0: none.
+    pub round: u64,
+    /// What that found, and cost.
+    pub last: TableWalk,
+    pub compared_ms: Option<u64>,
+    pub equal_ms: Option<u64>,
+    /// Why it could not be compared, or what one side alone has.
+    pub problem: Option<String>,
+    /// Of the round that is under way.
+    pub walk: TableWalk,
+    pub cursor: SurveyCursor,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TableWalk {
+    pub rows: u64,
+    pub different: u64,
+    pub worked_us: u64,
+}
+
+impl TableRounds {
+    /// The round has got to the table's end, or as far as it can.
+    pub fn end(&mut self, round: u64, problem: Option<String>, now_ms: u64) {
+        (self.round, self.last, self.cursor) =
+            (round, std::mem::take(&mut self.walk), SurveyCursor::default());
+        if self.last.different == 0 && problem.is_none() {
+            self.equal_ms = Some(now_ms);
+        }
+        (self.compared_ms, self.problem) = (Some(now_ms), problem);
+    }
+
+    /// Keys that are known to differ.
+    pub fn different(&self) -> u64 {
+        self.last.different.max(self.walk.different)
+    }
+}
+
+/// The round that is under way, or begins.
+pub fn current<'a>(tables: impl Iterator<Item = &'a TableRounds> + Clone) -> u64 {
+    let newest = tables.clone().map(|table| table.round).max().unwrap_or(0);
+    newest + u64::from(tables.into_iter().all(|table| table.round == newest))
+}
+
+/// How many rows a round has, and how long it works; None: nothing was measured yet. Each table comes with the server's
+/// estimate of its rows, which counts until it was compared once.
+pub fn forecast<'a>(tables: impl Iterator<Item = (&'a TableRounds, u64)>) -> Option<(u64, Duration)> {
+    let (mut rows, mut worked_us, mut unseen) = (0, 0, 0);
+    for (table, estimate) in tables {
+        let seen = if table.round > 0 { table.last } else { table.walk };
+        (rows, worked_us) = (rows + seen.rows, worked_us + seen.worked_us);
+        unseen += if table.round > 0 { 0 } else { estimate.saturating_sub(seen.rows) };
+    }
+    // Small tables cost more than their rows, and say nothing of large ones.
+    let is_telling = unseen == 0 || rows >= 10_000;
+    let more = 1.0 + unseen as f64 / rows.max(1) as f64;
+    (worked_us > 0 && is_telling).then(|| (rows + unseen, Duration::from_micros(worked_us).mul_f64(more)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LIMITS: RoundLimits = RoundLimits { load_percent: 3, every: Duration::from_secs(1_000) };
+
+    fn walked(rows: u64, different: u64, worked_s: u64) -> TableRounds {
+        TableRounds {
+            walk: TableWalk { rows, different, worked_us: worked_s * 1_000_000 },
+            ..TableRounds::default()
+        }
+    }
+
+    #[test]
+    fn at_three_percent_it_rests_32_times_as_long_as_it_worked_and_says_what_a_longer_round_needs() {
+        assert_eq!(LIMITS.rest(Duration::from_secs(3)).as_secs_f64().round(), 97.0);
+        let needed = [30, 31, 2_000].map(|seconds| LIMITS.load_needed(Duration::from_secs(seconds)));
+        assert_eq!(needed, [None, Some(4), Some(200)]);
+    }
+
+    #[test]
+    fn a_table_is_equal_only_where_all_of_it_was_compared_and_nothing_differs() {
+        let mut table = walked(10, 0, 1);
+        table.end(1, None, 100);
+        table.walk.different = 2;
+        assert_eq!(table.different(), 2, "before the round ends");
+        table.end(2, None, 200);
+        assert_eq!((table.equal_ms, table.different()), (Some(100), 2));
+        table.end(3, Some("it is held".to_owned()), 300);
+        assert_eq!((table.equal_ms, table.compared_ms), (Some(100), Some(300)));
+    }
+
+    #[test]
+    fn a_round_goes_on_until_each_table_has_had_it() {
+        let at = |round| TableRounds { round, ..TableRounds::default() };
+        let rounds = [[0, 0], [1, 0], [1, 1], [7, 0]].map(|rounds| current(rounds.map(at).iter()));
+        assert_eq!(rounds, [1, 1, 2, 7]);
+    }
+
+    #[test]
+    fn the_first_round_is_forecast_by_the_rows_that_were_compared() {
+        let (small, begun, untouched) = (walked(5, 0, 1), walked(50_000, 0, 1), TableRounds::default());
+        assert_eq!(forecast([(&small, 5), (&untouched, 1_000_000)].into_iter()), None);
+        let forecast = forecast([(&begun, 400_000), (&untouched, 100_000)].into_iter());
+        assert_eq!(forecast, Some((500_000, Duration::from_secs(10))));
+    }
+}

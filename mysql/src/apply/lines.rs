@@ -1,0 +1,197 @@
+//! `weft.line`: the side lines of the directions into an instance. The table is made with the first of them.
+//!
+//! While a direction has any, one more row stands among its marks, without a body. A release that knows no side lines
+//! cannot read it, and so does not take the direction over: it would go on behind what the held tables lack.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use weft_actors::ports::TargetError;
+use weft_core::channel::recovery::StoredWatermark;
+use weft_core::hold::line::{LineId, LineOrder, SideLine};
+use weft_core::hold::regroup::{LineAt, LineMarks, Regroup, joined};
+use weft_core::mark::Epoch;
+use weft_core::scn::Scn;
+use weft_core::tables::TableName;
+
+use super::marks::{self, LINES_GUARD};
+use super::{TargetOptions, lock, notes, recover};
+use crate::ask::Ask;
+use crate::conn::Conn;
+use crate::connect::{SessionRole, connect};
+use crate::install::create_if_missing;
+use crate::schema::LINE;
+
+const OF_LINE: &str = "channel = ? AND source = ? AND id = ?";
+
+fn failed(options: &TargetOptions) -> impl Fn(mysql_async::Error) -> TargetError {
+    move |error| options.failure(&error, "holding tables").into()
+}
+
+/// See [`weft_actors::ports::holding::HoldingTarget::regroup`]; gives the epoch of the main line's marks, if it is new.
+pub(super) async fn regroup(options: &TargetOptions, regroup: Regroup) -> Result<Option<Epoch>, TargetError> {
+    let mut conn = connect(&options.endpoint, SessionRole::Apply).await?;
+    recover::refuse_read_only(&mut conn, options).await?;
+    let epoch = match regroup {
+        Regroup::Part { main, tables, held_at, why, orders } => {
+            let line = SideLine { id: LineId(0), tables, begins: Scn::ZERO, held_at, why, orders };
+            Some(part(&mut conn, options, &main, line).await?)
+        }
+        Regroup::Join { from, into } => join(&mut conn, options, from, &into).await?,
+    };
+    conn.query_drop("COMMIT").await.map_err(failed(options))?;
+    conn.disconnect().await.map_err(failed(options))?;
+    Ok(epoch)
+}
+
+/// Ends the line's sessions, unless they are another owner's.
+async fn shut_out(
+    conn: &mut Conn,
+    options: &TargetOptions,
+    stored: &StoredWatermark,
+) -> Result<(), TargetError> {
+    let known = marks::read(conn, options, "").await?;
+    if known.is_empty() || known.iter().any(|(_, epoch, _)| *epoch != stored.epoch.0) {
+        return Err(has_moved(options));
+    }
+    for (shard, ..) in known {
+        lock::shut_out(conn, options, shard).await?;
+    }
+    Ok(())
+}
+
+fn has_moved(options: &TargetOptions) -> TargetError {
+    TargetError::Fenced(format!(
+        "{}: the marks of {} have changed meanwhile",
+        options.place(),
+        options.marks()
+    ))
+}
+
+async fn part(
+    conn: &mut Conn,
+    options: &TargetOptions,
+    stored: &StoredWatermark,
+    mut line: SideLine,
+) -> Result<Epoch, TargetError> {
+    if line.tables.is_empty() {
+        return Err(TargetError::Refused(line.why));
+    }
+    create_if_missing(conn, LINE).await.map_err(failed(options))?;
+    shut_out(conn, options, stored).await?;
+    conn.query_drop("START TRANSACTION").await.map_err(failed(options))?;
+    let LineMarks { epoch: before, marks } = marks::lock(conn, options).await?.with(stored);
+    let epoch = marks::write(conn, options, before, &marks).await?;
+    let of_line = options.of_line(Some(LineId(epoch.0)));
+    if before != stored.epoch || !marks::read(conn, &of_line, "").await?.is_empty() {
+        return Err(has_moved(options));
+    }
+    marks::write(conn, &of_line, before, &marks).await?;
+    let begins = marks[0].1.watermark;
+    let skipped = notes::recorded(conn, options, notes::SKIPPED, begins).await?;
+    line.orders.extend(skipped.into_iter().map(LineOrder::SkipChange));
+    let TargetOptions { channel, source, .. } = options;
+    let (tables, orders) =
+        (serde_json::json!(line.tables).to_string(), line.orders.iter().map(text).collect::<String>());
+    let row =
+        (channel, source, epoch.0, begins.to_string(), line.held_at.to_string(), tables, line.why, orders);
+    let insert = "INSERT INTO weft.line (channel, source, id, begins, held_at, tables, why, orders) VALUES (?, ?, ?, ?, ?, ?, ?, ?)";
+    conn.exec_drop(insert, row).await.map_err(failed(options))?;
+    let guard = "INSERT IGNORE INTO weft.mark (channel, source, shard, epoch, body) VALUES (?, ?, ?, 0, '')";
+    conn.exec_drop(guard, (channel, source, LINES_GUARD)).await.map_err(failed(options))?;
+    Ok(epoch)
+}
+
+async fn join(
+    conn: &mut Conn,
+    options: &TargetOptions,
+    (id, stored): (LineId, StoredWatermark),
+    into: &LineAt,
+) -> Result<Option<Epoch>, TargetError> {
+    let (of_from, of_into) = (options.of_line(Some(id)), options.of_line(into.line));
+    shut_out(conn, &of_from, &stored).await?;
+    shut_out(conn, &of_into, &into.stored).await?;
+    conn.query_drop("START TRANSACTION").await.map_err(failed(options))?;
+    let (from, to) = (marks::lock(conn, &of_from).await?, marks::lock(conn, &of_into).await?);
+    let all = joined((from, &stored), (to, &into.stored)).ok_or_else(|| has_moved(options))?;
+    let epoch = marks::write(conn, &of_into, all.epoch, &all.marks).await?;
+    let (TargetOptions { channel, source, .. }, lines) =
+        (options, marks::lines(conn, options, "FOR UPDATE").await?);
+    if let Some((into, from)) = into.line.and_then(|into| lines.get(into)).zip(lines.get(id)) {
+        let tables = serde_json::json!([&into.tables[..], &from.tables].concat()).to_string();
+        let (orders, held_at) =
+            (from.orders.iter().map(text).collect::<String>(), into.held_at.max(from.held_at));
+        let update = format!(
+            "UPDATE weft.line SET tables = ?, orders = CONCAT(orders, ?), held_at = ? WHERE {OF_LINE}"
+        );
+        let row = (tables, orders, held_at.to_string(), channel, source, into.id.0);
+        conn.exec_drop(update, row).await.map_err(failed(options))?;
+    }
+    conn.exec_drop(format!("DELETE FROM weft.line WHERE {OF_LINE}"), (channel, source, id.0))
+        .await
+        .map_err(failed(options))?;
+    let delete = "DELETE FROM weft.mark WHERE channel = ? AND source = ? AND shard >= ?";
+    conn.exec_drop(delete, (of_from.marks(), source, 0)).await.map_err(failed(options))?;
+    if lines.0.len() == 1 {
+        conn.exec_drop(delete, (channel, source, LINES_GUARD)).await.map_err(failed(options))?;
+    }
+    Ok(into.line.is_none().then_some(epoch))
+}
+
+/// An order as a line of the column `orders`.
+fn text(order: &LineOrder) -> String {
+    format!("{}\n", serde_json::json!(order))
+}
+
+/// See [`weft_actors::ports::holding::HoldingTarget::add_order`].
+pub(super) async fn add_order(
+    options: &TargetOptions,
+    (line, order): (LineId, &LineOrder),
+    skips: Option<(Scn, &str)>,
+) -> Result<(), TargetError> {
+    let mut conn = connect(&options.endpoint, SessionRole::Apply).await?;
+    recover::refuse_read_only(&mut conn, options).await?;
+    conn.query_drop("START TRANSACTION").await.map_err(failed(options))?;
+    let update = format!("UPDATE weft.line SET orders = CONCAT(orders, ?) WHERE {OF_LINE}");
+    conn.exec_drop(update, (text(order), &options.channel, &options.source, line.0))
+        .await
+        .map_err(failed(options))?;
+    if conn.affected_rows() == 0 {
+        return Err(TargetError::Fenced(
+            "the tables are not held so any more; look at weft held list".to_owned(),
+        ));
+    }
+    if let Some((scn, what)) = skips {
+        notes::note(&mut conn, options, scn, what, notes::SKIPPED).await?;
+    }
+    conn.query_drop("COMMIT").await.map_err(failed(options))?;
+    conn.disconnect().await.map_err(failed(options))
+}
+
+/// See [`weft_actors::ports::holding::HoldingTarget::tied_to`].
+pub(super) async fn tied_to(
+    options: &TargetOptions,
+    mut new: Vec<TableName>,
+) -> Result<Vec<TableName>, TargetError> {
+    const KEYS: &str = "SELECT DISTINCT TABLE_SCHEMA, TABLE_NAME, REFERENCED_TABLE_SCHEMA, REFERENCED_TABLE_NAME FROM \
+                        information_schema.KEY_COLUMN_USAGE WHERE TABLE_SCHEMA = ? AND REFERENCED_TABLE_NAME IS NOT NULL";
+    let mut conn = connect(&options.endpoint, SessionRole::Control).await?;
+    let (mut tied, mut asked) = (BTreeSet::new(), BTreeSet::new());
+    let mut neighbours: BTreeMap<TableName, Vec<TableName>> = BTreeMap::new();
+    while let Some(table) = new.pop() {
+        // Schema by schema: for all of them MariaDB would open every table that it has.
+        if asked.insert(table.schema.clone()) {
+            let keys: Vec<(String, String, String, String)> =
+                conn.exec(KEYS, (&*table.schema,)).await.map_err(failed(options))?;
+            for (schema, child, of, parent) in keys {
+                let (child, parent) = (TableName::new(schema, child), TableName::new(of, parent));
+                new.extend(tied.contains(&parent).then(|| child.clone()));
+                neighbours.entry(child.clone()).or_default().push(parent.clone());
+                neighbours.entry(parent).or_default().push(child);
+            }
+        }
+        new.extend(neighbours.remove(&table).unwrap_or_default());
+        tied.insert(table);
+    }
+    conn.disconnect().await.map_err(failed(options))?;
+    Ok(tied.into_iter().collect())
+}

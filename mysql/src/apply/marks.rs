@@ -1,0 +1,120 @@
+//! The rows of `weft.mark` of one line of a direction, and the side lines that stand beside them.
+
+use weft_actors::ports::TargetError;
+use weft_core::hold::line::{LineId, SideLine, SideLines};
+use weft_core::hold::regroup::LineMarks;
+use weft_core::mark::{Epoch, Mark};
+use weft_core::time::Micros;
+
+use super::TargetOptions;
+use crate::ask::Ask;
+use crate::conn::Conn;
+
+/// The shard of the row that says that the direction has side lines.
+pub const LINES_GUARD: u16 = u16::MAX;
+
+fn failed(options: &TargetOptions, error: &mysql_async::Error) -> TargetError {
+    options.failure(error, "taking the channel over").into()
+}
+
+/// Shard, epoch and body of each.
+pub(super) async fn read(
+    conn: &mut Conn,
+    options: &TargetOptions,
+    locking: &str,
+) -> Result<Vec<(u16, u64, Vec<u8>)>, TargetError> {
+    conn.exec(
+        format!(
+            "SELECT shard, epoch, body FROM weft.mark WHERE channel = ? AND source = ? AND shard < {LINES_GUARD} \
+             ORDER BY shard {locking}"
+        ),
+        (options.marks(), &options.source),
+    )
+    .await
+    .map_err(|error| failed(options, &error))
+}
+
+/// Until the transaction ends.
+pub(super) async fn lock(conn: &mut Conn, options: &TargetOptions) -> Result<LineMarks, TargetError> {
+    decoded(options, &read(conn, options, "FOR UPDATE").await?)
+}
+
+pub(super) fn decoded(
+    options: &TargetOptions,
+    rows: &[(u16, u64, Vec<u8>)],
+) -> Result<LineMarks, TargetError> {
+    let marks = rows.iter().map(|(shard, _, body)| Ok((*shard, decode(options, *shard, body)?)));
+    let epoch = Epoch(rows.iter().map(|(_, epoch, _)| *epoch).max().unwrap_or(0));
+    Ok(LineMarks { epoch, marks: marks.collect::<Result<_, TargetError>>()? })
+}
+
+/// The mark in a row, as it stands alone: no rows follow in this transaction, so it names none.
+fn decode(options: &TargetOptions, shard: u16, body: &[u8]) -> Result<Mark, TargetError> {
+    let mark = Mark::decode(body).map_err(|error| {
+        TargetError::Refused(format!(
+            "{}: the mark of shard {shard} of channel {} cannot be read: {error}",
+            options.place(),
+            options.channel
+        ))
+    })?;
+    Ok(Mark { named: Vec::new(), evictions: Vec::new(), carried: Vec::new(), ..mark })
+}
+
+/// Writes the marks under an epoch above `before`, and gives it.
+pub(super) async fn write(
+    conn: &mut Conn,
+    options: &TargetOptions,
+    before: Epoch,
+    marks: &[(u16, Mark)],
+) -> Result<Epoch, TargetError> {
+    let now: Option<u64> = conn
+        .query_first("SELECT CAST(UNIX_TIMESTAMP(NOW(6)) * 1000000 AS UNSIGNED)")
+        .await
+        .map_err(|error| failed(options, &error))?;
+    let epoch = before.raised(Micros(now.unwrap_or_default()));
+    for (shard, mark) in marks {
+        conn.exec_drop(
+            "INSERT INTO weft.mark (channel, source, shard, epoch, body) VALUES (?, ?, ?, ?, ?) \
+             ON DUPLICATE KEY UPDATE epoch = VALUES(epoch), body = VALUES(body)",
+            (options.marks(), &options.source, shard, epoch.0, mark.encode()),
+        )
+        .await
+        .map_err(|error| failed(options, &error))?;
+    }
+    Ok(epoch)
+}
+
+/// The side lines of the direction.
+pub(super) async fn lines(
+    conn: &mut Conn,
+    options: &TargetOptions,
+    locking: &str,
+) -> Result<SideLines, TargetError> {
+    let of = (&options.channel, &options.source);
+    let guard = format!("SELECT 1 FROM weft.mark WHERE channel = ? AND source = ? AND shard = {LINES_GUARD}");
+    if conn.exec_first::<u8, _, _>(guard, of).await.map_err(|error| failed(options, &error))?.is_none() {
+        return Ok(SideLines::default());
+    }
+    let select = format!(
+        "SELECT id, begins, held_at, tables, why, orders FROM weft.line WHERE channel = ? AND source = ? ORDER BY id {locking}"
+    );
+    let rows: Vec<LineRow> = conn.exec(select, of).await.map_err(|error| failed(options, &error))?;
+    let lines = rows.into_iter().map(line_of).collect::<Option<Vec<_>>>().filter(|lines| !lines.is_empty());
+    lines.map(SideLines).ok_or_else(|| {
+        TargetError::Refused(format!(
+            "{}: weft.line does not say which tables of channel {} are held; delete the channel's rows there and the one \
+             of shard {LINES_GUARD} in weft.mark, then make the tables equal with weft copy start",
+            options.place(),
+            options.channel
+        ))
+    })
+}
+
+type LineRow = (u64, String, String, String, String, String);
+
+fn line_of((id, begins, held_at, tables, why, orders): LineRow) -> Option<SideLine> {
+    let orders = orders.lines().map(|order| serde_json::from_str(order).ok()).collect::<Option<_>>()?;
+    let (begins, held_at, tables) =
+        (begins.parse().ok()?, held_at.parse().ok()?, serde_json::from_str(&tables).ok()?);
+    Some(SideLine { id: LineId(id), tables, begins, held_at, why, orders })
+}

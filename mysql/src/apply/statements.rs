@@ -1,0 +1,296 @@
+//! The session in which a source's statements are run, and `weft.ddl`, which says what became of each.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use mysql_async::{Error, ServerError};
+use weft_actors::ports::TargetError;
+use weft_actors::ports::holding::{
+    Settlement, StatementEntry, StatementRecord, StatementRefusal, StatementSession, TableLook,
+};
+use weft_core::binlog::settings::SessionSettings;
+use weft_core::ddl::origin::StatementId;
+use weft_core::hold::line::LineId;
+use weft_core::mark::Epoch;
+use weft_core::scn::{LogPosition, Scn};
+use weft_core::tables::{TableName, quote};
+use weft_core::time::Micros;
+
+use super::errors::StepFailure;
+use super::sql::text_literal;
+use super::{TargetOptions, recover, working};
+use crate::ask::Ask;
+use crate::conn::Conn;
+use crate::connect::{SessionRole, connect, is_connection_lost, set_up};
+use crate::identify::no_binlog;
+use crate::schema::statement_lock;
+
+/// A node that hangs keeps the table's lock for a minute; and a statement that waits for the table stops every
+/// reader behind it.
+const TIMEOUTS: &str = "SET SESSION wait_timeout = 60, lock_wait_timeout = 2";
+/// Longer than any channel can be held or rewound: MySQL keeps its binlogs for 30 days.
+const KEPT_DAYS: u32 = 400;
+const OF_STATEMENT: &str = "channel = ? AND source = ? AND scn = ?";
+const BEGUN: &str = "begun";
+
+pub(super) struct DdlSession {
+    conn: Conn,
+    options: Arc<TargetOptions>,
+}
+
+/// See [`weft_actors::ports::holding::HoldingTarget::statements`].
+pub(super) async fn open(
+    options: Arc<TargetOptions>,
+    table: &TableName,
+) -> Result<Option<DdlSession>, TargetError> {
+    let mut conn = connect(&options.endpoint, SessionRole::Control).await?;
+    recover::refuse_read_only(&mut conn, &options).await?;
+    let failed = |error| TargetError::from(options.failure(&error, "opening a session for statements"));
+    conn.query_drop(TIMEOUTS).await.map_err(failed)?;
+    // The session of the statement before may be closing.
+    let taken: Option<Option<u8>> =
+        conn.exec_first("SELECT GET_LOCK(?, 1)", (statement_lock(table),)).await.map_err(failed)?;
+    Ok((taken.flatten() == Some(1)).then_some(DdlSession { conn, options }))
+}
+
+impl DdlSession {
+    fn failed(&self, error: &Error) -> TargetError {
+        self.options.failure(error, "keeping the record of a statement").into()
+    }
+
+    async fn write(
+        &mut self,
+        entry: StatementEntry<'_>,
+        outcome: &str,
+        more: (Option<String>, &str),
+    ) -> Result<(), TargetError> {
+        let replace = "REPLACE INTO weft.ddl (channel, source, scn, origin, outcome, twin, definitions, statement) VALUES \
+                       (?, ?, ?, ?, ?, ?, ?, ?)";
+        let (TargetOptions { channel, source, .. }, (twin, definitions)) = (&*self.options, more);
+        let row = (
+            channel,
+            source,
+            entry.scn.to_string(),
+            entry.id.to_string(),
+            outcome,
+            twin,
+            definitions,
+            entry.text,
+        );
+        self.conn.exec_drop(replace, row).await.map_err(|error| self.failed(&error))
+    }
+
+    /// What a server does not know, such as a collation of the other flavour, stays as it has it.
+    async fn take_on(&mut self, schema: &str, settings: &SessionSettings) -> Result<(), Error> {
+        let mut optional =
+            vec![format!("USE {}", quote(schema)), "SET sql_generate_invisible_primary_key = OFF".to_owned()];
+        for collations in settings.collations.iter() {
+            optional.push(format!("SET collation_connection = {}", collations.connection));
+            optional.push(format!("SET collation_server = {}", collations.server));
+        }
+        let explicit = settings.explicit_timestamp_defaults.map(u8::from);
+        optional.extend(explicit.map(|is| format!("SET SESSION explicit_defaults_for_timestamp = {is}")));
+        for statement in optional {
+            match self.conn.query_drop(statement).await {
+                Err(error) if is_connection_lost(&error) => return Err(error),
+                _ => {}
+            }
+        }
+        let mut set = vec![format!("foreign_key_checks = {}", u8::from(settings.checks_foreign_keys))];
+        set.extend(settings.time_zone.iter().map(|zone| format!("time_zone = {}", text_literal(zone))));
+        let Micros(time) = settings.time;
+        set.extend((time > 0).then(|| format!("timestamp = {}.{:06}", time / 1_000_000, time % 1_000_000)));
+        set.push(format!("sql_mode = {}", settings.sql_mode_at(self.conn.dialect().flavour())));
+        self.conn.query_drop(format!("SET {}", set.join(", "))).await
+    }
+
+    async fn run_as(
+        &mut self,
+        text: &str,
+        schema: &str,
+        settings: &SessionSettings,
+    ) -> Result<Option<ServerError>, Error> {
+        /// ER_DB_CREATE_EXISTS.
+        const SCHEMA_EXISTS: u16 = 1007;
+        let ran = match self.take_on(schema, settings).await {
+            Ok(()) => self.conn.query_drop(text).await,
+            refused => refused,
+        };
+        let refusal = match ran {
+            Err(error) if is_connection_lost(&error) => return Err(error),
+            Err(Error::Server(refusal)) => Some(refusal).filter(|refusal| refusal.code != SCHEMA_EXISTS),
+            other => other.map(|()| None)?,
+        };
+        set_up(&mut self.conn, SessionRole::Control).await?;
+        self.conn.query_drop(TIMEOUTS).await?;
+        if settings.time > Micros::ZERO && refusal.is_none() {
+            self.conn.query_drop("SET timestamp = DEFAULT").await?;
+        }
+        Ok(refusal)
+    }
+
+    async fn explain(&mut self, refusal: &ServerError) -> StatementRefusal {
+        let said = format!("{} says: {} ({})", self.options.target, refusal.message, refusal.code);
+        StatementRefusal::Other(match refusal.code {
+            1022 | 1062 | 1586 | 1859 => {
+                return StatementRefusal::Duplicates(format!(
+                    "{said}; it runs by itself once no two rows there have one value"
+                ));
+            }
+            1050 | 1054 | 1060 | 1061 | 1068 | 1091 | 1826 => {
+                return StatementRefusal::OtherShape(format!("{said}; it is tried again by itself"));
+            }
+            1205 => {
+                let by = self.oldest_transaction().await;
+                format!("its table is in use at {}{by}; it is tried again by itself", self.options.target)
+            }
+            1845 | 1846 => format!("it would stop applications from writing the table; {said}"),
+            1044 | 1142 | 1227 => {
+                format!(
+                    "{said}; GRANT CREATE, ALTER, DROP, INDEX, REFERENCES on the channel's schemas to Weft's account there"
+                )
+            }
+            _ => format!("{said}; it is tried again by itself"),
+        })
+    }
+
+    /// The likeliest to hold a table: no server says whose lock it is without a plugin or instruments that are off.
+    async fn oldest_transaction(&mut self) -> String {
+        let oldest = "SELECT trx_mysql_thread_id, CAST(trx_started AS CHAR) FROM information_schema.INNODB_TRX WHERE \
+                      trx_mysql_thread_id > 0 ORDER BY trx_started LIMIT 1";
+        match self.conn.query_first::<(u64, String), _>(oldest).await {
+            Ok(Some((id, since))) => format!(", where session {id} has had a transaction open since {since}"),
+            _ => " by a session that SHOW PROCESSLIST shows".to_owned(),
+        }
+    }
+}
+
+impl StatementSession for DdlSession {
+    fn record(&mut self, scn: Scn) -> BoxFuture<'_, Result<Option<StatementRecord>, TargetError>> {
+        async move {
+            let select = format!("SELECT outcome, definitions FROM weft.ddl WHERE {OF_STATEMENT}");
+            let of = (&self.options.channel, &self.options.source, scn.to_string());
+            let row: Option<(String, String)> =
+                self.conn.exec_first(select, of).await.map_err(|error| self.failed(&error))?;
+            Ok(row.map(|(outcome, before)| {
+                if outcome == BEGUN { StatementRecord::Begun(before) } else { StatementRecord::Settled }
+            }))
+        }
+        .boxed()
+    }
+
+    fn accounted(
+        &mut self,
+        ids: Vec<StatementId>,
+    ) -> BoxFuture<'_, Result<BTreeSet<StatementId>, TargetError>> {
+        async move {
+            let list = ids.iter().fold("''".to_owned(), |list, id| format!("{list}, '{id}'"));
+            let [channel, source] = [&self.options.channel, &self.options.source].map(|name| text_literal(name));
+            let select = ["origin", "twin"].map(|column| {
+                format!("SELECT {column} FROM weft.ddl WHERE channel = {channel} AND source = {source} AND {column} IN ({list})")
+            });
+            let found: Vec<String> = self.conn.query(select.join(" UNION ")).await.map_err(|error| self.failed(&error))?;
+            Ok(found.iter().filter_map(|id| id.parse().ok()).collect())
+        }
+        .boxed()
+    }
+
+    fn is_settled(&mut self, id: StatementId) -> BoxFuture<'_, Result<bool, TargetError>> {
+        async move {
+            let select = "SELECT 1 FROM weft.ddl WHERE origin = ? AND outcome <> ?";
+            let found = self.conn.exec_first::<u8, _, _>(select, (id.to_string(), BEGUN)).await;
+            Ok(found.map_err(|error| self.failed(&error))?.is_some())
+        }
+        .boxed()
+    }
+
+    fn position(&mut self) -> BoxFuture<'_, Result<(u32, LogPosition), TargetError>> {
+        async move {
+            let server_id = recover::server_id(&mut self.conn).await.map_err(|error| self.failed(&error))?;
+            let position = recover::position(&mut self.conn).await.map_err(|error| self.failed(&error))?;
+            Ok((server_id, position.ok_or_else(|| TargetError::Refused(no_binlog(&self.options.place())))?))
+        }
+        .boxed()
+    }
+
+    fn look<'a>(
+        &'a mut self,
+        table: &'a TableName,
+        time: Micros,
+    ) -> BoxFuture<'a, Result<TableLook, TargetError>> {
+        async move { crate::look::read(&mut self.conn, table, time).await.map_err(|error| self.failed(&error)) }.boxed()
+    }
+
+    fn begin<'a>(
+        &'a mut self,
+        entry: StatementEntry<'a>,
+        before: &'a str,
+        (line, epoch): (Option<LineId>, Epoch),
+    ) -> BoxFuture<'a, Result<(), TargetError>> {
+        async move {
+            let select = "SELECT epoch FROM weft.mark WHERE channel = ? AND source = ? AND shard = 0";
+            let of = (self.options.of_line(line).marks(), &self.options.source);
+            let stored: Option<u64> =
+                self.conn.exec_first(select, of).await.map_err(|error| self.failed(&error))?;
+            if stored != Some(epoch.0) {
+                return Err(TargetError::Fenced(format!(
+                    "{}: another owner has taken over",
+                    self.options.place()
+                )));
+            }
+            self.write(entry, BEGUN, (None, before)).await
+        }
+        .boxed()
+    }
+
+    fn run<'a>(
+        &'a mut self,
+        entry: StatementEntry<'a>,
+        schema: &'a str,
+        settings: &'a SessionSettings,
+    ) -> BoxFuture<'a, Result<Option<StatementRefusal>, TargetError>> {
+        async move {
+            let (options, id) = (self.options.clone(), u64::from(self.conn.id()));
+            let failed = |error| options.failure(&error, "running a statement");
+            let running = async { self.run_as(entry.text, schema, settings).await.map_err(failed) };
+            let Some(refusal) = working::answered::<_, StepFailure>(&options, id, running).await? else {
+                return Ok(None);
+            };
+            let of = (&options.channel, &options.source, entry.scn.to_string());
+            self.conn
+                .exec_drop(format!("DELETE FROM weft.ddl WHERE {OF_STATEMENT}"), of)
+                .await
+                .map_err(failed)?;
+            Ok(Some(self.explain(&refusal).await))
+        }
+        .boxed()
+    }
+
+    fn settle<'a>(
+        &'a mut self,
+        entry: StatementEntry<'a>,
+        how: Settlement,
+    ) -> BoxFuture<'a, Result<(), TargetError>> {
+        async move {
+            let (outcome, twin) = match how {
+                Settlement::Ran => ("ran", None),
+                Settlement::Needless => ("needless", None),
+                Settlement::Twin(twin) => ("twin", Some(twin.to_string())),
+                Settlement::Echo => ("echo", None),
+                Settlement::Skipped => ("skipped", None),
+            };
+            self.write(entry, outcome, (twin, "")).await?;
+            let trim = format!(
+                "DELETE FROM weft.ddl WHERE at < NOW() - INTERVAL {KEPT_DAYS} DAY ORDER BY at LIMIT 10"
+            );
+            // The server ends a session that was merely closed in its own time, and the next statement would wait.
+            self.conn
+                .query_drop(format!("{trim}; DO RELEASE_ALL_LOCKS()"))
+                .await
+                .map_err(|error| self.failed(&error))
+        }
+        .boxed()
+    }
+}

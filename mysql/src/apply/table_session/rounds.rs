@@ -1,0 +1,67 @@
+//! `weft.verify`: how far the rounds of comparing are with each table. The table is made with the first.
+
+use std::collections::BTreeMap;
+
+use weft_actors::ports::TargetError;
+use weft_core::tables::TableName;
+use weft_core::verify::round::TableRounds;
+
+use super::{TableSession, failed};
+use crate::apply::recover::refuse_read_only;
+use crate::ask::Ask;
+use crate::install::create_if_missing;
+use crate::schema::VERIFY;
+
+/// A row that met another: its place in the conflict log, its table, and its columns as JSON.
+pub type MetRow = (u64, TableName, String);
+
+impl TableSession {
+    /// What cannot be read is compared anew.
+    pub async fn rounds(&mut self, channel: &str) -> Result<BTreeMap<TableName, TableRounds>, TargetError> {
+        refuse_read_only(&mut self.conn, &self.options).await?;
+        create_if_missing(&mut self.conn, VERIFY).await.map_err(|error| failed(&self.options, &error))?;
+        let select = "SELECT table_schema, table_name, body FROM weft.verify WHERE channel = ?";
+        let rows: Vec<(String, String, String)> =
+            self.conn.exec(select, (channel,)).await.map_err(|error| failed(&self.options, &error))?;
+        let read = |(schema, table, body): (String, String, String)| {
+            (TableName::new(schema, table), serde_json::from_str(&body).unwrap_or_default())
+        };
+        Ok(rows.into_iter().map(read).collect())
+    }
+
+    /// None: the table is gone.
+    pub async fn save_rounds(
+        &mut self,
+        (channel, table): (&str, &TableName),
+        rounds: Option<&TableRounds>,
+    ) -> Result<(), TargetError> {
+        refuse_read_only(&mut self.conn, &self.options).await?;
+        let (schema, table) = (&*table.schema, &*table.table);
+        let Some(rounds) = rounds else {
+            let delete = "DELETE FROM weft.verify WHERE channel = ? AND table_schema = ? AND table_name = ?";
+            return self.execute(delete, (channel, schema, table).into()).await;
+        };
+        let put = "REPLACE INTO weft.verify (channel, table_schema, table_name, body) VALUES (?, ?, ?, ?)";
+        self.execute(put, (channel, schema, table, serde_json::json!(rounds).to_string()).into()).await
+    }
+
+    /// The newest so many rows of the last minutes in the conflict log behind this id, evictions among them.
+    pub async fn met_rows(
+        &mut self,
+        channel: &str,
+        after: u64,
+        most: usize,
+    ) -> Result<Vec<MetRow>, TargetError> {
+        let select = format!(
+            "SELECT id, table_schema, table_name, COALESCE(incoming, local) FROM weft.conflict WHERE id > ? AND channel = ? \
+             AND table_name > '' AND LENGTH(COALESCE(incoming, local)) < 65536 AND at > NOW() - INTERVAL 10 MINUTE ORDER BY \
+             id DESC LIMIT {most}"
+        );
+        let rows: Vec<(u64, String, String, String)> =
+            self.conn.exec(select, (after, channel)).await.map_err(|error| failed(&self.options, &error))?;
+        Ok(rows
+            .into_iter()
+            .map(|(id, schema, table, row)| (id, TableName::new(schema, table), row))
+            .collect())
+    }
+}

@@ -1,0 +1,34 @@
+//! A table as a statement finds it.
+
+use mysql_async::Error;
+use weft_actors::ports::holding::TableLook;
+use weft_core::tables::TableName;
+use weft_core::time::Micros;
+
+use crate::ask::Ask;
+use crate::conn::Conn;
+use crate::connect::{Endpoint, SessionRole, connect};
+use crate::definition::create_table::DefinitionDigest;
+
+/// In a session of [`SessionRole::Control`], as `sql_mode` changes how a definition is printed.
+pub(crate) async fn read(conn: &mut Conn, table: &TableName, time: Micros) -> Result<TableLook, Error> {
+    const KEY: &str = "SELECT COLUMN_NAME, COLLATION_NAME IS NOT NULL FROM information_schema.COLUMNS WHERE \
+                       TABLE_SCHEMA = ? AND TABLE_NAME = ? AND COLUMN_KEY = 'PRI'";
+    let definition = DefinitionDigest::read(conn, table).await?.map(|digest| digest.to_string());
+    let key = conn.exec(KEY, (&*table.schema, &*table.table)).await?;
+    let then = format!("FROM_UNIXTIME({})", time.0 / 1_000_000);
+    let offset = format!("SELECT TIMESTAMPDIFF(MINUTE, {then}, CONVERT_TZ({then}, '+00:00', 'SYSTEM'))");
+    let minutes = conn.query_first::<Option<i64>, _>(offset).await?.flatten().unwrap_or(0);
+    let (sign, minutes) = (if minutes < 0 { '-' } else { '+' }, minutes.abs());
+    Ok(TableLook { definition, key, system_offset: format!("{sign}{:02}:{:02}", minutes / 60, minutes % 60) })
+}
+
+/// # Errors
+/// Why the server does not say, in a line.
+pub async fn at(endpoint: &Endpoint, table: &TableName, time: Micros) -> Result<TableLook, String> {
+    let mut conn = connect(endpoint, SessionRole::Control).await.map_err(|error| error.to_string())?;
+    let look = read(&mut conn, table, time).await.map_err(|error| error.to_string())?;
+    // The answer is there; how the connection ends does not change it.
+    let _ = conn.disconnect().await;
+    Ok(look)
+}

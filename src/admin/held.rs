@@ -1,0 +1,122 @@
+//! `/v1/held`: tables that wait for an operator, and the ways out.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix_web::http::StatusCode;
+use actix_web::{HttpResponse, web};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+use weft_actors::status::HeldStatus;
+use weft_core::hold::waiting::WayOut;
+
+use super::access::{Caller, Denied};
+use super::audit::{Change, carry_out, refused};
+use super::problem::Refusal;
+use super::{AdminState, ChannelCommand, ChannelVerb, CommandError, fresh};
+use crate::config::Role;
+
+/// Characters of a statement in the audit log.
+const STATEMENT_CHARS_MAX: usize = 200;
+const FOUND_ANEW_WITHIN: Duration = Duration::from_secs(5);
+const AGAIN_AFTER: Duration = Duration::from_millis(200);
+
+/// Tables that wait together, and their direction.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+pub struct HeldTables {
+    pub channel: String,
+    /// Full names of the instances.
+    pub from: String,
+    pub to: String,
+    #[serde(flatten)]
+    pub held: HeldStatus,
+}
+
+/// Of all sites, the oldest first.
+fn all(state: &dyn AdminState) -> Vec<HeldTables> {
+    let mut all = Vec::new();
+    for one in state.status().channels {
+        let (channel, from, to) = (&one.name, &one.from, &one.to);
+        let of = |held| HeldTables { channel: channel.clone(), from: from.clone(), to: to.clone(), held };
+        all.extend(one.held.into_iter().map(of));
+    }
+    all.sort_by_key(|one| one.held.since_ms);
+    all
+}
+
+pub(super) async fn list(state: web::Data<dyn AdminState>) -> HttpResponse {
+    fresh(StatusCode::OK, all(state.as_ref()))
+}
+
+/// Answers with what waited.
+pub(super) async fn command(
+    caller: Caller,
+    path: web::Path<(String, String)>,
+    state: web::Data<dyn AdminState>,
+) -> Result<HttpResponse, Refusal> {
+    let (number, verb) = path.into_inner();
+    let way = [WayOut::Pass, WayOut::Skip].into_iter().find(|way| way.as_str() == verb).ok_or_else(|| {
+        Refusal::new(
+            StatusCode::NOT_FOUND,
+            "no such command",
+            format!("{verb} is not a command; use pass or skip"),
+        )
+    })?;
+    let one = find(state.as_ref(), &number).await?;
+    let what = one.held.statement.as_ref().unwrap_or(&one.held.why).chars().take(STATEMENT_CHARS_MAX);
+    let detail = format!("{} to {}: {}", one.channel, one.to, what.collect::<String>());
+    let change = Change { action: way.as_str(), subject: format!("held {number}"), detail };
+    if way == WayOut::Pass && one.held.destroys && caller.role < Role::Admin {
+        let denied =
+            Denied::Role { who: caller.who().to_owned(), has: caller.role, needs: Role::Admin }.refusal();
+        state.note(refused(state.as_ref(), caller.who(), change, &denied.detail)).await;
+        return Err(denied);
+    }
+    let command = ChannelCommand {
+        channel: one.channel.clone(),
+        verb: if way == WayOut::Pass { ChannelVerb::PassHeld } else { ChannelVerb::SkipHeld },
+        to: Some(one.to.clone()),
+        scn: None,
+        since: None,
+        held: one.held.number,
+    };
+    let cannot = (way == WayOut::Pass && one.held.pass.is_none())
+        .then(|| CommandError::Conflict(format!("{number} cannot be passed: {}", one.held.why)));
+    let work = |state: Arc<dyn AdminState>| async move {
+        match cannot {
+            Some(refusal) => Err(refusal),
+            None => tell(state.as_ref(), command).await,
+        }
+    };
+    carry_out(&state, &caller, change, work).await?;
+    Ok(fresh(StatusCode::OK, one))
+}
+
+/// A node that has just taken the direction over finds anew what waits, under the same number.
+async fn tell(state: &dyn AdminState, command: ChannelCommand) -> Result<Option<String>, CommandError> {
+    let until = Instant::now() + FOUND_ANEW_WITHIN;
+    loop {
+        match state.channel_command(command.clone()).await {
+            Err(CommandError::Conflict(_)) if Instant::now() < until => sleep(AGAIN_AFTER).await,
+            answer => return answer,
+        }
+    }
+}
+
+/// What a person has seen at another node is known here a moment later.
+async fn find(state: &dyn AdminState, number: &str) -> Result<HeldTables, CommandError> {
+    let until = Instant::now() + FOUND_ANEW_WITHIN;
+    while Instant::now() < until {
+        let mut meant = all(state);
+        meant.retain(|one| one.held.number.is_some_and(|known| known.to_string() == number));
+        match (meant.pop(), meant.is_empty()) {
+            (Some(one), true) => return Ok(one),
+            (Some(_), false) => {
+                let line = "names two things by chance; have one of them done by hand at its target";
+                return Err(CommandError::Conflict(format!("{number} {line}")));
+            }
+            (None, _) => sleep(AGAIN_AFTER).await,
+        }
+    }
+    Err(CommandError::NotFound(format!("nothing is held as {number}; look at weft held list")))
+}
