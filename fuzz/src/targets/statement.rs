@@ -1,10 +1,20 @@
-//! Statements of the binlog, recognised by their words.
+//! Statements of the binlog, recognised by their words, and made ready to run at another site.
 
 use weft_core::binlog::classify::{Statement, classify};
+use weft_core::ddl::origin::StatementId;
+use weft_core::ddl::statement::SchemaChange;
+use weft_core::ddl::tools::HelperTables;
+use weft_core::instance::InstanceId;
+use weft_core::scn::Scn;
+use weft_core::tables::NameCase;
 
 pub fn run(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
-    if let Statement::Ddl(ddl) = classify("shop", &text) {
-        assert_eq!(ddl.statement, text, "a statement is kept as it came");
-    }
+    let Statement::Ddl(ddl) = classify("shop", &text) else { return };
+    assert_eq!(ddl.statement, text, "a statement is kept as it came");
+    let id = StatementId { origin: InstanceId(1), scn: Scn::of_transaction(1, 1, 4) };
+    HelperTables::before::<weft_core::catalog::CatalogEntry>(&[], id.scn, NameCase::Ignored).take(&ddl);
+    let tables = ddl.tables.clone();
+    let signed = SchemaChange::read(ddl).text(id, &tables, true);
+    assert!(signed.contains(&id.to_string()), "without its signature it would come back: {signed}");
 }
