@@ -18,9 +18,9 @@ fn seconds() -> u64 {
     }
 }
 
-fn sysbench(port: u16, verb: &str, rows: u32) -> Command {
+fn sysbench(script: &str, port: u16, verb: &str, rows: u32) -> Command {
     let mut command = Command::new("sysbench");
-    command.args(["oltp_write_only", "--db-driver=mysql", "--mysql-host=127.0.0.1", "--mysql-user=root"]);
+    command.args([script, "--db-driver=mysql", "--mysql-host=127.0.0.1", "--mysql-user=root"]);
     command.args([
         "--mysql-db=sbtest",
         "--rand-type=uniform",
@@ -33,7 +33,11 @@ fn sysbench(port: u16, verb: &str, rows: u32) -> Command {
 }
 
 async fn run(port: u16, verb: &'static str, rows: u32) -> String {
-    let output = tokio::task::spawn_blocking(move || sysbench(port, verb, rows).output())
+    run_script("oltp_write_only", port, verb, rows).await
+}
+
+async fn run_script(script: &'static str, port: u16, verb: &'static str, rows: u32) -> String {
+    let output = tokio::task::spawn_blocking(move || sysbench(script, port, verb, rows).output())
         .await
         .expect("running a program does not panic")
         .expect("sysbench is installed");
@@ -71,4 +75,56 @@ async fn sysbench_on_both_sides_at_once_ends_identical() {
     let config = deployment.config();
     let (status, out, err) = run_program(&["verify", "--config", &config.display().to_string()]);
     assert_eq!(status, Some(0), "{out}{err}");
+}
+
+/// Processor time of the programs that this test has run to their end, in ticks.
+fn ticks_of_children() -> f64 {
+    let stat = std::fs::read_to_string("/proc/self/stat").expect("Linux");
+    let fields = stat.rsplit_once(") ").expect("behind the name").1.split(' ');
+    fields.skip(13).take(2).map(|ticks| ticks.parse::<f64>().expect("cutime and cstime")).sum()
+}
+
+/// In turns with and without. A shared machine's pace drifts by a fifth from one turn to the next, and the count of
+/// transactions with it; the processor time that sysbench gets to make them does not, and falls wherever it has to wait.
+#[tokio::test]
+async fn comparing_all_the_time_costs_sysbench_at_the_target_less_than_a_twentieth() {
+    const LARGE: u32 = 250_000;
+    let (sh, bj) = tokio::join!(Server::start(ServerOptions::new(11)), Server::start(ServerOptions::new(12)));
+    for server in [&sh, &bj] {
+        server.execute("CREATE DATABASE sbtest").await;
+    }
+    run(bj.port(), "prepare", 0).await;
+    let mut deployment = Deployment::new(&["sh", "bj"], &[&sh, &bj], "", CHANNEL);
+    deployment.start_all().await;
+    run(sh.port(), "prepare", LARGE).await;
+    crate::pair::wait_rows(
+        &bj,
+        &format!("SELECT COUNT(*) FROM sbtest.sbtest{TABLES}"),
+        &[&LARGE.to_string()],
+    )
+    .await;
+    let (config, admin) = (deployment.config().display().to_string(), deployment.admin_url(0));
+    let without = std::fs::read_to_string(&config).expect("it is there");
+    let with = without.replace(CHANNEL, &format!("{CHANNEL}verify = {{ load = '3%', every = '1m' }}\n"));
+    let work = async |text: &str| {
+        std::fs::write(&config, text).expect("it is written");
+        let (status, out, err) = run_program(&["apply", "--config", &config, "--admin", &admin]);
+        assert_eq!(status, Some(0), "{out}{err}");
+        let before = ticks_of_children();
+        run_script("oltp_read_only", bj.port(), "run", LARGE).await;
+        ticks_of_children() - before
+    };
+    let mut ratios = Vec::new();
+    work(&without).await;
+    for turn in 0..5 {
+        let (first, second) = if turn % 2 == 0 { (&with, &without) } else { (&without, &with) };
+        let ratio = work(first).await / work(second).await;
+        ratios.push(if turn % 2 == 0 { ratio } else { 1.0 / ratio });
+    }
+    ratios.sort_by(f64::total_cmp);
+    let walked =
+        "SELECT SUM(JSON_VALUE(body, '$.walk.rows') + JSON_VALUE(body, '$.last.rows')) FROM weft.verify";
+    let walked: u32 = bj.text(walked).await[0].parse().expect("it was at work");
+    eprintln!("work with it, to that without: {ratios:.3?}; {walked} rows compared");
+    assert!(walked >= LARGE / 2 && ratios[2] > 0.95);
 }
