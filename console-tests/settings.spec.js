@@ -11,7 +11,7 @@ test("a channel is added, rewound, changed and removed", async ({ page }) => {
   await page.goto("/");
   await page.getByRole("link", { name: "Add a channel" }).click();
   const settings = page.getByLabel("Settings, in TOML");
-  await expect(settings).toHaveValue('between = ["bj.main","sh.main"]\ntables = ["shop.*"]\n');
+  await expect(settings).toHaveValue('between = ["bj.main","sh.main"]\ntables = ["shop.*"]\nddl = "replicate"\n');
   await page.getByLabel("Name").fill("lists");
   await settings.fill(ONE_WAY.replace("sh.main", "sh.none"));
   await show();

@@ -49,6 +49,8 @@ const ASSETS: &[Asset] = &assets! {
     "health.js": SCRIPT,
     "parts.js": SCRIPT,
     "copies.js": SCRIPT,
+    "held.js": SCRIPT,
+    "watched.js": SCRIPT,
     "dialogs.js": SCRIPT,
     "overview.js": SCRIPT,
     "channel.js": SCRIPT,

@@ -5,12 +5,15 @@ import * as copies from "./copies.js";
 import { h } from "./dom.js";
 import { bytes, count, duration } from "./format.js";
 import { directionsOf, isHeard, stateOf } from "./health.js";
+import { held } from "./held.js";
 import { lags, live, rate, route } from "./live.js";
 import { badge, empty, figure, heading, notice, sparkline, takes, way } from "./parts.js";
 import { rewinder, verbs } from "./verbs.js";
+import * as watched from "./watched.js";
 
 export const title = ({ name }) => name;
-export const { enter, leave } = copies;
+export const enter = (place, redraw) => [copies, watched].forEach((part) => part.enter(place, redraw));
+export const leave = () => [copies, watched].forEach((part) => part.leave());
 
 export function view({ name }) {
   const { report } = live;
@@ -20,8 +23,10 @@ export function view({ name }) {
   return [
     heading(name, h("a", { href: `#/conflicts?channel=${known}` }, "Conflicts"), h("a", { href: `#/verify?channel=${known}` }, "Compare both sides"), h("a", { href: `#/settings/${known}` }, "Settings")),
     takes("operator", "Commands"),
+    held(directions),
     copies.repairing(name),
     directions.map((one) => card(report, one)),
+    watched.view(directions),
   ];
 }
 
@@ -33,7 +38,7 @@ function card(report, direction) {
     { class: "direction", key: route(direction), "aria-label": `${direction.from} to ${direction.to}` },
     h("header", null, h("h2", null, way(direction.from, direction.to)), badge(state)),
     state === "stopped" && notice({ weight: "bad", text: "Why it is stopped", more: direction.reason }, h("p", { class: "quiet" }, "It is tried again every few seconds: once the cause is gone it goes on by itself.")),
-    state === "running" && direction.reason && notice({ weight: "warn", text: "It has trouble", more: direction.reason }),
+    state === "running" && direction.reason && !direction.held && notice({ weight: "warn", text: "It has trouble", more: direction.reason }),
     state === "unheard" && notice({ weight: "warn", text: `Node ${direction.node} is not heard of`, more: "This is what it said last." }),
     copies.progress(direction),
     h("figure", null, sparkline(lags(direction), { width: 600, height: 64 }), h("figcaption", null, h("small", null, "how far behind, over the last two minutes"))),

@@ -1,6 +1,6 @@
 // What somebody on call must know of a report, the worst first.
 
-import { duration } from "./format.js";
+import { duration, many } from "./format.js";
 
 /** Lag of a running direction, in milliseconds, that is worth a word. */
 const LAG_MAX_MS = 30_000;
@@ -48,9 +48,13 @@ export function findings(report) {
     const link = `#/channel/${encodeURIComponent(direction.name)}`;
     const name = `${direction.name} into ${direction.to}`;
     const state = stateOf(report, direction);
+    const waiting = (direction.held ?? []).filter((one) => one.number).flatMap((one) => one.tables);
+    if (direction.verify?.tables_unequal) add("bad", `Tables of ${direction.name} are not equal`, `${many(direction.verify.tables_unequal, "table")}, ${many(direction.verify.different, "key")}.`, link);
+    if (direction.verify?.load_needed) add("warn", `Comparing ${direction.name} takes too long`, `It needs load = "${direction.verify.load_needed}%".`, link);
     if (state === "stopped") add("bad", `${name} is stopped`, direction.reason, link);
     else if (state === "paused") add("note", `${name} is paused`, `It is ${duration(direction.lag_ms)} behind. Changes wait until you resume it.`, link);
     else if (state === "copying") add("warn", `${name} is being copied`, direction.reason, link);
+    else if (state === "running" && waiting.length) add("bad", `${name} holds ${waiting.join(", ")}`, "Its other tables go on.", link);
     else if (state === "running" && direction.reason) add("warn", `${name} has trouble`, direction.reason, link);
     else if (state === "running" && direction.lag_ms > LAG_MAX_MS) add("warn", `${name} is ${duration(direction.lag_ms)} behind`, null, link);
     else if (state === "unheard") add("warn", `Nobody says how ${name} is`, `Node ${direction.node} applied it last, and is not heard of.`, link);

@@ -4,6 +4,7 @@ import { may } from "./api.js";
 import { h } from "./dom.js";
 import { bytes, count, duration, many } from "./format.js";
 import { directionsOf, findings, nodeState, sites, stateOf } from "./health.js";
+import { held } from "./held.js";
 import { lags, live, rate, route } from "./live.js";
 import { badge, empty, notice, sign, sparkline, way } from "./parts.js";
 
@@ -13,6 +14,7 @@ export function view() {
   const { report } = live;
   return [
     headline(report),
+    held(report.channels),
     h("section", { "aria-labelledby": "channels" }, h("h2", { id: "channels" }, "Channels"), channels(report), may("admin") && h("p", null, h("a", { href: "#/settings" }, "Add a channel"))),
     h("section", { "aria-labelledby": "sites" }, h("h2", { id: "sites" }, "Sites"), h("div", { class: "sites" }, sites(report).map((site) => card(report, site)))),
   ];

@@ -30,7 +30,7 @@ export async function enter({ name }, redraw) {
 /** For a channel between the databases that are known. */
 function example() {
   const names = [...new Set([...live.report.sources.map((one) => one.instance), ...live.report.channels.flatMap((one) => [one.from, one.to])])].sort();
-  return `between = ${JSON.stringify(names.length > 1 ? names : ["sh.main", "bj.main"])}\ntables = ["shop.*"]\n`;
+  return `between = ${JSON.stringify(names.length > 1 ? names : ["sh.main", "bj.main"])}\ntables = ["shop.*"]\nddl = "replicate"\n`;
 }
 
 export function view({ name }) {

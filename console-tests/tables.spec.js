@@ -1,0 +1,50 @@
+import { expect, picture, test, world } from "./support.js";
+
+const SETTINGS = 'between = ["sh.main", "bj.main"]\ntables = ["yard.*"]\nddl = "replicate"\nverify = { load = "50%", every = "20s" }\n';
+
+test("what is held comes first and goes on at a click, and each table says when it was equal", async ({ page }) => {
+  const create = "SET sql_log_bin = 0; CREATE DATABASE yard; USE yard; CREATE TABLE logs (id INT PRIMARY KEY) SELECT seq id FROM seq_1_to_3";
+  for (const site of ["sh", "bj"]) await world(`sql/${site}`, create);
+  const dialog = page.getByRole("dialog");
+  const confirm = async (verb) => {
+    await dialog.getByRole("button", { name: verb }).click();
+    await expect(dialog).toBeHidden();
+  };
+  await page.goto("/#/settings");
+  await page.getByLabel("Name").fill("yard");
+  await page.getByLabel("Settings, in TOML").fill(SETTINGS);
+  await page.getByRole("button", { name: "Show what changes" }).click();
+  await confirm("Apply");
+  for (const name of ["sh.main to bj.main", "bj.main to sh.main"]) await expect(page.getByRole("article", { name }).locator(".badge")).toHaveText("running");
+  const compared = page.getByRole("article", { name: "Compared all the time" });
+  await compared.getByText("1 table without a difference").click();
+  await expect(compared.getByRole("listitem")).toContainText("last equal at");
+
+  const held = page.getByRole("article", { name: "yard.logs into bj.main" });
+  const truncate = async () => {
+    await world("sql/sh", "TRUNCATE yard.logs");
+    await page.goto("/");
+    await expect(held).toContainText("TRUNCATE yard.logs");
+    await expect(held).toContainText("It takes 3 rows away at bj.main.");
+  };
+  await truncate();
+  await expect(page.getByRole("heading", { level: 2 }).first()).toHaveText("Held");
+  await picture(page, "held");
+  await held.getByRole("button", { name: "Skip" }).click();
+  await confirm("Skip");
+  await expect(held).toHaveCount(0);
+  await page.getByRole("link", { name: /^Tables of yard are not equal/ }).click();
+  await expect(compared.getByRole("listitem")).toContainText("3 keys differ");
+  await picture(page, "channel-compared");
+
+  await truncate();
+  await held.getByRole("button", { name: "Pass" }).click();
+  await picture(page, "held-pass");
+  await confirm("Pass");
+  await expect.poll(() => world("ask/bj", "SELECT COUNT(*) FROM yard.logs")).toBe("0");
+
+  await page.goto("/#/settings/yard");
+  await page.getByRole("button", { name: "Remove the channel" }).click();
+  await confirm("Remove it");
+  await expect(page.getByRole("heading", { name: "Everything runs" })).toBeVisible();
+});
