@@ -158,8 +158,18 @@ groups:
             command. A change that cannot be applied at all is skipped, on record in `weft.conflict`, by
             `weft channel skip {{ $labels.channel }} --to {{ $labels.target }}`.
 
+      - alert: WeftTablesHeld
+        expr: weft_channel_held_tables > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Channel {{ $labels.channel }} from {{ $labels.source }} to {{ $labels.target }} holds {{ $value }} of its tables"
+          runbook: >-
+            A statement is not safe or failed, the fuse blew, or rows do not fit. The changes of these tables wait, and all others
+            go on. `weft held list` says what each waits at, and what passing and skipping it would do.
+
       - alert: WeftChannelLagging
-        expr: weft_channel_lag_seconds > 60 unless on (instance, channel, source, target) weft_channel_state{state=~"stopped|paused"} == 1
+        expr: weft_channel_lag_seconds > 60 unless on (instance, channel, source, target) (weft_channel_state{state=~"stopped|paused"} == 1 or weft_channel_held_tables > 0)
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -251,3 +261,34 @@ groups:
             Ask who wrote past the binlog (`sql_log_bin = 0`), or to a table before it was in the channel.
             `weft repair {{ $labels.channel }}` says who is right, and mends it with `--apply`; then compare there once more,
             which ends this alert.
+
+      - alert: WeftTableDiffers
+        expr: max by (channel, table) (weft_verify_table_different_keys) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Table {{ $labels.table }} of channel {{ $labels.channel }} differs between sites in {{ $value }} keys"
+          runbook: >-
+            `weft repair {{ $labels.channel }} --table {{ $labels.table }}` lists the keys and says who is right, and mends them
+            with `--apply`. Ask who wrote past the binlog (`sql_log_bin = 0`), or what was skipped. The alert ends once the table
+            has been compared again.
+
+      - alert: WeftComparingSlow
+        expr: max by (channel) (weft_verify_load_needed_ratio) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "Comparing channel {{ $labels.channel }} needs a load of {{ $value | humanizePercentage }} to be in time"
+          runbook: >-
+            A round takes longer than `every`, so a difference is found later than you want. Raise `load` or `every` in the
+            channel's `verify`, and run `weft apply`.
+
+      # A round may have begun just behind the table, so twice its time is the most that is in order.
+      - alert: WeftTableNotCompared
+        expr: time() - max by (channel, table) (weft_verify_table_equal_timestamp_seconds) > on (channel) group_left 2 * max by (channel) (weft_verify_every_seconds) unless on (channel, table) weft_verify_table_different_keys > 0 unless on (channel) weft_verify_load_needed_ratio > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Table {{ $labels.table }} of channel {{ $labels.channel }} was last found equal {{ $value | humanizeDuration }} ago"
+          runbook: >-
+            `weft status --tables` says why it cannot be compared, or what one site alone has of it; `weft status`, why all
+            comparing waits. It goes on by itself once that is mended.

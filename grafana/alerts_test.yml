@@ -238,6 +238,50 @@ tests:
           - labels: 'ALERTS{alertname="WeftChannelPaused", alertstate="firing", severity="warning", channel="users", source="sh.main", target="bj.main", instance="bj-1", state="paused"}'
             value: 1
 
+  - name: a held table is told once, although its direction lags for it
+    interval: 15s
+    input_series:
+      - series: 'weft_channel_held_tables{channel="orders", source="sh.main", target="bj.main", instance="bj-1"}'
+        values: "1x20"
+      - series: 'weft_channel_lag_seconds{channel="orders", source="sh.main", target="bj.main", instance="bj-1"}'
+        values: "0+15x20"
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 4m
+        exp_samples:
+          - labels: 'ALERTS{alertname="WeftTablesHeld", alertstate="firing", severity="critical", channel="orders", source="sh.main", target="bj.main", instance="bj-1"}'
+            value: 1
+
+  - name: a table that was not found equal for long is told by its cause
+    interval: 1m
+    input_series:
+      - series: 'weft_verify_every_seconds{channel="orders"}'
+        values: "600x70"
+      - series: 'weft_verify_table_equal_timestamp_seconds{channel="orders", table="shop.fine"}'
+        values: "0+60x70"
+      - series: 'weft_verify_table_equal_timestamp_seconds{channel="orders", table="shop.unread"}'
+        values: "0x70"
+      - series: 'weft_verify_table_equal_timestamp_seconds{channel="orders", table="shop.wrong"}'
+        values: "0x70"
+      - series: 'weft_verify_table_different_keys{channel="orders", table="shop.wrong"}'
+        values: "2x70"
+      - series: 'weft_verify_every_seconds{channel="logs"}'
+        values: "600x70"
+      - series: 'weft_verify_table_equal_timestamp_seconds{channel="logs", table="logs.large"}'
+        values: "0x70"
+      - series: 'weft_verify_load_needed_ratio{channel="logs"}'
+        values: "0.4x70"
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 65m
+        exp_samples:
+          - labels: 'ALERTS{alertname="WeftTableNotCompared", alertstate="firing", severity="warning", channel="orders", table="shop.unread"}'
+            value: 1
+          - labels: 'ALERTS{alertname="WeftTableDiffers", alertstate="firing", severity="critical", channel="orders", table="shop.wrong"}'
+            value: 1
+          - labels: 'ALERTS{alertname="WeftComparingSlow", alertstate="firing", severity="warning", channel="logs"}'
+            value: 1
+
   # Two a second, of two verdicts, against one in ten seconds.
   - name: conflicts are told by their rate
     interval: 15s

@@ -110,9 +110,11 @@ fn queries() -> Vec<(String, String)> {
 #[tokio::test]
 async fn every_panel_has_an_answer_and_sites_that_differ_wake_somebody() {
     // With a rule that asks, so that its metrics are there too; there is nothing to ask about.
-    let asking =
-        format!("{BOTH_WAYS}conflict = \"webhook\"\nwebhook = {{ url = \"http://127.0.0.1:9/\" }}\n");
-    let pair = Pair::start("CREATE TABLE t (id INT PRIMARY KEY, site INT)", &asking).await;
+    let asking = format!(
+        "{BOTH_WAYS}conflict = \"webhook\"\nwebhook = {{ url = \"http://127.0.0.1:9/\" }}\nverify = {{ every = '20s' }}\n"
+    );
+    let pair =
+        Pair::start("CREATE TABLE t (id INT PRIMARY KEY, site INT); CREATE TABLE u LIKE t", &asking).await;
     let test = "every_panel_has_an_answer_and_sites_that_differ_wake_somebody";
     let Some(prometheus) = Prometheus::start(test, &pair) else { return };
     pair.sh.execute("SET sql_log_bin = 0; INSERT INTO shop.t VALUES (1000000, 0)").await;
@@ -136,6 +138,10 @@ async fn every_panel_has_an_answer_and_sites_that_differ_wake_somebody() {
         if open.is_empty() { Ok(()) } else { Err(format!("no answer to {open:#?}")) }
     })
     .await;
-    let firing = prometheus.ask("ALERTS{alertstate=\"firing\"}");
-    assert!(firing.lines().count() == 1 && firing.contains("WeftSitesDiffer"), "{firing}");
+    wait_until(PATIENCE, "one alert by each who compares", async || {
+        let firing = prometheus.ask("ALERTS{alertstate=\"firing\"}");
+        let are_both = firing.contains("WeftSitesDiffer") && firing.contains("WeftTableDiffers");
+        if are_both && firing.lines().count() == 2 { Ok(()) } else { Err(firing) }
+    })
+    .await;
 }
