@@ -46,6 +46,7 @@ pub fn config(ports: &[SitePorts; 2]) -> String {
         ));
     }
     text.push_str("\n[channels.orders]\nbetween = [\"sh.main\", \"bj.main\"]\ntables = [\"shop.*\"]\nstart = \"copy\"\n");
+    text.push_str("ddl = \"replicate\"\n");
     text
 }
 
