@@ -1,0 +1,79 @@
+//! What a direction does by the clock, and what it shows of itself.
+
+use ractor::ActorRef;
+
+use super::standing::standing;
+use super::{DirectionState, Life, TICK};
+use crate::direction::message::DirectionMessage;
+use crate::direction::run::Applied;
+use crate::report::status::Phase;
+
+impl DirectionState {
+    pub(super) fn tick(&mut self, myself: &ActorRef<DirectionMessage>) {
+        self.heed_site(myself);
+        self.drive(myself);
+        let (now, delay_us) = (self.args.clock.now(), self.delay_us());
+        if let Life::Running(run) = &mut self.life {
+            let (lag_us, lag_bytes) = (run.lag_us(now).saturating_sub(delay_us), run.lag_bytes());
+            let is_delayed = run.intake.waits_for_delay(now);
+            let behind_bytes = run.behind_bytes();
+            let (watermark, stored) = (run.watermark(), run.stored_watermark());
+            let passed_time = (!self.args.copy.is_filling.get()).then(|| run.passed_time());
+            self.args.board.update(|status| {
+                (status.lag_us, status.lag_bytes) = (lag_us, lag_bytes);
+                status.behind_bytes = behind_bytes;
+                status.passed(watermark, now);
+                status.watermark_moved = if is_delayed { now } else { status.watermark_moved };
+                let of_sides = status.held.iter().map(|held| held.passed_time);
+                status.passed_time = of_sides.fold(passed_time.unwrap_or(status.passed_time), Ord::min);
+            });
+            self.args.watermarks.save(&self.args.direction(), stored);
+        } else {
+            let ticked_us = TICK.as_micros() as u64;
+            self.args.board.update(|status| status.lag_us += ticked_us);
+        }
+        self.forget_stop();
+        self.show();
+        match (self.args.side(), &self.life) {
+            (None, _) => {
+                self.args.metrics.show(&self.args.board.get(), now);
+                self.look_at_sides(myself);
+            }
+            (Some(_), Life::Running(run))
+                if run.is_short_of(self.args.schedule.shards) && run.may_regroup() =>
+            {
+                self.shards = self.args.schedule.shards;
+                self.begin_anew(myself);
+            }
+            (Some(_), _) => {}
+        }
+    }
+
+    pub(super) fn count(&self, applied: Applied) {
+        self.args.side().map_or(&self.args.board, |side| &side.main).update(|status| {
+            status.transactions_applied += applied.transactions;
+            status.rows_applied += applied.rows;
+            status.rows_skipped += applied.skipped;
+            status.conflicts += applied.conflicts;
+        });
+    }
+
+    /// Brings phase and reason up to date.
+    pub(super) fn show(&self) {
+        let (phase, reason) = match (&self.life, &self.stopped_at) {
+            (Life::Resting, _) if self.is_to_rest() => {
+                (Phase::Paused, self.before.map(|(scn, _)| format!("everything before SCN {scn} is applied")))
+            }
+            (_, None) if self.is_regrouping => return,
+            (_, Some(stop)) => (Phase::Stopped, Some(stop.reason.clone())),
+            (Life::Running(run), None) => standing(run, self.args.copy.standing.get()),
+            (_, None) => (Phase::Starting, self.waiting.as_ref().map(|(reason, _)| reason.clone())),
+        };
+        let stopped_at = self.stopped_at.as_ref().and_then(|stop| stop.scn);
+        self.args.board.update(|status| {
+            status.is_refused =
+                matches!(&self.life, Life::Running(run) if run.trouble().is_some_and(|one| one.refused));
+            (status.phase, status.reason, status.stopped_at) = (phase, reason, stopped_at);
+        });
+    }
+}
