@@ -1,11 +1,11 @@
 //! Tables that pt-online-schema-change copies into new ones at this moment.
 //!
 //! It has triggers bring the changes of the old table into the new one. Replayed rows fire none, as a native replica's do
-//! not. Where the target's binlog is read, Weft sees the triggers in time and writes by SQL; elsewhere the rows that arrive
-//! meanwhile are missing once the new table takes the old one's place.
+//! not: so rows go by SQL meanwhile. Where the target's binlog is read, that tells of the triggers in time. Elsewhere each
+//! batch asks for the new table, which costs less. That leaves a new table with another name than the usual one, or one
+//! that Weft's account does not see: it will lack the rows that arrive meanwhile.
 //! (<https://docs.percona.com/percona-toolkit/pt-online-schema-change.html>)
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use mysql_async::Error;
@@ -18,8 +18,7 @@ use super::connect::{SessionRole, connect};
 use super::servers::Servers;
 
 /// What to do in its place.
-pub const INSTEAD: &str =
-    "stop it, drop its triggers and its new table, and use gh-ost, which reads the binlog";
+pub const INSTEAD: &str = "stop it, drop its triggers and its new table, and run it without --new-table-name, with SELECT on the schema granted to Weft";
 
 /// What is wrong with a table that is copied.
 pub fn what(table: &TableName) -> String {
@@ -29,33 +28,27 @@ pub fn what(table: &TableName) -> String {
 /// How long the question may take.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 
-/// The tables that are copied now, by name.
+/// The usual name of a table's copy. Where that is taken the tool uses another one, and there is such a table all the same.
+pub(crate) fn copy_of(table: &str) -> String {
+    const NAME_CHARACTERS_MAX: usize = 64;
+    format!("_{table}_new").chars().take(NAME_CHARACTERS_MAX).collect()
+}
+
+/// The tables that are copied now into one that no batch finds, by name. MySQL shows triggers only to who may make some.
 ///
 /// # Errors
 /// The server does not answer.
 pub async fn read(conn: &mut Conn) -> Result<Vec<TableName>, Error> {
-    let of_triggers = "SELECT event_object_schema, event_object_table FROM information_schema.triggers \
-                       WHERE trigger_name LIKE 'pt\\_osc\\_%'";
-    let triggered: Vec<(String, String)> = conn.query(of_triggers).await?;
-    // MySQL shows triggers only to who may make some. A table that has had such a name for long is a user's own.
-    let of_copies = "SELECT table_schema, table_name FROM information_schema.tables \
-                     WHERE table_name LIKE '\\_%\\_new' AND create_time > NOW() - INTERVAL 2 DAY";
-    let copies: Vec<(String, String)> = conn.query(of_copies).await?;
-    Ok(copied(triggered, copies))
-}
-
-/// `_orders_new` is the copy of `orders`; where there is such a table already, `__orders_new`.
-fn copied(triggered: Vec<(String, String)>, copies: Vec<(String, String)>) -> Vec<TableName> {
-    let original = |(schema, copy): (String, String)| {
-        let name = copy.strip_suffix("_new")?.trim_start_matches('_').to_owned();
-        (!name.is_empty()).then_some((schema, name))
-    };
-    let all: BTreeSet<TableName> = triggered
-        .into_iter()
-        .chain(copies.into_iter().filter_map(original))
-        .map(|(schema, table)| TableName::new(schema, table))
-        .collect();
-    all.into_iter().collect()
+    let of_triggers = "SELECT DISTINCT event_object_schema, event_object_table FROM information_schema.triggers \
+                       WHERE trigger_name LIKE 'pt\\_osc\\_%' ORDER BY 1, 2";
+    let of_copy = "SELECT 1 FROM information_schema.tables WHERE table_schema = ? AND table_name = ?";
+    let mut unseen = Vec::new();
+    for (schema, table) in conn.query::<(String, String), _>(of_triggers).await? {
+        if conn.exec_first::<u8, _, _>(of_copy, (&schema, copy_of(&table))).await?.is_none() {
+            unseen.push(TableName::new(schema, table));
+        }
+    }
+    Ok(unseen)
 }
 
 /// The same at the instance's primary; None: it does not answer.
@@ -65,19 +58,4 @@ pub async fn look(servers: &Servers) -> Option<Vec<TableName>> {
         read(&mut conn).await.ok()
     };
     timeout(ANSWER_MAX, looking).await.ok()?
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_table_is_known_by_its_triggers_and_by_its_copy() {
-        let pairs = |tables: &[&str]| {
-            tables.iter().map(|table| ("shop".to_owned(), (*table).to_owned())).collect::<Vec<_>>()
-        };
-        let found =
-            copied(pairs(&["orders", "orders", "orders"]), pairs(&["_orders_new", "__users_new", "__new"]));
-        assert_eq!(found, [TableName::new("shop", "orders"), TableName::new("shop", "users")]);
-    }
 }

@@ -225,7 +225,7 @@ impl Target for ServerTarget {
         Box::pin(async move {
             let server_id = self.server_id.load(Ordering::Relaxed);
             let owner = session::Owner { shard, epoch, server_id };
-            let shapes = Shapes::new(Arc::clone(&self.shapes));
+            let shapes = Shapes::new(Arc::clone(&self.shapes), &self.options());
             let session = session::open(self.options(), Arc::clone(&self.ours), shapes, owner).await?;
             Ok(Box::new(session) as Box<dyn Session>)
         })

@@ -34,7 +34,7 @@ pub struct Runtime {
     pub posts: Vec<Arc<Post>>,
     /// The servers of each instance that this node has a post for.
     pub servers: BTreeMap<String, Arc<Servers>>,
-    /// For each of these, the tables that pt-online-schema-change copies there, as they were seen last.
+    /// For each of these, the tables that pt-online-schema-change copies there unseen by batches, as they were seen last.
     pub altered: BTreeMap<String, Board<Vec<TableName>>>,
     /// Likewise, by channel: a cascade of its tables that is not logged there, in a line.
     pub unlogged: BTreeMap<String, Board<BTreeMap<String, String>>>,

@@ -5,7 +5,7 @@ use weft_core::sink::step::Isolation;
 use weft_core::tables::TableName;
 
 use super::errors::StepFailure;
-use super::metadata_lock::{QUESTION_STATEMENTS, definition, question};
+use super::metadata_lock::DefinitionQuestion;
 use super::{StatementResult, TargetOptions, recover};
 use crate::ask::Ask;
 use crate::conn::Conn;
@@ -40,8 +40,8 @@ struct PendingStatement {
 #[derive(Debug, PartialEq, Eq)]
 enum ExpectedAnswer {
     Nothing,
-    /// These definitions, each to its table's [`question`].
-    Defined(Vec<DefinitionDigest>),
+    /// These definitions, each to the question about its table.
+    Defined(DefinitionQuestion, Vec<DefinitionDigest>),
     /// That it found its row: else another owner has raised the epoch, or the server is read-only by now.
     Owned,
 }
@@ -69,12 +69,16 @@ impl Ahead {
     }
 
     /// Locks tables whose shapes are known, and looks whether they still have them.
-    pub(super) fn expect<'a>(&mut self, shapes: impl Iterator<Item = (&'a TableName, DefinitionDigest)>) {
+    pub(super) fn expect<'a>(
+        &mut self,
+        question: DefinitionQuestion,
+        shapes: impl Iterator<Item = (&'a TableName, DefinitionDigest)>,
+    ) {
         let (questions, definitions): (Vec<String>, Vec<DefinitionDigest>) =
-            shapes.map(|(table, definition)| (question(table), definition)).unzip();
+            shapes.map(|(table, definition)| (question.about(table), definition)).unzip();
         if !questions.is_empty() {
             let (statements, wanted) =
-                (QUESTION_STATEMENTS * questions.len(), ExpectedAnswer::Defined(definitions));
+                (question.statements() * questions.len(), ExpectedAnswer::Defined(question, definitions));
             self.wait(questions.join("; "), statements, "reading the shapes of tables", wanted);
         }
     }
@@ -155,7 +159,7 @@ impl Ahead {
             {
                 return Err(match options.failure(error, doing) {
                     // The steps that asked for it will not ask again; only shapes are asked for with each step.
-                    StepFailure::LockTimedOut if !matches!(wanted, ExpectedAnswer::Defined(_)) => {
+                    StepFailure::LockTimedOut if !matches!(wanted, ExpectedAnswer::Defined(..)) => {
                         StepFailure::Deadlock
                     }
                     failure => failure,
@@ -176,8 +180,8 @@ async fn judge(
 ) -> Result<(), StepFailure> {
     match wanted {
         ExpectedAnswer::Nothing => return Ok(()),
-        ExpectedAnswer::Defined(wanted) => {
-            let defined = answers.chunks(QUESTION_STATEMENTS).map(definition);
+        ExpectedAnswer::Defined(question, wanted) => {
+            let defined = question.definitions(answers);
             return if defined.eq(wanted.into_iter().map(Some)) {
                 Ok(())
             } else {

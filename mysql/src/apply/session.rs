@@ -221,6 +221,7 @@ impl TargetSession {
             columns.any(|(column, there)| column.generated && !(there.generated && computes));
         self.replayer.takes(format, keeps_generated)
             && source.images_fit(&here.table)
+            && !here.is_copied()
             && !self.options.history.is_followed_by_triggers(&here.table.name)
     }
 

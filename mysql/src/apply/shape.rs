@@ -24,7 +24,7 @@ use weft_core::tables::TableName;
 use super::TargetOptions;
 use super::ahead::Ahead;
 use super::errors::StepFailure;
-use super::metadata_lock::{QUESTION_STATEMENTS, definition, lock, question};
+use super::metadata_lock::{DefinitionQuestion, lock};
 use super::sql::KeyColumn;
 use crate::conn::Conn;
 use crate::definition::create_table::DefinitionDigest;
@@ -49,6 +49,11 @@ pub(super) struct Shape {
 }
 
 impl Shape {
+    /// Whether pt-online-schema-change has a copy of the table, as far as that was asked.
+    pub(super) fn is_copied(&self) -> bool {
+        self.definition.is_copied
+    }
+
     /// The shape of another table with the same definition.
     fn of_table(&self, name: &TableName) -> Shape {
         let table = TableVersion { name: name.clone(), ..self.table.clone() };
@@ -78,6 +83,7 @@ impl Shape {
 #[derive(Debug, Default)]
 pub(super) struct Shapes {
     known: Arc<KnownShapes>,
+    question: DefinitionQuestion,
     /// Locked and compared in the transaction under way, or to be.
     proved: HashMap<TableName, Arc<Shape>>,
     /// What the transaction took for granted.
@@ -92,8 +98,10 @@ struct Assumed {
 }
 
 impl Shapes {
-    pub(super) fn new(known: Arc<KnownShapes>) -> Shapes {
-        Shapes { known, proved: HashMap::new(), assumed: Assumed::default() }
+    pub(super) fn new(known: Arc<KnownShapes>, options: &TargetOptions) -> Shapes {
+        // A binlog that is read tells of triggers in time.
+        let question = DefinitionQuestion { asks_for_copy: !options.history.is_captured() };
+        Shapes { known, question, proved: HashMap::new(), assumed: Assumed::default() }
     }
 
     /// Forgets what the transaction proved: its metadata locks are gone.
@@ -120,7 +128,7 @@ impl Shapes {
             return false;
         }
         let Some(shapes) = self.known.all(&new).await else { return false };
-        ahead.expect(shapes.iter().map(|(table, shape)| (table, shape.definition)));
+        ahead.expect(self.question, shapes.iter().map(|(table, shape)| (table, shape.definition)));
         self.proved.extend(shapes);
         true
     }
@@ -266,11 +274,11 @@ impl Shapes {
                 _ => "reading the shapes of tables".to_owned(),
             };
             let failed = |error| options.failure(&error, &doing);
-            let questions: Vec<String> = some.iter().map(|table| question(table)).collect();
+            let questions: Vec<String> = some.iter().map(|table| self.question.about(table)).collect();
             let answers = ahead.run(conn, options, &questions.join("; "), &doing).await?;
             let mut defined = Vec::with_capacity(some.len());
-            for (table, answers) in some.iter().zip(answers.chunks(QUESTION_STATEMENTS)) {
-                let definition = definition(answers).ok_or_else(|| {
+            for (table, definition) in some.iter().zip(self.question.definitions(&answers)) {
+                let definition = definition.ok_or_else(|| {
                     StepFailure::does_not_fit(format!(
                         "{}: {table} is a view or a sequence there; drop that and create the table, it goes on by itself",
                         options.place()

@@ -10,7 +10,11 @@ use crate::conn::Conn;
 
 /// Digest of a base table's definition, but for its name and the counter that every insert moves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) struct DefinitionDigest(u128);
+pub(crate) struct DefinitionDigest {
+    pub(crate) digest: u128,
+    /// The table is being copied into a new one, as far as that was asked.
+    pub(crate) is_copied: bool,
+}
 
 impl DefinitionDigest {
     /// Of what `SHOW CREATE TABLE` answers; None: it is no base table.
@@ -31,7 +35,7 @@ impl DefinitionDigest {
             }
             None => xxh3_128(rest.as_bytes()),
         };
-        Some(DefinitionDigest(digest))
+        Some(DefinitionDigest { digest, is_copied: false })
     }
 
     /// Asks for the table's definition; None: there is no such table, or none that the account may see.
@@ -45,7 +49,7 @@ impl DefinitionDigest {
 
 impl std::fmt::Display for DefinitionDigest {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{:032x}", self.0)
+        write!(f, "{:032x}", self.digest)
     }
 }
 

@@ -240,7 +240,7 @@ pub(super) fn unordered(subject: &Subject<'_>) -> Vec<Finding> {
     findings
 }
 
-/// What pt-online-schema-change copies at a target will lack the rows that arrive meanwhile, unless the target's own
+/// A copy of pt-online-schema-change that no batch finds will lack the rows that arrive meanwhile, unless the target's own
 /// binlog is read and tells of its triggers.
 pub(super) fn copied(subject: &Subject<'_>) -> Vec<Finding> {
     let facts = subject.facts;

@@ -1,15 +1,18 @@
 //! pt-online-schema-change and gh-ost, at a site that takes writes from applications and from the other site.
 
 use std::process::Command;
+use std::time::Duration;
 
+use cluster_tests::nodes::{run_program, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server};
 
 use super::support::{Application, TABLES, TWO_WAYS, logged, pass, wait_alike, wait_held, wait_settled};
-use crate::pair::{Pair, insert_many};
+use crate::pair::{ONE_WAY, Pair, insert_many};
 use crate::repair::assert_says;
 
 on_both_flavours! {
+    pt_online_schema_change_at_a_site_that_only_receives_loses_no_row
     the_statements_of_gh_ost_arrive_as_one_alter_and_a_users_table_of_such_a_name_as_it_is
 }
 
@@ -26,6 +29,10 @@ pub async fn run(mut command: Command) {
 }
 
 async fn pt_online_schema_change(server: &Server, alter: &str) {
+    run(pt_osc(server, alter)).await;
+}
+
+fn pt_osc(server: &Server, alter: &str) -> Command {
     let mut command = Command::new("pt-online-schema-change");
     let at = format!("h=127.0.0.1,P={},u=root,D=shop,t=t", server.port());
     // Slowly, so that rows arrive which it has copied already.
@@ -39,7 +46,30 @@ async fn pt_online_schema_change(server: &Server, alter: &str) {
         alter,
         &at,
     ]);
-    run(command).await;
+    command
+}
+
+/// Rows that it has copied are changed at the source all the while.
+async fn pt_online_schema_change_at_a_site_that_only_receives_loses_no_row(flavour: Flavour) {
+    let create = format!("{TABLES}; {}", insert_many(flavour, "t", "20000000 + seq, 0", 1_000));
+    let Pair { sh, bj, deployment } = &Pair::of([flavour; 2], &create, ONE_WAY).await;
+    let application = Application::start(sh, &["t"]);
+    let altering = pt_online_schema_change(bj, "ADD INDEX (v)");
+    let changing = async {
+        for step in 1.. {
+            sh.execute(&format!("UPDATE shop.t SET v = {step} WHERE id = 20000000 + {step}; DELETE FROM shop.t WHERE id = 20000300 + {step}")).await;
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::select! { () = altering => {}, () = changing => {} }
+    application.finish(&[sh, bj]).await;
+    wait_equal(&[sh, bj], &["shop.t"]).await;
+    // A copy under a name of its own is not found in time.
+    let mut named = pt_osc(bj, "ADD w INT");
+    named.args(["--new-table-name=other", "--no-swap-tables", "--no-drop-new-table", "--no-drop-triggers"]);
+    run(named).await;
+    let (_, out, err) = run_program(&["check", "--config", &deployment.config().display().to_string()]);
+    assert_says(&(out + &err), &["pt-online-schema-change copies table shop.t", "without --new-table-name"]);
 }
 
 #[tokio::test]
