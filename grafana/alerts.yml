@@ -200,7 +200,7 @@ groups:
             whether its `peer` port is open from here. Each site goes on for itself and catches up once the line is back.
 
       - alert: WeftConflictsMany
-        expr: sum by (channel, source, target) (rate(weft_shard_conflicts_total[5m])) > 1
+        expr: sum by (channel, source, target) (rate(weft_shard_conflicts_total{verdict!="merged"}[5m])) > 1
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -220,6 +220,25 @@ groups:
             numbers at both, as after a restart that forgot `SET GLOBAL`. `weft check` names the statements that mend it.
             `SELECT * FROM weft.conflict WHERE kind = 'inserts'` at the target has both rows of each: insert the one that lost
             once more, under a key of its own.
+
+      - alert: WeftWriteLost
+        expr: sum by (channel, source, target) (increase(weft_shard_losses_total[15m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "A conflict in channel {{ $labels.channel }} from {{ $labels.source }} to {{ $labels.target }} lost a write to a table of alert_losses"
+          runbook: >-
+            The log of the target's node names each row: "a conflict lost a write of this row". `weft conflicts list {{ $labels.target }}`
+            finds it by `--table` and `--key`, and the console shows what was lost. Write it again where it should count.
+
+      - alert: WeftMergeLeftOut
+        expr: sum by (channel, source, target) (increase(weft_shard_merges_unfit_total[15m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Channel {{ $labels.channel }} from {{ $labels.source }} to {{ $labels.target }} left a write out of a merged row"
+          runbook: >-
+            Each site's change was allowed there, and both together break a CHECK or the range of a sum: mostly the last item
+            was sold twice. `weft conflicts list {{ $labels.target }}` says `merged, loss`, and the console shows what was left
+            out. All sites are equal; what to do about the write is for the application's owners.
 
       - alert: WeftConflictsUndecided
         expr: weft_referee_oldest_open_age_seconds > 600

@@ -316,6 +316,27 @@ tests:
         eval_time: 24m
         exp_samples: []
 
+  - name: merges are no trouble, and the first write that is lost or left out is
+    interval: 15s
+    input_series:
+      - series: 'weft_shard_conflicts_total{channel="orders", source="bj.main", target="sh.main", verdict="merged"}'
+        values: "0+900x100"
+      - series: 'weft_shard_losses_total{channel="orders", source="bj.main", target="sh.main"}'
+        values: "0x70 1x30"
+      - series: 'weft_shard_merges_unfit_total{channel="orders", source="bj.main", target="sh.main"}'
+        values: "0x70 1x30"
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 16m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 20m
+        exp_samples:
+          - labels: 'ALERTS{alertname="WeftWriteLost", alertstate="firing", severity="critical", channel="orders", source="bj.main", target="sh.main"}'
+            value: 1
+          - labels: 'ALERTS{alertname="WeftMergeLeftOut", alertstate="firing", severity="critical", channel="orders", source="bj.main", target="sh.main"}'
+            value: 1
+
   - name: a copy is told once it stands still, not while it takes long
     interval: 1m
     input_series:

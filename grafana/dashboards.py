@@ -221,8 +221,8 @@ def overview():
             stat("Tables held", "They wait for an operator: `weft held list`.", "sum(weft_channel_held_tables)"),
             stat("Greatest lag", "Of all directions, stopped ones too.", "max(weft_channel_lag_seconds)", "s", LAG_STEPS,
                  mappings=[{"type": "special", "options": {"match": "nan", "result": {"text": "unknown", "color": RED}}}]),
-            stat("Conflicts a minute", "Rows that two sites changed at the same time.",
-                 "60 * sum(rate(weft_shard_conflicts_total[5m]))", steps=((None, GREEN), (60, YELLOW)), decimals=0),
+            stat("Conflicts a minute", "Rows that two sites changed at the same time, but for those that were merged.",
+                 '60 * sum(rate(weft_shard_conflicts_total{verdict!="merged"}[5m]))', steps=((None, GREEN), (60, YELLOW)), decimals=0),
             stat("Keys that differ", "Found by channels with `verify`, or else by the last `weft verify --admin`.",
                  "sum(weft_verify_table_different_keys >= 0) or sum(weft_verify_different_keys)",
                  noValue="not compared"),
@@ -309,7 +309,7 @@ def channel():
             ], "bytes"),
         ]),
         (8, [
-            graph("Conflicts a second", "By who won. Evicted: two rows wanted one unique value.",
+            graph("Conflicts a second", "By who won, or merged. Evicted: two rows wanted one unique value.",
                   [(rate("weft_shard_conflicts_total", ", verdict"), f"{DIRECTION} {{{{verdict}}}}")]),
             graph("Rows a second", "Skipped: applied before, or the target's row is newer.", [
                 (rate("weft_shard_applied_rows_total"), f"{DIRECTION} applied"),

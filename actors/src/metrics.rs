@@ -197,9 +197,13 @@ declare! {
     SHARD_VALUES_DROPPED = Counter "weft_shard_dropped_values_total" ["channel", "source", "target"]
         "Values skipped because the target has dropped their column.";
     SHARD_CONFLICTS = Counter "weft_shard_conflicts_total" ["channel", "source", "target", "verdict"]
-        "Conflicts by verdict: incoming-won, local-won, incoming-evicted, local-evicted.";
+        "Conflicts by verdict: incoming-won, local-won, incoming-evicted, local-evicted, merged.";
     SHARD_INSERTS_MET = Counter "weft_shard_inserts_met_total" ["channel", "source", "target"]
         "Conflicts of two rows that both sites inserted under one key, of which one is lost.";
+    SHARD_LOSSES = Counter "weft_shard_losses_total" ["channel", "source", "target"]
+        "Rows of the tables named in alert_losses of which a conflict lost a write.";
+    SHARD_MERGES_UNFIT = Counter "weft_shard_merges_unfit_total" ["channel", "source", "target"]
+        "Merged rows of which something was left out, as it broke a CHECK or left the range of a sum.";
     SHARD_BATCH_DURATION = Histogram "weft_shard_batch_duration_seconds" ["channel", "source", "target"]
         "From the first statement of a target transaction to its commit.";
     SHARD_FENCE_WAIT = Histogram "weft_shard_fence_wait_seconds" ["channel", "source", "target"]

@@ -97,6 +97,19 @@ fn sites_end_equal_though_all_want_the_same_rows_and_unique_values() {
 }
 
 #[test]
+fn merged_sums_are_exact_whatever_fails() {
+    let situations =
+        [Merged, SaidAgain, CreditSettled, CommitUnheard, TakenOver, NodeCrash, LargeTransaction, Evicted];
+    holds(Scene::Merge, &[Shape::Pair, Shape::Mesh], 8, &situations);
+}
+
+/// Versions make a repeat harmless for whole rows only.
+#[test]
+fn without_marks_a_difference_counts_twice() {
+    is_seen(Mutation::NoRuns, Scene::Merge, Shape::Pair, &[Broken::WrongSum]);
+}
+
+#[test]
 fn sites_end_equal_though_one_joins_and_one_leaves_while_others_lag() {
     holds(Scene::Crashes, &[Shape::Changing], 4, &[ChannelChanged, Joined, Left]);
 }

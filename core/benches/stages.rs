@@ -31,6 +31,7 @@ use weft_core::ledger::Ledger;
 use weft_core::mark::runs::AppliedSet;
 use weft_core::scn::LogPosition;
 use weft_core::sink::apply::{Apply, ApplyConfig, Batch, MarkBase, row_events};
+use weft_core::sink::merge::Merging;
 use weft_core::sink::step::{Found, Outcome, Step};
 use weft_core::stamp::{self, Resolved, Scanner};
 use weft_core::tables::{TableFilter, TableName};
@@ -153,6 +154,7 @@ fn decide(rule: ConflictRule, units: Vec<Unit>, ledger: &Ledger) {
         names_versions: false,
         source: SOURCE,
         began_apart: false,
+        merging: Merging::No,
         passes_on: false,
         row_events,
     };

@@ -1,7 +1,7 @@
 //! Which character set a collation belongs to, by its id.
 
 /// Collation id of binary strings.
-pub(crate) const BINARY: u16 = 63;
+pub const BINARY: u16 = 63;
 
 /// Collation ids from the first to the second, both inclusive, and their character set, rising.
 /// Source: `information_schema.COLLATION_CHARACTER_SET_APPLICABILITY` of MariaDB 10.11 and

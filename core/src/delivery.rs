@@ -24,6 +24,8 @@ pub struct Delivery {
     pub format: Arc<[u8]>,
     /// Why its rows must not be applied: a transform does not fit them.
     pub refused: Option<Box<str>>,
+    /// Its one row is [merged](crate::sink::merge): no server has checked it, or computed its generated columns.
+    pub merged: bool,
 }
 
 impl Delivery {

@@ -16,6 +16,7 @@
 //! | `taken` | what is there of what a statement of the source takes away |
 //! | `docket` | the open conflicts in the conflict log, and writing the row that a rule wants |
 //! | `table_session` | a session of a repair or a copy |
+//! | `packed` | rows that are read with SELECT, as images |
 //! | `exact` | rows as SQL literals, to be written again later |
 //! | `sql` | the text of statements by key |
 //! | `errors` | what the server's errors mean |
@@ -38,6 +39,7 @@ mod mapping;
 mod marks;
 mod metadata_lock;
 mod notes;
+mod packed;
 mod recover;
 mod rewind;
 mod session;
@@ -64,6 +66,7 @@ use weft_core::instance::InstanceId;
 use weft_core::mark::Epoch;
 use weft_core::scn::Scn;
 pub use weft_core::sink::apply::row_events;
+use weft_core::tables::TableFilter;
 
 use super::ask::Ask;
 use super::conn::Conn;
@@ -94,6 +97,10 @@ pub struct TargetOptions {
     /// The target decides the channel's conflicts by a rule: they are recorded as open, with what is
     /// needed to write either row.
     pub decides: bool,
+    /// The target merges the channel's rows.
+    pub merges: bool,
+    /// Of these tables each row is told of that a conflict cost something.
+    pub alert_losses: TableFilter,
     /// Rows are decided by version, so that a row must have the same key hash here as at the source.
     pub by_version: bool,
     /// What was done to the rows before they came here: masked columns must bear what they get.
@@ -117,6 +124,8 @@ impl TargetOptions {
             silence_max: Duration::from_secs(60),
             sql_only: false,
             decides: false,
+            merges: false,
+            alert_losses: TableFilter::default(),
             by_version: false,
             transforms: Transforms::default(),
             history: TargetHistory::default(),
@@ -306,7 +315,9 @@ impl From<ConnectError> for TargetError {
 impl From<StepFailure> for TargetError {
     fn from(failure: StepFailure) -> TargetError {
         match failure {
-            StepFailure::Refused { reason, .. } => TargetError::Refused(reason),
+            StepFailure::Refused { reason, .. } | StepFailure::BreaksCheck { reason, .. } => {
+                TargetError::Refused(reason)
+            }
             StepFailure::Lost(reason) => TargetError::Unreachable(reason),
             // Outside of a batch these pass by themselves.
             other => TargetError::Unreachable(other.to_string()),

@@ -19,7 +19,7 @@ pub struct Added {
 }
 
 /// The later columns. All have a default, so that a node of the release before goes on writing.
-pub const ADDED: [Added; 4] = [CONFLICT_ADDED, CAPTURE_ADDED, START_ADDED, KIND_ADDED];
+pub const ADDED: [Added; 5] = [CONFLICT_ADDED, CAPTURE_ADDED, START_ADDED, KIND_ADDED, MERGED_ADDED];
 
 const CAPTURE_ADDED: Added = Added {
     table: "capture",
@@ -62,6 +62,15 @@ const KIND_ADDED: Added = Added {
     alter: "\
 ALTER TABLE `weft`.`conflict`
   ADD COLUMN `kind` VARCHAR(16) NULL COMMENT 'inserts: both sites inserted a row under this key'",
+};
+
+const MERGED_ADDED: Added = Added {
+    table: "conflict",
+    column: "merged",
+    alter:
+        "\
+ALTER TABLE `weft`.`conflict`
+  ADD COLUMN `merged` LONGTEXT NULL COMMENT 'of a merged row: what each side gave and what was lost, as JSON'",
 };
 
 /// Creates the schema where it is missing.
@@ -157,6 +166,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`conflict` (
   `row_key` LONGTEXT NULL COMMENT 'the primary key as SQL; NULL: the other row cannot be written again',
   `loser` LONGTEXT NULL COMMENT 'the row that lost as SQL; NULL: it was deleted',
   `kind` VARCHAR(16) NULL COMMENT 'inserts: both sites inserted a row under this key',
+  `merged` LONGTEXT NULL COMMENT 'of a merged row: what each side gave and what was lost, as JSON',
   PRIMARY KEY (`id`),
   KEY `ruling` (`ruling`, `id`),
   KEY `key_hash` (`key_hash`, `id`)
@@ -222,6 +232,19 @@ CREATE TABLE IF NOT EXISTS `weft`.`verify` (
   `table_name` VARCHAR(64) NOT NULL COMMENT 'at the first instance of the channel',
   `body` LONGTEXT NOT NULL COMMENT 'JSON',
   PRIMARY KEY (`channel`, `table_schema`, `table_name`)
+) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
+};
+
+/// What merged rows hold on credit: see `weft_core::sink::merge`. Made once the instance merges.
+pub const CREDIT: WeftTable = WeftTable {
+    name: "credit",
+    create: "\
+CREATE TABLE IF NOT EXISTS `weft`.`credit` (
+  `key_hash` CHAR(32) NOT NULL COMMENT 'of the row, hexadecimal',
+  `opened` BIGINT UNSIGNED NOT NULL COMMENT 'microseconds since 1970 UTC',
+  `body` LONGTEXT NOT NULL COMMENT 'JSON',
+  PRIMARY KEY (`key_hash`),
+  KEY `opened` (`opened`)
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
 };
 

@@ -7,6 +7,7 @@ use actix_web::{HttpResponse, web};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use weft_core::filter::referee::Row;
+use weft_core::sink::merge::{ColumnGiven, Loss, MergeAccount};
 
 use super::access::Caller;
 use super::audit::{Change, carry_out};
@@ -67,16 +68,75 @@ pub struct Conflict {
     pub key: Row,
     pub incoming: ConflictSide,
     pub local: ConflictSide,
-    /// Of last-write-wins: `incoming-won`, `local-won`, or another one of `weft.conflict`.
+    /// Of last-write-wins: `incoming-won`, `local-won`, or another one of `weft.conflict`; or `merged`.
     pub verdict: String,
     /// What the channel's rule or an operator made of it: `open`, `upheld`, `overturned`, `superseded`, `abandoned`.
     pub ruling: Option<String>,
     pub ruled_by: Option<String>,
-    /// `inserts`: both sites inserted a row under this key, and one of the two is lost.
+    /// `inserts`: both sites inserted a row under this key, and one of the two is lost. `loss`: a merge did not keep
+    /// every write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
     /// The row that lost is kept, so that it can be written again as long as the other one stands.
     pub replayable: bool,
+    /// With the verdict `merged`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub merged: Option<MergeView>,
+}
+
+/// What each side gave to a merged row.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+pub struct MergeView {
+    /// How many incoming changes were merged at once; `incoming` is the last of them.
+    pub changes: u32,
+    /// Those in which the sides differed.
+    pub columns: Vec<MergedColumn>,
+    pub lost: Vec<LostWrite>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+pub struct MergedColumn {
+    pub column: String,
+    /// What the merged row holds, up to 200 characters.
+    pub value: Option<String>,
+    /// `incoming`, `local` or `both`.
+    pub from: String,
+    /// Of a sum: what the incoming changes added.
+    pub added: Option<String>,
+}
+
+/// A write that is not in the merged row.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+pub struct LostWrite {
+    pub column: String,
+    /// What was written; of a sum, what was to be added.
+    pub value: Option<String>,
+    /// `incoming` or `local`.
+    pub of: String,
+    /// `later-write`; `check`: the row would have broken one; `range`: the sum would have left it.
+    pub cause: String,
+}
+
+impl From<MergeAccount> for MergeView {
+    fn from(account: MergeAccount) -> MergeView {
+        let column = |ColumnGiven { column, value, from, added }| MergedColumn {
+            column,
+            value,
+            from: from.as_str().to_owned(),
+            added,
+        };
+        let lost = |Loss { column, value, of, cause }| LostWrite {
+            column,
+            value,
+            of: of.as_str().to_owned(),
+            cause: cause.as_str().to_owned(),
+        };
+        MergeView {
+            changes: account.changes,
+            columns: account.columns.into_iter().map(column).collect(),
+            lost: account.lost.into_iter().map(lost).collect(),
+        }
+    }
 }
 
 /// One of the two rows.

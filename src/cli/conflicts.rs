@@ -8,7 +8,7 @@ use super::args::{ConflictsArgs, ConflictsVerbArgs, ListConflictsArgs};
 use super::client::AdminClient;
 use super::text::{none, utc};
 use super::{check_instance, out};
-use crate::admin::conflicts::{Conflict, ConflictList, ConflictQuery, ConflictSide};
+use crate::admin::conflicts::{Conflict, ConflictList, ConflictQuery, ConflictSide, LostWrite, MergeView};
 use crate::error::Failure;
 
 /// A question may go from node to node, and rows may be long.
@@ -119,11 +119,15 @@ fn render_one(one: &Conflict) -> Lines {
     let rows = names.into_iter().map(|name| {
         let (incoming, local) = (value(incoming, name), value(local, name));
         let differs = if incoming == local { "" } else { "*" };
-        vec![name.clone(), incoming, local, differs.to_owned()]
+        let merged = one.merged.as_ref().map(|merged| merged_cell(merged, name));
+        vec![name.clone(), incoming, local, merged.unwrap_or_else(|| differs.to_owned())]
     });
     let rows = [state(incoming, local)].into_iter().chain(rows);
     text.gap();
-    text.table(&["", "INCOMING", "LOCAL", ""], rows);
+    text.table(&["", "INCOMING", "LOCAL", if one.merged.is_some() { "MERGED" } else { "" }], rows);
+    if let Some(merged) = &one.merged {
+        tell_merged(&mut text, merged);
+    }
     if one.kind.as_deref() == Some("inserts") {
         text.add("both sites inserted a row under this key: docs/conflicts.md says how to keep both");
     }
@@ -131,6 +135,35 @@ fn render_one(one: &Conflict) -> Lines {
         text.add("the row that lost can be written with weft conflicts replay");
     }
     text
+}
+
+/// What the merged row holds in the column, and from whom; nothing where the sides agreed.
+fn merged_cell(merged: &MergeView, name: &str) -> String {
+    let Some(column) = merged.columns.iter().find(|column| column.column == name) else {
+        return String::new();
+    };
+    let value = column.value.as_deref().unwrap_or("NULL");
+    match &column.added {
+        Some(added) => format!("{value} (incoming added {added})"),
+        None => format!("{value} ({})", column.from),
+    }
+}
+
+fn tell_merged(text: &mut Lines, merged: &MergeView) {
+    if merged.changes > 1 {
+        text.add(format!("{} incoming changes were merged at once; the last one is shown", merged.changes));
+    }
+    if merged.lost.is_empty() {
+        text.add("nothing was lost");
+    }
+    for LostWrite { column, value, of, cause } in &merged.lost {
+        let why = match cause.as_str() {
+            "check" => "the row would have broken a CHECK",
+            "range" => "the sum would have left its range",
+            _ => "the other side wrote it later",
+        };
+        text.add(format!("lost: {} in {column} ({of}): {why}", value.as_deref().unwrap_or("NULL")));
+    }
 }
 
 /// Where and when each row was written, and whether there is one.

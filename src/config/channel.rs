@@ -15,7 +15,7 @@ use weft_core::verify::round::RoundLimits;
 
 use super::error::ConfigProblem;
 use super::raw::{RawChannel, RawConflict, RawStart};
-use super::rule::{self, RuleOptions};
+use super::rule::{self, RuleKind, RuleOptions};
 use super::transform;
 use super::units::{ByteSize, Count, Percent, Span, if_within, within};
 
@@ -43,6 +43,8 @@ pub struct Channel {
     pub ruling: Option<RuleOptions>,
     /// The instance (full name) that decides by `ruling`.
     pub decider: Option<String>,
+    /// Of these tables each row is told of that a conflict cost something.
+    alert_losses: TableFilter,
     /// Where it is told to begin, by the full name of the instance that it reads from there.
     starts: BTreeMap<String, StartAt>,
     /// `start = "copy"`: it begins now, and brings the rows that its tables have.
@@ -95,6 +97,7 @@ impl Channel {
             rule: conflict_rule(&key, raw, directions.len() == 2)?,
             ruling,
             decider: None,
+            alert_losses: alert_losses(&key, raw, directions.len() == 2)?,
             ddl: ddl(&key, raw, &transforms)?,
             fuse: fuse(&of("fuse"), raw)?,
             delay: delay(&key, raw, directions.len() == 2)?,
@@ -145,6 +148,27 @@ impl Channel {
     /// Where it is told to begin to read from an instance (full name); None: now.
     pub fn start_at(&self, instance: &str) -> Option<&StartAt> {
         self.starts.get(instance)
+    }
+
+    /// Globs over the columns that add up; None: its rows are not merged.
+    pub fn sums(&self) -> Option<&[String]> {
+        match &self.ruling.as_ref()?.kind {
+            RuleKind::Merge(sums) => Some(sums),
+            RuleKind::Plain(_) | RuleKind::Webhook(_) => None,
+        }
+    }
+
+    /// Whether the instance (full name) merges its rows.
+    pub fn is_merged_at(&self, instance: &str) -> bool {
+        self.sums().is_some() && self.decider.as_deref() == Some(instance)
+    }
+
+    /// The tables of `alert_losses`, by the names that they have at an instance (full name).
+    pub fn alert_losses_at(&self, instance: &str) -> TableFilter {
+        match self.directions[0].from == instance {
+            true => self.alert_losses.clone(),
+            false => self.transforms.at_target(&self.alert_losses),
+        }
     }
 
     /// Whether it goes both ways.
@@ -215,6 +239,20 @@ fn ddl(key: &str, raw: &RawChannel, transforms: &Transforms) -> Result<DdlPolicy
             "write ddl = \"ignore\" or \"stop\", or put the renamed tables into a channel of their own",
         )),
         policy => Ok(policy),
+    }
+}
+
+fn alert_losses(key: &str, raw: &RawChannel, two_way: bool) -> Result<TableFilter, ConfigProblem> {
+    let of = |field: &str| format!("{key}.{field}");
+    match raw.alert_losses.as_deref() {
+        None | Some([]) => Ok(TableFilter::default()),
+        Some(globs) if two_way => tables(&of("alert_losses"), globs),
+        Some(_) => Err(clash(
+            of("alert_losses"),
+            of("from"),
+            "one way no conflicts are seen",
+            "remove it, or use between",
+        )),
     }
 }
 

@@ -156,7 +156,9 @@ pub struct RawChannel {
     pub column: Option<String>,
     pub site_priority: Option<Vec<String>>,
     pub webhook: Option<RawWebhook>,
+    pub sums: Option<Vec<String>>,
     pub decides: Option<String>,
+    pub alert_losses: Option<Vec<String>>,
     pub shards: Option<Count>,
     pub in_flight: Option<ByteSize>,
     pub batch_rows_max: Option<Count>,
@@ -178,6 +180,7 @@ pub enum RawConflict {
     Column,
     SitePriority,
     Webhook,
+    Merge,
     None,
 }
 

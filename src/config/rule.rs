@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use weft_core::delivery::Consistency;
+
 use super::error::ConfigProblem;
 use super::raw::{RawChannel, RawConflict, RawFallback, RawWebhook};
 use super::template::{Lookup, Secret, Template};
@@ -19,6 +21,8 @@ pub struct RuleOptions {
 pub enum RuleKind {
     Plain(PlainRule),
     Webhook(Webhook),
+    /// With globs over the columns that are sums.
+    Merge(Vec<String>),
 }
 
 /// A rule that needs nothing from outside.
@@ -63,6 +67,7 @@ impl RuleKind {
         match self {
             RuleKind::Plain(rule) => rule,
             RuleKind::Webhook(webhook) => &webhook.fallback,
+            RuleKind::Merge(_) => &PlainRule::LastWriteWins,
         }
     }
 }
@@ -101,6 +106,7 @@ pub(super) fn check(key: &str, raw: &RawChannel) -> Result<Option<RuleOptions>, 
             raw.site_priority.is_some() && !by(RawConflict::SitePriority, RawFallback::SitePriority),
         ),
         ("webhook", raw.webhook.is_some() && raw.conflict != Some(RawConflict::Webhook)),
+        ("sums", raw.sums.is_some() && raw.conflict != Some(RawConflict::Merge)),
         ("decides", raw.decides.is_some() && !needs_decider(raw.conflict)),
     ];
     if let Some((field, _)) = unused.into_iter().find(|(_, unused)| *unused) {
@@ -127,13 +133,41 @@ pub(super) fn check(key: &str, raw: &RawChannel) -> Result<Option<RuleOptions>, 
             };
             RuleKind::Webhook(webhook_of(&of("webhook"), webhook, fallback)?)
         }
+        Some(RawConflict::Merge) => RuleKind::Merge(sums(key, raw)?),
         Some(RawConflict::LastWriteWins | RawConflict::None) | None => return Ok(None),
     };
     Ok(Some(RuleOptions { kind, decides: raw.decides.clone() }))
 }
 
+fn sums(key: &str, raw: &RawChannel) -> Result<Vec<String>, ConfigProblem> {
+    if raw.consistency == Some(Consistency::Row) {
+        return Err(ConfigProblem::Clash {
+            key: format!("{key}.consistency"),
+            other: format!("{key}.conflict"),
+            what: "a merge takes a transaction once, and whole".to_owned(),
+            fix: "remove consistency".to_owned(),
+        });
+    }
+    let mut sums = raw.sums.clone().unwrap_or_default();
+    let is_no_column =
+        |glob: &&String| glob.split('.').filter(|name| !name.is_empty()).count() < 3 || glob.contains('`');
+    if let Some(glob) = sums.iter().find(is_no_column) {
+        return Err(ConfigProblem::Malformed {
+            key: format!("{key}.sums"),
+            cause: format!("{glob:?} names no column"),
+            allowed: "schema.table.column without quotes, such as [\"shop.stock.quantity\"]".to_owned(),
+        });
+    }
+    // Channels that share tables are held against each other.
+    sums.sort_unstable();
+    Ok(sums)
+}
+
 fn needs_decider(conflict: Option<RawConflict>) -> bool {
-    matches!(conflict, Some(RawConflict::Column | RawConflict::SitePriority | RawConflict::Webhook))
+    matches!(
+        conflict,
+        Some(RawConflict::Column | RawConflict::SitePriority | RawConflict::Webhook | RawConflict::Merge)
+    )
 }
 
 fn webhook_of(key: &str, raw: &RawWebhook, fallback: PlainRule) -> Result<Webhook, ConfigProblem> {

@@ -123,3 +123,51 @@ fn rules_that_lack_something_or_say_too_much_are_refused() {
         .replace("between = [\"sh.main\", \"bj.main\"]", "from = \"sh.main\"\nto = \"bj.main\"");
     assert!(refusal(&one_way).contains("a rule needs both directions"));
 }
+
+const MERGE: &str = "conflict = \"merge\"\nsums = [\"shop.stock.quantity\", \"shop.*.hits\"]";
+
+#[test]
+fn merging_is_refused_where_it_cannot_hold() {
+    let reordered = "conflict = \"merge\"\nsums = [\"shop.*.hits\", \"shop.stock.quantity\"]";
+    let merging = parse(&mesh([MERGE, reordered, MERGE])).expect("accepted");
+    assert!(merging.channels.values().all(|channel| channel.is_merged_at("bj.main")));
+    assert_eq!(merging.decided_at("bj.main").count(), 0, "no referee is needed");
+    let whole = mesh([MERGE; 3]);
+    let one_way = |rule| {
+        orders(rule).replace("between = [\"sh.main\", \"bj.main\"]", "from = \"sh.main\"\nto = \"bj.main\"")
+    };
+    let renamed = "[[channels.orders.transform]]\ntable = \"shop.a\"\nrename_table = \"shop.b\"";
+    for (channels, expected) in [
+        (
+            whole[..whole.find("[channels.c]").expect("it is there")].to_owned(),
+            "give every two of the instances a channel",
+        ),
+        (
+            whole.replacen("[\"shop.*\"]", "[\"shop.*\", \"crm.*\"]", 1),
+            "must get every table from each of them",
+        ),
+        (mesh([MERGE, MERGE, "conflict = \"merge\""]), "channels.c.sums and channels.a.sums clash"),
+        (one_way(MERGE), "a rule needs both directions"),
+        (one_way("alert_losses = [\"shop.*\"]"), "one way no conflicts are seen"),
+        (orders(&format!("{MERGE}\n{renamed}")), "remove channels.orders.conflict or the transform"),
+        (orders(&format!("{MERGE}\nconsistency = \"row\"")), "a merge takes a transaction once"),
+        (
+            orders("sums = [\"shop.stock.quantity\"]"),
+            "channels.orders.sums and channels.orders.conflict clash",
+        ),
+        (orders("conflict = \"merge\"\nsums = [\"stock.quantity\"]"), "\"stock.quantity\" names no column"),
+        (orders("alert_losses = [\"orders\"]"), "\"orders\" matches no table"),
+    ] {
+        let problem = refusal(&channels);
+        assert!(problem.contains(expected), "{channels}: {problem}");
+    }
+}
+
+#[test]
+fn another_site_does_not_take_over_merging_at_once() {
+    let [at_sh, at_bj, nowhere] = [MERGE, &format!("{MERGE}\ndecides = \"bj\""), ""]
+        .map(|rule| parse(&orders(rule)).expect("accepted"));
+    let why = at_sh.check_transition(&at_bj).expect_err("increments would count twice").to_string();
+    assert!(why.contains("what sh.main has merged may be on its way"), "{why}");
+    assert!(at_sh.check_transition(&nowhere).is_ok() && nowhere.check_transition(&at_bj).is_ok());
+}

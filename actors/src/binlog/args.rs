@@ -58,6 +58,8 @@ pub struct ReplicatorArgs {
     pub clock: Arc<dyn Clock>,
     /// The tables of all channels from and to this instance.
     pub wanted: Vec<TableFilter>,
+    /// Those whose rows it merges.
+    pub merges: Vec<TableFilter>,
     /// Channels that read from this instance: their starts are stored before capture begins.
     pub outgoing: Vec<Outgoing>,
     /// None: no heartbeats.

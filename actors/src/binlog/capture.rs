@@ -167,7 +167,7 @@ fn expire(args: &ReplicatorArgs, leaps: &mut LeapGuard, heartbeat: Micros) {
         let before = Ledger::horizon_at(trusted, inbound, window_us);
         // Once a minute is often enough: an entry that lives a little longer does no harm.
         if before.since(weft_core::ledger::LedgerView::horizon(ledger)) > 60_000_000 {
-            ledger.raise_horizon(before);
+            ledger.note_passed(trusted.min(inbound), window_us);
         }
         for _ in 0..8 {
             ledger.sweep();

@@ -62,6 +62,7 @@ impl Pipe {
             instance: args.instance.clone(),
             origin: args.id,
             wanted: args.wanted.clone(),
+            merges: args.merges.clone(),
             names: name_case(&args).await?,
             spill_bytes: args.spill_bytes,
             reading,

@@ -21,6 +21,7 @@ use weft_core::mark::{Epoch, Mark};
 use weft_core::scn::LogPosition;
 use weft_core::scn::Scn;
 use weft_core::sink::apply::{ApplyConfig, row_events};
+use weft_core::sink::merge::Merging;
 use weft_core::tables::TableFilter;
 use weft_core::time::Micros;
 
@@ -182,6 +183,7 @@ pub(super) fn args_pulling(
             names_versions: false,
             source: InstanceId(1),
             began_apart: false,
+            merging: Merging::No,
             passes_on: false,
             row_events,
         },

@@ -20,7 +20,7 @@ pub enum ReplayError {
     #[error(transparent)]
     Objection(#[from] Objection),
     #[error(
-        "the rows of this conflict were not kept: they are too long, or it was recorded by an earlier release"
+        "the rows of this conflict were not kept: they were merged or are too long, or an earlier release recorded it"
     )]
     NotKept,
     #[error("the other row cannot be written: {}", .0.as_str())]

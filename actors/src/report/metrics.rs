@@ -155,8 +155,13 @@ const STOPS: [StopKind; 8] = [
     StopKind::Broken,
 ];
 
-const VERDICTS: [Verdict; 4] =
-    [Verdict::IncomingWon, Verdict::LocalWon, Verdict::IncomingEvicted, Verdict::LocalEvicted];
+const VERDICTS: [Verdict; 5] = [
+    Verdict::IncomingWon,
+    Verdict::LocalWon,
+    Verdict::IncomingEvicted,
+    Verdict::LocalEvicted,
+    Verdict::Merged,
+];
 
 fn stop_label(kind: StopKind) -> &'static str {
     match kind {

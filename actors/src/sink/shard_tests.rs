@@ -9,6 +9,7 @@ use weft_core::filter::decide::ConflictRule;
 use weft_core::instance::InstanceId;
 use weft_core::ledger::Ledger;
 use weft_core::sink::apply::row_events;
+use weft_core::sink::merge::Merging;
 use weft_core::transaction::Body;
 
 use super::*;
@@ -120,6 +121,7 @@ async fn start(
             names_versions: false,
             source: InstanceId(1),
             began_apart: false,
+            merging: Merging::No,
             passes_on: false,
             row_events,
         },

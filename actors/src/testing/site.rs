@@ -64,6 +64,7 @@ impl SiteNode {
             ledger: Arc::new(SharedLedger::new(Ledger::default())),
             clock: Arc::new(ModelClock::at(Micros::from_secs(1000))),
             wanted: Vec::new(),
+            merges: Vec::new(),
             outgoing: Vec::new(),
             heartbeat: None,
             conflict_window: Duration::from_secs(7 * 86_400),

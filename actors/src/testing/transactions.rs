@@ -67,6 +67,7 @@ pub fn one_row(n: u64) -> Arc<Delivery> {
         tables: [Arc::new(version)].into(),
         format: Arc::default(),
         refused: None,
+        merged: false,
     })
 }
 

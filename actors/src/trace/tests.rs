@@ -107,8 +107,13 @@ fn change(n: u64, origin: InstanceId) -> Transaction {
 
 fn unit(transaction: Transaction) -> Unit {
     let (scn, rows) = (transaction.header.scn.transaction(), transaction.rows().expect("rows").rows.len());
-    let delivery =
-        Delivery { transaction, tables: Default::default(), format: Arc::default(), refused: None };
+    let delivery = Delivery {
+        transaction,
+        tables: Default::default(),
+        format: Arc::default(),
+        refused: None,
+        merged: false,
+    };
     Unit::new(Arc::new(delivery), 0..rows as u32, scn, 0)
 }
 

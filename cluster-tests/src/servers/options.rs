@@ -56,7 +56,7 @@ impl ServerOptions {
         self
     }
 
-    /// Runs it on a host of a network; MariaDB alone.
+    /// Runs it on a host of a network.
     pub fn on(mut self, host: &NetworkHost) -> ServerOptions {
         self.host = Some(host.clone());
         self
@@ -112,6 +112,8 @@ impl ServerOptions {
                 host.enter(&mut command);
                 let accounts = directory.join("accounts.sql");
                 std::fs::write(&accounts, ACCOUNTS).expect("the server's directory can be written");
+                // No name server answers there.
+                command.arg("--skip-name-resolve");
                 command.arg("--bind-address=0.0.0.0").arg(format!("--init-file={}", accounts.display()));
             }
             None => drop(command.arg("--bind-address=127.0.0.1")),

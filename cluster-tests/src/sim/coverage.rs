@@ -68,6 +68,10 @@ pub enum Situation {
     TakenOver,
     /// A transaction went in parts.
     LargeTransaction,
+    /// A row was merged; one that stayed as it was, was sent all the same; an insert met a credit.
+    Merged,
+    SaidAgain,
+    CreditSettled,
     /// The version time of a local transaction was not its commit time.
     StampRaised,
     /// A mark carried a change that left no event, and it was passed on.

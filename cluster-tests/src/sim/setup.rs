@@ -33,6 +33,8 @@ pub enum Scene {
     Window,
     /// The last site begins empty, and is filled while the others write.
     Copy,
+    /// The first site merges, in one of the other scenes. The values of the plain table are sums.
+    Merge,
 }
 
 impl Scene {
@@ -49,6 +51,7 @@ impl Scene {
             // Who joins does not know the versions of what it begins with: its clock must have passed them.
             Scene::Clocks => &[Pair, Pair, Mesh, Chain, LongChain, Star, Tail],
             Scene::Conflicts | Scene::Window => &[Pair, Mesh, Chain, LongChain, Star, Tail, Changing],
+            Scene::Merge => &[Pair, Mesh],
             Scene::Copy => &[OneWay, OneWay, Pair, Chain],
             Scene::Crashes | Scene::Failover | Scene::Refill => {
                 &[OneWay, Pair, Pair, Mesh, Chain, LongChain, Star, Tail, Changing]
@@ -82,6 +85,18 @@ impl RunOptions {
     }
 }
 
+/// The scenes in which rows may be merged.
+const MERGING: [Scene; 8] = [
+    Scene::Conflicts,
+    Scene::Conflicts,
+    Scene::Crashes,
+    Scene::Crashes,
+    Scene::TakeOver,
+    Scene::Failover,
+    Scene::Refill,
+    Scene::Window,
+];
+
 /// The product's own: no run lasts for so long.
 const USUAL_WINDOW: Duration = Duration::from_secs(7 * 86_400);
 
@@ -91,6 +106,7 @@ pub(super) struct Setup {
     pub scene: Scene,
     pub shape: Shape,
     pub mutation: Option<Mutation>,
+    pub merges: bool,
     /// Of each site.
     pub nodes: usize,
     /// Instances of each site. Those of one number replicate to each other.
@@ -155,11 +171,14 @@ impl Setup {
         let scenes: Vec<Scene> = Scene::value_variants().iter().copied().filter(fits).collect();
         let scene = options.scene.unwrap_or_else(|| one_of(rng, &scenes));
         let shape = options.shape.unwrap_or_else(|| one_of(rng, scene.shapes()));
-        let apart = shape != Shape::OneWay && rng.random_bool(0.15);
+        let merges = scene == Scene::Merge;
+        let scene = if merges { one_of(rng, &MERGING) } else { scene };
+        let apart = shape != Shape::OneWay && !merges && rng.random_bool(0.15);
         let mut setup = Setup {
             scene,
             shape,
             mutation: options.mutation,
+            merges,
             nodes: 1,
             groups: 1,
             tick_ms: 5,
@@ -195,6 +214,9 @@ impl Setup {
                 && !matches!(scene, Scene::Crashes | Scene::Conflicts)
                 && rng.random_bool(0.3),
         };
+        if merges && setup.consistency == Consistency::Row {
+            setup.consistency = Consistency::Transaction;
+        }
         setup.fit_scene(rng);
         setup
     }
@@ -215,7 +237,7 @@ impl Setup {
                 (self.calm_ms, self.load_ms) = (6_000, 19_000);
                 (self.tick_ms, self.fault_every_ms) = (10, 1_000);
             }
-            Scene::Crashes => {}
+            Scene::Crashes | Scene::Merge => {}
             Scene::Copy => (self.eras, self.apart) = (10, false),
             Scene::Clocks => {
                 // A ledger takes any clock for right until it has stored a horizon, which waits for the floor of each relay.

@@ -69,6 +69,7 @@ impl Node {
             BufferOptions { instance: "sh.main".into(), budget_bytes: 256 << 20, segment_bytes: 1 << 20 };
         let (buffer, _) = MmapBuffer::open(&data.buffer("sh.main"), options).expect("it is empty");
         let args = Arc::new(ReplicatorArgs {
+            merges: Vec::new(),
             instance: "sh.main".into(),
             id: InstanceId(1),
             source: Arc::new(ServerSource::new(server.endpoint(), "sh.main", name)),

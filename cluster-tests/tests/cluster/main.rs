@@ -5,6 +5,7 @@ mod databases;
 mod far;
 mod followers;
 mod machines;
+mod merge;
 mod nodes;
 mod operators;
 mod removal;

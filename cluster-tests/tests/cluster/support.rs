@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use cluster_tests::network::{Network, NetworkHost};
 use cluster_tests::nodes::{Deployment, PATIENCE, run_program, tail, wait_equal};
 use cluster_tests::oracle;
-use cluster_tests::servers::{Server, ServerOptions};
+use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use cluster_tests::wait::{wait_until, watch_for};
 use cluster_tests::workload::{TABLES, TABLES_SQL, WorkloadWriter};
 use mysql_async::OptsBuilder;
@@ -74,7 +74,7 @@ impl Cluster {
     /// The same without nodes that run; `instance` are further keys of every instance.
     pub async fn prepare(instance: &str) -> Cluster {
         let servers = vec![ServerOptions::new(11), ServerOptions::new(12)];
-        Cluster::over(servers, |names, servers, channels| {
+        Cluster::over(servers, "", |names, servers, channels| {
             Deployment::clustered(names, NODES, servers, instance, channels)
         })
         .await
@@ -89,17 +89,27 @@ impl Cluster {
 
     /// The sites of a network.
     pub async fn start_in(places: &Places) -> Cluster {
-        let options = places.servers.iter().zip(11..).map(|(host, id)| ServerOptions::new(id).on(host));
-        let mut cluster = Cluster::over(options.collect(), |names, servers, channels| {
+        Cluster::start_with(places, Flavour::MariaDb, "DO 0", "").await
+    }
+
+    /// The same on servers of this flavour, with further tables; `keys` are further ones of every channel.
+    pub async fn start_with(places: &Places, flavour: Flavour, create: &str, keys: &str) -> Cluster {
+        let options =
+            places.servers.iter().zip(11..).map(|(host, id)| ServerOptions::of(flavour, id).on(host));
+        let mut cluster = Cluster::over(options.collect(), keys, |names, servers, channels| {
             Deployment::networked(names, &places.nodes, servers, "", channels)
         })
         .await;
+        for server in &cluster.servers {
+            server.execute(create).await;
+        }
         cluster.deployment.start_all().await;
         cluster
     }
 
     async fn over(
         options: Vec<ServerOptions>,
+        keys: &str,
         deploy: impl FnOnce(&[&str], &[&Server], &str) -> Deployment,
     ) -> Cluster {
         let servers = futures::future::join_all(options.into_iter().map(Server::start)).await;
@@ -108,7 +118,7 @@ impl Cluster {
             server.execute("CREATE TABLE shop.probe (id BIGINT PRIMARY KEY)").await;
         }
         let names = &SITES[..servers.len()];
-        let deployment = deploy(names, &servers.iter().collect::<Vec<_>>(), &channels(names));
+        let deployment = deploy(names, &servers.iter().collect::<Vec<_>>(), &channels(names, keys));
         Cluster { deployment, servers, writers: Vec::new(), probes: 0 }
     }
 
@@ -230,11 +240,11 @@ impl Cluster {
 }
 
 /// Every two sites directly.
-fn channels(names: &[&str]) -> String {
+fn channels(names: &[&str], keys: &str) -> String {
     let pairs =
         names.iter().enumerate().flat_map(|(index, a)| names[index + 1..].iter().map(move |b| (a, b)));
     let channel = |(a, b)| {
-        format!("[channels.{a}-{b}]\nbetween = [\"{a}.main\", \"{b}.main\"]\ntables = [\"shop.*\"]\n")
+        format!("[channels.{a}-{b}]\nbetween = [\"{a}.main\", \"{b}.main\"]\ntables = [\"shop.*\"]\n{keys}")
     };
     pairs.map(channel).collect()
 }

@@ -105,7 +105,7 @@ impl Table {
 }
 
 /// Types that an older version of the flavour does not have yet.
-async fn unknown_types(server: &Server) -> Vec<&'static str> {
+pub async fn unknown_types(server: &Server) -> Vec<&'static str> {
     const LATER: [&str; 3] = ["UUID", "INET4", "VECTOR"];
     let mut conn = server.conn().await;
     conn.query_drop("CREATE DATABASE types").await.expect("it is new");
@@ -131,7 +131,7 @@ async fn create_all(server: &Server, tables: &[Table], at_bj: bool) {
 }
 
 /// Runs all statements on one connection and names those that failed.
-async fn run_all(server: &Server, settings: &str, statements: impl Iterator<Item = String>) {
+pub async fn run_all(server: &Server, settings: &str, statements: impl Iterator<Item = String>) {
     let mut conn = server.conn().await;
     conn.query_drop(settings).await.expect("the session is set up");
     let mut failed = Vec::new();

@@ -116,6 +116,15 @@ impl<'a> Iterator for Values<'a> {
     }
 }
 
+/// The value that stands in one of an image's [`Places`].
+///
+/// # Errors
+/// It is none of the column.
+pub fn value<'a>(column: &Column, place: &'a [u8]) -> Result<Value<'a>, Malformed> {
+    let (prefix, len) = measure(column, place)?;
+    decode(column, place.get(prefix..prefix + len).ok_or(SHORT_IMAGE)?)
+}
+
 /// Length in bytes of the image at the front of `bytes`.
 ///
 /// # Errors

@@ -81,11 +81,18 @@ impl SecondPass {
         memory: &impl CaptureMemory,
         effects: &mut EffectQueue,
     ) {
-        let Scanned { mut rows, raw, marks, .. } = scanned;
+        let Scanned { mut rows, raw, marks, merged, .. } = scanned;
         let count = rows.rows.len() as u32;
         {
             let mut ledger = memory.ledger_mut();
-            stamp::stamp_rows(&mut rows, &marks, &mut self.naming, &mut ledger, self.local);
+            stamp::stamp_merging(
+                &mut rows,
+                &marks,
+                &mut self.naming,
+                &mut ledger,
+                self.local,
+                (&merged, &raw),
+            );
             if index == self.last {
                 stamp::finish(&mut rows, &mut self.naming, &mut ledger);
             }

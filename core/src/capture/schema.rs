@@ -54,12 +54,19 @@ pub(super) struct StreamSchema {
 }
 
 impl StreamSchema {
-    pub fn new(instance: &str, wanted: Vec<TableFilter>, names: NameCase) -> StreamSchema {
+    pub fn new(
+        instance: &str,
+        wanted: Vec<TableFilter>,
+        merges: Vec<TableFilter>,
+        names: NameCase,
+    ) -> StreamSchema {
+        let as_compared =
+            |filters: Vec<TableFilter>| filters.into_iter().map(|filter| names.filter(filter)).collect();
         StreamSchema {
-            wanted: wanted.into_iter().map(|filter| names.filter(filter)).collect(),
+            wanted: as_compared(wanted),
             names,
             format: None,
-            scanner: Scanner::new(instance),
+            scanner: Scanner::new(instance).merging(as_compared(merges)),
             known: HashMap::new(),
             unknown: VecDeque::new(),
             uncataloged: None,

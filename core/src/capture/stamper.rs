@@ -70,13 +70,14 @@ impl Stamper {
         memory: &impl CaptureMemory,
         effects: &mut EffectQueue,
     ) {
-        let Scanned { mut rows, raw, marks, passing, heartbeat } = scanned;
+        let Scanned { mut rows, raw, marks, passing, heartbeat, merged } = scanned;
         passing.into_iter().for_each(|mark| effects.push(CaptureEffect::MarkSeen(mark)));
         let max_known = |ledger: &Ledger| stamp::max_known(&rows, &marks, &mut Naming::default(), ledger);
         let StampTime { time, bumped, .. } = self.time(head, max_known, memory, effects);
         {
             let (mut naming, mut ledger) = (Naming::default(), memory.ledger_mut());
-            stamp::stamp_rows(&mut rows, &marks, &mut naming, &mut ledger, Version::new(time, self.origin));
+            let local = Version::new(time, self.origin);
+            stamp::stamp_merging(&mut rows, &marks, &mut naming, &mut ledger, local, (&merged, &raw));
             stamp::finish(&mut rows, &mut naming, &mut ledger);
             if let Some(written) = heartbeat {
                 ledger.note_heartbeat(stamp::heartbeat_time(written, head.commit_time));

@@ -114,7 +114,7 @@ mod tests {
         };
         let transaction = Transaction { header, raw: Bytes::new() };
         let (tables, format) = (TableVersions::new(), Arc::from(&[][..]));
-        let delivery = Arc::new(Delivery { transaction, tables, format, refused: None });
+        let delivery = Arc::new(Delivery { transaction, tables, format, refused: None, merged: false });
         Unit::new(delivery, 0..0, scn(n), sequence)
     }
 

@@ -115,6 +115,12 @@ impl Chunk {
             body: Body::Rows(scanned.rows),
         };
         let transaction = Transaction { header, raw: scanned.raw };
-        Ok(Delivery { transaction, tables: [table].into(), format: self.format.into(), refused: None })
+        Ok(Delivery {
+            transaction,
+            tables: [table].into(),
+            format: self.format.into(),
+            refused: None,
+            merged: false,
+        })
     }
 }

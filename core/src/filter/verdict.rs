@@ -11,6 +11,8 @@ pub enum Verdict {
     IncomingEvicted,
     /// The local holder of the unique key was evicted.
     LocalEvicted,
+    /// Both count: the row is made of the two.
+    Merged,
 }
 
 impl Verdict {
@@ -21,6 +23,7 @@ impl Verdict {
             Verdict::LocalWon => "local-won",
             Verdict::IncomingEvicted => "incoming-evicted",
             Verdict::LocalEvicted => "local-evicted",
+            Verdict::Merged => "merged",
         }
     }
 }

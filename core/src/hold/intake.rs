@@ -219,7 +219,7 @@ impl Intake {
             body: Body::Rows(kept),
         };
         let transaction = Transaction { header, raw: delivery.transaction.raw.clone() };
-        Some(Delivery { transaction, tables, format: delivery.format.clone(), refused: None })
+        Some(Delivery { transaction, tables, format: delivery.format.clone(), refused: None, merged: false })
     }
 
     fn skips(&self, table: &TableName, kind: RowKind, scn: Scn, time: Micros) -> bool {

@@ -94,7 +94,10 @@ fn arrival(at: u64, body: Body) -> Arrival {
     let (commit_time, format) = (Micros::from_secs(at), CatalogId(0));
     let header = TransactionHeader { scn: scn(at), server_id: 1, gtid: None, commit_time, format, body };
     let transaction = Transaction { header, raw: Bytes::new() };
-    Arrival::Delivery(Arc::new(Delivery { transaction, tables, format: Arc::from([]), refused: None }), 0)
+    Arrival::Delivery(
+        Arc::new(Delivery { transaction, tables, format: Arc::from([]), refused: None, merged: false }),
+        0,
+    )
 }
 
 fn statement(text: &str) -> Body {

@@ -6,6 +6,7 @@
 //! free or not, so that the pace of the sweep shows in nothing but memory.
 
 pub mod checkpoint;
+pub mod columns;
 pub mod leap;
 mod table;
 
@@ -15,7 +16,7 @@ pub use table::OWN_BLOCK_BYTES;
 
 use crate::key_hash::KeyHash;
 use crate::scn::Scn;
-use crate::time::Micros;
+use crate::time::{JUMP_MAX_US, Micros};
 use crate::version::Version;
 use table::VersionTable;
 
@@ -44,6 +45,8 @@ pub struct Ledger {
     sub_maps: Vec<Arc<VersionTable>>,
     scn: Scn,
     horizon: Micros,
+    /// No change that is older comes any more: versions of [`columns`] are swept below it.
+    columns_horizon: Micros,
     heartbeat: Option<Micros>,
     /// Length of the conflict window.
     window_us: Option<u64>,
@@ -59,6 +62,7 @@ impl Default for Ledger {
             sub_maps: (0..SUB_MAPS).map(|_| Arc::new(VersionTable::default())).collect(),
             scn: Scn::ZERO,
             horizon: Micros::ZERO,
+            columns_horizon: Micros::ZERO,
             heartbeat: None,
             window_us: None,
             sweep: SUB_MAPS,
@@ -118,16 +122,29 @@ impl Ledger {
     /// that this one has seen. What comes next here was stamped by the other before its horizon got there.
     pub fn follow_horizon(&mut self, horizon: Micros, window_us: u64) {
         let allowed = self.heartbeat.map_or(Micros::ZERO, |heartbeat| heartbeat.minus(window_us));
-        self.raise_horizon(horizon.min(allowed));
+        match horizon <= allowed && horizon > Micros::ZERO {
+            true => self.note_passed(horizon.plus(window_us), window_us),
+            false => self.raise_horizon(horizon.min(allowed)),
+        }
+    }
+
+    /// This binlog and every inbound channel have passed the time: raises the horizon to a conflict window before it.
+    pub fn note_passed(&mut self, time: Micros, window_us: u64) {
+        // A stamp is at most one jump behind its heartbeat; the other is to spare.
+        self.columns_horizon = self.columns_horizon.max(time.minus(2 * JUMP_MAX_US));
+        self.raise_horizon(time.minus(window_us));
     }
 
     /// Sweeps the next sub-map; None once the sweep is through, else how many entries it dropped.
     pub fn sweep(&mut self) -> Option<usize> {
         let table = self.sub_maps.get_mut(self.sweep)?;
         self.sweep += 1;
-        let stale = table.iter().filter(|(_, version)| version.time < self.horizon).count();
+        let is_stale = |key: KeyHash, version: Version| {
+            version.time < self.horizon || version.time < self.columns_horizon && columns::is_brief(key)
+        };
+        let stale = table.iter().filter(|(key, version)| is_stale(*key, *version)).count();
         if stale > 0 {
-            *table = Arc::new(table.without_older(self.horizon));
+            *table = Arc::new(table.without(is_stale));
         }
         Some(stale)
     }

@@ -136,9 +136,9 @@ impl VersionTable {
         Some(before)
     }
 
-    /// A copy, in memory of its own size, without entries older than `horizon`.
-    pub fn without_older(&self, horizon: Micros) -> VersionTable {
-        let kept = || self.entries().filter(|slot| slot.version().time >= horizon);
+    /// A copy, in memory of its own size, without some entries.
+    pub fn without(&self, is_stale: impl Fn(KeyHash, Version) -> bool) -> VersionTable {
+        let kept = || self.entries().filter(|slot| !is_stale(slot.key(), slot.version()));
         VersionTable::of(places_for(kept().count()), kept())
     }
 
@@ -223,7 +223,7 @@ mod tests {
         for key in 1..=10_000_u128 {
             table.record(KeyHash((key * 0xfff1) << 88), Version::new(Micros(1), InstanceId(1)));
         }
-        for table in [&table.clone(), &table.without_older(Micros::ZERO), &table] {
+        for table in [&table.clone(), &table.without(|_, _| false), &table] {
             assert_eq!(table.len(), 10_000);
             assert!(table.slots.capacity() * ENTRY_BYTES >= OWN_BLOCK_BYTES);
             assert!(table.size_bytes() < OWN_BLOCK_BYTES / 2);
@@ -251,7 +251,7 @@ mod tests {
             prop_assert!(model.iter().all(|(key, version)| table.get(*key) == Some(*version)));
             prop_assert_eq!(table.get(KeyHash(9 << 100)), None);
             prop_assert_eq!(table.get(KeyHash::NONE), None);
-            let swept = table.without_older(Micros(horizon));
+            let swept = table.without(|_, version| version.time < Micros(horizon));
             model.retain(|_, version| version.time >= Micros(horizon));
             prop_assert_eq!(swept.iter().collect::<HashMap<_, _>>(), model);
         }

@@ -180,6 +180,6 @@ impl Incoming {
             .iter()
             .map(|table| self.tables.get(&table.version).cloned().ok_or_else(|| unknown(table.version)))
             .collect::<Result<TableVersions, _>>()?;
-        Ok(Delivery { transaction, tables, format, refused: None })
+        Ok(Delivery { transaction, tables, format, refused: None, merged: false })
     }
 }

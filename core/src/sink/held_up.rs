@@ -41,12 +41,14 @@ impl Doing {
         match step {
             Step::AwaitLedger(_) => Some(Doing::AwaitingLedger),
             Step::Begin(_) | Step::Lock(_) => Some(Doing::Locking),
-            Step::WriteMark(_) | Step::Savepoint | Step::Write(_) | Step::RecordConflicts(_) => {
-                Some(Doing::Writing)
-            }
+            Step::WriteMark(_)
+            | Step::Savepoint
+            | Step::Write(_)
+            | Step::WriteCredits(..)
+            | Step::RecordConflicts(_) => Some(Doing::Writing),
             Step::Commit => Some(Doing::Committing),
             Step::RollBack | Step::RollBackToSavepoint => Some(Doing::RollingBack),
-            Step::ReadPosition | Step::ReadRows(_) => Some(Doing::Reading),
+            Step::ReadPosition | Step::ReadRows(_) | Step::ReadCredits(_) => Some(Doing::Reading),
             Step::NeedPart | Step::Done(_) | Step::Retry(_) | Step::Stop(_) => None,
         }
     }

@@ -2,12 +2,15 @@
 //!
 //! [`apply`] is the engine: it takes what the target answered and says the next step; the actors
 //! carry the steps out on a real session, the simulation on a model one. [`queue`] says which units make a
-//! batch, [`defer`] when it is worth to wait for more, [`held_up`] what is told of one that takes long.
+//! batch, [`defer`] when it is worth to wait for more, [`held_up`] what is told of one that takes long. [`merge`] makes one row of
+//! two concurrent ones.
 
 pub mod apply;
 pub mod defer;
 pub mod fit;
 pub mod held_up;
 pub mod literal;
+pub mod merge;
+pub mod printed;
 pub mod queue;
 pub mod step;

@@ -7,7 +7,9 @@ use crate::filter::verdict::Verdict;
 use crate::key_hash::KeyHash;
 use crate::mark::Mark;
 use crate::scn::{LogPosition, Scn};
+use crate::sink::merge::{Credit, HeldRow, MergeAccount};
 use crate::stop::Stop;
+use crate::time::Micros;
 use crate::transaction::{RowKind, Span};
 use crate::version::Version;
 
@@ -27,6 +29,10 @@ pub enum Step {
     AwaitLedger(LogPosition),
     /// Read the whole current rows, for the conflict log.
     ReadRows(Vec<ReadRow>),
+    /// Read the credits of rows that are locked.
+    ReadCredits(Vec<KeyHash>),
+    /// Keep these credits; None: it is settled. Those before the time, the ledger's horizon, may go.
+    WriteCredits(Vec<(KeyHash, Option<Credit>)>, Micros),
     /// Write the mark. Always before the rows that it names.
     WriteMark(Box<Mark>),
     /// Set the savepoint that `RollBackToSavepoint` goes to.
@@ -89,6 +95,8 @@ pub struct LockRow {
 pub enum LockBy {
     /// The primary key.
     PrimaryKey,
+    /// The same, and the row is read: [`Found::Row`].
+    Reading,
     /// The unique key at this index of the table version's `unique_keys`.
     UniqueKey(u16),
 }
@@ -143,6 +151,8 @@ pub struct ConflictRecord {
     pub base: Option<Version>,
     pub local_version: Option<Version>,
     pub verdict: Verdict,
+    /// With [`Verdict::Merged`].
+    pub merged: Option<MergeAccount>,
 }
 
 impl ConflictRecord {
@@ -170,6 +180,10 @@ pub enum Outcome {
     FenceTimedOut,
     /// Answer to `ReadRows`, parallel to it.
     RowsRead(Vec<RowSeen>),
+    /// Answer to `ReadCredits`, parallel to it.
+    Credits(Vec<Option<Credit>>),
+    /// Answer to `Write`: the merged rows of these keys break a CHECK, and more may. With what a stop would say.
+    BreaksCheck(Vec<KeyHash>, Stop),
     /// The mark's update matched no row: another owner has raised the epoch.
     Fenced,
     /// A write met a duplicate key (1062).
@@ -195,6 +209,8 @@ pub enum Found {
     /// Yes; but its table takes no images of the source, so that its values are converted: a change of
     /// it at the source may change nothing here.
     Converted,
+    /// Yes; asked by [`LockBy::Reading`].
+    Row(HeldRow),
     /// By a unique key: the row that holds the value, as the key hash of its primary key and a
     /// canonical table map and delete rows event for it.
     Holder {

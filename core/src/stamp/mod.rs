@@ -9,14 +9,18 @@
 //! - A row that a mark carries with a version of this instance is restated by a repair. It is its own base: what it
 //!   replaces was seen, and is no conflict that a rule might decide the other way.
 //! - A row that a mark names as [copied](Version::copied) is no change, and is taken out.
+//! - A row that a mark names with a version of this instance was [merged](crate::sink::merge) here. Its key stands among
+//!   the silent ones too, by which it is told from a local change.
 //! - All other rows are local changes: one version for all of them, whose time is the commit time,
-//!   raised above every version that the ledger knows of any of their keys.
+//!   raised above every version that the ledger knows of any of their keys. Where the instance merges their table, the
+//!   [`columns`] that they wrote get it as well; those of foreign rows are named by the marks.
 //!
 //! Whoever stamps also tells the ledger of heartbeats that come by, and that it has reached the
 //! transaction's SCN, also where the transaction holds no rows: [`Ledger::note_heartbeat`],
 //! [`Ledger::advance`].
 
 pub mod carried;
+pub mod columns;
 mod naming;
 mod own;
 mod passing;
@@ -27,10 +31,12 @@ mod time;
 #[cfg(test)]
 mod tests;
 
-use std::collections::HashSet;
+use std::cell::LazyCell;
+use std::collections::{HashMap, HashSet};
 
 use thin_vec::ThinVec;
 
+pub use columns::MergedTables;
 pub use naming::{Naming, PlacedMark};
 pub use passing::{Passing, ScanError};
 pub use scan::{Resolved, Scanned, Scanner, UNSTAMPED};
@@ -72,6 +78,18 @@ pub fn stamp_rows(
     ledger: &mut Ledger,
     local: Version,
 ) {
+    stamp_merging(rows, marks, naming, ledger, local, (&MergedTables::default(), &[]));
+}
+
+/// The same at an instance that merges some tables; with the events that the rows' images are in.
+pub fn stamp_merging(
+    rows: &mut Rows,
+    marks: &[PlacedMark],
+    naming: &mut Naming,
+    ledger: &mut Ledger,
+    local: Version,
+    (merged, raw): (&MergedTables, &[u8]),
+) {
     let carried = carried_keys(rows);
     let Rows { rows: stamps, silent, .. } = rows;
     let mut has_copied = false;
@@ -80,7 +98,13 @@ pub fn stamp_rows(
         while let Some(placed) = ahead.next_if(|placed| placed.rows_before <= index) {
             note_silent(naming.mark(&placed.mark, &carried), silent, ledger);
         }
-        stamp_row(row, silent, naming, ledger, local);
+        if stamp_row(row, silent, naming, ledger, local) {
+            merged.written(row, raw, |key| {
+                if ledger.record(key, local) != Some(local) {
+                    silent.push(SilentKey { key, version: local });
+                }
+            });
+        }
         has_copied |= is_copied(row, local);
     }
     for placed in ahead {
@@ -115,24 +139,29 @@ fn note_silent(mut keys: Vec<SilentKey>, silent: &mut ThinVec<SilentKey>, ledger
     silent.extend(keys);
 }
 
+/// Says whether it is a local change.
 fn stamp_row(
     row: &mut RowStamp,
     silent: &mut ThinVec<SilentKey>,
     naming: &mut Naming,
     ledger: &mut Ledger,
     local: Version,
-) {
+) -> bool {
     if let Some(moved) = &mut row.moved {
         moved.base = ledger.newest(&moved.key);
     }
-    let mut named_old = None;
+    let (mut named_old, mut is_local) = (None, false);
     let is_restated = row.version != UNSTAMPED && row.version.origin == local.origin && !row.version.removed;
     if row.version == UNSTAMPED {
         let named = naming.row(row.key);
         named_old = row.old_key().and_then(|old_key| naming.row(old_key));
         row.version = named.or(named_old).unwrap_or(local);
+        is_local = named.or(named_old).is_none();
         if is_copied(row, local) {
-            return;
+            return false;
+        }
+        if !is_local && row.version.origin == local.origin && !row.version.removed {
+            silent.push(SilentKey { key: row.key, version: row.version });
         }
         if row.kind == RowKind::Delete && row.version.removed {
             row.kind = RowKind::Evict;
@@ -147,6 +176,7 @@ fn stamp_row(
             None => drop(ledger.record(old_key, row.version)),
         }
     }
+    is_local
 }
 
 /// The keys of a row, without the stand-in of rows that have none.
@@ -160,21 +190,34 @@ pub fn record_stamped(rows: &Rows, ledger: &mut Ledger) {
     for silent in &rows.silent {
         ledger.record(silent.key, silent.version);
     }
+    let silent = silent_keys(rows);
     for row in &rows.rows {
         ledger.record(row.key, row.version);
-        let named_apart = |old_key| rows.silent.iter().any(|silent| silent.key == old_key);
+        let named_apart = |old_key| silent.contains_key(&old_key);
         if let Some(old_key) = row.old_key().filter(|old_key| !named_apart(*old_key)) {
             ledger.record(old_key, row.version);
         }
     }
 }
 
+/// Made only when it is asked.
+fn silent_keys(
+    rows: &Rows,
+) -> LazyCell<HashMap<KeyHash, Version>, impl FnOnce() -> HashMap<KeyHash, Version>> {
+    LazyCell::new(|| rows.silent.iter().map(|silent| (silent.key, silent.version)).collect())
+}
+
 /// The time that the local rows of a captured transaction got, if it is not the commit time. `origin` is the
 /// instance that it was captured from.
 pub fn raised_time(transaction: &Transaction, origin: InstanceId) -> Option<Micros> {
-    // An eviction comes back to where the row is from.
-    let is_local = |row: &&RowStamp| row.version.origin == origin && !row.version.removed;
-    let local = transaction.rows()?.rows.iter().find(is_local)?;
+    let rows = transaction.rows()?;
+    let silent = silent_keys(rows);
+    // An eviction comes back to where the row is from; what is restated or merged has its version from a mark.
+    let is_local = |row: &&RowStamp| {
+        let is_own = row.version.origin == origin && !row.version.removed;
+        is_own && row.base != Some(row.version) && silent.get(&row.key) != Some(&row.version)
+    };
+    let local = rows.rows.iter().find(is_local)?;
     Some(local.version.time).filter(|time| *time != transaction.header.commit_time)
 }
 

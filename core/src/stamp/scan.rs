@@ -11,10 +11,10 @@ use hashbrown::HashMap;
 use smallvec::SmallVec;
 use thin_vec::ThinVec;
 
-use super::PlacedMark;
 use super::carried::{self, CarriedChange};
 use super::own::{OwnRow, OwnTable};
 use super::present::PresentRows;
+use super::{MergedTables, PlacedMark};
 use crate::binlog::event::{EventHeader, EventType, HEADER_BYTES};
 use crate::binlog::format::Format;
 use crate::binlog::image::Values;
@@ -30,6 +30,7 @@ use crate::key::TableKeys;
 use crate::key_hash::KeyHash;
 use crate::stamp::passing::Passing;
 use crate::stamp::passing::ScanError;
+use crate::tables::TableFilter;
 use crate::time::Micros;
 use crate::transaction::{
     Moved, ParentSide, ParentStamp, RowKind, RowStamp, Rows, Span, TableUse, UniqueStamp,
@@ -65,6 +66,7 @@ pub struct Scanned {
     pub passing: Vec<Passing>,
     /// The instance's own heartbeat, if it is in the transaction.
     pub heartbeat: Option<Micros>,
+    pub merged: MergedTables,
 }
 
 /// Scans the transactions of one instance. Keeps what it learnt of the tables.
@@ -72,6 +74,9 @@ pub struct Scanned {
 pub struct Scanner {
     instance: String,
     keys: HashMap<CatalogId, TableKeys>,
+    /// The tables whose rows the instance merges; and what was found of each.
+    merges: Vec<TableFilter>,
+    is_merged: HashMap<CatalogId, bool>,
     /// Of one transaction each; kept for their memory.
     maps: HashMap<u64, Mapped>,
     table_of: HashMap<CatalogId, u16>,
@@ -82,7 +87,14 @@ impl Scanner {
     /// heartbeats by.
     pub fn new(instance: &str) -> Scanner {
         let (keys, maps, table_of) = (HashMap::new(), HashMap::new(), HashMap::new());
-        Scanner { instance: instance.to_owned(), keys, maps, table_of }
+        let (merges, is_merged) = (Vec::new(), HashMap::new());
+        Scanner { instance: instance.to_owned(), keys, merges, is_merged, maps, table_of }
+    }
+
+    /// Of an instance that merges the rows of these tables.
+    #[must_use]
+    pub fn merging(self, merges: Vec<TableFilter>) -> Scanner {
+        Scanner { merges, ..self }
     }
 
     /// Scans a transaction, or a chunk of a large one in which `rows_before` rows came before it (the
@@ -115,12 +127,22 @@ impl Scanner {
             marks: Vec::new(),
             passing: Vec::new(),
             heartbeat: None,
+            versions: SmallVec::new(),
         };
         let statement_bytes = query::leading(events).map_or(0, <[u8]>::len);
         scan.events(&events[statement_bytes..], statement_bytes, format)?;
         let raw = scan.append_carried(events)?;
-        let Scan { rows, marks, passing, heartbeat, .. } = scan;
-        Ok(Scanned { rows, raw, marks, passing, heartbeat })
+        let Scan { rows, marks, passing, heartbeat, versions, .. } = scan;
+        let mut merged = MergedTables::default();
+        for ((index, used), version) in
+            (0..).zip(&rows.tables).zip(versions).filter(|_| !self.merges.is_empty())
+        {
+            let is_merged = || self.merges.iter().any(|tables| tables.chooses(&used.name));
+            if *self.is_merged.entry(used.version).or_insert_with(is_merged) {
+                merged.0.push((index, version));
+            }
+        }
+        Ok(Scanned { rows, raw, marks, passing, heartbeat, merged })
     }
 }
 
@@ -161,6 +183,8 @@ struct Scan<'a, 'r> {
     marks: Vec<PlacedMark>,
     passing: Vec<Passing>,
     heartbeat: Option<Micros>,
+    /// Parallel to `rows.tables`.
+    versions: SmallVec<[Arc<TableVersion>; 2]>,
 }
 
 impl Scan<'_, '_> {
@@ -193,7 +217,11 @@ impl Scan<'_, '_> {
             match (self.resolve)(&map) {
                 Resolved::Wanted(id, version) if version.columns.len() == map.column_count() => {
                     let span = Span { at: at as u32, len: event.len() as u32 };
-                    Mapped::Table { index: self.table(id, &map, span)?, id, version }
+                    let index = self.table(id, &map, span)?;
+                    if self.versions.len() == usize::from(index) {
+                        self.versions.push(version.clone());
+                    }
+                    Mapped::Table { index, id, version }
                 }
                 Resolved::LeftOut => Mapped::PassedOver,
                 Resolved::Wanted(..) | Resolved::Unknown => {

@@ -17,6 +17,7 @@ use weft_core::key_hash::KeyHash;
 use weft_core::mark::runs::AppliedSet;
 use weft_core::scn::Scn;
 use weft_core::sink::apply::{Apply, ApplyConfig, Batch, MarkBase};
+use weft_core::sink::merge::Merging;
 use weft_core::sink::step::{Outcome, RetryCause, RowSeen, Step};
 use weft_core::stop::StopKind;
 use weft_core::tables::TableFilter;
@@ -137,6 +138,7 @@ impl World {
             names_versions: true,
             source: SOURCE,
             began_apart: false,
+            merging: Merging::No,
             passes_on: false,
             row_events: |delivery, _, image, _| Ok(delivery.transaction.bytes(image).to_vec()),
         }
@@ -275,6 +277,7 @@ impl World {
                 self.server.roll_back(session);
                 Some(Outcome::Ok)
             }
+            Step::ReadCredits(_) | Step::WriteCredits(..) => unreachable!("nothing is merged"),
             Step::NeedPart | Step::Done(_) | Step::Retry(_) | Step::Stop(_) => unreachable!("handled before"),
         };
         self.answer(index, step, outcome);

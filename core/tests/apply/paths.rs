@@ -10,6 +10,7 @@ use weft_core::key_hash::KeyHash;
 use weft_core::mark::ScnRange;
 use weft_core::scn::LogPosition;
 use weft_core::sink::apply::{Apply, ApplyConfig, Batch, MarkBase};
+use weft_core::sink::merge::Merging;
 use weft_core::sink::step::{Found, Outcome, RetryCause, Step};
 use weft_core::stop::Stop;
 use weft_core::stop::StopKind;
@@ -38,6 +39,7 @@ fn batch_of(rule: ConflictRule, passes_on: bool, deliveries: &[Arc<Delivery>]) -
         names_versions: false,
         source: SOURCE,
         began_apart: false,
+        merging: Merging::No,
         passes_on,
         row_events: |delivery, _, image, _| Ok(delivery.transaction.bytes(image).to_vec()),
     };

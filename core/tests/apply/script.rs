@@ -146,6 +146,7 @@ impl Script {
                         match want.by {
                             LockBy::PrimaryKey if self.there.contains(&row.id) => Found::Yes,
                             LockBy::PrimaryKey => Found::No,
+                            LockBy::Reading => unreachable!("nothing is merged"),
                             LockBy::UniqueKey(_) => self.holders.get(&row.unique).map_or(Found::No, |&id| {
                                 Found::Holder { key: key(id), delete_events: Vec::new() }
                             }),
@@ -189,6 +190,7 @@ fn name_of(step: &Step) -> &'static str {
         Step::ReadPosition => "ReadPosition",
         Step::AwaitLedger(_) => "AwaitLedger",
         Step::ReadRows(_) => "ReadRows",
+        Step::ReadCredits(_) | Step::WriteCredits(..) => unreachable!("nothing is merged"),
         Step::WriteMark(_) => "WriteMark",
         Step::Savepoint => "Savepoint",
         Step::RollBackToSavepoint => "RollBackToSavepoint",

@@ -199,6 +199,7 @@ impl Server {
         for want in wanted {
             let row = Row::read(want.delivery.transaction.bytes(want.image));
             found.push(match want.by {
+                LockBy::Reading => unreachable!("nothing is merged"),
                 LockBy::PrimaryKey => self.lock_id(session, row.id)?,
                 LockBy::UniqueKey(_) => self.lock_unique(session, row.unique)?,
             });

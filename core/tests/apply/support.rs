@@ -208,6 +208,7 @@ impl Builder {
             tables: [Arc::new(table)].into(),
             format: Arc::from(&[][..]),
             refused: None,
+            merged: false,
         })
     }
 }

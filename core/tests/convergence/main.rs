@@ -4,6 +4,7 @@
 //! its seed; `WEFT_SEED=n cargo test -p weft-core --test convergence` repeats it alone.
 
 mod copy;
+mod merge;
 mod model;
 mod repair;
 mod site;
@@ -14,9 +15,16 @@ use model::{Faults, World};
 const SEEDS: u64 = 2000;
 
 fn seeds() -> Vec<u64> {
+    seeds_of(SEEDS)
+}
+
+/// `WEFT_SEEDS` asks for another number of them.
+fn seeds_of(usual: u64) -> Vec<u64> {
+    let count =
+        std::env::var("WEFT_SEEDS").map_or(usual, |count| count.parse().expect("WEFT_SEEDS is a number"));
     match std::env::var("WEFT_SEED") {
         Ok(seed) => vec![seed.parse().expect("WEFT_SEED is a number")],
-        Err(_) => (0..SEEDS).collect(),
+        Err(_) => (0..count).collect(),
     }
 }
 

@@ -15,6 +15,7 @@ use futures::future::BoxFuture;
 use weft_actors::ports::TargetError;
 use weft_actors::referee::ports::{Backlog, Docket, OpenCase, RowHold};
 use weft_core::filter::referee::{Row, Ruling};
+use weft_core::filter::verdict::Verdict;
 use weft_core::key_hash::KeyHash;
 use weft_core::scn::LogPosition;
 use weft_core::stop::StopKind;
@@ -121,8 +122,8 @@ impl ServerDocket {
             .conn
             .exec_first(
                 "SELECT key_hash, channel, table_schema, table_name, row_key FROM weft.conflict WHERE id = ? AND \
-                 row_key IS NOT NULL",
-                (id,),
+                 row_key IS NOT NULL AND verdict <> ?",
+                (id, Verdict::Merged.as_str()),
             )
             .await
             .map_err(|error| failed(options, &error))?;

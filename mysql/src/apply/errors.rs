@@ -7,6 +7,7 @@
 //! missing row, 1146 for a missing table, 1347 for a view, and 1105 ("Unknown error") or 1677 for a
 //! column whose type cannot be converted.
 
+use weft_core::key_hash::KeyHash;
 use weft_core::sink::step::Outcome;
 use weft_core::stop::Stop;
 use weft_core::stop::StopKind;
@@ -33,6 +34,9 @@ pub(super) enum StepFailure {
     Fenced,
     #[error("{0}")]
     Lost(String),
+    /// A row breaks a CHECK; with the keys of those that do, if they are merged ones.
+    #[error("{reason}")]
+    BreaksCheck { merged: Vec<KeyHash>, reason: String },
     #[error("{reason}")]
     Refused { kind: StopKind, reason: String },
 }
@@ -54,6 +58,9 @@ impl StepFailure {
             StepFailure::LockTimedOut => Outcome::LockTimedOut,
             StepFailure::Fenced => Outcome::Fenced,
             StepFailure::Lost(_) => Outcome::ConnectionLost,
+            StepFailure::BreaksCheck { merged, reason } => {
+                Outcome::BreaksCheck(merged, Stop { scn: None, reason, kind: StopKind::DoesNotFit })
+            }
             StepFailure::Refused { kind, reason } => Outcome::Refused(Stop { scn: None, reason, kind }),
         }
     }
@@ -117,9 +124,10 @@ pub(super) fn classify(error: &mysql_async::Error, place: &str, doing: &str) -> 
                 "{what}; alter the column there so that it holds the source's values, it goes on by itself"
             ))
         }
-        3819 | 4025 => {
-            StepFailure::does_not_fit(format!("{what}; drop that constraint there, it goes on by itself"))
-        }
+        3819 | 4025 => StepFailure::BreaksCheck {
+            merged: Vec::new(),
+            reason: format!("{what}; drop that constraint there, it goes on by itself"),
+        },
         1526 => {
             StepFailure::does_not_fit(format!("{what}; add a partition for it there, it goes on by itself"))
         }

@@ -3,7 +3,7 @@
 
 use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion};
-use weft_core::sink::literal::write_literal;
+use weft_core::sink::printed::text;
 use weft_core::tables::quote;
 
 use super::shape::Shape;
@@ -68,51 +68,10 @@ pub(super) fn object(table: &TableVersion, values: &[Value<'_>]) -> String {
     serde_json::Value::Object(fields).to_string()
 }
 
-/// The value as the server prints it; None for NULL.
-pub(super) fn text(value: &Value<'_>, column: &Column) -> Option<String> {
-    Some(match value {
-        Value::Null => return None,
-        Value::Int(number) => number.to_string(),
-        Value::UInt(number) => number.to_string(),
-        Value::Float(number) => number.to_string(),
-        Value::Double(number) => number.to_string(),
-        Value::Year(year) => format!("{year:04}"),
-        Value::Enum(0) => String::new(),
-        Value::Enum(number) => match column.labels.get(usize::from(*number) - 1) {
-            Some(label) => label.clone(),
-            None => number.to_string(),
-        },
-        Value::Set(bits) if !column.labels.is_empty() => {
-            let set = column.labels.iter().zip(0..64).filter(|(_, bit)| bits >> bit & 1 == 1);
-            set.map(|(label, _)| label.as_str()).collect::<Vec<_>>().join(",")
-        }
-        Value::Set(bits) => bits.to_string(),
-        Value::Bit(bytes) => {
-            bytes.iter().take(8).fold(0u64, |sum, byte| sum << 8 | u64::from(*byte)).to_string()
-        }
-        Value::Bytes(bytes) => match std::str::from_utf8(bytes) {
-            Ok(text) if column.collation != BINARY && column.collation != 0 => text.to_owned(),
-            _ => hex(bytes),
-        },
-        // The literal is the quoted text.
-        Value::Decimal { .. }
-        | Value::Date { .. }
-        | Value::Time { .. }
-        | Value::DateTime { .. }
-        | Value::Timestamp { .. } => {
-            let mut literal = String::new();
-            write_literal(&mut literal, value, column).ok()?;
-            literal.trim_matches('\'').to_owned()
-        }
-    })
-}
-
-fn hex(bytes: &[u8]) -> String {
-    use std::fmt::Write as _;
-    let mut text = String::with_capacity(bytes.len() * 2 + 2);
-    text.push_str("0x");
-    for byte in bytes {
-        let _ = write!(text, "{byte:02X}");
-    }
-    text
+/// The primary key of a decoded row, likewise.
+pub(super) fn key(table: &TableVersion, values: &[Value<'_>]) -> String {
+    let of_key =
+        table.primary_key.iter().map(|at| (&table.columns[usize::from(*at)], &values[usize::from(*at)]));
+    serde_json::Value::from_iter(of_key.map(|(column, value)| (column.name.clone(), text(value, column))))
+        .to_string()
 }

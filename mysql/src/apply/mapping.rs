@@ -4,13 +4,14 @@ use weft_core::binlog::altered::ColumnFate;
 use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion, is_same_column};
 use weft_core::sink::fit::{ColumnFit, Unfit};
+use weft_core::sink::printed;
 use weft_core::tables::{TableName, quote};
 use weft_core::time::Micros;
 
 use super::errors::StepFailure;
 use super::shape::Shape;
 use super::sql::KeyColumn;
-use super::{TargetOptions, json, values};
+use super::{TargetOptions, values};
 
 /// The columns of one version of a table, and where their values go.
 pub(super) struct Mapping<'a> {
@@ -64,23 +65,14 @@ impl<'a> Mapping<'a> {
         };
         let mut met = vec![false; shape.table.columns.len()];
         for (at, column) in source.columns.iter().enumerate() {
-            let same = shape.table.column(&column.name);
-            let fate = match same {
-                Some(_) => None,
-                None => options.history.fate(&shape.table.name, &column.name, written),
-            };
-            let renamed = match &fate {
-                Some(ColumnFate::Renamed(name)) if source.column(name).is_none() => shape.table.column(name),
-                _ => None,
-            };
-            match same.or(renamed) {
-                Some(there) => {
+            match place_of(options, source, column, shape, written) {
+                Ok(there) => {
                     met[there] = true;
                     mapping.meets(at, column, &shape.table.columns[there]);
                 }
                 // A generated value can be computed again.
-                None if column.generated => {}
-                None => mapping.absent.push(Absent { at, dropped: fate == Some(ColumnFate::Dropped) }),
+                Err(_) if column.generated => {}
+                Err(fate) => mapping.absent.push(Absent { at, dropped: fate == Some(ColumnFate::Dropped) }),
             }
         }
         let may_be_written = |at: &usize| !met[*at] && !shape.table.columns[*at].generated;
@@ -194,6 +186,28 @@ impl<'a> Mapping<'a> {
     }
 }
 
+/// The index at the target of a column of the source, which was `written` then.
+///
+/// # Errors
+/// The target does not have it: what became of it, if that is known.
+pub(super) fn place_of(
+    options: &TargetOptions,
+    source: &TableVersion,
+    column: &Column,
+    shape: &Shape,
+    written: Micros,
+) -> Result<usize, Option<ColumnFate>> {
+    if let Some(same) = shape.table.column(&column.name) {
+        return Ok(same);
+    }
+    let fate = options.history.fate(&shape.table.name, &column.name, written);
+    let renamed = match &fate {
+        Some(ColumnFate::Renamed(name)) if source.column(name).is_none() => shape.table.column(name),
+        _ => None,
+    };
+    renamed.ok_or(fate)
+}
+
 fn key_of(
     options: &TargetOptions,
     source: &TableVersion,
@@ -243,7 +257,7 @@ fn masks_fit(options: &TargetOptions, table: &TableName, shape: &Shape) -> Resul
 
 /// Whether the value is another one than rows get when the column is added as the source has it.
 fn says_something(value: &Value<'_>, column: &Column) -> bool {
-    json::text(value, column) != default_of(column)
+    printed::text(value, column) != default_of(column)
 }
 
 /// The column as `ADD COLUMN` takes it, so that the rows that are there get what they got at the source.

@@ -13,7 +13,7 @@ use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
 use crate::identify::{binlog_position, no_binlog};
 use crate::install;
-use crate::schema::DDL;
+use crate::schema::{CREDIT, DDL};
 
 /// See [`weft_actors::ports::Target::recover`].
 pub(super) async fn recover(
@@ -42,6 +42,9 @@ async fn take_over(
     install::create_missing(&mut conn).await.map_err(|error| failed(options, &error))?;
     if options.replicates {
         install::create_if_missing(&mut conn, DDL).await.map_err(|error| failed(options, &error))?;
+    }
+    if options.merges {
+        install::create_if_missing(&mut conn, CREDIT).await.map_err(|error| failed(options, &error))?;
     }
     let known = marks::read(&mut conn, options, "").await?;
     for shard in owned_shards(shards, &known) {

@@ -4,18 +4,22 @@
 //! |---|---|
 //! | `find` | locks and reads rows by the keys of images |
 //! | `holder` | the row that holds a unique key, as the event that deletes it |
+//! | `held`, `credits` | rows that are read whole to be merged, and what they hold on credit |
 //! | `row_events` | writes rows by `BINLOG` |
 //! | `write` | writes rows by SQL, where replay cannot |
 //! | `kept` | values in columns that the source does not have yet |
-//! | `conflicts` | the conflict log |
+//! | `conflicts`, `losses` | the conflict log, and what is told of it |
 //! | `alike` | whether a row is the one that a change was made upon |
 //! | `row_group` | rows that are written together |
 
 mod alike;
 mod conflicts;
+mod credits;
 mod find;
+mod held;
 mod holder;
 mod kept;
+mod losses;
 mod row_events;
 mod row_group;
 mod write;
@@ -68,8 +72,11 @@ pub(super) struct TargetSession {
     unsettled: Unsettled,
     /// Conflicts were written since the log was trimmed last.
     conflicts_written: u64,
-    /// Of the open transaction: conflicts of two rows that were both inserted.
-    inserts_met: u64,
+    /// Of the open transaction.
+    losses: losses::Losses,
+    held: held::HeldTables,
+    credits: credits::CreditsWritten,
+    server_id: u32,
     /// The connection is in an unknown state: it is not used again.
     lost: bool,
     /// The server undoes a whole transaction where a lock is not had in time, and not the statement alone.
@@ -95,7 +102,7 @@ pub(super) async fn open(
     shapes: Shapes,
     owner: Owner,
 ) -> Result<TargetSession, TargetError> {
-    let Owner { shard, epoch, .. } = owner;
+    let Owner { shard, epoch, server_id } = owner;
     let mut conn = connect(&options.endpoint, SessionRole::Apply).await?;
     let id = u64::from(conn.id());
     // Ours before it holds the lock, so that we never take it for another owner's.
@@ -122,7 +129,10 @@ pub(super) async fn open(
         rows_read: Vec::new(),
         unsettled: Unsettled::default(),
         conflicts_written: 0,
-        inserts_met: 0,
+        losses: losses::Losses::default(),
+        held: held::HeldTables::default(),
+        credits: credits::CreditsWritten::default(),
+        server_id,
         lost: false,
         undoes_all,
     })
@@ -196,7 +206,7 @@ impl Session for TargetSession {
         Box::pin(async move {
             self.in_time(async |this| {
                 let result = this.carry_out(step).await;
-                if matches!(result, Err(StepFailure::Refused { .. })) {
+                if matches!(result, Err(StepFailure::Refused { .. } | StepFailure::BreaksCheck { .. })) {
                     // The reason may be a shape that the table does not have any more.
                     this.send_ahead().await?;
                     this.shapes.compare_assumed(&mut this.conn, &mut this.ahead, &this.options).await?;
@@ -277,6 +287,10 @@ impl TargetSession {
                 self.rows_read = find::read(self, &rows).await?;
                 Ok(Outcome::RowsRead(self.rows_read.iter().map(find::RowRead::seen).collect()))
             }
+            Step::ReadCredits(keys) => Ok(Outcome::Credits(credits::read(self, &keys).await?)),
+            Step::WriteCredits(all, horizon) => {
+                credits::write(self, &all, horizon).await.map(|()| Outcome::Ok)
+            }
             Step::WriteMark(mark) => {
                 // What the part before left to be done comes before what this one names.
                 if mark.carried.is_empty() {
@@ -313,14 +327,14 @@ impl TargetSession {
                 self.shapes.confirm(&mut self.conn, &mut self.ahead, &self.options).await?;
                 self.simple("COMMIT", "committing").await?;
                 self.count_dropped();
+                std::mem::take(&mut self.losses).tell(&self.options);
                 self.transaction_ended();
-                conflicts::count_inserts(self);
                 conflicts::trim(self).await;
+                credits::trim(self).await;
                 Ok(Outcome::Ok)
             }
             Step::RollBack => {
                 self.transaction_ended();
-                self.inserts_met = 0;
                 self.simple("ROLLBACK", "rolling back").await
             }
             Step::AwaitLedger(_) | Step::NeedPart | Step::Done(_) | Step::Retry(_) | Step::Stop(_) => {
@@ -421,6 +435,7 @@ impl TargetSession {
         self.ahead.transaction_ended();
         self.shapes.transaction_ended();
         self.rows_read.clear();
+        self.losses = losses::Losses::default();
         self.unsettled = Unsettled::default();
     }
 
@@ -460,6 +475,7 @@ impl TargetSession {
             StepFailure::DuplicateKey
             | StepFailure::MissingRow
             | StepFailure::Fenced
+            | StepFailure::BreaksCheck { .. }
             | StepFailure::Refused { .. } => {}
         }
         failure.into_outcome()

@@ -14,7 +14,6 @@ mod chunks;
 mod create;
 mod inspect;
 pub mod jobs;
-mod packed;
 pub mod restate;
 mod rounds;
 
@@ -28,13 +27,13 @@ use weft_core::tables::TableName;
 
 use super::ahead::Ahead;
 use super::errors::StepFailure;
+use super::packed::PackedTable;
 use super::shape::Shapes;
 use super::{TargetOptions, recover};
 use crate::ask::{Ask, RowAnswer};
 use crate::conn::Conn;
 use crate::connect::{Endpoint, SessionRole, connect};
 use crate::identify::no_binlog;
-use packed::PackedTable;
 
 /// ER_BAD_DB_ERROR and ER_NO_SUCH_TABLE.
 const MISSING: [u16; 2] = [1049, 1146];

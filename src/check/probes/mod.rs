@@ -5,6 +5,7 @@ mod binlog;
 mod capture;
 mod grants;
 mod link;
+mod merge;
 mod server;
 mod tables;
 mod transform;
@@ -54,7 +55,7 @@ impl CheckedDirection<'_> {
 type Probe = fn(&Subject<'_>) -> Vec<Finding>;
 type DirectionProbe = fn(&CheckedDirection<'_>) -> Vec<Finding>;
 
-const PROBES: [Probe; 22] = [
+const PROBES: [Probe; 24] = [
     binlog::off_or_not_rows,
     binlog::row_image_not_full,
     binlog::native_changes_not_logged,
@@ -74,6 +75,8 @@ const PROBES: [Probe; 22] = [
     tables::cascades,
     tables::unordered,
     tables::triggers,
+    merge::sums,
+    merge::triggers,
     tables::copied,
     tables::more_than_stay_open,
     server::settings_to_know,

@@ -90,7 +90,14 @@ fn found(change: impl FnOnce(&mut InstanceFacts)) -> Vec<(Level, &'static str)> 
 }
 
 fn found_at(is_source: bool, change: impl FnOnce(&mut InstanceFacts)) -> Vec<(Level, &'static str)> {
-    let deployment = deployment();
+    found_in(&deployment(), is_source, change)
+}
+
+fn found_in(
+    deployment: &Deployment,
+    is_source: bool,
+    change: impl FnOnce(&mut InstanceFacts),
+) -> Vec<(Level, &'static str)> {
     let mut facts = good("sh.main", 1);
     change(&mut facts);
     let subject = Subject {
@@ -101,6 +108,27 @@ fn found_at(is_source: bool, change: impl FnOnce(&mut InstanceFacts)) -> Vec<(Le
         channels: deployment.channels.values().collect(),
     };
     instance(&subject).iter().map(|finding| (finding.level, finding.code)).collect()
+}
+
+#[test]
+fn sums_that_cannot_add_up_are_named_and_so_are_triggers_that_fire_twice() {
+    let text = format!("{CONFIG}\nconflict = \"merge\"\nsums = [\"shop.orders.Total\"]");
+    let merging = Deployment::parse(Path::new("weft.toml"), &text).expect("sound");
+    let of = |change: fn(&mut TableFacts)| {
+        let found = found_in(&merging, true, |facts| {
+            let table = &mut facts.tables[0];
+            table.columns.push(ColumnFacts { name: "total".to_owned(), ..table.columns[0].clone() });
+            change(table);
+        });
+        found.into_iter().map(|(_, code)| code).collect::<Vec<_>>()
+    };
+    assert_eq!(of(|table| table.columns[1].column_type = "decimal(9,2) unsigned".to_owned()), [""; 0]);
+    assert_eq!(of(|table| table.columns[1].column_type = "double".to_owned()), ["sum-type"]);
+    assert_eq!(of(|table| table.columns[1].nullable = true), ["sum-nullable"]);
+    assert_eq!(of(|table| table.columns[1].generated = true), ["sum-generated"]);
+    assert_eq!(of(|table| table.keys[0].column = "total".to_owned()), ["sum-in-key"]);
+    assert_eq!(of(|table| table.columns.truncate(1)), ["no-such-sum"]);
+    assert_eq!(of(|table| table.triggers.push("audit".to_owned())), ["triggers", "merge-triggers"]);
 }
 
 #[test]

@@ -29,10 +29,22 @@ pub(super) fn check_groups(deployment: &mut Deployment) -> Result<(), ConfigProb
         if let PlainRule::SitePriority(sites) = rule.kind.plain() {
             check_priority(deployment, name, sites, group)?;
         }
+        if channel.sums().is_some() && globs(channel) != globs(first) {
+            return Err(ConfigProblem::Clash {
+                key: format!("channels.{name}.tables"),
+                other: format!("channels.{}.tables", first.name),
+                what: format!("{decider} merges for all sites, and must get every table from each of them"),
+                fix: "write the same tables in both".to_owned(),
+            });
+        }
         let channel = deployment.channels.get_mut(name).expect("its name is from there");
         channel.decider = Some(decider);
     }
     Ok(())
+}
+
+fn globs(channel: &Channel) -> BTreeSet<String> {
+    channel.tables_at(&channel.directions[0].from).globs.into_iter().collect()
 }
 
 fn differs(channel: &Channel, first: &Channel) -> Option<&'static str> {
@@ -41,6 +53,7 @@ fn differs(channel: &Channel, first: &Channel) -> Option<&'static str> {
             (own.decides != other.decides).then_some("decides")
         }
         (None, None) => None,
+        _ if channel.sums().is_some() && first.sums().is_some() => Some("sums"),
         _ => Some("conflict"),
     }
 }
@@ -139,13 +152,14 @@ fn check_priority(
 }
 
 impl Deployment {
-    /// The channels whose conflicts the instance (full name) decides, with their rules.
+    /// The channels whose conflicts a referee at the instance (full name) decides, with their rules.
     pub fn decided_at<'a>(
         &'a self,
         instance: &'a str,
     ) -> impl Iterator<Item = (&'a Channel, &'a RuleOptions)> {
         let here = self.channels.values().filter(move |channel| channel.decider.as_deref() == Some(instance));
-        here.filter_map(|channel| channel.ruling.as_ref().map(|rule| (channel, rule)))
+        here.filter(|channel| channel.sums().is_none())
+            .filter_map(|channel| channel.ruling.as_ref().map(|rule| (channel, rule)))
     }
 
     /// Turns a problem that shows only where a value is used into the error of this file.

@@ -43,6 +43,7 @@ impl Deployment {
     /// # Errors
     /// The channel that begins or ends where it may not, why, and what to do instead.
     pub fn check_transition(&self, new: &Deployment) -> Result<(), ConfigProblem> {
+        check_merging(&self.channels, &new.channels)?;
         check(&self.channels, &new.channels)
     }
 
@@ -54,6 +55,27 @@ impl Deployment {
         let runs = self.channels.iter().filter(|(_, channel)| !begins(channel));
         check(&runs.map(|(name, channel)| (name.clone(), channel.clone())).collect(), &self.channels)
     }
+}
+
+/// A merged row that is on its way would be merged once more by the site that decides next, and its increments count twice.
+fn check_merging(old: &Channels, new: &Channels) -> Result<(), ConfigProblem> {
+    let decider = |channel: &Channel| channel.sums().and(channel.decider.clone());
+    for (name, channel) in new {
+        if let (Some(before), Some(now)) = (old.get(name).and_then(decider), decider(channel))
+            && before != now
+        {
+            return Err(ConfigProblem::Transition {
+                what: format!(
+                    "channels.{name} cannot be merged at {now} now: what {before} has merged may be on its way"
+                ),
+                instead: format!(
+                    "name the site of {before} in decides; or stop the writers, wait for a lag of 0, and apply conflict = \
+                     \"last-write-wins\" first"
+                ),
+            });
+        }
+    }
+    Ok(())
 }
 
 fn check(old: &Channels, new: &Channels) -> Result<(), ConfigProblem> {

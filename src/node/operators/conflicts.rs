@@ -120,10 +120,11 @@ fn shown(deployment: &Deployment, one: ConflictEntry) -> Conflict {
         incoming: side(one.incoming),
         local: side(one.local),
         verdict: one.verdict,
-        replayable: !one.key.is_empty() && !is_settled,
+        replayable: !one.key.is_empty() && !is_settled && one.merged.is_none(),
         ruling: one.ruling,
         ruled_by: one.ruled_by,
         kind: one.kind,
+        merged: one.merged.map(Into::into),
     }
 }
 

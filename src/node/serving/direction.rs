@@ -16,9 +16,10 @@ use weft_core::channel::schedule::ScheduleConfig;
 use weft_core::ddl::DdlPolicy;
 use weft_core::filter::decide::ConflictRule;
 use weft_core::sink::apply::ApplyConfig;
+use weft_core::sink::merge::{Merging, Sums};
 use weft_core::sink::queue::{MANY_TABLES, ROWS_ENOUGH};
 
-use crate::config::{Channel as ChannelOptions, Direction};
+use crate::config::{Channel as ChannelOptions, Direction, Instance};
 use crate::node::neighbours::Neighbours;
 use crate::node::serving::context::NodeContext;
 use crate::node::serving::instance::LocalInstance;
@@ -81,7 +82,9 @@ fn plan(
     let source = &deployment.instances[&direction.from];
     let mut options =
         TargetOptions::new(servers.primary().endpoint, &direction.to, &channel.name, &direction.from);
-    options.decides = channel.decider.as_deref() == Some(direction.to.as_str());
+    options.merges = channel.is_merged_at(&direction.to);
+    options.decides = channel.decider.as_deref() == Some(direction.to.as_str()) && !options.merges;
+    options.alert_losses = channel.alert_losses_at(&direction.to);
     options.by_version = channel.rule == ConflictRule::LastWriteWins;
     options.transforms = channel.transforms(direction);
     options.history =
@@ -141,6 +144,7 @@ fn plan(
             source: source.id,
             began_apart: channel.is_two_way() && deployment.group(channel).iter().any(|one| one.copies),
             passes_on: deployment.passes_on(channel, &direction.to),
+            merging: merging(channel, &deployment.instances[&direction.to]),
             row_events: weft_core::sink::apply::row_events,
         },
         batch_rows_max: channel.batch_rows_max as usize,
@@ -161,4 +165,14 @@ fn plan(
         trace,
     };
     RunningDirection::new(args, paused)
+}
+
+fn merging(channel: &ChannelOptions, target: &Instance) -> Merging {
+    match channel.sums() {
+        Some(sums) if channel.is_merged_at(&target.name) => {
+            Merging::Here(target.id, Arc::new(Sums::new(sums)))
+        }
+        Some(_) => Merging::Elsewhere,
+        None => Merging::No,
+    }
 }

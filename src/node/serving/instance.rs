@@ -95,6 +95,7 @@ impl LocalInstance {
             .collect();
         // To several others it goes out of here once for each, and begins once.
         outgoing.dedup_by(|one, before| one.channel == before.channel);
+        let merged = deployment.channels.values().filter(|channel| channel.is_merged_at(&instance.name));
         let inbound = Inbound::default();
         let relays = relays(deployment, &instance.name);
         let trace = traces.map(|traces| traces.of_source(instance, !relays.is_empty())).unwrap_or_default();
@@ -107,6 +108,7 @@ impl LocalInstance {
             ledger: Arc::new(SharedLedger::new(Ledger::default())),
             clock: clock.clone(),
             wanted: touching.map(|(channel, _)| channel.tables_at(&instance.name)).collect(),
+            merges: merged.map(|channel| channel.tables_at(&instance.name)).collect(),
             outgoing,
             heartbeat: instance.heartbeat,
             conflict_window: instance.conflict_window,

@@ -52,6 +52,7 @@ fn rule(deployment: &Deployment, decider: &str, kind: &RuleKind) -> Result<Chann
             return Ok(ChannelRule { rule: Rule::Pure(pure(deployment, plain)), asking: None });
         }
         RuleKind::Webhook(webhook) => webhook,
+        RuleKind::Merge(_) => unreachable!("rows are merged as they are applied"),
     };
     let url =
         webhook.url(&process_environment).map_err(|problem| NodeError::Config(deployment.error(problem)))?;

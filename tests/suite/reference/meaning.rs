@@ -154,9 +154,19 @@ pub const KEYS: &[(&str, &str, &str)] = &[
         "For `conflict = \"site-priority\"`: all its sites, the first of them first",
     ),
     (
+        "channels.NAME.sums",
+        "",
+        "For `conflict = \"merge\"`: the columns that [add up](conflicts.md#merging), as globs over `schema.table.column`",
+    ),
+    (
+        "channels.NAME.alert_losses",
+        "",
+        "Tables, as globs, of which each row is [told](conflicts.md) that loses a write to a conflict",
+    ),
+    (
         "channels.NAME.decides",
         "",
-        "The site that decides by `column`, `site-priority` or `webhook`. Else that of the first instance of the first \
+        "The site that decides by `merge`, `column`, `site-priority` or `webhook`. Else that of the first instance of the first \
          channel, by name, that shares the tables",
     ),
     ("channels.NAME.shards", "8", "Connections that write at the target at the same time"),

@@ -1,8 +1,10 @@
 //! The binlog: transactions in the order of their commits.
 
 use weft_core::gtid::MariaDbGtid;
+use weft_core::key_hash::KeyHash;
 use weft_core::mark::{Epoch, Mark};
 use weft_core::scn::LogPosition;
+use weft_core::sink::merge::Credit;
 use weft_core::time::Micros;
 
 use super::{Database, MarkId};
@@ -14,6 +16,7 @@ pub enum BinlogEvent {
     Mark { of: MarkId, epoch: Epoch, mark: Mark },
     Row { table: TableId, before: Option<Row>, after: Option<Row> },
     Heartbeat(Micros),
+    Credit(KeyHash, Option<Credit>),
 }
 
 /// A transaction of the binlog.

@@ -7,6 +7,7 @@
 
 mod binlog;
 mod change;
+mod credits;
 mod locks;
 mod marks;
 mod server;
@@ -21,7 +22,9 @@ pub use marks::StoredMark;
 pub use server::LOG_BASE;
 
 use locks::Lock;
+use weft_core::key_hash::KeyHash;
 use weft_core::scn::LogPosition;
+use weft_core::sink::merge::Credit;
 use weft_core::sink::step::Isolation;
 use weft_core::time::Micros;
 
@@ -65,6 +68,7 @@ pub struct Database {
     next_session: SessionId,
     owner_locks: BTreeMap<MarkId, SessionId>,
     pub marks: BTreeMap<MarkId, StoredMark>,
+    credits: BTreeMap<KeyHash, Credit>,
     /// What a dump brought that was loaded: in the server and its replicas, and in no binlog of theirs.
     pub(super) loaded: Vec<Logged>,
     pub binlog: Vec<Logged>,
@@ -87,10 +91,11 @@ struct Session {
     foreign: bool,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 enum Undo {
     Row(TableId, u16, Option<Row>),
     Mark(MarkId),
+    Credit(KeyHash, Option<Credit>),
 }
 
 impl Default for Database {
@@ -106,6 +111,7 @@ impl Default for Database {
             next_session: 1,
             owner_locks: BTreeMap::new(),
             marks: BTreeMap::new(),
+            credits: BTreeMap::new(),
             loaded: Vec::new(),
             binlog: Vec::new(),
             position: LogPosition { log_index: 1, log_pos: 4 },
@@ -217,6 +223,7 @@ impl Database {
             match undo {
                 Undo::Row(table, id, row) => self.put(table, id, row),
                 Undo::Mark(mark) => self.restore_mark(mark),
+                Undo::Credit(key, credit) => self.put_credit(key, credit),
             }
         }
     }

@@ -140,6 +140,7 @@ impl Database {
                     }
                     self.put(*table, id, *after);
                 }
+                BinlogEvent::Credit(key, credit) => self.put_credit(*key, credit.clone()),
                 BinlogEvent::Heartbeat(_) => {}
             }
         }

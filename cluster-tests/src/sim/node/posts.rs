@@ -28,6 +28,7 @@ use weft_core::gossip::roll::Members;
 use weft_core::ledger::Ledger;
 use weft_core::scn::Scn;
 use weft_core::sink::apply::{ApplyConfig, row_events};
+use weft_core::sink::merge::{Merging, Sums};
 
 use super::gossip::peer_address;
 use super::{CLUSTER, NodeSetup};
@@ -115,6 +116,7 @@ impl NodeSetup {
             ledger: Arc::new(SharedLedger::new(Ledger::default())),
             clock: own.clock.clone(),
             wanted: vec![tables()],
+            merges: Vec::from_iter((self.setup.merges && place.site == 0).then(tables)),
             outgoing: self.topology.targets(place.site).map(outgoing).collect(),
             heartbeat: Some(Duration::from_secs(1)),
             conflict_window: self.setup.conflict_window,
@@ -195,6 +197,11 @@ impl NodeSetup {
                 names_versions: captured.is_some(),
                 source: source.id(),
                 began_apart: false,
+                merging: match (setup.merges, place.site) {
+                    (false, _) => Merging::No,
+                    (true, 0) => Merging::Here(place.id(), Arc::new(Sums::new(["shop.plain.value"]))),
+                    (true, _) => Merging::Elsewhere,
+                },
                 passes_on: self.topology.passes_on(place.site),
                 row_events,
             },

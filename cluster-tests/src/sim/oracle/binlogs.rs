@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use weft_core::delivery::Consistency;
 
 use super::{Broken, Failure};
-use crate::sim::database::{Database, Logged};
+use crate::sim::database::{BinlogEvent, Database, Logged};
 use crate::sim::instance::Instance;
 use crate::sim::row::{AGAIN, Row, RowPlace};
 use crate::sim::setup::Setup;
@@ -34,7 +34,7 @@ impl BinlogOracle {
     ///
     /// # Errors
     /// A change came twice, or came back, or was decided by the ledger of another server.
-    pub fn look(&mut self, instance: &Instance) -> Result<Vec<String>, Failure> {
+    pub fn look(&mut self, setup: &Setup, instance: &Instance) -> Result<Vec<String>, Failure> {
         let (name, server) = (&instance.name, instance.server());
         if let Some(other) = server.decided_by {
             return Err(Failure::new(
@@ -45,7 +45,8 @@ impl BinlogOracle {
         let (binlog, mut news) = (&server.database.binlog, Vec::new());
         let seen = std::mem::replace(&mut self.seen, binlog.len());
         for (logged, at) in binlog[seen..].iter().zip(seen..).filter(|(logged, _)| !logged.is_heartbeat()) {
-            for value in values(logged) {
+            // A merged row brings values again.
+            for value in values(logged).filter(|_| !setup.merges) {
                 if let Some(first) = self.values.insert(value, at) {
                     let how = if binlog[first].foreign { "twice" } else { "back" };
                     return Err(Failure::new(Broken::Repeated, format!("{value} came {how} to {name}")));
@@ -83,8 +84,27 @@ fn values(logged: &Logged) -> impl Iterator<Item = u64> {
 pub fn settled(setup: &Setup, databases: &[(usize, &Database)]) -> Result<(), Failure> {
     match databases {
         [(_, source), (_, target)] if setup.is_one_way() => one_way(setup, source, target),
+        _ if setup.merges && databases.len() == setup.shape.sites() => sums(databases),
         _ if setup.apart => databases.iter().try_for_each(|(site, _)| whole(setup, databases, *site)),
         _ => Ok(()),
+    }
+}
+
+/// The values of the plain table are all that applications added to them, each once.
+fn sums(databases: &[(usize, &Database)]) -> Result<(), Failure> {
+    let mut added: BTreeMap<u16, u64> = BTreeMap::new();
+    let local = databases.iter().flat_map(|(_, database)| &database.binlog).filter(|logged| !logged.foreign);
+    for event in local.flat_map(|logged| &logged.events) {
+        if let BinlogEvent::Row { table: 0, before, after: Some(after) } = event {
+            *added.entry(after.id).or_default() += after.value - before.map_or(0, |before| before.value);
+        }
+    }
+    let held: BTreeMap<u16, u64> = databases[0].1.tables[0].values().map(|row| (row.id, row.value)).collect();
+    match held == added {
+        true => Ok(()),
+        false => {
+            Err(Failure::new(Broken::WrongSum, format!("the sums are {held:?}, and {added:?} was added")))
+        }
     }
 }
 

@@ -35,6 +35,8 @@ pub enum Broken {
     Lost,
     /// Sites hold different rows.
     SitesDiffer,
+    /// A merged sum is not what applications added to it.
+    WrongSum,
     /// A transaction was split.
     Split,
     /// After quiet a binlog grew by more than heartbeats.

@@ -23,6 +23,8 @@ const BATCH_HEARTBEATS: u32 = 10;
 /// Looks at all that is captured of one group of instances.
 #[derive(Debug, Default)]
 pub struct VersionOracle {
+    /// The first site merges.
+    merges: bool,
     /// What each key stands for.
     places: BTreeMap<KeyHash, RowPlace>,
     /// The newest version of each key in each site's binlog, and where it was.
@@ -46,7 +48,7 @@ impl VersionOracle {
             (0..TABLES).flat_map(|table| (1..=ids).map(move |id| (row::key(table, id), (table, id))));
         let first = (setup.scene == Scene::Copy).then(|| first_rows(setup).changes()).into_iter().flatten();
         let expected = first.map(|(place, row)| (place, (Version::copied(InstanceId(0)), row))).collect();
-        VersionOracle { expected, places: places.collect(), ..VersionOracle::default() }
+        VersionOracle { expected, merges: setup.merges, places: places.collect(), ..VersionOracle::default() }
     }
 
     /// For the journal: `kind table.id time@origin` of each row.
@@ -81,12 +83,14 @@ impl VersionOracle {
         for frame in frames {
             let Some(rows) = frame.rows() else { continue };
             self.check_clock(at.site, logged, frame, frames)?;
-            for silent in rows.silent.iter().filter(|silent| silent.version.removed) {
+            // The others are of columns.
+            let of_rows: Vec<_> =
+                rows.silent.iter().filter(|silent| self.places.contains_key(&silent.key)).collect();
+            for silent in of_rows.iter().filter(|silent| silent.version.removed) {
                 self.expect(self.places[&silent.key], silent.version, None);
             }
             let stamped = rows.rows.iter().flat_map(|row| row.keys().map(|key| (key, row.version)));
-            for (key, version) in stamped.chain(rows.silent.iter().map(|silent| (silent.key, silent.version)))
-            {
+            for (key, version) in stamped.chain(of_rows.iter().map(|silent| (silent.key, silent.version))) {
                 let known = self.known.entry((at.site, self.places[&key])).or_insert(version);
                 *known = version.max(*known);
             }
@@ -166,7 +170,9 @@ impl VersionOracle {
             self.expect(place, row.version, None);
             return Ok(());
         }
-        if logged.foreign {
+        let is_merged = self.merges && site == 0 && logged.foreign && row.version.origin == at.id();
+        saw_if(is_merged, if has_event { Situation::Merged } else { Situation::SaidAgain });
+        if logged.foreign && !is_merged {
             let known = self.minted.contains(&(place, row.version));
             let what =
                 || format!("site {site} took the foreign row {place:?} at {scn} for a change of its own");

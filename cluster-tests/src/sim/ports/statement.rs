@@ -1,12 +1,16 @@
 //! Steps of the apply engine as statements at the model database.
 
+use std::sync::Arc;
+
 use weft_core::binlog::rows::RowsKind;
 use weft_core::binlog::write::row_event;
 use weft_core::flavour::Flavour;
+use weft_core::sink::merge::{HeldRow, HeldTable};
 use weft_core::sink::step::{Found, LockBy, LockRow, Outcome, RowSeen, RowWrite, Step, WriteOp};
 use weft_core::time::Micros;
 use weft_core::transaction::Span;
 
+use crate::sim::coverage::{Situation, saw_if};
 use crate::sim::database::{Database, Denied, SessionId};
 use crate::sim::row::{self, Row};
 
@@ -38,6 +42,16 @@ pub fn run(
                 *written += 1;
             }
         }
+        Step::ReadCredits(keys) => {
+            let credits: Vec<_> = keys.iter().map(|key| database.credit(*key)).collect();
+            saw_if(credits.iter().any(Option::is_some), Situation::CreditSettled);
+            return Ok(Outcome::Credits(credits));
+        }
+        Step::WriteCredits(credits, _) => {
+            credits
+                .iter()
+                .try_for_each(|(key, credit)| database.write_credit(session, *key, credit.clone()))?;
+        }
         Step::RecordConflicts(_) => {}
         Step::RollBack => database.roll_back(session),
         Step::AwaitLedger(_)
@@ -59,6 +73,10 @@ fn lock(database: &mut Database, session: SessionId, rows: &[LockRow]) -> Result
                 Some(_) => Found::Yes,
                 None => Found::No,
             },
+            LockBy::Reading => match database.lock_by_id(session, table, row.id)? {
+                Some(row) => Found::Row(HeldRow { table: held_table(want), image: row.image(table) }),
+                None => Found::No,
+            },
             LockBy::UniqueKey(_) => match database.lock_by_unique(session, table, row.unique)? {
                 Some(holder) => {
                     let map = want.delivery.table_map(want.table).expect("capture has read it");
@@ -73,6 +91,14 @@ fn lock(database: &mut Database, session: SessionId, rows: &[LockRow]) -> Result
         })
     };
     rows.iter().map(lock_one).collect()
+}
+
+/// All sites have the same tables.
+fn held_table(want: &LockRow) -> Arc<HeldTable> {
+    let version = (*want.delivery.tables[usize::from(want.table)]).clone();
+    let map = want.delivery.table_map(want.table).expect("capture has read it").into_owned();
+    let places = (0..version.columns.len()).map(Some).collect();
+    Arc::new(HeldTable { version, map, flavour: Flavour::MariaDb, places, converts: false })
 }
 
 fn put(database: &mut Database, session: SessionId, write: &RowWrite) -> Result<(), Denied> {

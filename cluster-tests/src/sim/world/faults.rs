@@ -108,7 +108,7 @@ fn kinds(setup: &Setup) -> Vec<FaultKind> {
         Scene::Clocks => kinds.extend([ClockJump; 6]),
         Scene::Failover => kinds.extend([Promote, Promote, Promote, CrashServer, CrashServer, CrashServer]),
         Scene::Refill => kinds.extend([IsolateSite; 10]),
-        Scene::Conflicts | Scene::Window => {}
+        Scene::Conflicts | Scene::Window | Scene::Merge => {}
     }
     if setup.fails_over {
         kinds.extend([Promote; 3]);

@@ -63,7 +63,7 @@ impl World {
     pub(super) fn watch_instances(&mut self) -> Result<(), Failure> {
         for ModelSite { machines, instances, .. } in &mut self.sites {
             for (group, one) in instances.iter_mut().enumerate() {
-                one.binlog.look(&one.instance)?.iter().for_each(|news| self.journal.note(news));
+                one.binlog.look(&self.setup, &one.instance)?.iter().for_each(|news| self.journal.note(news));
                 let process = one.serving.node().and_then(|node| machines[node].awake());
                 let Some(post) = process.and_then(|process| process.posts().get(group)) else { continue };
                 one.stops.look(&one.instance, post)?.iter().for_each(|news| self.journal.note(news));

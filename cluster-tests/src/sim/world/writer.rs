@@ -29,6 +29,8 @@ enum SimStatement {
     /// Sets the value, and the unique value and the id where they are given; inserts a row that is not there.
     Update(TableId, u16, u64, Option<u16>, Option<u16>),
     Delete(TableId, u16),
+    /// Adds to the value; inserts a row that is not there.
+    Add(TableId, u16, u64),
 }
 
 /// A client with one connection.
@@ -104,9 +106,9 @@ impl SimWriter {
         if setup.once_a_row {
             let mut rows = BTreeSet::new();
             self.plan.retain(|statement| match *statement {
-                SimStatement::Insert(table, Row { id, .. }) | SimStatement::Delete(table, id) => {
-                    rows.insert((table, id))
-                }
+                SimStatement::Insert(table, Row { id, .. })
+                | SimStatement::Delete(table, id)
+                | SimStatement::Add(table, id, _) => rows.insert((table, id)),
                 SimStatement::Update(table, id, _, _, to) => {
                     rows.insert((table, id)) && to.is_none_or(|to| rows.insert((table, to)))
                 }
@@ -132,6 +134,9 @@ impl SimWriter {
             _ => 0,
         };
         let (first, second) = (unique(), unique());
+        if setup.merges && table != WITH_UNIQUE {
+            return self.plan.push(SimStatement::Add(table, one, value()));
+        }
         if setup.sets_again && rng.random_bool(0.2) {
             return self.plan.push(SimStatement::Update(
                 table,
@@ -169,6 +174,10 @@ fn run(database: &mut Database, session: SessionId, statement: SimStatement) -> 
             let after = Row { id: to.unwrap_or(id), unique: unique.unwrap_or(row.unique), value };
             database.update(session, table, id, after)
         }
+        SimStatement::Add(table, id, value) => match database.lock_by_id(session, table, id)? {
+            Some(row) => database.update(session, table, id, Row { value: row.value + value, ..row }),
+            None => database.insert(session, table, Row { id, unique: 0, value }),
+        },
         SimStatement::Delete(table, id) => database.delete(session, table, id),
     }
 }

@@ -311,6 +311,7 @@ async fn record_600(decides: bool) -> Vec<Recorded> {
     assert_eq!(rows, [RowSeen::There]);
     let version = |time, origin| Version::new(Micros(time), InstanceId::of(origin));
     let record = ConflictRecord {
+        merged: None,
         delivery: delivery.clone(),
         table: 0,
         scn: Scn::of_transaction(1, 2, 3),

@@ -189,7 +189,7 @@ async fn delivery(server: &Server, format: &Format, events: Vec<(usize, Vec<u8>)
     };
     let transaction = Transaction { header, raw: raw.into() };
     let format = format.canonical().into();
-    Arc::new(Delivery { transaction, tables: tables.into(), format, refused: None })
+    Arc::new(Delivery { transaction, tables: tables.into(), format, refused: None, merged: false })
 }
 
 /// The rows of a delivery as they were written at the source.

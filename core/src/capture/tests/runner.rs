@@ -124,6 +124,7 @@ impl Runner {
     /// Has a new engine read these files, counted from 0.
     pub fn read(&mut self, files: std::ops::Range<usize>, reading: Reading) -> Result<(), EngineError> {
         let config = CaptureConfig {
+            merges: Vec::new(),
             instance: "sh.main".into(),
             origin: InstanceId(1),
             wanted: vec![TableFilter::new(["d.*"])],

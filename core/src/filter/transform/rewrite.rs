@@ -126,7 +126,13 @@ impl Transformer {
         let mut transaction = delivery.transaction.clone();
         transaction.header.body = Body::Rows(out.rows);
         transaction.raw = out.raw.freeze();
-        Ok(Delivery { transaction, tables, format: Arc::clone(&delivery.format), refused: None })
+        Ok(Delivery {
+            transaction,
+            tables,
+            format: Arc::clone(&delivery.format),
+            refused: None,
+            merged: false,
+        })
     }
 
     fn fit(&mut self, id: CatalogId, source: &Arc<TableVersion>) {

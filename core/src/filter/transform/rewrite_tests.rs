@@ -93,6 +93,7 @@ fn delivery(changes: &[(Option<Image>, Option<Image>)]) -> Arc<Delivery> {
         tables: [Arc::new(source)].into(),
         format: Arc::from(&[][..]),
         refused: None,
+        merged: false,
     })
 }
 

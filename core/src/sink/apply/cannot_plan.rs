@@ -39,6 +39,9 @@ pub(super) enum CannotPlan {
          table's keys as the server does; upgrade the nodes of the source's site, copy the table again and skip this change"
     )]
     OfEarlier { scn: Scn, table: TableName },
+    /// The shard then takes transactions one at a time, each of which has one version of a table.
+    #[error("table {0} was altered between changes of one row that are to be merged; it goes on by itself")]
+    AlteredMeanwhile(TableName),
     #[error("at SCN {0}: {1}")]
     Refused(Scn, String),
 }
@@ -47,6 +50,9 @@ impl CannotPlan {
     /// As the shard reports it.
     pub fn stop(&self) -> Stop {
         let (scn, kind) = match self {
+            CannotPlan::AlteredMeanwhile(_) => {
+                return Stop { scn: None, reason: self.to_string(), kind: StopKind::DoesNotFit };
+            }
             CannotPlan::TooOld(scn, _) => (*scn, StopKind::TooOld),
             CannotPlan::NoKey(scn, _) | CannotPlan::Unweighed { scn, .. } => (*scn, StopKind::DoesNotFit),
             CannotPlan::Unseen { scn, .. } | CannotPlan::OfEarlier { scn, .. } => {

@@ -71,7 +71,8 @@ impl Carrier {
     /// See [`CannotPlan::Unreadable`].
     pub fn carry(&self, change: &Change, before: Before) -> Result<Option<Carried>, CannotPlan> {
         let kind = if change.present { RowsKind::Write } else { RowsKind::Delete };
-        if !self.passes_on || !may_be_silent(change, before, self.converts) {
+        // A merged row is carried by whoever merged it.
+        if !self.passes_on || change.delivery.merged || !may_be_silent(change, before, self.converts) {
             return Ok(None);
         }
         let events = self.events(change, kind)?;

@@ -24,6 +24,8 @@
 //!   would cost as much again, and meet the same again. See [`Apply::waits_on`]. Rows that meet others in a unique
 //!   value are postponed to the last part, as a part before it may give the value up.
 //! - A chunk of a copy inserts what is missing: see `fill`.
+//! - Where the target merges, rows whose changes met others are read, and their changes replaced by one, before the batch is
+//!   planned: see `merging`.
 
 mod batch;
 mod cannot_plan;
@@ -31,6 +33,8 @@ mod careful;
 mod carry;
 mod change;
 mod fill;
+mod merge_steps;
+mod merging;
 mod plan;
 mod steps;
 
@@ -48,6 +52,7 @@ use crate::key_hash::KeyHash;
 use crate::ledger::LedgerView;
 use crate::scn::LogPosition;
 use crate::scn::Scn;
+use crate::sink::merge::Merging;
 use crate::sink::step::{Isolation, Outcome, Report, RetryCause, Step};
 use crate::stop::Stop;
 use crate::time::Micros;
@@ -76,6 +81,7 @@ pub struct ApplyConfig {
     pub passes_on: bool,
     /// The sites began with different rows: an insert that replaces a row which nobody changed is a conflict.
     pub began_apart: bool,
+    pub merging: Merging,
     pub row_events: RowEvents,
 }
 
@@ -115,9 +121,10 @@ pub struct Apply {
     fence: Option<LogPosition>,
     /// How often these units raced before.
     raced: u32,
-    /// What earlier parts of the large transaction evicted: no ledger shows it yet, and nothing else
-    /// tells a later change of the same row that it has lost.
-    evicted: KeyMap<Version>,
+    /// What earlier parts of the large transaction evicted or merged: no ledger shows it yet, and nothing else
+    /// tells a later change of the same row that it has met another.
+    uncommitted: KeyMap<Version>,
+    merge: merge_steps::MergeStage,
     /// Last changes of rows of earlier parts that met others in a unique value.
     postponed: Vec<Change>,
     /// Whether to ask for what comes behind the batch before a row is evicted.
@@ -159,6 +166,8 @@ enum Awaits {
     Ledger,
     PositionAfter,
     LedgerAfter,
+    HeldRows,
+    Credits,
     Rows,
     Mark,
     Savepoint,
@@ -202,7 +211,8 @@ impl Apply {
             plan: Plan::default(),
             fence: None,
             raced: 0,
-            evicted: KeyMap::default(),
+            uncommitted: KeyMap::default(),
+            merge: merge_steps::MergeStage::default(),
             postponed: Vec::new(),
             asks_for_more: false,
             marked: false,
@@ -271,20 +281,25 @@ impl Apply {
             Outcome::Deadlock | Outcome::LockTimedOut => self.roll_back(Then::Retry(RetryCause::Deadlock)),
             Outcome::FenceTimedOut => self.roll_back(Then::Retry(RetryCause::FenceTimedOut)),
             Outcome::Fenced => self.roll_back(Then::Stop(steps::fenced())),
-            Outcome::Refused(mut stop) => {
-                // One unit alone is known to be the one that does not fit.
-                let single = (self.units.len() == 1).then(|| self.units[0].scn);
-                stop.scn = stop.scn.or(single);
-                self.roll_back(Then::Stop(stop))
-            }
+            Outcome::Refused(stop) => self.refused(stop),
+            Outcome::BreaksCheck(keys, stop) => self.restrain(&keys, stop),
             Outcome::DuplicateKey | Outcome::MissingRow => {
                 assert_eq!(awaited, Awaits::Write, "only a write meets rows");
                 self.write_failed(matches!(outcome, Outcome::DuplicateKey))
             }
-            Outcome::Ok | Outcome::Locked(_) | Outcome::Position(_) | Outcome::RowsRead(_) => {
-                self.go_on(awaited, outcome, ledger)
-            }
+            Outcome::Ok
+            | Outcome::Locked(_)
+            | Outcome::Position(_)
+            | Outcome::RowsRead(_)
+            | Outcome::Credits(_) => self.go_on(awaited, outcome, ledger),
         }
+    }
+
+    fn refused(&mut self, mut stop: Stop) -> Step {
+        // One unit alone is known to be the one that does not fit.
+        let single = (self.units.len() == 1).then(|| self.units[0].scn);
+        stop.scn = stop.scn.or(single);
+        self.roll_back(Then::Stop(stop))
     }
 
     /// The shard's runs with this batch in them: the base of the next one, once this is done.

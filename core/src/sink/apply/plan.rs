@@ -17,6 +17,7 @@ use crate::mark::{Carried, Eviction, Named};
 use crate::sink::apply::cannot_plan::CannotPlan;
 use crate::sink::apply::carry::{Before, Carrier};
 use crate::sink::apply::change::{Change, Changes};
+use crate::sink::merge::Credit;
 use crate::sink::step::{ConflictRecord, LockRow, ReadRow, RowWrite, WriteOp};
 use crate::version::Version;
 
@@ -67,6 +68,7 @@ pub(super) struct Plan {
     pub named: Vec<Named>,
     pub evictions: Vec<Eviction>,
     pub carried: Vec<Carried>,
+    pub credits: Vec<(KeyHash, Option<Credit>)>,
     /// Their `local` is the index into `to_read` until the rows are read.
     pub conflicts: Vec<ConflictRecord>,
     pub to_read: Vec<ReadRow>,
@@ -95,8 +97,20 @@ impl Plan {
             base: change.base(),
             local_version: local,
             verdict,
+            merged: None,
         });
         self.to_read.push(ReadRow { row: local_row, before: None });
+    }
+
+    /// Leaves on record only the rows that were evicted.
+    pub fn keep_evictions_only(&mut self) {
+        let asked = std::mem::take(&mut self.to_read);
+        self.conflicts
+            .retain(|conflict| matches!(conflict.verdict, Verdict::IncomingEvicted | Verdict::LocalEvicted));
+        for at in self.conflicts.iter_mut().filter_map(|conflict| conflict.local.as_mut()) {
+            self.to_read.push(asked[*at as usize].clone());
+            *at = self.to_read.len() as u32 - 1;
+        }
     }
 
     /// Nothing to write, to name or to record: the target need not hear of the batch.
@@ -104,6 +118,7 @@ impl Plan {
         self.writes.is_empty()
             && self.named.is_empty()
             && self.evictions.is_empty()
+            && self.credits.is_empty()
             && self.conflicts.is_empty()
     }
 }

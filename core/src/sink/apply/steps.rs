@@ -8,7 +8,8 @@ use crate::key_hash::KeyHash;
 use crate::ledger::LedgerView;
 use crate::mark::{Carried, Mark};
 use crate::sink::apply::carry::MARK_EVENTS_BYTES;
-use crate::sink::step::{Found, Isolation, Outcome, RetryCause, RowSeen, Step};
+use crate::sink::merge::Merging;
+use crate::sink::step::{Found, Isolation, LockRow, Outcome, RetryCause, RowSeen, Step};
 use crate::stop::Stop;
 use crate::stop::StopKind;
 use crate::time::Micros;
@@ -22,7 +23,8 @@ impl Apply {
         self.awaits = Awaits::Begin;
         (self.marked, self.goes_on) = (false, false);
         self.fence = None;
-        self.evicted.clear();
+        self.uncommitted.clear();
+        self.merge.facts.taken.clear();
         self.postponed.clear();
         Step::Begin(self.isolation)
     }
@@ -38,6 +40,7 @@ impl Apply {
     }
 
     fn look_knowing(&mut self, ledger: Option<&dyn LedgerView>) -> Step {
+        self.unmerge();
         let by_version = self.config.rule != ConflictRule::None;
         let sound = plan::require_transformed(&self.units)
             .and_then(|()| plan::require_keys(&self.changes))
@@ -55,6 +58,12 @@ impl Apply {
             }
             _ => self.changes.lock_rows(),
         };
+        self.read_what_may_be_contested(&mut rows, &keys, ledger);
+        self.lock(rows, keys)
+    }
+
+    /// Locks the rows of these keys; with care, the holders of unique values too.
+    pub(super) fn lock(&mut self, mut rows: Vec<LockRow>, keys: Vec<KeyHash>) -> Step {
         let mut holders_of = Vec::new();
         if self.care == Care::Careful {
             let (holder_rows, of_change) = careful::lock_holders(&self.changes);
@@ -69,7 +78,15 @@ impl Apply {
     pub(super) fn go_on(&mut self, awaited: Awaits, outcome: Outcome, ledger: &dyn LedgerView) -> Step {
         match (awaited, outcome) {
             (Awaits::Begin, Outcome::Ok) => self.look_knowing(Some(ledger)),
-            (Awaits::Lock, Outcome::Locked(found)) => self.locked(&found),
+            (Awaits::Lock, Outcome::Locked(found)) => self.locked(found),
+            (Awaits::HeldRows, Outcome::Locked(found)) => self.rows_held(found, ledger),
+            (Awaits::Credits, Outcome::Credits(credits)) => {
+                self.merge
+                    .facts
+                    .credits
+                    .extend(std::mem::take(&mut self.asked).keys.into_iter().zip(credits));
+                self.decide(ledger)
+            }
             (Awaits::Position, Outcome::Position(position)) => {
                 self.awaits = Awaits::Ledger;
                 self.fence = Some(position);
@@ -125,13 +142,14 @@ impl Apply {
         }
     }
 
-    fn locked(&mut self, found: &[Found]) -> Step {
+    fn locked(&mut self, mut found: Vec<Found>) -> Step {
         let asked = std::mem::take(&mut self.asked);
         assert_eq!(found.len(), asked.keys.len() + asked.holders_of.len(), "one answer for each row");
-        let (rows, holders) = found.split_at(asked.keys.len());
-        self.there = asked.keys.into_iter().zip(rows.iter().map(|found| *found != Found::No)).collect();
-        self.converts = rows.contains(&Found::Converted);
-        self.holders = careful::holders(&self.changes, &asked.holders_of, holders);
+        let holders = found.split_off(asked.keys.len());
+        self.there = asked.keys.iter().copied().zip(found.iter().map(|found| *found != Found::No)).collect();
+        self.converts = found.contains(&Found::Converted);
+        self.hold(&asked.keys, found);
+        self.holders = careful::holders(&self.changes, &asked.holders_of, &holders);
         if self.config.rule == ConflictRule::None {
             return self.decide(&NoLedger);
         }
@@ -144,14 +162,20 @@ impl Apply {
     }
 
     /// Plans, now that all is known, and begins to write.
-    fn decide(&mut self, ledger: &dyn LedgerView) -> Step {
+    pub(super) fn decide(&mut self, ledger: &dyn LedgerView) -> Step {
         if is_chunk(&self.units) && !fill::has_seen_enough(&self.changes, &self.there, ledger) {
             return self.look();
         }
+        if let Some(step) = self.merge_first(ledger) {
+            return step;
+        }
         let binlog = ledger;
-        let ledger = &WithEvicted { ledger, evicted: &self.evicted };
+        let ledger = &WithUncommitted { ledger, uncommitted: &self.uncommitted };
         let there = std::mem::take(&mut self.there);
-        let overwrites = match self.config.began_apart && !is_chunk(&self.units) {
+        let overwrites = match self.config.began_apart
+            && !is_chunk(&self.units)
+            && matches!(self.config.merging, Merging::No)
+        {
             true => fill::overwrites(&self.changes, &there, ledger),
             false => Vec::new(),
         };
@@ -165,7 +189,8 @@ impl Apply {
                     there,
                     holders: &self.holders,
                     carrier: self.config.carrier(self.converts),
-                    more_comes: self.is_partial() && self.may_postpone(),
+                    // What a later part merges into is read from the table.
+                    more_comes: self.is_partial() && self.may_postpone() && !self.merge.has_contested(),
                 };
                 careful::plan(&self.changes, given, ledger)
             }
@@ -178,6 +203,7 @@ impl Apply {
             Err(cause) => return self.roll_back(Then::Stop(cause.stop())),
         };
         overwrites.into_iter().for_each(|change| fill::record_overwrite(&mut self.plan, change));
+        self.complete_plan(binlog);
         if self.asks_for_more && !self.plan.evictions.is_empty() && !self.is_in_parts() {
             return self.roll_back(Then::Retry(RetryCause::Contested));
         }
@@ -206,7 +232,7 @@ impl Apply {
             return self.recorded();
         }
         let evictions = self.plan.evictions.iter();
-        self.evicted.extend(evictions.map(|eviction| (eviction.key, eviction.version)));
+        self.uncommitted.extend(evictions.map(|eviction| (eviction.key, eviction.version)));
         let (named, evictions) =
             (std::mem::take(&mut self.plan.named), std::mem::take(&mut self.plan.evictions));
         self.awaits = Awaits::Mark;
@@ -270,7 +296,7 @@ impl Apply {
     }
 
     /// Takes back what was written. The parts before this one cannot be had again: they stay.
-    fn look_again(&mut self) -> Step {
+    pub(super) fn look_again(&mut self) -> Step {
         if !self.is_in_parts() {
             return self.roll_back(Then::BeginAgain);
         }
@@ -325,6 +351,10 @@ impl Apply {
         if !self.plan.carried.is_empty() {
             return self.carry();
         }
+        if !self.plan.credits.is_empty() {
+            self.awaits = Awaits::Carried;
+            return Step::WriteCredits(std::mem::take(&mut self.plan.credits), self.merge.horizon);
+        }
         if self.plan.conflicts.is_empty() {
             return self.recorded();
         }
@@ -338,6 +368,7 @@ impl Apply {
     /// The batch, or this part of it, is all at the target.
     fn recorded(&mut self) -> Step {
         let plan = std::mem::take(&mut self.plan);
+        self.part_is_merged();
         self.report.rows_applied += plan.applied;
         self.report.rows_skipped += plan.skipped;
         self.report.rows_mended += plan.mended;
@@ -385,15 +416,15 @@ impl LedgerView for NoLedger {
     }
 }
 
-/// The ledger as it will be with what the open transaction has evicted.
-struct WithEvicted<'a> {
-    ledger: &'a dyn LedgerView,
-    evicted: &'a KeyMap<Version>,
+/// The ledger as it will be with what the open transaction has evicted and merged.
+pub(super) struct WithUncommitted<'a> {
+    pub ledger: &'a dyn LedgerView,
+    pub uncommitted: &'a KeyMap<Version>,
 }
 
-impl LedgerView for WithEvicted<'_> {
+impl LedgerView for WithUncommitted<'_> {
     fn newest(&self, key: &KeyHash) -> Option<Version> {
-        self.evicted.get(key).copied().max(self.ledger.newest(key))
+        self.uncommitted.get(key).copied().max(self.ledger.newest(key))
     }
 
     fn horizon(&self) -> Micros {

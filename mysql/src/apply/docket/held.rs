@@ -90,7 +90,8 @@ impl HeldRow {
                 Err(error) => {
                     let why = match self.options.failure(&error, "writing the row that a rule wants") {
                         StepFailure::DuplicateKey => Why::DuplicateKey,
-                        StepFailure::Refused { kind: StopKind::DoesNotFit, .. } => Why::DoesNotFit,
+                        StepFailure::Refused { kind: StopKind::DoesNotFit, .. }
+                        | StepFailure::BreaksCheck { .. } => Why::DoesNotFit,
                         other => return Err(other.into()),
                     };
                     self.simple("ROLLBACK TO SAVEPOINT weft").await?;

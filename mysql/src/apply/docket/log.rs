@@ -4,6 +4,7 @@ use mysql_async::{Error, Params, Row as SqlRow, Value};
 use weft_actors::ports::TargetError;
 use weft_core::filter::referee::Row;
 use weft_core::instance::InstanceId;
+use weft_core::sink::merge::MergeAccount;
 
 use super::{ServerDocket, failed, keep, limited};
 use crate::apply::TargetOptions;
@@ -46,8 +47,9 @@ pub struct ConflictEntry {
     pub verdict: String,
     pub ruling: Option<String>,
     pub ruled_by: Option<String>,
-    /// `inserts`: both rows were inserted.
+    /// `inserts`: both rows were inserted; `loss`: a merge did not keep every write.
     pub kind: Option<String>,
+    pub merged: Option<MergeAccount>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -90,10 +92,12 @@ impl ServerDocket {
             )
         };
         let mut found: Result<Vec<SqlRow>, Error> =
-            seat.conn.exec(query("kind"), Params::Positional(values.clone())).await;
+            seat.conn.exec(query("kind, merged"), Params::Positional(values.clone())).await;
         // A node of the release before made the table, and still serves the instance.
-        if matches!(&found, Err(Error::Server(error)) if error.code == UNKNOWN_COLUMN) {
-            found = seat.conn.exec(query("NULL kind"), Params::Positional(values)).await;
+        for earlier in ["kind", "NULL kind"] {
+            if matches!(&found, Err(Error::Server(error)) if error.code == UNKNOWN_COLUMN) {
+                found = seat.conn.exec(query(earlier), Params::Positional(values.clone())).await;
+            }
         }
         let rows = found.map_err(|error| failed(options, &error))?;
         keep(&self.idle, seat);
@@ -162,5 +166,6 @@ fn recorded(row: &SqlRow) -> ConflictEntry {
         ruling: text("ruling"),
         ruled_by: text("ruled_by"),
         kind: text("kind"),
+        merged: text("merged").and_then(|text| serde_json::from_str(&text).ok()),
     }
 }

@@ -1,31 +1,56 @@
-//! Whether a row here is the one that an incoming change was made upon. Versions tell that, where they are known;
-//! else the server compares the values.
+//! Whether a row here is the one that an incoming change was made upon, or the one that it brings. Versions tell the
+//! first, where they are known; else the server compares the values.
 
 use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion};
 use weft_core::sink::literal::write_literal;
 use weft_core::sink::step::ReadRow;
 use weft_core::tables::quote;
+use weft_core::transaction::Span;
 
 use super::TargetSession;
 use crate::apply::errors::StepFailure;
 use crate::apply::json::has_no_text;
 use crate::apply::shape::Shape;
+use crate::apply::sql::{self, KeyColumn, LiteralRows};
 use crate::apply::values;
 
-/// Expressions over the list of keys `k` and the table `t`: 1 where the row is as the image `before` of its request.
-/// `requests` has those of each key, by its number in the list. Each leaves room in a packet for the keys.
-pub(super) fn expressions(
+/// A table, the columns that its rows are found by, their values, and the requests of each.
+type KeyList<'a> = (&'a Shape, &'a [KeyColumn], LiteralRows<'a>, &'a [&'a Vec<usize>]);
+
+/// The numbers in the list of those rows that are as an image of their first request that has one.
+pub(super) async fn rows(
+    session: &mut TargetSession,
+    (shape, key, literals, requests): KeyList<'_>,
+    rows: &[ReadRow],
+    image: fn(&ReadRow) -> Option<Span>,
+) -> Result<Vec<usize>, StepFailure> {
+    let (table, mut alike) = (&shape.table.name, Vec::new());
+    for compared in expressions(session, shape, rows, requests, image)? {
+        let statement = sql::select(session.dialect, &format!("k.i,{compared}"), table, key, literals);
+        for row in session.rows(&statement, &format!("comparing rows of {table}")).await? {
+            let number = values::row_number(&session.options, &row, requests.len())?;
+            alike.extend((row.get_opt(1).and_then(Result::ok) == Some(1_u8)).then_some(number));
+        }
+    }
+    Ok(alike)
+}
+
+/// Expressions over the list of keys `k` and the table `t`: 1 where the row is as the image. Each leaves room in a packet for
+/// the keys.
+fn expressions(
     session: &TargetSession,
     shape: &Shape,
     rows: &[ReadRow],
     requests: &[&Vec<usize>],
+    image: fn(&ReadRow) -> Option<Span>,
 ) -> Result<Vec<String>, StepFailure> {
     let bytes_max = session.packet_bytes / 2;
     let mut cases: Vec<String> = Vec::new();
     for (number, requests) in requests.iter().enumerate() {
-        let compared = requests.iter().map(|request| &rows[*request]).find(|row| row.before.is_some());
-        let Some((row, before)) = compared.and_then(|row| Some((&row.row, row.before?))) else { continue };
+        let compared =
+            requests.iter().find_map(|request| Some((&rows[*request].row, image(&rows[*request])?)));
+        let Some((row, before)) = compared else { continue };
         let table = &row.delivery.tables[usize::from(row.table)];
         let values = values::decode(&session.options, table, row.delivery.transaction.bytes(before))?;
         let Some(condition) = is_alike(shape, table, &values, bytes_max) else { continue };

@@ -2,29 +2,33 @@
 //! happened and nothing else.
 
 use mysql_async::Value as Sql;
-use weft_actors::metrics;
 use weft_core::binlog::value::Value;
 use weft_core::catalog::TableVersion;
 use weft_core::filter::referee::{Ruling, opens};
 use weft_core::filter::verdict::Verdict;
+use weft_core::sink::merge::MergeAccount;
 use weft_core::sink::step::ConflictRecord;
 
 use super::TargetSession;
 use super::find::{self, RowRead};
 use crate::apply::errors::StepFailure;
 use crate::apply::notes::{REWOUND, SKIPPED};
-use crate::apply::{TargetOptions, exact, json, values};
+use crate::apply::{exact, json, values};
 use crate::ask::Ask;
 
 /// Kind of a conflict of two rows that were both inserted.
 const OF_INSERTS: &str = "inserts";
+/// Kind of a merge that did not keep every write.
+const WITH_LOSS: &str = "loss";
 /// Columns of an inserted conflict.
-const WIDTH: usize = 19;
+const WIDTH: usize = 20;
 /// Conflicts of one statement: four texts of a row each, well below any packet limit.
 const RECORDS_MAX: usize = 100;
 /// The log is trimmed after so many new rows of a session, so many rows at a time.
 const TRIM_EVERY: u64 = 500;
 const TRIM_ROWS: u64 = 2_000;
+/// Where rows are merged, conflicts that lost something stay at least so long.
+const LOSSES_KEPT_DAYS: u32 = 7;
 
 /// Inserts the records.
 pub(super) async fn record(
@@ -40,7 +44,7 @@ pub(super) async fn record(
         let statement = format!(
             "INSERT INTO weft.conflict (channel, source, scn, table_schema, table_name, key_hash, incoming, \
              local, incoming_time, incoming_origin, local_time, local_origin, verdict, base_time, base_origin, \
-             ruling, row_key, loser, kind) VALUES {}",
+             ruling, row_key, loser, kind, merged) VALUES {}",
             vec![row; chunk.len()].join(",")
         );
         session
@@ -53,21 +57,29 @@ pub(super) async fn record(
     Ok(())
 }
 
-/// Counts rows that both sites inserted under one key. Behind the commit, as what is rolled back is met again.
-pub(super) fn count_inserts(session: &mut TargetSession) {
-    let met = std::mem::take(&mut session.inserts_met);
-    let TargetOptions { channel, source, target, .. } = session.options.as_ref();
-    let of = [("channel", channel.as_str()), ("source", source), ("target", target)];
-    metrics::SHARD_INSERTS_MET.counter(&of).increment(met);
-}
-
 fn fields(session: &mut TargetSession, record: &ConflictRecord) -> Result<[Sql; WIDTH], StepFailure> {
     let table = &record.delivery.tables[usize::from(record.table)];
     let image = |span| values::decode(&session.options, table, record.delivery.transaction.bytes(span));
     let incoming = record.incoming.map(image).transpose()?;
     let local = record.local.and_then(|index| session.rows_read.get(index as usize)).cloned();
     let local = local.unwrap_or_default();
-    let is_of_inserts = local.json.is_some() && record.both_inserted();
+    let has_lost = match &record.merged {
+        Some(account) => !account.lost.is_empty(),
+        None if incoming.is_none() => local.json.is_some(),
+        None => !local.as_incoming,
+    };
+    let is_of_inserts =
+        local.json.is_some() && record.both_inserted() && (has_lost || record.merged.is_none());
+    let kind = if is_of_inserts {
+        Some(OF_INSERTS)
+    } else {
+        (has_lost && record.merged.is_some()).then_some(WITH_LOSS)
+    };
+    session.losses.inserts += u64::from(is_of_inserts);
+    session.losses.unfit += u64::from(record.merged.as_ref().is_some_and(MergeAccount::has_unfit));
+    if has_lost && session.options.alert_losses.chooses(&table.name) {
+        session.losses.watched.push((table.name.clone(), json::key(table, &image(record.image)?)));
+    }
     let is_contest = opens(record.verdict, record.incoming_version, record.local_version);
     let kept = match is_contest {
         true => LosingRow::new(
@@ -77,12 +89,13 @@ fn fields(session: &mut TargetSession, record: &ConflictRecord) -> Result<[Sql; 
             record.verdict,
             &local,
         ),
+        // It has no row that lost, and is known by its key all the same.
+        false if record.merged.is_some() => LosingRow::key_only(table, &image(record.image)?),
         false => None,
     };
     // What cannot be written as SQL cannot be written again later.
     let ruling = if kept.is_some() { Ruling::Open } else { Ruling::Abandoned };
     let ruling = (is_contest && session.options.decides).then_some(ruling.as_str());
-    session.inserts_met += u64::from(is_of_inserts);
     let (row_key, loser) = kept.map_or((None, None), |kept| (Some(kept.row_key), kept.loser));
     Ok([
         session.options.channel.as_str().into(),
@@ -103,7 +116,8 @@ fn fields(session: &mut TargetSession, record: &ConflictRecord) -> Result<[Sql; 
         ruling.into(),
         row_key.into(),
         loser.into(),
-        is_of_inserts.then_some(OF_INSERTS).into(),
+        kind.into(),
+        record.merged.as_ref().map(|account| serde_json::to_string(account).expect("texts are JSON")).into(),
     ])
 }
 
@@ -133,9 +147,13 @@ impl LosingRow {
             _ => local.exact.clone(),
         };
         let is_long = loser.as_ref().is_some_and(|text| text.len() > 2 * find::KEPT_BYTES_MAX);
+        let key = LosingRow::key_only(table, key_row)?;
+        (session.options.decides || !is_long).then_some(LosingRow { loser, ..key })
+    }
+
+    fn key_only(table: &TableVersion, key_row: &[Value<'_>]) -> Option<LosingRow> {
         let row_key = exact::key_of(table, key_row).ok()?;
-        let row_key = serde_json::to_string(&row_key).expect("texts are JSON");
-        (session.options.decides || !is_long).then_some(LosingRow { row_key, loser })
+        Some(LosingRow { row_key: serde_json::to_string(&row_key).expect("texts are JSON"), loser: None })
     }
 }
 
@@ -146,12 +164,15 @@ pub(super) async fn trim(session: &mut TargetSession) {
         return;
     }
     session.conflicts_written = 0;
+    // A row that many write is merged all day long: that must not push out what was lost.
+    let kept_days = if session.options.merges { LOSSES_KEPT_DAYS } else { 0 };
     let result = session
         .conn
         .exec_drop(
-            "DELETE FROM weft.conflict WHERE verdict NOT IN (?, ?) AND NOT (ruling <=> ?) AND id + ? <= (SELECT newest FROM (SELECT MAX(id) \
+            "DELETE FROM weft.conflict WHERE (verdict = ? AND kind IS NULL OR ? = 0 OR at < NOW() - INTERVAL ? DAY) AND \
+             verdict NOT IN (?, ?) AND NOT (ruling <=> ?) AND id + ? <= (SELECT newest FROM (SELECT MAX(id) \
              newest FROM weft.conflict) m) ORDER BY id LIMIT ?",
-            (SKIPPED, REWOUND, Ruling::Open.as_str(), session.options.conflicts_max, TRIM_ROWS),
+            (Verdict::Merged.as_str(), kept_days, kept_days, SKIPPED, REWOUND, Ruling::Open.as_str(), session.options.conflicts_max, TRIM_ROWS),
         )
         .await;
     if let Err(error) = result {

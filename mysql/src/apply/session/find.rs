@@ -9,7 +9,7 @@ use weft_core::key::exact::{KeysDiffer, keys_meet};
 use weft_core::sink::step::{Found, LockBy, LockRow, ReadRow, RowSeen};
 use weft_core::tables::TableName;
 
-use super::{TargetSession, alike, holder};
+use super::{TargetSession, alike, held, holder};
 use crate::apply::errors::StepFailure;
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KEYS_MAX, KeyColumn};
@@ -57,6 +57,13 @@ pub(super) async fn lock(session: &mut TargetSession, rows: &[LockRow]) -> Resul
                 for (number, holder) in holder::read(session, first, &shape, &key, &literals).await? {
                     requests[number].iter().for_each(|request| found[*request] = holder.clone());
                 }
+            } else if requests.iter().any(|requests| rows[requests[0]].by == LockBy::Reading) {
+                let wanted: Vec<&LockRow> = requests.iter().map(|requests| &rows[requests[0]]).collect();
+                for (number, held) in held::lock(session, &shape, &key, literals, &wanted).await? {
+                    let (last, others) = requests[number].split_last().expect("a key is asked for");
+                    found[*last] = held.map_or_else(|| as_found.clone(), Found::Row);
+                    others.iter().for_each(|request| found[*request] = found[*last].clone());
+                }
             } else {
                 let statement = sql::lock(session.dialect, &asked.table, &key, &literals);
                 for row in session.rows(&statement, &format!("locking rows of {}", asked.table)).await? {
@@ -78,6 +85,8 @@ pub(super) struct RowRead {
     pub exact: Option<String>,
     /// It is as the image that it was to be compared with.
     as_before: bool,
+    /// It is as the image that it was found by. Asked of the tables of `alert_losses` alone.
+    pub as_incoming: bool,
 }
 
 impl RowRead {
@@ -107,17 +116,17 @@ pub(super) async fn read(session: &mut TargetSession, rows: &[ReadRow]) -> Resul
             for row in session.rows(&statement, &format!("reading rows of {}", asked.table)).await? {
                 let number = row_number(&session.options, &row, requests.len())?;
                 let text = |at: usize| row.get_opt(at).and_then(Result::ok);
-                let found = RowRead { json: text(1), exact: text(2), as_before: false };
+                let found = RowRead { json: text(1), exact: text(2), ..RowRead::default() };
                 requests[number].iter().for_each(|request| read[*request] = found.clone());
             }
-            for compared in alike::expressions(session, &shape, rows, &requests)? {
-                let statement =
-                    sql::select(session.dialect, &format!("k.i,{compared}"), &asked.table, &key, &literals);
-                for row in session.rows(&statement, &format!("comparing rows of {}", asked.table)).await? {
-                    let number = row_number(&session.options, &row, requests.len())?;
-                    let is_alike = row.get_opt(1).and_then(Result::ok) == Some(1_u8);
-                    let compared = requests[number].iter().filter(|request| rows[**request].before.is_some());
-                    compared.for_each(|request| read[*request].as_before |= is_alike);
+            let listed = (&*shape, &key[..], &literals[..], &requests[..]);
+            for number in alike::rows(session, listed, rows, |row| row.before).await? {
+                let compared = requests[number].iter().filter(|request| rows[**request].before.is_some());
+                compared.for_each(|request| read[*request].as_before = true);
+            }
+            if session.options.alert_losses.chooses(&asked.table) {
+                for number in alike::rows(session, listed, rows, |row| Some(row.row.image)).await? {
+                    read[requests[number][0]].as_incoming = true;
                 }
             }
         }
@@ -192,7 +201,7 @@ fn group(options: &TargetOptions, rows: &[LockRow]) -> Result<BTreeMap<KeyQuery,
     for (request, row) in rows.iter().enumerate() {
         let table = &row.delivery.tables[usize::from(row.table)];
         let (columns, by_unique) = match row.by {
-            LockBy::PrimaryKey => (&table.primary_key, false),
+            LockBy::PrimaryKey | LockBy::Reading => (&table.primary_key, false),
             LockBy::UniqueKey(index) => (&table.unique_keys[usize::from(index)].columns, true),
         };
         let values = decode(options, table, row.delivery.transaction.bytes(row.image))?;

@@ -32,7 +32,12 @@ pub(super) async fn write(session: &mut TargetSession, rows: &[RowWrite]) -> Res
         let shape = session.shape(&table.name).await?;
         let has_generated = shape.table.columns.iter().any(|column| column.generated);
         let run = RowGroup { table, rows, has_generated };
-        let by_image = !matches!(rows[0].op, WriteOp::DeleteHolder { .. });
+        let by_image = match rows[0].op {
+            WriteOp::DeleteHolder { .. } => false,
+            // A replay would store a merged row that breaks a CHECK, with the generated columns of one side.
+            WriteOp::Insert { .. } | WriteOp::Update { .. } => !rows[0].delivery.merged,
+            WriteOp::Delete { .. } => true,
+        };
         if by_image && session.takes_images(&rows[0].delivery.format, &run.table, &shape) {
             if replayed.first().is_some_and(|first| first.rows[0].delivery.format != rows[0].delivery.format)
             {
@@ -54,6 +59,7 @@ fn table_of(row: &RowWrite) -> &Arc<TableVersion> {
 fn same_run(a: &RowWrite, b: &RowWrite) -> bool {
     let ([left, right], [format, other]) = ([a, b].map(table_of), [a, b].map(|row| &row.delivery.format));
     std::mem::discriminant(&a.op) == std::mem::discriminant(&b.op)
+        && a.delivery.merged == b.delivery.merged
         && (Arc::ptr_eq(left, right) || left == right)
         && (Arc::ptr_eq(format, other) || format == other)
 }
@@ -98,13 +104,39 @@ async fn by_sql(session: &mut TargetSession, run: &RowGroup<'_>, shape: &Shape) 
         // Brackets, commas and numbers too.
         let row_bytes = literals.iter().map(|literal| literal.len() + 1).sum::<usize>() + 16;
         if bytes + row_bytes > bytes_max || statements.len() >= KEYS_MAX {
-            run_literals(session, run, &mapping, &std::mem::take(&mut statements)).await?;
+            run_checked(session, run, &mapping, &std::mem::take(&mut statements), number).await?;
             bytes = 0;
         }
         bytes += row_bytes;
         statements.push(literals);
     }
-    run_literals(session, run, &mapping, &statements).await
+    run_checked(session, run, &mapping, &statements, run.rows.len()).await
+}
+
+/// Writes the rows of the run that end before `end`. Where merged ones break a CHECK, finds out which: what is written
+/// meanwhile is taken back with the rest.
+async fn run_checked(
+    session: &mut TargetSession,
+    run: &RowGroup<'_>,
+    mapping: &Mapping<'_>,
+    rows: &[Vec<String>],
+    end: usize,
+) -> Result<(), StepFailure> {
+    let (mut merged, reason) = match run_literals(session, run, mapping, rows).await {
+        Err(StepFailure::BreaksCheck { merged, reason }) if run.rows[0].delivery.merged => (merged, reason),
+        other => return other,
+    };
+    for (write, row) in run.rows[end - rows.len()..end].iter().zip(rows) {
+        match run_literals(session, run, mapping, std::slice::from_ref(row)).await {
+            Err(StepFailure::BreaksCheck { .. }) => {
+                merged.extend(write.delivery.transaction.rows().map(|rows| rows.rows[0].key));
+            }
+            // It is met again, once these fit.
+            Ok(()) | Err(StepFailure::DuplicateKey) => {}
+            Err(other) => return Err(other),
+        }
+    }
+    Err(StepFailure::BreaksCheck { merged, reason })
 }
 
 fn delete_holder(

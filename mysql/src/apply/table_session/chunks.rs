@@ -12,8 +12,8 @@ use weft_core::tables::quote;
 
 use super::TableSession;
 use super::inspect::NO_KEY;
-use super::packed::PackedTable;
 use crate::apply::errors::StepFailure;
+use crate::apply::packed::PackedTable;
 use crate::apply::values::printed_values;
 use crate::ask::row_by_row;
 use crate::dialect::TAKES_WRITES;

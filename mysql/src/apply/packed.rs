@@ -30,7 +30,7 @@ const JSON_BYTES_MAX: usize = 64 << 10;
 
 pub(super) struct PackedTable {
     pub shape: Arc<Shape>,
-    map: Vec<u8>,
+    pub map: Vec<u8>,
     /// As a reader of `map` sees it.
     pub table: TableVersion,
     key: Vec<KeyColumn>,
@@ -131,9 +131,19 @@ impl PackedTable {
 
     /// What [`Self::row_image`] takes, of the table `t`.
     pub fn printed(&self) -> String {
+        self.printed_as(|value| value)
+    }
+
+    /// The same where the condition holds; else NULLs.
+    pub fn printed_if(&self, condition: &str) -> String {
+        self.printed_as(|value| format!("IF({condition},{value},NULL)"))
+    }
+
+    fn printed_as(&self, shown: impl Fn(String) -> String) -> String {
         let named = || self.table.columns.iter().map(|column| (column, format!("t.{}", quote(&column.name))));
         let nulls: Vec<String> = named().map(|(_, name)| format!("ISNULL({name})")).collect();
-        let printed: Vec<String> = named().map(|(column, name)| pack::printed(column, &name)).collect();
+        let printed: Vec<String> =
+            named().map(|(column, name)| shown(pack::printed(column, &name))).collect();
         format!("CONCAT({}), {}", nulls.join(","), printed.join(","))
     }
 

@@ -1,0 +1,35 @@
+//! `weft.credit`: a table like others, whose rows are theirs who has locked the row that they are of.
+
+use weft_core::key_hash::KeyHash;
+use weft_core::sink::merge::Credit;
+
+use super::{BinlogEvent, Database, Denied, SessionId, Undo};
+
+impl Database {
+    pub fn credit(&self, key: KeyHash) -> Option<Credit> {
+        self.credits.get(&key).cloned()
+    }
+
+    /// # Errors
+    /// Gone.
+    pub fn write_credit(
+        &mut self,
+        session: SessionId,
+        key: KeyHash,
+        credit: Option<Credit>,
+    ) -> Result<(), Denied> {
+        let before = self.credit(key);
+        let open = self.session(session)?;
+        open.undo.push(Undo::Credit(key, before));
+        open.events.push(BinlogEvent::Credit(key, credit.clone()));
+        self.put_credit(key, credit);
+        Ok(())
+    }
+
+    pub(super) fn put_credit(&mut self, key: KeyHash, credit: Option<Credit>) {
+        match credit {
+            Some(credit) => self.credits.insert(key, credit),
+            None => self.credits.remove(&key),
+        };
+    }
+}

@@ -1,0 +1,273 @@
+//! `conflict = "merge"` on real servers: what they compute, check and print.
+
+use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
+use cluster_tests::on_both_flavours;
+use cluster_tests::servers::{Flavour, has_mysql};
+use cluster_tests::types::columns;
+use cluster_tests::wait::wait_until;
+
+use crate::pair::{self, insert_many, wait_metric, wait_rows};
+use crate::repair::assert_says;
+use crate::rules::support::{BJ, Pair, SH, channel};
+use crate::types::{run_all, unknown_types};
+
+on_both_flavours! {
+    both_writes_count_and_what_is_lost_is_on_record
+    tables_that_are_altered_at_one_site_first_are_merged_by_name_and_value
+    values_of_every_type_are_taken_and_kept_exactly
+}
+
+const TABLES: &str = "CREATE TABLE t (id INT PRIMARY KEY, name VARCHAR(20), phone VARCHAR(20), low INT DEFAULT 1, \
+     high INT DEFAULT 9, stock INT UNSIGNED NOT NULL DEFAULT 10, balance DECIMAL(40, 2) NOT NULL DEFAULT 0, \
+     code INT UNIQUE, span INT AS (high - low) STORED, \
+     touched TIMESTAMP(6) NOT NULL DEFAULT CURRENT_TIMESTAMP(6) ON UPDATE CURRENT_TIMESTAMP(6), CHECK (low <= high)); \
+     CREATE TABLE plain (id INT PRIMARY KEY, a INT, b INT); INSERT INTO plain VALUES (1, 0, 0); \
+     INSERT INTO t (id, touched) VALUES (1, '2020-01-01'), (2, '2020-01-01'), (3, '2020-01-01'), (4, '2020-01-01'), \
+     (5, '2020-01-01'), (6, '2020-01-01'), (7, '2020-01-01'), (8, '2020-01-01')";
+const RULE: &str =
+    "conflict = \"merge\"\nsums = [\"shop.t.stock\", \"shop.T.Balance\"]\nalert_losses = [\"shop.t\"]";
+
+async fn both_writes_count_and_what_is_lost_is_on_record(flavour: Flavour) {
+    let mut pair = Pair::of(flavour, TABLES, &["shop.t", "shop.plain"], RULE).await;
+    let at_sh = [
+        (
+            1,
+            "UPDATE t SET phone = '110', stock = stock - 3, balance = 99999999999999999999999999999999999.99 WHERE id = 1",
+        ),
+        (1, "UPDATE t SET name = 'earlier', high = 20 WHERE id = 2"),
+        (1, "UPDATE t SET high = 4 WHERE id = 3"),
+        (1, "UPDATE t SET stock = stock - 8 WHERE id = 4"),
+        (1, "UPDATE t SET name = 'gone' WHERE id = 5"),
+        (5, "UPDATE t SET name = 'stays' WHERE id = 6"),
+        (1, "UPDATE t SET code = 1 WHERE id = 7; UPDATE t SET phone = '8' WHERE id = 8"),
+        (1, "INSERT INTO t (id, stock) VALUES (9, 1) ON DUPLICATE KEY UPDATE stock = stock + 1"),
+        (1, "UPDATE plain SET a = 1, b = 1"),
+    ];
+    let at_bj = [
+        (3, "UPDATE t SET name = 'Li', stock = 50, balance = balance + 0.02 WHERE id = 1"),
+        (3, "UPDATE t SET name = 'later', low = 2 WHERE id = 2"),
+        (3, "UPDATE t SET low = 5, stock = stock + 1 WHERE id = 3"),
+        (3, "UPDATE t SET stock = stock - 5 WHERE id = 4"),
+        (3, "UPDATE t SET stock = 1 WHERE id = 5; DELETE FROM t WHERE id IN (5, 6)"),
+        (3, "UPDATE t SET code = 1 WHERE id = 8"),
+        (3, "INSERT INTO t (id, stock) VALUES (9, 1) ON DUPLICATE KEY UPDATE stock = stock + 1"),
+        (3, "UPDATE plain SET a = 1"),
+    ];
+    pair.apart(&at_sh, &at_bj).await;
+    let touched = "SELECT touched FROM shop.t WHERE id = 1";
+    let last_touched = pair.bj.text(touched).await;
+    pair.deployment.start_all().await;
+    for server in [&pair.sh, &pair.bj] {
+        let rows = [
+            "1|Li|110|1|9|47|100000000000000000000000000000000000.01|NULL|8",
+            "2|later|NULL|2|20|10|0.00|NULL|18",
+            "3|NULL|NULL|1|4|11|0.00|NULL|3",
+            "4|NULL|NULL|1|9|0|0.00|NULL|8",
+            "6|stays|NULL|1|9|10|0.00|NULL|8",
+            "8|NULL|8|1|9|10|0.00|1|8",
+            "9|NULL|NULL|1|9|2|0.00|NULL|8",
+        ];
+        let sql = "SELECT id, name, phone, low, high, stock, balance, code, span FROM shop.t ORDER BY id";
+        wait_rows(server, sql, &rows).await;
+        wait_rows(server, "SELECT * FROM shop.plain", &["1|1|1"]).await;
+        assert_eq!(server.text(touched).await, last_touched, "the merge is no write of its own");
+    }
+    wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
+    assert_told(&pair).await;
+}
+
+async fn assert_told(pair: &Pair) {
+    let recorded = "SELECT JSON_UNQUOTE(JSON_EXTRACT(local, '$.id')) k, verdict, kind FROM weft.conflict WHERE table_name = 't' \
+                    AND verdict NOT LIKE '%evicted' AND NOT (verdict = 'merged' AND local LIKE '%gone%') ORDER BY k";
+    let verdicts = [
+        "1|merged|NULL",
+        "2|merged|loss",
+        "3|merged|loss",
+        "4|merged|loss",
+        "5|incoming-won|NULL",
+        "6|local-won|NULL",
+        "8|merged|NULL",
+        "9|merged|NULL",
+    ];
+    assert_eq!(pair.sh.text(recorded).await, verdicts);
+    assert_eq!(
+        pair.bj.text("SELECT verdict FROM weft.conflict WHERE verdict NOT LIKE '%evicted'").await,
+        [""; 0]
+    );
+    // Rows 2 to 7; with more where the eviction came back.
+    wait_metric(&pair.deployment, SH, "weft_shard_losses_total{", |count| count >= 6.0).await;
+    wait_metric(&pair.deployment, SH, "weft_shard_merges_unfit_total{", |count| count == 2.0).await;
+    wait_metric(&pair.deployment, SH, "weft_shard_inserts_met_total{", |count| count == 0.0).await;
+    let log = pair.deployment.log(SH);
+    let lost: Vec<&str> = log.lines().filter(|line| line.contains("a conflict lost a write")).collect();
+    let is_told =
+        |id: u32| lost.iter().any(|line| line.replace('\\', "").contains(&format!("{{\"id\":\"{id}\"}}")));
+    assert_eq!((1..10).filter(|id| is_told(*id)).collect::<Vec<u32>>(), [2, 3, 4, 5, 6, 7], "{lost:#?}");
+    let admin = pair.deployment.admin_url(BJ);
+    let conflicts = async |verb: &str, key: u32| {
+        let of_key = format!(
+            "SELECT id FROM weft.conflict WHERE table_name = 't' AND JSON_EXTRACT(local, '$.id') = '{key}'"
+        );
+        let id = pair.sh.text(&of_key).await.remove(0);
+        let (_, out, err) = run_program(&["conflicts", verb, "sh.main", &id, "--admin", &admin]);
+        out + &err
+    };
+    let both =
+        ["id = 1, merged", "Li (incoming)", "110 (local)", "47 (incoming added 40)", "nothing was lost"];
+    assert_says(&conflicts("show", 1).await, &both);
+    assert_says(
+        &conflicts("show", 2).await,
+        &["lost: earlier in name (local): the other side wrote it later"],
+    );
+    assert_says(
+        &conflicts("show", 3).await,
+        &["lost: 5 in low (incoming): the row would have broken a CHECK"],
+    );
+    assert_says(
+        &conflicts("show", 4).await,
+        &["lost: -3 in stock (incoming): the sum would have left its range"],
+    );
+    assert_says(&conflicts("replay", 2).await, &["they were merged"]);
+}
+
+async fn tables_that_are_altered_at_one_site_first_are_merged_by_name_and_value(flavour: Flavour) {
+    let create = "CREATE TABLE t (id INT PRIMARY KEY, n SMALLINT NOT NULL, mood ENUM('sad', 'glad'), name VARCHAR(9), a INT); \
+                  INSERT INTO t VALUES (1, 0, 'sad', 'x', 0), (2, 0, 'sad', 'x', 0)";
+    let mut pair = Pair::of(
+        flavour,
+        create,
+        &["shop.t"],
+        "conflict = \"merge\"\nsums = [\"shop.t.n\"]\nddl = \"ignore\"",
+    )
+    .await;
+    let alter = "ALTER TABLE t MODIFY n BIGINT NOT NULL, MODIFY mood ENUM('new', 'sad', 'glad'), CHANGE name title VARCHAR(9)";
+    pair.apart(
+        &[(1, alter), (1, "UPDATE t SET a = 1, n = 20000, title = 'kept'")],
+        &[
+            (3, "UPDATE t SET n = 30000, mood = 'glad' WHERE id = 1"),
+            (3, "UPDATE t SET name = 'taken' WHERE id = 2"),
+            (4, alter),
+            (5, "UPDATE t SET n = n + 5"),
+        ],
+    )
+    .await;
+    pair.deployment.start_all().await;
+    for server in [&pair.sh, &pair.bj] {
+        wait_rows(server, "SELECT * FROM shop.t", &["1|50005|glad|kept|1", "2|20005|sad|taken|1"]).await;
+    }
+}
+
+/// Both are large transactions, and the second meets its rows in other parts again.
+#[tokio::test]
+async fn large_transactions_are_merged_part_by_part() {
+    let rows = insert_many(Flavour::MariaDb, "t", "seq, 10, 0, REPEAT('x', 900)", 4_000);
+    let create = format!(
+        "CREATE TABLE t (id INT PRIMARY KEY, n INT NOT NULL, a INT, pad TEXT, CHECK (n < 1000)); {rows}"
+    );
+    let mut pair = Pair::start(&create, &["shop.t"], "conflict = \"merge\"\nsums = [\"shop.t.n\"]").await;
+    let twice = "BEGIN; UPDATE t SET n = n + 100; UPDATE t SET n = n + 10; COMMIT";
+    pair.apart(&[(1, "UPDATE t SET n = n + IF(id = 3000, 980, 1), a = 1 WHERE id % 2 = 0")], &[(3, twice)])
+        .await;
+    pair.deployment.start_all().await;
+    for server in [&pair.sh, &pair.bj] {
+        let sql = "SELECT n, a, COUNT(*) FROM shop.t GROUP BY n, a ORDER BY n";
+        wait_rows(server, sql, &["120|0|2000", "121|1|1999", "990|1|1"]).await;
+    }
+}
+
+async fn values_of_every_type_are_taken_and_kept_exactly(flavour: Flavour) {
+    every_type([flavour; 2]).await;
+}
+
+#[tokio::test]
+async fn values_of_every_type_are_merged_across_flavours() {
+    if has_mysql("merging across flavours") {
+        every_type([Flavour::MariaDb, Flavour::MySql]).await;
+        every_type([Flavour::MySql, Flavour::MariaDb]).await;
+    }
+}
+
+/// Each value has three rows: bj writes the next value and sh adds; sh writes it and bj adds; bj alone adds, to a row whose
+/// version nobody knows. A schema that is not replicated gets all of that at one site.
+async fn every_type(flavours: [Flavour; 2]) {
+    const SETTINGS: &str = "SET NAMES utf8mb4; SET sql_mode = 'ALLOW_INVALID_DATES', time_zone = '+00:00'";
+    let pair::Pair { sh, bj, mut deployment } =
+        pair::Pair::bare(flavours, &channel("conflict = \"merge\"\nsums = [\"shop.*.n\"]\nshards = 1")).await;
+    let unknown = [unknown_types(&sh).await, unknown_types(&bj).await].concat();
+    let is_given = |definition: &str| !unknown.iter().any(|kind| definition.starts_with(kind));
+    let all: Vec<_> =
+        columns(flavours).filter(|(_, one)| is_given(one.definition) && one.values[0] != "DEFAULT").collect();
+    let (mut create, mut at_sh, mut at_bj) = (Vec::new(), Vec::new(), Vec::new());
+    for (number, column) in &all {
+        create.push(format!(
+            "CREATE TABLE t{number} (id INT PRIMARY KEY, n INT NOT NULL, v {})",
+            column.definition
+        ));
+        for ((value, next), id) in
+            column.values.iter().zip(column.values.iter().cycle().skip(1)).zip((0..).step_by(3))
+        {
+            create.push(format!("INSERT INTO t{number} (id, n, v) VALUES ({id}, 0, {value}), ({id} + 1, 0, {value}), ({id} + 2, 0, {value})"));
+            at_bj.push(format!("UPDATE t{number} SET v = {next} WHERE id = {id}"));
+            at_sh.push(format!("UPDATE t{number} SET v = {next} WHERE id = {id} + 1"));
+        }
+        at_sh.push(format!("UPDATE t{number} SET n = n + 1 WHERE id % 3 < 2"));
+        at_bj.push(format!("UPDATE t{number} SET n = n + 10"));
+        // Rows that need not be read are locked with those that are.
+        at_bj.push(format!("INSERT INTO t{number} (id, n, v) VALUES (1001, 0, {})", column.values[0]));
+    }
+    for server in [&sh, &bj] {
+        let begin = |schema| {
+            format!(
+                "CREATE DATABASE {schema} CHARACTER SET utf8mb4 COLLATE utf8mb4_general_ci; USE {schema}; {SETTINGS}"
+            )
+        };
+        run_all(server, &begin("shop"), create.iter().cloned()).await;
+        run_all(server, &begin("control"), [&create[..], &at_sh, &at_bj].concat().into_iter()).await;
+    }
+    deployment.start_all().await;
+    (0..2).for_each(|node| deployment.kill9(node));
+    run_all(&sh, &format!("USE shop; {SETTINGS}"), at_sh.into_iter()).await;
+    run_all(&bj, &format!("USE shop; {SETTINGS}"), at_bj.into_iter()).await;
+    deployment.start_all().await;
+    for (server, (number, column)) in
+        [&sh, &bj].into_iter().flat_map(|server| all.iter().map(move |one| (server, one)))
+    {
+        let rows =
+            |schema| format!("SELECT id, n, {} FROM {schema}.t{number} ORDER BY id", column.shown("v"));
+        let wanted = server.text(&rows("control")).await;
+        // The flavours read some literals differently.
+        if sh.text(&rows("control")).await != bj.text(&rows("control")).await {
+            println!("{} is left out", column.definition);
+            continue;
+        }
+        wait_until(PATIENCE, column.definition, async || match server.text(&rows("shop")).await {
+            held if held == wanted => Ok(()),
+            held => Err(format!(
+                "{held:.80?} instead of {wanted:.80?}: {:?}",
+                deployment.direction(SH, "orders", "bj.main").await
+            )),
+        })
+        .await;
+    }
+    let needless = "SELECT DISTINCT table_name, merged FROM weft.conflict WHERE kind IS NOT NULL OR \
+                    JSON_UNQUOTE(JSON_EXTRACT(row_key, '$[0][1]')) % 3 = 2";
+    if flavours[0] == flavours[1] {
+        assert_eq!(sh.text(needless).await, [""; 0], "a row that was read is taken for another than it is");
+    }
+}
+
+#[tokio::test]
+async fn under_last_write_wins_each_row_of_a_watched_table_that_loses_a_write_is_told() {
+    let create = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(9), f FLOAT, d DECIMAL(5, 2), at DATETIME(3)); \
+                  INSERT INTO t VALUES (1, '', 0.1, 1.5, '2020-01-01'), (2, '', 1e30, 0, NULL); \
+                  CREATE TABLE other (id INT PRIMARY KEY, v VARCHAR(9)); INSERT INTO other VALUES (1, '')";
+    let mut pair = Pair::start(create, &["shop.t", "shop.other"], "alert_losses = [\"shop.t\"]").await;
+    let write =
+        |site| format!("UPDATE t SET v = IF(id = 1, '{site}', 'same'); UPDATE other SET v = '{site}'");
+    pair.apart(&[(1, &write("sh"))], &[(3, &write("bj"))]).await;
+    pair.deployment.start_all().await;
+    for (node, server) in [(SH, &pair.sh), (BJ, &pair.bj)] {
+        wait_rows(server, "SELECT COUNT(*) FROM weft.conflict", &["3"]).await;
+        wait_metric(&pair.deployment, node, "weft_shard_losses_total{", |count| count == 1.0).await;
+    }
+}

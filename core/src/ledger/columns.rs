@@ -1,0 +1,86 @@
+//! Keys under which the ledger of a site that [merges](crate::sink::merge) has the versions of a row's columns.
+//!
+//! They are keys like those of rows: marks name them, frames and checkpoints keep them, and whoever reads the binlog
+//! again finds them as they were. So they are part of those formats.
+//!
+//! When a column was written matters only while an older change may still come. Those keys end in [`BRIEF`], by which
+//! the sweep knows them.
+
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
+
+use crate::key_hash::KeyHash;
+
+/// The low 48 bits of keys that are kept for minutes. One row in 2^48 has them too, and is forgotten early.
+const BRIEF: u128 = 0xc01d_7e57_b10c;
+const BRIEF_BITS: u128 = (1 << 48) - 1;
+
+/// Has the version of the column's last write. Names have no case.
+pub fn written(row: KeyHash, column: &str) -> KeyHash {
+    let is_lower = column.bytes().all(|byte| byte.is_ascii() && !byte.is_ascii_uppercase());
+    let name = if is_lower { xxh3_64(column.as_bytes()) } else { xxh3_64(column.to_lowercase().as_bytes()) };
+    brief(about(row, name))
+}
+
+/// Has the version of the row's last insert, which wrote all columns.
+pub fn inserted(row: KeyHash) -> KeyHash {
+    brief(about(row, 0))
+}
+
+/// Has the version of the row's last delete. It is kept as long as the row's own: an insert says after which delete it
+/// came, however old that is.
+pub fn deleted(row: KeyHash) -> KeyHash {
+    KeyHash(about(row, 1))
+}
+
+pub(super) fn is_brief(key: KeyHash) -> bool {
+    key.0 & BRIEF_BITS == BRIEF
+}
+
+fn about(row: KeyHash, what: u64) -> u128 {
+    let mut bytes = [0; 24];
+    bytes[..16].copy_from_slice(&row.0.to_be_bytes());
+    bytes[16..].copy_from_slice(&what.to_be_bytes());
+    xxh3_128(&bytes)
+}
+
+fn brief(hash: u128) -> KeyHash {
+    KeyHash(hash & !BRIEF_BITS | BRIEF)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::instance::InstanceId;
+    use crate::ledger::{Ledger, LedgerView};
+    use crate::time::Micros;
+    use crate::version::Version;
+
+    const ROW: KeyHash = KeyHash(7);
+
+    #[test]
+    fn the_keys_are_those_that_are_stored() {
+        let keys = format!("{:?}", [written(ROW, "Größe"), inserted(ROW), deleted(ROW)]);
+        assert_eq!(
+            keys,
+            "[aba10b155c351c6a1f0cc01d7e57b10c, f4f6d822f7bcbc7fbd37c01d7e57b10c, 7ac4b9f72cde3fd83db61d62f06d76c4]"
+        );
+        assert_eq!(written(ROW, "Größe"), written(ROW, "GRÖßE"));
+    }
+
+    #[test]
+    fn versions_of_columns_go_once_nothing_older_can_come_and_those_of_rows_and_deletes_stay() {
+        let (week_us, now) = (7 * 86_400_000_000, Micros::from_secs(1_000_000));
+        let keys = [ROW, deleted(ROW), written(ROW, "a"), inserted(ROW)];
+        let kept = |inbound_s: u64| {
+            let mut ledger = Ledger::default();
+            for key in keys {
+                ledger.record(key, Version::new(now, InstanceId(1)));
+            }
+            ledger.note_passed(now.plus(inbound_s * 1_000_000), week_us);
+            while ledger.sweep().is_some() {}
+            keys.map(|key| ledger.newest(&key).is_some())
+        };
+        assert_eq!(kept(1_200), [true; 4]);
+        assert_eq!(kept(1_201), [true, true, false, false]);
+    }
+}

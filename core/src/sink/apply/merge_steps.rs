@@ -1,0 +1,170 @@
+//! The steps that a batch makes for [`merging`](super::merging), between the ledger's fence and the plan.
+
+use super::change::Changes;
+use super::merging::{MergeFacts, Merged, may_be_contested};
+use super::steps::WithUncommitted;
+use super::{Apply, Awaits, Care, Then, is_chunk};
+use crate::channel::keys::KeyMap;
+use crate::key_hash::KeyHash;
+use crate::ledger::LedgerView;
+use crate::sink::merge::{Merging, Restraint};
+use crate::sink::step::{Found, Isolation, LockBy, LockRow, RetryCause, Step};
+use crate::stop::Stop;
+use crate::time::Micros;
+
+/// How far the batch, or its present part, is with merging.
+#[derive(Debug, Default)]
+pub(super) struct MergeStage {
+    pub facts: MergeFacts,
+    /// None: it is yet to be done.
+    merged: Option<Merged>,
+    /// The changes as they came, while merged ones stand in their place.
+    came: Option<Changes>,
+    /// Of the ledger that it was planned by.
+    pub horizon: Micros,
+}
+
+impl MergeStage {
+    pub fn has_contested(&self) -> bool {
+        self.merged.as_ref().is_some_and(Merged::has_contested)
+    }
+}
+
+impl Apply {
+    fn merges(&self) -> bool {
+        matches!(self.config.merging, Merging::Here(..)) && !is_chunk(&self.units)
+    }
+
+    /// Forgets what was read and merged: it is about to be looked at anew.
+    pub(super) fn unmerge(&mut self) {
+        if let Some(came) = self.merge.came.take() {
+            self.changes = came;
+        }
+        self.merge.merged = None;
+        self.merge.facts.held.clear();
+        self.merge.facts.credits.clear();
+    }
+
+    /// Has rows read as they are locked, which spares looking for them twice. `rows` and `keys` are parallel.
+    pub(super) fn read_what_may_be_contested(
+        &self,
+        rows: &mut [LockRow],
+        keys: &[KeyHash],
+        ledger: Option<&dyn LedgerView>,
+    ) {
+        if !self.merges() {
+            return;
+        }
+        let suspects = self.changes.all.iter().filter(|change| may_be_contested(change, ledger));
+        let suspects: KeyMap<()> = suspects.map(|change| (change.key, ())).collect();
+        for (row, _) in rows.iter_mut().zip(keys).filter(|(_, key)| suspects.contains_key(key)) {
+            row.by = LockBy::Reading;
+        }
+    }
+
+    /// Keeps the rows that were read.
+    pub(super) fn hold(&mut self, keys: &[KeyHash], found: Vec<Found>) {
+        for (key, found) in keys.iter().zip(found) {
+            if let Found::Row(held) = found {
+                self.converts |= held.table.converts;
+                self.merge.facts.held.insert(*key, held);
+            }
+        }
+    }
+
+    pub(super) fn rows_held(&mut self, found: Vec<Found>, ledger: &dyn LedgerView) -> Step {
+        if !found.iter().all(|found| matches!(found, Found::Row(_))) {
+            return self.roll_back(Then::Retry(RetryCause::Raced));
+        }
+        let asked = std::mem::take(&mut self.asked);
+        self.hold(&asked.keys, found);
+        self.decide(ledger)
+    }
+
+    /// The next step towards merged changes; None: the batch can be planned.
+    pub(super) fn merge_first(&mut self, ledger: &dyn LedgerView) -> Option<Step> {
+        let Merging::Here(origin, sums) = &self.config.merging else { return None };
+        if self.merge.merged.is_some() || is_chunk(&self.units) {
+            return None;
+        }
+        let (facts, changes) = (&self.merge.facts, &self.changes);
+        let ledger = &WithUncommitted { ledger, uncommitted: &self.uncommitted };
+        let contested = facts.contested(changes, &self.there, ledger);
+        let is_there = |key: &KeyHash| self.there.get(key) == Some(&true);
+        // One that came since it was looked for would be taken for deleted.
+        if self.isolation == Isolation::ReadCommitted && !contested.keys().all(is_there) {
+            self.isolation = Isolation::RepeatableRead;
+            return Some(self.roll_back(Then::BeginAgain));
+        }
+        let unread = contested.iter().filter(|(key, _)| is_there(key) && !facts.held.contains_key(key));
+        let reading =
+            |of_key: &[usize]| LockRow { by: LockBy::Reading, ..changes.all[of_key[0]].row_by_primary_key() };
+        let (keys, rows): (Vec<KeyHash>, Vec<LockRow>) =
+            unread.map(|(key, of_key)| (*key, reading(of_key))).unzip();
+        if !keys.is_empty() {
+            (self.asked.keys, self.awaits) = (keys, Awaits::HeldRows);
+            return Some(Step::Lock(rows));
+        }
+        let inserted =
+            contested.iter().filter(|(_, of_key)| of_key.iter().any(|at| !changes.all[*at].expected));
+        let keys: Vec<KeyHash> = inserted
+            .map(|(key, _)| *key)
+            .filter(|key| is_there(key) && !facts.credits.contains_key(key))
+            .collect();
+        if !keys.is_empty() {
+            (self.asked.keys, self.awaits) = (keys.clone(), Awaits::Credits);
+            return Some(Step::ReadCredits(keys));
+        }
+        let (instead, merged) = match facts.merge(changes, &contested, (*origin, sums), ledger) {
+            Ok(done) => done,
+            Err(cause) => return Some(self.roll_back(Then::Stop(cause.stop()))),
+        };
+        self.merge.merged = Some(merged);
+        self.merge.came = Some(std::mem::replace(&mut self.changes, instead?));
+        // Merged rows may want other unique values than those that came.
+        (self.care == Care::Careful).then(|| {
+            let (rows, keys) = self.changes.lock_rows();
+            self.lock(rows, keys)
+        })
+    }
+
+    pub(super) fn complete_plan(&mut self, ledger: &dyn LedgerView) {
+        if !matches!(self.config.merging, Merging::No) {
+            self.plan.keep_evictions_only();
+        }
+        if let Some(merged) = &mut self.merge.merged {
+            merged.complete(&mut self.plan);
+            self.merge.horizon = ledger.horizon();
+        }
+    }
+
+    /// The batch, or this part of it, is written.
+    pub(super) fn part_is_merged(&mut self) {
+        self.merge.came = None;
+        self.merge.facts.restraints.clear();
+        if let Some(merged) = self.merge.merged.take().filter(|_| self.is_partial()) {
+            self.merge.facts.taken.extend(merged.taken);
+            for (key, version) in merged.versions {
+                let known = self.uncommitted.entry(key).or_insert(version);
+                *known = version.max(*known);
+            }
+        }
+    }
+
+    /// The merged rows of these keys break a CHECK: leaves more of their changes out, and writes again.
+    pub(super) fn restrain(&mut self, keys: &[KeyHash], stop: Stop) -> Step {
+        let of_several = self.merge.merged.as_ref().map_or(&[][..], |merged| &merged.of_several);
+        // Only the transaction that breaks it is to lose something: the shard takes them one at a time.
+        if keys.is_empty() || self.units.len() > 1 && keys.iter().any(|key| of_several.contains(key)) {
+            return self.refused(stop);
+        }
+        for key in keys {
+            let restraints = &mut self.merge.facts.restraints;
+            let Some(more) = Restraint::after(restraints.get(key).copied()) else {
+                return self.refused(stop);
+            };
+            restraints.insert(*key, more);
+        }
+        self.look_again()
+    }
+}

@@ -1,0 +1,326 @@
+//! What a batch does at the site that [merges](crate::sink::merge), before it is planned: of each row whose changes met
+//! others, one change takes the place of all. That one is newer than the row, and is planned like any other.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::cannot_plan::CannotPlan;
+use super::change::{Change, Changes};
+use super::plan::Plan;
+use crate::binlog::image::Values;
+use crate::binlog::rows::RowsKind;
+use crate::binlog::value::Value;
+use crate::binlog::write::row_event;
+use crate::catalog::TableVersion;
+use crate::channel::keys::KeyMap;
+use crate::cursor::Malformed;
+use crate::delivery::Delivery;
+use crate::filter::verdict::Verdict;
+use crate::instance::InstanceId;
+use crate::key::TableKeys;
+use crate::key_hash::KeyHash;
+use crate::ledger::LedgerView;
+use crate::mark::{Carried, Named};
+use crate::sink::apply::carry::row_events;
+use crate::sink::merge::{
+    Credit, HeldRow, HeldTable, IncomingChange, MergeAccount, MergeError, MergingRow, MergingTable,
+    Restraint, RowStands, Sums, compose,
+};
+use crate::stamp::{self, scan::push_unique};
+use crate::transaction::{Body, RowKind, RowStamp, Rows, Span, TableUse, Transaction, TransactionHeader};
+use crate::version::Version;
+
+/// What a transaction at the target knows for merging.
+#[derive(Debug, Default)]
+pub(super) struct MergeFacts {
+    /// Of the batch, or of this part.
+    pub held: KeyMap<HeldRow>,
+    pub credits: KeyMap<Option<Credit>>,
+    pub restraints: KeyMap<Restraint>,
+    /// Rows whose changes met others in earlier parts, each with the version of its last change.
+    pub taken: KeyMap<Version>,
+}
+
+/// The rows whose changes are not all made upon what they find, in the order of their keys; of each its changes, by index.
+pub(super) type Contested = BTreeMap<KeyHash, Vec<usize>>;
+
+/// What merging adds to the plan of a batch.
+#[derive(Debug, Default)]
+pub(super) struct Merged {
+    /// Versions of columns.
+    named: KeyMap<Version>,
+    carried: Vec<Carried>,
+    credits: Vec<(KeyHash, Option<Credit>)>,
+    /// With the version that the row had.
+    conflicts: Vec<(Change, Verdict, Option<Version>, Option<MergeAccount>)>,
+    /// How the contested changes count; and how the plan counts those that stand for them.
+    applied: u64,
+    skipped: u64,
+    planned: u64,
+    /// What the parts behind this one must know: entries for the ledger, and for [`MergeFacts::taken`].
+    pub versions: Vec<(KeyHash, Version)>,
+    pub taken: Vec<(KeyHash, Version)>,
+    /// Rows that several changes were merged into.
+    pub of_several: Vec<KeyHash>,
+}
+
+/// Whether the row will probably have to be read, as far as a ledger tells that may be late.
+pub(super) fn may_be_contested(change: &Change, ledger: Option<&dyn LedgerView>) -> bool {
+    change.made_upon().is_some() || ledger.is_some_and(|ledger| ledger.newest(&change.key) > change.base())
+}
+
+impl MergeFacts {
+    pub fn contested(&self, changes: &Changes, there: &KeyMap<bool>, ledger: &dyn LedgerView) -> Contested {
+        let mut contested = Contested::new();
+        let mut left: KeyMap<(Option<Version>, bool)> = KeyMap::default();
+        left.reserve(changes.all.len());
+        let mut alike: Option<(&Arc<HeldTable>, &TableVersion, bool)> = None;
+        for change in &changes.all {
+            let earlier = left.insert(change.key, (Some(change.version()), change.present));
+            let (version, is_there) = earlier
+                .unwrap_or_else(|| (ledger.newest(&change.key), there.get(&change.key) == Some(&true)));
+            let is_upon_it = match (change.made_upon(), self.held.get(&change.key)) {
+                (None, _) => change.base() == version && change.expected == is_there,
+                (Some(before), Some(held)) if version.is_none() => {
+                    let is_same = |(own, other, _): &(&Arc<HeldTable>, &TableVersion, bool)| {
+                        Arc::ptr_eq(own, &held.table) && std::ptr::eq(*other, change.table())
+                    };
+                    alike = alike.filter(is_same).or_else(|| {
+                        Some((&held.table, change.table(), held.table.is_laid_out_as(change.table())))
+                    });
+                    alike.is_some_and(|(.., is_alike)| is_alike)
+                        && is_same_image(
+                            change.table(),
+                            &held.image,
+                            change.delivery.transaction.bytes(before),
+                        )
+                }
+                (Some(_), _) => false,
+            };
+            // Its row was written whole by an earlier part, or is restated.
+            let goes_on =
+                earlier.is_none() && change.base() == Some(change.version()) && version < change.base();
+            if !(is_upon_it || goes_on) || !self.taken.is_empty() && self.taken.contains_key(&change.key) {
+                contested.entry(change.key).or_default();
+            }
+        }
+        if !contested.is_empty() {
+            for (index, change) in changes.all.iter().enumerate() {
+                contested.entry(change.key).and_modify(|of_key| of_key.push(index));
+            }
+        }
+        contested
+    }
+
+    /// Merges the contested rows, all of which that are there must be held. Gives the changes to be planned, where they
+    /// are others.
+    pub fn merge(
+        &self,
+        changes: &Changes,
+        contested: &Contested,
+        (origin, sums): (InstanceId, &Sums),
+        ledger: &dyn LedgerView,
+    ) -> Result<(Option<Changes>, Merged), CannotPlan> {
+        let mut merged = Merged::default();
+        merged.named.reserve(changes.all.len());
+        for change in changes.all.iter().filter(|change| !contested.contains_key(&change.key)) {
+            let IncomingChange { version, before, after, .. } = incoming(change);
+            stamp::columns::written(change.table(), change.key, before, after, |key| {
+                merged.name(key, version)
+            });
+        }
+        if contested.is_empty() {
+            return Ok((None, merged));
+        }
+        let mut tables: BTreeMap<(*const TableVersion, bool), MergingTable<'_>> = BTreeMap::new();
+        let mut instead: BTreeMap<usize, Change> = BTreeMap::new();
+        for (key, of_key) in contested {
+            let of_row: Vec<&Change> = of_key.iter().map(|index| &changes.all[*index]).collect();
+            let (table, held) = (of_row[0].table(), self.held.get(key));
+            if of_row.iter().any(|change| !std::ptr::eq(change.table(), table) && change.table() != table) {
+                return Err(CannotPlan::AlteredMeanwhile(table.name.clone()));
+            }
+            let table = tables
+                .entry((std::ptr::from_ref(table), held.is_some()))
+                .or_insert_with(|| MergingTable::new(table, held.map(|held| &*held.table), sums));
+            let change = self.merge_row(table, &of_row, origin, ledger, &mut merged)?;
+            instead.extend(change.map(|change| (of_key[of_key.len() - 1], change)));
+        }
+        let all = changes.all.iter().enumerate().filter_map(|(index, change)| {
+            match contested.contains_key(&change.key) {
+                true => instead.remove(&index),
+                false => Some(change.clone()),
+            }
+        });
+        let Changes { foldable, unweighed, .. } = changes;
+        Ok((
+            Some(Changes { all: all.collect(), foldable: foldable.clone(), unweighed: unweighed.clone() }),
+            merged,
+        ))
+    }
+
+    /// The change that stands for all of one row; None: it stays as it is.
+    fn merge_row<'a>(
+        &'a self,
+        table: &'a MergingTable<'a>,
+        changes: &[&'a Change],
+        origin: InstanceId,
+        ledger: &dyn LedgerView,
+        merged: &mut Merged,
+    ) -> Result<Option<Change>, CannotPlan> {
+        let (key, last) = (changes[0].key, changes[changes.len() - 1]);
+        let unreadable = |cause| CannotPlan::Unreadable(last.scn(), cause);
+        let (held, local) = (self.held.get(&key), ledger.newest(&key));
+        let images = held.map(|held| (&held.image[..], last.delivery.transaction.bytes(last.image)));
+        let mut row = MergingRow::new(table, (key, origin), images, ledger).map_err(unreadable)?;
+        let credit = self.credits.get(&key).cloned().flatten();
+        (row.credit, row.restraint) = (credit.clone(), self.restraints.get(&key).copied());
+        row.last_taken = self.taken.get(&key).copied();
+        for &change in changes {
+            let taken = row.take(&incoming(change)).map_err(|error| match error {
+                MergeError::TooOld => CannotPlan::TooOld(change.scn(), change.table().name.clone()),
+                MergeError::Unreadable(cause) => CannotPlan::Unreadable(change.scn(), cause),
+            })?;
+            *(if taken.counts { &mut merged.applied } else { &mut merged.skipped }) += change.counted();
+            merged.conflicts.extend(taken.verdict.map(|verdict| (change.clone(), verdict, local, None)));
+        }
+        if let Some(&shown) = changes.iter().rfind(|change| change.present)
+            && let Some(account) = row.account(shown.delivery.transaction.bytes(shown.image))
+        {
+            merged.conflicts.push((shown.clone(), Verdict::Merged, local, Some(account)));
+        }
+        row.named.iter().for_each(|(key, version)| merged.name(*key, *version));
+        merged.versions.extend(&row.named);
+        merged.taken.extend(row.last_taken.map(|version| (key, version)));
+        merged.credits.extend((row.credit != credit).then(|| (key, row.credit.clone())));
+        merged.of_several.extend((changes.len() > 1).then_some(key));
+        let change = match row.stands {
+            RowStands::Untouched => return Ok(None),
+            RowStands::AsChange(number) => changes[number].clone(),
+            RowStands::Merged(version) => {
+                if row.may_be_as_found() {
+                    let events = match held {
+                        Some(HeldRow { table, image }) => {
+                            row_event(RowsKind::Write, &table.map, image, table.flavour)
+                        }
+                        None => row_events(&last.delivery, last.table, last.image, RowsKind::Delete),
+                    };
+                    merged.carried.push(Carried { key, version, events: events.map_err(unreadable)? });
+                }
+                let row = row.cells.as_deref().map(|cells| compose(last.table(), cells));
+                of_merged(last, row, held.is_some(), (version, local)).map_err(unreadable)?
+            }
+        };
+        merged.versions.push((key, change.version()));
+        merged.planned += change.counted();
+        Ok(Some(change))
+    }
+}
+
+/// Whether a row that was read is as an image has it. Servers leave generated columns out of some images.
+fn is_same_image(table: &TableVersion, held: &[u8], image: &[u8]) -> bool {
+    let values = |image| Values::new(&table.columns, image);
+    held == image
+        || table
+            .columns
+            .iter()
+            .zip(values(held).zip(values(image)))
+            .all(|(column, (a, b))| column.generated || a.is_ok() && a == b)
+}
+
+fn incoming(change: &Change) -> IncomingChange<'_> {
+    let bytes = |span| change.delivery.transaction.bytes(span);
+    IncomingChange {
+        version: change.version(),
+        base: change.base(),
+        before: change.expected.then(|| bytes(change.find_by())),
+        after: change.present.then(|| bytes(change.image)),
+        evicts: change.evicts(),
+    }
+}
+
+/// A merged row as a change in the place of `last`. `row`: its image, and its layout if that is not the source's; None: it
+/// is deleted.
+fn of_merged(
+    last: &Change,
+    row: Option<(Option<TableVersion>, Vec<u8>)>,
+    is_there: bool,
+    (version, base): (Version, Option<Version>),
+) -> Result<Change, Malformed> {
+    let (source, present) = (&last.delivery, row.is_some());
+    let (layout, mut raw) = row.unwrap_or_else(|| (None, source.transaction.bytes(last.image).to_vec()));
+    let table = layout.map_or_else(|| source.tables[usize::from(last.table)].clone(), Arc::new);
+    let mut rows = Rows::default();
+    if present {
+        let values: Vec<Value<'_>> = Values::new(&table.columns, &raw).collect::<Result<_, _>>()?;
+        let unique: Vec<Option<KeyHash>> = TableKeys::new(&table).unique(&table.columns, &values).collect();
+        push_unique(&mut rows.unique, 0, &[], &unique);
+    }
+    let image = Span { at: 0, len: raw.len() as u32 };
+    let used = &source.transaction.rows().expect("a change is one of rows").tables[usize::from(last.table)];
+    raw.extend_from_slice(source.transaction.bytes(used.table_map));
+    rows.tables.push(TableUse { table_map: Span { at: image.len, ..used.table_map }, ..used.clone() });
+    let kind = match (is_there, present) {
+        (_, false) => RowKind::Delete,
+        (false, true) => RowKind::Insert,
+        (true, true) => RowKind::Update,
+    };
+    let (row, key) = (last.scn().row, last.key);
+    rows.rows.push(RowStamp {
+        row,
+        table: 0,
+        kind,
+        key,
+        moved: None,
+        version,
+        base,
+        before: image,
+        after: image,
+    });
+    let TransactionHeader { scn, server_id, commit_time, format, .. } = source.transaction.header;
+    let header =
+        TransactionHeader { scn, server_id, gtid: None, commit_time, format, body: Body::Rows(rows) };
+    let delivery = Arc::new(Delivery {
+        transaction: Transaction { header, raw: Bytes::from(raw) },
+        tables: [table].into(),
+        format: source.format.clone(),
+        refused: None,
+        merged: true,
+    });
+    Ok(Change { delivery, row: 0, image, table: 0, present, expected: is_there, half: false, ..last.clone() })
+}
+
+impl Merged {
+    fn name(&mut self, key: KeyHash, version: Version) {
+        let named = self.named.entry(key).or_insert(version);
+        *named = version.max(*named);
+    }
+
+    /// Whether the changes of some row met others.
+    pub fn has_contested(&self) -> bool {
+        !self.taken.is_empty()
+    }
+
+    /// Adds itself to the plan of the changes that it left.
+    pub fn complete(&mut self, plan: &mut Plan) {
+        let mut named: Vec<(Version, KeyHash)> =
+            self.named.drain().map(|(key, version)| (version, key)).collect();
+        named.sort_unstable();
+        for of_version in named.chunk_by(|a, b| a.0 == b.0) {
+            plan.named.push(Named {
+                version: of_version[0].0,
+                keys: of_version.iter().map(|(_, key)| *key).collect(),
+            });
+        }
+        plan.carried.append(&mut self.carried);
+        plan.credits.append(&mut self.credits);
+        for (change, verdict, local, account) in self.conflicts.drain(..) {
+            plan.record(&change, verdict, local, change.row_by_primary_key());
+            plan.conflicts.last_mut().expect("just recorded").merged = account;
+        }
+        plan.applied = (plan.applied + self.applied).saturating_sub(self.planned);
+        plan.skipped += self.skipped;
+    }
+}

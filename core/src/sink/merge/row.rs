@@ -1,0 +1,326 @@
+//! The rules of merging: one row at the deciding site, and the changes that come for it, one after the other.
+//!
+//! | the change | the row here | outcome |
+//! |---|---|---|
+//! | evicts, is restated or a repeat | any | by last-write-wins |
+//! | was made upon the row's version | any | taken whole |
+//! | is older than the row's last delete | any | dropped |
+//! | deletes, or | is missing | whole, if no application wrote the row later |
+//! | updates or inserts | is there | counts as its difference |
+//!
+//! Changes are judged by what applications wrote, never by the row's version: a merge gave that, and would undo the
+//! delete that followed in the same second.
+//!
+//! No row is zero, so an insert adds its value. With three sites a change may overtake the one that it was made upon. An
+//! update that comes before its insert is taken whole, on [`Credit`]: the insert then takes back what that update's writer
+//! had before. So does an insert that follows a delete which the row has outlived.
+
+mod difference;
+
+use super::Credit;
+use super::account::MergeAccount;
+use super::amount::Amount;
+use super::cell::Cell;
+use super::table::{ColumnRole, MergingTable};
+use crate::cursor::Malformed;
+use crate::filter::decide::{Action, ConflictRule, decide};
+use crate::filter::verdict::Verdict;
+use crate::instance::InstanceId;
+use crate::key_hash::KeyHash;
+use crate::ledger::{LedgerView, columns};
+use crate::time::Micros;
+use crate::version::Version;
+
+/// What a change does to one key. Images are of the source's table; None: there is no row.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::sink) struct IncomingChange<'a> {
+    pub version: Version,
+    pub base: Option<Version>,
+    pub before: Option<&'a [u8]>,
+    pub after: Option<&'a [u8]>,
+    pub evicts: bool,
+}
+
+/// What became of a change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::sink) struct ChangeFate {
+    /// Else nothing of it is in the row.
+    pub counts: bool,
+    /// It met another change, and one of the two is lost whole.
+    pub verdict: Option<Verdict>,
+}
+
+/// What the changes have made of the row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::sink) enum RowStands {
+    Untouched,
+    /// As the change with this number left it, counted from 0, and with its version.
+    AsChange(usize),
+    /// As no other site has it: it is to be sent, with this version.
+    Merged(Version),
+}
+
+/// What differences leave out, as the row would break a CHECK. They are tried in this order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::sink) enum Restraint {
+    Values,
+    Sums,
+    All,
+}
+
+impl Restraint {
+    /// None: nothing more can be left out.
+    pub fn after(before: Option<Restraint>) -> Option<Restraint> {
+        match before {
+            None => Some(Restraint::Values),
+            Some(Restraint::Values) => Some(Restraint::Sums),
+            Some(Restraint::Sums) => Some(Restraint::All),
+            Some(Restraint::All) => None,
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(in crate::sink) enum MergeError {
+    #[error("the change is older than the conflict window")]
+    TooOld,
+    #[error(transparent)]
+    Unreadable(#[from] Malformed),
+}
+
+pub(in crate::sink) struct MergingRow<'a> {
+    table: &'a MergingTable<'a>,
+    key: KeyHash,
+    /// The instance that merges.
+    origin: InstanceId,
+    horizon: Micros,
+    /// No site has forgotten a version of this time.
+    floor: Micros,
+    /// As it was found, and as it is now; None: there is no row.
+    found: Option<Vec<Cell<'a>>>,
+    pub cells: Option<Vec<Cell<'a>>>,
+    version: Option<Version>,
+    pub stands: RowStands,
+    /// When an application wrote each column last.
+    written: Vec<Option<Version>>,
+    deleted: Option<Version>,
+    pub credit: Option<Credit>,
+    pub restraint: Option<Restraint>,
+    /// Of the change before, which may be in an earlier part of the transaction.
+    pub last_taken: Option<Version>,
+    count: usize,
+    /// For the mark.
+    pub named: Vec<(KeyHash, Version)>,
+    account: MergeAccount,
+    /// By column: what differences added to it; and whether one gave it its value.
+    added: Vec<Amount>,
+    given: Vec<bool>,
+}
+
+impl<'a> MergingRow<'a> {
+    /// `held`: the image of the row that is there, and any of the source's.
+    pub fn new(
+        table: &'a MergingTable<'a>,
+        (key, origin): (KeyHash, InstanceId),
+        held: Option<(&'a [u8], &'a [u8])>,
+        ledger: &dyn LedgerView,
+    ) -> Result<MergingRow<'a>, Malformed> {
+        let cells = held.map(|(image, other)| table.cells_held(image, other)).transpose()?;
+        let version = ledger.newest(&key);
+        let deleted = ledger.newest(&columns::deleted(key)).max(version.filter(|version| version.removed));
+        let whole = ledger.newest(&columns::inserted(key)).max(deleted);
+        let written =
+            table.columns.iter().map(|column| ledger.newest(&columns::written(key, column.name)).max(whole));
+        Ok(MergingRow {
+            table,
+            key,
+            origin,
+            horizon: ledger.horizon(),
+            floor: ledger.eviction_floor(),
+            found: cells.clone(),
+            cells,
+            version,
+            stands: RowStands::Untouched,
+            written: written.collect(),
+            deleted,
+            credit: None,
+            restraint: None,
+            last_taken: None,
+            count: 0,
+            named: Vec::new(),
+            account: MergeAccount::default(),
+            added: vec![Amount::default(); table.columns.len()],
+            given: vec![false; table.columns.len()],
+        })
+    }
+
+    /// Takes the next change.
+    pub fn take(&mut self, change: &IncomingChange<'a>) -> Result<ChangeFate, MergeError> {
+        let cells = |image: Option<&'a [u8]>| image.map(|image| Cell::all(&self.table.source.columns, image));
+        let (before, after) = (cells(change.before).transpose()?, cells(change.after).transpose()?);
+        let IncomingChange { version, base, .. } = *change;
+        let goes_on = base == Some(version);
+        // What a repair restates is its own base too, with nothing before it.
+        let is_restated = goes_on && self.last_taken != Some(version);
+        let is_repeat = !goes_on && self.version == Some(version);
+        // Two rows whose versions are forgotten may differ.
+        let is_known = base.is_some() || before.is_none();
+        let is_upon_this = is_known && base == self.version && before.is_some() == self.cells.is_some();
+        (self.last_taken, self.count) = (Some(version), self.count + 1);
+        let action = decide(ConflictRule::LastWriteWins, version, base, self.version, self.horizon).action;
+        if action == Action::RefuseTooOld {
+            return Err(MergeError::TooOld);
+        }
+        if change.evicts || is_restated || is_repeat || is_upon_this {
+            if action == Action::Apply {
+                self.note_whole(version, before.as_deref(), after.as_deref());
+                self.stand_as_change(version, after);
+            }
+            return Ok(ChangeFate { counts: action == Action::Apply, verdict: None });
+        }
+        // A transaction goes on behind its own delete, unless an insert that followed it has come first.
+        let is_over = Some(version) == self.deleted && (!goes_on || self.is_written_after(version));
+        if Some(version) < self.deleted || is_over {
+            return Ok(ChangeFate { counts: false, verdict: after.map(|_| Verdict::LocalWon) });
+        }
+        Ok(match (self.cells.is_some(), after) {
+            (true, Some(after)) => {
+                self.take_difference(change, before.as_deref(), after);
+                ChangeFate { counts: true, verdict: None }
+            }
+            (_, after) => self.take_whole(change, before.as_deref(), after),
+        })
+    }
+
+    /// A row against none.
+    fn take_whole(
+        &mut self,
+        change: &IncomingChange<'a>,
+        before: Option<&[Cell<'a>]>,
+        after: Option<Vec<Cell<'a>>>,
+    ) -> ChangeFate {
+        let version = change.version;
+        if self.is_written_after(version) {
+            if let (Some(before), Some(_)) = (before, &self.cells) {
+                self.open_credit(version, before);
+            }
+            return ChangeFate {
+                counts: false,
+                verdict: (after.is_some() || self.cells.is_some()).then_some(Verdict::LocalWon),
+            };
+        }
+        let is_loss = match (before, &after, &self.cells) {
+            (Some(before), Some(after), _) => {
+                self.note_columns(version, before, after);
+                self.open_credit(version, before);
+                // It undoes a delete, unless it has overtaken an insert.
+                self.version.is_some() && !change.base.is_some_and(|base| self.is_yet_to_come(base))
+            }
+            (Some(before), None, Some(cells)) => {
+                let is_loss = !self.is_same_row(before, cells);
+                self.note_deleted(version);
+                is_loss
+            }
+            (_, None, _) => {
+                self.note_deleted(version);
+                false
+            }
+            (None, Some(_), _) => {
+                if let Some(delete) = self.overtaken_delete(change) {
+                    self.note_deleted(delete);
+                }
+                self.note_inserted(version);
+                false
+            }
+        };
+        if Some(version) >= self.version {
+            self.stand_as_change(version, after);
+        } else if after.is_some() || self.cells.is_some() {
+            self.stand_merged(version, after);
+        }
+        ChangeFate { counts: true, verdict: is_loss.then_some(Verdict::IncomingWon) }
+    }
+
+    /// The delete that an insert followed, if that has not arrived. What its own site did before has.
+    fn overtaken_delete(&self, change: &IncomingChange<'_>) -> Option<Version> {
+        let of_other = |base: &Version| change.before.is_none() && base.origin != change.version.origin;
+        change.base.filter(|base| of_other(base) && self.is_yet_to_come(*base))
+    }
+
+    fn is_written_after(&self, version: Version) -> bool {
+        self.written.iter().any(|written| *written > Some(version))
+    }
+
+    /// Whether a change that some other one was made upon is of another site, and newer than the row's last delete.
+    fn is_yet_to_come(&self, base: Version) -> bool {
+        base.origin != self.origin && Some(base) > self.deleted && base.time >= self.horizon
+    }
+
+    fn stand_as_change(&mut self, version: Version, cells: Option<Vec<Cell<'a>>>) {
+        (self.cells, self.version, self.stands) = (cells, Some(version), RowStands::AsChange(self.count - 1));
+    }
+
+    /// With the least version above the change's and the row's.
+    fn stand_merged(&mut self, version: Version, cells: Option<Vec<Cell<'a>>>) {
+        let top = self.version.map_or(version.time, |own| own.time.max(version.time)).max(self.floor);
+        let above = Version::new(top.plus(1), self.origin);
+        (self.cells, self.version, self.stands) = (cells, Some(above), RowStands::Merged(above));
+    }
+
+    fn is_same_row(&self, a: &[Cell<'_>], b: &[Cell<'_>]) -> bool {
+        let mut stored = (0..a.len()).filter(|at| self.is_stored(*at));
+        stored.all(|at| a[at].is(&b[at]))
+    }
+
+    fn is_stored(&self, at: usize) -> bool {
+        matches!(self.table.columns[at].role, ColumnRole::Value | ColumnRole::Sum)
+    }
+
+    /// Whether the server may see no change in the row as it is now, and log none.
+    pub fn may_be_as_found(&self) -> bool {
+        let (Some(now), Some(found)) = (&self.cells, &self.found) else {
+            return self.cells.is_none() && self.found.is_none();
+        };
+        let mut stored = (0..now.len()).filter(|at| self.is_stored(*at));
+        stored.all(|at| !now[at].is_typed_as(&found[at]) || now[at].is(&found[at]))
+    }
+
+    fn note_whole(&mut self, version: Version, before: Option<&[Cell<'_>]>, after: Option<&[Cell<'_>]>) {
+        match (before, after) {
+            (_, None) => self.note_deleted(version),
+            (None, Some(_)) => self.note_inserted(version),
+            (Some(before), Some(after)) => self.note_columns(version, before, after),
+        }
+    }
+
+    fn note_columns(&mut self, version: Version, before: &[Cell<'_>], after: &[Cell<'_>]) {
+        for at in 0..after.len() {
+            if self.is_stored(at) && after[at].was_written(&before[at]) {
+                self.note_written(at, version);
+            }
+        }
+    }
+
+    fn note_written(&mut self, at: usize, version: Version) {
+        self.written[at] = self.written[at].max(Some(version));
+        self.named.push((columns::written(self.key, self.table.columns[at].name), version));
+    }
+
+    fn note_inserted(&mut self, version: Version) {
+        self.written.iter_mut().for_each(|written| *written = Some(version).max(*written));
+        self.named.push((columns::inserted(self.key), version));
+    }
+
+    fn note_deleted(&mut self, version: Version) {
+        self.written.iter_mut().for_each(|written| *written = Some(version).max(*written));
+        self.deleted = self.deleted.max(Some(version));
+        self.named.push((columns::deleted(self.key), version));
+    }
+
+    fn open_credit(&mut self, version: Version, before: &[Cell<'_>]) {
+        let sums = self.table.columns.iter().zip(before).filter(|(column, _)| column.role == ColumnRole::Sum);
+        let owed =
+            sums.filter_map(|(column, cell)| Some((column.name.to_owned(), cell.amount()?.to_string())));
+        self.credit = Some(Credit { version, sums: owed.collect() });
+    }
+}

@@ -1,0 +1,191 @@
+//! A change that was made upon another row than the one that is here counts as its difference: a sum gets what it added,
+//! and another column that it wrote takes its value, unless that has a later write.
+
+use super::{IncomingChange, MergingRow, Restraint};
+use crate::catalog::is_same_column;
+use crate::sink::merge::Credit;
+use crate::sink::merge::account::{ColumnGiven, Loss, LossCause, MergeAccount, MergeSide};
+use crate::sink::merge::amount::Amount;
+use crate::sink::merge::cell::Cell;
+use crate::sink::merge::table::ColumnRole;
+use crate::version::Version;
+
+/// Characters of a value that an account shows of what the row holds.
+const SHOWN_CHARACTERS: usize = 200;
+
+/// What the writer of a change is taken to have had before it.
+enum Started<'b, 'a> {
+    From(&'b [Cell<'a>]),
+    /// It inserts: no row is zero.
+    Zero,
+    /// It inserts what the row has on credit.
+    Owed(Credit),
+    /// It inserts after a delete that has not arrived: what is here goes.
+    Anew,
+}
+
+impl<'a> MergingRow<'a> {
+    pub(super) fn take_difference(
+        &mut self,
+        change: &IncomingChange<'a>,
+        before: Option<&[Cell<'a>]>,
+        after: Vec<Cell<'a>>,
+    ) {
+        let version = change.version;
+        let row = self.cells.clone().expect("a difference is one to a row");
+        let started = before.map_or_else(|| self.start_of_insert(change), Started::From);
+        let mut merged = row.clone();
+        let mut values: Vec<usize> = Vec::new();
+        for (at, column) in self.table.columns.iter().enumerate() {
+            let is_written = before.is_none_or(|before| after[at].was_written(&before[at]));
+            match column.role {
+                ColumnRole::Absent => merged[at] = after[at].clone(),
+                ColumnRole::Generated => {}
+                ColumnRole::Sum
+                    if is_written && self.add(at, version, &started, &after[at], &mut merged[at]) => {}
+                ColumnRole::Sum | ColumnRole::Value => values.extend(is_written.then_some(at)),
+            }
+        }
+        let mut is_decided = vec![false; merged.len()];
+        for at in values {
+            if !is_decided[at] {
+                let group: Vec<usize> = self.table.group_of(at).collect();
+                group.iter().for_each(|at| is_decided[*at] = true);
+                self.set(&group, version, &started, &after, &mut merged);
+            }
+        }
+        self.note_whole(version, before, Some(&after));
+        self.account.changes += 1;
+        // The first try of a row that broke a CHECK may be named by a mark that stays.
+        let is_first_try = self.restraint.is_none();
+        if is_first_try && Some(version) > self.version && self.is_same_row(&merged, &after) {
+            self.stand_as_change(version, Some(after));
+        } else if !(is_first_try && Some(version) < self.version && self.is_same_row(&merged, &row)) {
+            // Also if it stays as it is: others show the change, whose version is greater.
+            self.stand_merged(version, Some(merged));
+        }
+    }
+
+    fn start_of_insert<'b>(&mut self, change: &IncomingChange<'a>) -> Started<'b, 'a> {
+        let is_open =
+            |credit: &Credit| Some(credit.version) > self.deleted && credit.version.time >= self.horizon;
+        let credit = self.credit.take().filter(is_open);
+        match (self.overtaken_delete(change), credit) {
+            (Some(delete), credit) if credit.as_ref().is_none_or(|credit| credit.version < delete) => {
+                self.note_deleted(delete);
+                Started::Anew
+            }
+            (_, Some(credit)) => Started::Owed(credit),
+            (_, None) => Started::Zero,
+        }
+    }
+
+    /// Adds to a sum. False: a value is NULL or no exact number, so that the column is one like others.
+    fn add(
+        &mut self,
+        at: usize,
+        version: Version,
+        started: &Started<'_, 'a>,
+        after: &Cell<'a>,
+        sum: &mut Cell<'a>,
+    ) -> bool {
+        let (Some(own), Some(end)) = (sum.amount(), after.amount()) else { return false };
+        let start = match started {
+            Started::From(before) => before[at].amount(),
+            Started::Zero => Some(Amount::default()),
+            Started::Owed(credit) => {
+                let owed =
+                    credit.sums.iter().find(|(name, _)| is_same_column(name, self.table.columns[at].name));
+                Some(owed.and_then(|(_, owed)| Amount::parse(owed)).unwrap_or_default())
+            }
+            Started::Anew => Some(own.clone()),
+        };
+        let Some(difference) = start.map(|start| &end - &start) else { return false };
+        let Some((cell, held)) = Cell::holding(sum.column, &(&own + &difference)) else { return false };
+        if matches!(started, Started::Anew) && self.written[at] > Some(version) {
+            self.lose(at, Some(own.to_string()), MergeSide::Local, LossCause::LaterWrite);
+        }
+        let (added, cause) = match self.restraint {
+            Some(Restraint::Sums | Restraint::All) => (Amount::default(), LossCause::Check),
+            Some(Restraint::Values) | None => {
+                *sum = cell;
+                (&held - &own, LossCause::Range)
+            }
+        };
+        if added != difference {
+            self.lose(at, Some((&difference - &added).to_string()), MergeSide::Incoming, cause);
+        }
+        self.added[at] = &self.added[at] + &added;
+        true
+    }
+
+    /// Gives columns that are one value what the change wrote, unless one of them was written later.
+    fn set(
+        &mut self,
+        group: &[usize],
+        version: Version,
+        started: &Started<'_, 'a>,
+        after: &[Cell<'a>],
+        merged: &mut [Cell<'a>],
+    ) {
+        let latest = group.iter().map(|at| self.written[*at]).max().flatten();
+        // Equal: the same transaction once more.
+        let is_later = Some(version) >= latest;
+        let is_left_out = matches!(self.restraint, Some(Restraint::Values | Restraint::All));
+        for &at in group {
+            let differs = self.is_stored(at) && !merged[at].is(&after[at]);
+            let (was_seen, is_written) = match started {
+                Started::From(before) => (merged[at].is(&before[at]), after[at].was_written(&before[at])),
+                Started::Zero => (false, true),
+                // The two are changes of one history.
+                Started::Owed(_) | Started::Anew => (true, false),
+            };
+            let is_own = self.written[at].is_some_and(|written| written.origin == version.origin);
+            let counts = differs && !self.table.columns[at].follows_clock;
+            if is_later && is_left_out {
+                if counts {
+                    self.lose(at, after[at].text(), MergeSide::Incoming, LossCause::Check);
+                }
+            } else if is_later {
+                if counts && !was_seen && !is_own {
+                    self.lose(at, merged[at].text(), MergeSide::Local, LossCause::LaterWrite);
+                }
+                self.given[at] |= differs;
+                merged[at] = after[at].clone();
+            } else if counts && is_written {
+                self.lose(at, after[at].text(), MergeSide::Incoming, LossCause::LaterWrite);
+            }
+        }
+    }
+
+    fn lose(&mut self, at: usize, value: Option<String>, of: MergeSide, cause: LossCause) {
+        self.account.lost.push(Loss { column: self.table.columns[at].name.to_owned(), value, of, cause });
+    }
+
+    /// What the differences gave. `last` is the image that the last of them left at its site. None: there were none, or
+    /// the row is that and nothing was lost on the way.
+    pub fn account(&mut self, last: &'a [u8]) -> Option<MergeAccount> {
+        let mut account = std::mem::take(&mut self.account);
+        let last = Cell::all(&self.table.source.columns, last).ok()?;
+        let cells = self.cells.as_deref().unwrap_or_default();
+        if account.changes == 0 || account.lost.is_empty() && self.is_same_row(cells, &last) {
+            return None;
+        }
+        for (at, cell) in cells.iter().enumerate().filter(|(at, _)| self.is_stored(*at)) {
+            let added = Some(&self.added[at]).filter(|added| !added.is_zero());
+            let from = match (added.is_some() || self.given[at], cell.is(&last[at])) {
+                (true, false) if added.is_some() => MergeSide::Both,
+                (true, _) => MergeSide::Incoming,
+                (false, false) => MergeSide::Local,
+                (false, true) => continue,
+            };
+            account.columns.push(ColumnGiven {
+                column: self.table.columns[at].name.to_owned(),
+                value: cell.text().map(|text| text.chars().take(SHOWN_CHARACTERS).collect()),
+                from,
+                added: added.map(Amount::to_string),
+            });
+        }
+        Some(account)
+    }
+}

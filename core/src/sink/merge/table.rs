@@ -1,0 +1,129 @@
+//! How each column of a table is merged.
+
+use super::HeldTable;
+use super::cell::{Cell, is_typed_alike};
+use crate::catalog::sql_type::SqlType;
+use crate::catalog::{Column, TableVersion};
+use crate::cursor::Malformed;
+use crate::tables::{TableFilter, TableName};
+
+/// The columns that add up, by globs over `schema.table.column`, without regard to case.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Sums(TableFilter);
+
+impl Sums {
+    pub fn new<S: Into<String>>(globs: impl IntoIterator<Item = S>) -> Sums {
+        Sums(TableFilter::new(globs).in_lower_case())
+    }
+
+    pub fn names(&self, table: &TableName, column: &str) -> bool {
+        let rest = format!("{}.{column}", table.table).to_lowercase();
+        self.0.chooses(&TableName::new(table.schema.to_lowercase(), rest))
+    }
+}
+
+/// Whether a column of this type, as the information schema prints it, can be a sum.
+pub fn is_exact_number(column_type: &str) -> bool {
+    matches!(
+        SqlType::read(column_type).name,
+        "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal"
+    )
+}
+
+/// One version of a source's table, and the target's.
+#[derive(Debug)]
+pub(in crate::sink) struct MergingTable<'a> {
+    pub(super) source: &'a TableVersion,
+    /// None: no row of it was read.
+    held: Option<&'a HeldTable>,
+    /// Parallel to the source's columns.
+    pub(super) columns: Vec<MergingColumn<'a>>,
+}
+
+#[derive(Debug)]
+pub(super) struct MergingColumn<'a> {
+    /// At the target.
+    pub name: &'a str,
+    pub role: ColumnRole,
+    /// Columns with one number are one value: those of a unique key. Merged apart they would make a pair that nobody
+    /// wrote, and evict an innocent row.
+    pub group: usize,
+    /// It says when the row was written, so that the earlier of two values is no loss.
+    pub follows_clock: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ColumnRole {
+    Value,
+    Sum,
+    /// The server computes it.
+    Generated,
+    /// The target does not have it: what comes is handed on to the write, which knows what to do.
+    Absent,
+}
+
+impl<'a> MergingTable<'a> {
+    pub fn new(source: &'a TableVersion, held: Option<&'a HeldTable>, sums: &Sums) -> MergingTable<'a> {
+        let keyed = source.unique_keys.iter().flat_map(|key| &key.columns).chain(&source.primary_key);
+        let keyed: Vec<usize> = keyed.map(|at| usize::from(*at)).collect();
+        let merging = |(at, column): (usize, &'a Column)| {
+            let here = held.map_or(Some(column), |held| held.places[at].map(|at| &held.version.columns[at]));
+            let is_named = |column: &Column| sums.names(&source.name, &column.name);
+            let role = match here {
+                None => ColumnRole::Absent,
+                Some(here) if here.generated || here.is_system() => ColumnRole::Generated,
+                Some(here) if (is_named(column) || is_named(here)) && !keyed.contains(&at) => ColumnRole::Sum,
+                Some(_) => ColumnRole::Value,
+            };
+            let here = here.unwrap_or(column);
+            let default = here.default.as_deref().unwrap_or_default().to_ascii_lowercase();
+            let follows_clock = default.starts_with("current_timestamp") || default.starts_with("now(");
+            MergingColumn { name: &here.name, role, group: at, follows_clock }
+        };
+        let mut table =
+            MergingTable { source, held, columns: source.columns.iter().enumerate().map(merging).collect() };
+        for key in &source.unique_keys {
+            let mut members: Vec<usize> = key.columns.iter().map(|at| usize::from(*at)).collect();
+            // What a generated column is computed from is not known: it may be any other.
+            if members.iter().any(|at| table.columns[*at].role == ColumnRole::Generated) {
+                members = (0..table.columns.len())
+                    .filter(|at| table.columns[*at].role != ColumnRole::Sum)
+                    .collect();
+            }
+            table.join(&members);
+        }
+        table
+    }
+
+    fn join(&mut self, members: &[usize]) {
+        let groups: Vec<usize> = members.iter().map(|at| self.columns[*at].group).collect();
+        for column in self.columns.iter_mut().filter(|column| groups.contains(&column.group)) {
+            column.group = groups[0];
+        }
+    }
+
+    /// The columns that are one value with this one.
+    pub(super) fn group_of(&self, at: usize) -> impl Iterator<Item = usize> {
+        (0..self.columns.len()).filter(move |other| self.columns[*other].group == self.columns[at].group)
+    }
+
+    /// The cells of a row of the target, parallel to the source's columns. Those that it does not have are from `other`,
+    /// an image of the source.
+    pub(super) fn cells_held(&self, image: &'a [u8], other: &'a [u8]) -> Result<Vec<Cell<'a>>, Malformed> {
+        let held = self.held.expect("a row is read with its table");
+        let (own, other) =
+            (Cell::all(&held.version.columns, image)?, Cell::all(&self.source.columns, other)?);
+        Ok(held.places.iter().zip(other).map(|(at, other)| at.map_or(other, |at| own[at].clone())).collect())
+    }
+}
+
+impl HeldTable {
+    /// Whether equal images of this and of the source's table are equal rows.
+    pub fn is_laid_out_as(&self, source: &TableVersion) -> bool {
+        let columns = self.version.columns.iter().zip(&source.columns).zip(&self.places);
+        self.version.columns.len() == source.columns.len()
+            && columns
+                .enumerate()
+                .all(|(at, ((own, other), place))| *place == Some(at) && is_typed_alike(own, other))
+    }
+}

@@ -1,0 +1,52 @@
+//! Which columns a change wrote, as its images tell it.
+
+use std::sync::Arc;
+
+use crate::binlog::image::Places;
+use crate::catalog::TableVersion;
+use crate::key_hash::KeyHash;
+use crate::ledger::columns;
+use crate::transaction::{RowKind, RowStamp};
+
+/// Those tables of a transaction whose rows this instance merges, each with its index.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct MergedTables(pub(super) Vec<(u16, Arc<TableVersion>)>);
+
+impl MergedTables {
+    /// Tells the [keys](columns) that get the version of a row of the transaction, whose images are in `raw`.
+    pub(super) fn written(&self, row: &RowStamp, raw: &[u8], mut tell: impl FnMut(KeyHash)) {
+        let Some((_, table)) = self.0.iter().find(|(index, _)| *index == row.table) else { return };
+        let (before, after) = (&raw[row.before.range()], &raw[row.after.range()]);
+        match (row.kind, row.old_key()) {
+            (RowKind::Insert, _) => written(table, row.key, None, Some(after), tell),
+            (RowKind::Update, None) => written(table, row.key, Some(before), Some(after), tell),
+            (RowKind::Update, Some(old_key)) => {
+                tell(columns::deleted(old_key));
+                tell(columns::inserted(row.key));
+            }
+            (RowKind::Delete | RowKind::Evict, _) => written(table, row.key, Some(before), None, tell),
+        }
+    }
+}
+
+/// Tells the [keys](columns) that get the version of a change of one row. None: there is no row.
+pub fn written(
+    table: &TableVersion,
+    row: KeyHash,
+    before: Option<&[u8]>,
+    after: Option<&[u8]>,
+    mut tell: impl FnMut(KeyHash),
+) {
+    let (before, after) = match (before, after) {
+        (_, None) => return tell(columns::deleted(row)),
+        (None, _) => return tell(columns::inserted(row)),
+        (Some(before), Some(after)) => (before, after),
+    };
+    // Images were walked through when they were found.
+    let values = |image| Places::new(&table.columns, image).map_while(Result::ok);
+    for (column, (old, new)) in table.columns.iter().zip(values(before).zip(values(after))) {
+        if !column.generated && old.map(|at| &before[at]) != new.map(|at| &after[at]) {
+            tell(columns::written(row, &column.name));
+        }
+    }
+}

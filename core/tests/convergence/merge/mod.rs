@@ -1,0 +1,153 @@
+//! `conflict = "merge"` with everything that can happen to a row, at two to four sites.
+
+mod promise;
+mod rules;
+mod site;
+mod table;
+mod world;
+
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
+
+use table::{Event, Row};
+use world::World;
+
+/// What happens beside updates, batches and nodes that fail over.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Also {
+    Inserts,
+    Deletes,
+    UniqueValues,
+    KeyChanges,
+    /// Sums come near zero, and columns near their CHECK.
+    Bounds,
+    /// Lines are cut for longer than ledgers remember.
+    LongCuts,
+}
+
+const FIRST: Row = Row { id: 0, p: 0, q: 0, a: 1, b: 15, n: 1_000 };
+
+fn pick<T: Copy>(rng: &mut StdRng, values: &[T]) -> T {
+    *values.choose(rng).expect("some")
+}
+
+/// A transaction that the site's table takes; none where it would refuse it.
+fn transaction(rng: &mut StdRng, world: &World, site: usize, also: &[Also]) -> Vec<Event> {
+    let has = |what| also.contains(&what);
+    let id = if has(Also::Inserts) { rng.random_range(0..2) } else { 0 };
+    let b =
+        |rng: &mut StdRng| if has(Also::Bounds) { rng.random_range(0..6) } else { rng.random_range(10..16) };
+    let new = |rng: &mut StdRng| {
+        let (p, q) =
+            if has(Also::UniqueValues) { (rng.random_range(0..2), rng.random_range(0..2)) } else { (id, 0) };
+        let n = if has(Also::Bounds) { pick(rng, &[0, 1, 100]) } else { 1_000 + rng.random_range(0..9) };
+        Row { id, p, q, a: rng.random_range(0..3), b: b(rng), n }
+    };
+    let update = |rng: &mut StdRng, mut row: Row| {
+        match rng.random_range(0..if has(Also::UniqueValues) { 7 } else { 5 }) {
+            0 => row.a = rng.random_range(0..6),
+            1 => row.b = b(rng),
+            5 => row.p = rng.random_range(0..2),
+            6 => row.q = rng.random_range(0..2),
+            _ => row.n += pick(rng, if has(Also::Bounds) { &[-600, -60, -1, 3] } else { &[-1, 2, 5] }),
+        }
+        row
+    };
+    let mut events: Vec<Event> = Vec::new();
+    let mut row = world.row(site, id);
+    for _ in 0..pick(rng, &[1, 1, 2, 3]) {
+        let after = match row {
+            None if has(Also::Inserts) => Some(new(rng)),
+            None => break,
+            Some(_) if has(Also::Deletes) && rng.random_bool(0.15) => None,
+            Some(row)
+                if has(Also::KeyChanges) && rng.random_bool(0.1) && world.row(site, 1 - id).is_none() =>
+            {
+                return [events, vec![(Some(row), Some(Row { id: 1 - id, ..row }))]].concat();
+            }
+            Some(row) => Some(update(rng, row)),
+        };
+        let is_free = |row: Row| world.sites[site].stored.holder(row).is_none_or(|holder| holder.id == id);
+        if after != row && after.is_none_or(|after| after.passes_check() && after.n >= 0 && is_free(after)) {
+            events.push((row, after));
+            row = after;
+        }
+    }
+    events
+}
+
+/// Gives of how many keys something was promised.
+fn run(seed: u64, sites: usize, also: &[Also]) -> usize {
+    let rng = &mut StdRng::seed_from_u64(seed);
+    let mut world =
+        World::new(sites, &[Row { b: if also.contains(&Also::Bounds) { 5 } else { 15 }, ..FIRST }]);
+    world::tell(|| format!("--- {sites} sites"));
+    world.skew_s = (0..sites).map(|_| pick(rng, &[0, 1, 2])).collect();
+    let (lines, writes) = (world.lines(), pick(rng, &[0.1, 0.35]));
+    let mut left = rng.random_range(3..26);
+    while left > 0 {
+        if rng.random_bool(writes) {
+            let site = rng.random_range(0..sites);
+            let events = transaction(rng, &world, site, also);
+            if !events.is_empty() {
+                world.write(site, &events);
+            }
+            world.pass_ms(pick(rng, &[0, 0, 20, 20, 400, 1_200]));
+            left -= 1;
+        } else {
+            world.take(pick(rng, &lines), pick(rng, &[1, 1, 2, 5]));
+        }
+        if rng.random_bool(0.02) {
+            world.sites[0].fail_over();
+        }
+        if also.contains(&Also::LongCuts) && rng.random_bool(0.04) {
+            let share = pick(rng, &[0.0, 0.4, 0.4]);
+            world.cut = lines.iter().copied().filter(|_| rng.random_bool(share)).collect();
+            world.age_s(pick(rng, &[0, 1_500, 12_000]));
+        }
+    }
+    let rows = world.settle();
+    let wanted = |row: &Row| {
+        let written = world.written.iter().flat_map(|one| &one.events).filter_map(|(_, after)| *after);
+        written.chain([FIRST]).any(|other| (other.id, other.p, other.q) == (row.id, row.p, row.q))
+    };
+    assert!(rows.iter().all(|row| row.passes_check() && wanted(row)), "nobody wrote that: {rows:?}");
+    (0..2).filter(|id| promise::holds(&world, *id)).count()
+}
+
+fn holds(sites: &[usize], also: &[Also]) {
+    let seeds = crate::seeds_of(300);
+    let mut promised = 0;
+    for &sites in sites {
+        for &seed in &seeds {
+            let ran = std::panic::catch_unwind(|| run(seed, sites, also));
+            promised += ran.unwrap_or_else(|_| panic!("WEFT_SEED={seed}, {sites} sites, {also:?}"));
+        }
+    }
+    assert!(
+        seeds.len() == 1 || promised > seeds.len() * sites.len() / 2,
+        "of too few rows something was promised"
+    );
+}
+
+#[test]
+fn sums_are_exact_and_columns_have_their_latest_write_over_inserts_and_long_cuts() {
+    holds(&[2, 3, 4], &[Also::Inserts, Also::LongCuts]);
+}
+
+#[test]
+fn rows_that_are_deleted_and_inserted_again_are_exact_though_changes_overtake() {
+    holds(&[2, 3], &[Also::Inserts, Also::Deletes]);
+}
+
+#[test]
+fn what_does_not_fit_is_on_record_to_the_last_increment() {
+    holds(&[2, 3], &[Also::Bounds]);
+}
+
+#[test]
+fn sites_end_equal_whatever_was_merged() {
+    use Also::*;
+    holds(&[2, 3], &[Inserts, Deletes, UniqueValues, KeyChanges, Bounds, LongCuts]);
+}

@@ -1,0 +1,238 @@
+//! One site: a table and its binlog. All else is real: the engine that applies, marks, the scan, stamps and the ledger.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use weft_core::catalog::CatalogId;
+use weft_core::channel::runs::ShardRuns;
+use weft_core::delivery::Unit;
+use weft_core::filter::decide::ConflictRule;
+use weft_core::instance::InstanceId;
+use weft_core::key_hash::KeyHash;
+use weft_core::ledger::{Ledger, LedgerView};
+use weft_core::scn::{LogPosition, Scn};
+use weft_core::sink::apply::{Apply, ApplyConfig, Batch, MarkBase, row_events};
+use weft_core::sink::merge::{Credit, HeldRow, HeldTable, Merging, Sums};
+use weft_core::sink::step::{
+    ConflictRecord, Found, LockBy, LockRow, Outcome, RowSeen, RowWrite, Step, WriteOp,
+};
+use weft_core::stamp::{self, Naming, Resolved, Scanned, Scanner};
+use weft_core::stop::{Stop, StopKind};
+use weft_core::tables::TableFilter;
+use weft_core::time::Micros;
+use weft_core::transaction::{Body, Transaction, TransactionHeader};
+use weft_core::version::Version;
+
+use super::table::{self, Event, FLAVOUR, FORMAT, Row, TABLE};
+
+/// Longer than versions of columns are kept.
+pub const WINDOW_US: u64 = 3_600_000_000;
+
+pub struct Site {
+    pub id: InstanceId,
+    merging: Merging,
+    pub stored: Stored,
+    pub ledger: Ledger,
+    scanner: Scanner,
+    pub frames: Vec<Transaction>,
+}
+
+/// What a rollback takes back.
+#[derive(Clone, Default)]
+pub struct Stored {
+    pub rows: BTreeMap<i64, Row>,
+    credits: BTreeMap<KeyHash, Credit>,
+    pub conflicts: Vec<ConflictRecord>,
+    /// Of the open transaction.
+    events: Vec<u8>,
+}
+
+impl Site {
+    pub fn new(id: InstanceId, decides: bool, rows: &[Row]) -> Site {
+        let merging = match decides {
+            true => Merging::Here(id, Arc::new(Sums::new(["shop.t.n"]))),
+            false => Merging::Elsewhere,
+        };
+        let merges = Vec::from_iter(decides.then(|| TableFilter::new(["shop.*"])));
+        let stored = Stored { rows: rows.iter().map(|row| (row.id, *row)).collect(), ..Stored::default() };
+        let mut ledger = Ledger::default();
+        ledger.set_window(WINDOW_US);
+        Site {
+            id,
+            merging,
+            stored,
+            ledger,
+            scanner: Scanner::new("site").merging(merges),
+            frames: Vec::new(),
+        }
+    }
+
+    /// Commits what was written, and captures it. Gives the version of its local rows.
+    pub fn commit(&mut self, time: Micros) -> Version {
+        let events = Bytes::from(std::mem::take(&mut self.stored.events));
+        let mut resolve = |_: &weft_core::binlog::table_map::TableMap<'_>| {
+            Resolved::Wanted(CatalogId(1), TABLE.version.clone())
+        };
+        let Scanned { mut rows, raw, marks, merged, .. } =
+            self.scanner.scan(&events, &FORMAT, 0, &mut resolve).expect("sound events");
+        let known = stamp::max_known(&rows, &marks, &mut Naming::default(), &self.ledger);
+        let local = Version::new(stamp::stamp_time(time, None, known, &self.ledger).time, self.id);
+        let mut naming = Naming::default();
+        stamp::stamp_merging(&mut rows, &marks, &mut naming, &mut self.ledger, local, (&merged, &raw));
+        stamp::finish(&mut rows, &mut naming, &mut self.ledger);
+        self.log(time, Body::Rows(rows), raw);
+        let raised = self.frames.last().and_then(|frame| stamp::raised_time(frame, self.id));
+        assert!(marks.is_empty() || raised.is_none(), "a merged row was taken for a local one");
+        local
+    }
+
+    pub fn heartbeat(&mut self, time: Micros) {
+        self.ledger.note_heartbeat(time);
+        self.log(time, Body::Heartbeat { written: time }, Bytes::new());
+    }
+
+    fn log(&mut self, commit_time: Micros, body: Body, raw: Bytes) {
+        let scn = Scn::of_transaction(1, 1, self.frames.len() as u64 + 1);
+        let header =
+            TransactionHeader { scn, server_id: 1, gtid: None, commit_time, format: CatalogId(0), body };
+        self.frames.push(Transaction { header, raw });
+    }
+
+    /// Another node goes on, which has nothing but the frames.
+    pub fn fail_over(&mut self) {
+        let mut ledger = Ledger::default();
+        ledger.set_window(WINDOW_US);
+        self.frames.iter().for_each(|frame| stamp::record_captured(frame, &mut ledger));
+        ledger.raise_horizon(self.ledger.horizon());
+        self.ledger = ledger;
+    }
+
+    /// As a shard does: a batch that does not fit is taken apart.
+    pub fn apply(&mut self, source: InstanceId, units: Vec<Unit>, time: Micros) {
+        match self.run(source, units.clone(), time) {
+            Ok(()) => {}
+            Err(Stop { scn: None, .. }) => {
+                units.into_iter().for_each(|unit| self.apply(source, vec![unit], time))
+            }
+            Err(stop) => panic!("stopped: {}", stop.reason),
+        }
+    }
+
+    fn run(&mut self, source: InstanceId, units: Vec<Unit>, time: Micros) -> Result<(), Stop> {
+        let config = ApplyConfig {
+            rule: ConflictRule::LastWriteWins,
+            names_versions: true,
+            source,
+            passes_on: false,
+            began_apart: false,
+            merging: self.merging.clone(),
+            row_events,
+        };
+        let base =
+            MarkBase { watermark: Scn::ZERO, watermark_time: Micros::ZERO, runs: ShardRuns::default() };
+        let mut apply = Apply::new(Batch::new(config, units), base);
+        let (mut step, began) = (apply.start(), self.stored.clone());
+        loop {
+            let outcome = match step {
+                Step::Done(_) => return Ok(()),
+                Step::Stop(stop) => return Err(stop),
+                Step::Commit => {
+                    self.commit(time);
+                    Outcome::Ok
+                }
+                Step::RollBack => {
+                    self.stored = began.clone();
+                    Outcome::Ok
+                }
+                step => self.stored.carry_out(step),
+            };
+            step = apply.next(outcome, &self.ledger);
+        }
+    }
+}
+
+impl Stored {
+    fn carry_out(&mut self, step: Step) -> Outcome {
+        match step {
+            Step::Begin(_) | Step::AwaitLedger(_) => {}
+            Step::Lock(rows) => return Outcome::Locked(rows.iter().map(|row| self.find(row)).collect()),
+            Step::ReadPosition => return Outcome::Position(LogPosition::default()),
+            Step::ReadRows(rows) => return Outcome::RowsRead(vec![RowSeen::There; rows.len()]),
+            Step::ReadCredits(keys) => {
+                return Outcome::Credits(keys.iter().map(|key| self.credits.get(key).cloned()).collect());
+            }
+            Step::WriteCredits(credits, _) => {
+                for (key, credit) in credits {
+                    self.credits.remove(&key);
+                    self.credits.extend(credit.map(|credit| (key, credit)));
+                }
+            }
+            Step::WriteMark(mark) => self.events.extend(table::mark_event(&mark)),
+            Step::Write(writes) => {
+                return writes.iter().find_map(|write| self.write(write).err()).unwrap_or(Outcome::Ok);
+            }
+            Step::RecordConflicts(records) => self.conflicts.extend(records),
+            other => panic!("nothing races and nothing is large here: {other:?}"),
+        }
+        Outcome::Ok
+    }
+
+    fn find(&self, wanted: &LockRow) -> Found {
+        let row = Row::read(wanted.delivery.transaction.bytes(wanted.image));
+        let found = match wanted.by {
+            LockBy::PrimaryKey => self.rows.get(&row.id).map(|_| Found::Yes),
+            LockBy::Reading => self.rows.get(&row.id).map(|row| {
+                let (version, map) = ((*TABLE.version).clone(), TABLE.map.clone());
+                let places = (0..version.columns.len()).map(Some).collect();
+                let table = Arc::new(HeldTable { version, map, flavour: FLAVOUR, places, converts: false });
+                Found::Row(HeldRow { table, image: row.image() })
+            }),
+            LockBy::UniqueKey(_) => {
+                self.holder(row).map(|holder| Found::Holder { key: holder.key(), delete_events: Vec::new() })
+            }
+        };
+        found.unwrap_or(Found::No)
+    }
+
+    /// The row that has the same unique value.
+    pub fn holder(&self, row: Row) -> Option<Row> {
+        self.rows.values().find(|other| (other.p, other.q) == (row.p, row.q)).copied()
+    }
+
+    fn write(&mut self, write: &RowWrite) -> Result<(), Outcome> {
+        let read = |span| Row::read(write.delivery.transaction.bytes(span));
+        let there = |span| self.rows.get(&read(span).id).copied();
+        let (before, after) = match write.op {
+            WriteOp::Insert { after } if there(after).is_some() => return Err(Outcome::DuplicateKey),
+            WriteOp::Insert { after } => (None, Some(read(after))),
+            WriteOp::Update { before, after } => {
+                (Some(there(before).ok_or(Outcome::MissingRow)?), Some(read(after)))
+            }
+            WriteOp::Delete { before } => (Some(there(before).ok_or(Outcome::MissingRow)?), None),
+            WriteOp::DeleteHolder { image, .. } => {
+                (Some(self.holder(read(image)).ok_or(Outcome::MissingRow)?), None)
+            }
+        };
+        // A replay checks nothing.
+        if let Some(row) = after.filter(|row| write.delivery.merged && !row.passes_check()) {
+            let stop =
+                Stop { scn: None, reason: format!("{row:?} breaks its CHECK"), kind: StopKind::DoesNotFit };
+            return Err(Outcome::BreaksCheck(vec![row.key()], stop));
+        }
+        if after.is_some_and(|row| self.holder(row).is_some_and(|holder| holder.id != row.id)) {
+            return Err(Outcome::DuplicateKey);
+        }
+        self.put((before, after));
+        Ok(())
+    }
+
+    /// A server logs no change of a row to what it is.
+    pub fn put(&mut self, (before, after): Event) {
+        if before != after {
+            before.map(|row| self.rows.remove(&row.id));
+            self.rows.extend(after.map(|row| (row.id, row)));
+            self.events.extend(table::event((before, after)));
+        }
+    }
+}

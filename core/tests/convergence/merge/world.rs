@@ -1,0 +1,188 @@
+//! Sites in a mesh, of which the first merges; lines that are cut, and clocks that differ.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use weft_core::buffer::row_filter::RowFilter;
+use weft_core::buffer::select::{Selection, select};
+use weft_core::delivery::{Delivery, Unit};
+use weft_core::instance::InstanceId;
+use weft_core::sink::step::ConflictRecord;
+use weft_core::tables::TableFilter;
+use weft_core::time::Micros;
+use weft_core::transaction::Transaction;
+
+use super::promise::Written;
+use super::site::{Site, WINDOW_US};
+use super::table::{Event, FORMAT, Row, TABLE};
+
+/// From one site to another.
+pub type Line = (usize, usize);
+
+pub struct World {
+    pub sites: Vec<Site>,
+    pub first: Vec<Row>,
+    now_ms: u64,
+    pub skew_s: Vec<u64>,
+    /// Frames that each line has brought.
+    taken: BTreeMap<Line, usize>,
+    pub cut: BTreeSet<Line>,
+    /// What applications did.
+    pub written: Vec<Written>,
+}
+
+impl World {
+    pub fn new(sites: usize, first: &[Row]) -> World {
+        let lines = (0..sites).flat_map(|from| (0..sites).map(move |to| (from, to)));
+        let mut world = World {
+            sites: (0..sites).map(|site| Site::new(InstanceId(site as u32 + 1), site == 0, first)).collect(),
+            first: first.to_vec(),
+            now_ms: 1_700_000_000_000,
+            skew_s: vec![0; sites],
+            taken: lines.filter(|(from, to)| from != to).map(|line| (line, 0)).collect(),
+            cut: BTreeSet::new(),
+            written: Vec::new(),
+        };
+        world.beat();
+        world.drain();
+        world
+    }
+
+    pub fn lines(&self) -> Vec<Line> {
+        self.taken.keys().copied().collect()
+    }
+
+    pub fn pass_ms(&mut self, time: u64) {
+        self.now_ms += time;
+    }
+
+    /// As coarse as MariaDB's.
+    fn clock(&self, site: usize) -> Micros {
+        Micros::from_secs(self.now_ms / 1_000 + self.skew_s[site])
+    }
+
+    pub fn row(&self, site: usize, id: i64) -> Option<Row> {
+        self.sites[site].stored.rows.get(&id).copied()
+    }
+
+    /// The conflict log of the site that merges.
+    pub fn conflicts(&self) -> &[ConflictRecord] {
+        &self.sites[0].stored.conflicts
+    }
+
+    /// A transaction of an application.
+    pub fn write(&mut self, site: usize, events: &[Event]) {
+        let (clock, frames) = (self.clock(site), self.sites[site].frames.len());
+        events.iter().for_each(|event| self.sites[site].stored.put(*event));
+        let version = self.sites[site].commit(clock);
+        tell(|| format!("{site} writes {events:?} at {}", version.time.0));
+        let seen =
+            (0..self.sites.len()).map(|from| self.taken.get(&(from, site)).copied().unwrap_or(frames + 1));
+        self.written.push(Written {
+            site,
+            frame: frames,
+            seen: seen.collect(),
+            version,
+            events: events.to_vec(),
+        });
+    }
+
+    /// The next frames of a line arrive, as one batch.
+    pub fn take(&mut self, line @ (from, to): Line, count: usize) {
+        if self.cut.contains(&line) {
+            return;
+        }
+        let all = TableFilter::new(["shop.*"]);
+        let others = self.sites.iter().filter(|site| site.id != self.sites[from].id);
+        let direct = others.map(|site| (site.id, all.clone())).collect();
+        let filter = RowFilter { tables: all, target: self.sites[to].id, direct };
+        let frames = &self.sites[from].frames[self.taken[&line]..];
+        let frames = &frames[..count.min(frames.len())];
+        self.taken.insert(line, self.taken[&line] + frames.len());
+        let wanted = frames.iter().filter(|frame| frame.rows().is_some()).filter_map(|frame| {
+            match select(frame, &filter) {
+                Selection::All => Some(frame.clone()),
+                Selection::Some(some) => Some(*some),
+                Selection::None => None,
+            }
+        });
+        let units: Vec<Unit> = wanted.zip(0..).map(|(frame, sequence)| unit(frame, sequence)).collect();
+        if !units.is_empty() {
+            let (source, clock) = (self.sites[from].id, self.clock(to));
+            let count = units.len();
+            self.sites[to].apply(source, units, clock);
+            tell(|| format!("  {count} from {from} to {to}: {:?}", self.sites[to].stored.rows.values()));
+        }
+    }
+
+    /// Everything arrives that no cut holds back.
+    pub fn drain(&mut self) {
+        for _ in 0..1_000 {
+            let waits =
+                |line: &Line| !self.cut.contains(line) && self.taken[line] < self.sites[line.0].frames.len();
+            let waiting: Vec<Line> = self.lines().into_iter().filter(waits).collect();
+            if waiting.is_empty() {
+                return;
+            }
+            waiting.into_iter().for_each(|line| self.take(line, 1));
+        }
+        panic!("the sites answer each other for ever");
+    }
+
+    fn beat(&mut self) {
+        for site in 0..self.sites.len() {
+            let clock = self.clock(site);
+            self.sites[site].heartbeat(clock);
+        }
+    }
+
+    /// Much time passes, and ledgers forget what they may.
+    pub fn age_s(&mut self, time: u64) {
+        self.drain();
+        tell(|| format!("{time} s pass, cut: {:?}", self.cut));
+        self.pass_ms(1_000 * time);
+        self.beat();
+        self.drain();
+        for site in 0..self.sites.len() {
+            let inbound = self.taken.iter().filter(|((_, to), _)| *to == site);
+            let passed =
+                inbound.map(|((from, _), taken)| self.sites[*from].frames[taken - 1].header.commit_time);
+            let passed = passed.fold(self.clock(site), Micros::min);
+            self.sites[site].ledger.note_passed(passed, WINDOW_US);
+            while self.sites[site].ledger.sweep().is_some() {}
+        }
+    }
+
+    /// All lines heal, and everything arrives. Gives the rows that all sites have then.
+    pub fn settle(&mut self) -> Vec<Row> {
+        self.cut.clear();
+        self.drain();
+        let rows = &self.sites[0].stored.rows;
+        for site in &self.sites[1..] {
+            assert_eq!(site.stored.rows, *rows, "the sites differ");
+            assert!(
+                site.stored.conflicts.iter().all(|one| one.verdict.as_str().ends_with("evicted")),
+                "one site has them"
+            );
+        }
+        rows.values().copied().collect()
+    }
+}
+
+/// A seed that is run alone tells its story.
+pub fn tell(line: impl FnOnce() -> String) {
+    if std::env::var_os("WEFT_SEED").is_some() {
+        println!("{}", line());
+    }
+}
+
+fn unit(transaction: Transaction, sequence: u64) -> Unit {
+    let (scn, rows) = (transaction.header.scn, transaction.rows().map_or(0, |rows| rows.rows.len() as u32));
+    let (tables, format) = ([TABLE.version.clone()].into(), FORMAT.canonical().into());
+    Unit::new(
+        Arc::new(Delivery { transaction, tables, format, refused: None, merged: false }),
+        0..rows,
+        scn,
+        sequence,
+    )
+}

@@ -1,0 +1,107 @@
+//! Rows that are read whole as they are locked, to be [merged](weft_core::sink::merge) with what comes.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use weft_core::binlog::pack::MapHead;
+use weft_core::catalog::TableVersion;
+use weft_core::sink::merge::{HeldRow, HeldTable};
+use weft_core::sink::step::{LockBy, LockRow};
+use weft_core::tables::TableName;
+
+use super::TargetSession;
+use crate::apply::errors::StepFailure;
+use crate::apply::mapping::place_of;
+use crate::apply::packed::PackedTable;
+use crate::apply::shape::Shape;
+use crate::apply::sql::{self, KeyColumn};
+use crate::apply::values::{printed_values, row_number};
+
+/// The tables whose rows a session has read.
+#[derive(Default)]
+pub(super) struct HeldTables {
+    packed: HashMap<TableName, Arc<PackedTable>>,
+    /// With the version of the source's table that it was made for last.
+    described: HashMap<TableName, (Arc<TableVersion>, Arc<HeldTable>)>,
+}
+
+/// Locks the rows with these keys, and gives the number of each that is there; with the row, where its request wants that.
+/// One statement does both, so that all sessions lock in one order.
+pub(super) async fn lock(
+    session: &mut TargetSession,
+    shape: &Arc<Shape>,
+    key: &[KeyColumn],
+    mut literals: Vec<Vec<String>>,
+    requests: &[&LockRow],
+) -> Result<Vec<(usize, Option<HeldRow>)>, StepFailure> {
+    let packed = packed(session, requests[0], shape).await?;
+    let reads = |request: &LockRow| request.by == LockBy::Reading;
+    let printed = if requests.iter().copied().all(reads) {
+        packed.printed()
+    } else {
+        literals
+            .iter_mut()
+            .zip(requests)
+            .for_each(|(key, request)| key.push(u8::from(reads(request)).to_string()));
+        packed.printed_if(&format!("k.k{}", key.len()))
+    };
+    let name = &shape.table.name;
+    let statement = sql::select(session.dialect, &format!("k.i,{printed}"), name, key, &literals);
+    let mut found = Vec::with_capacity(requests.len());
+    for row in session.rows(&statement, &format!("locking rows of {name}")).await? {
+        let number = row_number(&session.options, &row, requests.len())?;
+        let image =
+            reads(requests[number]).then(|| packed.row_image(&session.options, &printed_values(row, 1)));
+        let held = image
+            .transpose()?
+            .map(|image| HeldRow { table: described(session, requests[number], &packed), image });
+        found.push((number, held));
+    }
+    Ok(found)
+}
+
+/// How the rows of the table are read, which `first` is a request for.
+async fn packed(
+    session: &mut TargetSession,
+    first: &LockRow,
+    shape: &Arc<Shape>,
+) -> Result<Arc<PackedTable>, StepFailure> {
+    let name = &shape.table.name;
+    if let Some(packed) = session.held.packed.get(name).filter(|packed| Arc::ptr_eq(&packed.shape, shape)) {
+        return Ok(packed.clone());
+    }
+    session.send_ahead().await?;
+    let head = MapHead {
+        flavour: session.dialect.flavour(),
+        server_id: session.server_id,
+        timestamp: (first.delivery.transaction.header.commit_time.0 / 1_000_000) as u32,
+        has_hidden_key: false,
+    };
+    let packed = Arc::new(PackedTable::new(&mut session.conn, &session.options, shape.clone(), head).await?);
+    session.held.described.remove(name);
+    session.held.packed.insert(name.clone(), packed.clone());
+    Ok(packed)
+}
+
+/// The table as the engine is told of it, with the answer to `request`.
+fn described(session: &mut TargetSession, request: &LockRow, packed: &PackedTable) -> Arc<HeldTable> {
+    let (source, shape) = (&request.delivery.tables[usize::from(request.table)], &packed.shape);
+    let known = session.held.described.get(&shape.table.name);
+    if let Some((_, held)) = known.filter(|(of, _)| Arc::ptr_eq(of, source)) {
+        return held.clone();
+    }
+    let written = request.delivery.transaction.header.commit_time;
+    let places = source.columns.iter().map(|column| {
+        let there = place_of(&session.options, source, column, shape, written).ok()?;
+        packed.table.column(&shape.table.columns[there].name)
+    });
+    let held = Arc::new(HeldTable {
+        version: packed.table.clone(),
+        map: packed.map.clone(),
+        flavour: session.dialect.flavour(),
+        places: places.collect(),
+        converts: !session.takes_images(&request.delivery.format, source, shape),
+    });
+    session.held.described.insert(shape.table.name.clone(), (source.clone(), held.clone()));
+    held
+}

@@ -1,0 +1,30 @@
+//! What the conflicts of a transaction have lost. It is told behind the commit, as what is rolled back is met again.
+
+use weft_actors::metrics;
+use weft_core::tables::TableName;
+
+use crate::apply::TargetOptions;
+
+#[derive(Debug, Default)]
+pub(super) struct Losses {
+    /// Conflicts of two rows that were both inserted.
+    pub inserts: u64,
+    /// Merged rows of which something was left out, as it did not fit.
+    pub unfit: u64,
+    /// Rows of the tables of `alert_losses` that lost something, each with its primary key as JSON.
+    pub watched: Vec<(TableName, String)>,
+}
+
+impl Losses {
+    /// With each commit, so that the counters are there before they rise.
+    pub(super) fn tell(self, options: &TargetOptions) {
+        let TargetOptions { channel, source, target, .. } = options;
+        let of = [("channel", channel.as_str()), ("source", source), ("target", target)];
+        metrics::SHARD_INSERTS_MET.counter(&of).increment(self.inserts);
+        metrics::SHARD_MERGES_UNFIT.counter(&of).increment(self.unfit);
+        metrics::SHARD_LOSSES.counter(&of).increment(self.watched.len() as u64);
+        for (table, key) in self.watched {
+            tracing::warn!(channel, source, target, %table, key, "a conflict lost a write of this row");
+        }
+    }
+}

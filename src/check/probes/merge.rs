@@ -1,0 +1,99 @@
+//! Tables of channels with `conflict = "merge"`.
+
+use weft_core::catalog::is_same_column;
+use weft_core::sink::merge::{Sums, is_exact_number};
+use weft_core::tables::quote;
+
+use super::Subject;
+use crate::check::facts::{ColumnFacts, TableFacts};
+use crate::check::finding::Finding;
+use crate::config::Channel;
+
+/// The channels that merge, with their sums and their tables here. Those of one group have the same: the first stands for
+/// them.
+fn merging<'a>(subject: &'a Subject<'_>) -> Vec<(&'a Channel, &'a [String], Vec<&'a TableFacts>)> {
+    let mut all: Vec<(&Channel, &[String], Vec<&TableFacts>)> = Vec::new();
+    for &channel in &subject.channels {
+        let tables = channel.tables_at(&subject.facts.instance);
+        let is_known = all.iter().any(|(other, ..)| other.tables_at(&subject.facts.instance) == tables);
+        if let Some(sums) = channel.sums().filter(|_| !is_known) {
+            all.push((channel, sums, subject.facts.chosen(&tables).collect()));
+        }
+    }
+    all
+}
+
+/// Sums that name no column, or one that cannot add up.
+pub(super) fn sums(subject: &Subject<'_>) -> Vec<Finding> {
+    let instance = &subject.facts.instance;
+    let mut findings = Vec::new();
+    for (channel, globs, tables) in merging(subject) {
+        let columns =
+            || tables.iter().flat_map(|table| table.columns.iter().map(move |column| (*table, column)));
+        for glob in globs.iter().filter(|glob| !glob.starts_with('!')) {
+            let sum = Sums::new([glob]);
+            if !columns().any(|(table, column)| sum.names(&table.name, &column.name)) {
+                let what = format!("sums names {glob}, and no table of the channel has such a column");
+                let fix = "write it as schema.table.column, or create the table first";
+                findings.push(Finding::error("no-such-sum", instance, what, fix).of_channel(&channel.name));
+            }
+        }
+        let sums = Sums::new(globs);
+        for (table, column) in columns().filter(|(table, column)| sums.names(&table.name, &column.name)) {
+            let Some((code, why, fix)) = unfit(table, column) else { continue };
+            let what = format!("column {} of table {} is named as a sum, and {why}", column.name, table.name);
+            let finding = Finding::error(code, instance, what, fix).of_channel(&channel.name);
+            findings.push(Finding { table: Some(table.name.to_string()), ..finding });
+        }
+    }
+    findings
+}
+
+/// Code, cause and fix.
+fn unfit(table: &TableFacts, column: &ColumnFacts) -> Option<(&'static str, String, String)> {
+    let modify = |how: &str| {
+        format!(
+            "ALTER TABLE {} MODIFY {} {how}, or take it out of sums",
+            table.name.quoted(),
+            quote(&column.name)
+        )
+    };
+    if let Some(key) = table.keys.iter().find(|key| is_same_column(&key.column, &column.name)) {
+        let why = format!("stands in key {}: the later write counts, and nothing adds up", key.key);
+        Some(("sum-in-key", why, "take it out of sums, or out of the key".to_owned()))
+    } else if column.generated {
+        Some((
+            "sum-generated",
+            "is computed by the server".to_owned(),
+            "name those that it is computed from".to_owned(),
+        ))
+    } else if !is_exact_number(&column.column_type) {
+        let why = format!("is {}: only integers and DECIMAL add up exactly", column.column_type);
+        Some(("sum-type", why, modify("DECIMAL(…) NOT NULL")))
+    } else if column.nullable {
+        let why = "may be NULL: a change from or to NULL counts as a write, and adds nothing".to_owned();
+        Some(("sum-nullable", why, modify(&format!("{} NOT NULL DEFAULT 0", column.column_type))))
+    } else {
+        None
+    }
+}
+
+/// Merged rows are written by statements.
+pub(super) fn triggers(subject: &Subject<'_>) -> Vec<Finding> {
+    let instance = &subject.facts.instance;
+    let decided_here =
+        merging(subject).into_iter().filter(|(channel, ..)| channel.decider.as_ref() == Some(instance));
+    let found = decided_here.flat_map(|(channel, _, tables)| {
+        tables.into_iter().filter(|table| !table.triggers.is_empty()).map(move |table| {
+            let what = format!(
+                "table {} has triggers ({}): they fire twice for a change that is merged, at its site and here",
+                table.name,
+                table.triggers.join(", ")
+            );
+            let fix = "have them do nothing for Weft's account, by USER(), or give the table a channel with another rule";
+            let finding = Finding::warning("merge-triggers", instance, what, fix).of_channel(&channel.name);
+            Finding { table: Some(table.name.to_string()), ..finding }
+        })
+    });
+    found.collect()
+}
