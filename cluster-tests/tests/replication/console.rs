@@ -132,8 +132,13 @@ impl World {
             admin.trim_start_matches("http://"),
             self.deployment.sites[index].data.display()
         );
-        let text = fs::read_to_string(self.deployment.config()).expect("readable") + &section;
         self.deployment.wait_ready(index).await;
+        self.apply(&section).await;
+    }
+
+    /// Has all sites run the configuration that they began with, and more.
+    async fn apply(&self, more: &str) {
+        let text = fs::read_to_string(self.deployment.config()).expect("readable") + more;
         let url = format!("{}/v1/config", self.deployment.admin_url(0));
         let answer = self.deployment.client.post(url).body(text).send().await.expect("the node answers");
         let (status, said) = (answer.status(), answer.text().await.unwrap_or_default());
@@ -157,6 +162,7 @@ impl World {
             }
             "release" => self.holder = None,
             "kill" => self.deployment.kill9(index),
+            "apply" => self.apply(&text).await,
             "join" => self.join(site).await,
             "leave" => drop(self.deployment.terminate(self.deployment.sites.len() - 1)),
             "start" => {

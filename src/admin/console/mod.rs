@@ -45,6 +45,7 @@ const ASSETS: &[Asset] = &assets! {
     "api.js": SCRIPT,
     "dom.js": SCRIPT,
     "live.js": SCRIPT,
+    "merged.js": SCRIPT,
     "format.js": SCRIPT,
     "health.js": SCRIPT,
     "parts.js": SCRIPT,

@@ -5,6 +5,7 @@ import { confirm } from "./dialogs.js";
 import { h } from "./dom.js";
 import { many, moment } from "./format.js";
 import { live } from "./live.js";
+import { merged } from "./merged.js";
 import { empty, heading } from "./parts.js";
 
 const PAGE = 20;
@@ -52,7 +53,7 @@ export function view() {
   const { list, trouble, hasMore, about } = shown;
   const news = list && counted(about.instance) - shown.counted;
   return [
-    heading("Conflicts", "Changes that met a row which their writer had not seen. The newer row stands at all sites; the other one is kept here."),
+    heading("Conflicts", "Changes that met a row which their writer had not seen. The newer row stands at all sites, or the two are merged; what lost is kept here."),
     filters(about),
     trouble && h("p", { class: "refusal", role: "alert" }, trouble),
     news > 0 && h("button", { type: "button", onclick: () => load() }, `Show ${many(news, "new conflict")}`),
@@ -102,7 +103,7 @@ function card(conflict) {
     conflict.verdict.endsWith("evicted") && h("p", null, "A newer row has the same value in a unique key, so this one was removed."),
     conflict.verdict === "repaired" && h("p", null, `A repair replaced what ${conflict.source} had.`),
     conflict.kind === "inserts" && h("p", null, "Both sites inserted a row under this key. To keep both, insert the one that lost once more, under a key of its own."),
-    rows(won, lost, ruling === "overturned"),
+    conflict.merged ? merged(conflict, shown.about.instance, cell) : rows(won, lost, ruling === "overturned"),
     ruling && h("p", { class: "quiet" }, RULINGS[ruling] ?? `${ruling}: `, ruling !== "open" && by),
     may("operator") && conflict.replayable && h("div", { class: "buttons" }, h("button", { type: "button", onclick: () => take(conflict, lost) }, "Take the other row")),
   );
