@@ -28,7 +28,7 @@ use probes::{CheckedDirection, Subject};
 
 /// Errors that a node can live with: rows go by SQL, the last write stays, or the one channel stops and
 /// says so.
-const TOLERABLE: [&str; 11] = [
+const TOLERABLE: [&str; 16] = [
     "grant-replay",
     "no-primary-key",
     "collation",
@@ -40,6 +40,11 @@ const TOLERABLE: [&str; 11] = [
     "cascade",
     "no-deciding-column",
     "deciding-column-type",
+    "no-such-sum",
+    "sum-in-key",
+    "sum-generated",
+    "sum-type",
+    "sum-nullable",
 ];
 
 /// Checks every instance, or those of one site, and the channels between instances that could be

@@ -71,6 +71,9 @@ impl DirectionMetrics {
         {
             metrics::SHARD_RETRIES.counter(&self.with("cause", cause_label(cause))).increment(0);
         }
+        for losses in [&metrics::SHARD_INSERTS_MET, &metrics::SHARD_LOSSES, &metrics::SHARD_MERGES_UNFIT] {
+            losses.counter(&self.borrowed()).increment(0);
+        }
         for kind in STOPS {
             metrics::SHARD_STOPS.counter(&self.with("reason", stop_label(kind))).increment(0);
         }

@@ -44,6 +44,8 @@ pub enum BenchWays {
     One,
     /// Last-write-wins between the two.
     Both,
+    /// The same, and the target merges.
+    Merged,
 }
 
 impl BenchWays {
@@ -51,6 +53,7 @@ impl BenchWays {
         match self {
             BenchWays::One => "one way",
             BenchWays::Both => "last-write-wins",
+            BenchWays::Merged => "merge",
         }
     }
 
@@ -59,6 +62,9 @@ impl BenchWays {
         let ends = match self {
             BenchWays::One => "from = \"sh.main\"\nto = \"bj.main\"\nconflict = \"none\"",
             BenchWays::Both => "between = [\"sh.main\", \"bj.main\"]\nconflict = \"last-write-wins\"",
+            BenchWays::Merged => {
+                "between = [\"sh.main\", \"bj.main\"]\nconflict = \"merge\"\ndecides = \"bj\"\nsums = [\"bench.*.k\"]"
+            }
         };
         let place = |name: &str, (file, position): &BinlogPosition| {
             format!("\"{name}.main\" = \"file:{file}:{position}\"")

@@ -32,6 +32,8 @@ enum BenchPart {
     Copy,
     /// Last-write-wins, and both directions at once.
     TwoWays,
+    /// Rows that do not conflict at the site that merges, against last-write-wins.
+    Merge,
     /// From the commit at the source until the row is seen at the target.
     Latency,
     /// A channel of 1,000 tables.
@@ -134,6 +136,7 @@ async fn measure(args: &BenchArgs, part: BenchPart, flavour: Flavour, report: &m
         BenchPart::Capture => capture::measure(flavour, percent, rounds).await,
         BenchPart::Copy => copy::measure(flavour, percent, rounds).await,
         BenchPart::TwoWays => two_ways::measure(flavour, percent, rounds).await,
+        BenchPart::Merge => two_ways::measure_merging(flavour, percent, rounds).await,
         BenchPart::Latency => delay::measure(flavour, rounds).await,
         BenchPart::Tables => scale::tables(flavour, percent, rounds).await,
         // What these show does not depend on the flavour, and MariaDB is quick to fill and to network.

@@ -49,8 +49,8 @@ pub(super) type Contested = BTreeMap<KeyHash, Vec<usize>>;
 /// What merging adds to the plan of a batch.
 #[derive(Debug, Default)]
 pub(super) struct Merged {
-    /// Versions of columns.
-    named: KeyMap<Version>,
+    /// Versions of columns, in the order of their changes: those of one version follow each other.
+    named: Vec<(KeyHash, Version)>,
     carried: Vec<Carried>,
     credits: Vec<(KeyHash, Option<Credit>)>,
     /// With the version that the row had.
@@ -128,7 +128,7 @@ impl MergeFacts {
         for change in changes.all.iter().filter(|change| !contested.contains_key(&change.key)) {
             let IncomingChange { version, before, after, .. } = incoming(change);
             stamp::columns::written(change.table(), change.key, before, after, |key| {
-                merged.name(key, version)
+                merged.named.push((key, version))
             });
         }
         if contested.is_empty() {
@@ -191,7 +191,7 @@ impl MergeFacts {
         {
             merged.conflicts.push((shown.clone(), Verdict::Merged, local, Some(account)));
         }
-        row.named.iter().for_each(|(key, version)| merged.name(*key, *version));
+        merged.named.extend(&row.named);
         merged.versions.extend(&row.named);
         merged.taken.extend(row.last_taken.map(|version| (key, version)));
         merged.credits.extend((row.credit != credit).then(|| (key, row.credit.clone())));
@@ -293,9 +293,14 @@ fn of_merged(
 }
 
 impl Merged {
-    fn name(&mut self, key: KeyHash, version: Version) {
-        let named = self.named.entry(key).or_insert(version);
-        *named = version.max(*named);
+    /// Leaves of each key its greatest version.
+    fn name_each_once(&mut self) {
+        let mut greatest: KeyMap<Version> = KeyMap::default();
+        for (key, version) in &self.named {
+            greatest.entry(*key).and_modify(|known| *known = (*version).max(*known)).or_insert(*version);
+        }
+        self.named
+            .retain(|(key, version)| greatest.get(key) == Some(version) && greatest.remove(key).is_some());
     }
 
     /// Whether the changes of some row met others.
@@ -305,13 +310,15 @@ impl Merged {
 
     /// Adds itself to the plan of the changes that it left.
     pub fn complete(&mut self, plan: &mut Plan) {
-        let mut named: Vec<(Version, KeyHash)> =
-            self.named.drain().map(|(key, version)| (version, key)).collect();
-        named.sort_unstable();
-        for of_version in named.chunk_by(|a, b| a.0 == b.0) {
+        // Fewer rows are named than are applied where some change several times.
+        let rows_named: usize = plan.named.iter().map(|named| named.keys.len()).sum();
+        if self.has_contested() || (rows_named as u64) < plan.applied {
+            self.name_each_once();
+        }
+        for of_version in std::mem::take(&mut self.named).chunk_by(|a, b| a.1 == b.1) {
             plan.named.push(Named {
-                version: of_version[0].0,
-                keys: of_version.iter().map(|(_, key)| *key).collect(),
+                version: of_version[0].1,
+                keys: of_version.iter().map(|(key, _)| *key).collect(),
             });
         }
         plan.carried.append(&mut self.carried);

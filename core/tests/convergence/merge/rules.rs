@@ -91,13 +91,15 @@ fn a_column_has_its_latest_write_though_the_row_has_a_later_one_and_another_node
 
 #[test]
 fn a_merged_column_is_as_old_as_its_write_and_not_as_the_merge() {
-    let mut world = World::new(3, &[FIRST]);
-    world.update(X, |row| row.a = 2);
-    world.update(Y, |row| row.a = 3);
-    world.update(D, |row| row.n += 1);
-    world.bring(X, D);
-    world.sites[D].fail_over();
-    assert_eq!(world.settle(), [Row { a: 3, n: 1_001, ..FIRST }]);
+    for first in [X, Y] {
+        let mut world = World::new(3, &[FIRST]);
+        world.update(X, |row| row.a = 2);
+        world.update(Y, |row| row.a = 3);
+        world.update(D, |row| row.n += 1);
+        world.bring(first, D);
+        world.sites[D].fail_over();
+        assert_eq!(world.settle(), [Row { a: 3, n: 1_001, ..FIRST }]);
+    }
 }
 
 #[test]
@@ -121,10 +123,11 @@ fn a_row_that_a_merge_leaves_as_it_was_is_sent_all_the_same() {
 
 #[test]
 fn a_merge_does_not_undo_the_delete_that_followed_in_the_same_second() {
-    let mut world = World::new(2, &[FIRST]);
-    world.update(D, |row| row.a = 2);
+    let mut world = World::new(3, &[FIRST]);
+    (0..2).for_each(|_| world.update(Y, |row| row.n += 1));
     world.update(X, |row| row.n += 1);
-    world.update_at_once(X, |row| row.n += 1);
+    world.bring(X, D);
+    world.bring(Y, D);
     world.write(X, &[(world.row(X, 0), None)]);
     assert_eq!(world.settle(), []);
     assert_eq!(world.conflicts().last().map(|one| one.verdict), Some(Verdict::IncomingWon));

@@ -16,8 +16,10 @@ pub(super) struct Losses {
 }
 
 impl Losses {
-    /// With each commit, so that the counters are there before they rise.
     pub(super) fn tell(self, options: &TargetOptions) {
+        if self.inserts + self.unfit == 0 && self.watched.is_empty() {
+            return;
+        }
         let TargetOptions { channel, source, target, .. } = options;
         let of = [("channel", channel.as_str()), ("source", source), ("target", target)];
         metrics::SHARD_INSERTS_MET.counter(&of).increment(self.inserts);
