@@ -14,6 +14,10 @@ use crate::key_hash::KeyHash;
 const BRIEF: u128 = 0xc01d_7e57_b10c;
 const BRIEF_BITS: u128 = (1 << 48) - 1;
 
+/// Named by a mark in place of the [`inserted`] keys of all rows that are inserted behind it: each has its row's version.
+/// Marks are most of what it costs to apply large inserts by version, and would be twice as long.
+pub const INSERTS_ARE_WHOLE: KeyHash = KeyHash(1 << 48 | BRIEF);
+
 /// Has the version of the column's last write. Names have no case.
 pub fn written(row: KeyHash, column: &str) -> KeyHash {
     let is_lower = column.bytes().all(|byte| byte.is_ascii() && !byte.is_ascii_uppercase());

@@ -13,6 +13,10 @@ use crate::transaction::{RowKind, RowStamp};
 pub struct MergedTables(pub(super) Vec<(u16, Arc<TableVersion>)>);
 
 impl MergedTables {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Tells the [keys](columns) that get the version of a row of the transaction, whose images are in `raw`.
     pub(super) fn written(&self, row: &RowStamp, raw: &[u8], mut tell: impl FnMut(KeyHash)) {
         let Some((_, table)) = self.0.iter().find(|(index, _)| *index == row.table) else { return };

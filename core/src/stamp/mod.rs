@@ -44,6 +44,7 @@ pub use time::{ClockQuestion, StampTime, heartbeat_time, max_known, stamp_time};
 
 use crate::instance::InstanceId;
 use crate::key_hash::KeyHash;
+use crate::ledger::columns::INSERTS_ARE_WHOLE;
 use crate::ledger::{Ledger, LedgerView};
 use crate::time::Micros;
 use crate::transaction::{Body, RowKind, RowStamp, Rows, SilentKey, Transaction};
@@ -98,10 +99,12 @@ pub fn stamp_merging(
         while let Some(placed) = ahead.next_if(|placed| placed.rows_before <= index) {
             note_silent(naming.mark(&placed.mark, &carried), silent, ledger);
         }
-        if stamp_row(row, silent, naming, ledger, local) {
+        let is_local = stamp_row(row, silent, naming, ledger, local);
+        if !merged.is_empty() && (is_local || row.kind == RowKind::Insert && naming.names(INSERTS_ARE_WHOLE))
+        {
             merged.written(row, raw, |key| {
-                if ledger.record(key, local) != Some(local) {
-                    silent.push(SilentKey { key, version: local });
+                if ledger.record(key, row.version) != Some(row.version) {
+                    silent.push(SilentKey { key, version: row.version });
                 }
             });
         }

@@ -115,7 +115,10 @@ impl Apply {
             (self.asked.keys, self.awaits) = (keys.clone(), Awaits::Credits);
             return Some(Step::ReadCredits(keys));
         }
-        let (instead, merged) = match facts.merge(changes, &contested, (*origin, sums), ledger) {
+        // With care rows go and come again, and the first mark of a part stays if that is planned anew.
+        let is_singly =
+            self.there.len() == changes.all.len() && self.care == Care::Usual && !self.is_in_parts();
+        let (instead, merged) = match facts.merge(changes, &contested, (*origin, sums), ledger, is_singly) {
             Ok(done) => done,
             Err(cause) => return Some(self.roll_back(Then::Stop(cause.stop()))),
         };

@@ -22,6 +22,7 @@ use crate::instance::InstanceId;
 use crate::key::TableKeys;
 use crate::key_hash::KeyHash;
 use crate::ledger::LedgerView;
+use crate::ledger::columns::INSERTS_ARE_WHOLE;
 use crate::mark::{Carried, Named};
 use crate::sink::apply::carry::row_events;
 use crate::sink::merge::{
@@ -115,17 +116,27 @@ impl MergeFacts {
     }
 
     /// Merges the contested rows, all of which that are there must be held. Gives the changes to be planned, where they
-    /// are others.
+    /// are others. `is_written_singly`: each change that is not contested leaves an event of its own kind.
     pub fn merge(
         &self,
         changes: &Changes,
         contested: &Contested,
         (origin, sums): (InstanceId, &Sums),
         ledger: &dyn LedgerView,
+        is_written_singly: bool,
     ) -> Result<(Option<Changes>, Merged), CannotPlan> {
         let mut merged = Merged::default();
-        merged.named.reserve(changes.all.len());
-        for change in changes.all.iter().filter(|change| !contested.contains_key(&change.key)) {
+        // Not what a repair restates: its row may be there.
+        let shows = |change: &&Change| {
+            let inserts = !change.expected && change.base() != Some(change.version());
+            inserts && is_written_singly && contested.is_empty()
+        };
+        merged
+            .named
+            .extend(changes.all.iter().find(shows).map(|change| (INSERTS_ARE_WHOLE, change.version())));
+        for change in
+            changes.all.iter().filter(|change| !shows(change) && !contested.contains_key(&change.key))
+        {
             let IncomingChange { version, before, after, .. } = incoming(change);
             stamp::columns::written(change.table(), change.key, before, after, |key| {
                 merged.named.push((key, version))

@@ -141,6 +141,18 @@ fn counters_that_all_sites_begin_add_up() {
 }
 
 #[test]
+fn of_two_inserts_the_later_gives_the_columns_whichever_comes_first() {
+    for first in [X, Y] {
+        let mut world = World::new(3, &[]);
+        world.insert(X, Row { a: 2, ..FIRST });
+        world.insert(Y, Row { a: 3, ..FIRST });
+        world.bring(first, D);
+        world.sites[D].fail_over();
+        assert_eq!(world.settle(), [Row { a: 3, n: 2_000, ..FIRST }]);
+    }
+}
+
+#[test]
 fn an_update_that_comes_before_its_insert_is_taken_on_credit() {
     let mut world = World::new(3, &[]);
     world.insert(Y, FIRST);
