@@ -69,7 +69,11 @@ fn every_label_that_an_alert_uses_is_one_of_its_metrics() {
                 rest.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap_or_default()
             });
             let matched = expression.split("=\"").map(|before| {
-                before.rsplit(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap_or_default()
+                before
+                    .trim_end_matches('!')
+                    .rsplit(|c: char| !c.is_ascii_alphanumeric() && c != '_')
+                    .next()
+                    .unwrap_or_default()
             });
             let count = expression.matches("=\"").count();
             if let Some((_, kept)) = expression.split_once(" by (") {

@@ -165,6 +165,11 @@ async fn large_transactions_are_merged_part_by_part() {
         "CREATE TABLE t (id INT PRIMARY KEY, n INT NOT NULL, a INT, pad TEXT, CHECK (n < 1000)); {rows}"
     );
     let mut pair = Pair::start(&create, &["shop.t"], "conflict = \"merge\"\nsums = [\"shop.t.n\"]").await;
+    let old = [(1, "'loss'"), (1_000_000, "'loss'"), (1_000_001, "NULL"), (1_105_000, "NULL")];
+    let old = old.map(|(id, kind)| format!("({id}, '', '', '', 'merged', {kind})")).join(",");
+    pair.sh
+        .execute(&format!("INSERT INTO weft.conflict (id, channel, source, scn, verdict, kind) VALUES {old}"))
+        .await;
     let twice = "BEGIN; UPDATE t SET n = n + 100; UPDATE t SET n = n + 10; COMMIT";
     pair.apart(&[(1, "UPDATE t SET n = n + IF(id = 3000, 980, 1), a = 1 WHERE id % 2 = 0")], &[(3, twice)])
         .await;
@@ -173,6 +178,13 @@ async fn large_transactions_are_merged_part_by_part() {
         let sql = "SELECT n, a, COUNT(*) FROM shop.t GROUP BY n, a ORDER BY n";
         wait_rows(server, sql, &["120|0|2000", "121|1|1999", "990|1|1"]).await;
     }
+    // So many merges have the log trimmed: what was lost stays longer.
+    wait_rows(
+        &pair.sh,
+        "SELECT id FROM weft.conflict WHERE channel = '' ORDER BY id",
+        &["1000000", "1105000"],
+    )
+    .await;
 }
 
 async fn values_of_every_type_are_taken_and_kept_exactly(flavour: Flavour) {

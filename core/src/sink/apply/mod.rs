@@ -174,6 +174,7 @@ enum Awaits {
     Write,
     SavepointRolledBack,
     Carried,
+    CreditsWritten,
     Conflicts,
     Part,
     Commit,

@@ -129,7 +129,7 @@ impl Apply {
                 Step::ReadPosition
             }
             (Awaits::Write, Outcome::Ok) => self.written(),
-            (Awaits::Carried, Outcome::Ok) => self.written(),
+            (Awaits::Carried | Awaits::CreditsWritten, Outcome::Ok) => self.written(),
             (Awaits::Conflicts, Outcome::Ok) => self.recorded(),
             (Awaits::Commit, Outcome::Ok) => self.done(),
             (Awaits::RollBack(then), Outcome::Ok) => match then {
@@ -352,7 +352,7 @@ impl Apply {
             return self.carry();
         }
         if !self.plan.credits.is_empty() {
-            self.awaits = Awaits::Carried;
+            self.awaits = Awaits::CreditsWritten;
             return Step::WriteCredits(std::mem::take(&mut self.plan.credits), self.merge.horizon);
         }
         if self.plan.conflicts.is_empty() {

@@ -27,8 +27,10 @@ const RECORDS_MAX: usize = 100;
 /// The log is trimmed after so many new rows of a session, so many rows at a time.
 const TRIM_EVERY: u64 = 500;
 const TRIM_ROWS: u64 = 2_000;
-/// Where rows are merged, conflicts that lost something stay at least so long.
-const LOSSES_KEPT_DAYS: u32 = 7;
+/// Where rows are merged, conflicts that lost something stay so many times as long as others.
+const LOSSES_KEPT_TIMES: u64 = 10;
+/// The others are looked for among so many ids: more than all sessions write between two trims.
+const HARMLESS_LOOKED_AT: u64 = 20_000;
 
 /// Inserts the records.
 pub(super) async fn record(
@@ -164,17 +166,23 @@ pub(super) async fn trim(session: &mut TargetSession) {
         return;
     }
     session.conflicts_written = 0;
+    const NEWEST: &str = "(SELECT newest FROM (SELECT MAX(id) newest FROM weft.conflict) m)";
+    let (merges, max) = (session.options.merges, session.options.conflicts_max);
+    let oldest = format!(
+        "DELETE FROM weft.conflict WHERE verdict NOT IN (?, ?) AND NOT (ruling <=> ?) AND id + ? <= {NEWEST} ORDER BY id LIMIT ?"
+    );
+    let kept = if merges { LOSSES_KEPT_TIMES * max } else { max };
+    let mut result =
+        session.conn.exec_drop(oldest, (SKIPPED, REWOUND, Ruling::Open.as_str(), kept, TRIM_ROWS)).await;
     // A row that many write is merged all day long: that must not push out what was lost.
-    let kept_days = if session.options.merges { LOSSES_KEPT_DAYS } else { 0 };
-    let result = session
-        .conn
-        .exec_drop(
-            "DELETE FROM weft.conflict WHERE (verdict = ? AND kind IS NULL OR ? = 0 OR at < NOW() - INTERVAL ? DAY) AND \
-             verdict NOT IN (?, ?) AND NOT (ruling <=> ?) AND id + ? <= (SELECT newest FROM (SELECT MAX(id) \
-             newest FROM weft.conflict) m) ORDER BY id LIMIT ?",
-            (Verdict::Merged.as_str(), kept_days, kept_days, SKIPPED, REWOUND, Ruling::Open.as_str(), session.options.conflicts_max, TRIM_ROWS),
-        )
-        .await;
+    if merges && result.is_ok() {
+        let harmless = format!(
+            "DELETE FROM weft.conflict WHERE verdict = ? AND kind IS NULL AND id BETWEEN CAST({NEWEST} AS SIGNED) - {} AND \
+             CAST({NEWEST} AS SIGNED) - {max}",
+            max + HARMLESS_LOOKED_AT
+        );
+        result = session.conn.exec_drop(harmless, (Verdict::Merged.as_str(),)).await;
+    }
     if let Err(error) = result {
         tracing::warn!(channel = session.options.channel, instance = session.options.target, %error, "the conflict log was not trimmed");
     }
