@@ -323,7 +323,7 @@ fn without_a_rule_a_part_goes_back_to_the_savepoint_behind_its_mark() {
     script.parts.push(part(1, true, 2));
     let steps = script.run(batch(ConflictRule::None, &[part(0, false, 1)]));
     let parts = [
-        &["BeginWithGaps", "WriteMark", "Savepoint", "Write", "RollBackToSavepoint", "Lock", "Write"][..],
+        &["Begin", "WriteMark", "Savepoint", "Write", "RollBackToSavepoint", "Lock", "Write"][..],
         &["NeedPart", "WriteMark", "Savepoint", "Write", "Commit", "Done"],
     ];
     assert_eq!(steps, parts.concat());

@@ -26,15 +26,8 @@ fn a_part_that_is_not_written_for_locks_of_others_is_written_again_from_its_save
     script.answers = vec![("Write", Outcome::Ok), ("Write", Outcome::LockTimedOut)];
     let steps = script.run(batch(ConflictRule::None, &[part(0, false, 1)]));
     let each = ["WriteMark", "Savepoint", "Write"];
-    let expected = [
-        &["BeginWithGaps"],
-        &each[..],
-        &["NeedPart"],
-        &each,
-        &["RollBackToSavepoint"],
-        &each,
-        &["Commit", "Done"],
-    ];
+    let expected =
+        [&["Begin"], &each[..], &["NeedPart"], &each, &["RollBackToSavepoint"], &each, &["Commit", "Done"]];
     assert_eq!(steps, expected.concat());
 }
 

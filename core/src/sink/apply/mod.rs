@@ -194,15 +194,16 @@ enum Then {
 impl Apply {
     pub fn new(batch: Batch, base: MarkBase) -> Apply {
         let Batch { config, units, changes, plan } = batch;
-        let large = is_in_parts(&units);
+        // A large transaction cannot begin again for its gaps: its first parts are gone by then. Without a rule it needs
+        // none, and must see tables as they are now: MySQL answers for them from the transaction's snapshot.
+        let holds_gaps = is_in_parts(&units) && config.rule != ConflictRule::None;
         let mut apply = Apply {
             config,
             units,
             base,
             changes,
             ahead: plan,
-            // A large transaction cannot begin again for its gaps: its first parts are gone by then.
-            isolation: if large { Isolation::RepeatableRead } else { Isolation::ReadCommitted },
+            isolation: if holds_gaps { Isolation::RepeatableRead } else { Isolation::ReadCommitted },
             care: Care::Usual,
             awaits: Awaits::Start,
             asked: Asked::default(),
