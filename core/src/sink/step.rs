@@ -156,6 +156,15 @@ pub struct ConflictRecord {
 }
 
 impl ConflictRecord {
+    /// Whether a write is lost by it: two equal ones lose nothing. The target's row `was_there`, and was `as_incoming`.
+    pub fn has_lost(&self, was_there: bool, as_incoming: bool) -> bool {
+        match (&self.merged, self.incoming) {
+            (Some(account), _) => !account.lost.is_empty(),
+            (None, None) => was_there,
+            (None, Some(_)) => !as_incoming,
+        }
+    }
+
     /// Whether both sites inserted the row: its origin knew nothing of the key when it took it. So two different rows
     /// have one key, and one of them is lost. The row that was there must be there.
     pub fn both_inserted(&self) -> bool {

@@ -65,11 +65,7 @@ fn fields(session: &mut TargetSession, record: &ConflictRecord) -> Result<[Sql; 
     let incoming = record.incoming.map(image).transpose()?;
     let local = record.local.and_then(|index| session.rows_read.get(index as usize)).cloned();
     let local = local.unwrap_or_default();
-    let has_lost = match &record.merged {
-        Some(account) => !account.lost.is_empty(),
-        None if incoming.is_none() => local.json.is_some(),
-        None => !local.as_incoming,
-    };
+    let has_lost = record.has_lost(local.json.is_some(), local.as_incoming);
     let is_of_inserts =
         local.json.is_some() && record.both_inserted() && (has_lost || record.merged.is_none());
     let kind = if is_of_inserts {
