@@ -63,7 +63,8 @@ impl ServedDump {
                 GtidFilter::MySql(set, has_more)
             }
             ClientGtids::MariaDb(state) => {
-                GtidFilter::MariaDb(Box::new(DomainFilter::new(state, &file.before, end)))
+                let primary = terms.primary.clone().unwrap_or_default();
+                GtidFilter::MariaDb(Box::new(DomainFilter::new(state, primary, &file.before, end)))
             }
         };
         let (server_id, flavour) = (file.server.server_id, file.server.flavour);

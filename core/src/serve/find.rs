@@ -1,5 +1,6 @@
 //! Where in the archive a dump begins.
 
+use super::primary::PrimaryGtids;
 use super::terms::{ClientGtids, DumpError, DumpTerms, MariaDbState};
 use crate::archive::file::ArchiveFile;
 use crate::archive::listing::Listing;
@@ -30,14 +31,15 @@ impl Listing {
     /// See there.
     pub fn find(&self, terms: &DumpTerms) -> Result<(&ArchiveFile, u64), NotFound> {
         let newest = self.newest().ok_or(NotFound::Ahead)?;
+        let primary = terms.primary.clone().unwrap_or_default();
         let file = match &terms.gtids {
             ClientGtids::MySql(set) if !set.is_empty() && !newest.server.has_gtids() => {
                 Err(DumpError::Anonymous)?
             }
             _ if !terms.file.is_empty() => return self.named(&terms.file, terms.position),
             ClientGtids::None => return self.named(&self.oldest().name(), terms.position),
-            ClientGtids::MySql(set) => self.behind_set(set, newest)?,
-            ClientGtids::MariaDb(state) => self.behind_state(state)?,
+            ClientGtids::MySql(set) => self.behind_set(set, newest, &primary)?,
+            ClientGtids::MariaDb(state) => self.behind_state(state, &primary)?,
         };
         Ok((file, file.start))
     }
@@ -65,26 +67,38 @@ impl Listing {
     }
 
     /// GTIDs of other servers that the archive lacks are none of its business, as at a server.
-    fn behind_set(&self, set: &GtidSet, newest: &ArchiveFile) -> Result<&ArchiveFile, NotFound> {
-        let mut beyond = set.clone();
+    fn behind_set(
+        &self,
+        set: &GtidSet,
+        newest: &ArchiveFile,
+        primary: &PrimaryGtids,
+    ) -> Result<&ArchiveFile, NotFound> {
+        let (mut beyond, unlogged) = (set.clone(), primary.lacked_by(self));
         beyond.subtract(self.gtids.position().set());
-        if beyond.sources().any(|(source, _)| source.uuid.to_string() == newest.server.server_uuid) {
+        beyond.subtract(&unlogged);
+        if beyond.sources().any(|(source, _)| source.uuid.to_string() == newest.server.server_uuid)
+            || !set.contains(&unlogged) && !primary.is_reached_by(self)
+        {
             return Err(NotFound::Ahead);
         }
-        let mut files = self.history().map(|(file, _)| file);
+        let mut files = self.history().map(|(file, _)| file).filter(|_| set.contains(&unlogged));
         files.find(|file| set.contains(file.before.position().set())).ok_or_else(|| {
-            let mut missing = self.oldest().before.position().set().clone();
+            let mut missing = self.purged(Some(primary)).unwrap_or_default();
             missing.subtract(set);
             DumpError::PurgedSet { missing: missing.to_string() }.into()
         })
     }
 
     /// A domain that the client does not name is wanted from its beginning.
-    fn behind_state(&self, state: &MariaDbState) -> Result<&ArchiveFile, NotFound> {
+    fn behind_state(&self, state: &MariaDbState, primary: &PrimaryGtids) -> Result<&ArchiveFile, NotFound> {
         let client = state.position.domains();
-        for gtid in client.values().filter(|gtid| !self.gtids.has(&Gtid::MariaDb(**gtid))) {
+        let is_lacked = |gtid: &MariaDbGtid| !self.gtids.has(&Gtid::MariaDb(*gtid));
+        let goes_by_sequence =
+            |gtid: &MariaDbGtid| state.ignores_duplicates || is_lacked(gtid) && primary.applied_last(gtid);
+        for gtid in client.values().filter(|gtid| is_lacked(gtid) && !primary.applied_last(gtid)) {
             match self.gtids.position().domains().get(&gtid.domain) {
-                _ if state.ignores_duplicates => {}
+                // It may have got more on another way.
+                Some(newest) if newest.sequence < gtid.sequence && state.ignores_duplicates => {}
                 Some(newest) if newest.sequence < gtid.sequence => return Err(NotFound::Ahead),
                 Some(_) => return Err(NotFound::Doubtful(DumpError::Diverged(gtid.to_string()))),
                 None => {}
@@ -92,7 +106,7 @@ impl Listing {
         }
         let has_all_before = |file: &&ArchiveFile| {
             let is_passed = |last: &MariaDbGtid| match client.get(&last.domain) {
-                Some(gtid) if state.ignores_duplicates => gtid.sequence >= last.sequence,
+                Some(gtid) if goes_by_sequence(gtid) => gtid.sequence >= last.sequence,
                 Some(gtid) => gtid == last || !file.before.has(&Gtid::MariaDb(*gtid)),
                 None => false,
             };
@@ -121,7 +135,16 @@ mod tests {
     }
 
     fn found(all: &Listing, file: &str, position: u64, gtids: ClientGtids) -> String {
-        match all.find(&DumpTerms::all(file.into(), position, gtids)) {
+        outcome(all, &DumpTerms::all(file.into(), position, gtids))
+    }
+
+    fn found_beside(all: &Listing, primary: &str, gtids: ClientGtids) -> String {
+        let primary = Some(PrimaryGtids::parse(primary).expect("an answer"));
+        outcome(all, &DumpTerms { primary, ..DumpTerms::all(String::new(), 4, gtids) })
+    }
+
+    fn outcome(all: &Listing, terms: &DumpTerms) -> String {
+        match all.find(terms) {
             Ok((file, position)) => format!("{}:{position}", file.name()),
             Err(NotFound::Never(error)) => {
                 format!("{error:?}").chars().take_while(char::is_ascii_alphabetic).collect()
@@ -172,6 +195,23 @@ mod tests {
         }
     }
 
+    #[test]
+    fn what_mariadb_applied_last_is_a_place_though_no_file_has_it() {
+        let all = archive(["0-1-10", "0-1-20", "0-1-25"], "0-1-30");
+        let cases = [
+            ("0-5-9", "0-5-9", "PurgedState"),
+            ("0-5-22", "0-5-22", "binlog.000002:4"),
+            ("0-5-40", "0-5-40", "binlog.1000005:300"),
+            ("0-5-21", "0-5-22", "doubtful"),
+            ("0-5-39", "0-5-40", "ahead"),
+        ];
+        for (client, applied, expected) in cases {
+            let state =
+                MariaDbState { position: client.parse().expect("a position"), ..MariaDbState::default() };
+            assert_eq!(found_beside(&all, applied, ClientGtids::MariaDb(state)), expected, "{client}");
+        }
+    }
+
     const OLD: &str = "00000000-0000-0000-0000-000000000001";
     const NEW: &str = "00000000-0000-0000-0000-000000000002";
 
@@ -192,6 +232,26 @@ mod tests {
                 expected,
                 "{text}"
             );
+        }
+    }
+
+    #[test]
+    fn what_mysql_was_told_to_have_is_not_awaited_and_no_client_may_lack_it() {
+        let set = |text: &str| text.replace("old", OLD).replace("new", NEW);
+        let all = archive([&set("old:1-10"), &set("old:1-20"), &set("old:1-25")], &set("old:1-25,new:1-5"));
+        let (told, purged) = ("old:1-22,new:6-9/old:1-25,new:1-9", "old:1-25,new:1-9/old:1-25,new:1-12");
+        let cases = [
+            (told, "old:1-25,new:1-9", "binlog.1000005:300"),
+            (told, "old:1-15,new:6-9", "binlog.000001:4"),
+            (told, "old:1-25,new:1-8", "PurgedSet"),
+            (told, "old:1-25,new:1-10", "ahead"),
+            // Another node may have archived them before they were purged.
+            (purged, "old:1-25,new:1-5", "ahead"),
+            (purged, "old:1-25,new:1-9", "binlog.1000005:300"),
+        ];
+        for (primary, client, expected) in cases {
+            let gtids = ClientGtids::MySql(set(client).parse().expect("a set"));
+            assert_eq!(found_beside(&all, &set(primary), gtids), expected, "{client} at {primary}");
         }
     }
 }

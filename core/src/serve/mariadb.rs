@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::primary::PrimaryGtids;
 use super::terms::{DumpError, MariaDbState};
 use crate::gtid::{Gtid, GtidState, MariaDbGtid};
 
@@ -9,6 +10,7 @@ use crate::gtid::{Gtid, GtidState, MariaDbGtid};
 #[derive(Debug)]
 pub(super) struct DomainFilter {
     state: MariaDbState,
+    primary: PrimaryGtids,
     /// The client's GTIDs that are still to come, with whether the archive was known to have them.
     awaited: BTreeMap<u32, (MariaDbGtid, bool)>,
     /// Those that it wants to stop at.
@@ -27,13 +29,18 @@ pub(super) enum DomainVerdict {
 
 impl DomainFilter {
     /// For a dump that begins behind `before`, of an archive that ends at `end`.
-    pub fn new(state: MariaDbState, before: &GtidState, end: &GtidState) -> DomainFilter {
+    pub fn new(
+        state: MariaDbState,
+        primary: PrimaryGtids,
+        before: &GtidState,
+        end: &GtidState,
+    ) -> DomainFilter {
         let client = state.position.domains();
         let awaited =
             client.values().filter(|gtid| before.position().domains().get(&gtid.domain) != Some(gtid));
         let awaited = awaited.map(|gtid| (gtid.domain, (*gtid, end.has(&Gtid::MariaDb(*gtid))))).collect();
         let until = state.until.as_ref().map(|until| until.beyond(&state.position).domains().clone());
-        DomainFilter { awaited, until, seen: GtidState::default(), state }
+        DomainFilter { awaited, until, seen: GtidState::default(), state, primary }
     }
 
     /// Whether the client has some of what is still to be read.
@@ -60,7 +67,10 @@ impl DomainFilter {
         let Some(&(awaited, is_known)) = self.awaited.get(&gtid.domain) else {
             return Ok(DomainVerdict::Send);
         };
-        let is_of_its_server = self.state.ignores_duplicates || gtid.server_id == awaited.server_id;
+        let may_be_unlogged = self.primary.applied_last(&awaited);
+        let is_of_its_server = self.state.ignores_duplicates
+            || gtid.server_id == awaited.server_id
+            || may_be_unlogged && !is_known;
         if gtid.sequence < awaited.sequence || !is_of_its_server && is_known {
             return Ok(DomainVerdict::Skip);
         }
@@ -68,7 +78,7 @@ impl DomainFilter {
         match () {
             () if !is_of_its_server => Err(DumpError::Diverged(awaited.to_string())),
             () if gtid.sequence == awaited.sequence => Ok(DomainVerdict::Reached),
-            () if self.state.is_strict => Err(DumpError::Hole(awaited.to_string())),
+            () if self.state.is_strict && !may_be_unlogged => Err(DumpError::Hole(awaited.to_string())),
             () => Ok(DomainVerdict::Send),
         }
     }

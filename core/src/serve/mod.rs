@@ -5,6 +5,7 @@
 //! | `request` | a client's packets |
 //! | `statement` | the statements that are not for the database |
 //! | `terms` | what a client wants of its dump |
+//! | `primary` | what the primary has without having logged it |
 //! | `find` | where that begins |
 //! | `made_up` | events that are in no file |
 //! | `mariadb`, `dump` | which events are sent, and as what |
@@ -20,6 +21,7 @@ mod dump_tests;
 pub mod find;
 mod made_up;
 mod mariadb;
+pub mod primary;
 pub mod recovery;
 pub mod request;
 pub mod statement;

@@ -58,6 +58,20 @@ pub enum ClientStatement {
     Other,
 }
 
+impl ClientStatement {
+    /// Whether its answer has `gtid_purged`.
+    pub fn asks_what_is_purged(&self) -> bool {
+        let is_purged = |value: &SourceValue| *value == SourceValue::SourceVariable("gtid_purged");
+        match self {
+            ClientStatement::Set { assigned: values, .. } | ClientStatement::Select(values) => {
+                values.iter().any(|(_, value)| is_purged(value))
+            }
+            ClientStatement::ShowVariable(_, value) => is_purged(value),
+            _ => false,
+        }
+    }
+}
+
 /// Of `SHOW BINLOG EVENTS`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EventsWanted {

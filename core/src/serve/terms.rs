@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::primary::PrimaryGtids;
 use super::request::DumpCommand;
 use crate::binlog::format::{Checksum, EventError};
 use crate::cursor::Malformed;
@@ -62,6 +63,13 @@ pub enum DumpError {
     Event(#[from] EventError),
 }
 
+impl DumpError {
+    /// Whether it may be wrong as long as the primary is not asked what it has without having logged it.
+    pub fn hangs_on_the_primary(&self) -> bool {
+        matches!(self, DumpError::Diverged(_) | DumpError::Hole(_))
+    }
+}
+
 impl From<Malformed> for DumpError {
     fn from(error: Malformed) -> DumpError {
         DumpError::Event(error.into())
@@ -95,6 +103,8 @@ pub struct DumpTerms {
     pub file: String,
     pub position: u64,
     pub gtids: ClientGtids,
+    /// None: the primary was not asked, or is down.
+    pub primary: Option<PrimaryGtids>,
     /// It ends where the binlog does.
     pub ends: bool,
     /// Zero: no heartbeats.
@@ -120,6 +130,7 @@ impl DumpTerms {
             file,
             position,
             gtids,
+            primary: None,
             ends: false,
             heartbeat: Duration::ZERO,
             heartbeat_v2: false,

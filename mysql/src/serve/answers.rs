@@ -19,6 +19,7 @@ use weft_core::flavour::Flavour;
 use weft_core::gtid::Uuid;
 use weft_core::serve::describe::{info, type_name};
 use weft_core::serve::find::NotFound;
+use weft_core::serve::primary::PrimaryGtids;
 use weft_core::serve::statement::{EventsWanted, SourceValue};
 
 use super::context::ServerOptions;
@@ -32,6 +33,7 @@ pub(super) const AHEAD_MAX: Duration = Duration::from_secs(10);
 pub(super) struct OwnAnswers<'a> {
     pub options: &'a ServerOptions,
     pub server: &'a ServerFacts,
+    pub primary: Option<&'a PrimaryGtids>,
     pub variables: &'a BTreeMap<String, String>,
     pub id: u32,
     pub status: u16,
@@ -95,7 +97,7 @@ impl OwnAnswers<'_> {
             ("server_uuid", Flavour::MySql) => server.server_uuid.clone(),
             ("gtid_mode", Flavour::MySql) => server.gtid_mode.clone(),
             ("gtid_purged", Flavour::MySql) => {
-                self.options.archive.listing().history().last()?.0.before.to_string()
+                self.options.archive.listing().purged(self.primary)?.to_string()
             }
             _ => return None,
         })

@@ -47,7 +47,9 @@ pub(super) async fn send(
     client: &mut ClientPackets,
     entry: &mut ClientEntry,
 ) -> Result<(), Refused> {
+    let is_primary_down = terms.primary.is_none();
     match stream(options, terms, client, entry).await {
+        Err(ArchiveReadError::Dump(error)) if is_primary_down && error.hangs_on_the_primary() => Ok(()),
         Err(ArchiveReadError::Dump(error)) => {
             metrics::ARCHIVE_REFUSALS.counter(&[("database", &options.instance)]).increment(1);
             tracing::warn!(instance = options.instance, session = entry.id, %error, "a dump is refused");

@@ -11,6 +11,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use weft_core::archive::file::ArchiveFile;
 use weft_core::flavour::Flavour;
+use weft_core::serve::primary::PrimaryGtids;
 use weft_core::serve::request::{ClientCommand, DumpCommand, ReplyShape};
 use weft_core::serve::statement::{ClientStatement, SourceValue};
 use weft_core::serve::terms::{ClientGtids, DumpTerms};
@@ -79,6 +80,8 @@ struct ClientSession<'a> {
     address: String,
     /// None: the database was down.
     upstream: Option<Upstream>,
+    /// What it said when it was asked last.
+    primary: Option<PrimaryGtids>,
     variables: BTreeMap<String, String>,
     skips_marked: bool,
 }
@@ -123,6 +126,7 @@ impl<'a> ClientSession<'a> {
             address,
             upstream,
             variables,
+            primary: None,
             skips_marked: false,
         })
     }
@@ -208,6 +212,9 @@ impl<'a> ClientSession<'a> {
     }
 
     async fn statement(&mut self, statement: ClientStatement, packet: &[u8]) -> Result<(), Refused> {
+        if statement.asks_what_is_purged() {
+            self.ask_primary().await?;
+        }
         match statement {
             ClientStatement::Set { assigned, others, skips_marked } => {
                 self.set(assigned).await?;
@@ -253,10 +260,16 @@ impl<'a> ClientSession<'a> {
 
     fn answers(&mut self) -> (OwnAnswers<'_>, &mut ClientPackets) {
         let (options, id, status) = (&self.context.options, self.entry.id, self.status());
-        (
-            OwnAnswers { options, server: &self.newest.server, variables: &self.variables, id, status },
-            &mut self.client,
-        )
+        let (server, primary, variables) = (&self.newest.server, self.primary.as_ref(), &self.variables);
+        (OwnAnswers { options, server, primary, variables, id, status }, &mut self.client)
+    }
+
+    async fn ask_primary(&mut self) -> Result<(), Refused> {
+        if let Some(upstream) = &mut self.upstream {
+            let answer = upstream.value(PrimaryGtids::query(self.newest.server.flavour)).await?;
+            self.primary = answer.and_then(|answer| PrimaryGtids::parse(&answer).ok());
+        }
+        Ok(())
     }
 
     async fn require(&mut self, right: BinlogRight) -> Result<Option<String>, Refused> {
@@ -316,12 +329,14 @@ impl<'a> ClientSession<'a> {
 
     async fn dump(&mut self, command: DumpCommand) -> Result<(), Refused> {
         self.require(BinlogRight::Dump).await?;
+        self.ask_primary().await?;
         if let Some(upstream) = self.upstream.take() {
             upstream.quit().await;
         }
         let (flavour, server_id) = (self.newest.server.flavour, command.server_id);
         let terms = DumpTerms {
             skips_marked: self.skips_marked,
+            primary: self.primary.take(),
             ..DumpTerms::of(flavour, command, &self.variables)?
         };
         let uuid = ["replica_uuid", "slave_uuid"].iter().find_map(|name| self.variables.get(*name)).cloned();

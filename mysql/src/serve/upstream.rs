@@ -60,6 +60,11 @@ impl Upstream {
         Ok(None)
     }
 
+    /// Of a statement that selects one.
+    pub async fn value(&mut self, statement: &str) -> Result<Option<String>, Error> {
+        self.session.value(statement).await
+    }
+
     async fn last_of_list(&mut self) -> Result<Option<String>, Error> {
         let mut last = None;
         loop {

@@ -8,4 +8,5 @@ mod guide;
 mod history;
 mod sessions;
 mod site;
+mod unlogged;
 mod wire;

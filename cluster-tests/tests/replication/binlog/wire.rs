@@ -77,7 +77,7 @@ impl RawClient {
     }
 
     /// The packets up to one that ends them.
-    fn list(&mut self) -> Result<Vec<Vec<u8>>, ErrorCode> {
+    pub fn list(&mut self) -> Result<Vec<Vec<u8>>, ErrorCode> {
         std::iter::repeat_with(|| self.read())
             .take_while(|packet| !packet.as_ref().is_ok_and(|packet| packet[0] == 0xfe && packet.len() < 9))
             .collect()
