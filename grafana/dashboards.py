@@ -384,6 +384,8 @@ def feeds():
                   [(f"weft_feed_reader_lag_seconds{{{of}}}", "{{feed}} at {{instance}}")], "s", limit=300),
             graph("Readers", "Answers that are under way. Who polls is seldom seen here.",
                   [(f"weft_feed_readers{{{of}}}", "{{feed}} at {{instance}}")]),
+            graph("Giving way", "Pauses a second of those that are behind, while a channel catches up on a busy machine.",
+                  [("rate(weft_feed_pauses_total[$__rate_interval])", "{{instance}}")]),
             graph("Refused", "409: the database lacks what was read. 410: too old. 422: unreadable. 503: not now, which passes.", [
                 (f"sum by (feed, code) (increase(weft_feed_refusals_total{{{of}}}[$__rate_interval]))", "{{feed}}: {{code}}"),
             ]),

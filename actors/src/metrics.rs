@@ -166,6 +166,8 @@ declare! {
         "Answers of a feed that are under way at this node.";
     FEED_READER_LAG = Gauge "weft_feed_reader_lag_seconds" ["feed"]
         "How far the slowest of them is behind; 0 below a second and a half.";
+    FEED_PAUSES = Counter "weft_feed_pauses_total" []
+        "Pauses of readers and sinks that were behind while a channel caught up, and the machine was busy.";
     FEED_RECORDS = Counter "weft_feed_read_records_total" ["feed"]
         "Rows and statements that readers of a feed got from this node.";
     FEED_BYTES = Counter "weft_feed_read_bytes_total" ["feed"]

@@ -9,6 +9,7 @@ use weft_actors::board::Board;
 use weft_actors::link::{MasterHandle, SourceHandle, Sources};
 use weft_actors::node::captured::Served;
 use weft_actors::node::post::{Post, Role};
+use weft_core::feed::ration::ReaderRation;
 use weft_core::link::message::Pull;
 use weft_core::site::file_digest;
 
@@ -47,6 +48,8 @@ pub struct Runtime {
     pub books: Vec<CopyBook>,
     /// By feed: the sinks of those whose instance is at this site.
     pub sinks: BTreeMap<String, SinkAccess>,
+    /// None: readers of feeds go as fast as they can.
+    pub reader_ration: Board<Option<ReaderRation>>,
     /// By instance.
     pub archives: BTreeMap<String, ArchivePlan>,
     /// Its event buffers are about to be opened anew, or the node ends.
@@ -72,6 +75,7 @@ impl Runtime {
             watched: BTreeMap::new(),
             books: Vec::new(),
             sinks: BTreeMap::new(),
+            reader_ration: Board::default(),
             archives: BTreeMap::new(),
             closed: CancellationToken::new(),
             served: Served::of([]),
@@ -128,6 +132,7 @@ impl Runtime {
             watched: deployment.channels.keys().map(|name| (name.clone(), Board::default())).collect(),
             books,
             sinks,
+            reader_ration: Board::default(),
             archives,
             closed: CancellationToken::new(),
             served,

@@ -19,6 +19,7 @@ use weft_core::time::Micros;
 
 use crate::binlog::args::ReplicatorArgs;
 use crate::binlog::ledger::SharedLedger;
+use crate::board::Board;
 use crate::ports::{EventBuffer, Refill, SourceError, WatermarkStore};
 use crate::trace::source::SourceTrace;
 
@@ -80,7 +81,12 @@ pub struct SourceHandle {
     /// Says which changes were replaced by later ones.
     pub ledger: Arc<SharedLedger>,
     pub trace: SourceTrace,
+    /// When a pull last sent [`BACKLOG_BYTES`] without coming to the buffer's end.
+    pub backlog_sent: Board<Micros>,
 }
+
+/// A channel that has so much before it catches up.
+pub const BACKLOG_BYTES: u64 = 256 << 10;
 
 /// Where channels begin that have no position of their own yet.
 pub trait StartPositions: Send + Sync {

@@ -20,7 +20,7 @@ use weft_core::time::Micros;
 use weft_core::transaction::RowStamp;
 
 use super::stream::{LinkError, MessageReader, MessageWriter, hear};
-use super::{SOURCE_SILENT_MAX, SourceHandle};
+use super::{BACKLOG_BYTES, SOURCE_SILENT_MAX, SourceHandle};
 use crate::metrics;
 use crate::pace::PROGRESS_EVERY;
 use crate::ports::{BufferError, Clock, FrameReader, SourceError};
@@ -67,6 +67,7 @@ where
             writer,
             progress_due: Instant::now() + PROGRESS_EVERY,
             unreported: false,
+            backlog_bytes: 0,
         };
         server.run().await
     };
@@ -174,6 +175,8 @@ struct PullServer<'a, W> {
     progress_due: Instant,
     /// Something was passed that the client cannot know of from the frames it got.
     unreported: bool,
+    /// Passed since the buffer's end, or since that was noted.
+    backlog_bytes: u64,
 }
 
 impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
@@ -249,6 +252,7 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
                     tokio::task::yield_now().await;
                 }
             }
+            self.backlog_bytes = 0;
             if self.unreported {
                 self.progress().await?;
             }
@@ -329,6 +333,11 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
     }
 
     async fn pass(&mut self, frame: &Bytes) -> Result<(), LinkError> {
+        self.backlog_bytes += frame.len() as u64;
+        if self.backlog_bytes >= BACKLOG_BYTES {
+            self.backlog_bytes = 0;
+            self.source.backlog_sent.set(self.clock.now());
+        }
         let before = self.outgoing.completed();
         let (renews_to, ledger) = (self.renews_to, &self.source.ledger);
         let replaced = |scn: Scn, row: &RowStamp| {

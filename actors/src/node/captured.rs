@@ -38,6 +38,8 @@ pub struct Captured {
     /// Full name.
     pub name: String,
     pub args: Arc<ReplicatorArgs>,
+    /// See [`SourceHandle::backlog_sent`].
+    pub(super) backlog_sent: Board<Micros>,
     inbound: Inbound,
     relays: Arc<Relays>,
     running: Arc<Mutex<Option<ActorCell>>>,
@@ -66,6 +68,7 @@ impl Captured {
         Captured {
             name: following.capture.instance.clone(),
             args: following.capture.clone(),
+            backlog_sent: Board::default(),
             inbound,
             relays: Arc::new(relays),
             running: Arc::default(),
@@ -176,6 +179,7 @@ impl Captured {
             refill: Arc::new(FromSource::new(self.args.clone())),
             ledger: self.args.ledger.clone(),
             trace: self.args.trace.clone(),
+            backlog_sent: self.backlog_sent.clone(),
         }
     }
 }

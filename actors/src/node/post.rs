@@ -13,11 +13,13 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use weft_core::site::Reach;
+use weft_core::time::Micros;
 
 use super::captured::Captured;
 use super::direction::RunningDirection;
 use super::supervisor::{Child, Supervisor, SupervisorMessage};
 use crate::board::Board;
+use crate::link::BACKLOG_BYTES;
 
 /// How long actors may take to stop.
 const STOP_MAX: Duration = Duration::from_secs(2);
@@ -26,6 +28,8 @@ const AGAIN_AFTER: Duration = Duration::from_secs(1);
 const SHOW_EVERY: Duration = Duration::from_secs(1);
 /// A node that began has so long to find its place in the site before it sends readers away.
 const PLACE_WITHIN: Duration = Duration::from_secs(3);
+/// A channel that has not moved for so long waits for something else than a processor.
+const MOVES_WITHIN_US: u64 = 1_000_000;
 
 /// What is wanted of this node for an instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,6 +89,17 @@ impl Post {
     /// Whether the node serves the instance now.
     pub fn is_served(&self) -> bool {
         matches!(*self.role.borrow(), Role::Serve { .. })
+    }
+
+    /// Whether a channel out of the instance or into it works off a backlog at this node.
+    pub fn has_channel_catching_up(&self, now: Micros) -> bool {
+        let is_lately = |then: Micros| then <= now && now.since(then) < MOVES_WITHIN_US;
+        let applies = |direction: &Arc<RunningDirection>| {
+            let status = direction.board.get();
+            status.lag_bytes >= BACKLOG_BYTES && is_lately(status.watermark_moved)
+        };
+        self.captured.as_ref().is_some_and(|captured| is_lately(captured.backlog_sent.get()))
+            || self.directions.iter().any(applies)
     }
 
     /// How well the node could serve it, or does; None: it did not look since that changed.

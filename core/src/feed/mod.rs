@@ -15,6 +15,7 @@
 //! | `existing` | rows that were there before, on their way to their place among the changes |
 //! | `engine` | frames in, lines out |
 //! | `outbox` | lines as messages of a queue, and how far those are sent |
+//! | `ration` | the processor time of readers while a channel catches up |
 
 pub mod captured;
 mod connect;
@@ -25,6 +26,7 @@ pub mod existing;
 pub mod outbox;
 pub mod output;
 pub mod position;
+pub mod ration;
 pub mod seek;
 pub mod select;
 #[cfg(test)]

@@ -145,7 +145,7 @@ fn an_absent_domain_is_sent_whole_and_a_hole_is_refused_only_to_the_strict() {
     assert_eq!(sent(&archive, state("0-1-2,7-1-2")).as_deref(), Ok("0-1-3 0-2-4"));
     let strict = MariaDbState { is_strict: true, ..state("0-1-2,7-1-2") };
     assert_eq!(sent(&archive, strict), Err(DumpError::Hole("0-1-2".into())));
-    let by_sequence = MariaDbState { ignores_duplicates: true, ..state("0-9-3,7-9-2") };
+    let by_sequence = MariaDbState { ignores_duplicates: true, ..state("0-1-3,7-9-5") };
     assert_eq!(sent(&archive, by_sequence).as_deref(), Ok("0-2-4"));
 }
 

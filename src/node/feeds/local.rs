@@ -10,11 +10,12 @@ use weft_core::feed::position::FeedStart;
 use weft_core::tables::TableFilter;
 
 use super::existing::TableReader;
+use super::pace::PacedReader;
 use crate::config::Feed;
 use crate::node::runtime::Runtime;
 
 pub(super) struct LocalReader {
-    pub reader: FeedReader,
+    reader: PacedReader,
     pub closed: CancellationToken,
 }
 
@@ -37,6 +38,20 @@ pub(super) fn reconfigured() -> FeedError {
         .error("this node ends, or goes over to another configuration; ask again, or another node")
 }
 
+pub(super) async fn open(
+    runtime: &Runtime,
+    name: &str,
+    after: FeedStart,
+    tables: Option<TableFilter>,
+) -> Result<FeedReader, FeedError> {
+    let feed = known(runtime, name)?;
+    let args = capture(runtime, feed).ok_or_else(reconfigured)?;
+    let existing = Box::new(TableReader::new(args.clone(), runtime.servers[&feed.from].clone()));
+    let opening =
+        FeedReader::open(args.clone(), runtime.neighbours.deployment.view(feed, tables), after, existing);
+    runtime.closed.run_until_cancelled(opening).await.ok_or_else(reconfigured)?
+}
+
 impl LocalReader {
     pub async fn open(
         runtime: &Runtime,
@@ -44,12 +59,7 @@ impl LocalReader {
         after: FeedStart,
         tables: Option<TableFilter>,
     ) -> Result<LocalReader, FeedError> {
-        let feed = known(runtime, name)?;
-        let args = capture(runtime, feed).ok_or_else(reconfigured)?;
-        let existing = Box::new(TableReader::new(args.clone(), runtime.servers[&feed.from].clone()));
-        let opening =
-            FeedReader::open(args.clone(), runtime.neighbours.deployment.view(feed, tables), after, existing);
-        let reader = runtime.closed.run_until_cancelled(opening).await.ok_or_else(reconfigured)??;
+        let reader = PacedReader::new(open(runtime, name, after, tables).await?, runtime);
         Ok(LocalReader { reader, closed: runtime.closed.clone() })
     }
 

@@ -3,6 +3,7 @@
 //! | file | what |
 //! |---|---|
 //! | `threads` | where lines are made |
+//! | `pace` | readers give way to channels |
 //! | `existing` | reads the rows that tables have |
 //! | `local` | a reader of this node's own history |
 //! | `relay` | a reader at the node that serves the instance, for what takes that one |
@@ -17,6 +18,7 @@ mod boards;
 mod existing;
 mod local;
 mod orders;
+mod pace;
 mod publish;
 mod relay;
 mod threads;
@@ -59,7 +61,7 @@ impl NodeFeeds {
         NodeFeeds { relays, orders, current, group, boards }
     }
 
-    /// Sends the feeds of the instances that this node serves, for as long as it is awaited.
+    /// Sends the feeds of the instances that this node serves, and paces all readers, for as long as it is awaited.
     pub async fn attend(&self, runtime: &Arc<Runtime>) {
         let mut sending = JoinSet::new();
         for feed in runtime.sinks.keys() {
@@ -67,6 +69,7 @@ impl NodeFeeds {
             let sent = publish::keep_sending(runtime.clone(), feed.clone(), self.group.clone(), board);
             sending.spawn_on(sent.boxed(), threads::handle());
         }
+        pace::keep_ration(runtime).await;
         std::future::pending().await
     }
 

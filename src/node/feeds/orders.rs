@@ -21,7 +21,7 @@ use weft_core::site::feed::FeedChange;
 use weft_core::stop::is_gap;
 
 use super::boards::{FeedBoards, SkipTo};
-use super::local::{LocalReader, capture, known};
+use super::local::{self, capture, known};
 use super::publish::progress_text;
 use crate::admin::CommandError;
 use crate::admin::feeds::{FeedColumn, FeedCommanded, FeedTable, FeedVerb};
@@ -135,10 +135,9 @@ impl FeedOrders {
             FeedVerb::Pause => (FeedChange::Pause(true), format!("{name} is paused")),
             FeedVerb::Resume => (FeedChange::Pause(false), format!("{name} goes on")),
             FeedVerb::Rewind(to) => {
-                let reader = LocalReader::open(runtime, name, to, None)
-                    .await
-                    .map_err(|error| refused(error.detail))?;
-                move_to(reader.reader.position().clone())
+                let reader =
+                    local::open(runtime, name, to, None).await.map_err(|error| refused(error.detail))?;
+                move_to(reader.position().clone())
             }
             FeedVerb::Skip => {
                 let standing = self.boards.sink(name).get();

@@ -27,7 +27,8 @@ use weft_core::site::{SiteCommand, SiteState};
 use weft_sinks::{Message, Publisher, SinkError, SinkKind};
 
 use super::boards::{SinkStanding, SkipTo};
-use super::local::{LocalReader, capture, reconfigured};
+use super::local::{self, capture, reconfigured};
+use super::pace::PacedReader;
 use crate::config::{Feed, SinkAccess};
 use crate::node::runtime::Runtime;
 use crate::node::wall_clock::WallClock;
@@ -267,8 +268,8 @@ impl Sending {
             ))
         })?;
         let after = FeedStart::After(progress.position.clone());
-        let reader = LocalReader::open(&self.runtime, &self.feed.name, after, None).await;
-        let mut reader = reader.map_err(Interruption::Feed)?.reader.describing();
+        let reader = local::open(&self.runtime, &self.feed.name, after, None).await;
+        let mut reader = PacedReader::new(reader.map_err(Interruption::Feed)?.describing(), &self.runtime);
         let digest = self.runtime.neighbours.deployment.view(&self.feed, None).digest();
         let outbox = Outbox::new(self.sink().routing.clone(), digest, progress, self.agreed.skipped.clone());
         let (parts, taken) = mpsc::channel(4);

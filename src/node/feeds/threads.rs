@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use tokio::runtime::{Builder, Handle, Runtime};
 
 /// Against a thread of the usual priority, one of these gets a tenth of a processor. With less, sinks would starve on a busy
-/// machine, and channels gain little.
+/// machine. That tenth is given up only for a channel that needs it: see `pace`.
 const NICENESS: i32 = 10;
 
 /// A node without feeds never has them.

@@ -99,6 +99,7 @@ fn node_with(buffer: Arc<dyn EventBuffer>, instance: &ModelBuffer) -> LinkServer
         refill: Arc::new(TestInstance(instance.clone())),
         ledger: Arc::new(SharedLedger::new(Ledger::default())),
         trace: SourceTrace::default(),
+        backlog_sent: Default::default(),
     };
     LinkServer {
         own: Own::new("shop", "sh-1"),

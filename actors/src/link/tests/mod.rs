@@ -132,6 +132,7 @@ impl Fixture {
             refill: Arc::new(history.clone()),
             ledger: Arc::new(SharedLedger::new(Ledger::default())),
             trace: SourceTrace::default(),
+            backlog_sent: Default::default(),
         };
         let server = LinkServer {
             own: Own::new("shop", "sh-1"),

@@ -1,8 +1,11 @@
 //! Who may read, and that no reader harms a node.
 
+use std::process::Command;
+use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
 
 use cluster_tests::nodes::PATIENCE;
+use cluster_tests::process::Process;
 use cluster_tests::servers::Flavour;
 use cluster_tests::thrift::is_thrifty;
 use cluster_tests::wait::wait_until;
@@ -10,7 +13,7 @@ use weft::config::TokenHash;
 use weft_actors::status::ChannelState;
 
 use super::site::{FEED, Site, ask, position, read, wait_feed};
-use crate::pair::{ONE_WAY, Pair, SH, insert_many, wait_rows};
+use crate::pair::{BJ, ONE_WAY, Pair, SH, insert_many, metrics, wait_rows};
 
 const T: &str = "CREATE TABLE t (id INT PRIMARY KEY, v TEXT)";
 
@@ -99,6 +102,48 @@ async fn a_reader_that_stops_holds_little_and_falls_behind_alone() {
     let feed = wait_feed(nodes, SH, "orders", ChannelState::Running).await;
     assert!(feed.reader_count == 1 && feed.readers[0].lag_ms > 10_000, "{feed:?}");
     until(&mut stopped, &format!("\"at {}\"", seconds - 1)).await;
+}
+
+#[tokio::test]
+async fn readers_that_are_behind_give_way_at_both_ends_of_a_channel_that_catches_up_and_only_then() {
+    let pair = Pair::start(
+        T,
+        &format!("{ONE_WAY}{FEED}{}", FEED.replace("orders", "at_bj").replace("sh.main", "bj.main")),
+    )
+    .await;
+    let (nodes, ends) = (&pair.deployment, [(SH, "orders"), (BJ, "at_bj")]);
+    // Ended with the test; any machine is busy with them.
+    let spin = |_| {
+        let mut command = Command::new("sha256sum");
+        command.arg("/dev/zero");
+        Process::spawn(command)
+    };
+    let _busy: Vec<Process> = (0..available_parallelism().map_or(1, usize::from)).map(spin).collect();
+    let pauses_of_a_reader = async |(node, feed): (usize, &str)| {
+        let pauses = async || {
+            let text = metrics(nodes, node).await;
+            text.lines()
+                .find_map(|line| line.strip_prefix("weft_feed_pauses_total ")?.parse().ok())
+                .unwrap_or(0_u64)
+        };
+        let before = pauses().await;
+        read(nodes, node, &format!("{feed}/changes?after=oldest&limit=1")).await;
+        pauses().await - before
+    };
+    let rows = insert_many(Flavour::MariaDb, "t", "seq, REPEAT('x', 1000)", 300);
+    pair.sh.execute(&format!("USE shop; {rows}")).await;
+    for end in ends {
+        wait_until(PATIENCE, "a reader pauses", async || {
+            pair.sh.execute(&"UPDATE shop.t SET v = REPEAT(MD5(RAND()), 30);".repeat(5)).await;
+            (pauses_of_a_reader(end).await > 0).then_some(()).ok_or_else(|| format!("{end:?}"))
+        })
+        .await;
+    }
+    for end in ends {
+        let goes_on =
+            async || (pauses_of_a_reader(end).await == 0).then_some(()).ok_or_else(|| format!("{end:?}"));
+        wait_until(PATIENCE, "a reader does not pause", goes_on).await;
+    }
 }
 
 #[tokio::test]

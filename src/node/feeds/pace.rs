@@ -1,0 +1,130 @@
+//! Has readers that are behind give way while a channel catches up on a busy machine: see [`ReaderRation`].
+
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::sync::LazyLock;
+use std::task::ready;
+use std::time::Duration;
+
+use ::metrics::Counter;
+use rustix::time::{ClockId, clock_gettime};
+use tokio::time::{Instant, Sleep, sleep};
+use weft_actors::board::Board;
+use weft_actors::feed::reader::{FeedPart, FeedReader};
+use weft_actors::metrics;
+use weft_actors::ports::Clock;
+use weft_core::feed::error::FeedError;
+use weft_core::feed::ration::{ProcessorTicks, ReaderRation};
+
+use crate::node::runtime::Runtime;
+use crate::node::wall_clock::WallClock;
+
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// A reader that had everything so lately costs no more than what is written, and is not held back.
+const CURRENT_FOR: Duration = Duration::from_secs(2);
+
+static BEGAN: LazyLock<Instant> = LazyLock::new(Instant::now);
+
+/// Keeps the runtime's ration, for as long as it is awaited.
+pub(super) async fn keep_ration(runtime: &Runtime) {
+    let processors = std::thread::available_parallelism().map_or(1, |count| count.get() as u32);
+    let mut before = None;
+    while !runtime.neighbours.deployment.feeds.is_empty() {
+        let stat = std::fs::read_to_string("/proc/stat").unwrap_or_default();
+        let (ticks, now) = (ProcessorTicks::parse(&stat), WallClock.now());
+        let is_due = ticks.zip(before).is_some_and(|(ticks, before)| ticks.were_busy_since(before))
+            && runtime.posts.iter().any(|post| post.has_channel_catching_up(now));
+        runtime
+            .reader_ration
+            .update(|ration| *ration = is_due.then(|| ration.unwrap_or(ReaderRation::of(processors))));
+        before = ticks;
+        sleep(LOOK_EVERY).await;
+    }
+}
+
+pub(super) struct PacedReader {
+    reader: FeedReader,
+    pace: ReaderPace,
+    was_current: Option<Instant>,
+}
+
+impl PacedReader {
+    pub fn new(reader: FeedReader, runtime: &Runtime) -> PacedReader {
+        PacedReader { reader, pace: ReaderPace::new(runtime.reader_ration.clone()), was_current: None }
+    }
+
+    /// See [`FeedReader::next`].
+    pub async fn next(&mut self, records_max: u64) -> Result<FeedPart, FeedError> {
+        let part = match self.was_current.is_some_and(|then| then.elapsed() < CURRENT_FOR) {
+            true => self.reader.next(records_max).await?,
+            false => self.pace.run(self.reader.next(records_max)).await?,
+        };
+        self.was_current = part.reached.is_current.then(Instant::now).or(self.was_current);
+        Ok(part)
+    }
+}
+
+struct ReaderPace {
+    ration: Board<Option<ReaderRation>>,
+    pause: Option<Pin<Box<Sleep>>>,
+    pauses: Counter,
+}
+
+impl ReaderPace {
+    fn new(ration: Board<Option<ReaderRation>>) -> ReaderPace {
+        ReaderPace { ration, pause: None, pauses: metrics::FEED_PAUSES.counter(&[]) }
+    }
+
+    /// Pauses wherever the work gives others a turn: a feed of a quiet table reads much for each line.
+    async fn run<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
+        let paced = poll_fn(|context| {
+            if let Some(pause) = &mut self.pause {
+                ready!(pause.as_mut().poll(context));
+            }
+            let before = thread_time();
+            let polled = work.as_mut().poll(context);
+            let (taken, mut pause) = (thread_time().saturating_sub(before), None);
+            self.ration
+                .update(|ration| pause = ration.as_mut().map(|ration| ration.spend(BEGAN.elapsed(), taken)));
+            self.pause = pause.map(|pause| Box::pin(sleep(pause)));
+            self.pauses.increment(pause.is_some().into());
+            polled
+        });
+        paced.await
+    }
+}
+
+fn thread_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Five turns of a millisecond each; gives how long they took by the paused clock.
+    async fn work(pace: &mut ReaderPace) -> Duration {
+        let began = Instant::now();
+        pace.run(async {
+            for _ in 0..5 {
+                let until = thread_time() + Duration::from_millis(1);
+                while thread_time() < until {}
+                tokio::task::yield_now().await;
+            }
+        })
+        .await;
+        began.elapsed()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn work_pauses_between_its_turns_only_while_there_is_a_ration() {
+        let mut pace = ReaderPace::new(Board::default());
+        assert_eq!(work(&mut pace).await, Duration::ZERO);
+        pace.ration.set(Some(ReaderRation::of(1)));
+        assert!(work(&mut pace).await >= Duration::from_millis(250));
+        pace.ration.set(None);
+        work(&mut pace).await;
+        assert_eq!(work(&mut pace).await, Duration::ZERO);
+    }
+}
