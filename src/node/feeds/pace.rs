@@ -30,10 +30,11 @@ pub(super) async fn keep_ration(runtime: &Runtime) {
     let processors = std::thread::available_parallelism().map_or(1, |count| count.get() as u32);
     let mut before = None;
     while !runtime.neighbours.deployment.feeds.is_empty() {
-        let stat = std::fs::read_to_string("/proc/stat").unwrap_or_default();
-        let (ticks, now) = (ProcessorTicks::parse(&stat), WallClock.now());
-        let is_due = ticks.zip(before).is_some_and(|(ticks, before)| ticks.were_busy_since(before))
-            && runtime.posts.iter().any(|post| post.has_channel_catching_up(now));
+        let catches_up = runtime.posts.iter().any(|post| post.has_channel_catching_up(WallClock.now()));
+        // Only then: it takes milliseconds where a machine has many processors. Until the second look it counts as busy.
+        let stat = catches_up.then(|| std::fs::read_to_string("/proc/stat").unwrap_or_default());
+        let ticks = stat.and_then(|stat| ProcessorTicks::parse(&stat));
+        let is_due = ticks.is_some_and(|ticks| before.is_none_or(|before| ticks.were_busy_since(before)));
         runtime
             .reader_ration
             .update(|ration| *ration = is_due.then(|| ration.unwrap_or(ReaderRation::of(processors))));
