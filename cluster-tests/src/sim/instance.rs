@@ -113,6 +113,13 @@ impl ModelServer {
         self.dumps_by_gtid = 0;
     }
 
+    /// At whichever server's place. Its GTID alone does not say: after a crash that is given again.
+    pub fn has_lost(&self, logged: &Logged) -> bool {
+        self.lost
+            .iter()
+            .any(|lost| (lost.gtid, lost.time, &lost.events) == (logged.gtid, logged.time, &logged.events))
+    }
+
     fn lose(&mut self, kept: usize) {
         self.lost.extend_from_slice(&self.database.binlog[kept..]);
         let chunks = self.filled.extract_if(.., |(_, logged)| *logged > kept).count();

@@ -58,9 +58,12 @@ impl FrameOracle {
         let end = LogPosition { log_index: scn.log_index, log_pos: scn.log_pos };
         let is_it = |logged: &&Logged| (logged.gtid, logged.end) == (gtid, end);
         // What a promoted server has lost may still be read of the one before it, at that one's place.
-        let is_lost = server.lost.iter().any(|lost| lost.gtid == gtid);
-        let of_retired = server.retired.iter().filter(|_| is_lost).flat_map(|retired| &retired.binlog);
-        let lost = server.lost.iter().chain(of_retired).find(is_it);
+        let mut of_retired = server.retired.iter().flat_map(|retired| &retired.binlog);
+        let lost = server
+            .lost
+            .iter()
+            .find(is_it)
+            .or_else(|| of_retired.find(is_it).filter(|logged| server.has_lost(logged)));
         if self.lacks && lost.is_none() && scn > self.newest {
             return Err(Failure::new(
                 Broken::LossNotSeen,

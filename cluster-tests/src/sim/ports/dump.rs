@@ -68,7 +68,7 @@ impl ModelDump {
             server.sent = server.sent.max(self.next);
             if is_retired {
                 saw(Situation::OldServerRead);
-                server.is_set_back |= server.lost.iter().any(|lost| lost.gtid == logged.gtid);
+                server.is_set_back |= server.has_lost(logged);
             }
         }
         if self.next == database.binlog.len() {
