@@ -1,44 +1,9 @@
-//! Maps by key hash, and the keys that a unit uses.
-
-use std::collections::HashMap;
-use std::hash::{BuildHasherDefault, Hasher};
+//! The keys that a unit uses.
 
 use crate::delivery::Unit;
 use crate::key::hasher::value_of_all_rows_before;
 use crate::key_hash::KeyHash;
 use crate::transaction::{ParentSide, ParentStamp, Rows, UniqueStamp};
-
-/// A map from key hashes. They are hashes already, so no time goes into hashing them again.
-pub type KeyMap<V> = HashMap<KeyHash, V, BuildHasherDefault<AlreadyHashed>>;
-
-/// 64 bits of a key hash, for tables that are made by hand.
-pub fn spread(key: KeyHash) -> u64 {
-    (key.0 as u64) ^ ((key.0 >> 64) as u64)
-}
-
-/// Takes 64 of the 128 bits of a [`KeyHash`] as they are.
-#[derive(Debug, Default, Clone, Copy)]
-pub struct AlreadyHashed(u64);
-
-impl Hasher for AlreadyHashed {
-    fn finish(&self) -> u64 {
-        self.0
-    }
-
-    fn write(&mut self, bytes: &[u8]) {
-        for &byte in bytes {
-            self.0 = self.0.rotate_left(8) ^ u64::from(byte);
-        }
-    }
-
-    fn write_u64(&mut self, hash: u64) {
-        self.0 = hash;
-    }
-
-    fn write_u128(&mut self, hash: u128) {
-        self.0 = spread(KeyHash(hash));
-    }
-}
 
 /// How a unit uses a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -7,12 +7,13 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::channel::keys::{KeyMap, Uses};
+use crate::channel::keys::Uses;
 use crate::channel::throttle::Throttle;
 use crate::channel::track::{Tracker, Watermark};
 use crate::delivery::Consistency;
 use crate::delivery::Delivery;
 use crate::delivery::Unit;
+use crate::key_hash::KeyMap;
 use crate::mark::runs::AppliedSet;
 use crate::scn::Scn;
 use crate::tables::TableFilter;

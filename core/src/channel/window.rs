@@ -1,7 +1,8 @@
 //! Joins the units of a window that must stay in order into groups.
 
-use crate::channel::keys::{KeyMap, Use, for_each_referred, for_each_use};
+use crate::channel::keys::{Use, for_each_referred, for_each_use};
 use crate::delivery::Unit;
+use crate::key_hash::KeyMap;
 
 /// A unit whose rows have a key.
 struct Owner {

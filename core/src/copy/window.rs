@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::channel::keys::KeyMap;
 use crate::delivery::{ChunkId, Delivery};
+use crate::key_hash::KeyMap;
 use crate::scn::Scn;
 use crate::tables::{NameCase, TableName};
 use crate::transaction::{Body, Ddl, Transaction};

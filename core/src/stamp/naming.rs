@@ -1,8 +1,8 @@
 //! What the marks of one transaction say about its rows.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
-use crate::key_hash::KeyHash;
+use crate::key_hash::{KeyHash, KeyMap};
 use crate::mark::Mark;
 use crate::time::Micros;
 use crate::transaction::SilentKey;
@@ -26,7 +26,7 @@ pub struct PlacedMark {
 /// greatest of its versions for all its rows: they came in rising order and the last one stands.
 #[derive(Debug, Clone, Default)]
 pub struct Naming {
-    window: HashMap<KeyHash, Name>,
+    window: KeyMap<Name>,
     /// Rows of the window came by: the next mark opens another one.
     has_rows: bool,
     /// The greatest time that the windows before named.
@@ -45,6 +45,7 @@ impl Naming {
     /// `carried`: keys whose rows the marks carry, and which therefore are none of these.
     pub(super) fn mark(&mut self, mark: &Mark, carried: &HashSet<KeyHash>) -> Vec<SilentKey> {
         let silent = if self.has_rows { self.close() } else { Vec::new() };
+        self.window.reserve(mark.named.iter().map(|named| named.keys.len()).sum());
         for named in &mark.named {
             named.keys.iter().for_each(|key| self.name(*key, named.version, carried));
         }

@@ -37,7 +37,10 @@ pub fn image(
     values: &[Option<Vec<u8>>],
     may_omit: impl Fn(u16) -> bool,
 ) -> Result<Vec<u8>, Unpackable> {
-    let mut image = vec![0; columns.len().div_ceil(8)];
+    // Few values are packed into more than their text and a length.
+    let mut image =
+        Vec::with_capacity(values.iter().map(|value| value.as_ref().map_or(0, Vec::len) + 4).sum());
+    image.resize(columns.len().div_ceil(8), 0);
     for (index, column) in columns.iter().enumerate() {
         let (start, value) = (image.len(), values.get(index).and_then(Option::as_deref));
         if value.and_then(|value| value::pack(&mut image, column, value)).is_none() {

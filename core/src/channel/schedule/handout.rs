@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use super::by_table::Spread;
 use super::{Large, Pending, Pushed, Scheduler, ShardId, ShardUnits};
-use crate::channel::keys::{KeyMap, Use, Uses, for_each_use};
+use crate::channel::keys::{Use, Uses, for_each_use};
 use crate::channel::window::join;
 use crate::delivery::Consistency;
 use crate::delivery::Delivery;
 use crate::delivery::Unit;
 use crate::filter::idempotency::is_applied;
-use crate::key_hash::KeyHash;
+use crate::key_hash::{KeyHash, KeyMap};
 use crate::scn::Scn;
 use crate::tables::TableFilter;
 use crate::time::Micros;

@@ -5,9 +5,9 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use std::hash::BuildHasherDefault;
 
 use super::ShardId;
-use crate::channel::keys::{AlreadyHashed, KeyMap, Use, spread};
+use crate::channel::keys::Use;
 use crate::delivery::ChunkId;
-use crate::key_hash::KeyHash;
+use crate::key_hash::{AlreadyHashed, KeyHash, KeyMap, spread};
 
 /// Keys noted before those that nobody has any more are thrown out.
 const KEYS_MIN: usize = 4096;

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::channel::keys::KeyMap;
 use crate::delivery::Unit;
 use crate::filter::decide::ConflictRule;
+use crate::key_hash::KeyMap;
 use crate::ledger::LedgerView;
 use crate::sink::apply::cannot_plan::CannotPlan;
 use crate::sink::apply::carry::Carrier;

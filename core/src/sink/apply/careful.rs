@@ -3,11 +3,10 @@
 //! a row had only for a moment is in nobody's way: it was never committed, or is gone by now.
 
 use crate::binlog::rows::RowsKind;
-use crate::channel::keys::KeyMap;
 use crate::filter::decide::ConflictRule;
 use crate::filter::unique::{Claimant, Loser, settle};
 use crate::filter::verdict::Verdict;
-use crate::key_hash::KeyHash;
+use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;
 use crate::mark::Eviction;
 use crate::sink::apply::cannot_plan::CannotPlan;

@@ -4,8 +4,7 @@ use super::change::Changes;
 use super::merging::{MergeFacts, Merged, may_be_contested};
 use super::steps::WithUncommitted;
 use super::{Apply, Awaits, Care, Then, is_chunk};
-use crate::channel::keys::KeyMap;
-use crate::key_hash::KeyHash;
+use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;
 use crate::sink::merge::{Merging, Restraint};
 use crate::sink::step::{Found, Isolation, LockBy, LockRow, RetryCause, Step};
@@ -55,8 +54,11 @@ impl Apply {
         if !self.merges() {
             return;
         }
-        let suspects = self.changes.all.iter().filter(|change| may_be_contested(change, ledger));
-        let suspects: KeyMap<()> = suspects.map(|change| (change.key, ())).collect();
+        let mut suspects: KeyMap<()> = KeyMap::default();
+        suspects.reserve(keys.len());
+        let changes = self.changes.all.iter();
+        suspects
+            .extend(changes.filter(|change| may_be_contested(change, ledger)).map(|change| (change.key, ())));
         for (row, _) in rows.iter_mut().zip(keys).filter(|(_, key)| suspects.contains_key(key)) {
             row.by = LockBy::Reading;
         }
@@ -64,6 +66,7 @@ impl Apply {
 
     /// Keeps the rows that were read.
     pub(super) fn hold(&mut self, keys: &[KeyHash], found: Vec<Found>) {
+        self.merge.facts.held.reserve(found.iter().filter(|found| matches!(found, Found::Row(_))).count());
         for (key, found) in keys.iter().zip(found) {
             if let Found::Row(held) = found {
                 self.converts |= held.table.converts;

@@ -14,13 +14,12 @@ use crate::binlog::rows::RowsKind;
 use crate::binlog::value::Value;
 use crate::binlog::write::row_event;
 use crate::catalog::TableVersion;
-use crate::channel::keys::KeyMap;
 use crate::cursor::Malformed;
 use crate::delivery::Delivery;
 use crate::filter::verdict::Verdict;
 use crate::instance::InstanceId;
 use crate::key::TableKeys;
-use crate::key_hash::KeyHash;
+use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;
 use crate::ledger::columns::INSERTS_ARE_WHOLE;
 use crate::mark::{Carried, Named};
@@ -69,7 +68,8 @@ pub(super) struct Merged {
 
 /// Whether the row will probably have to be read, as far as a ledger tells that may be late.
 pub(super) fn may_be_contested(change: &Change, ledger: Option<&dyn LedgerView>) -> bool {
-    change.made_upon().is_some() || ledger.is_some_and(|ledger| ledger.newest(&change.key) > change.base())
+    change.expected && change.is_baseless
+        || ledger.is_some_and(|ledger| ledger.newest(&change.key) > change.base())
 }
 
 impl MergeFacts {
@@ -300,13 +300,24 @@ fn of_merged(
         refused: None,
         merged: true,
     });
-    Ok(Change { delivery, row: 0, image, table: 0, present, expected: is_there, half: false, ..last.clone() })
+    Ok(Change {
+        delivery,
+        row: 0,
+        image,
+        table: 0,
+        present,
+        expected: is_there,
+        half: false,
+        is_baseless: base.is_none(),
+        ..last.clone()
+    })
 }
 
 impl Merged {
     /// Leaves of each key its greatest version.
     fn name_each_once(&mut self) {
         let mut greatest: KeyMap<Version> = KeyMap::default();
+        greatest.reserve(self.named.len());
         for (key, version) in &self.named {
             greatest.entry(*key).and_modify(|known| *known = (*version).max(*known)).or_insert(*version);
         }

@@ -43,12 +43,11 @@ pub use carry::{RowEvents, flavour_of, row_events};
 
 use std::sync::Arc;
 
-use crate::channel::keys::KeyMap;
 use crate::channel::runs::ShardRuns;
 use crate::delivery::Unit;
 use crate::filter::decide::ConflictRule;
 use crate::instance::InstanceId;
-use crate::key_hash::KeyHash;
+use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;
 use crate::scn::LogPosition;
 use crate::scn::Scn;

@@ -6,12 +6,11 @@ use std::collections::HashMap;
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
 
-use crate::channel::keys::{KeyMap, spread};
 use crate::delivery::Unit;
 use crate::filter::decide::{Action, ConflictRule, decide};
 use crate::filter::verdict::Verdict;
 use crate::key::exact::{Unweighed, unweighed};
-use crate::key_hash::KeyHash;
+use crate::key_hash::{KeyHash, KeyMap, spread};
 use crate::ledger::LedgerView;
 use crate::mark::{Carried, Eviction, Named};
 use crate::sink::apply::cannot_plan::CannotPlan;

@@ -1,10 +1,9 @@
 //! Which step follows which.
 
 use super::{Apply, Asked, Awaits, Care, LOCK_WAITS_MAX, Then, careful, fill, is_chunk, plan};
-use crate::channel::keys::KeyMap;
 use crate::filter::decide::ConflictRule;
 use crate::filter::verdict::Verdict;
-use crate::key_hash::KeyHash;
+use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;
 use crate::mark::{Carried, Mark};
 use crate::sink::apply::carry::MARK_EVENTS_BYTES;

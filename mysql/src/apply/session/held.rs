@@ -45,16 +45,25 @@ pub(super) async fn lock(
             .for_each(|(key, request)| key.push(u8::from(reads(request)).to_string()));
         packed.printed_if(&format!("k.k{}", key.len()))
     };
+    // Now, while the requests are in the cache: behind the server's answer each would be fetched from memory.
+    let mut last: Option<(&Arc<TableVersion>, Arc<HeldTable>)> = None;
+    let mut tables = Vec::with_capacity(requests.len());
+    for request in requests {
+        let source = &request.delivery.tables[usize::from(request.table)];
+        if reads(request) && last.as_ref().is_none_or(|(of, _)| !Arc::ptr_eq(of, source)) {
+            last = Some((source, described(session, request, &packed)));
+        }
+        tables.push(last.as_ref().filter(|_| reads(request)).map(|(_, table)| table.clone()));
+    }
     let name = &shape.table.name;
     let statement = sql::select(session.dialect, &format!("k.i,{printed}"), name, key, &literals);
     let mut found = Vec::with_capacity(requests.len());
     for row in session.rows(&statement, &format!("locking rows of {name}")).await? {
         let number = row_number(&session.options, &row, requests.len())?;
-        let image =
-            reads(requests[number]).then(|| packed.row_image(&session.options, &printed_values(row, 1)));
-        let held = image
-            .transpose()?
-            .map(|image| HeldRow { table: described(session, requests[number], &packed), image });
+        let read = |table| {
+            Ok(HeldRow { table, image: packed.row_image(&session.options, &printed_values(row, 1))? })
+        };
+        let held = tables[number].clone().map(read).transpose()?;
         found.push((number, held));
     }
     Ok(found)
