@@ -112,6 +112,9 @@ pub(super) fn measure(own: &[FeedStatus], boards: &FeedBoards) {
         all.measured.extend(own.iter().map(|feed| feed.name.clone()));
         all.measured.clone()
     };
+    if !names.is_empty() {
+        metrics::FEED_PAUSES.counter(&[]).increment(0);
+    }
     for name in &names {
         let (feed, labels) = (own.iter().find(|feed| feed.name == *name), [("feed", name.as_str())]);
         let seconds = |lag_ms: Option<u64>| lag_ms.unwrap_or(0) as f64 / 1_000.0;
