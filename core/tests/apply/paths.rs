@@ -317,6 +317,16 @@ fn without_a_rule_a_batch_begins_again_where_a_row_is_not_as_expected_and_mends_
     assert_eq!(script.report().rows_mended, 3);
 }
 
+/// The row was deleted and inserted again at the source, before a copy had brought it. Another shard applied the insert, and the
+/// connection broke below both: the delete came again, alone.
+#[test]
+fn without_a_rule_the_delete_of_a_missing_row_is_claimed_though_nothing_is_written() {
+    let mut script = Script::new(&[], &[]).answering("Write", Outcome::MissingRow);
+    let steps = script.run(batch(ConflictRule::None, &[delete(30, 3, 9, None)]));
+    assert_eq!(steps[3..], ["RollBack", "Begin", "Lock", "WriteMark", "Commit", "Done"]);
+    assert_eq!(script.marks[1].runs, [ScnRange { first: scn(30), last: scn(30) }]);
+}
+
 #[test]
 fn without_a_rule_a_part_goes_back_to_the_savepoint_behind_its_mark() {
     let mut script = Script::new(&[2], &[]).answering("Write", Outcome::DuplicateKey);

@@ -113,8 +113,12 @@ impl Plan {
     }
 
     /// Nothing to write, to name or to record: the target need not hear of the batch.
+    ///
+    /// A change that counts is claimed by a mark even if it needs no write, as the delete of a row that is missing. It would
+    /// come again after a crash, and undo what another shard has applied and claimed behind it.
     pub fn is_empty(&self) -> bool {
-        self.writes.is_empty()
+        self.applied == 0
+            && self.writes.is_empty()
             && self.named.is_empty()
             && self.evictions.is_empty()
             && self.credits.is_empty()

@@ -224,7 +224,7 @@ impl Apply {
     }
 
     fn write_mark(&mut self) -> Step {
-        // A batch that changes nothing writes nothing: or two channels would answer each other's
+        // A batch of which nothing counts writes nothing: or two channels would answer each other's
         // marks for ever. But a transaction that is begun ends with a mark that claims it.
         let claims = self.marked;
         if self.plan.is_empty() && (!claims || self.is_partial()) {
