@@ -124,10 +124,12 @@ impl ArchiveReader {
             return Ok(ReadProgress::Done);
         }
         let (place, file) = (self.dump.place(), || self.dump.file().name());
-        match self.listing.look().onward(place, self.bound) {
+        let listing = self.listing.look();
+        match listing.onward(place, self.bound) {
             Onward::Read(end) => self.readable = end,
             // It was given up while it was read.
             Onward::Missing if place.position < self.readable => {}
+            Onward::Missing if self.dump.could_begin_in(&listing) => return Err(ArchiveReadError::Ahead),
             Onward::Missing => return Err(DumpError::Missing { file: file() }.into()),
             Onward::Astray => return Err(DumpError::Astray { file: file() }.into()),
             Onward::Enter(next) => {

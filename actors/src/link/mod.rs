@@ -85,7 +85,7 @@ pub struct SourceHandle {
     pub backlog_sent: Board<Micros>,
 }
 
-/// A channel that has so much before it catches up.
+/// A channel with so much still to do is catching up.
 pub const BACKLOG_BYTES: u64 = 256 << 10;
 
 /// Where channels begin that have no position of their own yet.

@@ -5,6 +5,7 @@ use super::mariadb::{DomainFilter, DomainVerdict};
 use super::terms::{ClientGtids, DumpError, DumpTerms, KNOWS_GTIDS};
 use crate::archive::file::{ArchiveFile, ArchivePlace};
 use crate::archive::groups::{GroupPart, GroupTracker};
+use crate::archive::listing::Listing;
 use crate::binlog::begin::FIRST_EVENT;
 use crate::binlog::event::{self, EventHeader, EventType};
 use crate::binlog::events::Events;
@@ -102,6 +103,13 @@ impl ServedDump {
     pub fn is_done(&self) -> bool {
         matches!(&self.filter, GtidFilter::MariaDb(filter) if filter.is_done() && self.verdict == DomainVerdict::Send)
             && self.tracker.as_ref().is_some_and(GroupTracker::is_between)
+    }
+
+    /// Whether the client had all before the history that the archive has now, by its GTIDs: then a gap takes nothing from it.
+    pub fn could_begin_in(&self, listing: &Listing) -> bool {
+        self.terms.file.is_empty()
+            && self.terms.gtids != ClientGtids::None
+            && listing.find(&self.terms).is_ok()
     }
 
     fn name(&self) -> String {

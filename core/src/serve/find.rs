@@ -77,7 +77,7 @@ impl Listing {
         beyond.subtract(self.gtids.position().set());
         beyond.subtract(&unlogged);
         if beyond.sources().any(|(source, _)| source.uuid.to_string() == newest.server.server_uuid)
-            || !set.contains(&unlogged) && !primary.is_reached_by(self)
+            || !unlogged.is_empty() && !primary.is_reached_by(self)
         {
             return Err(NotFound::Ahead);
         }
@@ -247,7 +247,7 @@ mod tests {
             (told, "old:1-25,new:1-10", "ahead"),
             // Another node may have archived them before they were purged.
             (purged, "old:1-25,new:1-5", "ahead"),
-            (purged, "old:1-25,new:1-9", "binlog.1000005:300"),
+            (purged, "old:1-25,new:1-9", "ahead"),
         ];
         for (primary, client, expected) in cases {
             let gtids = ClientGtids::MySql(set(client).parse().expect("a set"));

@@ -8,7 +8,7 @@ use weft_actors::archive::reader::{ArchiveReadError, ArchiveReader, ReadProgress
 use weft_core::archive::listing::ReaderBound;
 use weft_core::archive::testing::{TestLog, at, file};
 use weft_core::binlog::events::Events;
-use weft_core::serve::terms::{ClientGtids, DumpError, DumpTerms};
+use weft_core::serve::terms::{ClientGtids, DumpError, DumpTerms, MariaDbState};
 
 use super::*;
 
@@ -131,6 +131,23 @@ async fn a_file_that_is_given_up_while_it_is_read_is_read_to_its_end() {
     assert_eq!(archive.tidy(0).map(|(bytes, _)| bytes), Ok(logs[2].end()), "the newest stays");
     assert_eq!(read_on(&mut reading), Err(DumpError::Missing { file: "binlog.000001".into() }.into()));
     assert_eq!(reading.dump().place(), at(1, logs[0].end()));
+}
+
+#[tokio::test]
+async fn at_a_gap_a_client_that_has_what_is_missing_is_to_come_again_and_another_is_refused() {
+    let missing = DumpError::Missing { file: "binlog.000001".into() };
+    for (position, end) in [("0-1-2,7-1-5", ArchiveReadError::Ahead), ("0-1-2,7-1-4", missing.into())] {
+        let (_directory, archive, _) = filled(&[2]);
+        let state =
+            MariaDbState { position: position.parse().expect("a position"), ..MariaDbState::default() };
+        let terms = DumpTerms::all(String::new(), 4, ClientGtids::MariaDb(state));
+        let mut reading = ArchiveReader::open(archive.clone(), terms, ReaderBound::Primary, Duration::ZERO)
+            .await
+            .expect("it is found");
+        assert_eq!(read_on(&mut reading), Ok(ReadProgress::CaughtUp));
+        archive.begin(file(5, "0-1-2,7-1-5"), &TestLog::default().bytes).expect("it has room");
+        assert_eq!(read_on(&mut reading), Err(end), "{position}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
