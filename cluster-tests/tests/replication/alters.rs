@@ -8,6 +8,7 @@ use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, metrics, wait_rows};
 
 on_both_flavours! {
     what_one_site_says_of_a_column_that_the_other_adds_later_ends_alike_at_both
+    a_new_value_outlives_a_write_of_a_dropped_column_and_nobody_answers_for_ever
     null_arrives_though_the_column_that_the_target_gets_later_has_a_default
     a_value_for_a_column_that_the_target_has_dropped_is_passed_over_and_counted
 }
@@ -98,6 +99,66 @@ async fn what_one_site_says_of_a_column_that_the_other_adds_later_ends_alike_at_
     let rows = ["1|10|123|free", "2|20|NULL|free", "3|3|NULL|NULL"];
     wait_both(&pair, "SELECT * FROM shop.customer ORDER BY id", &rows).await;
     pair.state(ChannelState::Running).await;
+}
+
+/// The later write changes only a column that is dropped here, and so nothing; but it wins against the one that brought the value.
+async fn a_new_value_outlives_a_write_of_a_dropped_column_and_nobody_answers_for_ever(flavour: Flavour) {
+    let columns = [
+        ("VARCHAR(9)", "'x'"),
+        ("ENUM('a', 'b') NOT NULL", "'b'"),
+        ("SET('a', 'b') NOT NULL", "'b'"),
+        ("JSON NOT NULL DEFAULT ('{}')", "'[1]'"),
+    ];
+    let each = |sql: &dyn Fn(usize, &str, &str) -> String| {
+        columns
+            .iter()
+            .enumerate()
+            .map(|(at, (kind, value))| sql(at, kind, value))
+            .collect::<Vec<_>>()
+            .join("; ")
+    };
+    let tables = each(&|at, _, _| format!("CREATE TABLE t{at} (id INT PRIMARY KEY, old INT)"));
+    let mut pair = Pair::of([flavour; 2], &tables, BOTH_WAYS).await;
+    pair.sh.execute(&each(&|at, _, _| format!("INSERT INTO shop.t{at} VALUES (1, 1)"))).await;
+    wait_rows(&pair.bj, "SELECT * FROM shop.t3", &["1|1"]).await;
+    let alter = each(&|at, kind, _| format!("ALTER TABLE shop.t{at} DROP old, ADD new {kind}"));
+    pair.deployment.kill9(BJ);
+    pair.sh
+        .execute(&format!(
+            "{alter}; {}",
+            each(&|at, _, value| format!("UPDATE shop.t{at} SET new = {value}"))
+        ))
+        .await;
+    let later = each(&|at, _, _| format!("UPDATE shop.t{at} SET old = 2"));
+    pair.bj
+        .execute(&format!("SET timestamp = UNIX_TIMESTAMP() + 2; {later}; SET timestamp = DEFAULT; {alter}"))
+        .await;
+    pair.deployment.start(BJ);
+    for (at, (_, value)) in columns.iter().enumerate() {
+        wait_both(&pair, &format!("SELECT new FROM shop.t{at}"), &[value.trim_matches('\'')]).await;
+    }
+
+    // Each site has a column that the other has dropped.
+    let (sh, bj) = (&pair.sh, &pair.bj);
+    for server in [sh, bj] {
+        server.execute("CREATE TABLE shop.both (id INT PRIMARY KEY, n INT, a INT, b INT)").await;
+    }
+    sh.execute("INSERT INTO shop.both VALUES (1, 1, 1, 1)").await;
+    wait_rows(bj, "SELECT n FROM shop.both", &["1"]).await;
+    bj.execute("ALTER TABLE shop.both DROP a").await;
+    sh.execute("ALTER TABLE shop.both DROP b; UPDATE shop.both SET n = 2").await;
+    // Whatever answers another has gone to and fro by then.
+    for (id, (from, to)) in (2..8).zip([(sh, bj), (bj, sh)].into_iter().cycle()) {
+        from.execute(&format!("INSERT INTO shop.both (id) VALUES ({id})")).await;
+        wait_rows(to, "SELECT MAX(id) FROM shop.both", &[&id.to_string()]).await;
+    }
+    for server in [sh, bj] {
+        let events =
+            server.text(&format!("SHOW BINLOG EVENTS IN '{}'", server.binlog_position().await.0)).await;
+        let is_update = |pair: &&[String]| pair[0].contains("(shop.both)") && pair[1].contains("Update_rows");
+        let count = events.windows(2).filter(is_update).count();
+        assert!((1..=2).contains(&count), "{count}");
+    }
 }
 
 async fn null_arrives_though_the_column_that_the_target_gets_later_has_a_default(flavour: Flavour) {

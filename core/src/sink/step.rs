@@ -108,6 +108,8 @@ pub struct RowWrite {
     /// Index into the transaction's tables.
     pub table: u16,
     pub op: WriteOp,
+    /// It replaces a version that its writer had not seen.
+    pub has_won: bool,
 }
 
 /// Images are spans of the delivery's `raw`. An update finds its row by the primary key of

@@ -203,7 +203,7 @@ pub fn writes(delivery: &Arc<Delivery>) -> Vec<RowWrite> {
                 RowKind::Update => WriteOp::Update { before: row.before, after: row.after },
                 RowKind::Delete | RowKind::Evict => WriteOp::Delete { before: row.before },
             };
-            RowWrite { delivery: Arc::clone(delivery), table: row.table, op }
+            RowWrite { delivery: Arc::clone(delivery), table: row.table, op, has_won: false }
         })
         .collect()
 }

@@ -56,7 +56,12 @@ pub(super) fn plan(
             continue;
         }
         let op = WriteOp::Insert { after: change.image };
-        plan.writes.push(RowWrite { delivery: change.delivery.clone(), table: change.table, op });
+        plan.writes.push(RowWrite {
+            delivery: change.delivery.clone(),
+            table: change.table,
+            op,
+            has_won: false,
+        });
         plan.inserted.push((change.key, None));
     }
     plan.applied = plan.writes.len() as u64;

@@ -138,6 +138,8 @@ pub(super) struct Planner<'a, L: LedgerView + ?Sized> {
     pub carrier: Carrier,
     /// Keys that had the version of a change before the batch.
     repeated: KeyMap<()>,
+    /// Keys of which a change has won a conflict.
+    won: KeyMap<()>,
     /// Which rows were there, before any write was planned; empty where nothing is carried.
     was_there: KeyMap<bool>,
     /// Evictions of rows that are here, with the versions that these have.
@@ -148,8 +150,19 @@ pub(super) struct Planner<'a, L: LedgerView + ?Sized> {
 impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
     pub fn new(rule: ConflictRule, ledger: &'a L, there: KeyMap<bool>, carrier: Carrier) -> Planner<'a, L> {
         let was_there = if carrier.passes_on { there.clone() } else { KeyMap::default() };
-        let (versions, repeated, plan) = (KeyMap::default(), KeyMap::default(), Plan::default());
-        Planner { rule, ledger, there, versions, carrier, repeated, was_there, evictions: Vec::new(), plan }
+        let (versions, repeated, won, plan) = Default::default();
+        Planner {
+            rule,
+            ledger,
+            there,
+            versions,
+            carrier,
+            repeated,
+            won,
+            was_there,
+            evictions: Vec::new(),
+            plan,
+        }
     }
 
     /// The newest version of the key, the planned changes included.
@@ -173,6 +186,7 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
             self.plan.record(change, verdict, local, change.row_by_primary_key());
             if let Some(asked) = self.plan.to_read.last_mut().filter(|_| verdict == Verdict::IncomingWon) {
                 asked.before = change.made_upon();
+                self.won.insert(change.key, ());
             }
         }
         match decision.action {
@@ -253,7 +267,13 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
     }
 
     pub fn push_write(&mut self, change: &Change, op: WriteOp) {
-        self.plan.writes.push(RowWrite { delivery: change.delivery.clone(), table: change.table, op });
+        let has_won = self.won.contains_key(&change.key);
+        self.plan.writes.push(RowWrite {
+            delivery: change.delivery.clone(),
+            table: change.table,
+            op,
+            has_won,
+        });
     }
 
     /// Names the keys of the winners, each with its last version, and carries those that need it.

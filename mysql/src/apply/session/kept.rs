@@ -97,8 +97,8 @@ pub(super) async fn find(
             |span| values::decode(&session.options, &run.table, row.delivery.transaction.bytes(span));
         let (old, new): (Vec<Value<'_>>, Vec<Value<'_>>) = (decode(before)?, decode(after)?);
         // A change of what the table here does not have may be the other site's answer to one from here: two sites would
-        // answer each other for ever.
-        if before == after || !mapping.is_unchanged(&old, &new) {
+        // answer each other for ever. An answer is made upon what it answers, and so has no conflict to win.
+        if row.has_won || before == after || !mapping.is_unchanged(&old, &new) {
             asked.insert(mapping.key_literals(&old)?, number);
         }
     }
@@ -135,16 +135,20 @@ fn says_something(column: &Column, literal: Option<&str>) -> bool {
 fn other_value(column: &Column) -> Option<String> {
     let name = quote(&column.name);
     let either = |one: &str, other: &str| Some(format!("IF({name}={one},{other},{one})"));
-    match SqlType::read(column.column_type.as_deref().unwrap_or_default()).name {
-        "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal" | "float" | "double" | "bit" => {
-            either("0", "1")
-        }
-        "char" | "varchar" | "tinytext" | "text" | "mediumtext" | "longtext" | "binary" | "varbinary"
-        | "tinyblob" | "blob" | "mediumblob" | "longblob" => either("''", "'1'"),
+    let sql_type = SqlType::read(column.column_type.as_deref().unwrap_or_default());
+    match sql_type.name {
+        "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal" | "float" | "double" | "bit"
+        | "set" => either("0", "1"),
+        // MariaDB's JSON is one of these.
+        "longtext" => either("'0'", "'1'"),
+        "json" => Some(format!("IF(JSON_TYPE({name})='ARRAY','0','[]')")),
+        "enum" if sql_type.labels().len() > 1 => either("1", "2"),
+        "char" | "varchar" | "tinytext" | "text" | "mediumtext" | "binary" | "varbinary" | "tinyblob"
+        | "blob" | "mediumblob" | "longblob" => either("''", "'1'"),
         "date" | "datetime" | "timestamp" => either("'2001-01-01'", "'2002-01-01'"),
         "time" => either("'00:00:00'", "'01:00:00'"),
         "year" => either("2001", "2002"),
-        _ => None,
+        _ => default_of(column).map(|_| "DEFAULT".to_owned()),
     }
 }
 
