@@ -1,6 +1,6 @@
 //! What a direction shows while something keeps its changes from the target, on paused time.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -206,6 +206,28 @@ async fn what_breaks_again_and_again_is_stopped_all_the_time_and_says_why() {
         assert_eq!(target.committed(), [scn(1)], "{fault:?}");
         channel.stop(None);
     }
+}
+
+/// It went on saying that it would try that change again, while a person had to see to the source.
+#[tokio::test(start_paused = true)]
+async fn a_refusal_of_the_source_is_not_hidden_by_the_stop_before_it() {
+    let (target, is_refused) = (Faulty::new(Fault::Writing(scn(1))), Arc::new(AtomicBool::new(false)));
+    let refuses = is_refused.clone();
+    let pull = move |_: PullFrom| {
+        let then = match refuses.load(Ordering::Relaxed) {
+            true => Pulled::Refused { reason: "that is purged".into(), retry: true },
+            false => Pulled::Delivery(one_row(1), 100),
+        };
+        PullHandle::of(vec![Pulled::Begins { after: Scn::ZERO, server_id: 1 }, then])
+    };
+    let args = args_pulling(target, &watch::Sender::new(false), Arc::new(pull));
+    let (channel, _) = Actor::spawn(None, Direction, args.clone()).await.expect("it starts");
+    becomes(&args, Phase::Stopped).await;
+    is_refused.store(true, Ordering::Relaxed);
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    let why = args.board.get().reason.unwrap_or_default();
+    assert!(why.contains("an invariant is broken") && why.ends_with("; and now that is purged"), "{why}");
+    channel.stop(None);
 }
 
 /// Nobody could say which of a hundred changes it was, and so nobody could skip it.

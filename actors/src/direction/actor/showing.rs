@@ -1,6 +1,7 @@
 //! What a direction does by the clock, and what it shows of itself.
 
 use ractor::ActorRef;
+use weft_core::stop::{Stop, StopKind};
 
 use super::standing::standing;
 use super::{DirectionState, Life, TICK};
@@ -60,20 +61,29 @@ impl DirectionState {
 
     /// Brings phase and reason up to date.
     pub(super) fn show(&self) {
-        let (phase, reason) = match (&self.life, &self.stopped_at) {
+        let trouble = match &self.life {
+            Life::Running(run) => run.trouble(),
+            _ => None,
+        };
+        // A stop is forgotten when its change is through, and that cannot come while the source refuses.
+        let refusal = trouble.filter(|trouble| trouble.refused).map(|trouble| &trouble.reason);
+        let stop = self
+            .stopped_at
+            .as_ref()
+            .filter(|stop| refusal.is_none() || stop.kind != StopKind::ConnectionLost);
+        let (phase, reason) = match (&self.life, stop) {
             (Life::Resting, _) if self.is_to_rest() => {
                 (Phase::Paused, self.before.map(|(scn, _)| format!("everything before SCN {scn} is applied")))
             }
             (_, None) if self.is_regrouping => return,
-            (_, Some(stop)) => (Phase::Stopped, Some(stop.reason.clone())),
+            (_, Some(Stop { reason, .. })) => {
+                let both = refusal.map(|refusal| format!("{reason}; and now {refusal}"));
+                (Phase::Stopped, both.or_else(|| Some(reason.clone())))
+            }
             (Life::Running(run), None) => standing(run, self.args.copy.standing.get()),
             (_, None) => (Phase::Starting, self.waiting.as_ref().map(|(reason, _)| reason.clone())),
         };
-        let stopped_at = self.stopped_at.as_ref().and_then(|stop| stop.scn);
-        let refused = match &self.life {
-            Life::Running(run) => run.trouble().map(|trouble| trouble.refused),
-            _ => None,
-        };
+        let (stopped_at, refused) = (stop.and_then(|stop| stop.scn), trouble.map(|trouble| trouble.refused));
         self.args.board.update(|status| {
             (status.is_refused, status.is_cut_off) = (refused == Some(true), refused == Some(false));
             (status.phase, status.reason, status.stopped_at) = (phase, reason, stopped_at);
