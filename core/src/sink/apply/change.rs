@@ -42,8 +42,6 @@ pub(super) struct Change {
     pub expected: bool,
     /// First half of a move, which is counted with the other.
     pub half: bool,
-    /// It has no [base](Change::base). Kept here, as that is asked of all changes when their stamps have left the cache.
-    pub is_baseless: bool,
 }
 
 impl Change {
@@ -72,7 +70,7 @@ impl Change {
     /// The row that it was made upon, where the version of that is not known: it was older than the ledger of its site
     /// reaches, or the change was read from the source again. It may well be the one that is here.
     pub fn made_upon(&self) -> Option<Span> {
-        (self.expected && self.is_baseless).then(|| self.stamp().before)
+        (self.expected && self.base().is_none()).then(|| self.stamp().before)
     }
 
     /// Whether the release that stamped it could not weigh the table's keys, which this one can.
@@ -262,15 +260,13 @@ impl Changes {
             present,
             expected: stamp.kind != RowKind::Insert,
             half: false,
-            is_baseless: stamp.base.is_none(),
         };
         let Some(old_key) = stamp.old_key().filter(|_| present) else {
             self.all.push(change);
             return;
         };
         let (image, present) = (stamp.before, false);
-        let is_baseless = stamp.moved.as_ref().is_none_or(|moved| moved.base.is_none());
-        self.all.push(Change { key: old_key, image, present, half: true, is_baseless, ..change.clone() });
+        self.all.push(Change { key: old_key, image, present, half: true, ..change.clone() });
         self.all.push(Change { expected: false, ..change });
     }
 

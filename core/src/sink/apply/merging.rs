@@ -68,8 +68,7 @@ pub(super) struct Merged {
 
 /// Whether the row will probably have to be read, as far as a ledger tells that may be late.
 pub(super) fn may_be_contested(change: &Change, ledger: Option<&dyn LedgerView>) -> bool {
-    change.expected && change.is_baseless
-        || ledger.is_some_and(|ledger| ledger.newest(&change.key) > change.base())
+    change.made_upon().is_some() || ledger.is_some_and(|ledger| ledger.newest(&change.key) > change.base())
 }
 
 impl MergeFacts {
@@ -300,17 +299,7 @@ fn of_merged(
         refused: None,
         merged: true,
     });
-    Ok(Change {
-        delivery,
-        row: 0,
-        image,
-        table: 0,
-        present,
-        expected: is_there,
-        half: false,
-        is_baseless: base.is_none(),
-        ..last.clone()
-    })
+    Ok(Change { delivery, row: 0, image, table: 0, present, expected: is_there, half: false, ..last.clone() })
 }
 
 impl Merged {
