@@ -86,8 +86,8 @@ pub trait Source: Send + Sync {
         channel: &'a str,
         start: ChannelStart,
     ) -> BoxFuture<'a, Result<ChannelStart, SourceError>>;
-    /// The oldest binlog file that the server has; None: it has none.
-    fn oldest_file(&self) -> BoxFuture<'_, Result<Option<OldestFile>, SourceError>>;
+    /// The binlog files that the server has.
+    fn files(&self) -> BoxFuture<'_, Result<ServerFiles, SourceError>>;
     /// How the server compares names of tables.
     fn name_case(&self) -> BoxFuture<'_, Result<NameCase, SourceError>> {
         Box::pin(std::future::ready(Ok(NameCase::Matters)))
@@ -113,12 +113,12 @@ pub struct SourceIdentity {
     pub position: u64,
 }
 
-/// The oldest binlog file of a server.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct OldestFile {
+/// The binlog files of a server.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ServerFiles {
     pub server_id: u32,
-    /// Number at the end of its name.
-    pub log_index: u32,
+    /// Where each ends, the oldest first.
+    pub ends: Vec<LogPosition>,
 }
 
 /// Where the captured history of an instance begins; kept in the instance itself, so that a node

@@ -2,12 +2,13 @@
 
 use futures::FutureExt;
 use mysql_async::Row;
-use weft_actors::ports::{OldestFile, SourceError, StreamFrom};
+use weft_actors::ports::{ServerFiles, SourceError, StreamFrom};
 use weft_core::binlog::begin::{BinlogPlace, FIRST_EVENT, StartAt};
 use weft_core::binlog::locate::{Finder, LocateError, is_not_before, judge};
 use weft_core::binlog::resume::split_log_name;
 use weft_core::flavour::Flavour;
 use weft_core::gtid::GtidPosition;
+use weft_core::scn::LogPosition;
 
 use super::ask::Ask;
 use super::conn::Conn;
@@ -58,11 +59,13 @@ pub(super) async fn locate(
     }
 }
 
-/// See [`weft_actors::ports::Source::oldest_file`].
-pub(super) async fn oldest_file(lane: &Lane) -> Result<Option<OldestFile>, SourceError> {
+/// See [`weft_actors::ports::Source::files`].
+pub(super) async fn files(lane: &Lane) -> Result<ServerFiles, SourceError> {
     let binlog = lane.run("asking for the binlog's files", |conn| read_binlog(conn).boxed()).await?;
-    let first = binlog.files.first().and_then(|file| split_log_name(&file.name));
-    Ok(first.map(|(_, log_index)| OldestFile { server_id: binlog.server_id, log_index }))
+    let end = |file: &BinlogFile| {
+        Some(LogPosition { log_index: split_log_name(&file.name)?.1, log_pos: file.size })
+    };
+    Ok(ServerFiles { server_id: binlog.server_id, ends: binlog.files.iter().filter_map(end).collect() })
 }
 
 pub(super) async fn read_binlog(conn: &mut Conn) -> Result<Binlog, mysql_async::Error> {

@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use weft_actors::archive::history;
 use weft_actors::ports::archive::Archive;
 use weft_actors::ports::{
-    ArchivedStretch, CaptureStart, ChannelStart, EpochStart, EventStream, OldestFile, Source, SourceError,
+    ArchivedStretch, CaptureStart, ChannelStart, EpochStart, EventStream, ServerFiles, Source, SourceError,
     SourceIdentity, StreamFrom, TableFacts,
 };
 use weft_core::binlog::begin::{BinlogPlace, StartAt};
@@ -168,8 +168,8 @@ impl Source for ServerSource {
         install::begin_channel(&self.control, &self.instance, channel, start).boxed()
     }
 
-    fn oldest_file(&self) -> BoxFuture<'_, Result<Option<OldestFile>, SourceError>> {
-        locate::oldest_file(&self.control).boxed()
+    fn files(&self) -> BoxFuture<'_, Result<ServerFiles, SourceError>> {
+        locate::files(&self.control).boxed()
     }
 
     fn name_case(&self) -> BoxFuture<'_, Result<NameCase, SourceError>> {

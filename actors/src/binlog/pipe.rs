@@ -99,10 +99,16 @@ impl Pipe {
     /// One cannot be understood, or what comes out cannot be stored.
     pub async fn take(&mut self, events: &Events, output: &mut impl Output) -> Result<(), CaptureError> {
         for event in events.iter() {
-            self.engine.push(event)?;
-            while let Some(effect) = self.engine.next_effect(&self.memory)? {
-                self.carry_out(effect, output).await?;
-            }
+            self.take_event(event, output).await?;
+        }
+        Ok(())
+    }
+
+    /// [`Pipe::take`] of one.
+    pub async fn take_event(&mut self, event: &[u8], output: &mut impl Output) -> Result<(), CaptureError> {
+        self.engine.push(event)?;
+        while let Some(effect) = self.engine.next_effect(&self.memory)? {
+            self.carry_out(effect, output).await?;
         }
         Ok(())
     }

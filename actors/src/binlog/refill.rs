@@ -66,9 +66,7 @@ impl FromSource {
         let files = store.log_files().map_err(|error| SourceError::Refused(error.to_string()))?;
         // What is missing would be skipped without a word.
         if files.lost() == Some(server.epoch) {
-            return Err(SourceError::Purged(format!(
-                "{instance} lost transactions that were captured, and the event buffer does not hold them any more; {BEGIN_ANEW}"
-            )));
+            return Err(lost(instance));
         }
         let place = Place {
             from: StreamFrom::Position { file, position },
@@ -124,8 +122,14 @@ impl FromSource {
         let stamps = stamps.map_err(|error| SourceError::Refused(error.to_string()))?;
         let reading = Reading::Again(stamps.into_iter().collect());
         let pipe = Pipe::new(self.args.clone(), place, reading).await.map_err(as_source_error)?;
-        Ok(RefillLeg { stream, pipe, end, only: None })
+        Ok(RefillLeg { instance: self.args.instance.clone(), stream, pipe, end, only: None })
     }
+}
+
+fn lost(instance: &str) -> SourceError {
+    SourceError::Purged(format!(
+        "{instance} lost transactions that were captured, and the event buffer does not hold them any more; {BEGIN_ANEW}"
+    ))
 }
 
 /// Frames that may wait for the reader. Parts of large transactions are frames too, so that memory is
@@ -137,6 +141,7 @@ type FrameSender = mpsc::Sender<Result<FrameRef, SourceError>>;
 
 /// What a refill reads of one server.
 struct RefillLeg {
+    instance: String,
     stream: Box<dyn EventStream>,
     pipe: Pipe,
     end: LogPosition,
@@ -157,12 +162,19 @@ async fn read_all(legs: Vec<RefillLeg>, mut output: ToReader) {
 impl RefillLeg {
     async fn read(mut self, output: &mut ToReader) -> Result<(), CaptureError> {
         output.only = self.only;
-        loop {
-            self.pipe.take(self.stream.next().await?, output).await?;
-            if self.pipe.engine().position() >= self.end || output.frames.is_closed() {
-                return Ok(());
+        while self.pipe.engine().position() < self.end && !output.frames.is_closed() {
+            for event in self.stream.next().await?.iter() {
+                self.pipe.take_event(event, output).await?;
+                let position = self.pipe.engine().position();
+                // A dump goes on from a file that a crash cut short as from any other.
+                if position.log_index > self.end.log_index {
+                    return Err(lost(&self.instance).into());
+                } else if position >= self.end {
+                    break;
+                }
             }
         }
+        Ok(())
     }
 }
 
@@ -218,6 +230,7 @@ fn as_source_error(error: CaptureError) -> SourceError {
 
 #[cfg(test)]
 mod tests {
+    use weft_core::binlog::events::Events;
     use weft_core::binlog::log_file::LogFiles;
     use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem};
 
@@ -240,5 +253,44 @@ mod tests {
         let (after, until) = (Scn::of_transaction(1, 1, 4), Scn::of_transaction(1, 1, 900));
         let refused = FromSource::new(node.args.clone()).refill(after, until).await.err();
         assert!(matches!(refused, Some(SourceError::Purged(_))), "{refused:?}");
+    }
+
+    /// A dump that says where it is, and nothing else.
+    struct Rotating(Option<Events>, Events);
+
+    impl EventStream for Rotating {
+        fn next(&mut self) -> BoxFuture<'_, Result<&Events, SourceError>> {
+            self.1 = self.0.take().expect("nothing is read behind the end");
+            Box::pin(std::future::ready(Ok(&self.1)))
+        }
+    }
+
+    /// Reads up to 900 of file 1 from a dump that comes to these places.
+    async fn read_through(places: &[(&str, u64)]) -> Result<(), CaptureError> {
+        let mut events = Events::default();
+        for (file, position) in places {
+            let mut header = [0; 19];
+            (header[4], header[9]) = (4, 27 + file.len() as u8);
+            events.push(&[&header[..], &position.to_le_bytes(), file.as_bytes()].concat());
+        }
+        let node = SiteNode::start("a", Arc::new(ModelBuffer::default()), ModelStore::default());
+        let from = StreamFrom::Position { file: "binlog.000001".into(), position: 4 };
+        let gtids = GtidPosition::default();
+        let place = Place { from, epoch: 1, server_id: 1, log_index: 1, log_pos: 4, gtids };
+        let (after, until) = (Scn::of_transaction(1, 1, 4), Scn::of_transaction(1, 1, 900));
+        let dump = Box::new(Rotating(Some(events), Events::default()));
+        let end = LogPosition { log_index: 1, log_pos: 900 };
+        let leg = FromSource::new(node.args.clone()).leg(dump, &place, after, end).await?;
+        let (frames, _reader) = mpsc::channel(1);
+        leg.read(&mut ToReader { frames, until, only: None }).await
+    }
+
+    /// Capture need not have seen the loss yet.
+    #[tokio::test]
+    async fn a_file_that_ends_before_what_was_captured_of_it_is_not_skipped() {
+        let whole = read_through(&[("binlog.000001", 900), ("binlog.000002", 4)]).await;
+        assert!(whole.is_ok(), "{whole:?}");
+        let cut = read_through(&[("binlog.000001", 899), ("binlog.000002", 4)]).await;
+        assert!(matches!(cut, Err(CaptureError::Source(SourceError::Purged(_)))), "{cut:?}");
     }
 }

@@ -141,8 +141,9 @@ async fn go_on(
 
 async fn answering(args: &ReplicatorArgs, identity: &SourceIdentity) -> Result<Answering, CaptureError> {
     let SourceIdentity { server, file, position, .. } = identity.clone();
-    let oldest = args.source.oldest_file().await?.filter(|oldest| oldest.server_id == server.server_id);
-    Ok(Answering { server, file, position, oldest: oldest.map(|oldest| oldest.log_index) })
+    let files = args.source.files().await?;
+    let ends = if files.server_id == server.server_id { files.ends } else { Vec::new() };
+    Ok(Answering { server, file, position, ends })
 }
 
 /// Looks again, after a while, for what the server lacked.

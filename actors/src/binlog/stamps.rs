@@ -24,11 +24,10 @@ pub(super) async fn keep_forgetting(args: Arc<ReplicatorArgs>) {
 }
 
 async fn forget(args: &ReplicatorArgs) -> Result<(), CaptureError> {
-    let (oldest, captured) =
-        (args.source.oldest_file().await?, CapturedServer::newest_of(&args.buffer.catalog()));
-    let (Some(oldest), Some(captured)) = (oldest, captured) else { return Ok(()) };
+    let (files, captured) = (args.source.files().await?, CapturedServer::newest_of(&args.buffer.catalog()));
+    let (Some(oldest), Some(captured)) = (files.ends.first(), captured) else { return Ok(()) };
     // The files of another server have other numbers.
-    if oldest.server_id == captured.server_id {
+    if files.server_id == captured.server_id {
         let store = args.store.clone();
         let before = Scn::of_transaction(captured.epoch, oldest.log_index, 0);
         offload(move || store.forget_stamps(before)).await??;

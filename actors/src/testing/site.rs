@@ -228,7 +228,7 @@ impl Source for Nowhere {
     ) -> BoxFuture<'a, Result<ChannelStart, SourceError>> {
         nowhere()
     }
-    fn oldest_file(&self) -> BoxFuture<'_, Result<Option<OldestFile>, SourceError>> {
+    fn files(&self) -> BoxFuture<'_, Result<ServerFiles, SourceError>> {
         nowhere()
     }
     fn clock(&self, _: ClockQuestion) -> BoxFuture<'_, Result<Micros, SourceError>> {

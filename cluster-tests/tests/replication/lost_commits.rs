@@ -185,6 +185,43 @@ async fn a_source_that_lost_commits_and_made_up_for_them_before_its_node_looked_
     wait_rows(&pair.bj, "SELECT COUNT(*) FROM shop.t", &["20"]).await;
 }
 
+/// Once the file is purged, nothing but the node's memory tells the new transactions from those that had their GTIDs.
+#[tokio::test]
+async fn a_source_whose_crash_cut_its_binlog_short_stays_stopped_when_that_file_is_purged() {
+    let mut pair = Pair::start(TABLES, ONE_WAY).await;
+    insert(&pair.sh, 1..=10).await;
+    let (file, cut) = pair.sh.binlog_position().await;
+    insert(&pair.sh, 11..=20).await;
+    wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
+    kill_at_the_end(&mut pair).await;
+    pair.sh.kill9();
+    let binlog = std::fs::File::options().write(true).open(pair.sh.data_directory().join(&file));
+    binlog.and_then(|binlog| binlog.set_len(cut)).expect("it is ours");
+    pair.sh.restart().await;
+    insert(&pair.sh, 21..=90).await;
+    let says = async |pair: &Pair, words: &str| {
+        wait_until(PATIENCE, words, async || {
+            let now = pair.deployment.direction(BJ, "orders", "sh.main").await?;
+            let says = now.reason.as_ref().is_some_and(|reason| reason.contains(words));
+            if says && now.state == ChannelState::Stopped { Ok(()) } else { Err(format!("{now:?}")) }
+        })
+        .await;
+    };
+    pair.deployment.start(SH);
+    says(&pair, &format!("{file} ends at {cut}")).await;
+
+    pair.deployment.kill9(SH);
+    let (newest, _) = pair.sh.binlog_position().await;
+    wait_until(PATIENCE, "the file is purged", async || {
+        pair.sh.execute(&format!("PURGE BINARY LOGS TO '{newest}'")).await;
+        if pair.sh.data_directory().join(&file).exists() { Err("it is there".into()) } else { Ok(()) }
+    })
+    .await;
+    pair.deployment.start(SH);
+    says(&pair, "lacked transactions that were captured").await;
+    wait_rows(&pair.bj, "SELECT COUNT(*) FROM shop.t", &["20"]).await;
+}
+
 /// Two ways the target is a source as well: what it lost of its own may be at the other site already,
 /// and its next changes would take the places of those in its history.
 #[tokio::test]

@@ -8,7 +8,7 @@ use super::primary::{Candidate, LastCaptured};
 use crate::catalog::{CatalogEntry, CatalogItem};
 use crate::flavour::Flavour;
 use crate::gtid::{Gtid, GtidPosition};
-use crate::scn::Scn;
+use crate::scn::{LogPosition, Scn};
 use crate::stop::BEGIN_ANEW;
 
 /// The server that an epoch is captured from.
@@ -117,8 +117,8 @@ pub struct Answering {
     /// Binlog file being written, and the position in it.
     pub file: String,
     pub position: u64,
-    /// Number of the oldest binlog file that is there; None: not known.
-    pub oldest: Option<u32>,
+    /// Where each of its binlog files ends, the oldest first; empty: not known.
+    pub ends: Vec<LogPosition>,
 }
 
 /// How to go on.
@@ -197,6 +197,23 @@ fn by_what_it_says(captured: &CaptureProgress, answering: &Answering) -> Resume 
         );
         return Resume::Lost { reason, certain: true };
     }
+    // After a crash the server goes on in a new file, and gives the GTIDs that it lost to other transactions. Only
+    // the length of the old file shows it, and only until that is purged. One that cannot be opened is listed with 0.
+    let is_cut = |end: &&LogPosition| {
+        end.log_index == captured.scn.log_index
+            && end.log_index < log_index
+            && (1..captured.scn.log_pos).contains(&end.log_pos)
+    };
+    if let Some(end) = answering.ends.iter().find(is_cut) {
+        let reason = format!(
+            "{} ends at {}, before {} that was already captured: the server lost its last transactions; promote a \
+             server that has them, or {BEGIN_ANEW}",
+            log_name(log_base, end.log_index),
+            end.log_pos,
+            captured.scn
+        );
+        return Resume::Lost { reason, certain: true };
+    }
     // A binlog that was reset begins again at its first file, and after a while it is longer than what was
     // captured; its GTIDs begin again too.
     if !gtids.can_follow(&captured.gtids) {
@@ -208,7 +225,8 @@ fn by_what_it_says(captured: &CaptureProgress, answering: &Answering) -> Resume 
         return Resume::Lost { reason, certain: lists_at_once(&answering.server) };
     }
     // What is purged may all have been captured, and the GTIDs tell: the server refuses them where it was not.
-    if answering.oldest.is_some_and(|oldest| oldest > captured.scn.log_index) && !captured.gtids.is_empty() {
+    let is_purged = answering.ends.first().is_some_and(|oldest| oldest.log_index > captured.scn.log_index);
+    if is_purged && !captured.gtids.is_empty() {
         let (gtids, epoch) = (captured.gtids.clone(), captured.server.epoch);
         return Resume::After { gtids, epoch, log_base: log_base.to_owned() };
     }
@@ -298,7 +316,7 @@ mod tests {
     fn returns(held: Option<BufferedHistory>, begun: Begun, server_id: u32) -> Resume {
         let captured = CaptureProgress::new(begun, held, Some(Flavour::MariaDb));
         let server = server(server_id, "11-12-300");
-        resume(&captured, &Answering { server, file: "log.000009".into(), position: 9_999, oldest: None })
+        resume(&captured, &Answering { server, file: "log.000009".into(), position: 9_999, ends: Vec::new() })
     }
 
     fn after(position: &str, epoch: u32) -> Resume {
@@ -355,7 +373,12 @@ mod tests {
 
     fn answering() -> Answering {
         let (server, file) = (server(11, "11-11-500"), "binlog.000007".to_owned());
-        Answering { server, file, position: 1_234, oldest: Some(1) }
+        Answering { server, file, position: 1_234, ends: ends(7, 1_234) }
+    }
+
+    /// Of the oldest file.
+    fn ends(log_index: u32, log_pos: u64) -> Vec<LogPosition> {
+        vec![LogPosition { log_index, log_pos }]
     }
 
     #[test]
@@ -369,7 +392,7 @@ mod tests {
     /// All was captured, the nodes were stopped, and the binlog was flushed and purged meanwhile.
     #[test]
     fn a_place_in_a_purged_file_is_found_by_gtid_in_the_same_epoch() {
-        let purged = Answering { file: "binlog.000009".into(), oldest: Some(8), ..answering() };
+        let purged = Answering { file: "binlog.000009".into(), ends: ends(8, 500), ..answering() };
         let after = Resume::After { gtids: gtids("11-11-500"), epoch: 1, log_base: "binlog".into() };
         assert_eq!(resume(&captured(), &purged), after);
         let without_gtids = CaptureProgress { gtids: gtids(""), ..captured() };
@@ -377,7 +400,7 @@ mod tests {
             matches!(resume(&without_gtids, &purged), Resume::At { .. }),
             "the server says that it is gone"
         );
-        let kept = Answering { oldest: Some(7), ..purged };
+        let kept = Answering { ends: ends(7, 1_234), ..purged };
         assert!(matches!(resume(&captured(), &kept), Resume::At { .. }));
     }
 
@@ -389,6 +412,22 @@ mod tests {
         );
         let reset = Answering { file: "binlog.000001".into(), position: 9_999, ..answering() };
         assert!(matches!(resume(&captured(), &reset), Resume::Lost { certain: true, .. }));
+    }
+
+    /// Its GTIDs and its place are beyond what was captured when it is first looked at.
+    #[test]
+    fn a_file_that_a_crash_cut_short_stops_capture_also_once_it_is_purged() {
+        let grown =
+            Answering { file: "binlog.000008".into(), server: server(11, "11-11-900"), ..answering() };
+        let cut = Answering { ends: ends(7, 1_233), ..grown.clone() };
+        assert!(matches!(resume(&captured(), &cut), Resume::Lost { certain: true, .. }));
+        let purged = Answering { ends: ends(8, 1_234), ..grown.clone() };
+        assert!(matches!(
+            resume(&CaptureProgress { lost: true, ..captured() }, &purged),
+            Resume::Lost { .. }
+        ));
+        let unreadable = Answering { ends: ends(7, 0), ..grown };
+        assert!(matches!(resume(&captured(), &unreadable), Resume::At { .. }), "the dump says what it is");
     }
 
     #[test]

@@ -30,7 +30,7 @@ impl Database {
             server,
             file: log_name(LOG_BASE, self.position.log_index),
             position: self.position.log_pos,
-            oldest: None,
+            ends: Vec::new(),
         }
     }
 

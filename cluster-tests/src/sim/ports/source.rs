@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::ports::{
-    CaptureStart, ChannelStart, ColumnFacts, EpochStart, EventBuffer, EventStream, OldestFile, Source,
+    CaptureStart, ChannelStart, ColumnFacts, EpochStart, EventBuffer, EventStream, ServerFiles, Source,
     SourceError, SourceIdentity, StreamFrom, TableFacts,
 };
 use weft_actors::testing::buffer::ModelBuffer;
@@ -212,8 +212,8 @@ impl Source for ModelSource {
     }
 
     /// The model drops none; nobody needs to know.
-    fn oldest_file(&self) -> BoxFuture<'_, Result<Option<OldestFile>, SourceError>> {
-        std::future::ready(Ok(None)).boxed()
+    fn files(&self) -> BoxFuture<'_, Result<ServerFiles, SourceError>> {
+        std::future::ready(Ok(ServerFiles::default())).boxed()
     }
 
     fn clock(&self, question: ClockQuestion) -> BoxFuture<'_, Result<Micros, SourceError>> {
