@@ -25,7 +25,7 @@ impl World {
     pub(super) fn settle(&mut self) -> Result<u64, Failure> {
         let began = now_ms();
         let backlog_ms = BACKLOG_TICKS * self.setup.tick_ms + BACKLOG_WAYS * self.setup.distance_ms;
-        let (mut rests_since, mut applied) = (None, (0, began));
+        let (mut rests_since, mut applied, mut may_write) = (None, (0, began), false);
         loop {
             self.tick()?;
             let now = now_ms();
@@ -36,10 +36,9 @@ impl World {
             let (written, changed) = binlogs.fold((began, began), |(written, changed), one| {
                 (written.max(one.binlog.written_ms), changed.max(one.binlog.changed_ms))
             });
-            if rests_since.is_some_and(|since| changed > since)
-                && !self.is_cut_off()
-                && !self.places().any(|place| self.is_unfilled(place))
-            {
+            // A copy that nobody waits for may end all the same, between two looks.
+            let could_write = std::mem::replace(&mut may_write, self.is_cut_off() || self.is_any_unfilled());
+            if rests_since.take_if(|since| changed > *since).is_some() && !could_write && !may_write {
                 return Err(Failure::new(Broken::NotQuiet, "rows were written after all had been applied"));
             }
             let unsettled = self.unsettled();
@@ -101,6 +100,10 @@ impl World {
         let is_quiet = site.instances[place.group].instance.server().database.is_quiet();
         (!is_quiet || !self.is_captured(place))
             .then(|| format!("{} is not captured to its end", place.name()))
+    }
+
+    fn is_any_unfilled(&self) -> bool {
+        self.places().any(|place| self.is_unfilled(place))
     }
 
     fn is_unfilled(&self, place: InstancePlace) -> bool {
