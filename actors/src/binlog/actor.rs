@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use tokio::task::{JoinError, JoinSet};
+use weft_core::scn::Scn;
 
 use super::args::ReplicatorArgs;
 use super::capture;
@@ -181,14 +182,13 @@ impl ReplicatorState {
 
 /// One life of the capture: from finding its place to the error that ends it.
 async fn life(args: &Arc<ReplicatorArgs>, stands: bool) -> CaptureError {
-    let place = match resume::find_place(args).await {
-        Ok(place) => place,
-        Err(error) => return error,
-    };
-    match capture::run(args, place, stands).await {
-        Ok(never) => match never {},
-        Err(error) => error,
+    let Err(error) = async { capture::run(args, resume::find_place(args).await?, stands).await }.await;
+    // GTIDs that passed without a frame are in the checkpoint alone. A server that lacks them is to be refused after a
+    // kill as well: the archive, which has them, goes on when capture does.
+    if !stands && error.needs_a_person() && !error.is_of_this_node() {
+        Checkpoints::of(args).write_if_behind(Scn::ZERO).await;
     }
+    error
 }
 
 #[cfg(test)]

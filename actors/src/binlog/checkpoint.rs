@@ -47,18 +47,25 @@ impl Checkpoints {
         let mut wait = interval;
         loop {
             tokio::time::sleep(wait).await;
-            wait = interval;
-            if self.ledger.read().scn() == written {
-                continue;
-            }
+            (written, wait) = match self.write_if_behind(written).await {
+                Some(scn) => (scn, interval),
+                None => (written, interval.min(AGAIN)),
+            };
+        }
+    }
+
+    /// Writes one if the ledger is no longer at `written`, and logs a failure. Gives what is written by then; None: it is no
+    /// moment for one.
+    pub(super) async fn write_if_behind(&self, written: Scn) -> Option<Scn> {
+        if self.ledger.read().scn() != written {
             let this = self.clone();
             match offload(move || this.write()).await {
-                Ok(Ok(Some(scn))) => written = scn,
-                Ok(Ok(None)) => wait = interval.min(AGAIN),
+                Ok(Ok(scn)) => return scn,
                 Ok(Err(error)) => tracing::warn!(%error, "the ledger checkpoint was not written"),
                 Err(error) => tracing::error!(%error, "writing the ledger checkpoint failed"),
             }
         }
+        Some(written)
     }
 
     /// Writes one checkpoint: the SCN that it holds. None: a transaction is being recorded just now, or what
