@@ -5,7 +5,7 @@ use std::sync::Arc;
 use mysql_async::Error;
 use weft_actors::ports::{EventStream, SourceError, StreamFrom};
 use weft_core::archive::file::ServerFacts;
-use weft_core::binlog::primary::{Candidate, Promotion, promotion_over};
+use weft_core::binlog::primary::{Candidate, Promotion};
 use weft_core::flavour::Flavour;
 use weft_core::gtid::GtidPosition;
 
@@ -74,7 +74,7 @@ impl ArchiveSource {
 
     /// See [`promotion_over`].
     pub async fn promotion_over(&self, old: u32, seen: Option<u32>) -> Promotion {
-        promotion_over(old, &self.servers.answering().await, self.servers.endpoints().len(), seen)
+        self.servers.promotion_over(old, seen).await
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::{join_all, select_ok};
 use weft_actors::ports::{SourceError, SourceIdentity};
-use weft_core::binlog::primary::{Candidate, Choice, LastCaptured, choose};
+use weft_core::binlog::primary::{Candidate, Choice, LastCaptured, Promotion, choose, promotion_over};
 use weft_core::binlog::successor::{CapturedHistory, succeed};
 
 use super::connect::{Endpoint, SessionRole, connect};
@@ -105,10 +105,12 @@ impl Servers {
         Some(self.endpoints[index].clone())
     }
 
-    /// What those say of themselves that can be got at from here now.
-    pub(super) async fn answering(&self) -> Vec<Candidate> {
+    /// By what those say of themselves that can be got at from here now.
+    pub(super) async fn promotion_over(&self, old: u32, seen: Option<u32>) -> Promotion {
         let asked = join_all(self.endpoints.iter().map(|endpoint| ask(endpoint, REACH_MAX))).await;
-        asked.into_iter().filter_map(|answer| Some(answer.ok()?.server)).collect()
+        let answered: Vec<Candidate> =
+            asked.into_iter().filter_map(|answer| Some(answer.ok()?.server)).collect();
+        promotion_over(old, &answered, self.endpoints.len(), seen)
     }
 
     /// Where the server with this id was found, until that is [forgotten](Self::forget); it counts as the primary from now

@@ -6,6 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::file::{ArchiveFile, ArchivePlace};
+use crate::binlog::primary::Candidate;
 use crate::gtid::GtidState;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,6 +90,15 @@ impl Listing {
             end.saturating_sub(if file.number == place.number { place.position } else { file.start })
         };
         self.history().take_while(|(file, _)| file.number >= place.number).map(left).sum()
+    }
+
+    /// Whether a client would get transactions of server `old` that `promoted` lacks.
+    pub fn offers_more_than(&self, promoted: &Candidate, old: u32) -> bool {
+        let all = self.gtids.position();
+        self.parted.is_none()
+            && self.newest().is_some_and(|file| file.server.server_id == old)
+            && !all.is_empty()
+            && !promoted.holds(all)
     }
 
     pub fn onward(&self, at: ArchivePlace, bound: ReaderBound) -> Onward<'_> {

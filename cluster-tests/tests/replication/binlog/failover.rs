@@ -135,6 +135,15 @@ fn sent(site: &Site, from: &(String, u64), words: &[&'static str]) -> Result<Vec
         .collect())
 }
 
+/// A client that comes again and again may be the first to be let in.
+fn wait_listening(port: u16) {
+    let began = std::time::Instant::now();
+    while std::net::TcpStream::connect(("127.0.0.1", port)).is_err() {
+        assert!(began.elapsed() < PATIENCE, "nothing listens at {port}");
+        std::thread::sleep(std::time::Duration::from_millis(1));
+    }
+}
+
 /// The operator has the instance go on without what was lost.
 fn give_up(site: &Site) {
     site.instance(0, &["skip", "sh.main"]);
@@ -154,8 +163,13 @@ async fn nobody_gets_what_a_promoted_replica_lacks_until_that_is_taken_back_or_g
     assert_eq!(sent(&site, &from, &words), Ok(words[..3].to_vec()));
     first.kill9();
     promote(&standby).await;
+    assert_eq!(sent(&site, &from, &words), Ok(vec!["shared"]), "before the archive's writer has seen it");
     wait_reason(&site, "changes were lost").await;
-    assert_eq!(sent(&site, &from, &words), Ok(vec!["shared"]));
+    site.nodes.kill9(0);
+    site.nodes.start(0);
+    wait_listening(site.port(0));
+    assert_eq!(sent(&site, &from, &words), Ok(vec!["shared"]), "at a node that has forgotten it");
+    wait_reason(&site, "changes were lost").await;
 
     // As a replica again it is given the rest, and here takes the first half of it.
     standby.execute("SET GLOBAL read_only = ON").await;
