@@ -99,6 +99,7 @@ impl Listing {
             match self.gtids.position().domains().get(&gtid.domain) {
                 // It may have got more on another way.
                 Some(newest) if newest.sequence < gtid.sequence && state.ignores_duplicates => {}
+                Some(_) if state.is_past_its_end(gtid, &self.gtids) => {}
                 Some(newest) if newest.sequence < gtid.sequence => return Err(NotFound::Ahead),
                 Some(_) => return Err(NotFound::Doubtful(DumpError::Diverged(gtid.to_string()))),
                 None => {}

@@ -36,10 +36,15 @@ impl DomainFilter {
         end: &GtidState,
     ) -> DomainFilter {
         let client = state.position.domains();
-        let awaited =
-            client.values().filter(|gtid| before.position().domains().get(&gtid.domain) != Some(gtid));
+        let is_over = |gtid: &MariaDbGtid| state.is_past_its_end(gtid, end) && !primary.applied_last(gtid);
+        let awaited = client
+            .values()
+            .filter(|gtid| before.position().domains().get(&gtid.domain) != Some(gtid) && !is_over(gtid));
         let awaited = awaited.map(|gtid| (gtid.domain, (*gtid, end.has(&Gtid::MariaDb(*gtid))))).collect();
-        let until = state.until.as_ref().map(|until| until.beyond(&state.position).domains().clone());
+        let mut until = state.until.as_ref().map(|until| until.beyond(&state.position).domains().clone());
+        if let Some(until) = &mut until {
+            until.retain(|domain, _| !client.get(domain).is_some_and(is_over));
+        }
         DomainFilter { awaited, until, seen: GtidState::default(), state, primary }
     }
 

@@ -8,7 +8,7 @@ use super::request::DumpCommand;
 use crate::binlog::format::{Checksum, EventError};
 use crate::cursor::Malformed;
 use crate::flavour::Flavour;
-use crate::gtid::{GtidPosition, GtidSet, NotAGtid};
+use crate::gtid::{Gtid, GtidPosition, GtidSet, GtidState, MariaDbGtid, NotAGtid};
 
 /// Both flavours: the dump ends where the binlog does.
 const NON_BLOCK: u16 = 1;
@@ -95,6 +95,18 @@ pub struct MariaDbState {
     pub until: Option<GtidPosition>,
     /// Those of `until` are not sent themselves.
     pub stops_before: bool,
+}
+
+impl MariaDbState {
+    /// Whether the client wants nothing of this GTID's domain: a server that lacks where it is, and has where it is to stop,
+    /// takes it for being past that.
+    pub(super) fn is_past_its_end(&self, gtid: &MariaDbGtid, archived: &GtidState) -> bool {
+        let has = |gtid: &MariaDbGtid| archived.has(&Gtid::MariaDb(*gtid));
+        let Some(newest) = archived.position().domains().get(&gtid.domain) else { return false };
+        let may_be_ahead = self.ignores_duplicates && newest.sequence < gtid.sequence;
+        let is_logged = |until: &GtidPosition| until.domains().get(&gtid.domain).is_none_or(has);
+        !has(gtid) && !may_be_ahead && self.until.as_ref().is_some_and(is_logged)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -113,6 +113,16 @@ async fn of_mariadb(server: Server, site: &Site) {
             .await;
     assert!(served >= 12 && refused >= 8, "{served} served, {refused} refused");
 
+    // START SLAVE UNTIL, from before its end, behind it, beyond the binlog, and from what was never in it.
+    let from =
+        [&logged, "11-11-103,8-11-42", "11-11-999", "11-11-999,8-11-41", "11-6-100", "11-5-100,8-5-39"];
+    let until = ["11-11-102", "8-11-42", "11-11-102,8-11-42", "11-11-1000", ""];
+    let each =
+        |from| until.map(|until| format!("@slave_connect_state = '{from}', @slave_until_gtid = '{until}'"));
+    let (served, refused) =
+        compare(&server, site, &from.into_iter().flat_map(each).collect::<Vec<_>>()).await;
+    assert!(served >= 20 && refused >= 3, "{served} served, {refused} refused");
+
     // Without the primary nobody knows: an error would stop a replica for good.
     let flavour = server.flavour();
     drop(server);
