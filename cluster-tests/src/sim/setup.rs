@@ -144,9 +144,6 @@ pub(super) struct Setup {
     pub pause_ticks: u64,
     /// Rows are now and then set to a value that they may have already.
     pub sets_again: bool,
-    /// No transaction changes a row twice. Only such a one leaves no trace when it arrives again: of others, the later
-    /// changes are written again (see `weft_core::filter::decide`), which the oracles do not allow.
-    pub once_a_row: bool,
     /// Sites write to different rows: no conflicts.
     pub apart: bool,
     /// Most that something is on the way between two sites: the longer, the more changes cross.
@@ -201,11 +198,6 @@ impl Setup {
             pause_ticks: one_of(rng, &[25, 60, 150]),
             sets_again: shape.has_relays() && !apart && rng.random_bool(0.7),
             apart,
-            once_a_row: match (shape, scene) {
-                (Shape::Changing, Scene::Conflicts) => true,
-                (Shape::Changing, _) | (_, Scene::Failover) => rng.random_bool(0.5),
-                _ => false,
-            },
             distance_ms: one_of(rng, &[24, 24, 200]),
             skew_ms: one_of(rng, &[0, 900, 5_000]),
             fault_every_ms: one_of(rng, &[400, 1_000, 3_000]),

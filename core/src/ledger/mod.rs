@@ -28,6 +28,10 @@ pub trait LedgerView {
     fn horizon(&self) -> Micros;
     /// A time that no site's horizon has reached, for evictions.
     fn eviction_floor(&self) -> Micros;
+    /// The version of which an earlier part of the large transaction that is being applied found that the key has it already.
+    fn came_again(&self, _key: &KeyHash) -> Option<Version> {
+        None
+    }
     /// These keys will be asked for next.
     fn fetch(&self, _keys: &mut dyn Iterator<Item = KeyHash>) {}
 }

@@ -233,6 +233,26 @@ fn of_a_transaction_that_comes_again_only_the_end_is_written_and_nothing_is_carr
     assert!(script.marks.iter().all(|mark| mark.carried.is_empty()));
 }
 
+/// The same in parts, of which none knows whether it has a row's last state.
+#[test]
+fn of_a_large_transaction_that_comes_again_nothing_is_written() {
+    let known = version(8);
+    let state = |value| Some(row(1, value));
+    let part = |index: u32| {
+        let (from, base) = (u64::from(index) + 4, if index == 0 { version(5) } else { known });
+        let change = Change::of(state(from), state(from + 1), known, Some(base));
+        let mut builder = Builder::new(10).change(change);
+        (builder.scn.row, builder.part) = (index, Some(Part { index, last: index == 2 }));
+        builder.build()
+    };
+    for (had, writes) in [(known, &[][..]), (version(5), &["update 1=5", "update 1=6", "update 1=7"])] {
+        let mut script = Script::new(&[1], &[(1, had)]);
+        script.parts.extend([part(1), part(2)]);
+        script.run(lww(&[part(0)]));
+        assert_eq!(script.writes, writes);
+    }
+}
+
 #[test]
 fn a_row_that_came_and_went_before_the_insert_is_noticed_by_a_second_look() {
     let insert = || Builder::new(10).insert(row(1, 1), 8).build();

@@ -113,11 +113,10 @@ impl World {
     }
 
     /// The site goes once no direction lags, as the guide says: nobody knows any more by which way its changes go, so
-    /// that those on their way come back. Where that leaves no trace and no entry expires, it waits for its neighbour
-    /// alone.
+    /// that those on their way come back. Where no entry expires, it waits for its neighbour alone.
     fn leave(&mut self, site: usize) {
         let Some(neighbour) = self.agreed.targets(site).next() else { return };
-        let is_hasty = self.setup.once_a_row && self.setup.scene != Scene::Window;
+        let is_hasty = self.setup.scene != Scene::Window;
         let is_ready = self.places().all(|place| match is_hasty {
             false => self.unsettled_at(place).is_none(),
             true => {

@@ -96,9 +96,9 @@ impl World {
         // Not what the node has lost too: see `must_keep_frames`.
         let held = machines[0].disk.instances[place.group].buffer.newest();
         let needed = if held < Some(frames.newest) { server.sent } else { 0 };
+        // Nor a promotion before it has read that again.
         let has_lost_frames = held.unwrap_or(Scn::ZERO) < frames.newest;
-        if matches!(event, ServerEvent::Promote(_)) && has_lost_frames && repeats_after_promotion(&self.setup)
-        {
+        if matches!(event, ServerEvent::Promote(_)) && has_lost_frames && self.setup.is_one_way() {
             return;
         }
         let length = server.database.binlog.len();
@@ -124,11 +124,7 @@ impl World {
 /// Whether the product is known not to survive a loss of frames that other sites may have.
 fn must_keep_frames(setup: &Setup, server: &ModelServer) -> bool {
     // What neither node nor server has any more cannot be missed by anyone.
-    server.is_set_back || (repeats_after_promotion(setup) && (setup.fails_over || server.retired.is_some()))
-}
-
-/// Lost frames that are read again from a promoted server arrive again, and one way no version tells so: a limit that
-/// `docs/guarantees.md` names.
-fn repeats_after_promotion(setup: &Setup) -> bool {
-    setup.is_one_way() || !setup.once_a_row
+    server.is_set_back
+        // What is read again from a promoted server arrives again, and one way no version tells so.
+        || (setup.is_one_way() && (setup.fails_over || server.retired.is_some()))
 }

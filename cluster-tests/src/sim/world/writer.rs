@@ -1,7 +1,5 @@
 //! An application: random transactions, statement by statement.
 
-use std::collections::BTreeSet;
-
 use rand::Rng;
 use rand::rngs::StdRng;
 use weft_core::sink::step::Isolation;
@@ -102,17 +100,6 @@ impl SimWriter {
         self.plan.clear();
         while self.plan.len() < count {
             self.plan_more(site, setup, values, rng);
-        }
-        if setup.once_a_row {
-            let mut rows = BTreeSet::new();
-            self.plan.retain(|statement| match *statement {
-                SimStatement::Insert(table, Row { id, .. })
-                | SimStatement::Delete(table, id)
-                | SimStatement::Add(table, id, _) => rows.insert((table, id)),
-                SimStatement::Update(table, id, _, _, to) => {
-                    rows.insert((table, id)) && to.is_none_or(|to| rows.insert((table, to)))
-                }
-            });
         }
     }
 

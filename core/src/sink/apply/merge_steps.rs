@@ -91,7 +91,8 @@ impl Apply {
             return None;
         }
         let (facts, changes) = (&self.merge.facts, &self.changes);
-        let ledger = &WithUncommitted { ledger, uncommitted: &self.uncommitted };
+        let ledger =
+            &WithUncommitted { ledger, uncommitted: &self.uncommitted, came_again: &self.came_again };
         let contested = facts.contested(changes, &self.there, ledger);
         let is_there = |key: &KeyHash| self.there.get(key) == Some(&true);
         // One that came since it was looked for would be taken for deleted.

@@ -123,6 +123,8 @@ pub struct Apply {
     /// What earlier parts of the large transaction evicted or merged: no ledger shows it yet, and nothing else
     /// tells a later change of the same row that it has met another.
     uncommitted: KeyMap<Version>,
+    /// See [`LedgerView::came_again`].
+    came_again: KeyMap<Version>,
     merge: merge_steps::MergeStage,
     /// Last changes of rows of earlier parts that met others in a unique value.
     postponed: Vec<Change>,
@@ -213,6 +215,7 @@ impl Apply {
             fence: None,
             raced: 0,
             uncommitted: KeyMap::default(),
+            came_again: KeyMap::default(),
             merge: merge_steps::MergeStage::default(),
             postponed: Vec::new(),
             asks_for_more: false,

@@ -75,6 +75,8 @@ pub(super) struct Plan {
     pub inserted: Vec<(KeyHash, Option<Version>)>,
     /// Last changes of rows that the rest of their transaction decides about: neither written nor named.
     pub postponed: Vec<Change>,
+    /// Keys of which the first change in a large transaction was a repeat, with its version.
+    pub came_again: KeyMap<Version>,
     pub applied: u64,
     pub skipped: u64,
     pub mended: u64,
@@ -177,7 +179,7 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
             return Ok(true);
         }
         let local = self.version_of(change.key);
-        if local == Some(change.version()) && self.is_gone_already(change) {
+        if local == Some(change.version()) && (self.comes_again(change) || self.is_gone_already(change)) {
             self.plan.skipped += change.counted();
             return Ok(false);
         }
@@ -207,6 +209,20 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
             }
             Action::RefuseTooOld => Err(CannotPlan::TooOld(change.scn(), change.table().name.clone())),
         }
+    }
+
+    /// Of a change whose key has its version already: whether it is of a large transaction that has come before. Its parts
+    /// cannot be folded, and each state on the way to the last would leave an event that others take for news.
+    fn comes_again(&mut self, change: &Change) -> bool {
+        if change.delivery.transaction.rows().is_none_or(|rows| rows.part.is_none()) {
+            return false;
+        }
+        if change.base() != Some(change.version()) && !self.versions.contains_key(&change.key) {
+            self.plan.came_again.insert(change.key, change.version());
+        }
+        let repeat =
+            self.plan.came_again.get(&change.key).copied().or_else(|| self.ledger.came_again(&change.key));
+        repeat == Some(change.version())
     }
 
     /// Whether the change takes away a row that is not there, and its batch has not touched the key. With a

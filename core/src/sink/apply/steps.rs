@@ -23,6 +23,7 @@ impl Apply {
         (self.marked, self.goes_on) = (false, false);
         self.fence = None;
         self.uncommitted.clear();
+        self.came_again.clear();
         self.merge.facts.taken.clear();
         self.postponed.clear();
         Step::Begin(self.isolation)
@@ -169,7 +170,8 @@ impl Apply {
             return step;
         }
         let binlog = ledger;
-        let ledger = &WithUncommitted { ledger, uncommitted: &self.uncommitted };
+        let ledger =
+            &WithUncommitted { ledger, uncommitted: &self.uncommitted, came_again: &self.came_again };
         let there = std::mem::take(&mut self.there);
         let overwrites = match self.config.began_apart
             && !is_chunk(&self.units)
@@ -201,6 +203,7 @@ impl Apply {
             Ok(plan) => plan,
             Err(cause) => return self.roll_back(Then::Stop(cause.stop())),
         };
+        self.came_again.extend(self.plan.came_again.drain());
         overwrites.into_iter().for_each(|change| fill::record_overwrite(&mut self.plan, change));
         self.complete_plan(binlog);
         if self.asks_for_more && !self.plan.evictions.is_empty() && !self.is_in_parts() {
@@ -419,11 +422,16 @@ impl LedgerView for NoLedger {
 pub(super) struct WithUncommitted<'a> {
     pub ledger: &'a dyn LedgerView,
     pub uncommitted: &'a KeyMap<Version>,
+    pub came_again: &'a KeyMap<Version>,
 }
 
 impl LedgerView for WithUncommitted<'_> {
     fn newest(&self, key: &KeyHash) -> Option<Version> {
         self.uncommitted.get(key).copied().max(self.ledger.newest(key))
+    }
+
+    fn came_again(&self, key: &KeyHash) -> Option<Version> {
+        self.came_again.get(key).copied()
     }
 
     fn horizon(&self) -> Micros {
