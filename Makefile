@@ -56,8 +56,9 @@ lint:
 	cargo fmt --all --check
 	cargo clippy --workspace --all-targets --quiet -- -D warnings
 
+# Pictures of the console are for people: `make one TEST=console::` takes them.
 unit:
-	$(IN_MEMORY) cargo nextest run --workspace
+	$(IN_MEMORY) WEFT_CONSOLE_PICTURES=no cargo nextest run --workspace
 
 # Builds nothing but the node and that program of tests.
 one:

@@ -3,6 +3,7 @@
 import { test as base, expect } from "@playwright/test";
 
 const output = process.env.WEFT_CONSOLE_OUTPUT ?? "../target/console";
+const keepsPictures = process.env.WEFT_CONSOLE_PICTURES !== "no";
 
 /** Asks the program that started the sites to do something to them: `sql/sh`, `kill/bj`. */
 export async function world(what, text = "") {
@@ -31,7 +32,7 @@ export const test = base.extend({
 
 /** Keeps pictures of the page as it is: wide, dark, and on a phone, where nothing may be cut off at the side. */
 export async function picture(page, name) {
-  const shoot = (kind) => page.screenshot({ path: `${output}/${name}-${kind}.png`, fullPage: true });
+  const shoot = (kind) => keepsPictures && page.screenshot({ path: `${output}/${name}-${kind}.png`, fullPage: true });
   await shoot("wide");
   await page.emulateMedia({ colorScheme: "dark" });
   await shoot("dark");

@@ -28,9 +28,9 @@ pub const OWN: u32 = 100;
 const CODES: u32 = 40;
 /// Between two transactions, about.
 const PAUSE: Duration = Duration::from_millis(4);
-/// In the tests of each change, a writer goes on at a quarter of its pace after so many transactions: the long tests
-/// mostly wait for leases and restarts, and their load would be a fifth of all that the suite computes.
-const EASES_AFTER: usize = 400;
+/// In the tests of each change, a writer's pauses grow so many times after so many transactions: the long tests mostly
+/// wait for leases and restarts, and their load would be a fifth of all that the suite computes.
+const EASES: [(usize, f64); 2] = [(300, 4.0), (600, 12.0)];
 /// A writer that is told to end first writes more than so many, while its server takes them: on a busy machine the time
 /// of a test is no measure of what was written.
 pub const WRITTEN_MIN: usize = 100;
@@ -136,7 +136,8 @@ impl Client {
                 conn = None;
             }
             owes_more = (before + 1..=WRITTEN_MIN).contains(&self.journal.logged.len());
-            let slower = if eases && self.journal.logged.len() > EASES_AFTER { 4.0 } else { 1.0 };
+            let eased = EASES.iter().rfind(|(after, _)| eases && self.journal.logged.len() > *after);
+            let slower = eased.map_or(1.0, |(_, slower)| *slower);
             let pause = PAUSE.mul_f64(slower * self.random.random_range(0.2..1.8));
             tokio::time::sleep(pause).await;
         }

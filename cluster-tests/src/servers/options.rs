@@ -168,6 +168,8 @@ fn thrifty_args(flavour: Flavour) -> &'static [&'static str] {
             "--innodb-doublewrite=OFF",
             "--innodb-read-io-threads=1",
             "--innodb-write-io-threads=1",
+            // They spin while they wait, on processors that others need.
+            "--innodb-log-writer-threads=OFF",
         ],
     }
 }

@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{Seek, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
@@ -79,13 +80,21 @@ fn cache_directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/weft-test-cache")
 }
 
-/// Names the server version and the layout: another one gets another template.
+/// Names the server's program and the layout: another one gets another template. To ask it for its version would load it once
+/// more at each start.
 fn template_name(flavour: Flavour) -> String {
-    let output = run(flavour, flavour.server().arg("--version"));
-    let version = String::from_utf8_lossy(&output.stdout);
-    // Its first word is the program's path.
-    let version = version.trim().split_once(' ').map_or("", |(_, version)| version);
-    let name = format!("{}-{version}{}", flavour.program(), flavour.layout_args().concat());
+    let command = flavour.server();
+    // It is the loader's argument, where it has one.
+    let words = std::iter::once(command.get_program()).chain(command.get_args());
+    let program = words.filter_map(|word| fs::metadata(word).ok()).filter(fs::Metadata::is_file).last();
+    let program = program.unwrap_or_else(|| panic!("{command:?} is not there; {}", flavour.package()));
+    let name = format!(
+        "{}-{}-{}{}",
+        flavour.program(),
+        program.len(),
+        program.mtime(),
+        flavour.layout_args().concat()
+    );
     name.chars().map(|c| if c.is_ascii_alphanumeric() || c == '.' { c } else { '-' }).collect()
 }
 

@@ -77,7 +77,8 @@ async fn every_page_of_the_console_does_in_a_browser_what_it_says() {
 
 fn chromium() -> Option<PathBuf> {
     let named = std::env::var_os("WEFT_CHROMIUM").map(PathBuf::from);
-    named.or_else(|| Some(PathBuf::from("/usr/bin/chromium"))).filter(|path| path.is_file())
+    let installed = ["/usr/bin/chromium-headless-shell", "/usr/bin/chromium"].map(PathBuf::from);
+    named.or_else(|| installed.into_iter().find(|path| path.is_file())).filter(|path| path.is_file())
 }
 
 /// Gets what the tests need of npm, as the lock file says, unless it is there.

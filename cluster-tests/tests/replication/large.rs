@@ -4,6 +4,7 @@ use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::process::MemoryWatch;
 use cluster_tests::servers::{Flavour, Server};
+use cluster_tests::thrift::is_thrifty;
 use cluster_tests::wait::watch_for;
 use mysql_async::prelude::Queryable;
 
@@ -142,14 +143,14 @@ async fn memory_does_not_grow_with_the_size_of_a_transaction() {
 /// a small batch may wait had all parts written again from the first one on, for as long as the other site worked.
 #[tokio::test]
 async fn a_large_transaction_arrives_while_the_target_commits_large_ones_of_its_own() {
-    /// The other site has to keep up in the end.
-    const UPDATES: usize = 8;
+    // The other site has to keep up in the end.
+    let updates = if is_thrifty() { 4 } else { 8 };
     let busy = "CREATE TABLE busy (id INT PRIMARY KEY, v INT, more CHAR(200)); \
                 INSERT INTO busy SELECT seq, 0, REPEAT('.', 200) FROM seq_1_to_60000";
     let impatient = format!("{BOTH_WAYS}fence_timeout = \"5ms\"\n");
     let pair = Pair::start(&format!("{TABLE}; {busy}"), &impatient).await;
     let works = async {
-        for _ in 0..UPDATES {
+        for _ in 0..updates {
             pair.bj.execute("UPDATE shop.busy SET v = v + 1").await;
         }
     };

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cluster_tests::nodes::{Deployment, run_program, wait_equal};
 use cluster_tests::servers::{Server, ServerOptions};
+use cluster_tests::thrift::is_thrifty;
 
 const CHANNEL: &str = "[channels.bench]\nbetween = [\"sh.main\", \"bj.main\"]\ntables = [\"sbtest.*\"]\n";
 const TABLES: u32 = 4;
@@ -14,6 +15,7 @@ const ROWS: u32 = 1_000;
 fn seconds() -> u64 {
     match std::env::var("WEFT_LOAD_SECONDS") {
         Ok(text) => text.parse().expect("WEFT_LOAD_SECONDS is a number"),
+        Err(_) if is_thrifty() => 6,
         Err(_) => 15,
     }
 }

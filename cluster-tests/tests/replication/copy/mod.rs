@@ -123,7 +123,7 @@ impl Churn {
         let writing = tokio::spawn(async move {
             let (mut conn, mut written) = (None, 0);
             while !told.load(Ordering::Relaxed) || written < 10 {
-                tokio::time::sleep(Duration::from_millis(15)).await;
+                tokio::time::sleep(Duration::from_millis(if is_thrifty() { 30 } else { 15 })).await;
                 let Some(open) = &mut conn else {
                     conn = mysql_async::Conn::new(opts.clone()).await.ok();
                     continue;
