@@ -58,8 +58,7 @@ async fn cascaded_rows_arrive(consistency: &str, at_bj: &str) {
         wait_equal(&[&pair.sh, &pair.bj], &NAMES).await;
     }
     for (at, from) in [(BJ, "sh.main"), (SH, "bj.main")] {
-        let direction = pair.deployment.direction(at, "orders", from).await.expect("it runs");
-        assert_eq!((direction.conflicts, direction.reason), (0, None));
+        assert_eq!(pair.untroubled(at, from).await.conflicts, 0);
     }
 }
 

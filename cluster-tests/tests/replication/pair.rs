@@ -71,6 +71,16 @@ impl Pair {
         self.deployment.wait_state(BJ, "orders", "sh.main", state).await
     }
 
+    /// Waits until the direction runs with nothing to say. What its source says of itself comes by gossip, and later than rows.
+    pub async fn untroubled(&self, at: usize, from: &str) -> ChannelStatus {
+        wait_until(PATIENCE, "the direction runs without a reason", async || {
+            let now = self.deployment.direction(at, "orders", from).await?;
+            let is_well = now.state == ChannelState::Running && now.reason.is_none();
+            if is_well { Ok(now) } else { Err(format!("{now:?}")) }
+        })
+        .await
+    }
+
     /// Waits until the direction from sh to bj stands still, and gives the reason.
     pub async fn stopped(&self) -> String {
         self.state(ChannelState::Stopped).await.reason.expect("a stopped direction has a reason")

@@ -4,7 +4,6 @@ use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
-use weft_actors::status::ChannelState;
 
 use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_rows};
 
@@ -91,8 +90,7 @@ async fn what_was_damaged_or_loaded_from_a_dump_is_as_at_the_source_again_though
         () = older => {}
     }
     pair.newest().await;
-    let direction = pair.state(ChannelState::Running).await;
-    assert_eq!(direction.reason, None, "{direction:?}");
+    pair.untroubled(BJ, "sh.main").await;
     let recorded = pair.bj.text("SELECT COUNT(*) > 0 FROM weft.conflict WHERE verdict = 'rewound'").await;
     assert_eq!(recorded, ["1"], "it is on the record");
     refuses_what_cannot_be(&pair, &since).await;
