@@ -6,15 +6,14 @@ use std::time::Duration;
 
 use weft_core::binlog::primary::{Candidate, LastCaptured};
 use weft_core::binlog::resume::{
-    Answering, Begun, BufferedHistory, CaptureProgress, CapturedServer, Resume, captured_flavour, resume,
-    split_log_name,
+    Answering, Begun, BufferedHistory, CaptureProgress, CapturedServer, Resume, captured_flavour,
+    horizon_without_frames, resume, split_log_name,
 };
 use weft_core::capture::refuse_unlogged;
 use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem};
 use weft_core::gtid::{Gtid, GtidPosition};
 use weft_core::scn::LogPosition;
 use weft_core::scn::Scn;
-use weft_core::time::Micros;
 
 use super::args::{Reached, ReplicatorArgs};
 use super::checkpoint::Checkpoints;
@@ -48,7 +47,7 @@ pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureErro
     let (start, places) = begin_history(args).await?;
     // A history that begins just now begins behind where the binlog ended before.
     let identity = if start.new { args.source.identify(last.clone()).await? } else { found };
-    if !is_anew {
+    if !is_anew && args.buffer.newest().is_none() {
         forget_earlier_epochs(args, &start, &reached);
     }
     let this = (args.clone(), start.clone());
@@ -194,12 +193,10 @@ async fn begin_epoch(
     Ok(())
 }
 
-/// A node that finds an instance in a later epoch and remembers nothing cannot know versions of before.
-/// One that had come to where the epoch begins knows them, also if none of that left a frame.
 fn forget_earlier_epochs(args: &ReplicatorArgs, start: &CaptureStart, reached: &Reached) {
-    let had_come = reached.scn > Scn::ZERO && reached.gtids.contains(&start.gtid);
-    if start.versions_to > Micros::ZERO && args.buffer.newest().is_none() && !had_come {
-        args.ledger.write(|ledger| ledger.raise_horizon(start.versions_to.plus(1)));
+    let reached = (reached.scn > Scn::ZERO).then_some(&reached.gtids);
+    if let Some(horizon) = horizon_without_frames(&start.gtid, start.versions_to, reached) {
+        args.ledger.write(|ledger| ledger.raise_horizon(horizon));
     }
 }
 
@@ -255,36 +252,4 @@ fn add_server(buffer: &dyn EventBuffer, server: &CapturedServer) -> Result<(), C
     let began = Scn::of_transaction(server.epoch, 0, 0);
     let what = CatalogItem::Server { server_id: server.server_id, log_base: server.log_base.clone() };
     Ok(buffer.add_catalog(CatalogEntry { id, began, what })?)
-}
-
-#[cfg(test)]
-mod tests {
-    use weft_core::ledger::LedgerView;
-
-    use super::*;
-    use crate::testing::buffer::ModelBuffer;
-    use crate::testing::site::SiteNode;
-    use crate::testing::store::ModelStore;
-
-    /// A new site whose primary was switched before its first frame refused the backlog of the others as too old.
-    #[tokio::test]
-    async fn only_a_node_that_had_not_come_to_an_epoch_forgets_the_versions_from_before_it() {
-        let gtids = |text: &str| text.parse::<GtidPosition>().expect("a position");
-        let (file, versions_to) = ("binlog.000000".to_owned(), Micros(50));
-        let start = CaptureStart {
-            epoch: 2,
-            server_id: 12,
-            file,
-            position: 0,
-            gtid: gtids("0-11-7"),
-            versions_to,
-            new: false,
-        };
-        let at = |text| Reached { scn: Scn::of_transaction(1, 1, 4), gtids: gtids(text) };
-        for (reached, horizon) in [(Reached::default(), 51), (at("0-11-6"), 51), (at("0-11-7"), 0)] {
-            let node = SiteNode::start("a", Arc::new(ModelBuffer::default()), ModelStore::default());
-            forget_earlier_epochs(&node.args, &start, &reached);
-            assert_eq!(node.args.ledger.read().horizon(), Micros(horizon), "{reached:?}");
-        }
-    }
 }

@@ -1,0 +1,241 @@
+use super::*;
+
+fn gtids(text: &str) -> GtidPosition {
+    text.parse().expect("a GTID position")
+}
+
+fn captured() -> CaptureProgress {
+    let server = CapturedServer { epoch: 1, server_id: 11, log_base: "binlog".into() };
+    CaptureProgress {
+        scn: Scn::of_transaction(1, 7, 1_234),
+        server,
+        gtids: gtids("11-11-500"),
+        begun: gtids("11-11-3"),
+        overtook: false,
+        flavour: Some(Flavour::MariaDb),
+        lost: false,
+    }
+}
+
+/// Of server 11 up to this transaction, in epoch 1.
+fn held(newest: u64) -> BufferedHistory {
+    let gtid = format!("11-11-{newest}");
+    BufferedHistory {
+        scn: Scn::of_transaction(1, 7, newest),
+        server: Some(CapturedServer { epoch: 1, server_id: 11, log_base: "binlog".into() }),
+        gtids: gtids(&gtid),
+        newest: Some(Gtid::mariadb(11, 11, newest)),
+    }
+}
+
+/// Another node captured up to transaction 100 of server 11 and moved on.
+fn begun(epoch: u32, server_id: u32) -> Begun {
+    let server = CapturedServer { epoch, server_id, log_base: "log".into() };
+    Begun { server, scn: Scn::of_transaction(epoch, 0, 0), gtids: gtids("11-11-100") }
+}
+
+/// How a node goes on that holds this much, and finds server `server_id` where others captured up to 300.
+fn returns(held: Option<BufferedHistory>, begun: Begun, server_id: u32) -> Resume {
+    let captured = CaptureProgress::new(begun, held, Some(Flavour::MariaDb));
+    let server = server(server_id, "11-12-300");
+    resume(&captured, &Answering { server, file: "log.000009".into(), position: 9_999, ends: Vec::new() })
+}
+
+fn after(position: &str, epoch: u32) -> Resume {
+    Resume::After { gtids: gtids(position), epoch, log_base: "log".into() }
+}
+
+/// It followed up to transaction 50 and was cut off; then the instance got another server, once or more
+/// often, and the same one again. Readers have come to any place in the epochs that it missed.
+#[test]
+fn a_node_that_missed_a_switch_captures_what_it_lacks_in_an_epoch_of_its_own() {
+    assert_eq!(returns(Some(held(50)), begun(2, 12), 12), after("11-11-50", 3));
+    assert_eq!(returns(Some(held(50)), begun(3, 11), 11), after("11-11-50", 4), "there and back");
+    assert_eq!(returns(Some(held(50)), begun(2, 12), 13), after("11-11-50", 3), "and now a third");
+}
+
+#[test]
+fn a_node_that_has_all_from_before_the_switch_goes_on_in_the_same_epoch_as_the_others() {
+    assert_eq!(returns(Some(held(100)), begun(2, 12), 12), after("11-11-100", 2));
+    assert_eq!(returns(Some(held(100)), begun(3, 11), 11), after("11-11-100", 3), "there and back");
+    assert_eq!(returns(None, begun(2, 12), 12), after("11-11-100", 2), "it holds nothing");
+}
+
+/// The former master had captured up to 120 when it was cut off; the follower, at 100, moved on.
+#[test]
+fn a_node_that_held_more_than_was_gone_on_with_begins_anew() {
+    assert!(
+        matches!(returns(Some(held(120)), begun(2, 12), 12), Resume::Anew(why) if why.contains("epoch 2"))
+    );
+    // What left no frame is read again nowhere.
+    let silent = BufferedHistory { gtids: gtids("11-11-120"), ..held(100) };
+    assert_eq!(returns(Some(silent), begun(2, 12), 12), after("11-11-120", 2));
+}
+
+#[test]
+fn a_node_in_the_newest_epoch_goes_on_at_its_place() {
+    let server = CapturedServer { epoch: 2, server_id: 12, log_base: "log".into() };
+    let held = BufferedHistory { scn: Scn::of_transaction(2, 3, 400), server: Some(server), ..held(200) };
+    let at = Resume::At { file: "log.000003".into(), position: 400 };
+    assert_eq!(returns(Some(held.clone()), begun(2, 12), 12), at);
+    assert_eq!(returns(Some(held), begun(2, 12), 13), after("11-11-200", 3));
+}
+
+fn server(server_id: u32, position: &str) -> Candidate {
+    Candidate {
+        address: "db:3306".into(),
+        server_id,
+        flavour: Flavour::MariaDb,
+        writable: true,
+        replicates_from: Vec::new(),
+        gtids: gtids(position),
+        written: Vec::new(),
+    }
+}
+
+fn answering() -> Answering {
+    let (server, file) = (server(11, "11-11-500"), "binlog.000007".to_owned());
+    Answering { server, file, position: 1_234, ends: ends(7, 1_234) }
+}
+
+/// Of the oldest file.
+fn ends(log_index: u32, log_pos: u64) -> Vec<LogPosition> {
+    vec![LogPosition { log_index, log_pos }]
+}
+
+#[test]
+fn the_same_server_goes_on_at_the_place() {
+    let at = Resume::At { file: "binlog.000007".into(), position: 1_234 };
+    assert_eq!(resume(&captured(), &answering()), at);
+    let later = Answering { file: "binlog.000009".into(), position: 4, ..answering() };
+    assert_eq!(resume(&captured(), &later), at);
+}
+
+/// All was captured, the nodes were stopped, and the binlog was flushed and purged meanwhile.
+#[test]
+fn a_place_in_a_purged_file_is_found_by_gtid_in_the_same_epoch() {
+    let purged = Answering { file: "binlog.000009".into(), ends: ends(8, 500), ..answering() };
+    let after = Resume::After { gtids: gtids("11-11-500"), epoch: 1, log_base: "binlog".into() };
+    assert_eq!(resume(&captured(), &purged), after);
+    let without_gtids = CaptureProgress { gtids: gtids(""), ..captured() };
+    assert!(matches!(resume(&without_gtids, &purged), Resume::At { .. }), "the server says that it is gone");
+    let kept = Answering { ends: ends(7, 1_234), ..purged };
+    assert!(matches!(resume(&captured(), &kept), Resume::At { .. }));
+}
+
+#[test]
+fn a_server_that_lost_its_last_transactions_stops_capture() {
+    let back = Answering { position: 1_000, ..answering() };
+    assert!(
+        matches!(resume(&captured(), &back), Resume::Lost { reason, certain: true } if reason.contains("lost its last"))
+    );
+    let reset = Answering { file: "binlog.000001".into(), position: 9_999, ..answering() };
+    assert!(matches!(resume(&captured(), &reset), Resume::Lost { certain: true, .. }));
+}
+
+/// Its GTIDs and its place are beyond what was captured when it is first looked at.
+#[test]
+fn a_file_that_a_crash_cut_short_stops_capture_also_once_it_is_purged() {
+    let grown = Answering { file: "binlog.000008".into(), server: server(11, "11-11-900"), ..answering() };
+    let cut = Answering { ends: ends(7, 1_233), ..grown.clone() };
+    assert!(matches!(resume(&captured(), &cut), Resume::Lost { certain: true, .. }));
+    let purged = Answering { ends: ends(8, 1_234), ..grown.clone() };
+    assert!(matches!(resume(&CaptureProgress { lost: true, ..captured() }, &purged), Resume::Lost { .. }));
+    let unreadable = Answering { ends: ends(7, 0), ..grown };
+    assert!(matches!(resume(&captured(), &unreadable), Resume::At { .. }), "the dump says what it is");
+}
+
+#[test]
+fn a_binlog_that_was_reset_and_has_grown_past_the_place_stops_capture() {
+    let reset = Answering { file: "binlog.000009".into(), server: server(11, "11-11-20"), ..answering() };
+    assert!(
+        matches!(resume(&captured(), &reset), Resume::Lost { reason, certain: true } if reason.contains("was reset"))
+    );
+    let empty = Answering { server: server(11, ""), ..reset };
+    assert!(matches!(resume(&captured(), &empty), Resume::Lost { certain: true, .. }));
+    // Two servers of one domain that replicate from each other number without regard to the other.
+    let interleaved = Answering { server: server(11, "11-12-499"), ..answering() };
+    assert!(matches!(resume(&captured(), &interleaved), Resume::At { .. }));
+}
+
+#[test]
+fn another_server_goes_on_by_gtid_in_the_next_epoch_if_it_has_everything() {
+    let other = Answering { server: server(12, "11-12-501"), file: "log.000002".into(), ..answering() };
+    let after = Resume::After { gtids: gtids("11-11-500"), epoch: 2, log_base: "log".into() };
+    assert_eq!(resume(&captured(), &other), after);
+    let behind = Answering { server: server(12, "11-12-499"), ..other };
+    assert!(
+        matches!(resume(&captured(), &behind), Resume::Stop(reason) if reason.contains("do not contain"))
+    );
+}
+
+/// Transactions of MySQL may have no GTIDs, and an empty position is contained in any other.
+#[test]
+fn a_server_of_the_other_flavour_stops_capture() {
+    let of_mysql = CaptureProgress { gtids: gtids(""), flavour: Some(Flavour::MySql), ..captured() };
+    let other = Answering { server: server(12, "11-12-501"), ..answering() };
+    assert!(
+        matches!(resume(&of_mysql, &other), Resume::Stop(reason) if reason.contains("MariaDB server, and MySQL was"))
+    );
+}
+
+/// Capture went on at server 12 in epoch 2, and the connection broke before a transaction came: the
+/// newest SCN is a place in the files of server 11, which were longer.
+#[test]
+fn a_switch_after_which_nothing_was_captured_yet_goes_on_by_gtid_in_the_same_epoch() {
+    let server = CapturedServer { epoch: 2, server_id: 12, log_base: "log".into() };
+    let captured = CaptureProgress { server, ..captured() };
+    let other = Answering { server: self::server(12, "11-12-501"), file: "log.000002".into(), ..answering() };
+    let after = Resume::After { gtids: gtids("11-11-500"), epoch: 2, log_base: "log".into() };
+    assert_eq!(resume(&captured, &other), after);
+    let forgotten = CaptureProgress { scn: Scn::of_transaction(2, 0, 0), ..captured.clone() };
+    assert_eq!(resume(&forgotten, &other), after, "as it is stored in the instance");
+    let behind = Answering { server: self::server(12, "11-11-499"), ..other };
+    assert!(matches!(resume(&captured, &behind), Resume::Lost { certain: true, .. }));
+}
+
+#[test]
+fn what_mysql_does_not_list_yet_is_looked_for_again() {
+    let uuid = "3e11fa47-71ca-11e1-9e33-c80aa9429562";
+    let of_mysql = CaptureProgress {
+        gtids: gtids(&format!("{uuid}:1-500")),
+        flavour: Some(Flavour::MySql),
+        ..captured()
+    };
+    let server = Candidate { flavour: Flavour::MySql, ..server(11, &format!("{uuid}:1-499")) };
+    let late = Answering { server, ..answering() };
+    assert!(matches!(resume(&of_mysql, &late), Resume::Lost { certain: false, .. }));
+    let shorter = Answering { position: 1_000, ..late.clone() };
+    assert!(matches!(resume(&of_mysql, &shorter), Resume::Lost { certain: true, .. }));
+    let known = CaptureProgress { lost: true, ..of_mysql };
+    assert!(matches!(resume(&known, &late), Resume::Lost { certain: true, .. }));
+}
+
+#[test]
+fn a_server_that_lost_transactions_is_known_for_it_when_it_has_as_many_again() {
+    let captured = CaptureProgress { lost: true, ..captured() };
+    assert!(matches!(resume(&captured, &answering()), Resume::Lost { certain: true, .. }));
+    let promoted = Answering { server: server(12, "11-11-500"), ..answering() };
+    assert!(matches!(resume(&captured, &promoted), Resume::After { .. }), "another has them");
+}
+
+#[test]
+fn history_of_an_older_server_has_no_place() {
+    let server = CapturedServer { epoch: 2, server_id: 12, log_base: "log".into() };
+    let place = server.place_after(Scn::of_transaction(2, 3, 400));
+    assert_eq!(place, Some(("log.000003".into(), 400)));
+    assert_eq!(server.place_after(Scn::of_transaction(1, 7, 1_234)), None);
+}
+
+/// A new site whose primary was switched before its first frame refused the backlog of the others as too old.
+#[test]
+fn only_a_node_that_had_not_come_to_an_epoch_forgets_the_versions_from_before_it() {
+    let begun = gtids("0-11-7");
+    let horizon = |versions_to, reached: Option<&str>| {
+        horizon_without_frames(&begun, Micros(versions_to), reached.map(gtids).as_ref())
+    };
+    assert_eq!(horizon(50, None), Some(Micros(51)));
+    assert_eq!(horizon(50, Some("0-11-6")), Some(Micros(51)));
+    assert_eq!(horizon(50, Some("0-11-7")), None);
+    assert_eq!(horizon(0, None), None, "the first epoch has nothing before it");
+}
