@@ -107,10 +107,19 @@ impl Servers {
 
     /// By what those say of themselves that can be got at from here now.
     pub(super) async fn promotion_over(&self, old: u32, seen: Option<u32>) -> Promotion {
-        let asked = join_all(self.endpoints.iter().map(|endpoint| ask(endpoint, REACH_MAX))).await;
-        let answered: Vec<Candidate> =
-            asked.into_iter().filter_map(|answer| Some(answer.ok()?.server)).collect();
-        promotion_over(old, &answered, self.endpoints.len(), seen)
+        promotion_over(old, &candidates(self.endpoints.iter()).await, self.endpoints.len(), seen)
+    }
+
+    /// The same without waiting for the primary, which may be silent, where all others say that they are not promoted.
+    pub(super) async fn promotion_by_standbys(&self, old: u32) -> Promotion {
+        let primary = self.now().index;
+        let (before, behind) = (&self.endpoints[..primary], &self.endpoints[primary + 1..]);
+        let mut answered = candidates(before.iter().chain(behind)).await;
+        if !self.is_one() && promotion_over(old, &answered, self.endpoints.len(), None) == Promotion::None {
+            return Promotion::None;
+        }
+        answered.extend(candidates(std::iter::once(&self.endpoints[primary])).await);
+        promotion_over(old, &answered, self.endpoints.len(), None)
     }
 
     /// Where the server with this id was found, until that is [forgotten](Self::forget); it counts as the primary from now
@@ -189,6 +198,12 @@ impl Servers {
             Choice::Stop(reason) => Err(SourceError::Refused(format!("{}: {reason}", self.instance))),
         }
     }
+}
+
+/// Those that can be got at from here now.
+async fn candidates(endpoints: impl Iterator<Item = &Endpoint>) -> Vec<Candidate> {
+    let asked = join_all(endpoints.map(|endpoint| ask(endpoint, REACH_MAX))).await;
+    asked.into_iter().filter_map(|answer| Some(answer.ok()?.server)).collect()
 }
 
 async fn ask(endpoint: &Endpoint, limit: Duration) -> Result<SourceIdentity, SourceError> {

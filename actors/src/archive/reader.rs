@@ -95,6 +95,11 @@ impl ArchiveReader {
         &self.dump
     }
 
+    /// Whether the next read may give events.
+    pub fn has_more(&self) -> bool {
+        self.archive.listing().onward(self.dump.place(), self.bound) != Onward::Wait || self.next.is_some()
+    }
+
     /// Cancel-safe.
     pub async fn changed(&mut self) {
         self.listing.changed().await;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use tokio::sync::watch;
+use tokio::time::Instant;
 use weft_core::archive::listing::Listing;
 
 use super::StoreError;
@@ -14,6 +15,8 @@ pub trait Archive: Send + Sync {
     }
     /// The listing changes with every transaction that it gets.
     fn watch(&self) -> ListingWatch;
+    /// When it got its last transaction; None: before the node started.
+    fn grew_at(&self) -> Option<Instant>;
     /// A file by its number. It can be read to its end also where it is given up meanwhile.
     fn open(&self, number: u32) -> Result<Box<dyn ArchivedBytes>, StoreError>;
 }

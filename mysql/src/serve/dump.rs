@@ -7,13 +7,13 @@ use weft_actors::archive::reader::{ArchiveReadError, ArchiveReader, ReadProgress
 use weft_actors::metrics;
 use weft_core::archive::listing::ReaderBound;
 use weft_core::binlog::events::Events;
-use weft_core::binlog::primary::Promotion;
 use weft_core::flavour::Flavour;
 use weft_core::serve::terms::{ClientGtids, DumpError, DumpTerms};
 
 use super::answers::AHEAD_MAX;
 use super::clients::ClientEntry;
 use super::context::ServerOptions;
+use super::promotion::PromotionGuard;
 use super::replies::{self, AUTOCOMMIT, ClientPackets, Refused};
 use crate::wire::OK;
 
@@ -62,20 +62,6 @@ pub(super) async fn send(
     }
 }
 
-/// Waits while the archive offers what a promoted replica lacks. Its writer sees a promotion only at its next look, other
-/// nodes hear of that later, and a node that starts knows nothing of it.
-async fn await_parting(options: &ServerOptions) -> Result<(), ArchiveReadError> {
-    let mut listing = options.archive.watch();
-    let Some(archived) = listing.look().newest().map(|file| file.server.server_id) else { return Ok(()) };
-    let Promotion::Of(promoted) = options.servers.promotion_over(archived, None).await else { return Ok(()) };
-    let parting = async {
-        while listing.look().offers_more_than(&promoted, archived) {
-            listing.changed().await;
-        }
-    };
-    timeout(AHEAD_MAX, parting).await.map_err(|_| ArchiveReadError::Ahead)
-}
-
 async fn stream(
     options: &ServerOptions,
     terms: DumpTerms,
@@ -85,12 +71,15 @@ async fn stream(
     let DumpTerms { ends, heartbeat, is_semi_sync, .. } = terms;
     let bound =
         if ends || terms.gtids != ClientGtids::None { ReaderBound::Primary } else { ReaderBound::Shared };
-    await_parting(options).await?;
+    let mut guard = PromotionGuard::begin(options).await?;
     let mut reader = ArchiveReader::open(options.archive.clone(), terms, bound, AHEAD_MAX).await?;
     let sent_bytes = metrics::ARCHIVE_SENT_BYTES.counter(&[("database", &options.instance)]);
     let head = if is_semi_sync { &SEMI_SYNC[..] } else { &[OK] };
     let (mut events, mut spoke) = (Events::default(), Instant::now());
     loop {
+        if guard.is_due() && reader.has_more() {
+            guard.renew().await?;
+        }
         events.clear();
         let progress = reader.read(&mut events);
         if events.is_empty() && !heartbeat.is_zero() && spoke.elapsed() >= heartbeat {

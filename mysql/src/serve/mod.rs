@@ -17,6 +17,7 @@ mod clients;
 mod context;
 mod dump;
 mod greeting;
+mod promotion;
 mod replies;
 mod rights;
 mod session;

@@ -19,6 +19,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::watch;
+use tokio::time::Instant;
 use weft_actors::ports::StoreError;
 use weft_actors::ports::archive::{Archive, ArchivedBytes, ListingWatch};
 use weft_core::archive::file::{ArchiveFile, ArchivePlace};
@@ -34,6 +35,7 @@ pub struct DiskArchive {
     shelf: Shelf,
     listing: watch::Sender<Arc<Listing>>,
     newest: Mutex<Option<GrowingFile>>,
+    grew_at: Mutex<Option<Instant>>,
     /// Held while a file that is not the newest is changed.
     tidying: Mutex<()>,
 }
@@ -56,6 +58,7 @@ impl DiskArchive {
             shelf: Shelf::new(directory),
             listing,
             newest: Mutex::default(),
+            grew_at: Mutex::default(),
             tidying: Mutex::default(),
         }
     }
@@ -129,6 +132,7 @@ impl DiskArchive {
             let last = listing.files.last_mut().expect("the newest file is listed");
             let has_grown = std::mem::replace(&mut last.length, whole.position) != whole.position;
             if has_grown {
+                *lock(&self.grew_at) = Some(Instant::now());
                 listing.gtids.clone_from(&whole.gtids);
                 listing.time_s = whole.time_s.max(listing.time_s);
             }
@@ -218,6 +222,10 @@ impl DiskArchive {
 impl Archive for DiskArchive {
     fn watch(&self) -> ListingWatch {
         ListingWatch::of(&self.listing)
+    }
+
+    fn grew_at(&self) -> Option<Instant> {
+        *lock(&self.grew_at)
     }
 
     fn open(&self, number: u32) -> Result<Box<dyn ArchivedBytes>, StoreError> {

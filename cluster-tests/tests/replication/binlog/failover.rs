@@ -15,6 +15,7 @@ use crate::switch::{promote, replicate, word};
 on_both_flavours! {
     replicas_by_position_and_by_gtid_end_equal_while_nodes_and_primaries_die
     nobody_gets_what_a_promoted_replica_lacks_until_that_is_taken_back_or_given_up
+    a_dump_that_is_behind_when_a_replica_is_promoted_stops_before_what_that_lacks
     the_archive_stops_where_a_crashed_server_has_lost_the_end_of_its_binlog
 }
 
@@ -202,6 +203,42 @@ async fn nobody_gets_what_a_promoted_replica_lacks_until_that_is_taken_back_or_g
     assert_eq!(sent(&site, &end, &words), Err(1236), "who has the rest has another history");
     let kept = site.instance(0, &["binlog", "sh.main", &end.0]);
     assert!(kept.windows(8).any(|text| text == b"tail two"), "an operator still gets it");
+}
+
+/// The primary falls silent, so that capture and the archive's writer take seconds to miss it.
+async fn a_dump_that_is_behind_when_a_replica_is_promoted_stops_before_what_that_lacks(flavour: Flavour) {
+    // More than the sockets between a node and its client hold.
+    const SHARED_MIB: usize = 24;
+    let (first, standby) = with_standby(flavour).await;
+    let mut site = Site::new(1, &[&first, &standby], "heartbeat = 'off'", BINLOG);
+    site.nodes.start_all().await;
+    let from = first.binlog_position().await;
+    first.execute("CREATE TABLE shop.big (id SERIAL, b LONGBLOB)").await;
+    first.execute(&"INSERT INTO shop.big (b) VALUES (REPEAT('b', 1 << 20));".repeat(SHARED_MIB)).await;
+    wait_replicated(&first, &standby).await;
+    standby.execute(&format!("STOP {}", word(&standby))).await;
+    first.execute("INSERT INTO shop.t VALUES (1, 'the tail')").await;
+    site.wait_archived(0, &first).await;
+
+    let [mut early, mut late] = [98, 99].map(|id| {
+        let mut client = RawClient::connect(site.port(0));
+        client.query("SET @master_binlog_checksum = 'CRC32'").expect("it is set");
+        client.send(&by_position(&from, ENDS, id));
+        client.read().expect("the dump has begun");
+        client
+    });
+    let gets_the_tail = |client: &mut RawClient| {
+        let events = std::iter::from_fn(|| client.read().ok().filter(|packet| packet[0] == 0));
+        events
+            .filter(|event| event.len() < 1_000)
+            .any(|event| event.windows(8).any(|text| text == b"the tail"))
+    };
+    first.sigstop();
+    assert!(gets_the_tail(&mut early), "a silent primary alone holds nobody back");
+    promote(&standby).await;
+    // The servers' word from the beginning of the dump is to be old, also where they were slow to give it.
+    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    assert!(!gets_the_tail(&mut late));
 }
 
 async fn the_archive_stops_where_a_crashed_server_has_lost_the_end_of_its_binlog(flavour: Flavour) {

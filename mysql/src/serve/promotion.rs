@@ -1,0 +1,63 @@
+//! Keeps a dump from what a promoted replica lacks, also before the archive says where that begins.
+//!
+//! The archive's writer sees a promotion only at its next look, other nodes hear of that later, and a node that starts knows
+//! nothing of it. So a dump sends only just after a sign that there was none: the archive grew, or the servers said so.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout};
+use weft_actors::archive::reader::ArchiveReadError;
+use weft_core::binlog::primary::Promotion;
+
+use super::answers::AHEAD_MAX;
+use super::context::ServerOptions;
+
+/// For so long a sign holds.
+const TRUSTED_FOR: Duration = Duration::from_millis(100);
+/// A dump sends for at least so many times as long as it has asked: silent servers must not keep it from catching up.
+const SENDING_PER_ASKING: u32 = 10;
+
+pub(super) struct PromotionGuard<'a> {
+    options: &'a ServerOptions,
+    /// By the servers' last answer.
+    trusted_until: Instant,
+}
+
+impl<'a> PromotionGuard<'a> {
+    /// Asks all servers.
+    ///
+    /// # Errors
+    /// Here and below: one is promoted, and the archive goes on offering what it lacks.
+    pub async fn begin(options: &'a ServerOptions) -> Result<PromotionGuard<'a>, ArchiveReadError> {
+        let mut guard = PromotionGuard { options, trusted_until: Instant::now() };
+        guard.hold_back(|old| options.servers.promotion_over(old, None)).await?;
+        Ok(guard)
+    }
+
+    pub fn is_due(&self) -> bool {
+        let has_grown = || self.options.archive.grew_at().is_some_and(|at| at.elapsed() < TRUSTED_FOR);
+        Instant::now() >= self.trusted_until && !has_grown()
+    }
+
+    pub async fn renew(&mut self) -> Result<(), ArchiveReadError> {
+        let servers = &self.options.servers;
+        self.hold_back(|old| servers.promotion_by_standbys(old)).await
+    }
+
+    async fn hold_back<F: Future<Output = Promotion>>(
+        &mut self,
+        promotion_over: impl FnOnce(u32) -> F,
+    ) -> Result<(), ArchiveReadError> {
+        let (mut listing, began) = (self.options.archive.watch(), Instant::now());
+        let Some(archived) = listing.look().newest().map(|file| file.server.server_id) else { return Ok(()) };
+        let promotion = promotion_over(archived).await;
+        self.trusted_until = Instant::now() + TRUSTED_FOR.max(began.elapsed() * SENDING_PER_ASKING);
+        let Promotion::Of(promoted) = promotion else { return Ok(()) };
+        let parting = async {
+            while listing.look().offers_more_than(&promoted, archived) {
+                listing.changed().await;
+            }
+        };
+        timeout(AHEAD_MAX, parting).await.map_err(|_| ArchiveReadError::Ahead)
+    }
+}
