@@ -103,12 +103,34 @@ async fn what_one_site_says_of_a_column_that_the_other_adds_later_ends_alike_at_
 
 /// The later write changes only a column that is dropped here, and so nothing; but it wins against the one that brought the value.
 async fn a_new_value_outlives_a_write_of_a_dropped_column_and_nobody_answers_for_ever(flavour: Flavour) {
-    let columns = [
+    let mut columns = vec![
         ("VARCHAR(9)", "'x'"),
         ("ENUM('a', 'b') NOT NULL", "'b'"),
         ("SET('a', 'b') NOT NULL", "'b'"),
         ("JSON NOT NULL DEFAULT ('{}')", "'[1]'"),
+        ("DECIMAL(2, 2) NOT NULL DEFAULT 0.5", "0"),
+        ("BINARY(2) NOT NULL DEFAULT 'ab'", "''"),
+        // MySQL adds no shape that takes no NULL to a table with rows.
+        ("POINT DEFAULT (POINT(5, 5)); ALTER TABLE @ MODIFY new POINT NOT NULL", "POINT(0, 0)"),
+        (
+            "GEOMETRY DEFAULT (POINT(5, 5)); ALTER TABLE @ MODIFY new GEOMETRY NOT NULL",
+            "ST_GeomFromText('POINT(2 3)', 4326)",
+        ),
     ];
+    columns.extend_from_slice(match flavour {
+        Flavour::MySql => &[("VECTOR(2) NOT NULL DEFAULT (X'0000004000000040')", "X'0000000000000000'")],
+        Flavour::MariaDb | Flavour::MariaDb11 => &[
+            ("UUID NOT NULL", "'00000000-0000-0000-0000-000000000007'"),
+            ("INET4 NOT NULL", "'10.0.0.7'"),
+            ("INET6 NOT NULL", "'::7'"),
+            ("LINESTRING NOT NULL", "ST_GeomFromText('LINESTRING(0 0,1 1)')"),
+            ("POLYGON NOT NULL", "ST_GeomFromText('POLYGON((0 0,0 7,7 7,0 0))')"),
+            ("MULTIPOINT NOT NULL", "ST_GeomFromText('MULTIPOINT(7 7)')"),
+            ("MULTILINESTRING NOT NULL", "ST_GeomFromText('MULTILINESTRING((0 0,7 7))')"),
+            ("MULTIPOLYGON NOT NULL", "ST_GeomFromText('MULTIPOLYGON(((0 0,0 7,7 7,0 0)))')"),
+            ("GEOMETRYCOLLECTION NOT NULL", "ST_GeomFromText('GEOMETRYCOLLECTION(POINT(7 7))')"),
+        ],
+    });
     let each = |sql: &dyn Fn(usize, &str, &str) -> String| {
         columns
             .iter()
@@ -120,8 +142,13 @@ async fn a_new_value_outlives_a_write_of_a_dropped_column_and_nobody_answers_for
     let tables = each(&|at, _, _| format!("CREATE TABLE t{at} (id INT PRIMARY KEY, old INT)"));
     let mut pair = Pair::of([flavour; 2], &tables, BOTH_WAYS).await;
     pair.sh.execute(&each(&|at, _, _| format!("INSERT INTO shop.t{at} VALUES (1, 1)"))).await;
-    wait_rows(&pair.bj, "SELECT * FROM shop.t3", &["1|1"]).await;
-    let alter = each(&|at, kind, _| format!("ALTER TABLE shop.t{at} DROP old, ADD new {kind}"));
+    let select = |at: usize| format!("SELECT HEX(CAST(new AS BINARY)) FROM shop.t{at}");
+    for at in 0..columns.len() {
+        wait_rows(&pair.bj, &format!("SELECT * FROM shop.t{at}"), &["1|1"]).await;
+    }
+    let alter = each(&|at, kind, _| {
+        format!("ALTER TABLE @ DROP old, ADD new {kind}").replace('@', &format!("shop.t{at}"))
+    });
     pair.deployment.kill9(BJ);
     pair.sh
         .execute(&format!(
@@ -133,9 +160,11 @@ async fn a_new_value_outlives_a_write_of_a_dropped_column_and_nobody_answers_for
     pair.bj
         .execute(&format!("SET timestamp = UNIX_TIMESTAMP() + 2; {later}; SET timestamp = DEFAULT; {alter}"))
         .await;
+    let written =
+        futures::future::join_all((0..columns.len()).map(async |at| pair.sh.text(&select(at)).await)).await;
     pair.deployment.start(BJ);
-    for (at, (_, value)) in columns.iter().enumerate() {
-        wait_both(&pair, &format!("SELECT new FROM shop.t{at}"), &[value.trim_matches('\'')]).await;
+    for (at, value) in written.iter().enumerate() {
+        wait_both(&pair, &select(at), &[&value[0]]).await;
     }
 
     // Each site has a column that the other has dropped.

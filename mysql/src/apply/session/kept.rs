@@ -47,7 +47,7 @@ impl PendingRewrite {
         let other = match literal {
             None => "DEFAULT".to_owned(),
             Some(_) if column.nullable => "NULL".to_owned(),
-            Some(_) => other_value(column)?,
+            Some(literal) => other_value(column, literal)?,
         };
         Some(PendingRewrite {
             column: column.name.clone(),
@@ -131,23 +131,51 @@ fn says_something(column: &Column, literal: Option<&str>) -> bool {
     }
 }
 
-/// An expression that is never what the column holds, which takes no NULL; None: none is known for its type.
-fn other_value(column: &Column) -> Option<String> {
+/// An expression that is never what the column holds, which takes no NULL and has `literal` now; None: none is known.
+fn other_value(column: &Column, literal: &str) -> Option<String> {
     let name = quote(&column.name);
     let either = |one: &str, other: &str| Some(format!("IF({name}={one},{other},{one})"));
     let sql_type = SqlType::read(column.column_type.as_deref().unwrap_or_default());
+    let shape = |one: &str, other: &str| {
+        let [one, other] = [one, other].map(|text| format!("ST_GeomFromText('{text}',ST_SRID({name}))"));
+        // MariaDB gives no shape at all to the rows that are there when the column is added, and takes that from no statement.
+        (literal != "X''").then(|| format!("IF(HEX({name})=HEX({one}),{other},{one})"))
+    };
     match sql_type.name {
+        // It may have no digit before the point.
+        "decimal" | "float" | "double" if sql_type.number(1).is_some_and(|scale| scale > 0) => {
+            either("0", "0.1")
+        }
         "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal" | "float" | "double" | "bit"
         | "set" => either("0", "1"),
         // MariaDB's JSON is one of these.
         "longtext" => either("'0'", "'1'"),
         "json" => Some(format!("IF(JSON_TYPE({name})='ARRAY','0','[]')")),
         "enum" if sql_type.labels().len() > 1 => either("1", "2"),
-        "char" | "varchar" | "tinytext" | "text" | "mediumtext" | "binary" | "varbinary" | "tinyblob"
-        | "blob" | "mediumblob" | "longblob" => either("''", "'1'"),
+        "char" | "varchar" | "tinytext" | "text" | "mediumtext" | "varbinary" | "tinyblob" | "blob"
+        | "mediumblob" | "longblob" => either("''", "'1'"),
+        // It is filled up with zeros.
+        "binary" => Some(format!("IF(ASCII({name})=0,'1','')")),
         "date" | "datetime" | "timestamp" => either("'2001-01-01'", "'2002-01-01'"),
         "time" => either("'00:00:00'", "'01:00:00'"),
         "year" => either("2001", "2002"),
+        "uuid" => either("'00000000-0000-0000-0000-000000000000'", "'00000000-0000-0000-0000-000000000001'"),
+        "inet4" => either("'0.0.0.0'", "'0.0.0.1'"),
+        "inet6" => either("'::'", "'::1'"),
+        "vector" => {
+            let all = |float: &str| Some(format!("REPEAT(X'{float}',{})", sql_type.number(0)?));
+            let (zeros, ones) = (all("00000000")?, all("0000803F")?);
+            Some(format!("IF(HEX({name})=HEX({zeros}),{ones},{zeros})"))
+        }
+        "geometry" | "point" => shape("POINT(0 0)", "POINT(1 1)"),
+        "linestring" => shape("LINESTRING(0 0,1 1)", "LINESTRING(0 0,2 2)"),
+        "polygon" => shape("POLYGON((0 0,0 1,1 1,0 0))", "POLYGON((0 0,0 2,2 2,0 0))"),
+        "multipoint" => shape("MULTIPOINT(0 0)", "MULTIPOINT(1 1)"),
+        "multilinestring" => shape("MULTILINESTRING((0 0,1 1))", "MULTILINESTRING((0 0,2 2))"),
+        "multipolygon" => shape("MULTIPOLYGON(((0 0,0 1,1 1,0 0)))", "MULTIPOLYGON(((0 0,0 2,2 2,0 0)))"),
+        "geometrycollection" | "geomcollection" => {
+            shape("GEOMETRYCOLLECTION(POINT(0 0))", "GEOMETRYCOLLECTION(POINT(1 1))")
+        }
         _ => default_of(column).map(|_| "DEFAULT".to_owned()),
     }
 }
