@@ -20,7 +20,8 @@ pub fn give_up(args: &ReplicatorArgs) {
     args.board.update(|status| status.begins_anew |= status.standstill.as_deref().is_some_and(is_gap));
 }
 
-/// Whether it was told. The ledger stays: changes of other sites that waited meanwhile are decided by it.
+/// Whether it was told. The ledger stays: changes of other sites that waited meanwhile are decided by it, and
+/// it knows that it lacks some of this one's.
 pub(super) async fn begin_anew_if_told(args: &Arc<ReplicatorArgs>) -> Result<bool, CaptureError> {
     if !args.board.get().begins_anew {
         return Ok(false);
@@ -47,7 +48,8 @@ pub(super) async fn begin_anew_if_told(args: &Arc<ReplicatorArgs>) -> Result<boo
 }
 
 fn keep_the_ledger_alone(args: &ReplicatorArgs) -> Result<(), CaptureError> {
-    let kept = args.ledger.read().clone();
+    let mut kept = args.ledger.read().clone();
+    kept.note_gap_end(args.clock.now());
     hold_nothing(args)?;
     args.ledger.write(|ledger| *ledger = kept);
     Ok(())

@@ -1,10 +1,13 @@
 //! Changes were lost, and the direction says what is left to do: the steps of the guide, one by one.
 
+use std::time::Instant;
+
 use cluster_tests::nodes::{run_program, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
-use cluster_tests::workload::{TABLES_SQL, WorkloadWriter};
+use cluster_tests::workload::{Fate, SHARED, TABLES_SQL, WorkloadWriter};
 use mysql_async::prelude::Queryable;
+use weft_actors::status::ChannelState;
 use weft_core::stop::BEGIN_ANEW;
 
 use super::copy::{ended, make_users, weft};
@@ -44,9 +47,55 @@ async fn sites_begin_anew_after_a_binlog_was_purged_before_it_was_read(flavour: 
         &["leave out --table"],
     );
     weft(deployment, "copy start orders --to bj.main --right sh.main", 0).await;
+    wait_rows(sh, "SELECT epoch FROM weft.capture", &["2"]).await;
+    let gap_end = Instant::now();
     ended(deployment).await;
-    assert_alike(deployment, &[sh, bj], &finish(writers).await).await;
+    let mut journals = finish(writers).await;
+    // Nobody knows when they were made, so that they lose to those of bj, older ones too: see the next test.
+    for write in journals[0].writes.iter_mut().filter(|write| write.key < SHARED && write.began < gap_end) {
+        write.fate = Fate::Unknown;
+    }
+    assert_alike(deployment, &[sh, bj], &journals).await;
     assert_eq!(bj.text("SELECT v FROM shop.users ORDER BY id").await, ["sh", "bj"]);
+}
+
+/// The ledger lacks them, and takes the changes that waited meanwhile for the only ones.
+#[tokio::test]
+async fn writes_of_a_gap_that_the_other_site_replaces_are_on_record() {
+    let merges = format!("{BOTH_WAYS}conflict = 'merge'\n");
+    for channel in [BOTH_WAYS, &merges] {
+        let mut pair = Pair::start("CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(9))", channel).await;
+        pair.sh.execute("INSERT INTO shop.t VALUES (1, 'a'), (2, 'a'), (3, 'a'), (4, 'a'), (5, 'a')").await;
+        wait_rows(&pair.bj, "SELECT COUNT(*) FROM shop.t", &["5"]).await;
+        assert_eq!(pair.deployment.terminate(SH), Some(0));
+        let at_bj = "USE shop; UPDATE t SET v = 'bj' WHERE id IN (1, 2, 4); DELETE FROM t WHERE id IN (3, 5); \
+                     INSERT INTO t VALUES (6, 'bj'), (7, 'bj')";
+        pair.bj.execute(at_bj).await;
+        let at_sh = "USE shop; UPDATE t SET v = 'sh' WHERE id IN (1, 3); DELETE FROM t WHERE id = 2; \
+                     INSERT INTO t VALUES (6, 'sh'); FLUSH BINARY LOGS";
+        pair.sh.execute(at_sh).await;
+        purge(&pair.sh).await;
+        pair.deployment.start(SH);
+        assert_says(&pair.stopped().await, &[BEGIN_ANEW]);
+
+        // What the node knows of the gap outlives it.
+        weft(&pair.deployment, "channel pause orders --to sh.main", 0).await;
+        weft(&pair.deployment, "copy start orders --to bj.main", 0).await;
+        pair.state(ChannelState::Copying).await;
+        pair.deployment.kill9(SH);
+        pair.deployment.start(SH);
+        pair.deployment.wait_ready(SH).await;
+        weft(&pair.deployment, "channel resume orders --to sh.main", 0).await;
+        ended(&pair.deployment).await;
+
+        let rows = ["1|bj", "2|bj", "4|bj", "6|bj", "7|bj"];
+        for server in [&pair.sh, &pair.bj] {
+            wait_rows(server, "SELECT * FROM shop.t ORDER BY id", &rows).await;
+        }
+        let lost = "SELECT JSON_VALUE(COALESCE(local, incoming), '$.id'), COALESCE(JSON_VALUE(local, '$.v'), 'gone') \
+                    FROM weft.conflict ORDER BY 1";
+        assert_eq!(pair.sh.text(lost).await, ["1|sh", "2|gone", "3|sh", "6|sh"], "{channel}");
+    }
 }
 
 /// Its binlog is shorter than what was captured, and has older rows. Another channel of it must not go on unasked.

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 pub use table::OWN_BLOCK_BYTES;
 
+use crate::instance::InstanceId;
 use crate::key_hash::KeyHash;
 use crate::scn::Scn;
 use crate::time::{JUMP_MAX_US, Micros};
@@ -32,9 +33,16 @@ pub trait LedgerView {
     fn came_again(&self, _key: &KeyHash) -> Option<Version> {
         None
     }
+    /// When capture last went on behind a gap. Of changes from before that time the ledger may know nothing.
+    fn gap_end(&self) -> Option<Micros> {
+        self.newest(&GAP_END).map(|version| version.time)
+    }
     /// These keys will be asked for next.
     fn fetch(&self, _keys: &mut dyn Iterator<Item = KeyHash>) {}
 }
+
+/// An entry like that of a row, so that checkpoints and followers keep it and the horizon ends it: part of those formats.
+pub const GAP_END: KeyHash = KeyHash(1);
 
 /// Number of sub-maps. Keys are spread by their first byte, so that no growth, sweep or checkpoint
 /// step touches more than a 256th of the ledger.
@@ -87,6 +95,13 @@ impl Ledger {
         before.filter(|before| before.time >= self.horizon)
     }
 
+    /// Capture goes on at this time, and has not read what came before: see [`LedgerView::gap_end`].
+    pub fn note_gap_end(&mut self, now: Micros) {
+        let midway = self.midway;
+        self.record(GAP_END, Version::new(now, InstanceId(0)));
+        self.midway = midway;
+    }
+
     /// Whether it holds entries of a transaction that has not ended. That one could not be stamped again
     /// as it was: its rows would have to rise above themselves.
     pub fn is_midway(&self) -> bool {
@@ -100,7 +115,8 @@ impl Ledger {
 
     /// The time of the newest version in one of the [`SUB_MAPS`].
     pub fn newest_time(&self, sub_map: usize) -> Option<Micros> {
-        self.sub_maps[sub_map].iter().map(|(_, version)| version.time).max()
+        let of_rows = self.sub_maps[sub_map].iter().filter(|(key, _)| *key != GAP_END);
+        of_rows.map(|(_, version)| version.time).max()
     }
 
     /// Whether no entry is held.
@@ -243,7 +259,6 @@ fn sub_map_of(key: KeyHash) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::instance::InstanceId;
 
     fn version(time: u64) -> Version {
         Version::new(Micros(time), InstanceId(1))
@@ -263,6 +278,16 @@ mod tests {
         ledger.record(key(1), version(20));
         assert_eq!(ledger.newest(&key(1)), Some(version(20).evicted()));
         assert_eq!(ledger.newest(&key(2)), None);
+    }
+
+    #[test]
+    fn the_end_of_a_gap_is_no_version_and_goes_with_the_horizon() {
+        let mut ledger = Ledger::default();
+        ledger.note_gap_end(Micros(50));
+        assert_eq!((ledger.gap_end(), ledger.is_midway()), (Some(Micros(50)), false));
+        assert!((0..SUB_MAPS).all(|at| ledger.newest_time(at).is_none()));
+        ledger.expire(Micros(51));
+        assert_eq!(ledger.gap_end(), None);
     }
 
     #[test]

@@ -11,7 +11,6 @@ use super::ApplyConfig;
 use super::careful::Holders;
 use super::change::{Change, Changes};
 use super::plan::Plan;
-use crate::filter::verdict::Verdict;
 use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;
 use crate::mark::Named;
@@ -70,22 +69,4 @@ pub(super) fn plan(
         plan.named.push(Named { version: Version::copied(config.source), keys });
     }
     plan
-}
-
-/// Inserts that replace a row which nobody changed: their site took the key before the copy had brought it.
-pub(super) fn overwrites<'a>(
-    changes: &'a Changes,
-    there: &KeyMap<bool>,
-    ledger: &dyn LedgerView,
-) -> Vec<&'a Change> {
-    let inserts = changes.all.iter().filter(|change| !change.expected && change.base().is_none());
-    inserts
-        .filter(|change| there.get(&change.key) == Some(&true) && ledger.newest(&change.key).is_none())
-        .collect()
-}
-
-/// The row that goes is kept in the conflict log, unless it is the same.
-pub(super) fn record_overwrite(plan: &mut Plan, change: &Change) {
-    plan.record(change, Verdict::IncomingWon, None, change.row_by_primary_key());
-    plan.to_read.last_mut().expect("just recorded").before = Some(change.image);
 }

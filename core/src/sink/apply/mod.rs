@@ -24,6 +24,7 @@
 //!   would cost as much again, and meet the same again. See [`Apply::waits_on`]. Rows that meet others in a unique
 //!   value are postponed to the last part, as a part before it may give the value up.
 //! - A chunk of a copy inserts what is missing: see `fill`.
+//! - A row that may have been written without the ledger's knowledge is read before it is replaced: see `unseen`.
 //! - Where the target merges, rows whose changes met others are read, and their changes replaced by one, before the batch is
 //!   planned: see `merging`.
 
@@ -37,6 +38,7 @@ mod merge_steps;
 mod merging;
 mod plan;
 mod steps;
+mod unseen;
 
 pub use batch::Batch;
 pub use carry::{RowEvents, flavour_of, row_events};

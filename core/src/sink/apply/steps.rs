@@ -1,13 +1,12 @@
 //! Which step follows which.
 
-use super::{Apply, Asked, Awaits, Care, LOCK_WAITS_MAX, Then, careful, fill, is_chunk, plan};
+use super::{Apply, Asked, Awaits, Care, LOCK_WAITS_MAX, Then, careful, fill, is_chunk, plan, unseen};
 use crate::filter::decide::ConflictRule;
 use crate::filter::verdict::Verdict;
 use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;
 use crate::mark::{Carried, Mark};
 use crate::sink::apply::carry::MARK_EVENTS_BYTES;
-use crate::sink::merge::Merging;
 use crate::sink::step::{Found, Isolation, LockRow, Outcome, RetryCause, RowSeen, Step};
 use crate::stop::Stop;
 use crate::stop::StopKind;
@@ -173,12 +172,9 @@ impl Apply {
         let ledger =
             &WithUncommitted { ledger, uncommitted: &self.uncommitted, came_again: &self.came_again };
         let there = std::mem::take(&mut self.there);
-        let overwrites = match self.config.began_apart
-            && !is_chunk(&self.units)
-            && matches!(self.config.merging, Merging::No)
-        {
-            true => fill::overwrites(&self.changes, &there, ledger),
-            false => Vec::new(),
+        let overwrites = match is_chunk(&self.units) {
+            true => Vec::new(),
+            false => unseen::overwrites(&self.config, &self.changes, &there, ledger),
         };
         let planned = match (self.ahead.take(), self.care) {
             _ if is_chunk(&self.units) => {
@@ -204,8 +200,8 @@ impl Apply {
             Err(cause) => return self.roll_back(Then::Stop(cause.stop())),
         };
         self.came_again.extend(self.plan.came_again.drain());
-        overwrites.into_iter().for_each(|change| fill::record_overwrite(&mut self.plan, change));
         self.complete_plan(binlog);
+        unseen::record(&mut self.plan, &overwrites);
         if self.asks_for_more && !self.plan.evictions.is_empty() && !self.is_in_parts() {
             return self.roll_back(Then::Retry(RetryCause::Contested));
         }

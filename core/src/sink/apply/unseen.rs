@@ -1,0 +1,58 @@
+//! Rows that a change replaces though no version tells of them. They are read first, and kept in the conflict log unless
+//! they are as the change's own site had them.
+//!
+//! | the row | no ledger knows it, as |
+//! |---|---|
+//! | was there when the channel began, and the change is an insert | its site took the key before the copy had brought it |
+//! | was written while capture had a gap | that binlog was lost before it was read |
+
+use super::ApplyConfig;
+use super::change::{Change, Changes};
+use super::plan::Plan;
+use crate::filter::verdict::Verdict;
+use crate::key_hash::KeyMap;
+use crate::ledger::LedgerView;
+use crate::sink::merge::Merging;
+use crate::time::JUMP_MAX_US;
+
+/// The changes that may replace such a row: of each key the first that wins.
+pub(super) fn overwrites(
+    config: &ApplyConfig,
+    changes: &Changes,
+    there: &KeyMap<bool>,
+    ledger: &dyn LedgerView,
+) -> Vec<Change> {
+    // Where the target merges, two inserts of one key are merged.
+    let began_apart = config.began_apart && matches!(config.merging, Merging::No);
+    let gap_end = ledger.gap_end();
+    if !began_apart && gap_end.is_none() {
+        return Vec::new();
+    }
+    let may_replace = |change: &&Change| {
+        let (version, local) = (change.version(), ledger.newest(&change.key));
+        let meets_a_row = !change.expected && there.get(&change.key) == Some(&true);
+        let is_before_copy = began_apart && meets_a_row && change.base().is_none() && local.is_none();
+        // Clocks differ. What is clearly later than the gap wins rightly, and is spared the read.
+        let is_over_gap = gap_end.is_some_and(|end| {
+            version.time < end.plus(JUMP_MAX_US) && local.is_none_or(|local| local.time < end)
+        });
+        is_before_copy || is_over_gap && !change.evicts() && (change.expected || meets_a_row)
+    };
+    let mut seen: KeyMap<()> = KeyMap::default();
+    let winners = changes.all.iter().filter(|change| ledger.newest(&change.key) < Some(change.version()));
+    winners.filter(|change| seen.insert(change.key, ()).is_none()).filter(may_replace).cloned().collect()
+}
+
+/// Puts them on record, but for keys that are on it already or are decided later.
+pub(super) fn record(plan: &mut Plan, overwrites: &[Change]) {
+    if overwrites.is_empty() {
+        return;
+    }
+    let recorded = plan.conflicts.iter().map(|conflict| conflict.key);
+    let seen_to: KeyMap<()> =
+        recorded.chain(plan.postponed.iter().map(|change| change.key)).map(|key| (key, ())).collect();
+    for change in overwrites.iter().filter(|change| !seen_to.contains_key(&change.key)) {
+        plan.record(change, Verdict::IncomingWon, None, change.row_by_primary_key());
+        plan.to_read.last_mut().expect("just recorded").before = Some(change.find_by());
+    }
+}
