@@ -1,6 +1,9 @@
 //! A replica that reads from Weft, against one that reads from the database.
 
 use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+use tokio::time::timeout;
 
 use super::backlog::Backlog;
 use super::figures::{Figure, Spread, Target};
@@ -14,17 +17,21 @@ use crate::wait::watch_for;
 
 const WORKERS: u32 = 4;
 const CLIENTS: u64 = 10;
-/// Of catching up, in a round: one pair's ratio is often off by a third.
+/// Of catching up, in a round.
 const PAIRS: u32 = 3;
+/// The pace of a virtual machine changes by a third within seconds, so that whole runs, one after the other, do not show a
+/// twentieth. Replicas that take such short turns have the same machine.
+const TURN: Duration = Duration::from_millis(200);
+/// Of the rows whose lag is measured, for each replica.
+const LAG_IDS: [u64; 2] = [1_000_000_000, 1_100_000_000];
 
-/// A replica that has caught up, and goes on.
-struct Attached {
-    seconds: f64,
-    /// None: it reads from the database.
-    nodes: Option<Deployment>,
+/// A source with two replicas.
+struct Replicas {
+    nodes: Deployment,
     port: Port,
     source: Server,
-    target: Server,
+    direct: Server,
+    through_weft: Server,
 }
 
 pub async fn measure(flavour: Flavour, backlogs: &[Backlog], percent: u64, rounds: u32) -> Vec<Figure> {
@@ -33,23 +40,15 @@ pub async fn measure(flavour: Flavour, backlogs: &[Backlog], percent: u64, round
         let prepared = Prepared::make(flavour, backlog, percent).await;
         let (mut ratios, mut lags, mut dumps) = (Vec::new(), Vec::new(), Vec::new());
         for pair in 0..rounds * PAIRS {
-            // From the database, and through Weft; each goes first in every second pair.
-            let (mut seconds, mut lag) = ([0.0; 2], [0.0; 2]);
-            for through_weft in [pair % 2 == 0, pair % 2 == 1] {
-                let replica = attach(&prepared, through_weft).await;
-                seconds[usize::from(through_weft)] = replica.seconds;
-                if pair % PAIRS == 0 {
-                    let measured = latency::measure(&replica.source, &replica.target, 1_000_000_000).await;
-                    lag[usize::from(through_weft)] = measured.p50;
-                    dumps.extend(dumps_with_more_clients(&prepared, &replica).await);
-                }
+            let replicas = Replicas::start(&prepared, pair % 2 == 0).await;
+            let [direct, through_weft] = replicas.catch_up(&prepared, pair as usize % 2).await;
+            eprintln!("  {backlog:?}: {direct:.2} s from the database, {through_weft:.2} s through Weft");
+            ratios.push(through_weft / direct);
+            if pair % PAIRS == 0 {
+                let (more, count) = replicas.follow_live(&prepared).await;
+                lags.push(more);
+                dumps.extend(count);
             }
-            eprintln!(
-                "  {backlog:?}: {:.2} s from the database, {:.2} s through Weft",
-                seconds[0], seconds[1]
-            );
-            ratios.push(seconds[1] / seconds[0]);
-            lags.extend((pair % PAIRS == 0).then_some(lag[1] - lag[0]));
         }
         let all = [
             ("catching up, to the time from the database", "x", ratios, 1.05),
@@ -64,27 +63,65 @@ pub async fn measure(flavour: Flavour, backlogs: &[Backlog], percent: u64, round
     figures
 }
 
-/// Directly, no node runs at all.
-async fn attach(prepared: &Prepared, through_weft: bool) -> Attached {
-    let ((source, target), port) = (prepared.start(false).await, Port::take());
-    let nodes = match through_weft {
-        true => Some(archived(prepared, &source, port.number()).await),
-        false => None,
-    };
-    if !prepared.flavour.is_mariadb() {
-        // Neither way is encrypted.
-        target.execute("CHANGE REPLICATION SOURCE TO SOURCE_SSL = 0").await;
+impl Replicas {
+    async fn start(prepared: &Prepared, is_direct_first: bool) -> Replicas {
+        let ((source, first), port) = (prepared.start(false).await, Port::take());
+        let second = prepared.start_another_target().await;
+        let (direct, through_weft) = if is_direct_first { (first, second) } else { (second, first) };
+        let nodes = archived(prepared, &source, port.number()).await;
+        for (replica, from) in [(&direct, source.port()), (&through_weft, port.number())] {
+            if !prepared.flavour.is_mariadb() {
+                // Neither way is encrypted.
+                replica.execute("CHANGE REPLICATION SOURCE TO SOURCE_SSL = 0").await;
+            }
+            native::connect(prepared, from, replica, WORKERS).await;
+        }
+        Replicas { nodes, port, source, direct, through_weft }
     }
-    settle().await;
-    let from = if through_weft { port.number() } else { source.port() };
-    let seconds = native::follow(prepared, from, &target, WORKERS).await.as_secs_f64();
-    prepared.assert_equal(&source, &target).await;
-    Attached { seconds, nodes, port, source, target }
+
+    /// The seconds that each had the machine for: directly, and through Weft. The node runs in its replica's turns alone.
+    async fn catch_up(&self, prepared: &Prepared, first: usize) -> [f64; 2] {
+        let ways = [vec![self.direct.process()], vec![self.through_weft.process(), self.nodes.process(0)]];
+        let mut running =
+            [&self.direct, &self.through_weft].map(|one| Some(Box::pin(native::run(prepared, one))));
+        let mut seconds = [0.0; 2];
+        settle().await;
+        ways.iter().flatten().for_each(|process| process.freeze());
+        let mut turns = (0..2).cycle().skip(first);
+        while let Some(way) = turns.by_ref().take(2).find(|way| running[*way].is_some()) {
+            let began = Instant::now();
+            ways[way].iter().for_each(|process| process.thaw());
+            let has_ended = timeout(TURN, running[way].as_mut().expect("it was found so")).await.is_ok();
+            seconds[way] += began.elapsed().as_secs_f64();
+            ways[way].iter().for_each(|process| process.freeze());
+            running[way].take_if(|_| has_ended);
+        }
+        ways.iter().flatten().for_each(|process| process.thaw());
+        for replica in [&self.direct, &self.through_weft] {
+            prepared.assert_equal(&self.source, replica).await;
+        }
+        seconds
+    }
+
+    /// By how many milliseconds a row is later through Weft, and the dumps at the database. Directly, no node runs at all.
+    async fn follow_live(self, prepared: &Prepared) -> (f64, Option<f64>) {
+        let Replicas { nodes, port, source, direct, through_weft } = self;
+        native::stop(prepared, &direct).await;
+        let later = latency::measure(&source, &through_weft, LAG_IDS[0]).await;
+        let dumps = dumps_with_more_clients(prepared, &nodes, &source, port.number()).await;
+        drop((through_weft, nodes));
+        native::run(prepared, &direct).await;
+        (later.p50 - latency::measure(&source, &direct, LAG_IDS[1]).await.p50, dumps)
+    }
 }
 
 /// At the database, beside that of capture, with ten more clients at Weft.
-async fn dumps_with_more_clients(prepared: &Prepared, replica: &Attached) -> Option<f64> {
-    let (nodes, source, from) = (replica.nodes.as_ref()?, &replica.source, replica.port.number());
+async fn dumps_with_more_clients(
+    prepared: &Prepared,
+    nodes: &Deployment,
+    source: &Server,
+    from: u16,
+) -> Option<f64> {
     let newest = source.binlog_position().await.0;
     let client = |number: u64| {
         let mut tool = prepared.flavour.binlog_printer();

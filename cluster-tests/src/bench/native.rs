@@ -25,9 +25,22 @@ pub async fn catch_up(prepared: &Prepared, durable: bool, workers: u32) -> Catch
 }
 
 /// Starts the replica of who listens there, and waits until it has the backlog; says how long it took.
-pub(super) async fn follow(prepared: &Prepared, port: u16, target: &Server, workers: u32) -> Duration {
+async fn follow(prepared: &Prepared, port: u16, target: &Server, workers: u32) -> Duration {
+    connect(prepared, port, target, workers).await;
+    run(prepared, target).await
+}
+
+pub(super) async fn connect(prepared: &Prepared, port: u16, target: &Server, workers: u32) {
+    target.execute(&(Words::of(prepared.flavour).connect)(port, workers)).await;
+}
+
+pub(super) async fn stop(prepared: &Prepared, target: &Server) {
+    target.execute(Words::of(prepared.flavour).stop).await;
+}
+
+/// The second half of [`follow`].
+pub(super) async fn run(prepared: &Prepared, target: &Server) -> Duration {
     let words = Words::of(prepared.flavour);
-    target.execute(&(words.connect)(port, workers)).await;
     let wait = format!("SELECT {}('{}', {})", words.wait, prepared.gtids, CATCH_UP_MAX.as_secs());
     let began = Instant::now();
     target.execute(words.start).await;
@@ -51,6 +64,7 @@ struct Words {
     /// By the source's port and the number of workers.
     connect: fn(u16, u32) -> String,
     start: &'static str,
+    stop: &'static str,
     /// Function that waits for GTIDs; 0 when they are executed.
     wait: &'static str,
     status: &'static str,
@@ -67,6 +81,7 @@ impl Words {
                     )
                 },
                 start: "START SLAVE",
+                stop: "STOP SLAVE",
                 wait: "MASTER_GTID_WAIT",
                 status: "SHOW SLAVE STATUS",
             },
@@ -79,6 +94,7 @@ impl Words {
                     )
                 },
                 start: "START REPLICA",
+                stop: "STOP REPLICA",
                 wait: "WAIT_FOR_EXECUTED_GTID_SET",
                 status: "SHOW REPLICA STATUS",
             },

@@ -91,14 +91,26 @@ impl Prepared {
         let (from, to) = (self.side("source"), self.side(written));
         let (source, target) =
             tokio::join!(Server::start_from(&from, source), Server::start_from(&to, target));
-        self.checksums(&target).await;
+        self.warm(&target).await;
+        settle().await;
+        (source, target)
+    }
+
+    /// One more, for the same source.
+    pub async fn start_another_target(&self) -> Server {
+        let options = with_room(ServerOptions::of(self.flavour, TARGET_ID + 1));
+        let target = Server::start_from(&self.side("target"), options).await;
+        self.warm(&target).await;
+        target
+    }
+
+    async fn warm(&self, target: &Server) {
+        self.checksums(target).await;
         // Which reads the rows, and not the index beside them.
         let column = self.backlog.indexed_column();
         let sums =
             self.backlog.tables().into_iter().map(|table| format!("SELECT SUM({column}) FROM {table}"));
         target.execute(&sums.collect::<Vec<_>>().join(";")).await;
-        settle().await;
-        (source, target)
     }
 
     fn side(&self, name: &str) -> PathBuf {
