@@ -46,8 +46,8 @@ pub use time::{ClockQuestion, StampTime, heartbeat_time, max_known, stamp_time};
 
 use crate::instance::InstanceId;
 use crate::key_hash::KeyHash;
+use crate::ledger::Ledger;
 use crate::ledger::columns::INSERTS_ARE_WHOLE;
-use crate::ledger::{Ledger, LedgerView};
 use crate::time::Micros;
 use crate::transaction::{Body, RowKind, RowStamp, Rows, SilentKey, Transaction};
 use crate::version::Version;
@@ -100,7 +100,7 @@ pub fn stamp_merging(
     let mut ahead = marks.iter().peekable();
     for (index, row) in stamps.iter_mut().enumerate() {
         while let Some(placed) = ahead.next_if(|placed| placed.rows_before <= index) {
-            note_silent(naming.mark(&placed.mark, &carried), silent, ledger);
+            note_silent(naming.mark(&placed.mark, &carried), silent, naming, ledger);
         }
         if row.is_for_feeds_only() && row.version != UNSTAMPED {
             continue;
@@ -116,7 +116,7 @@ pub fn stamp_merging(
         }
     }
     for placed in ahead {
-        note_silent(naming.mark(&placed.mark, &carried), silent, ledger);
+        note_silent(naming.mark(&placed.mark, &carried), silent, naming, ledger);
     }
 }
 
@@ -127,7 +127,7 @@ fn is_copied(row: &RowStamp, local: Version) -> bool {
 /// Ends a transaction behind its last rows: records the keys that its last marks name and that left no
 /// row event.
 pub fn finish(rows: &mut Rows, naming: &mut Naming, ledger: &mut Ledger) {
-    note_silent(naming.close(), &mut rows.silent, ledger);
+    note_silent(naming.close(), &mut rows.silent, naming, ledger);
 }
 
 /// Keys whose rows came with the marks and not as events of their own: the scan has set their versions.
@@ -135,10 +135,15 @@ fn carried_keys(rows: &Rows) -> HashSet<KeyHash> {
     rows.rows.iter().filter(|row| row.version != UNSTAMPED).map(|row| row.key).collect()
 }
 
-fn note_silent(mut keys: Vec<SilentKey>, silent: &mut ThinVec<SilentKey>, ledger: &mut Ledger) {
+fn note_silent(
+    mut keys: Vec<SilentKey>,
+    silent: &mut ThinVec<SilentKey>,
+    naming: &mut Naming,
+    ledger: &mut Ledger,
+) {
     keys.retain(|key| !key.version.is_copied());
     for key in &keys {
-        ledger.record(key.key, key.version);
+        naming.record(key.key, key.version, ledger);
     }
     silent.extend(keys);
 }
@@ -152,7 +157,7 @@ fn stamp_row(
     local: Version,
 ) -> bool {
     if let Some(moved) = &mut row.moved {
-        moved.base = ledger.newest(&moved.key);
+        moved.base = naming.newest(moved.key, ledger);
     }
     let (mut named_old, mut is_local) = (None, false);
     let is_restated = row.version != UNSTAMPED && row.version.origin == local.origin && !row.version.removed;
@@ -171,13 +176,13 @@ fn stamp_row(
             row.kind = RowKind::Evict;
         }
     }
-    let before = ledger.record(row.key, row.version);
+    let before = naming.record(row.key, row.version, ledger);
     row.base = if is_restated { Some(row.version) } else { before };
     if let Some(old_key) = row.old_key() {
         match named_old {
             // Its own version: whoever reads the stamps back must find it.
-            Some(version) => note_silent(vec![SilentKey { key: old_key, version }], silent, ledger),
-            None => drop(ledger.record(old_key, row.version)),
+            Some(version) => note_silent(vec![SilentKey { key: old_key, version }], silent, naming, ledger),
+            None => drop(naming.record(old_key, row.version, ledger)),
         }
     }
     is_local

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 
 use crate::key_hash::{KeyHash, KeyMap};
+use crate::ledger::{Ledger, LedgerView};
 use crate::mark::Mark;
 use crate::time::Micros;
 use crate::transaction::SilentKey;
@@ -31,6 +32,8 @@ pub struct Naming {
     has_rows: bool,
     /// The greatest time that the windows before named.
     closed: Option<Micros>,
+    /// What the transaction gave to keys and the ledger does not keep, as its horizon is further.
+    unkept: KeyMap<Version>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -82,6 +85,21 @@ impl Naming {
         let name = self.window.get_mut(&key)?;
         name.has_row = true;
         Some(name.version)
+    }
+
+    /// [`Ledger::record`], also below the horizon. That rises by what was applied, which may not be captured yet; and a
+    /// further change of a row that lacks the first as its base is taken for a repeat of it.
+    pub(super) fn record(&mut self, key: KeyHash, version: Version, ledger: &mut Ledger) -> Option<Version> {
+        let before = ledger.record(key, version).or_else(|| self.unkept.get(&key).copied());
+        if version.time < ledger.horizon() && key != KeyHash::NONE {
+            self.unkept.insert(key, before.map_or(version, |before| before.max(version)));
+        }
+        before
+    }
+
+    /// [`LedgerView::newest`] in the same way.
+    pub(super) fn newest(&self, key: KeyHash, ledger: &Ledger) -> Option<Version> {
+        ledger.newest(&key).or_else(|| self.unkept.get(&key).copied())
     }
 
     /// Whether the key is named for the rows that come next.

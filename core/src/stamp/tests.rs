@@ -1,6 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::ledger::LedgerView;
 use crate::mark::{Eviction, Mark, Named};
 use crate::scn::Scn;
 use crate::time::JUMP_MAX_US;
@@ -72,6 +73,30 @@ fn the_second_change_of_a_key_in_a_transaction_has_the_first_as_its_base() {
     let time = stamp(&mut twice, &[], &mut ledger, HERE, Micros(100));
     assert!(!time.bumped);
     assert_eq!((twice.rows[1].version, twice.rows[1].base), (here(100), Some(here(100))));
+}
+
+/// A backlog of more than a conflict window was applied here, and the horizon rose before it was captured. The next site in the
+/// chain took each change of a row but the first for a repeat.
+#[test]
+fn changes_below_the_horizon_have_those_before_them_in_their_transaction_as_their_base() {
+    let bases = |horizon| {
+        let (mut ledger, mut naming) = (Ledger::default(), Naming::default());
+        ledger.raise_horizon(Micros(horizon));
+        let parts = [
+            rows([row(1, RowKind::Insert, 1, None), row(2, RowKind::Update, 1, None)]),
+            rows([row(3, RowKind::Update, 2, Some(1)), row(4, RowKind::Update, 3, Some(4))]),
+            rows([row(5, RowKind::Delete, 2, None), row(6, RowKind::Insert, 4, None)]),
+        ];
+        let stamped = parts.into_iter().flat_map(|mut part| {
+            let marks = [mark(&[(there(90), &[1, 2, 3, 4])], &[])];
+            stamp_rows(&mut part, &marks, &mut naming, &mut ledger, here(200));
+            part.rows
+        });
+        stamped.map(|row| (row.base, row.moved.and_then(|moved| moved.base))).collect::<Vec<_>>()
+    };
+    let (twice, own) = (bases(0), Some(there(90)));
+    assert_eq!(twice[..3], [(None, None), (own, None), (own, own)]);
+    assert_eq!(bases(100), twice);
 }
 
 #[test]
