@@ -2,6 +2,7 @@
 
 use weft_core::hold::line::SideLines;
 use weft_core::scn::Scn;
+use weft_core::stop::StopKind;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 
@@ -33,6 +34,7 @@ pub struct DirectionStatus {
     pub reason: Option<String>,
     /// The change that the direction stopped at, until it is past it.
     pub stopped_at: Option<Scn>,
+    pub stop_kind: Option<StopKind>,
     /// The source's node answers, and does not serve the pull.
     pub is_refused: bool,
     /// No node of the source answers.
@@ -87,6 +89,7 @@ impl Default for DirectionStatus {
             phase: Phase::Starting,
             reason: None,
             stopped_at: None,
+            stop_kind: None,
             is_refused: false,
             is_cut_off: false,
             watermark: None,

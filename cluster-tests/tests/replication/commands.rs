@@ -72,7 +72,9 @@ async fn a_missing_table_stops_the_direction_until_it_is_created_or_its_change_i
     let pair = Pair::start(BOTH_WAYS, false).await;
     pair.sh.execute("CREATE TABLE shop.later (id INT PRIMARY KEY); INSERT INTO shop.later VALUES (1)").await;
     let stopped = wait_stopped(&pair, "create the table there").await;
-    assert!(stopped.reason.is_some_and(|reason| reason.contains("shop.later")));
+    assert!(
+        stopped.reason.is_some_and(|reason| reason.contains("shop.later") && reason.contains("wait too"))
+    );
     let ready = async |query: &str| {
         let url = format!("{}/readyz{query}", pair.deployment.admin_url(1));
         pair.deployment.client.get(url).send().await.expect("the node answers").status().as_u16()

@@ -6,6 +6,7 @@ use weft_actors::report::status::DirectionStatus;
 use weft_actors::report::status::Phase;
 use weft_actors::site::{Group, removed_line};
 use weft_actors::status::{ChannelState, SourceRole, StatusReport};
+use weft_core::stop::StopKind;
 
 use crate::node::runtime::Runtime;
 
@@ -40,10 +41,13 @@ pub fn of_post(post: &Post) -> Option<String> {
     }
 }
 
-/// What a direction says of itself. At a change that it is stopped at, all its tables wait.
+/// What a direction says of itself. At a change that it is stopped at, all its tables wait; one that does not fit, or a
+/// statement, could wait alone.
 pub fn of_direction(status: &DirectionStatus) -> Option<String> {
     let Some(reason) = status.reason.clone() else { return of_held(status) };
-    if status.phase != Phase::Stopped || status.stopped_at.is_none() {
+    let could_be_held =
+        matches!(status.stop_kind, Some(StopKind::DoesNotFit | StopKind::TooOld | StopKind::Ddl));
+    if status.phase != Phase::Stopped || status.stopped_at.is_none() || !could_be_held {
         return Some(reason);
     }
     Some(format!(
@@ -112,7 +116,9 @@ mod tests {
             Some("create the table there"),
             "it is no change's fault"
         );
-        status.stopped_at = Some(Scn::ZERO);
+        (status.stopped_at, status.stop_kind) = (Some(Scn::ZERO), Some(StopKind::ConnectionLost));
+        assert_eq!(of_direction(&status), status.reason, "no key spares a large transaction its deadlock");
+        status.stop_kind = Some(StopKind::DoesNotFit);
         let told = of_direction(&status).expect("it has one");
         assert!(told.starts_with("create the table there. The channel's other tables wait too"), "{told}");
     }

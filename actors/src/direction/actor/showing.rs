@@ -87,6 +87,7 @@ impl DirectionState {
         self.args.board.update(|status| {
             (status.is_refused, status.is_cut_off) = (refused == Some(true), refused == Some(false));
             (status.phase, status.reason, status.stopped_at) = (phase, reason, stopped_at);
+            status.stop_kind = stop.map(|stop| stop.kind);
         });
     }
 }

@@ -36,6 +36,10 @@ impl Bench {
                     looked = Instant::now();
                     match self.stopped().await? {
                         None => stopped_since = None,
+                        // It shows so for as long as the transaction takes.
+                        Some(ChannelStatus { reason: Some(why), .. }) if why.contains("pulled again") => {
+                            stopped_since = None
+                        }
                         Some(stopped) => {
                             let since = *stopped_since.get_or_insert(looked);
                             if since.elapsed() > self.waits.stop {
