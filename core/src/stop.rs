@@ -52,3 +52,10 @@ pub enum StopKind {
     /// Weft met a state that cannot be: the shard died.
     Broken,
 }
+
+impl StopKind {
+    /// Whether it is the matter of some tables' rows, which can wait while other tables go on.
+    pub fn is_of_rows(self) -> bool {
+        matches!(self, StopKind::DoesNotFit | StopKind::TooOld)
+    }
+}

@@ -45,8 +45,7 @@ pub fn of_post(post: &Post) -> Option<String> {
 /// statement, could wait alone.
 pub fn of_direction(status: &DirectionStatus) -> Option<String> {
     let Some(reason) = status.reason.clone() else { return of_held(status) };
-    let could_be_held =
-        matches!(status.stop_kind, Some(StopKind::DoesNotFit | StopKind::TooOld | StopKind::Ddl));
+    let could_be_held = status.stop_kind.is_some_and(|kind| kind.is_of_rows() || kind == StopKind::Ddl);
     if status.phase != Phase::Stopped || status.stopped_at.is_none() || !could_be_held {
         return Some(reason);
     }

@@ -18,7 +18,7 @@ use weft_core::hold::intake::Gate;
 use weft_core::hold::line::LineOrder;
 use weft_core::hold::waiting::{Hold, HoldKind};
 use weft_core::scn::Scn;
-use weft_core::stop::{Stop, StopKind, is_gap};
+use weft_core::stop::{Stop, is_gap};
 use weft_core::tables::TableName;
 
 use self::statement::{StatementCase, waits};
@@ -79,7 +79,7 @@ impl DirectionState {
     ) {
         let holds =
             self.args.holding.as_ref().is_some_and(|one| one.policy != DdlPolicy::Stop || one.side.is_some());
-        let is_of_rows = matches!(stop.kind, StopKind::DoesNotFit | StopKind::TooOld) && !tables.is_empty();
+        let is_of_rows = stop.kind.is_of_rows() && !tables.is_empty();
         let (Some(scn), Life::Running(run)) = (stop.scn.filter(|_| holds && is_of_rows), &mut self.life)
         else {
             return self.stop(myself, stop);
