@@ -48,6 +48,7 @@ use crate::instance::InstanceId;
 use crate::key_hash::KeyHash;
 use crate::ledger::Ledger;
 use crate::ledger::columns::INSERTS_ARE_WHOLE;
+use crate::mark::Mark;
 use crate::time::Micros;
 use crate::transaction::{Body, RowKind, RowStamp, Rows, SilentKey, Transaction};
 use crate::version::Version;
@@ -100,7 +101,7 @@ pub fn stamp_merging(
     let mut ahead = marks.iter().peekable();
     for (index, row) in stamps.iter_mut().enumerate() {
         while let Some(placed) = ahead.next_if(|placed| placed.rows_before <= index) {
-            note_silent(naming.mark(&placed.mark, &carried), silent, naming, ledger);
+            take_mark(&placed.mark, &carried, silent, naming, ledger);
         }
         if row.is_for_feeds_only() && row.version != UNSTAMPED {
             continue;
@@ -116,7 +117,7 @@ pub fn stamp_merging(
         }
     }
     for placed in ahead {
-        note_silent(naming.mark(&placed.mark, &carried), silent, naming, ledger);
+        take_mark(&placed.mark, &carried, silent, naming, ledger);
     }
 }
 
@@ -133,6 +134,19 @@ pub fn finish(rows: &mut Rows, naming: &mut Naming, ledger: &mut Ledger) {
 /// Keys whose rows came with the marks and not as events of their own: the scan has set their versions.
 fn carried_keys(rows: &Rows) -> HashSet<KeyHash> {
     rows.rows.iter().filter(|row| row.version != UNSTAMPED).map(|row| row.key).collect()
+}
+
+fn take_mark(
+    mark: &Mark,
+    carried: &HashSet<KeyHash>,
+    silent: &mut ThinVec<SilentKey>,
+    naming: &mut Naming,
+    ledger: &mut Ledger,
+) {
+    for key in naming.mark(mark, carried).into_iter().filter(|key| !key.version.is_copied()) {
+        naming.record_rowless(key, ledger);
+        silent.push(key);
+    }
 }
 
 fn note_silent(
@@ -156,9 +170,6 @@ fn stamp_row(
     ledger: &mut Ledger,
     local: Version,
 ) -> bool {
-    if let Some(moved) = &mut row.moved {
-        moved.base = naming.newest(moved.key, ledger);
-    }
     let (mut named_old, mut is_local) = (None, false);
     let is_restated = row.version != UNSTAMPED && row.version.origin == local.origin && !row.version.removed;
     if row.version == UNSTAMPED {
@@ -176,8 +187,12 @@ fn stamp_row(
             row.kind = RowKind::Evict;
         }
     }
-    let before = naming.record(row.key, row.version, ledger);
-    row.base = if is_restated { Some(row.version) } else { before };
+    if let Some(moved) = &mut row.moved {
+        moved.base = naming.base(moved.key, row.version, naming.newest(moved.key, ledger));
+    }
+    let newest = naming.record(row.key, row.version, ledger);
+    let base = naming.base(row.key, row.version, newest);
+    row.base = if is_restated { Some(row.version) } else { base };
     if let Some(old_key) = row.old_key() {
         match named_old {
             // Its own version: whoever reads the stamps back must find it.

@@ -34,6 +34,8 @@ pub struct Naming {
     closed: Option<Micros>,
     /// What the transaction gave to keys and the ledger does not keep, as its horizon is further.
     unkept: KeyMap<Version>,
+    /// Keys that have their version from a window without a row of theirs, with what they had before.
+    rowless: KeyMap<Option<Version>>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -97,7 +99,26 @@ impl Naming {
         before
     }
 
-    /// [`LedgerView::newest`] in the same way.
+    /// The same of a key that a window named without a row, where more of the transaction follows.
+    pub(super) fn record_rowless(&mut self, silent: SilentKey, ledger: &mut Ledger) {
+        let before = self.record(silent.key, silent.version, ledger);
+        if before < Some(silent.version) {
+            self.rowless.insert(silent.key, before);
+        }
+    }
+
+    /// The base of a row whose key has `newest` so far. A row is its own base only behind a change that its readers get too:
+    /// they would take it neither for a repeat nor for a conflict.
+    pub(super) fn base(
+        &mut self,
+        key: KeyHash,
+        version: Version,
+        newest: Option<Version>,
+    ) -> Option<Version> {
+        self.rowless.remove(&key).filter(|_| newest == Some(version)).unwrap_or(newest)
+    }
+
+    /// [`LedgerView::newest`], also below the horizon.
     pub(super) fn newest(&self, key: KeyHash, ledger: &Ledger) -> Option<Version> {
         ledger.newest(&key).or_else(|| self.unkept.get(&key).copied())
     }

@@ -95,7 +95,8 @@ fn changes_below_the_horizon_have_those_before_them_in_their_transaction_as_thei
         stamped.map(|row| (row.base, row.moved.and_then(|moved| moved.base))).collect::<Vec<_>>()
     };
     let (twice, own) = (bases(0), Some(there(90)));
-    assert_eq!(twice[..3], [(None, None), (own, None), (own, own)]);
+    assert_eq!(twice[..3], [(None, None), (own, None), (None, own)]);
+    assert_eq!(twice[4], (own, None));
     assert_eq!(bases(100), twice);
 }
 
@@ -293,6 +294,27 @@ fn a_mark_names_the_rows_up_to_the_next_mark() {
     silent.sort();
     assert_eq!(silent, [(3, there(90)), (4, there(90))]);
     assert_eq!(ledger.newest(&KeyHash(3)), Some(there(90)));
+}
+
+/// The first part's change left no event, as the row was so already. The next site in the chain took the second for the
+/// sequel of one that it had: it replaced a write of its own without a record, and wrote a repeat again.
+#[test]
+fn the_first_row_of_a_key_has_what_was_before_the_transaction_as_its_base() {
+    let carried = RowStamp { version: there(90), ..row(2, RowKind::Delete, 1, None) };
+    for first in [row(2, RowKind::Update, 1, None), row(2, RowKind::Update, 3, Some(1)), carried] {
+        let mut ledger = Ledger::default();
+        ledger.record(KeyHash(1), here(50));
+        let mut chunks = [
+            rows([row(1, RowKind::Insert, 2, None)]),
+            rows([first]),
+            rows([row(3, RowKind::Update, 1, None)]),
+        ];
+        let marks = [&[1, 2][..], &[1, 3], &[1]].map(|keys| vec![mark(&[(there(90), keys)], &[])]);
+        stamp_chunks(&mut chunks, &marks, &mut ledger, Micros(60));
+        let base = |row: &RowStamp| row.moved.as_ref().map_or(row.base, |moved| moved.base);
+        let bases = chunks.map(|chunk| base(&chunk.rows[0]));
+        assert_eq!(bases, [None, Some(here(50)), Some(there(90))]);
+    }
 }
 
 /// A part meets a duplicate key, goes back to its savepoint and writes its mark anew: both name its rows.

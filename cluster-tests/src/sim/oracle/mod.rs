@@ -25,6 +25,8 @@ pub enum Broken {
     StampsDiffer,
     /// The version of a key fell along a site's binlog: order per key.
     VersionFell,
+    /// A transaction's first change of a row claims to follow another of its own version.
+    OwnBase,
     /// A foreign row was taken for a change of the site's own: a loop.
     ForeignTakenForLocal,
     /// A row came to a target twice, or out of order, or back to where it was written.

@@ -79,6 +79,7 @@ impl VersionOracle {
             }
         }
         saw_if(frames.len() > 1, Situation::LargeTransaction);
+        self.check_bases(at, frames)?;
         let changes = logged.changes();
         for frame in frames {
             let Some(rows) = frame.rows() else { continue };
@@ -104,6 +105,22 @@ impl VersionOracle {
                 saw_if(row.kind != RowKind::Evict && !has_event, Situation::Carried);
                 self.row(at, logged, frame, row, has_event)?;
             }
+        }
+        Ok(())
+    }
+
+    /// A row that is its own base is neither a repeat nor a conflict to whoever takes it. So the first of a key in a
+    /// transaction is that only where the site had the version before, or gave it: to what it merged.
+    fn check_bases(&self, at: InstancePlace, frames: &[Transaction]) -> Result<(), Failure> {
+        let mut changed = BTreeSet::new();
+        for row in frames.iter().filter_map(Transaction::rows).flat_map(|rows| &rows.rows) {
+            let (place, version) = (self.places[&row.key], row.version);
+            let is_new = self.known.get(&(at.site, place)) < Some(&version) && version.origin != at.id();
+            if is_new && row.base == Some(version) && !changed.contains(&row.key) {
+                let what = format!("site {}: {place:?} at {} has {version:?}", at.site, frames[0].header.scn);
+                return Err(Failure::new(Broken::OwnBase, what));
+            }
+            changed.extend(row.keys());
         }
         Ok(())
     }
