@@ -226,6 +226,11 @@ fn without_forwarded_evictions_sites_differ() {
 }
 
 #[test]
+fn without_records_a_write_is_lost_without_a_word() {
+    is_seen(Mutation::NoRecords, Scene::Conflicts, Shape::Pair, &[Broken::NotOnRecord]);
+}
+
+#[test]
 fn without_carried_changes_what_the_middle_had_already_is_lost() {
     is_seen(Mutation::NoCarriedRows, Scene::Conflicts, Shape::Chain, &[Broken::Lost, Broken::SitesDiffer]);
 }

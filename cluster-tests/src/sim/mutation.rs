@@ -23,6 +23,8 @@ pub enum Mutation {
     NoEvictionForwarding,
     /// Marks lose the changes that leave no event where they are passed on.
     NoCarriedRows,
+    /// A target keeps no record of conflicts.
+    NoRecords,
     /// A promoted server claims all GTIDs that were captured.
     NoGtidCheck,
     /// A node's disk forgets the version times that were raised.

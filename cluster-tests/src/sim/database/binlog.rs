@@ -1,13 +1,16 @@
 //! The binlog: transactions in the order of their commits.
 
+use weft_core::filter::verdict::Verdict;
 use weft_core::gtid::MariaDbGtid;
 use weft_core::key_hash::KeyHash;
 use weft_core::mark::{Epoch, Mark};
 use weft_core::scn::LogPosition;
 use weft_core::sink::merge::Credit;
+use weft_core::sink::step::ConflictRecord;
 use weft_core::time::Micros;
+use weft_core::version::Version;
 
-use super::{Database, MarkId};
+use super::{Database, Denied, MarkId, SessionId};
 use crate::sim::row::{Row, RowPlace, TableId};
 
 /// What a transaction left in the binlog, in order.
@@ -17,6 +20,7 @@ pub enum BinlogEvent {
     Row { table: TableId, before: Option<Row>, after: Option<Row> },
     Heartbeat(Micros),
     Credit(KeyHash, Option<Credit>),
+    Conflict { key: KeyHash, incoming: Version, local: Option<Version>, verdict: Verdict },
 }
 
 /// A transaction of the binlog.
@@ -63,6 +67,16 @@ impl Database {
         let gtid = self.next_gtid();
         let time = Micros::from_secs(time.0 / 1_000_000);
         self.binlog.push(Logged { gtid, end: self.position, time, events, foreign });
+    }
+
+    /// `weft.conflict` is read by the oracle alone, so the binlog is all there is of it.
+    ///
+    /// # Errors
+    /// Gone.
+    pub fn record_conflict(&mut self, session: SessionId, record: &ConflictRecord) -> Result<(), Denied> {
+        let ConflictRecord { key, incoming_version: incoming, local_version: local, verdict, .. } = *record;
+        self.session(session)?.events.push(BinlogEvent::Conflict { key, incoming, local, verdict });
+        Ok(())
     }
 
     /// Begins a new binlog file.

@@ -141,7 +141,7 @@ impl Database {
                     self.put(*table, id, *after);
                 }
                 BinlogEvent::Credit(key, credit) => self.put_credit(*key, credit.clone()),
-                BinlogEvent::Heartbeat(_) => {}
+                BinlogEvent::Heartbeat(_) | BinlogEvent::Conflict { .. } => {}
             }
         }
     }

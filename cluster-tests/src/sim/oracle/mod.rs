@@ -5,11 +5,13 @@
 //! | `serving` | who believes to serve an instance |
 //! | `frames` | what comes into any node's event buffer |
 //! | `versions` | the versions in those frames, and the rows that they stand for |
+//! | `records` | the writes that lost, and what the sites have of them in `weft.conflict` |
 //! | `binlogs` | what the databases commit |
 //! | `stops` | why a capture or a direction says that it stands still |
 
 pub(super) mod binlogs;
 pub(super) mod frames;
+mod records;
 pub(super) mod serving;
 pub(super) mod stops;
 pub(super) mod versions;
@@ -35,6 +37,8 @@ pub enum Broken {
     FromTheFuture,
     /// A change never came to a target, or the greatest version of a key is not what the sites have.
     Lost,
+    /// A write was replaced by one that had not seen it, and no site has a record of that.
+    NotOnRecord,
     /// Sites hold different rows.
     SitesDiffer,
     /// A merged sum is not what applications added to it.

@@ -8,6 +8,7 @@ use weft_core::scn::Scn;
 use weft_core::transaction::{RowKind, RowStamp, Transaction};
 use weft_core::version::Version;
 
+use super::records::RecordOracle;
 use super::{Broken, Failure};
 use crate::sim::coverage::{Situation, saw, saw_if};
 use crate::sim::database::{Database, Logged};
@@ -39,6 +40,7 @@ pub struct VersionOracle {
     ahead_sites: BTreeMap<usize, u32>,
     /// Where the greatest version of each key puts it.
     expected: BTreeMap<RowPlace, (Version, Option<Row>)>,
+    records: RecordOracle,
 }
 
 impl VersionOracle {
@@ -80,6 +82,12 @@ impl VersionOracle {
         }
         saw_if(frames.len() > 1, Situation::LargeTransaction);
         self.check_bases(at, frames)?;
+        let rows = frames.iter().filter_map(Transaction::rows).flat_map(|rows| &rows.rows);
+        for row in rows.filter(|_| !logged.foreign) {
+            for place in row.keys().map(|key| self.places[&key]) {
+                self.records.written(place, row.version, self.known.get(&(at.site, place)).copied());
+            }
+        }
         let changes = logged.changes();
         for frame in frames {
             let Some(rows) = frame.rows() else { continue };
@@ -237,6 +245,14 @@ impl VersionOracle {
             }
         }
         Ok(())
+    }
+
+    /// Everything is quiet: each write that lost is on record at one of these.
+    ///
+    /// # Errors
+    /// One is not.
+    pub fn losses_are_on_record(&self, databases: &[&Database]) -> Result<(), Failure> {
+        self.records.settled(databases, |place| self.expected.get(&place).map(|(greatest, _)| *greatest))
     }
 
     /// Everything is quiet: all sites hold the same rows, and each key is where its greatest version

@@ -90,8 +90,8 @@ pub fn transaction(place: InstancePlace, logged: &Logged) -> Vec<Vec<u8>> {
             BinlogEvent::Row { table, before, after } => row(within, *table, *before, *after),
             BinlogEvent::Mark { epoch, mark, of } => self::mark(within, place, *of, *epoch, mark),
             BinlogEvent::Heartbeat(written) => heartbeat(within, &place.name(), *written),
-            // It says nothing to a reader.
-            BinlogEvent::Credit(..) => continue,
+            // They say nothing to a reader.
+            BinlogEvent::Credit(..) | BinlogEvent::Conflict { .. } => continue,
         });
     }
     events.push(Head { log_pos: end, ..within }.event(

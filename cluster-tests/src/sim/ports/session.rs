@@ -61,6 +61,7 @@ impl ModelSession {
             Step::ReadPosition if self.way.setup.has(Mutation::NoLedgerWait) => {
                 Ok(Outcome::Position(LogPosition::default()))
             }
+            Step::RecordConflicts(_) if self.way.setup.has(Mutation::NoRecords) => Ok(Outcome::Ok),
             step => statement::run(
                 &mut server.database,
                 self.id,

@@ -52,7 +52,9 @@ pub fn run(
                 .iter()
                 .try_for_each(|(key, credit)| database.write_credit(session, *key, credit.clone()))?;
         }
-        Step::RecordConflicts(_) => {}
+        Step::RecordConflicts(records) => {
+            records.iter().try_for_each(|record| database.record_conflict(session, record))?;
+        }
         Step::RollBack => database.roll_back(session),
         Step::AwaitLedger(_)
         | Step::WriteMark(_)

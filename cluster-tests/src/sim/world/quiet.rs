@@ -8,6 +8,7 @@ use crate::sim::database::{Database, MarkId};
 use crate::sim::mutation::Mutation;
 use crate::sim::oracle::stops::{lacks_history, waits_for_server};
 use crate::sim::oracle::{Broken, Failure, binlogs};
+use crate::sim::setup::Scene;
 use crate::sim::time::now_ms;
 use crate::sim::topology::InstancePlace;
 
@@ -208,6 +209,28 @@ impl World {
             knowing.try_for_each(|(site, _)| versions.knows_all(*site))?;
             binlogs::settled(&self.setup, &databases)?;
         }
+        // A server at which capture is halted has lost commits, with their records, and its last writes reach nobody.
+        if halted.is_empty() {
+            self.losses_are_on_record()?;
+        }
         Ok(!halted.is_empty())
+    }
+
+    /// Also at a site that has left. Merging has its own oracle of what is lost, and one way nothing is decided.
+    fn losses_are_on_record(&self) -> Result<(), Failure> {
+        if self.setup.merges || self.setup.is_one_way() {
+            return Ok(());
+        }
+        self.versions.iter().enumerate().try_for_each(|(group, versions)| {
+            let servers: Vec<_> =
+                self.sites.iter().map(|site| site.instances[group].instance.server()).collect();
+            let databases: Vec<_> = servers.iter().map(|server| &server.database).collect();
+            // A dump brings no versions: once ledgers forget, nothing tells which write a writer saw in it.
+            let has_dump = databases.iter().any(|database| !database.loaded.is_empty());
+            if has_dump && self.setup.scene == Scene::Window {
+                return Ok(());
+            }
+            versions.losses_are_on_record(&databases)
+        })
     }
 }
