@@ -15,11 +15,14 @@ use crate::error::Failure;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const ASKED_AGAIN_MAX: usize = 2;
+const CERTIFICATE_ADVICE: &str =
+    "--cert-file must be signed by an authority in admin.tls.ca, and not have expired";
 
 /// A client of one node.
 pub struct AdminClient {
     http: reqwest::Client,
     base: String,
+    shows_certificate: bool,
 }
 
 impl AdminClient {
@@ -54,7 +57,8 @@ impl AdminClient {
             (Some(_), cause) => unfit_identity(credentials, &cause),
             (None, cause) => Failure::Failed(format!("no HTTP client: {cause}")),
         })?;
-        Ok(AdminClient { http, base })
+        let shows_certificate = credentials.cert_file.is_some() && base.starts_with("https://");
+        Ok(AdminClient { http, base, shows_certificate })
     }
 
     pub fn get(&self, path: &str) -> RequestBuilder {
@@ -93,6 +97,15 @@ impl AdminClient {
                 return Failure::Failed(refused_by_tls(&self.base, cause));
             }
             let cause = root_cause(&error);
+            // In TLS 1.3 a node refuses a certificate after the client's handshake is over. Its alert is lost if it comes
+            // before the request goes out, or is overtaken by a reset.
+            if self.shows_certificate && !error.is_connect() {
+                return Failure::Failed(format!(
+                    "{} ended the connection without an answer: {cause}; it has stopped, or does not take the certificate \
+                     that it is shown: {CERTIFICATE_ADVICE}",
+                    self.base
+                ));
+            }
             Failure::Failed(format!(
                 "no node answers at {}: {cause}; start it, or name its admin address with --admin or WEFT_ADMIN",
                 self.base
@@ -214,10 +227,9 @@ fn refused_by_tls(base: &str, cause: &rustls::Error) -> String {
             "{base} shows a certificate that is not taken: {cause}; name with --ca-file who signed it, and call the node \
              by a name that is in it"
         ),
-        rustls::Error::AlertReceived(_) => format!(
-            "{base} does not take the certificate that it is shown: {cause}; --cert-file must be signed by an authority in \
-             admin.tls.ca, and not have expired"
-        ),
+        rustls::Error::AlertReceived(_) => {
+            format!("{base} does not take the certificate that it is shown: {cause}; {CERTIFICATE_ADVICE}")
+        }
         _ => format!(
             "{base} does not speak TLS as expected: {cause}; is it the admin address of a node with admin.tls?"
         ),

@@ -3,10 +3,13 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
+use std::sync::Arc;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DistinguishedName, DnType, IsCa, KeyPair};
 use reqwest::{Certificate, Client, Identity, RequestBuilder};
 use tempfile::TempDir;
+use tokio::net::TcpListener;
+use tokio_rustls::TlsAcceptor;
 use weft::admin::{AdminTls, AuditEntry, Caller, ChannelView, Served, routes};
 use weft::config::{Account, Address, AdminTlsFiles, Role, SecurityFile, TokenHash};
 use weft_core::site::audit::Record;
@@ -456,4 +459,31 @@ async fn show_certificates(folder: &TempDir, address: &Address, known: &Authorit
         eprintln!("{}", refused.one_line());
         assert!(refused.status == status && refused.one_line().contains(said), "{said}: {refused:?}");
     }
+}
+
+/// A node's refusal of a certificate reaches a command now and then as nothing but the end of the connection.
+#[tokio::test]
+async fn a_connection_that_ends_behind_the_handshake_is_not_taken_for_a_missing_node() {
+    let (folder, authority) = (tempfile::tempdir().expect("a folder"), Authority::new());
+    let (certificate, key) = authority.sign("127.0.0.1", "sh-1");
+    let [cert, key, ca] =
+        [("cert", certificate), ("key", key), ("ca", authority.0.pem())].map(|(name, content)| {
+            let path = folder.path().join(name);
+            fs::write(&path, content).expect("writable");
+            SecurityFile { key: format!("admin.tls.{name}"), path }
+        });
+    let files = [("cert", &cert), ("key", &key), ("ca", &ca)];
+    let files = files.map(|(name, file)| format!("--{name}-file {}", file.path.display())).join(" ");
+    let tls = AdminTls::open(AdminTlsFiles { cert, key, ca: Some(ca) }).expect("files of use");
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let status = format!("status --admin https://{} {files}", listener.local_addr().expect("bound"));
+    let hangs_up = tokio::spawn(async move {
+        let (stream, _) = listener.accept().await.expect("the command connects");
+        TlsAcceptor::from(Arc::new(tls.server())).accept(stream).await.map(drop)
+    });
+    let ended = command(words(&status)).await;
+    assert!(ended.status == 1 && ended.one_line().contains("--cert-file must be signed by"), "{ended:?}");
+    hangs_up.await.expect("no panic").expect("a handshake");
+    let missing = command(words(&status)).await;
+    assert!(missing.one_line().contains("no node answers at"), "{missing:?}");
 }
