@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use weft_core::binlog::begin::StartAt;
 use weft_core::binlog::resume::split_log_name;
-use weft_core::scn::LogPosition;
+use weft_core::scn::{LogPosition, Scn};
 use weft_core::stop::is_gap;
 
-use super::args::ReplicatorArgs;
+use super::args::{Reached, ReplicatorArgs};
 use super::error::CaptureError;
-use super::replace::hold_nothing;
+use super::replace::hold_ledger_alone;
 use crate::ports::EpochStart;
 
 /// Tells a capture that stands at a gap to begin anew at its next try. Any other is left alone.
@@ -20,14 +20,14 @@ pub fn give_up(args: &ReplicatorArgs) {
     args.board.update(|status| status.begins_anew |= status.standstill.as_deref().is_some_and(is_gap));
 }
 
-/// Whether it was told. The ledger stays: changes of other sites that waited meanwhile are decided by it, and
+/// Where it begins, if it was told. The ledger stays: changes of other sites that waited meanwhile are decided by it, and
 /// it knows that it lacks some of this one's.
-pub(super) async fn begin_anew_if_told(args: &Arc<ReplicatorArgs>) -> Result<bool, CaptureError> {
+pub(super) async fn begin_anew_if_told(args: &Arc<ReplicatorArgs>) -> Result<Option<Reached>, CaptureError> {
     if !args.board.get().begins_anew {
-        return Ok(false);
+        return Ok(None);
     }
     let now = args.source.identify(None).await?;
-    let Some((log_base, log_index)) = split_log_name(&now.file) else { return Ok(false) };
+    let Some((log_base, log_index)) = split_log_name(&now.file) else { return Ok(None) };
     // The GTIDs that a busy server lists are a moment off its position. They must do where the file is damaged.
     let exact = args.source.locate(&StartAt::File { file: now.file.clone(), position: now.position }).await;
     let start = EpochStart {
@@ -40,17 +40,18 @@ pub(super) async fn begin_anew_if_told(args: &Arc<ReplicatorArgs>) -> Result<boo
         versions_to: args.versions_to(),
     };
     tracing::warn!(instance = args.instance, epoch = start.epoch, "capture begins anew, as an operator says");
+    let begun =
+        Reached { scn: Scn::of_transaction(start.epoch, log_index, now.position), gtids: start.gtid.clone() };
     args.source.begin_epoch(start).await?;
     let this = args.clone();
-    args.ledger.blocking(move || keep_the_ledger_alone(&this)).await??;
+    let begun = args.ledger.blocking(move || keep_the_ledger_alone(&this, begun)).await??;
     args.board.update(|status| (status.begins_anew, status.standstill) = (false, None));
-    Ok(true)
+    Ok(Some(begun))
 }
 
-fn keep_the_ledger_alone(args: &ReplicatorArgs) -> Result<(), CaptureError> {
+fn keep_the_ledger_alone(args: &ReplicatorArgs, begun: Reached) -> Result<Reached, CaptureError> {
     let mut kept = args.ledger.read().clone();
     kept.note_gap_end(args.clock.now());
-    hold_nothing(args)?;
-    args.ledger.write(|ledger| *ledger = kept);
-    Ok(())
+    hold_ledger_alone(args, &kept, &begun)?;
+    Ok(begun)
 }

@@ -6,6 +6,7 @@
 
 use std::fmt::Display;
 
+use weft_core::buffer::history::HistoryDigest;
 use weft_core::catalog::CatalogEntry;
 use weft_core::ledger::Ledger;
 use weft_core::ledger::checkpoint::{Checker, CheckpointError, Loader};
@@ -101,6 +102,21 @@ pub(crate) fn finish_replacing(args: &ReplicatorArgs) -> Result<(), CaptureError
 pub(super) fn hold_nothing(args: &ReplicatorArgs) -> Result<(), CaptureError> {
     args.store.replace_by(Box::new(std::iter::empty()))?;
     finish_replacing(args)
+}
+
+/// Replaces the history by one without frames that begins at `begun`. No crash parts the node from this ledger.
+pub(super) fn hold_ledger_alone(
+    args: &ReplicatorArgs,
+    ledger: &Ledger,
+    begun: &Reached,
+) -> Result<(), CaptureError> {
+    let (after, gtids) = (begun.scn, begun.gtids.to_string());
+    let mut copy =
+        HistoryCopy::begin(args, ToFollower::Begins { after, frames: HistoryDigest::BEGINNING, gtids })?;
+    for chunk in ledger.checkpoint().into_chunks() {
+        copy.keep(&FromServer::ToFollower(Box::new(ToFollower::Ledger(chunk))))?;
+    }
+    copy.replace(args)
 }
 
 /// Drops all that the node holds of the instance, which is void: a crash midway leaves nothing that looks whole.

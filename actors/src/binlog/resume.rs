@@ -26,7 +26,7 @@ use super::replace::hold_nothing;
 use super::restore::{decode, restore_ledger};
 use super::starts::{self, ChannelStarts};
 use crate::metrics;
-use crate::ports::{CaptureStart, EpochStart, EventBuffer, SourceIdentity, StreamFrom};
+use crate::ports::{CaptureStart, EpochStart, EventBuffer, SourceError, SourceIdentity, StreamFrom};
 
 /// How long a server may take to list what its dumps had.
 const LISTED_WITHIN: Duration = Duration::from_secs(15);
@@ -38,8 +38,7 @@ const LISTED_WITHIN: Duration = Duration::from_secs(15);
 pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureError> {
     let this = args.clone();
     let reached = args.ledger.blocking(move || restore_ledger(&this)).await??;
-    let is_anew = gap::begin_anew_if_told(args).await?;
-    let reached = if is_anew { Reached::default() } else { reached };
+    let reached = gap::begin_anew_if_told(args).await?.unwrap_or(reached);
     let last = CapturedServer::newest_of(&args.buffer.catalog())
         .map(|CapturedServer { server_id, .. }| LastCaptured { server_id, gtids: reached.gtids.clone() });
     let found = args.source.identify(last.clone()).await?;
@@ -47,7 +46,7 @@ pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureErro
     let (start, places) = begin_history(args).await?;
     // A history that begins just now begins behind where the binlog ended before.
     let identity = if start.new { args.source.identify(last.clone()).await? } else { found };
-    if !is_anew && args.buffer.newest().is_none() {
+    if args.buffer.newest().is_none() {
         forget_earlier_epochs(args, &start, &reached);
     }
     let this = (args.clone(), start.clone());
@@ -106,6 +105,7 @@ async fn go_on(
             }
             Err(CaptureError::Stopped(reason))
         }
+        Resume::BeforeGap(reason) => Err(SourceError::Purged(reason).into()),
         Resume::Anew(reason) => {
             let this = args.clone();
             args.ledger.blocking(move || hold_nothing(&this)).await??;

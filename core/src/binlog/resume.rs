@@ -83,6 +83,8 @@ pub struct CaptureProgress {
     pub begun: GtidPosition,
     /// The buffer holds more than that, of an older epoch.
     pub overtook: bool,
+    /// The buffer is of an older epoch, and that of `server` was begun anew behind a gap.
+    pub is_before_gap: bool,
     /// Of the server's kind; None: nothing was captured yet.
     pub flavour: Option<Flavour>,
     /// The server was seen to lack some of it.
@@ -94,6 +96,9 @@ impl CaptureProgress {
     /// to another server knows nothing of the newest epoch.
     pub fn new(begun: Begun, held: Option<BufferedHistory>, flavour: Option<Flavour>) -> CaptureProgress {
         let Begun { server, scn: beginning, gtids: start } = begun;
+        // Epochs that follow a switch begin by GTID, in no file.
+        let is_before_gap =
+            beginning.log_index > 0 && held.as_ref().is_some_and(|held| held.scn.epoch < server.epoch);
         let (scn, server, gtids, overtook) = match held {
             None => (beginning, server, start.clone(), false),
             Some(BufferedHistory { scn, gtids, newest, .. }) if scn.epoch < server.epoch => {
@@ -107,7 +112,7 @@ impl CaptureProgress {
                 (scn, known.unwrap_or(server), all, false)
             }
         };
-        CaptureProgress { scn, server, gtids, begun: start, overtook, flavour, lost: false }
+        CaptureProgress { scn, server, gtids, begun: start, overtook, is_before_gap, flavour, lost: false }
     }
 }
 
@@ -145,6 +150,9 @@ pub enum Resume {
     /// as far, went on from before its end. It is to be dropped, as reading those transactions again would
     /// give them other versions.
     Anew(String),
+    /// What is held ends before a gap that another process has skipped. Its GTIDs may name other transactions by now, so
+    /// that nothing would show the gap: only a node that has the new history can go on, or an operator.
+    BeforeGap(String),
     /// Changes were lost; a person must see to it. One line: what and what to do.
     Stop(String),
     /// The same, and the captured server itself lost them. It is to be remembered: once it has written as
@@ -182,6 +190,13 @@ pub fn resume(captured: &CaptureProgress, answering: &Answering) -> Resume {
 }
 
 fn by_what_it_says(captured: &CaptureProgress, answering: &Answering) -> Resume {
+    if captured.is_before_gap {
+        return Resume::BeforeGap(format!(
+            "capture was to go on behind lost changes in epoch {}, and this node has only what was before them; \
+             {BEGIN_ANEW}",
+            captured.server.epoch
+        ));
+    }
     if let Some(flavour) = captured.flavour.filter(|flavour| *flavour != answering.server.flavour) {
         return Resume::Stop(format!(
             "{} is a {} server, and {flavour} was captured: neither reads the other's GTIDs; give the instance back to \

@@ -12,6 +12,7 @@ fn captured() -> CaptureProgress {
         gtids: gtids("11-11-500"),
         begun: gtids("11-11-3"),
         overtook: false,
+        is_before_gap: false,
         flavour: Some(Flavour::MariaDb),
         lost: false,
     }
@@ -52,6 +53,18 @@ fn a_node_that_missed_a_switch_captures_what_it_lacks_in_an_epoch_of_its_own() {
     assert_eq!(returns(Some(held(50)), begun(2, 12), 12), after("11-11-50", 3));
     assert_eq!(returns(Some(held(50)), begun(3, 11), 11), after("11-11-50", 4), "there and back");
     assert_eq!(returns(Some(held(50)), begun(2, 12), 13), after("11-11-50", 3), "and now a third");
+}
+
+/// The server lost transactions 48 to 50, and gave their GTIDs to others. The process that began anew died before it, or a
+/// follower, had replaced what was held.
+#[test]
+fn a_node_that_missed_the_beginning_anew_does_not_go_on_by_its_gtids() {
+    let anew = || Begun { scn: Scn::of_transaction(2, 9, 4_000), ..begun(2, 11) };
+    for newest in [50, 100, 120] {
+        let resumed = returns(Some(held(newest)), anew(), 11);
+        assert!(matches!(&resumed, Resume::BeforeGap(why) if why.contains(BEGIN_ANEW)), "{resumed:?}");
+    }
+    assert_eq!(returns(None, anew(), 11), Resume::At { file: "log.000009".into(), position: 4_000 });
 }
 
 #[test]

@@ -62,7 +62,10 @@ impl Database {
                 let at = self.binlog.iter().position(|logged| logged.gtid == *gtid);
                 Ok(next.max(at.ok_or_else(|| format!("the requested GTID {gtid} is missing"))? + 1))
             }),
-            Resume::Stop(reason) | Resume::Anew(reason) | Resume::Lost { reason, .. } => Err(reason.clone()),
+            Resume::Stop(reason)
+            | Resume::Anew(reason)
+            | Resume::BeforeGap(reason)
+            | Resume::Lost { reason, .. } => Err(reason.clone()),
         }
     }
 
