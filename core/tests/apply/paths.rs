@@ -122,6 +122,7 @@ fn a_row_that_may_have_been_written_in_a_gap_is_compared_before_it_is_replaced()
         ("a delete", &[1], base, vec![delete(10, 1, 8, base)], true),
         ("an insert over a row", &[1], None, vec![insert()], true),
         ("by a clock that is ahead", &[1], base, vec![update(10, 1, late - 1, base)], true),
+        ("lost, and upon itself", &[1], Some(version(8)), vec![update(10, 1, 8, Some(version(8)))], true),
         ("an insert", &[], None, vec![insert()], false),
         ("a repeat", &[1], Some(version(8)), vec![update(10, 1, 8, base)], false),
         ("seen since", &[1], Some(local(20)), vec![update(10, 1, 30, Some(local(20)))], false),

@@ -39,7 +39,11 @@ pub(super) fn overwrites(
         is_before_copy || is_over_gap && !change.evicts() && (change.expected || meets_a_row)
     };
     let mut seen: KeyMap<()> = KeyMap::default();
-    let winners = changes.all.iter().filter(|change| ledger.newest(&change.key) < Some(change.version()));
+    // A server that was set back gets transactions again, whose later changes of a row go on with the version that it knows.
+    let winners = changes.all.iter().filter(|change| {
+        let (version, local) = (Some(change.version()), ledger.newest(&change.key));
+        local < version || local == version && change.base() == version
+    });
     winners.filter(|change| seen.insert(change.key, ()).is_none()).filter(may_replace).cloned().collect()
 }
 
