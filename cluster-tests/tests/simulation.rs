@@ -139,6 +139,12 @@ fn what_a_server_loses_comes_again_or_stops_its_capture() {
 }
 
 #[test]
+fn sites_go_on_behind_a_gap_when_an_operator_says_so() {
+    let situations = [BegunAnew, KilledAtGapEnd, GapSkipped, GapWriteReplaced];
+    holds(Scene::Gap, &[Shape::Pair, Shape::Mesh, Shape::Chain], 6, &situations);
+}
+
+#[test]
 fn what_the_event_buffer_has_dropped_is_read_again_or_refused() {
     holds(Scene::Refill, &[Shape::Pair, Shape::OneWay, Shape::Chain], 6, &[Refilled, RefillRefused]);
 }
@@ -228,6 +234,11 @@ fn without_forwarded_evictions_sites_differ() {
 #[test]
 fn without_records_a_write_is_lost_without_a_word() {
     is_seen(Mutation::NoRecords, Scene::Conflicts, Shape::Pair, &[Broken::NotOnRecord]);
+}
+
+#[test]
+fn without_records_of_unversioned_rows_a_write_of_a_gap_is_lost_without_a_word() {
+    is_seen(Mutation::NoGapRecords, Scene::Gap, Shape::Pair, &[Broken::NotOnRecord]);
 }
 
 #[test]

@@ -20,6 +20,12 @@ pub fn give_up(args: &ReplicatorArgs) {
     args.board.update(|status| status.begins_anew |= status.standstill.as_deref().is_some_and(is_gap));
 }
 
+/// Where readers that stand at a gap go on. None: capture does not run yet, and has given up if it stands at one.
+pub fn tip_behind(args: &ReplicatorArgs) -> Option<Scn> {
+    give_up(args);
+    args.board.get().running.then(|| args.tip())
+}
+
 /// Where it begins, if it was told. The ledger stays: changes of other sites that waited meanwhile are decided by it, and
 /// it knows that it lacks some of this one's.
 pub(super) async fn begin_anew_if_told(args: &Arc<ReplicatorArgs>) -> Result<Option<Reached>, CaptureError> {

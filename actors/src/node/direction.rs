@@ -6,7 +6,9 @@ use std::time::Duration;
 use futures::FutureExt;
 use ractor::{Actor, ActorRef};
 use tokio::sync::watch;
+use weft_core::scn::Scn;
 use weft_core::site::{DirectionName, SiteState};
+use weft_core::stop::is_gap;
 
 use super::supervisor::{Child, ChildKind};
 use crate::board::Board;
@@ -92,6 +94,24 @@ impl RunningDirection {
             Ok(ractor::rpc::CallResult::Success(result)) => result,
             _ => Err(restarting()),
         }
+    }
+
+    /// Whether it says that changes were lost.
+    pub fn is_at_gap(&self) -> bool {
+        self.board.get().reason.as_deref().is_some_and(is_gap)
+    }
+
+    /// Whether it runs, and has come to `tip`. It skips to there if it stands at a gap.
+    ///
+    /// # Errors
+    /// Why it does not skip.
+    pub async fn reach(&self, tip: Scn) -> Result<bool, String> {
+        let status = self.board.get();
+        // A reason that is only left over from when the target was not captured is none to skip anything.
+        if status.reason.as_deref().is_some_and(is_gap) && status.is_refused && status.watermark < Some(tip) {
+            self.command(Command::SkipTo(tip)).await?;
+        }
+        Ok(status.phase.runs() && status.watermark >= Some(tip))
     }
 
     /// Has it look at its [`CopySignals`] now.

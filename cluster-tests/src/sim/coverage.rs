@@ -90,6 +90,14 @@ pub enum Situation {
     CopyResumed,
     /// A server lost chunks, and the word of them.
     ChunksLost,
+    /// Capture went on behind a gap, as an operator said.
+    BegunAnew,
+    /// Its node died right then.
+    KilledAtGapEnd,
+    /// A direction skipped to there.
+    GapSkipped,
+    /// Another site's change replaced what was written in a gap.
+    GapWriteReplaced,
 }
 
 thread_local! {

@@ -62,13 +62,37 @@ pub struct ModelServer {
     pub lost: Vec<Logged>,
     /// Some of that was sent to a dump: capture may stop.
     pub is_set_back: bool,
+    /// So many transactions are in no binlog file any more.
+    pub purged: usize,
+    /// Each time that capture began anew.
+    pub gap_ends: Vec<GapEnd>,
     /// Rows were committed here that the ledger of this other server had decided.
     pub decided_by: Option<u32>,
     /// When they end, in milliseconds.
     abandoned: Vec<(u64, SessionId)>,
 }
 
+/// Where capture began anew.
+#[derive(Debug, Clone, Copy)]
+pub struct GapEnd {
+    pub epoch: u32,
+    /// So many transactions of the binlog are before it.
+    pub skipped: usize,
+}
+
 impl ModelServer {
+    /// Whether changes may be in no binlog any more that some node has not read, or has read.
+    pub fn may_have_gap(&self) -> bool {
+        self.is_set_back || self.purged > 0
+    }
+
+    pub fn purge_binlogs(&mut self) {
+        self.database.rotate();
+        self.sync();
+        self.purged = self.database.binlog.len();
+        self.dumps_cut += 1;
+    }
+
     /// The client of the session cannot say that it is gone.
     pub fn abandon(&mut self, session: SessionId) {
         self.abandoned.push((now_ms() + ABANDONED_MS, session));

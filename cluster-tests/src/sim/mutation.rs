@@ -25,6 +25,8 @@ pub enum Mutation {
     NoCarriedRows,
     /// A target keeps no record of conflicts.
     NoRecords,
+    /// Nor of rows that a change replaced though no version told of them.
+    NoGapRecords,
     /// A promoted server claims all GTIDs that were captured.
     NoGtidCheck,
     /// A node's disk forgets the version times that were raised.

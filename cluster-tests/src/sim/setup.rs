@@ -31,6 +31,8 @@ pub enum Scene {
     Refill,
     /// Ledgers forget keys, and sites are cut off for longer than the conflict window.
     Window,
+    /// Binlogs are purged before they are read, or lose their end, and an operator has the sites begin anew.
+    Gap,
     /// The last site begins empty, and is filled while the others write.
     Copy,
     /// The first site merges, in one of the other scenes. The values of the plain table are sums.
@@ -52,6 +54,8 @@ impl Scene {
             Scene::Clocks => &[Pair, Pair, Mesh, Chain, LongChain, Star, Tail],
             Scene::Conflicts | Scene::Window => &[Pair, Mesh, Chain, LongChain, Star, Tail, Changing],
             Scene::Merge => &[Pair, Mesh],
+            // One way a unique value that the gap left at the target is in the way until tables are compared.
+            Scene::Gap => &[Pair, Pair, Mesh, Chain],
             Scene::Copy => &[OneWay, OneWay, Pair, Chain],
             Scene::Crashes | Scene::Failover | Scene::Refill => {
                 &[OneWay, Pair, Pair, Mesh, Chain, LongChain, Star, Tail, Changing]
@@ -244,6 +248,14 @@ impl Setup {
                 (self.apart, self.lose_connection) = (false, 0.0);
             }
             Scene::Failover => self.fails_over = true,
+            Scene::Gap => {
+                self.nodes = one_of(rng, &[1, 1, 3]);
+                // What a server may lose is reckoned by the buffer of a site's only node.
+                self.fails_over = self.nodes == 1 && rng.random_bool(0.5);
+                (self.calm_ms, self.fault_every_ms) = (if self.nodes == 1 { 1_000 } else { 5_000 }, 700);
+                self.load_ms = self.calm_ms + rng.random_range(3_000..6_000);
+                self.apart = false;
+            }
             Scene::Refill => self.buffer_ms = Some(rng.random_range(1_500..3_000)),
             Scene::Window => {
                 // A horizon rises once a minute.

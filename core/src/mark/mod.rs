@@ -57,6 +57,12 @@ impl Mark {
         let (named, evictions, carried) = (Vec::new(), Vec::new(), Vec::new());
         Mark { source, watermark, watermark_time, runs: runs.clone(), named, evictions, carried }
     }
+
+    /// Claims everything up to `to` as well.
+    pub fn skip_to(&mut self, to: Scn) {
+        self.watermark = self.watermark.max(to);
+        self.runs.retain(|run| run.last.transaction() > to);
+    }
 }
 
 /// Everything that the direction pulls from `first` to `last`, both inclusive, is applied. Bounds are

@@ -60,10 +60,7 @@ pub(super) async fn rewind(options: &TargetOptions, to: Scn) -> Result<Epoch, Ta
 /// See [`weft_actors::ports::Target::skip_to`]; gives the epoch of the marks.
 pub(super) async fn skip_to(options: &TargetOptions, to: Scn) -> Result<Epoch, TargetError> {
     let mut held = HeldMarks::take(options).await?;
-    for (_, mark) in &mut held.marks {
-        mark.watermark = mark.watermark.max(to);
-        mark.runs.retain(|run| run.last.transaction() > to);
-    }
+    held.marks.iter_mut().for_each(|(_, mark)| mark.skip_to(to));
     let what = "skipped: all changes up to here, as some were lost; a copy compares the tables";
     notes::note(&mut held.conn, options, to, what, notes::SKIPPED).await?;
     held.commit(options).await

@@ -23,7 +23,7 @@ impl Database {
             flavour: Flavour::MariaDb,
             writable: true,
             replicates_from: Vec::new(),
-            gtids: self.gtids(),
+            gtids: self.gtids_of(self.binlog.len()),
             written: self.written(),
         };
         Answering {
@@ -34,10 +34,10 @@ impl Database {
         }
     }
 
-    /// GTIDs of all that is in the binlog.
-    fn gtids(&self) -> GtidPosition {
+    /// GTIDs of the first `count` transactions of the binlog.
+    pub fn gtids_of(&self, count: usize) -> GtidPosition {
         let mut gtids = GtidPosition::default();
-        self.binlog.last().iter().for_each(|logged| gtids.advance(&Gtid::MariaDb(logged.gtid)));
+        self.binlog[..count].last().iter().for_each(|logged| gtids.advance(&Gtid::MariaDb(logged.gtid)));
         gtids
     }
 

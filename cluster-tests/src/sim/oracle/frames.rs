@@ -27,12 +27,17 @@ pub struct FrameOracle {
     captured_to: u64,
     /// The server does not have all that was captured: a person has to see to it.
     pub lacks: bool,
+    /// So many transactions of the server's binlog were captured before it had a gap.
+    pub before_gap: usize,
+    /// The epoch in which capture began anew last.
+    begun_anew_in: u32,
 }
 
 impl FrameOracle {
     /// The server has its first `kept` transactions left.
     pub fn loses(&mut self, kept: usize) {
         self.lacks |= self.captured_to > kept as u64;
+        self.before_gap = self.before_gap.min(kept);
     }
 
     pub fn has(&self, logged: &Logged) -> bool {
@@ -54,6 +59,21 @@ impl FrameOracle {
         let Some(Gtid::MariaDb(gtid)) = frames[0].header.gtid else {
             unreachable!("the model logs no others")
         };
+        if let Some(end) = server.gap_ends.last().filter(|end| end.epoch > self.begun_anew_in)
+            && scn.epoch >= end.epoch
+        {
+            if self.lacks && gtid.sequence as usize <= end.skipped {
+                let what =
+                    format!("capture of {} goes on at {scn}, before where it began anew", instance.name);
+                return Err(Failure::new(Broken::LossNotSeen, what));
+            }
+            self.frames.clear();
+            (self.lacks, self.begun_anew_in) = (false, end.epoch);
+        }
+        // A node that follows may still get frames of the history that is given up.
+        if scn.epoch < self.begun_anew_in {
+            return Ok(None);
+        }
         // A server that lost a transaction gives its GTID again, but in another file.
         let end = LogPosition { log_index: scn.log_index, log_pos: scn.log_pos };
         let is_it = |logged: &&Logged| (logged.gtid, logged.end) == (gtid, end);
@@ -72,6 +92,9 @@ impl FrameOracle {
         }
         self.lacks |= lost.is_some();
         self.captured_to = self.captured_to.max(gtid.sequence);
+        if lost.is_none() && self.begun_anew_in == 0 {
+            self.before_gap = self.before_gap.max(gtid.sequence as usize);
+        }
         self.newest = self.newest.max(scn);
         if frames[0].rows().is_some() {
             self.newest_change = self.newest_change.max(scn);

@@ -6,11 +6,13 @@
 //! | `frames` | what comes into any node's event buffer |
 //! | `versions` | the versions in those frames, and the rows that they stand for |
 //! | `records` | the writes that lost, and what the sites have of them in `weft.conflict` |
+//! | `gaps` | the same for writes that nobody captured |
 //! | `binlogs` | what the databases commit |
 //! | `stops` | why a capture or a direction says that it stands still |
 
 pub(super) mod binlogs;
 pub(super) mod frames;
+pub(super) mod gaps;
 mod records;
 pub(super) mod serving;
 pub(super) mod stops;

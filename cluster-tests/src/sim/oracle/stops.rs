@@ -49,7 +49,7 @@ impl StopOracle {
         let mut news = Vec::new();
         if let Some(why) = halted(post).filter(|_| !self.was_halted) {
             let what = format!("{} is not captured: {why}", instance.name);
-            if !instance.server().is_set_back {
+            if !instance.server().may_have_gap() {
                 return Err(Failure::new(Broken::StoppedForNothing, what));
             }
             self.was_halted = true;

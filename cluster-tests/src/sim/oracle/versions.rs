@@ -26,6 +26,8 @@ const BATCH_HEARTBEATS: u32 = 10;
 pub struct VersionOracle {
     /// The first site merges.
     merges: bool,
+    /// Capture may go on where the server, or the ledger, has lost what was captured.
+    begins_anew: bool,
     /// What each key stands for.
     places: BTreeMap<KeyHash, RowPlace>,
     /// The newest version of each key in each site's binlog, and where it was.
@@ -50,7 +52,14 @@ impl VersionOracle {
             (0..TABLES).flat_map(|table| (1..=ids).map(move |id| (row::key(table, id), (table, id))));
         let first = (setup.scene == Scene::Copy).then(|| first_rows(setup).changes()).into_iter().flatten();
         let expected = first.map(|(place, row)| (place, (Version::copied(InstanceId(0)), row))).collect();
-        VersionOracle { expected, merges: setup.merges, places: places.collect(), ..VersionOracle::default() }
+        let begins_anew = setup.scene == Scene::Gap;
+        VersionOracle {
+            expected,
+            begins_anew,
+            merges: setup.merges,
+            places: places.collect(),
+            ..VersionOracle::default()
+        }
     }
 
     /// For the journal: `kind table.id time@origin` of each row.
@@ -175,6 +184,9 @@ impl VersionOracle {
     ) -> Result<(), Failure> {
         let site = at.site;
         let (place, scn) = (self.places[&row.key], frame.header.scn.transaction());
+        if self.begins_anew && self.newest.get(&(site, place)).is_some_and(|(_, at)| at.epoch < scn.epoch) {
+            self.newest.remove(&(site, place));
+        }
         let newest = self.newest.entry((site, place)).or_insert((row.version, scn));
         let equal_is_fine = newest.1 == scn;
         // Two evictions of a row that is not there lock each other not out: they leave the row where
@@ -253,6 +265,23 @@ impl VersionOracle {
     /// One is not.
     pub fn losses_are_on_record(&self, databases: &[&Database]) -> Result<(), Failure> {
         self.records.settled(databases, |place| self.expected.get(&place).map(|(greatest, _)| *greatest))
+    }
+
+    /// As [`VersionOracle::settled`], for one key.
+    ///
+    /// # Errors
+    /// A site has something else there.
+    pub fn settled_at(&self, databases: &[(usize, &Database)], place: RowPlace) -> Result<(), Failure> {
+        let expected = self.expected.get(&place).and_then(|(_, row)| *row);
+        for (site, database) in databases {
+            let held = database.tables[usize::from(place.0)].get(&place.1).copied();
+            if held != expected {
+                let what =
+                    format!("site {site} has {held:?} at {place:?}, the greatest version {expected:?}");
+                return Err(Failure::new(Broken::Lost, what));
+            }
+        }
+        Ok(())
     }
 
     /// Everything is quiet: all sites hold the same rows, and each key is where its greatest version

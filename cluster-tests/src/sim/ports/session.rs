@@ -62,6 +62,12 @@ impl ModelSession {
                 Ok(Outcome::Position(LogPosition::default()))
             }
             Step::RecordConflicts(_) if self.way.setup.has(Mutation::NoRecords) => Ok(Outcome::Ok),
+            Step::RecordConflicts(records)
+                if self.way.setup.has(Mutation::NoGapRecords)
+                    && records.iter().all(|record| record.local_version.is_none()) =>
+            {
+                Ok(Outcome::Ok)
+            }
             step => statement::run(
                 &mut server.database,
                 self.id,

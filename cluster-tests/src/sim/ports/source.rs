@@ -16,13 +16,14 @@ use weft_core::binlog::resume::{Resume, log_name, split_log_name};
 use weft_core::catalog::UniqueKey;
 use weft_core::scn::{LogPosition, Scn};
 use weft_core::stamp::ClockQuestion;
+use weft_core::stop::BEGIN_ANEW;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 
 use super::ServerRoute;
 use super::dump::ModelDump;
 use crate::sim::coverage::{Situation, saw, saw_if};
-use crate::sim::instance::ModelServer;
+use crate::sim::instance::{GapEnd, ModelServer};
 use crate::sim::mutation::Mutation;
 use crate::sim::row::{self, WITH_UNIQUE};
 
@@ -38,6 +39,10 @@ pub struct ModelSource {
 
 fn unreachable() -> SourceError {
     SourceError::Unreachable("the server does not answer".into())
+}
+
+fn lost(why: &str) -> SourceError {
+    SourceError::Purged(format!("{why}; {BEGIN_ANEW}"))
 }
 
 pub(super) fn facts(table: &TableName) -> TableFacts {
@@ -83,7 +88,8 @@ impl ModelSource {
         };
         let next = match server.database.dump(&from) {
             Err(_) if self.way.setup.has(Mutation::NoGtidCheck) => server.database.binlog.len(),
-            found => found.map_err(SourceError::Purged)?,
+            Ok(next) if next < server.purged => return Err(lost("the binlog file is purged")),
+            found => found.map_err(|why| lost(&why))?,
         };
         Ok(ModelDump::open(self.way.clone(), server, next, begins))
     }
@@ -166,8 +172,14 @@ impl Source for ModelSource {
         .boxed()
     }
 
-    fn locate<'a>(&'a self, _: &'a StartAt) -> BoxFuture<'a, Result<BinlogPlace, SourceError>> {
-        unreachable!("all channels begin now")
+    fn locate<'a>(&'a self, at: &'a StartAt) -> BoxFuture<'a, Result<BinlogPlace, SourceError>> {
+        let StartAt::File { file, position } = at.clone() else { unreachable!("all channels begin now") };
+        let find = move |server: &mut ModelServer| {
+            let before = server.database.dump(&Resume::At { file: file.clone(), position });
+            let gtids = server.database.gtids_of(before.map_err(|why| lost(&why))?);
+            Ok(BinlogPlace { file, position, gtids })
+        };
+        async move { self.ask(find).await? }.boxed()
     }
 
     fn begin_epoch(&self, start: EpochStart) -> BoxFuture<'_, Result<(), SourceError>> {
@@ -179,7 +191,13 @@ impl Source for ModelSource {
             let stored = server.capture.as_mut().expect("history has begun");
             if stored.epoch < epoch && server.database.server_id == server_id {
                 *stored = start.clone();
-                saw(Situation::EpochRaised);
+                if at == LogPosition::default() {
+                    saw(Situation::EpochRaised);
+                } else {
+                    let skipped = server.database.binlog.partition_point(|logged| logged.end <= at);
+                    server.gap_ends.push(GapEnd { epoch, skipped });
+                    saw(Situation::BegunAnew);
+                }
             }
             if (stored.epoch, stored.server_id, &stored.gtid) != (epoch, server_id, &start.gtid) {
                 return Err(SourceError::Unreachable(

@@ -93,12 +93,14 @@ impl ModelTarget {
         self.way.ask(what).await.ok_or_else(unreachable)
     }
 
-    /// Shuts the old owner out and raises the epoch, in one transaction.
+    /// Shuts the old owner out and raises the epoch, in one transaction. The marks then say that all up to `skips_to` is
+    /// applied.
     fn raise(
         &self,
         server: &mut ModelServer,
         shards: u16,
         start: Option<Scn>,
+        skips_to: Scn,
     ) -> Result<FoundEpochs, Denied> {
         let database = &mut server.database;
         let now = self.way.instance.now();
@@ -118,10 +120,12 @@ impl ModelTarget {
             for shard in 0..shards {
                 let stored = database.lock_mark(session, self.mark_id(shard))?;
                 before = before.max(stored.as_ref().map_or(Epoch(0), |stored| stored.epoch));
-                let Some(mark) = stored.map(|stored| stored.mark()).or(start.map(|start| self.first(start)))
+                let Some(mut mark) =
+                    stored.map(|stored| stored.mark()).or(start.map(|start| self.first(start)))
                 else {
                     return Ok(None);
                 };
+                mark.skip_to(skips_to);
                 marks.push((shard, self.reported(mark)));
             }
             let epoch = before.raised(now);
@@ -156,7 +160,7 @@ impl Target for ModelTarget {
             for _ in 0..LOCK_TRIES {
                 let raised = self
                     .ask(|server| {
-                        let raised = self.raise(server, shards, start);
+                        let raised = self.raise(server, shards, start, Scn::ZERO);
                         (raised, server.database.server_id, server.database.position())
                     })
                     .await?;
@@ -223,6 +227,19 @@ impl Target for ModelTarget {
 
     fn rewind(&self, _: Scn) -> BoxFuture<'_, Result<(), TargetError>> {
         unreachable!("no operator has it begin again")
+    }
+
+    fn skip_to(&self, to: Scn) -> BoxFuture<'_, Result<(), TargetError>> {
+        async move {
+            let raised = self.ask(|server| self.raise(server, self.way.setup.shards, None, to)).await?;
+            let raised = raised.map_err(|_| TargetError::Unreachable("the marks are locked".into()))?;
+            if let Some((epoch, ..)) = raised {
+                self.raised().0 = epoch;
+                saw(Situation::GapSkipped);
+            }
+            Ok(())
+        }
+        .boxed()
     }
 
     fn owned_by_other(&self) -> BoxFuture<'_, Result<bool, TargetError>> {

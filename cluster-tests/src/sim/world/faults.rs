@@ -58,6 +58,8 @@ pub enum ServerEvent {
     /// A replica takes its place that lacks at most so many.
     Promote(usize),
     CutDumps,
+    /// It drops all its binlogs, while no dump is open.
+    PurgeBinlogs,
     /// Most milliseconds that its answers take.
     Slow(u64),
 }
@@ -82,6 +84,7 @@ enum FaultKind {
     SlowServer,
     CutDumps,
     Promote,
+    PurgeBinlogs,
     ClockJump,
 }
 
@@ -108,6 +111,8 @@ fn kinds(setup: &Setup) -> Vec<FaultKind> {
         Scene::Clocks => kinds.extend([ClockJump; 6]),
         Scene::Failover => kinds.extend([Promote, Promote, Promote, CrashServer, CrashServer, CrashServer]),
         Scene::Refill => kinds.extend([IsolateSite; 10]),
+        Scene::Gap if setup.fails_over => kinds.extend([CrashServer; 4]),
+        Scene::Gap => kinds.extend([PurgeBinlogs; 4]),
         Scene::Conflicts | Scene::Window | Scene::Merge => {}
     }
     if setup.fails_over {
@@ -119,6 +124,8 @@ fn kinds(setup: &Setup) -> Vec<FaultKind> {
 /// Draws what fails next, and what ends it.
 pub struct Faults {
     kinds: Vec<FaultKind>,
+    /// Servers may lose their last commits.
+    loses_commits: bool,
     /// When the next one is drawn.
     next_ms: u64,
     /// When a site is cut off for longer than the conflict window.
@@ -139,6 +146,7 @@ impl Faults {
         let cuts_long = setup.scene == Scene::Window && rng.random_bool(0.85);
         Faults {
             kinds: kinds(setup),
+            loses_commits: setup.fails_over,
             next_ms: setup.calm_ms + rng.random_range(0..setup.fault_every_ms),
             long_cut_ms: cuts_long.then(|| rng.random_range(15_000..30_000)),
             due: BTreeMap::new(),
@@ -164,6 +172,21 @@ impl Faults {
             self.isolate_site(sites, site, rng.random_range(70_000..78_000) - now);
         }
         self.due.first_entry().filter(|first| first.key().0 <= now).map(|first| first.remove())
+    }
+
+    /// From now on nothing fails that could leave a gap.
+    pub fn spare_history(&mut self) {
+        self.kinds.retain(|kind| !matches!(kind, FaultKind::Promote | FaultKind::PurgeBinlogs));
+        self.loses_commits = false;
+    }
+
+    /// A node dies within the next ticks: what it has in hand is too short for a fault that is drawn by the clock.
+    pub fn kill_soon(&mut self, setup: &Setup, (site, node): (usize, usize), rng: &mut StdRng) {
+        let soon_ms = setup.tick_ms * one_of(rng, &[0, 1, 2, 4, 8, 20, 100]);
+        let ends = one_of(rng, &[NodeEvent::Kill, NodeEvent::PowerOff]);
+        self.count += 1;
+        self.after(soon_ms, FaultEvent::Node(site, node, ends));
+        self.after(soon_ms + rng.random_range(50..3_000), FaultEvent::Node(site, node, NodeEvent::Start));
     }
 
     /// All that still ends, at once.
@@ -215,7 +238,7 @@ impl Faults {
             one_of(rng, if setup.nodes > 1 { &[100, 700, 2_500, 9_000] } else { &[50, 200, 700, 3_000] });
         let (lasts_ms, seconds_ms) =
             (rng.random_range(most_ms / 4..=most_ms), rng.random_range(2_500..5_000));
-        let lost = if setup.fails_over { one_of(rng, &[0, 0, 1, 3, 12]) } else { 0 };
+        let lost = if self.loses_commits { one_of(rng, &[0, 0, 1, 3, 12]) } else { 0 };
         let kind = one_of(rng, &self.kinds);
         if matches!(kind, FaultKind::FreezeServing | FaultKind::IsolateServing)
             && !self.takes_away(site, seconds_ms)
@@ -252,6 +275,7 @@ impl Faults {
                 self.during(lasts_ms, [rng.random_range(5..400), 0].map(ServerEvent::Slow).map(server))
             }
             FaultKind::CutDumps => self.after(0, server(ServerEvent::CutDumps)),
+            FaultKind::PurgeBinlogs => self.after(0, server(ServerEvent::PurgeBinlogs)),
             FaultKind::Promote => {
                 self.after(0, server(ServerEvent::Promote(lost)));
                 // Or the old server is read on.

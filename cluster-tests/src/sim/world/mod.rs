@@ -3,6 +3,7 @@
 mod configuration;
 mod faults;
 mod journal;
+mod operator;
 mod quiet;
 mod site;
 mod strike;
@@ -32,6 +33,7 @@ use super::time::{self, now_ms};
 use super::topology::{Shape, Topology};
 use faults::Faults;
 use journal::RunJournal;
+use operator::Operator;
 use site::{ModelSite, SiteStage};
 
 /// What need not be done at every tick is done every so many milliseconds: a multiple of every tick.
@@ -84,6 +86,8 @@ struct World {
     tap: BufferTap,
     appended: mpsc::Receiver<(usize, Vec<FrameRef>)>,
     journal: RunJournal,
+    /// While one is at work.
+    operator: Option<Operator>,
 }
 
 thread_local! {
@@ -135,6 +139,7 @@ impl World {
             versions: (0..setup.groups).map(|_| VersionOracle::new(&setup)).collect(),
             journal: RunJournal::new(verbose),
             values: 0,
+            operator: None,
             setup,
             rng,
             agreed,
@@ -146,20 +151,13 @@ impl World {
     fn run(&mut self, seed: u64) -> Result<RunSummary, Failure> {
         self.journal.note(format!("{:?}", self.setup));
         let mut faults = Faults::new(&self.setup, &mut self.rng);
-        while now_ms() < self.setup.load_ms {
-            while let Some(event) = faults.next(&self.setup, &self.sites, &mut self.rng) {
-                self.strike(&event)?;
-            }
-            for site in &mut self.sites {
-                site.write(&self.setup, &mut self.values, &mut self.rng);
-            }
-            self.tick()?;
-        }
-        self.journal.note("nothing fails any more");
-        self.sites.iter_mut().for_each(ModelSite::end_load);
-        faults.end().iter().try_for_each(|event| self.strike(event))?;
+        self.load_until(self.setup.load_ms, &mut faults)?;
         let settled_ms = self.settle()?;
-        let is_stopped = self.compare()?;
+        let mut is_stopped = self.compare()?;
+        if is_stopped && self.setup.scene == Scene::Gap {
+            self.begin_anew(&mut faults)?;
+            is_stopped = false;
+        }
         let instances = self.sites.iter().flat_map(|site| &site.instances);
         Ok(RunSummary {
             seed,
@@ -172,6 +170,24 @@ impl World {
             is_stopped,
             coverage: Coverage::of_this_run(),
         })
+    }
+
+    /// Applications write and things fail, until so many milliseconds after the run began.
+    fn load_until(&mut self, end_ms: u64, faults: &mut Faults) -> Result<(), Failure> {
+        self.sites.iter_mut().for_each(|site| site.begin_load(&self.setup));
+        while now_ms() < end_ms {
+            self.strike_at_gap_ends(faults);
+            while let Some(event) = faults.next(&self.setup, &self.sites, &mut self.rng) {
+                self.strike(&event)?;
+            }
+            for site in &mut self.sites {
+                site.write(&self.setup, &mut self.values, &mut self.rng);
+            }
+            self.tick()?;
+        }
+        self.journal.note("nothing fails any more");
+        self.sites.iter_mut().for_each(ModelSite::end_load);
+        faults.end().iter().try_for_each(|event| self.strike(event))
     }
 
     fn tick(&mut self) -> Result<(), Failure> {
@@ -196,6 +212,7 @@ impl World {
         if looks {
             self.watch_instances()?;
             self.age();
+            self.operate();
             if self.setup.shape == Shape::Changing {
                 self.configure();
             }

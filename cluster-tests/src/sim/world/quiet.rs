@@ -1,6 +1,6 @@
 //! Whether the world has come to rest, and what must hold then.
 
-use weft_actors::ports::WatermarkStore;
+use weft_actors::ports::{EventBuffer, WatermarkStore};
 use weft_actors::report::status::{DirectionStatus, Phase};
 
 use super::{LOOK_EVERY_MS, World};
@@ -79,7 +79,8 @@ impl World {
     fn unsettled(&self) -> Option<String> {
         let changing = (0..self.sites.len()).find(|site| self.is_changing(*site));
         let changing = changing.map(|site| format!("site {site} has another configuration"));
-        changing.or_else(|| self.places().find_map(|place| self.unsettled_at(place)))
+        let at_places = || self.places().find_map(|place| self.unsettled_at(place));
+        changing.or_else(|| self.left_to_operate()).or_else(at_places)
     }
 
     /// Nobody waits for a site that stands still until a person comes, but what was captured there before goes on to
@@ -159,10 +160,15 @@ impl World {
     fn is_refused(&self, from: usize, to: InstancePlace) -> bool {
         let source = &self.sites[from];
         let server = source.instances[to.group].instance.server();
-        let has_cause = server.retired.is_some() || server.is_set_back;
+        let has_cause = server.retired.is_some() || server.may_have_gap();
+        let held =
+            source.serving(to.group).map(|(machine, _)| machine.disk.instances[to.group].buffer.newest());
+        // Frames that a node has lost are not read again from a binlog that is purged.
+        let are_frames_gone =
+            server.purged > 0 && held.flatten() < Some(source.instances[to.group].frames.newest_change);
         has_cause
             && self.status(from, to).is_some_and(|status| {
-                lacks_history(&status) || source.is_halted() && waits_for_server(&status)
+                lacks_history(&status) || source.is_halted() && (waits_for_server(&status) || are_frames_gone)
             })
     }
 

@@ -81,6 +81,8 @@ pub struct WatchedInstance {
     pub stops: StopOracle,
     /// Horizon and entries of its ledger at the last look.
     pub ledger: (Micros, usize),
+    /// How often it had begun anew then.
+    pub gap_ends: usize,
 }
 
 impl ModelSite {
@@ -100,22 +102,21 @@ impl ModelSite {
             frozen_at: None,
         });
         let machines = machines.collect();
-        let writers = if setup.is_source(site) { setup.writers } else { 0 };
         let instances = (0..setup.groups).map(|group| {
             let clock = MachineClock::new(rng.random_range(0..=setup.skew_ms));
             let instance = Instance::new(InstancePlace { site, group }, clock, one_of(rng, &[0, 40]));
-            instance.server().lose_connection = setup.lose_connection;
             if setup.scene == Scene::Copy && !setup.is_filled(site) {
                 instance.server().database.load(&[first_rows(setup)]);
             }
             WatchedInstance {
                 instance,
-                writers: (0..writers).map(|_| SimWriter::default()).collect(),
+                writers: Vec::new(),
                 serving: ServingOracle::default(),
                 frames: FrameOracle::default(),
                 binlog: BinlogOracle::default(),
                 stops: StopOracle::default(),
                 ledger: (Micros::ZERO, 0),
+                gap_ends: 0,
             }
         });
         let joins_later = setup.shape == Shape::Changing && !topology.has(site);
@@ -131,6 +132,15 @@ impl ModelSite {
             !setup.is_source(place.site)
                 || server.capture.is_some() && self.topology.targets(place.site).all(has_start)
         })
+    }
+
+    /// Applications come, and sessions may break.
+    pub fn begin_load(&mut self, setup: &Setup) {
+        for WatchedInstance { instance, writers, .. } in &mut self.instances {
+            instance.server().lose_connection = setup.lose_connection;
+            let count = if setup.is_source(instance.place.site) { setup.writers } else { 0 };
+            writers.resize_with(count, SimWriter::default);
+        }
     }
 
     /// The applications whose turn it is run a statement.

@@ -88,6 +88,7 @@ impl World {
             ServerEvent::Start => return server.is_down = false,
             ServerEvent::Slow(slow_ms) => return server.slow_ms = slow_ms,
             ServerEvent::CutDumps => return server.dumps_cut += 1,
+            ServerEvent::PurgeBinlogs => return server.purge_binlogs(),
             // A server that lost commits gives their GTIDs to others, and to its replicas: who does not ask in
             // between cannot see it.
             _ if server.is_set_back => return,

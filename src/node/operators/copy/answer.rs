@@ -5,7 +5,6 @@ use std::time::Duration;
 use futures::FutureExt;
 use serde_json::{Value, json};
 use weft_actors::binlog::gap;
-use weft_actors::direction::message::Command;
 use weft_actors::node::fill::CopyError;
 use weft_actors::node::post::Post;
 use weft_core::ledger::SUB_MAPS;
@@ -52,17 +51,7 @@ async fn carry_out(request: CopyRequest, runtime: &Runtime, post: &Post) -> Resu
             let ledger = &capture()?.ledger;
             json!((0..SUB_MAPS).filter_map(|at| ledger.read().newest_time(at)).max().unwrap_or_default())
         }
-        CopyRequest::Tip => {
-            gap::give_up(capture()?);
-            json!(
-                capture()?
-                    .board
-                    .get()
-                    .running
-                    .then_some(capture()?.tip())
-                    .ok_or_else(|| not_captured(post))?
-            )
-        }
+        CopyRequest::Tip => json!(gap::tip_behind(capture()?).ok_or_else(|| not_captured(post))?),
         CopyRequest::List => {
             let books = runtime.books.iter().filter(|book| book.direction.to == post.instance);
             json!(books.map(CopyBook::report).collect::<Vec<_>>())
@@ -80,8 +69,6 @@ async fn of_direction(
     let route = CopyRoute::find(&runtime.neighbours.deployment, &name.channel, &name.to);
     let book = runtime.books.iter().find(|book| book.direction.name() == *name);
     let (route, book) = route.zip(book).ok_or_else(|| disagrees(post))?;
-    let status = book.direction.board.get();
-    let is_at_gap = status.reason.as_deref().is_some_and(is_gap);
     Ok(match request {
         DirectionRequest::Order(jobs) => {
             json!(book.order(route, &mut open(runtime, post).await?, jobs, None).await?)
@@ -90,13 +77,9 @@ async fn of_direction(
             json!(book.stop(route, &mut open(runtime, post).await?, table.as_deref()).await?)
         }
         DirectionRequest::IsFilling(table) => json!(book.is_filling(&table)),
-        DirectionRequest::IsAtGap => json!(is_at_gap),
+        DirectionRequest::IsAtGap => json!(book.direction.is_at_gap()),
         DirectionRequest::Reach(tip) => {
-            // A reason that is only left over from when the target was not captured is none to skip anything.
-            if is_at_gap && status.is_refused && status.watermark < Some(tip) {
-                book.direction.command(Command::SkipTo(tip)).await.map_err(CopyError::Interrupted)?;
-            }
-            json!(status.phase.runs() && status.watermark >= Some(tip))
+            json!(book.direction.reach(tip).await.map_err(CopyError::Interrupted)?)
         }
     })
 }

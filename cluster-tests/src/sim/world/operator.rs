@@ -1,0 +1,177 @@
+//! An operator does what the stops at a gap advise: `weft copy start` for each channel that says so, while applications
+//! write and things fail. The comparison of tables is left out, so only what is written afterwards has to be equal.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use rand::Rng;
+use weft_actors::binlog::gap;
+use weft_actors::node::direction::RunningDirection;
+use weft_core::scn::Scn;
+
+use super::World;
+use super::faults::Faults;
+use crate::sim::coverage::{Situation, saw};
+use crate::sim::oracle::{Broken, Failure, gaps};
+use crate::sim::time::now_ms;
+use crate::sim::topology::InstancePlace;
+
+/// Applications write for so long while the operator is at work, and once more afterwards.
+const LOAD_MS: u64 = 4_000;
+/// A copy asks a direction so often, and so many times before it begins with the captures again.
+const ASK_EVERY_MS: u64 = 1_000;
+const REACH_TRIES: u32 = 10;
+
+/// The commands that were given and are not carried out yet, by channel.
+#[derive(Default)]
+pub(super) struct Operator {
+    bridges: BTreeMap<String, Bridge>,
+}
+
+/// What a copy does first where its direction stands at a gap.
+struct Bridge {
+    /// Those of the channel, as (source, target).
+    directions: Vec<(InstancePlace, InstancePlace)>,
+    /// Of those that have not come to their source's tip yet, the last first. Empty: the captures are asked next.
+    tips: Vec<Scn>,
+    tries: u32,
+    /// What the direction that was asked last has answered.
+    has_reached: Arc<AtomicBool>,
+}
+
+impl World {
+    /// All is at rest, and something stands at a gap.
+    pub(super) fn begin_anew(&mut self, faults: &mut Faults) -> Result<(), Failure> {
+        self.journal.note("an operator comes");
+        faults.spare_history();
+        self.operator = Some(Operator::default());
+        self.load_until(now_ms() + LOAD_MS, faults)?;
+        self.settle()?;
+        self.operator = None;
+        self.gap_losses_are_on_record()?;
+
+        // What is written from here on is newer than any version that a site has missed.
+        let passed_ms = now_ms() + self.setup.skew_ms;
+        while now_ms() < passed_ms {
+            self.tick()?;
+        }
+        self.journal.note("all directions run again");
+        let lengths = self.binlog_lengths();
+        self.load_until(now_ms() + LOAD_MS, faults)?;
+        self.settle()?;
+        if self.needs_a_person() {
+            return Err(Failure::new(Broken::StoppedForNothing, "there is a gap again"));
+        }
+        self.later_writes_are_equal(&lengths)
+    }
+
+    /// One step of each command, and new ones for channels that ask for it.
+    pub(super) fn operate(&mut self) {
+        let Some(mut operator) = self.operator.take_if(|_| now_ms().is_multiple_of(ASK_EVERY_MS)) else {
+            return;
+        };
+        for (from, to) in self.directions() {
+            if self.direction(from, to).is_some_and(|direction| direction.is_at_gap()) {
+                operator.bridges.entry(to.channel(from.site)).or_insert_with(|| {
+                    let of_channel = self.directions().filter(|one| [(from, to), (to, from)].contains(one));
+                    Bridge {
+                        directions: of_channel.collect(),
+                        tips: Vec::new(),
+                        tries: 0,
+                        has_reached: Arc::default(),
+                    }
+                });
+            }
+        }
+        operator.bridges.retain(|_, bridge| !self.advance(bridge));
+        self.operator = Some(operator);
+    }
+
+    /// What the operator still has to do, if there is one.
+    pub(super) fn left_to_operate(&self) -> Option<String> {
+        let ordered = self.operator.as_ref()?.bridges.keys().next();
+        let ordered = ordered.map(|channel| format!("the copy of {channel} does not get over the gap"));
+        ordered.or_else(|| self.needs_a_person().then(|| "no channel tells of its gap".to_owned()))
+    }
+
+    /// Now and then the node dies that has just begun anew.
+    pub(super) fn strike_at_gap_ends(&mut self, faults: &mut Faults) {
+        for one in self.sites.iter_mut().flat_map(|site| &mut site.instances) {
+            let count = one.instance.server().gap_ends.len();
+            if std::mem::replace(&mut one.gap_ends, count) < count
+                && let Some(node) = one.serving.node()
+                && self.rng.random_bool(0.4)
+            {
+                saw(Situation::KilledAtGapEnd);
+                faults.kill_soon(&self.setup, (one.instance.place.site, node), &mut self.rng);
+            }
+        }
+    }
+
+    /// True: all directions of the channel have come to where their sources were.
+    fn advance(&self, bridge: &mut Bridge) -> bool {
+        if std::mem::take(&mut bridge.has_reached).load(Ordering::Relaxed) {
+            bridge.tries = 0;
+            bridge.tips.pop();
+            if bridge.tips.is_empty() {
+                return true;
+            }
+        }
+        if bridge.tips.is_empty() || bridge.tries == REACH_TRIES {
+            let tips: Option<Vec<Scn>> = bridge.directions.iter().map(|(from, _)| self.tip(*from)).collect();
+            (bridge.tips, bridge.tries) = (tips.into_iter().flatten().rev().collect(), 0);
+        }
+        let Some(&tip) = bridge.tips.last() else { return false };
+        let (from, to) = bridge.directions[bridge.directions.len() - bridge.tips.len()];
+        bridge.tries += 1;
+        let process = self.sites[to.site].serving(to.group).and_then(|(machine, _)| machine.awake());
+        if let Some((process, direction)) = process.zip(self.direction(from, to)) {
+            let has_reached = bridge.has_reached.clone();
+            process.host.handle().spawn(async move {
+                has_reached.store(direction.reach(tip).await == Ok(true), Ordering::Relaxed);
+            });
+        }
+        false
+    }
+
+    fn tip(&self, place: InstancePlace) -> Option<Scn> {
+        let (_, post) = self.sites[place.site].serving(place.group)?;
+        gap::tip_behind(&post.captured.as_ref()?.args)
+    }
+
+    /// As (source, target).
+    fn directions(&self) -> impl Iterator<Item = (InstancePlace, InstancePlace)> {
+        self.places().flat_map(|to| self.agreed.sources(to.site).map(move |from| (to.at(from), to)))
+    }
+
+    fn direction(&self, from: InstancePlace, to: InstancePlace) -> Option<Arc<RunningDirection>> {
+        let (_, post) = self.sites[to.site].serving(to.group)?;
+        post.directions.iter().find(|direction| direction.from == from.name()).cloned()
+    }
+
+    fn gap_losses_are_on_record(&self) -> Result<(), Failure> {
+        for one in self.sites.iter().flat_map(|site| &site.instances) {
+            let server = one.instance.server();
+            if let Some(end) = server.gap_ends.first() {
+                let gap = one.frames.before_gap..end.skipped;
+                gaps::losses_are_on_record(&one.instance.name, &server.database.binlog, gap)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// By site; the scene has one instance at each.
+    fn binlog_lengths(&self) -> Vec<usize> {
+        self.sites.iter().map(|site| site.instances[0].instance.server().database.binlog.len()).collect()
+    }
+
+    fn later_writes_are_equal(&self, lengths: &[usize]) -> Result<(), Failure> {
+        let servers: Vec<_> = self.sites.iter().map(|site| site.instances[0].instance.server()).collect();
+        let later =
+            servers.iter().zip(lengths).flat_map(|(server, length)| &server.database.binlog[*length..]);
+        let written = later.filter(|logged| !logged.foreign).flat_map(|logged| logged.changes());
+        let databases: Vec<_> = servers.iter().map(|server| &server.database).enumerate().collect();
+        written.into_iter().try_for_each(|(place, _)| self.versions[0].settled_at(&databases, place))
+    }
+}
