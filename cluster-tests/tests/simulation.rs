@@ -142,6 +142,7 @@ fn what_a_server_loses_comes_again_or_stops_its_capture() {
 fn sites_go_on_behind_a_gap_when_an_operator_says_so() {
     let situations = [BegunAnew, KilledAtGapEnd, GapSkipped, GapWriteReplaced];
     holds(Scene::Gap, &[Shape::Pair, Shape::Mesh, Shape::Chain], 6, &situations);
+    holds(Scene::Gap, &[Shape::OneWay], 2, &[StaleRowEvicted]);
 }
 
 #[test]

@@ -11,6 +11,7 @@ use weft_actors::node::direction::RunningDirection;
 use weft_actors::node::fill::CopyError;
 use weft_core::copy::job::{CopyStep, TableJob};
 use weft_core::copy::rate::RowRate;
+use weft_core::sink::apply::StaleTables;
 use weft_core::site::DirectionName;
 use weft_core::tables::{TableFilter, TableName};
 use weft_mysql::apply::table_session::TableSession;
@@ -135,6 +136,14 @@ impl CopyBook {
         self.pages().entries.values().filter(is_due).map(|entry| entry.stored.clone()).collect()
     }
 
+    /// Tells the direction in which tables it may evict rows.
+    pub(super) fn signal_stale(&self, route: CopyRoute<'_>) {
+        let pages = self.pages();
+        let jobs = pages.entries.values().map(|entry| &entry.stored.job);
+        let stale = jobs.filter(|job| job.expects_stale_rows() && route.is_only_way(&job.table));
+        self.direction.copy.stale.set(stale.map(|job| job.into.clone()).collect());
+    }
+
     /// The job got on, by so many rows.
     pub(super) fn got_on(&self, stored: &StoredJob, rows: u64) {
         metrics::COPY_ROWS.counter(&self.labels()).increment(rows);
@@ -225,6 +234,7 @@ impl CopyBook {
     pub fn close(&self) {
         *self.pages() = BookPages::default();
         self.direction.copy.is_filling.set(false);
+        self.direction.copy.stale.set(StaleTables::default());
         self.show();
     }
 

@@ -83,6 +83,7 @@ impl Copier<'_> {
         let (book, signals) = (self.book, &self.book.direction.copy);
         let broke = |why| CopyError::Interrupted(format!("the copy broke on this node: {why}; report this"));
         let ended = caught(self.pass().boxed()).await.unwrap_or_else(|why| Err(broke(why)));
+        book.signal_stale(self.route);
         book.interrupted(ended.as_ref().err().map(CopyError::to_string));
         book.show();
         let pause = if book.has_work() { AGAIN_AFTER } else { 10 * AGAIN_AFTER };
@@ -107,6 +108,7 @@ impl Copier<'_> {
         }
         let pass = CopyPass { copier: self, session: Mutex::new(session) };
         pass.prepare().boxed().await?;
+        book.signal_stale(route);
         signals.is_unplanned.set(false);
         book.direction.wake();
         pass.bridge().boxed().await?;

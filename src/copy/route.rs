@@ -69,6 +69,15 @@ impl<'a> CopyRoute<'a> {
         CopyTerms { is_shared, is_fan_in, source_yields: false }
     }
 
+    /// Whether the table's rows at the target come from this source alone, and go no further. Else one that is in the way of a
+    /// change may be right, or its delete would travel on as the target's own.
+    pub fn is_only_way(self, table: &TableName) -> bool {
+        let there = self.target_of(table);
+        let mut onward =
+            CopyRoute::all(self.deployment).filter(|next| next.direction.from == self.direction.to);
+        !self.terms(table).is_shared && !onward.any(|next| next.carries(&there))
+    }
+
     /// The directions into the source whose changes this one passes on. Their copied rows it does not: it waits for them.
     pub fn upstream(self, table: &TableName) -> Vec<DirectionName> {
         let before = self.bringing(&self.direction.from, table).into_iter();

@@ -9,6 +9,7 @@ use weft_core::copy::window::ChunkWindows;
 use weft_core::delivery::{ChunkId, Unit};
 use weft_core::filter::transform::Transformer;
 use weft_core::scn::Scn;
+use weft_core::sink::apply::StaleTables;
 use weft_core::tables::TableName;
 
 use crate::board::Board;
@@ -20,6 +21,8 @@ pub struct CopySignals {
     pub is_unplanned: Board<bool>,
     /// The target's ledger drops nothing: a row that was deleted there may still be in a chunk.
     pub is_filling: Board<bool>,
+    /// Their rows give way to changes that take their unique values.
+    pub stale: Board<StaleTables>,
     /// How far the copy is, or what it waits for; None: there is none.
     pub standing: Board<Option<String>>,
     /// The target was taken over. It may have lost its last commits, and with them the end of a copy.

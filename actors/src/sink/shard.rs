@@ -14,7 +14,7 @@ use weft_core::channel::runs::ShardRuns;
 use weft_core::delivery::Unit;
 use weft_core::mark::Epoch;
 use weft_core::scn::Scn;
-use weft_core::sink::apply::{Apply, ApplyConfig, Batch, MarkBase};
+use weft_core::sink::apply::{Apply, ApplyConfig, Batch, MarkBase, StaleTables};
 use weft_core::sink::defer::{Deferral, GATHER_EVERY, longest};
 use weft_core::sink::queue::Queue;
 use weft_core::sink::step::{Outcome, Report, RetryCause, Step};
@@ -25,6 +25,7 @@ use weft_core::time::Micros;
 
 use super::batch::{self, BatchContext, BatchEnd};
 use super::message::ShardMessage;
+use crate::board::Board;
 use crate::caught::{Panicked, caught};
 use crate::ports::{Clock, Session, Target, TargetError};
 use crate::report::metrics::cause_label;
@@ -60,6 +61,7 @@ pub struct ShardArgs {
     pub target: Arc<dyn Target>,
     pub context: Arc<BatchContext>,
     pub apply: ApplyConfig,
+    pub stale: Board<StaleTables>,
     pub batch_rows_max: usize,
     /// The direction's watermark and its source time, as they move.
     pub watermark: watch::Receiver<(Scn, Micros)>,
@@ -282,7 +284,8 @@ impl ShardState {
     fn start(&mut self, myself: &ActorRef<ShardMessage>, session: Box<dyn Session>, batch: Batch) {
         let units = batch.units();
         self.args.context.trace.begins(&units);
-        let apply = Apply::new(batch, self.mark_base()).after_races(self.races);
+        let apply =
+            Apply::new(batch, self.mark_base()).after_races(self.races).over_stale(self.args.stale.get());
         let mut apply = Box::new(if self.may_gather(&units) { apply.asking_for_more() } else { apply });
         let step = apply.start();
         self.run(myself, session, apply, step, units);

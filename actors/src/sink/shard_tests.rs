@@ -125,6 +125,7 @@ async fn start(
             passes_on: false,
             row_events,
         },
+        stale: Board::default(),
         batch_rows_max,
         watermark,
         runs: ShardRuns::default(),

@@ -98,6 +98,8 @@ pub enum Situation {
     GapSkipped,
     /// Another site's change replaced what was written in a gap.
     GapWriteReplaced,
+    /// One way, a change took the unique value of a row that a gap had left at the target.
+    StaleRowEvicted,
 }
 
 thread_local! {

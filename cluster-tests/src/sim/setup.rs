@@ -54,8 +54,7 @@ impl Scene {
             Scene::Clocks => &[Pair, Pair, Mesh, Chain, LongChain, Star, Tail],
             Scene::Conflicts | Scene::Window => &[Pair, Mesh, Chain, LongChain, Star, Tail, Changing],
             Scene::Merge => &[Pair, Mesh],
-            // One way a unique value that the gap left at the target is in the way until tables are compared.
-            Scene::Gap => &[Pair, Pair, Mesh, Chain],
+            Scene::Gap => &[OneWay, Pair, Pair, Mesh, Chain],
             Scene::Copy => &[OneWay, OneWay, Pair, Chain],
             Scene::Crashes | Scene::Failover | Scene::Refill => {
                 &[OneWay, Pair, Pair, Mesh, Chain, LongChain, Star, Tail, Changing]

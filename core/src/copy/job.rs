@@ -27,6 +27,13 @@ pub struct InspectedTable {
     pub obstacle: Option<String>,
 }
 
+impl InspectedTable {
+    /// Beside the primary one.
+    pub fn has_unique_key(&self) -> bool {
+        self.definition.contains("\n  UNIQUE KEY ")
+    }
+}
+
 /// Some tables of an instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inspection {
@@ -79,6 +86,9 @@ pub struct TableJob {
     pub right: Option<String>,
     /// Instances that get the source's rows by way of the target were told to fill the table in turn.
     pub is_announced: bool,
+    /// The target's table has a secondary unique key, and was not compared to its end yet.
+    #[serde(default)]
+    pub may_clash: bool,
     pub filled_to: Option<KeyCursor>,
     pub compared_to: SurveyCursor,
     pub rows_expected: u64,
@@ -108,6 +118,7 @@ impl TableJob {
             compares: !terms.is_fan_in && (there > 0 || terms.is_shared || terms.source_yields),
             right: None,
             is_announced: false,
+            may_clash: false,
             filled_to: None,
             compared_to: SurveyCursor::default(),
             rows_expected: rows,
@@ -141,6 +152,16 @@ impl TableJob {
             CopyStep::Compare => self.compares,
         };
         takes && self.is_open() && self.step <= step
+    }
+
+    /// Whether rows that the comparison is going to mend may be in the way of changes until then.
+    pub fn expects_stale_rows(&self) -> bool {
+        self.owes(CopyStep::Compare) && self.may_clash
+    }
+
+    /// The comparison has come to its end, and begins once more.
+    pub fn compare_again(&mut self) {
+        (self.may_clash, self.compared_to, self.rows_compared) = (false, SurveyCursor::default(), 0);
     }
 
     /// The present step is taken.

@@ -16,11 +16,11 @@ use weft_core::filter::decide::ConflictRule;
 use weft_core::key_hash::KeyHash;
 use weft_core::mark::runs::AppliedSet;
 use weft_core::scn::Scn;
-use weft_core::sink::apply::{Apply, ApplyConfig, Batch, MarkBase};
+use weft_core::sink::apply::{Apply, ApplyConfig, Batch, MarkBase, StaleTables};
 use weft_core::sink::merge::Merging;
 use weft_core::sink::step::{Outcome, RetryCause, RowSeen, Step};
 use weft_core::stop::StopKind;
-use weft_core::tables::TableFilter;
+use weft_core::tables::{TableFilter, TableName};
 use weft_core::time::Micros;
 use weft_core::version::Version;
 
@@ -54,6 +54,7 @@ struct World {
     shards: Vec<Shard>,
     clock: u64,
     faults: bool,
+    stale: StaleTables,
     /// What happened, for the failure message.
     log: Vec<String>,
 }
@@ -96,6 +97,7 @@ impl World {
             shards: (0..shards).map(|_| Shard::default()).collect(),
             clock: 0,
             faults: true,
+            stale: StaleTables::default(),
             log: Vec::new(),
             rng,
         }
@@ -206,7 +208,7 @@ impl World {
         let base =
             MarkBase { watermark: watermark.scn, watermark_time: watermark.time, runs: shard.runs.clone() };
         let batch = Batch::new(config, shard.batch.clone());
-        let mut apply = Apply::new(batch, base).after_races(shard.races);
+        let mut apply = Apply::new(batch, base).after_races(shard.races).over_stale(self.stale.clone());
         if shard.asks_for_more {
             apply = apply.asking_for_more();
         }
@@ -437,4 +439,27 @@ fn one_way_rows_that_differ_before_are_mended() {
         world.play(false);
         assert_eq!(world.server.rows, expected, "seed {seed}\n{}", world.log.join("\n"));
     }
+}
+
+#[test]
+fn one_way_stale_rows_give_way_to_changes_that_take_their_unique_values_and_no_others_go() {
+    let mut evicted = 0;
+    for seed in 0..1_000 {
+        println!("seed {seed}");
+        let mut world = World::new(seed, ConflictRule::None, true);
+        world.server.replicator.has_stale_rows = true;
+        world.stale = [TableName::new("shop", "t")].into_iter().collect();
+        (0..10).for_each(|_| world.local_write());
+        let mut expected = world.server.rows.clone();
+        for (id, _, row) in &world.source.seen {
+            expected.remove(id);
+            let before = expected.len();
+            expected.retain(|_, held| row.is_none_or(|row| row.unique == 0 || row.unique != held.unique));
+            evicted += before - expected.len();
+            expected.extend(row.map(|row| (*id, row)));
+        }
+        world.play(false);
+        assert_eq!(world.server.rows, expected, "seed {seed}\n{}", world.log.join("\n"));
+    }
+    assert!(evicted > 100, "{evicted}");
 }

@@ -59,6 +59,8 @@ pub struct Replicator {
     pub ledger: HashMap<KeyHash, Version>,
     /// Nobody decides by version here, so versions need not rise.
     pub one_way: bool,
+    /// Stale rows go as by the target's own deletes.
+    pub has_stale_rows: bool,
     /// When the last transaction that it read was committed.
     reached: Micros,
     /// Every version that it saw, with what it left at the key.
@@ -105,7 +107,7 @@ impl Replicator {
                 self.seen.push((*id, version, *row));
             }
         }
-        for (id, _) in &committed.events {
+        for (id, _) in committed.events.iter().filter(|(_, row)| row.is_some() || !self.has_stale_rows) {
             assert!(
                 committed.marks.is_empty() || foreign.contains_key(&key(*id)),
                 "row {id} is not named: it would be taken for a local change"

@@ -3,14 +3,16 @@
 use std::sync::Arc;
 
 use weft_core::delivery::Delivery;
+use weft_core::filter::decide::ConflictRule;
 use weft_core::filter::verdict::Verdict;
 use weft_core::sink::step::{Outcome, RetryCause, Step};
 use weft_core::stop::StopKind;
+use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_core::transaction::{Body, Part};
 use weft_core::version::Version;
 
-use super::paths::{USUAL, local, lww};
+use super::paths::{USUAL, batch, local, lww};
 use super::script::Script;
 use super::support::{Builder, Change, Row, key, scn, version};
 
@@ -262,4 +264,20 @@ fn a_row_that_waited_for_a_later_part_ends_as_its_newest_change_left_it() {
     assert!(!script.writes[1..].iter().any(|write| write.ends_with("1=15")), "{:?}", script.writes);
     assert!(script.marks.iter().all(|mark| mark.evictions.is_empty()));
     assert_eq!(script.report().rows_applied, 3);
+}
+
+#[test]
+fn one_way_a_holder_is_evicted_on_record_but_only_in_a_table_that_is_to_be_compared() {
+    let run = |table| {
+        let mut script = Script::new(&[9], &[]);
+        script.answers = vec![("Write", Outcome::DuplicateKey); 2];
+        script.holders.insert(5, 9);
+        let apply = batch(ConflictRule::None, &[with_unique(10, &[(None, Some(5), 1)], 8)]).after_races(10);
+        script.run(apply.over_stale([TableName::new("shop", table)].into_iter().collect()));
+        script
+    };
+    let stale = run("t");
+    assert_eq!(stale.writes[2..], ["delete holder for 1=10", "insert 1=10"]);
+    assert_eq!(stale.report().conflicts, [(Verdict::LocalEvicted, 1)]);
+    assert_eq!(run("other").stop().kind, StopKind::DoesNotFit);
 }

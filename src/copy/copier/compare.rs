@@ -5,7 +5,7 @@ use weft_actors::node::fill::CopyError;
 use weft_core::repair::Authority;
 use weft_mysql::apply::table_session::jobs::StoredJob;
 
-use super::{Copier, CopyPass};
+use super::{Copier, CopyPass, in_time};
 use crate::copy::sites::DirectionRequest;
 use crate::repair::barrier;
 use crate::repair::mend::{MendTerms, TableMender};
@@ -17,7 +17,27 @@ use crate::repair::sites::RepairError;
 const WHO: &str = "copy";
 
 impl CopyPass<'_> {
-    pub(super) async fn compare(&self, mut stored: StoredJob) -> Result<StoredJob, CopyError> {
+    /// Where rows were evicted meanwhile it goes round once more, and none is: one that the source has too must not stay
+    /// lost. That is so where two values are one only at the target, by a mask or a collation.
+    pub(super) async fn compare(&self, stored: StoredJob) -> Result<StoredJob, CopyError> {
+        let Copier { route, book, repairs, .. } = self.copier;
+        let (mut stored, mut was_stale) = (self.round(stored).await?, false);
+        book.direction.copy.stale.update(|stale| was_stale = stale.remove(&stored.job.into));
+        if !was_stale {
+            return Ok(stored);
+        }
+        // A batch that began before may still evict.
+        barrier::pass(repairs, &route.scope(&stored.job.table)?).await?;
+        if !in_time(self.session.lock().await.has_evicted(&route.name(), &stored.job.into)).await? {
+            return Ok(stored);
+        }
+        stored.job.compare_again();
+        self.save(&stored).await?;
+        book.got_on(&stored, 0);
+        self.round(stored).await
+    }
+
+    async fn round(&self, mut stored: StoredJob) -> Result<StoredJob, CopyError> {
         let Copier { route, book, repairs, .. } = self.copier;
         let scope = route.scope(&stored.job.table)?;
         self.require_filled(&scope).await?;

@@ -55,6 +55,7 @@ impl CopyPass<'_> {
             job.fills = true;
             return Ok(stored);
         };
+        job.may_clash = target.has_unique_key();
         // Whoever made it meanwhile may have put anything into it.
         job.compares |= job.makes && target.rows > 0 && !route.terms(&job.table).is_fan_in;
         // Or the first rows that are inserted there would take the keys of the source's oldest.

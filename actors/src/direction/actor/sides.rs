@@ -23,6 +23,7 @@ use super::{Direction, DirectionState, Life};
 use crate::board::Board;
 use crate::caught::caught;
 use crate::direction::args::DirectionArgs;
+use crate::direction::chunks::CopySignals;
 use crate::direction::holding::{Holding, SideLink, SideReport, WatermarkInMemory};
 use crate::direction::message::{Command, DirectionMessage};
 use crate::ports::TargetError;
@@ -125,7 +126,7 @@ impl DirectionState {
             target: holding.target.side(id),
             holding: Some(Holding { side: Some(side), delay: Duration::ZERO, ..holding.clone() }),
             paused: self.sides.paused.subscribe(),
-            copy: Arc::default(),
+            copy: Arc::new(CopySignals { stale: self.args.copy.stale.clone(), ..CopySignals::default() }),
             watermarks: Arc::new(WatermarkInMemory::default()),
             board: Board::default(),
             ..DirectionArgs::clone(&self.args)

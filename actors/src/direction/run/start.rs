@@ -145,6 +145,7 @@ fn shard_args(
             trace: args.trace.shard(shard),
         }),
         apply: args.apply.clone(),
+        stale: args.copy.stale.clone(),
         batch_rows_max: args.batch_rows_max,
         watermark,
         runs: ShardRuns::recovered(runs),

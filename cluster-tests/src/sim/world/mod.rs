@@ -88,6 +88,8 @@ struct World {
     journal: RunJournal,
     /// While one is at work.
     operator: Option<Operator>,
+    /// A one-way target has missed changes.
+    has_stale_tables: bool,
 }
 
 thread_local! {
@@ -140,6 +142,7 @@ impl World {
             journal: RunJournal::new(verbose),
             values: 0,
             operator: None,
+            has_stale_tables: false,
             setup,
             rng,
             agreed,
@@ -213,6 +216,9 @@ impl World {
             self.watch_instances()?;
             self.age();
             self.operate();
+            if self.has_stale_tables {
+                self.signal_stale_tables();
+            }
             if self.setup.shape == Shape::Changing {
                 self.configure();
             }

@@ -12,8 +12,10 @@ use weft_core::scn::Scn;
 
 use super::World;
 use super::faults::Faults;
-use crate::sim::coverage::{Situation, saw};
+use crate::sim::coverage::{Situation, saw, saw_if};
+use crate::sim::database::BinlogEvent;
 use crate::sim::oracle::{Broken, Failure, gaps};
+use crate::sim::row::{self, WITH_UNIQUE};
 use crate::sim::time::now_ms;
 use crate::sim::topology::InstancePlace;
 
@@ -46,6 +48,7 @@ impl World {
         self.journal.note("an operator comes");
         faults.spare_history();
         self.operator = Some(Operator::default());
+        self.has_stale_tables = self.setup.is_one_way();
         self.load_until(now_ms() + LOAD_MS, faults)?;
         self.settle()?;
         self.operator = None;
@@ -64,6 +67,13 @@ impl World {
             return Err(Failure::new(Broken::StoppedForNothing, "there is a gap again"));
         }
         self.later_writes_are_equal(&lengths)
+    }
+
+    /// As a copy does until it has compared them, which here is for ever. Each process has to be told.
+    pub(super) fn signal_stale_tables(&self) {
+        for direction in self.directions().filter_map(|(from, to)| self.direction(from, to)) {
+            direction.copy.stale.set([row::name(WITH_UNIQUE)].into_iter().collect());
+        }
     }
 
     /// One step of each command, and new ones for channels that ask for it.
@@ -153,6 +163,9 @@ impl World {
     fn gap_losses_are_on_record(&self) -> Result<(), Failure> {
         for one in self.sites.iter().flat_map(|site| &site.instances) {
             let server = one.instance.server();
+            let mut events = server.database.binlog.iter().flat_map(|logged| &logged.events);
+            let has_record = events.any(|event| matches!(event, BinlogEvent::Conflict { .. }));
+            saw_if(self.has_stale_tables && has_record, Situation::StaleRowEvicted);
             if let Some(end) = server.gap_ends.first() {
                 let gap = one.frames.before_gap..end.skipped;
                 gaps::losses_are_on_record(&one.instance.name, &server.database.binlog, gap)?;

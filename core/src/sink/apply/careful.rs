@@ -46,12 +46,17 @@ pub(super) fn lock_holders(changes: &Changes) -> (Vec<LockRow>, Vec<usize>) {
             last.insert(change.key, index);
         }
     }
+    holders_of(changes, |index, change| change.present && last[&change.key] == index)
+}
+
+/// The same for the changes that are chosen, given with their index.
+pub(super) fn holders_of(
+    changes: &Changes,
+    chooses: impl Fn(usize, &Change) -> bool,
+) -> (Vec<LockRow>, Vec<usize>) {
     let mut requests = Vec::new();
     let mut of_change = Vec::new();
-    for (index, change) in changes.all.iter().enumerate() {
-        if !change.present || last[&change.key] != index {
-            continue;
-        }
+    for (index, change) in changes.all.iter().enumerate().filter(|(index, change)| chooses(*index, change)) {
         let table = change.delivery.tables.get(usize::from(change.table));
         for unique in 0..table.map_or(0, |table| table.unique_keys.len() as u16) {
             requests.push(holder_by(change, unique));
@@ -75,7 +80,7 @@ pub(super) fn holders(changes: &Changes, of_change: &[usize], found: &[Found]) -
     holders
 }
 
-fn holder_by(change: &Change, unique: u16) -> LockRow {
+pub(super) fn holder_by(change: &Change, unique: u16) -> LockRow {
     LockRow {
         delivery: change.delivery.clone(),
         table: change.table,

@@ -15,7 +15,7 @@
 //! - After a duplicate key the batch begins again *with care*: with the holders of all its unique values
 //!   locked and known. If a row would have to go, it may ask for what comes behind it first.
 //! - Without a rule (one way) nothing is locked nor waited for, until a row is not as expected: then
-//!   the batch begins again, looks at what is there, and writes what fits.
+//!   the batch begins again, looks at what is there, and writes what fits. Where a unique value is taken even so, see `stale`.
 //! - Where the target passes rows on, `WriteMark` comes once more behind `Write`, with the changes that may
 //!   have left no event.
 //! - The parts of a large transaction go through the same steps, each with its own mark, inside one
@@ -37,11 +37,13 @@ mod fill;
 mod merge_steps;
 mod merging;
 mod plan;
+mod stale;
 mod steps;
 mod unseen;
 
 pub use batch::Batch;
 pub use carry::{RowEvents, flavour_of, row_events};
+pub use stale::StaleTables;
 
 use std::sync::Arc;
 
@@ -117,6 +119,7 @@ pub struct Apply {
     /// Values of some rows that are there are converted.
     converts: bool,
     holders: careful::Holders,
+    stale: StaleTables,
     plan: Plan,
     /// Where the ledger was awaited before deciding.
     fence: Option<LogPosition>,
@@ -148,6 +151,8 @@ enum Care {
     Usual,
     /// Without a rule: what is there is looked up after all.
     Corrected,
+    /// The same, and so are the holders of unique values in stale tables.
+    Evicting,
     /// Unfolded, with the holders of unique values.
     Careful,
 }
@@ -213,6 +218,7 @@ impl Apply {
             there: KeyMap::default(),
             converts: false,
             holders: Vec::new(),
+            stale: StaleTables::default(),
             plan: Plan::default(),
             fence: None,
             raced: 0,
@@ -242,6 +248,12 @@ impl Apply {
     /// up the value that it is about.
     pub fn asking_for_more(mut self) -> Apply {
         self.asks_for_more = true;
+        self
+    }
+
+    /// Without a rule, has rows of these tables give way where a change takes their unique value.
+    pub fn over_stale(mut self, stale: StaleTables) -> Apply {
+        self.stale = stale;
         self
     }
 

@@ -1,6 +1,6 @@
 //! Which step follows which.
 
-use super::{Apply, Asked, Awaits, Care, LOCK_WAITS_MAX, Then, careful, fill, is_chunk, plan, unseen};
+use super::{Apply, Asked, Awaits, Care, LOCK_WAITS_MAX, Then, careful, fill, is_chunk, plan, stale, unseen};
 use crate::filter::decide::ConflictRule;
 use crate::filter::verdict::Verdict;
 use crate::key_hash::{KeyHash, KeyMap};
@@ -63,12 +63,12 @@ impl Apply {
 
     /// Locks the rows of these keys; with care, the holders of unique values too.
     pub(super) fn lock(&mut self, mut rows: Vec<LockRow>, keys: Vec<KeyHash>) -> Step {
-        let mut holders_of = Vec::new();
-        if self.care == Care::Careful {
-            let (holder_rows, of_change) = careful::lock_holders(&self.changes);
-            rows.extend(holder_rows);
-            holders_of = of_change;
-        }
+        let (holder_rows, holders_of) = match self.care {
+            Care::Usual | Care::Corrected => Default::default(),
+            Care::Evicting => self.stale.lock_holders(&self.changes),
+            Care::Careful => careful::lock_holders(&self.changes),
+        };
+        rows.extend(holder_rows);
         self.asked = Asked { keys, holders_of };
         self.awaits = Awaits::Lock;
         Step::Lock(rows)
@@ -191,6 +191,9 @@ impl Apply {
                 };
                 careful::plan(&self.changes, given, ledger)
             }
+            (_, Care::Evicting) => {
+                stale::plan(&self.config, &mut self.changes, (there, self.converts), &self.holders, ledger)
+            }
             (_, Care::Usual | Care::Corrected) => {
                 self.config.plan(&self.changes, there, ledger, self.converts)
             }
@@ -281,6 +284,12 @@ impl Apply {
             }
             (ConflictRule::None, Care::Usual) => {
                 self.care = Care::Corrected;
+                self.look_again()
+            }
+            (ConflictRule::None, Care::Corrected)
+                if duplicate && self.changes.all.iter().any(|change| self.stale.may_block(change)) =>
+            {
+                self.care = Care::Evicting;
                 self.look_again()
             }
             (ConflictRule::LastWriteWins, Care::Usual) if duplicate => {

@@ -9,6 +9,7 @@
 use super::ApplyConfig;
 use super::change::{Change, Changes};
 use super::plan::Plan;
+use crate::filter::decide::{Action, decide};
 use crate::filter::verdict::Verdict;
 use crate::key_hash::KeyMap;
 use crate::ledger::LedgerView;
@@ -39,10 +40,9 @@ pub(super) fn overwrites(
         is_before_copy || is_over_gap && !change.evicts() && (change.expected || meets_a_row)
     };
     let mut seen: KeyMap<()> = KeyMap::default();
-    // A server that was set back gets transactions again, whose later changes of a row go on with the version that it knows.
     let winners = changes.all.iter().filter(|change| {
-        let (version, local) = (Some(change.version()), ledger.newest(&change.key));
-        local < version || local == version && change.base() == version
+        let local = ledger.newest(&change.key);
+        decide(config.rule, change.version(), change.base(), local, ledger.horizon()).action == Action::Apply
     });
     winners.filter(|change| seen.insert(change.key, ()).is_none()).filter(may_replace).cloned().collect()
 }

@@ -66,8 +66,9 @@ fn fields(session: &mut TargetSession, record: &ConflictRecord) -> Result<[Sql; 
     let local = record.local.and_then(|index| session.rows_read.get(index as usize)).cloned();
     let local = local.unwrap_or_default();
     let has_lost = record.has_lost(local.json.is_some(), local.as_incoming);
-    let is_of_inserts =
-        local.json.is_some() && record.both_inserted() && (has_lost || record.merged.is_none());
+    // One way only the source inserts.
+    let both_inserted = session.options.by_version && local.json.is_some() && record.both_inserted();
+    let is_of_inserts = both_inserted && (has_lost || record.merged.is_none());
     let kind = if is_of_inserts {
         Some(OF_INSERTS)
     } else {

@@ -195,7 +195,7 @@ fn key_columns(
     })
 }
 
-/// Values of a unique key with a NULL in it are held by nobody and left out.
+/// Values of a unique key with a NULL in it are held by nobody and left out. So are those that no image shows.
 fn group(options: &TargetOptions, rows: &[LockRow]) -> Result<BTreeMap<KeyQuery, KeyRequests>, StepFailure> {
     let mut groups: BTreeMap<KeyQuery, KeyRequests> = BTreeMap::new();
     for (request, row) in rows.iter().enumerate() {
@@ -205,7 +205,8 @@ fn group(options: &TargetOptions, rows: &[LockRow]) -> Result<BTreeMap<KeyQuery,
             LockBy::UniqueKey(index) => (&table.unique_keys[usize::from(index)].columns, true),
         };
         let values = decode(options, table, row.delivery.transaction.bytes(row.image))?;
-        if columns.iter().any(|at| values[usize::from(*at)] == Value::Null) {
+        if by_unique && columns.is_empty() || columns.iter().any(|at| values[usize::from(*at)] == Value::Null)
+        {
             continue;
         }
         let of = |at: &u16| (&table.columns[usize::from(*at)], &values[usize::from(*at)]);

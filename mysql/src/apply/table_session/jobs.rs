@@ -4,6 +4,7 @@
 
 use weft_actors::ports::TargetError;
 use weft_core::copy::job::TableJob;
+use weft_core::filter::verdict::Verdict;
 use weft_core::site::DirectionName;
 use weft_core::tables::{TableFilter, TableName, WEFT_SCHEMA};
 
@@ -51,6 +52,16 @@ impl TableSession {
             }
         }
         Ok(stored)
+    }
+
+    /// Whether the conflict log has a row of the table that a change of the direction evicted.
+    pub async fn has_evicted(&mut self, of: &DirectionName, table: &TableName) -> Result<bool, TargetError> {
+        let select = "SELECT id FROM weft.conflict WHERE channel = ? AND source = ? AND verdict = ? AND table_schema = ? AND \
+                      table_name = ? LIMIT 1";
+        let named = (&of.channel, &of.from, Verdict::LocalEvicted.as_str(), &*table.schema, &*table.table);
+        let found: Vec<u64> =
+            self.conn.exec(select, named).await.map_err(|error| failed(&self.options, &error))?;
+        Ok(!found.is_empty())
     }
 
     /// Puts the jobs in the place of those of their tables, all or none.
