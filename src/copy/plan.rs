@@ -87,7 +87,12 @@ impl CopyPlanner<'_> {
     /// Also: it cannot be carried out as a whole.
     pub async fn of_order(self, order: &CopyOrder, now: Micros) -> Result<Vec<PlannedJob>, CopyError> {
         let (route, from) = (self.route, &self.route.direction.from);
-        let bridges = self.sites.ask_direction(&route.name(), DirectionRequest::IsAtGap).await?;
+        // The way back too: no table is compared while it stands, and this one need not have noticed.
+        let mut bridges = false;
+        for direction in &route.channel.directions {
+            let name = CopyRoute { direction, ..route }.name();
+            bridges |= self.sites.ask_direction::<bool>(&name, DirectionRequest::IsAtGap).await?;
+        }
         if let Some(why) = self.objection(order, bridges) {
             return Err(CopyError::Waits(why));
         }

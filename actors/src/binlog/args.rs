@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use weft_core::binlog::begin::StartAt;
+use weft_core::binlog::readers::ReaderPlaces;
 use weft_core::feed::captured::CapturedFeeds;
 use weft_core::gtid::GtidPosition;
 use weft_core::instance::InstanceId;
@@ -17,7 +18,7 @@ use weft_core::transaction::Transaction;
 use super::ledger::SharedLedger;
 use super::status::SourceHealth;
 use crate::board::Board;
-use crate::ports::{CaptureStore, Clock, EventBuffer, Source};
+use crate::ports::{CaptureStore, Clock, EventBuffer, Source, StoreError};
 use crate::trace::source::SourceTrace;
 
 /// How far capture came.
@@ -78,6 +79,8 @@ pub struct ReplicatorArgs {
     pub reached: Board<Reached>,
     /// Where each outgoing channel begins, once it is stored; or why it cannot begin there.
     pub starts: Board<HashMap<String, Result<Scn, String>>>,
+    /// Where pulls began.
+    pub readers: watch::Sender<ReaderPlaces>,
     pub board: Board<SourceHealth>,
     pub trace: SourceTrace,
 }
@@ -87,6 +90,13 @@ impl ReplicatorArgs {
     pub(super) fn versions_to(&self) -> Micros {
         let heartbeat = self.ledger.read().heartbeat().unwrap_or_else(|| self.clock.now());
         heartbeat.max(self.board.get().raised_stamp)
+    }
+
+    /// The server of this epoch lacks what was captured of it.
+    pub(super) fn remember_loss(&self, epoch: u32) -> Result<(), StoreError> {
+        let mut files = self.store.log_files()?;
+        files.lose(epoch);
+        self.store.save_log_files(&files)
     }
 
     /// The SCN that holds all that was captured.

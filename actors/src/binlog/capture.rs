@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::task::JoinSet;
 use weft_core::binlog::primary::LastCaptured;
 use weft_core::capture::{CaptureEngine, Reading};
 use weft_core::ledger::Ledger;
@@ -19,8 +20,10 @@ use super::error::CaptureError;
 use super::metrics::CaptureMetrics;
 use super::pipe::{Output, Pipe};
 use super::place::Place;
+use super::readers;
 use super::status::clock_skew_us;
 use crate::ports::BufferError;
+use crate::task;
 
 /// How often a full disk is tried again.
 const DISK_RETRY: Duration = Duration::from_secs(1);
@@ -53,10 +56,14 @@ pub async fn run(
     let (reached, server_id) = (args.reached.clone(), place.server_id);
     let last = move || LastCaptured { server_id, gtids: reached.get().gtids };
     let mut moved = args.source.moved(Arc::new(last));
+    // A task of its own: it would keep the connection that the pipe asks by while it is not polled.
+    let mut beyond = JoinSet::new();
+    task::spawn_in(&mut beyond, readers::one_is_beyond(args.clone(), place.epoch, server_id));
     loop {
         let events = tokio::select! {
             events = stream.next() => events?,
             () = &mut moved => return Err(CaptureError::Moved(server_id)),
+            Some(reader) = beyond.join_next() => return Err(readers::stop_at(args, place.epoch, reader?)),
             () = &mut meets_nothing, if stands => {
                 stands = false;
                 gets_on(args);

@@ -36,9 +36,10 @@ pub(super) async fn begin_anew_if_told(args: &Arc<ReplicatorArgs>) -> Result<Opt
     let Some((log_base, log_index)) = split_log_name(&now.file) else { return Ok(None) };
     // The GTIDs that a busy server lists are a moment off its position. They must do where the file is damaged.
     let exact = args.source.locate(&StartAt::File { file: now.file.clone(), position: now.position }).await;
+    // A server that was set back has an older epoch than readers have seen.
+    let seen = args.tip().epoch.max(args.readers.borrow().newest_epoch());
     let start = EpochStart {
-        // A server that was set back has an older epoch than readers have seen.
-        epoch: args.source.begin(None).await?.epoch.max(args.tip().epoch) + 1,
+        epoch: args.source.begin(None).await?.epoch.max(seen) + 1,
         server_id: now.server.server_id,
         log_base: log_base.to_owned(),
         at: LogPosition { log_index, log_pos: now.position },

@@ -4,7 +4,7 @@
 //! [`actor`] owns the life of a replicator: it finds where to go on, runs the capture in a task of
 //! its own, and starts it again for ever. [`capture`] reads the dump into a [`pipe`], which runs the engine.
 //! [`restore`] brings the ledger to where the buffer ends, `resume` finds the place in the binlog, and `starts`
-//! stores where channels begin.
+//! stores where channels begin. `readers` stops a capture whose readers have more than its server.
 //! [`refill`] reads history that the buffer does not hold any more from the instance again. [`follow`] copies
 //! what another node captures, and `replace` puts a first copy in the place of what was held. [`gap`] goes on
 //! behind changes that were lost, and [`chunk`] places the rows that a copy has read.
@@ -23,6 +23,7 @@ pub mod metrics;
 pub mod names;
 pub mod pipe;
 pub mod place;
+mod readers;
 pub mod refill;
 mod replace;
 pub mod restore;

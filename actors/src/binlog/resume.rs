@@ -99,9 +99,7 @@ async fn go_on(
         Resume::Stop(reason) => Err(CaptureError::Stopped(reason)),
         Resume::Lost { reason, certain } => {
             if certain || is_lost_still(args, captured, last).await? {
-                let mut files = args.store.log_files()?;
-                files.lose(captured.server.epoch);
-                args.store.save_log_files(&files)?;
+                args.remember_loss(captured.server.epoch)?;
             }
             Err(CaptureError::Stopped(reason))
         }

@@ -93,6 +93,9 @@ pub trait StartPositions: Send + Sync {
     /// Position after which the channel begins (exclusive): stored when it was first asked for.
     fn channel_start<'a>(&'a self, channel: &'a str) -> BoxFuture<'a, Result<Scn, SourceError>>;
 
+    /// A reader has had everything up to here (inclusive).
+    fn note_reader(&self, _place: Scn) {}
+
     /// The filter of a reader for names as the source's server has them.
     fn filter(&self, filter: RowFilter) -> BoxFuture<'_, Result<RowFilter, SourceError>> {
         Box::pin(std::future::ready(Ok(filter)))

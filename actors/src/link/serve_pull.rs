@@ -43,6 +43,10 @@ where
     W: AsyncWrite + Unpin,
 {
     let credit = Credit::new(pull.credit_bytes);
+    // Where a rewind begins is an operator's word, and need be no place in the binlog.
+    if let Some(had) = pull.after.max(pull.renews_to) {
+        source.starts.note_reader(had);
+    }
     let serving = async {
         let after = match pull.after {
             Some(after) => after,

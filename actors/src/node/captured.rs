@@ -254,6 +254,10 @@ impl StartPositions for Starts {
         .boxed()
     }
 
+    fn note_reader(&self, place: Scn) {
+        self.args.readers.send_modify(|places| places.note(place));
+    }
+
     fn filter(&self, filter: RowFilter) -> BoxFuture<'_, Result<RowFilter, SourceError>> {
         names::filter(&self.args, filter).boxed()
     }

@@ -74,6 +74,7 @@ impl SiteNode {
             spill_bytes: 1 << 20,
             reached: Board::default(),
             starts: Board::default(),
+            readers: watch::Sender::default(),
             board: Board::default(),
             trace: SourceTrace::default(),
         };

@@ -89,6 +89,7 @@ impl Node {
             newest: watch::channel(Scn::ZERO).0,
             reached: Board::default(),
             starts: Board::default(),
+            readers: watch::Sender::default(),
             board: Board::default(),
             trace: SourceTrace::default(),
         });

@@ -31,6 +31,7 @@ mod partial;
 pub mod payload;
 pub mod primary;
 pub mod query;
+pub mod readers;
 pub mod resume;
 pub mod rows;
 pub mod search_back;

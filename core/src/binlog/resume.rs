@@ -178,8 +178,8 @@ pub fn resume(captured: &CaptureProgress, answering: &Answering) -> Resume {
         {
             let reason = format!(
                 "{} lacked transactions that were captured when it was looked at before, and has written others since: \
-                 the server lost its last transactions, or its binlog was reset; promote a server that has them, or \
-                 {BEGIN_ANEW}",
+                 the server lost its last transactions, was replaced, or its binlog was reset; promote a server that has \
+                 them, or {BEGIN_ANEW}",
                 answering.server.address
             );
             Resume::Lost { reason, certain: true }

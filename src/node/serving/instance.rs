@@ -120,6 +120,7 @@ impl LocalInstance {
             newest,
             reached: Board::default(),
             starts: Board::default(),
+            readers: watch::Sender::default(),
             board: Board::default(),
             trace,
         };

@@ -34,6 +34,12 @@ impl Database {
         }
     }
 
+    /// Of the file that is written, and of those before it that have a transaction.
+    pub fn file_ends(&self) -> Vec<LogPosition> {
+        let places = self.binlog.iter().map(|logged| logged.end).chain([self.position]);
+        places.map(|end| (end.log_index, end)).collect::<BTreeMap<_, _>>().into_values().collect()
+    }
+
     /// GTIDs of the first `count` transactions of the binlog.
     pub fn gtids_of(&self, count: usize) -> GtidPosition {
         let mut gtids = GtidPosition::default();

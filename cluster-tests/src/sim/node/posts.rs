@@ -126,6 +126,7 @@ impl NodeSetup {
             spill_bytes: self.setup.spill_bytes,
             reached: Board::default(),
             starts: Board::default(),
+            readers: watch::Sender::default(),
             board: Board::default(),
             trace: SourceTrace::default(),
         };

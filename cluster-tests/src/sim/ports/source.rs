@@ -231,7 +231,11 @@ impl Source for ModelSource {
 
     /// The model drops none; nobody needs to know.
     fn files(&self) -> BoxFuture<'_, Result<ServerFiles, SourceError>> {
-        std::future::ready(Ok(ServerFiles::default())).boxed()
+        self.ask(|server| ServerFiles {
+            server_id: server.database.server_id,
+            ends: server.database.file_ends(),
+        })
+        .boxed()
     }
 
     fn clock(&self, question: ClockQuestion) -> BoxFuture<'_, Result<Micros, SourceError>> {

@@ -124,7 +124,7 @@ impl World {
 
 /// Whether the product is known not to survive a loss of frames that other sites may have.
 fn must_keep_frames(setup: &Setup, server: &ModelServer) -> bool {
-    // What neither node nor server has any more cannot be missed by anyone.
+    // What neither node nor server has any more only a reader can miss, and none does at a promoted server.
     server.is_set_back
         // What is read again from a promoted server arrives again, and one way no version tells so.
         || (setup.is_one_way() && (setup.fails_over || server.retired.is_some()))

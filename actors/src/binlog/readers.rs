@@ -1,0 +1,56 @@
+//! Beside the capture: looks up at the server [where readers go on](weft_core::binlog::readers).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use weft_core::binlog::primary::LastCaptured;
+use weft_core::binlog::readers::ReaderPlaces;
+use weft_core::scn::Scn;
+use weft_core::stop::BEGIN_ANEW;
+
+use super::args::ReplicatorArgs;
+use super::error::CaptureError;
+
+/// Between two questions to the server, however many pulls begin.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Waits for a reader that has more than the server which is captured in this epoch; gives its place.
+pub(super) async fn one_is_beyond(args: Arc<ReplicatorArgs>, epoch: u32, server_id: u32) -> Scn {
+    let mut noted = args.readers.subscribe();
+    loop {
+        let due = noted.wait_for(|places| places.newest_epoch() >= epoch);
+        let places = due.await.expect("the arguments have the sender").clone();
+        match look_up(&args, &places, epoch, server_id).await {
+            Some(Err(place)) => return place,
+            Some(Ok(())) => args.readers.send_modify(|noted| noted.forget(&places)),
+            None => {}
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// None: the server does not say, or this capture is outdated and its readers have gone on with another node's.
+async fn look_up(
+    args: &ReplicatorArgs,
+    places: &ReaderPlaces,
+    epoch: u32,
+    server_id: u32,
+) -> Option<Result<(), Scn>> {
+    let files = args.source.files().await.ok().filter(|files| files.server_id == server_id)?;
+    let Some(place) = places.beyond(epoch, &files.ends) else { return Some(Ok(())) };
+    let last = LastCaptured { server_id, gtids: args.reached.get().gtids };
+    let primary = args.source.identify(Some(last)).await.ok()?.server;
+    let stored = args.source.history().await.ok()??;
+    (primary.writable && primary.server_id == server_id && stored.epoch <= epoch).then_some(Err(place))
+}
+
+/// Why the capture ends. It is remembered, as the binlog grows past that place.
+pub(super) fn stop_at(args: &ReplicatorArgs, epoch: u32, place: Scn) -> CaptureError {
+    match args.remember_loss(epoch) {
+        Ok(()) => CaptureError::Stopped(format!(
+            "another site has its changes up to {place}, which its binlog does not have: the database was replaced, or set \
+             back to an older state; {BEGIN_ANEW}"
+        )),
+        Err(error) => error.into(),
+    }
+}

@@ -1,0 +1,91 @@
+//! Where other sites go on reading an instance.
+//!
+//! A site that has lost its database and its nodes' disks together, or the end of both, misses nothing by itself. Only its
+//! readers still know: they stand at places that its binlog does not have. Served as usual, they would be sent nothing until
+//! it had grown to there.
+
+use std::collections::BTreeMap;
+
+use crate::scn::{LogPosition, Scn};
+
+/// Those that were not looked up yet: of each binlog file the furthest.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ReaderPlaces(BTreeMap<(u32, u32), Scn>);
+
+impl ReaderPlaces {
+    /// A reader has everything up to `place`. An epoch that none can follow is no reader's.
+    pub fn note(&mut self, place: Scn) {
+        if place.epoch < Scn::EPOCH_MAX {
+            let furthest = self.0.entry((place.epoch, place.log_index)).or_default();
+            *furthest = place.max(*furthest);
+        }
+    }
+
+    /// These were found. Those that came since stay.
+    pub fn forget(&mut self, found: &ReaderPlaces) {
+        self.0.retain(|file, place| found.0.get(file) != Some(place));
+    }
+
+    /// 0: there is no place.
+    pub fn newest_epoch(&self) -> u32 {
+        self.0.last_key_value().map_or(0, |((epoch, _), _)| *epoch)
+    }
+
+    /// A place that the history lacks whose newest epoch is this, at a server whose files end so, the oldest first. Earlier
+    /// epochs and purged files say nothing, nor does a file that cannot be opened, which is listed with 0.
+    pub fn beyond(&self, epoch: u32, ends: &[LogPosition]) -> Option<Scn> {
+        let is_lacking = |place: &Scn| match ends.iter().find(|end| end.log_index == place.log_index) {
+            Some(end) => (1..place.log_pos).contains(&end.log_pos),
+            None => ends.last().is_some_and(|last| last.log_index < place.log_index),
+        };
+        self.0
+            .values()
+            .copied()
+            .rfind(|place| place.epoch > epoch || place.epoch == epoch && is_lacking(place))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ENDS: [LogPosition; 3] = [
+        LogPosition { log_index: 4, log_pos: 0 },
+        LogPosition { log_index: 5, log_pos: 900 },
+        LogPosition { log_index: 6, log_pos: 300 },
+    ];
+
+    #[test]
+    fn a_reader_is_beyond_the_history_only_where_the_server_shows_that() {
+        for (what, (epoch, file, position), is_beyond) in [
+            ("at the end", (2, 6, 300), false),
+            ("at the end of an older file", (2, 5, 900), false),
+            ("in a file that cannot be opened", (2, 4, 900), false),
+            ("in a purged file", (2, 3, 9_000), false),
+            ("where an epoch begins by GTID", (2, 0, 0), false),
+            ("at an earlier server", (1, 70, 4), false),
+            ("in the last epoch that there can be", (Scn::EPOCH_MAX, 1, 4), false),
+            ("behind the end", (2, 6, 301), true),
+            ("in a file that is still to come", (2, 7, 4), true),
+            ("in what a crash cut off", (2, 5, 901), true),
+            ("in an epoch that was forgotten", (3, 1, 4), true),
+        ] {
+            let (mut places, place) = (ReaderPlaces::default(), Scn::of_transaction(epoch, file, position));
+            places.note(place);
+            places.note(Scn::of_transaction(2, 6, 4));
+            assert_eq!(places.beyond(2, &ENDS), is_beyond.then_some(place), "{what}");
+        }
+    }
+
+    #[test]
+    fn a_place_that_came_while_the_server_was_asked_is_looked_up_next() {
+        let mut places = ReaderPlaces::default();
+        places.note(Scn::of_transaction(2, 6, 300));
+        let found = places.clone();
+        places.note(Scn::of_transaction(2, 6, 301));
+        places.forget(&found);
+        assert!(places.beyond(2, &ENDS).is_some());
+        places.forget(&places.clone());
+        assert_eq!(places.newest_epoch(), 0);
+    }
+}
