@@ -93,6 +93,11 @@ impl SharedLedger {
         self.standstill.send_replace(why);
     }
 
+    /// Whether the capture stands still now.
+    pub fn is_at_standstill(&self) -> bool {
+        self.standstill.borrow().is_some()
+    }
+
     /// Waits until the capture stands still; says why.
     pub async fn stands_still(&self) -> String {
         let mut standstill = self.standstill.subscribe();

@@ -48,6 +48,8 @@ impl fmt::Debug for Addresses {
 pub(super) struct Turns {
     best: Option<String>,
     failures: usize,
+    /// Place in the list of the one that was chosen last.
+    tried: usize,
 }
 
 impl Turns {
@@ -55,9 +57,15 @@ impl Turns {
     pub(super) fn next(&mut self, addresses: &Addresses) -> Option<String> {
         let mut listed = (addresses.0)();
         if listed.first() != self.best.as_ref() {
-            *self = Turns { best: listed.first().cloned(), failures: 0 };
+            *self = Turns { best: listed.first().cloned(), ..Turns::default() };
         }
-        (!listed.is_empty()).then(|| listed.swap_remove(self.failures % listed.len()))
+        self.tried = self.failures.checked_rem(listed.len())?;
+        Some(listed.swap_remove(self.tried))
+    }
+
+    /// Whether the last one was the best, or there was none.
+    pub(super) fn tried_best(&self) -> bool {
+        self.tried == 0
     }
 
     /// The address that was the best when the last one was chosen.

@@ -183,7 +183,7 @@ impl Puller {
 
     async fn pull_for_ever(&mut self) -> ConsumerGone {
         let mut backoff = Backoff::default();
-        let mut turns = Turns::default();
+        let (mut turns, mut best_refuses) = (Turns::default(), false);
         let connected = metrics::LINK_CONNECTED
             .gauge(&[("channel", &self.config.channel), ("source", &self.config.source)]);
         // A counter that is there only once it counted hides its first step.
@@ -200,9 +200,12 @@ impl Puller {
             if is_proven {
                 backoff.reset();
             }
+            // The node that captures the source knows why nothing comes. Others only send the pull on, or are down.
+            best_refuses = if turns.tried_best() { ended.is_refusal() } else { best_refuses && !is_proven };
+            let is_news = turns.tried_best() || !best_refuses;
             // One that fell silent may be gone: another may serve at once.
             turns.note(is_proven && ended.kind != EndKind::Silent);
-            if self.settle(ended).await.is_err() {
+            if self.settle(ended, is_news).await.is_err() {
                 return ConsumerGone;
             }
             let wait = backoff.next(rand::random());
@@ -260,13 +263,13 @@ impl Puller {
         ])
     }
 
-    /// Takes note of a connection's end and tells the consumer.
-    async fn settle(&mut self, ended: Ended) -> Result<(), ConsumerGone> {
+    /// Takes note of a connection's end and tells the consumer; of its reason only if that `is_news`.
+    async fn settle(&mut self, ended: Ended, is_news: bool) -> Result<(), ConsumerGone> {
         self.reconnects(ended.kind).increment(1);
         if let Some(after) = self.incoming.disconnected() {
             self.tell(Pulled::Restarted { after }).await?;
         }
-        if self.trouble.as_ref() != Some(&ended) {
+        if is_news && self.trouble.as_ref() != Some(&ended) {
             let PullerConfig { channel, source, .. } = &self.config;
             let reason = &ended.reason;
             match ended.kind {

@@ -299,8 +299,10 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
 
     async fn refill(&mut self, until: Scn) -> Result<(), LinkError> {
         let after = self.outgoing.completed();
-        let refill = &self.source.refill;
+        let SourceHandle { refill, starts, .. } = self.source;
         let failed = |cause: &dyn std::fmt::Display| {
+            // What stops the capture is seen to first, and its reason has the advice.
+            let cause = starts.standstill().unwrap_or_else(|| cause.to_string());
             LinkError::CannotServe(format!("{after} is older than the event buffer, and the source: {cause}"))
         };
         self.counters.refills.increment(1);

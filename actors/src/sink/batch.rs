@@ -112,6 +112,8 @@ async fn await_ledger(
         true => Outcome::Ok,
         // The instance is another server now: its ledger will never pass our position.
         false if ledger.server_id() != server_id => Outcome::ConnectionLost,
+        // Nor before a person has seen to its capture: the recovery says why.
+        false if ledger.is_at_standstill() => Outcome::ConnectionLost,
         false => Outcome::FenceTimedOut,
     }
 }

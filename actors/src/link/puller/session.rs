@@ -77,6 +77,10 @@ impl Ended {
         Ended { kind: EndKind::Protocol, reason: cause.to_string() }
     }
 
+    pub(super) fn is_refusal(&self) -> bool {
+        matches!(self.kind, EndKind::Refused | EndKind::NotNow)
+    }
+
     pub(super) fn into_pulled(self) -> Pulled {
         match self.kind {
             EndKind::Refused => Pulled::Refused { reason: self.reason, retry: false },
@@ -236,11 +240,15 @@ impl PullSession {
             FromServer::Progress { scn, source_time, sent_at, behind_bytes } => {
                 let before = puller.incoming.position();
                 puller.incoming.progress(scn).map_err(Ended::protocol)?;
-                let moved = puller.incoming.position() > before;
-                let progress = Pulled::Progress { scn, source_time, sent_at, behind_bytes };
-                self.hand_over(puller, progress).await?;
                 // A server that fails at its first read says progress too, each time anew.
-                Ok(moved || self.opened.elapsed() >= PROVEN_AFTER)
+                let is_proven = puller.incoming.position() > before || self.opened.elapsed() >= PROVEN_AFTER;
+                // To the consumer progress says that the trouble is over, so that it has to be told again if it is not.
+                if is_proven || !puller.trouble.as_ref().is_some_and(Ended::is_refusal) {
+                    puller.trouble = None;
+                    self.hand_over(puller, Pulled::Progress { scn, source_time, sent_at, behind_bytes })
+                        .await?;
+                }
+                Ok(is_proven)
             }
             FromServer::Floor { scn, floor } => {
                 self.hand_over(puller, Pulled::Floor { scn, floor }).await?;

@@ -5,12 +5,14 @@ mod connection;
 mod elsewhere;
 mod followers;
 mod pull;
+mod refusals;
 mod resume;
 mod serving;
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -28,6 +30,7 @@ use super::puller::PullerConfig;
 use super::server::LinkServer;
 use super::{SourceHandle, Sources, StartPositions};
 use crate::binlog::ledger::SharedLedger;
+use crate::board::Board;
 use crate::ports::FrameStream;
 use crate::ports::Refill;
 use crate::ports::{EventBuffer, FrameRef, SourceError};
@@ -59,6 +62,11 @@ pub(super) struct SourceHistory {
     pub(super) follows: Arc<AtomicBool>,
     /// The source passes on what others changed.
     pub(super) passes_on: Arc<AtomicBool>,
+    pub(super) standstill: Board<Option<String>>,
+    /// So long a refill takes to begin, or to fail.
+    pub(super) slow: Board<Duration>,
+    /// Where pulls began.
+    pub(super) readers: Board<Vec<Scn>>,
 }
 
 struct OneSource(HashMap<String, Arc<SourceHandle>>);
@@ -78,6 +86,14 @@ impl StartPositions for SourceHistory {
         self.server_id.load(Ordering::Relaxed)
     }
 
+    fn note_reader(&self, place: Scn) {
+        self.readers.update(|readers| readers.push(place));
+    }
+
+    fn standstill(&self) -> Option<String> {
+        self.standstill.get()
+    }
+
     fn follows(&self) -> bool {
         self.follows.load(Ordering::Relaxed)
     }
@@ -90,6 +106,7 @@ impl StartPositions for SourceHistory {
 impl Refill for SourceHistory {
     fn refill(&self, after: Scn, until: Scn) -> BoxFuture<'_, Result<Box<dyn FrameStream>, SourceError>> {
         async move {
+            tokio::time::sleep(self.slow.get()).await;
             if let Some(cause) = self.failing.lock().expect("no panic").clone() {
                 return Err(cause);
             }

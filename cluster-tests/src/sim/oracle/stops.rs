@@ -58,8 +58,10 @@ impl StopOracle {
         }
         for direction in &post.directions {
             let status = direction.board.get();
-            let now = (status.stopped_at, status.reason.clone());
-            let before = self.seen.insert(direction.from.clone(), now).unwrap_or_default();
+            let seen = self.seen.entry(direction.from.clone()).or_default();
+            // A refusal of the source hides the change for a while.
+            let now = (status.stopped_at.or(seen.0.filter(|_| status.is_refused)), status.reason.clone());
+            let before = std::mem::replace(seen, now);
             let Some(why) = status.reason.as_ref().filter(|_| status.reason != before.1) else { continue };
             let what = format!("{}>{}: {why}", direction.from, direction.to);
             // Every change of the model fits: only one that goes in parts may have to come again.
