@@ -55,18 +55,21 @@ impl Server {
     }
 
     async fn on_copy_of(data: Option<PathBuf>, options: ServerOptions) -> Server {
-        let flavour = options.flavour;
-        let directory = tokio::task::spawn_blocking(move || {
+        let directory = Server::directory_with(data, options.flavour).await;
+        let mut server = Server { options, process: None, directory, port: Port::take() };
+        server.launch().await;
+        server
+    }
+
+    async fn directory_with(data: Option<PathBuf>, flavour: Flavour) -> TempDir {
+        tokio::task::spawn_blocking(move || {
             let directory = directory::fresh();
             let data = data.unwrap_or_else(|| template::ready(flavour));
             template::copy(flavour, &data, &directory.path().join("data"));
             directory
         })
         .await
-        .expect("copying a data directory does not panic");
-        let mut server = Server { options, process: None, directory, port: Port::take() };
-        server.launch().await;
-        server
+        .expect("copying a data directory does not panic")
     }
 
     /// 127.0.0.1, unless it runs on a host of a network.
@@ -234,6 +237,13 @@ impl Server {
         self.kill9();
         self.options = options;
         self.launch().await;
+    }
+
+    /// Another server answers at its port from now on: on a copy of that data directory, or on a fresh one.
+    pub async fn replace(&mut self, data: Option<&Path>, options: ServerOptions) {
+        self.kill9();
+        self.directory = Server::directory_with(data.map(Path::to_owned), options.flavour).await;
+        self.restart_with(options).await;
     }
 
     /// Freezes the server: connections stay, nothing answers.

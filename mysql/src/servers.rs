@@ -99,8 +99,8 @@ impl Servers {
         }
     }
 
-    /// The primary, if it can be got at from here now.
-    pub(super) async fn reached(&self) -> Option<Endpoint> {
+    /// The primary, whatever it lacks, if it can be got at from here now.
+    pub async fn reached(&self) -> Option<Endpoint> {
         let (index, _) = self.look(None, REACH_MAX).await.ok()?;
         Some(self.endpoints[index].clone())
     }

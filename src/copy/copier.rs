@@ -18,13 +18,13 @@ use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 use weft_actors::caught::caught;
-use weft_actors::node::fill::{ChunkSource, CopyError, not_running};
+use weft_actors::node::fill::{ChunkSource, CopyError};
 use weft_core::copy::job::CopyStep;
 use weft_mysql::apply::table_session::TableSession;
 use weft_mysql::apply::table_session::jobs::StoredJob;
-use weft_mysql::servers::Servers;
 
 use super::book::CopyBook;
+use super::instance::ServedInstance;
 use super::plan::CopyPlanner;
 use super::route::CopyRoute;
 use super::sites::CopySites;
@@ -47,8 +47,7 @@ pub struct Copier<'a> {
     pub sites: &'a dyn CopySites,
     pub repairs: &'a dyn RepairSites,
     pub chunks: &'a dyn ChunkSource,
-    /// Of the target.
-    pub servers: &'a Servers,
+    pub target: ServedInstance<'a>,
 }
 
 struct CopyPass<'a> {
@@ -95,11 +94,7 @@ impl Copier<'_> {
 
     async fn pass(self) -> Result<(), CopyError> {
         let (Copier { route, book, .. }, signals) = (self, &self.book.direction.copy);
-        if !self.servers.is_known() {
-            return Err(not_running());
-        }
-        let mut session =
-            in_time(TableSession::open(self.servers.primary().endpoint, &route.direction.to)).await?;
+        let mut session = in_time(self.target.open()).await?;
         let planned = in_time(book.load(route, &mut session)).await?;
         if route.channel.copies && planned != route.tables() {
             let jobs =

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `report` | what is asked for, and how far it is |
 //! | `sites` | what the nodes that serve the instances are asked |
+//! | `instance` | which server of an instance is asked |
 //! | `route` | what the other channels mean for a table |
 //! | `plan` | looks at both instances, and says what is to be done |
 //! | `book` | the jobs of one direction, as they are stored and shown |
@@ -14,6 +15,7 @@
 
 pub mod book;
 pub mod copier;
+pub mod instance;
 pub mod plan;
 pub mod report;
 pub mod route;

@@ -96,6 +96,11 @@ impl<'a> TableMender<'a> {
         self.mend(&keys).await
     }
 
+    /// A column of an instance that may be right, and another instance that lacks it. It is not compared.
+    pub fn lacking(&self) -> Option<(&str, &str)> {
+        (0..self.scope.writers).find_map(|writer| self.survey.lacking(writer))
+    }
+
     /// See [`Survey::aim`].
     pub fn aim(&self, cursor: &mut SurveyCursor) {
         self.survey.aim(cursor);

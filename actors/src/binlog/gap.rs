@@ -8,7 +8,6 @@ use std::sync::Arc;
 use weft_core::binlog::begin::StartAt;
 use weft_core::binlog::resume::split_log_name;
 use weft_core::scn::{LogPosition, Scn};
-use weft_core::stop::is_gap;
 
 use super::args::{Reached, ReplicatorArgs};
 use super::error::CaptureError;
@@ -17,7 +16,7 @@ use crate::ports::EpochStart;
 
 /// Tells a capture that stands at a gap to begin anew at its next try. Any other is left alone.
 pub fn give_up(args: &ReplicatorArgs) {
-    args.board.update(|status| status.begins_anew |= status.standstill.as_deref().is_some_and(is_gap));
+    args.board.update(|status| status.begins_anew |= status.is_at_gap());
 }
 
 /// Where readers that stand at a gap go on. None: capture does not run yet, and has given up if it stands at one.

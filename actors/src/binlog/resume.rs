@@ -194,7 +194,11 @@ async fn begin_epoch(
 fn forget_earlier_epochs(args: &ReplicatorArgs, start: &CaptureStart, reached: &Reached) {
     let reached = (reached.scn > Scn::ZERO).then_some(&reached.gtids);
     if let Some(horizon) = horizon_without_frames(&start.gtid, start.versions_to, reached) {
-        args.ledger.write(|ledger| ledger.raise_horizon(horizon));
+        args.ledger.write(|ledger| {
+            ledger.raise_horizon(horizon);
+            // Whether a gap ended where the epoch begins, and when, is forgotten too.
+            ledger.note_gap_end(args.clock.now());
+        });
     }
 }
 

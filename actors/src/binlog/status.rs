@@ -1,6 +1,7 @@
 //! What a replicator shows of itself. Written by its tasks, read by the admin API.
 
 use weft_core::scn::Scn;
+use weft_core::stop::is_gap;
 use weft_core::time::Micros;
 
 /// One source now.
@@ -56,6 +57,11 @@ impl SourceHealth {
         // Capture that waits for a full disk runs, and holds what it read last.
         (!self.running || self.fails_here)
             .then(|| self.reason.clone().unwrap_or_else(|| meanwhile.to_owned()))
+    }
+
+    /// Whether it stands still as changes were lost.
+    pub fn is_at_gap(&self) -> bool {
+        self.standstill.as_deref().is_some_and(is_gap)
     }
 
     /// Whether nothing has shown yet that the instance is read: a heartbeat, or where it has none, that reading runs.

@@ -1,5 +1,8 @@
 //! Changes were lost, and the direction says what is left to do: the steps of the guide, one by one.
 
+mod causes;
+mod tables;
+
 use std::time::Instant;
 
 use cluster_tests::nodes::{run_program, wait_equal};
@@ -96,6 +99,22 @@ async fn writes_of_a_gap_that_the_other_site_replaces_are_on_record() {
                     FROM weft.conflict ORDER BY 1";
         assert_eq!(pair.sh.text(lost).await, ["1|sh", "2|gone", "3|sh", "6|sh"], "{channel}");
     }
+}
+
+#[tokio::test]
+async fn a_node_that_has_lost_its_disk_since_the_gap_puts_them_on_record_too() {
+    let create = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(9)); INSERT INTO t VALUES (1, 'a')";
+    let mut pair = Pair::start(create, BOTH_WAYS).await;
+    weft(&pair.deployment, "channel pause orders --to sh.main", 0).await;
+    tables::in_a_gap(&mut pair, "UPDATE t SET v = 'sh'").await;
+    weft(&pair.deployment, "copy start orders --to bj.main", 0).await;
+    pair.state(ChannelState::Copying).await;
+    // Versions count whole seconds, and such a node refuses those from before the gap.
+    pair.bj.execute("SET timestamp = UNIX_TIMESTAMP() + 2; UPDATE shop.t SET v = 'bj'").await;
+    causes::lose_disk(&mut pair);
+    pair.deployment.start(SH);
+    wait_rows(&pair.sh, "SELECT v FROM shop.t", &["bj"]).await;
+    assert_eq!(pair.sh.text("SELECT JSON_VALUE(local, '$.v') FROM weft.conflict").await, ["sh"]);
 }
 
 /// Its binlog is shorter than what was captured, and has older rows. Another channel of it must not go on unasked.

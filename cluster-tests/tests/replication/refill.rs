@@ -98,6 +98,8 @@ async fn history_that_left_both_buffer_and_binlog_stops_the_channel() {
     assert!(reason.contains("older than the event buffer") && reason.contains("purged"), "{reason}");
     assert!(reason.contains(BEGIN_ANEW) && !reason.contains('\n'), "{reason}");
     assert_eq!(pair.bj.text("SELECT * FROM shop.t").await, ["1|seen"], "nothing behind the gap was applied");
+    crate::copy::weft(&pair.deployment, "copy start orders --to bj.main", 0).await;
+    wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
 }
 
 #[tokio::test]

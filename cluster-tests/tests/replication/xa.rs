@@ -168,6 +168,8 @@ async fn rows_that_were_purged_before_their_commit_stop_the_direction_with_the_n
     assert!(reason.contains(BEGIN_ANEW) && !reason.contains('\n'), "{reason}");
     let direction = pair.deployment.direction(BJ, "orders", "sh.main").await.expect("it answers");
     assert_eq!(direction.state, ChannelState::Stopped);
+    crate::copy::weft(&pair.deployment, "copy start orders --to bj.main", 0).await;
+    wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
 }
 
 async fn a_large_xa_transaction_arrives_whole_though_the_node_died_before_its_commit(flavour: Flavour) {

@@ -66,6 +66,12 @@ impl CopyPass<'_> {
             }
             opened => opened.map_err(CopyError::from),
         }?;
+        // The gap may have had the statement, and values that no change will bring.
+        if let Some((column, instance)) = mender.lacking().filter(|_| stored.job.bridges) {
+            return Err(CopyError::Waits(format!(
+                "column {column} is missing at {instance}; ALTER the table to be alike at all sites, after SET sql_log_bin = 0"
+            )));
+        }
         mender.aim(&mut stored.job.compared_to);
         book.got_on(&stored, 0);
         let mut cursor = stored.job.compared_to.clone();

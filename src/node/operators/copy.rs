@@ -25,6 +25,7 @@ use crate::admin::CommandError;
 use crate::admin::copies::Copies;
 use crate::copy::book::CopyBook;
 use crate::copy::copier::Copier;
+use crate::copy::instance::ServedInstance;
 use crate::copy::plan::CopyPlanner;
 use crate::copy::report::{CopyChoice, CopyOrder, DirectionCopy, PlannedTable};
 use crate::copy::route::CopyRoute;
@@ -67,10 +68,10 @@ impl NodeCopies {
         let route = CopyRoute::find(deployment, &name.channel, &name.to).expect("the runtime is made of it");
         let post =
             runtime.posts.iter().find(|post| post.instance == name.to).expect("a direction has its post");
-        let (servers, chunks) =
-            (&*runtime.servers[&name.to], DirectionChunks { readers: &self.readers, route });
+        let target = ServedInstance { post, servers: &runtime.servers[&name.to] };
+        let chunks = DirectionChunks { readers: &self.readers, route };
         let copier =
-            Copier { route, book, sites: self.sites(), repairs: &*self.nodes, chunks: &chunks, servers };
+            Copier { route, book, sites: self.sites(), repairs: &*self.nodes, chunks: &chunks, target };
         let mut role = post.role.subscribe();
         while let Ok(serving) =
             role.wait_for(|role| matches!(role, Role::Serve { .. })).await.map(|role| role.clone())

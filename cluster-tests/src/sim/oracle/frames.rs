@@ -107,9 +107,11 @@ impl FrameOracle {
         if *known == bytes {
             return Ok(None);
         }
-        // Another server has other positions, and a ledger that has forgotten a key knows no base.
+        // Another server has other positions, and a ledger that has forgotten a key knows no base. Nor does a node that lost
+        // its disk know one from before a gap.
         let known = decode(known);
-        let may_differ = known[0].header.scn.epoch != scn.epoch || setup.scene == Scene::Window;
+        let may_differ =
+            known[0].header.scn.epoch != scn.epoch || setup.scene == Scene::Window || self.begun_anew_in > 0;
         if may_differ && stamps(&known) == stamps(&frames) {
             return Ok(None);
         }

@@ -109,7 +109,7 @@ pub async fn beyond(deployment: &Deployment, rows: u64) -> u64 {
     most(&wait_copies(deployment, "the copy gets on", |all| most(all) > Some(rows)).await).unwrap_or_default()
 }
 
-async fn waits_for(deployment: &Deployment, words: &str) {
+pub async fn waits_for(deployment: &Deployment, words: &str) {
     wait_copies(deployment, words, |all| all.iter().any(|copy| copy.to_string().contains(words))).await;
 }
 

@@ -8,6 +8,6 @@ mod hard;
 mod kinds;
 mod lines;
 mod sites;
-mod support;
+pub mod support;
 mod tools;
 mod watch;

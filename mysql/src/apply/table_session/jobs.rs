@@ -12,6 +12,7 @@ use super::{MISSING, TableSession, failed, is_among};
 use crate::apply::recover::refuse_read_only;
 use crate::ask::Ask;
 use crate::dialect::TAKES_WRITES;
+use crate::install::create_missing;
 use crate::schema::COPY;
 
 /// What is stored of one direction.
@@ -73,6 +74,8 @@ impl TableSession {
     ) -> Result<(), TargetError> {
         refuse_read_only(&mut self.conn, &self.options).await?;
         if self.is_missing(&TableName::new(WEFT_SCHEMA, "copy")).await {
+            // A server that took another's place may have nothing of Weft's yet.
+            create_missing(&mut self.conn).await.map_err(|error| failed(&self.options, &error))?;
             self.run(COPY).await?;
         }
         self.begin().await?;

@@ -9,14 +9,14 @@ use weft_actors::node::fill::CopyError;
 use weft_actors::node::post::Post;
 use weft_core::ledger::SUB_MAPS;
 use weft_core::site::DirectionName;
-use weft_core::stop::is_gap;
 use weft_core::tables::TableFilter;
+use weft_mysql::apply::table_session::TableSession;
 
 use crate::admin::CommandError;
 use crate::copy::book::CopyBook;
+use crate::copy::instance::ServedInstance;
 use crate::copy::route::CopyRoute;
 use crate::copy::sites::{CopyRequest, DirectionRequest};
-use crate::node::operators::restate::open;
 use crate::node::peers::forward::{InstanceRequest, refused};
 use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
@@ -84,6 +84,10 @@ async fn of_direction(
     })
 }
 
+async fn open(runtime: &Runtime, post: &Post) -> Result<TableSession, CopyError> {
+    ServedInstance { post, servers: &runtime.servers[&post.instance] }.open().await
+}
+
 /// Refuses unless all that is written to these tables from now on travels, or is known not to.
 pub fn require_captured(
     runtime: &Runtime,
@@ -96,8 +100,7 @@ pub fn require_captured(
         known.filter(|known| known.tables_at(&post.instance) == *tables).ok_or_else(|| disagrees(post))?;
     let is_read = known.directions.iter().any(|direction| direction.from == post.instance);
     let Some(captured) = post.captured.as_ref().filter(|_| is_read) else { return Ok(()) };
-    let is_at_gap = captured.args.board.get().standstill.as_deref().is_some_and(is_gap);
-    (is_at_gap || captured.args.starts.get().contains_key(channel))
+    (captured.args.board.get().is_at_gap() || captured.args.starts.get().contains_key(channel))
         .then_some(())
         .ok_or_else(|| not_captured(post))
 }

@@ -1,0 +1,220 @@
+//! Each way to lose changes ends in the same advice. Here it is typed behind every one of them.
+
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+
+use cluster_tests::nodes::PATIENCE;
+use cluster_tests::on_both_flavours;
+use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};
+use cluster_tests::wait::wait_until;
+use mysql_async::prelude::Queryable;
+use weft_core::stop::BEGIN_ANEW;
+
+use super::tables::in_a_gap;
+use crate::advice::stopped;
+use crate::copy::{edit, ended, weft};
+use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
+use crate::refill::purge;
+use crate::switch::{promote, replicate, word};
+
+on_both_flavours! {
+    a_binlog_file_is_damaged_and_there_is_no_copy_of_it
+    a_binlog_is_purged_and_the_node_has_lost_its_disk
+    a_database_is_restored_from_a_backup
+    a_database_is_restored_from_a_backup_and_the_node_has_lost_its_disk
+    a_database_is_gone_for_good
+    a_database_is_gone_for_good_and_the_new_one_has_its_server_id
+    a_site_is_gone_for_good_with_its_database_and_its_node
+    a_replica_is_promoted_that_lacks_changes
+    the_target_of_a_one_way_channel_is_gone_for_good
+}
+
+const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20))";
+const EMPTY: &str = "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY, v VARCHAR(20))";
+const IDS: &str = "SELECT GROUP_CONCAT(id ORDER BY id) FROM shop.t";
+
+async fn insert(server: &Server, id: u32) {
+    server.execute(&format!("INSERT INTO shop.t VALUES ({id}, 'precious')")).await;
+}
+
+async fn both_have(pair: &Pair, ids: &str) {
+    wait_rows(&pair.sh, IDS, &[ids]).await;
+    wait_rows(&pair.bj, IDS, &[ids]).await;
+}
+
+/// A row of each site, `first` and the next, reaches the other.
+async fn exchange(pair: &Pair, first: u32) {
+    insert(&pair.sh, first).await;
+    insert(&pair.bj, first + 1).await;
+    let both = format!("SELECT COUNT(*) FROM shop.t WHERE id IN ({first}, {first} + 1)");
+    wait_rows(&pair.sh, &both, &["2"]).await;
+    wait_rows(&pair.bj, &both, &["2"]).await;
+}
+
+/// With the rows 1 and 2.
+async fn running(flavour: Flavour) -> Pair {
+    let pair = Pair::of([flavour; 2], TABLE, BOTH_WAYS).await;
+    exchange(&pair, 1).await;
+    pair
+}
+
+pub fn lose_disk(pair: &mut Pair) {
+    pair.deployment.kill9(SH);
+    std::fs::remove_dir_all(&pair.deployment.sites[SH].data).expect("the node is down");
+}
+
+/// Something is lost at sh, and `lacking` lacks some of these rows. In the end no site does, and restarts change nothing.
+async fn begin_anew(mut pair: Pair, lacking: &str, ids: &str) {
+    insert(&pair.bj, 10).await;
+    stopped(&pair, "orders", BEGIN_ANEW).await;
+    weft(&pair.deployment, &format!("copy start orders --to {lacking}"), 0).await;
+    ended(&pair.deployment).await;
+    both_have(&pair, &format!("{ids},10")).await;
+    exchange(&pair, 11).await;
+    [SH, BJ].into_iter().for_each(|node| pair.deployment.kill9(node));
+    pair.deployment.start_all().await;
+    exchange(&pair, 13).await;
+    both_have(&pair, &format!("{ids},10,11,12,13,14")).await;
+}
+
+async fn a_binlog_file_is_damaged_and_there_is_no_copy_of_it(flavour: Flavour) {
+    let mut pair = running(flavour).await;
+    assert_eq!(pair.deployment.terminate(SH), Some(0));
+    let path = pair.sh.data_directory().join(pair.sh.binlog_position().await.0);
+    insert(&pair.sh, 3).await;
+    let sound = std::fs::read(&path).expect("the server's own");
+    let at = sound.windows(8).rposition(|bytes| bytes == b"precious").expect("the row is in it");
+    let file = File::options().write(true).open(&path).expect("the server's own");
+    file.write_all_at(b"P", at as u64).expect("writable");
+    pair.deployment.start(SH);
+    begin_anew(pair, "bj.main", "1,2,3").await;
+}
+
+async fn a_binlog_is_purged_and_the_node_has_lost_its_disk(flavour: Flavour) {
+    let mut pair = running(flavour).await;
+    lose_disk(&mut pair);
+    insert(&pair.sh, 3).await;
+    pair.sh.execute("FLUSH BINARY LOGS").await;
+    purge(&pair.sh).await;
+    pair.deployment.start(SH);
+    begin_anew(pair, "bj.main", "1,2,3").await;
+}
+
+/// The backup lacks the rows 3 and 4; 5 is written behind it.
+async fn restored(flavour: Flavour, loses_disk: bool) {
+    let mut pair = running(flavour).await;
+    let backup = pair.deployment.directory.path().join("backup");
+    pair.sh.leave_to(&backup).await;
+    pair.sh.restart().await;
+    // More is lost than the server will have written when it is read again.
+    pair.sh.execute("FLUSH BINARY LOGS").await;
+    exchange(&pair, 3).await;
+    if loses_disk {
+        lose_disk(&mut pair);
+    }
+    pair.sh.replace(Some(&backup), ServerOptions::of(flavour, 11)).await;
+    if loses_disk {
+        pair.deployment.start(SH);
+    }
+    insert(&pair.sh, 5).await;
+    begin_anew(pair, "sh.main", "1,2,3,4,5").await;
+}
+
+async fn a_database_is_restored_from_a_backup(flavour: Flavour) {
+    restored(flavour, false).await;
+}
+
+async fn a_database_is_restored_from_a_backup_and_the_node_has_lost_its_disk(flavour: Flavour) {
+    restored(flavour, true).await;
+}
+
+async fn a_database_is_gone_for_good(flavour: Flavour) {
+    let mut pair = running(flavour).await;
+    pair.sh.replace(None, ServerOptions::of(flavour, 13)).await;
+    begin_anew(pair, "sh.main", "1,2").await;
+}
+
+async fn a_database_is_gone_for_good_and_the_new_one_has_its_server_id(flavour: Flavour) {
+    let mut pair = running(flavour).await;
+    pair.sh.replace(None, ServerOptions::of(flavour, 11)).await;
+    begin_anew(pair, "sh.main", "1,2").await;
+}
+
+#[tokio::test]
+async fn a_server_of_the_other_flavour_takes_the_place_of_a_database() {
+    if !has_mysql("a server of the other flavour") {
+        return;
+    }
+    let mut pair = running(Flavour::MariaDb).await;
+    pair.sh.replace(None, ServerOptions::of(Flavour::MySql, 13)).await;
+    pair.sh.execute(EMPTY).await;
+    begin_anew(pair, "sh.main", "1,2").await;
+}
+
+/// Its history begins again in the first epoch, while the other site is in the second. That one waited for the new binlog to get
+/// there, and was "running".
+async fn a_site_is_gone_for_good_with_its_database_and_its_node(flavour: Flavour) {
+    let mut pair = running(flavour).await;
+    in_a_gap(&mut pair, "DELETE FROM t WHERE id = 2; INSERT INTO t VALUES (2, 'again')").await;
+    weft(&pair.deployment, "copy start orders --to bj.main", 0).await;
+    ended(&pair.deployment).await;
+    lose_disk(&mut pair);
+    pair.sh.replace(None, ServerOptions::of(flavour, 11)).await;
+    pair.sh.execute(EMPTY).await;
+    pair.deployment.start(SH);
+    begin_anew(pair, "sh.main", "1,2").await;
+}
+
+async fn a_replica_is_promoted_that_lacks_changes(flavour: Flavour) {
+    let mut pair = Pair::servers_of([flavour; 2], TABLE, "", BOTH_WAYS).await;
+    let replica = Server::start(ServerOptions::of(flavour, 13).gtid_domain(11).arg("--read-only=ON")).await;
+    replicate(&replica, &pair.sh).await;
+    let (first, second) = (pair.sh.url(), replica.url());
+    edit(&pair.deployment, &format!("url = \"{first}\""), &format!("urls = ['{first}', '{second}']"));
+    pair.deployment.start_all().await;
+    exchange(&pair, 1).await;
+    wait_rows(&replica, "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'shop'", &["1"])
+        .await;
+    wait_rows(&replica, IDS, &["1,2"]).await;
+    replica.execute(&format!("STOP {}", word(&replica))).await;
+    exchange(&pair, 3).await;
+    let mut gone = std::mem::replace(&mut pair.sh, replica);
+    gone.kill9();
+    promote(&pair.sh).await;
+    insert(&pair.sh, 5).await;
+    begin_anew(pair, "sh.main", "1,2,3,4,5").await;
+}
+
+/// MariaDB logs one where it cannot log what a statement did to a table without transactions.
+#[tokio::test]
+async fn the_binlog_tells_of_an_incident() {
+    let pair = running(Flavour::MariaDb).await;
+    let limit = "CREATE DATABASE logs; CREATE TABLE logs.t (v TEXT) ENGINE = MyISAM; \
+                 SET GLOBAL binlog_stmt_cache_size = 4096, GLOBAL max_binlog_stmt_cache_size = 4096";
+    pair.sh.execute(limit).await;
+    let too_much = "INSERT INTO logs.t SELECT REPEAT('x', 1000) FROM logs.seq_1_to_100";
+    assert!(pair.sh.conn().await.query_drop(too_much).await.is_err());
+    insert(&pair.sh, 3).await;
+    // The way back ran all the while, and said that the binlog was written too fast.
+    insert(&pair.bj, 4).await;
+    wait_until(PATIENCE, "the way back says why it stands", async || {
+        let reason = pair.deployment.direction(SH, "orders", "bj.main").await?.reason.unwrap_or_default();
+        if reason.contains("an incident event") { Ok(()) } else { Err(reason) }
+    })
+    .await;
+    begin_anew(pair, "bj.main", "1,2,3,4").await;
+}
+
+async fn the_target_of_a_one_way_channel_is_gone_for_good(flavour: Flavour) {
+    let with_row = format!("{TABLE}; INSERT INTO t VALUES (1, 'old')");
+    let mut pair = Pair::of([flavour; 2], &with_row, ONE_WAY).await;
+    insert(&pair.sh, 2).await;
+    both_have(&pair, "1,2").await;
+    pair.bj.replace(None, ServerOptions::of(flavour, 14)).await;
+    insert(&pair.sh, 3).await;
+    stopped(&pair, "orders", "own tables are missing there").await;
+    weft(&pair.deployment, "copy start orders --to bj.main", 0).await;
+    ended(&pair.deployment).await;
+    insert(&pair.sh, 4).await;
+    both_have(&pair, "1,2,3,4").await;
+}

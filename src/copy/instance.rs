@@ -1,0 +1,32 @@
+//! Which server of an instance a copy works with.
+
+use weft_actors::node::fill::CopyError;
+use weft_actors::node::post::Post;
+use weft_mysql::apply::table_session::TableSession;
+use weft_mysql::servers::Servers;
+
+/// An instance that this node serves.
+#[derive(Clone, Copy)]
+pub struct ServedInstance<'a> {
+    pub post: &'a Post,
+    pub servers: &'a Servers,
+}
+
+impl ServedInstance<'_> {
+    /// A session at its primary. Capture refuses a promoted server that lacks changes, and stays with the old one until a copy
+    /// has it begin anew: that copy is planned and stored at the new one.
+    ///
+    /// # Errors
+    /// No primary is known, or it does not answer.
+    pub async fn open(self) -> Result<TableSession, CopyError> {
+        let Post { instance, captured, .. } = self.post;
+        let is_at_gap = captured.as_ref().is_some_and(|captured| captured.args.board.get().is_at_gap());
+        let endpoint = match !self.servers.is_one() && (is_at_gap || !self.servers.is_known()) {
+            true => self.servers.reached().await,
+            false => Some(self.servers.primary().endpoint),
+        };
+        let unknown =
+            || CopyError::Interrupted(format!("{instance} has no primary now; look at weft status"));
+        Ok(TableSession::open(endpoint.ok_or_else(unknown)?, instance).await?)
+    }
+}
