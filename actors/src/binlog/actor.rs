@@ -65,7 +65,10 @@ impl Actor for Replicator {
         // Whoever ends in order captures no more.
         let died = args.board.get();
         let stands = died.captures && died.standstill.is_some();
-        args.board.update(|status| (status.captures, status.is_superseded) = (true, false));
+        // An operator's word to an earlier capture was about a gap that another node may have passed since.
+        args.board.update(|status| {
+            (status.captures, status.is_superseded, status.begins_anew) = (true, false, false)
+        });
         let gauges = SourceGauges::new(&args.instance);
         Ok(ReplicatorState {
             args,
@@ -197,6 +200,15 @@ mod tests {
     use crate::testing::buffer::ModelBuffer;
     use crate::testing::site::SiteNode;
     use crate::testing::store::ModelStore;
+
+    /// It began anew without a gap, and so made one.
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_captures_again_has_forgotten_that_it_was_to_begin_anew() {
+        let node = SiteNode::start("a", Arc::new(ModelBuffer::default()), ModelStore::default());
+        node.args.board.update(|status| status.begins_anew = true);
+        Actor::spawn(None, Replicator, node.args.clone()).await.expect("it starts");
+        assert!(!node.args.board.get().begins_anew);
+    }
 
     /// Otherwise it would look as if it ran, and no other node would take over.
     #[tokio::test(start_paused = true)]
