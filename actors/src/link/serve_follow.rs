@@ -105,7 +105,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
             self.check_master()?;
             self.newest.borrow_and_update();
             match self.relation(held.as_ref()) {
-                Relation::Ahead => self.say(ToFollower::NotYet).await?,
+                Relation::Ahead => self.keep_waiting().await?,
                 Relation::Beginning => {
                     let held = held.as_ref().expect("nothing is no beginning");
                     (self.sent, self.entries, self.stamped) = (held.scn, held.entries, held.scn);
@@ -133,6 +133,14 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
         let heartbeat = self.master.args.board.get().heartbeat;
         let is_current = heartbeat.is_some_and(|(written, _)| written.since(self.asked_at) > CLOCKS_APART_US);
         relation(held, buffer.newest(), is_current, |at| buffer.digest(at), catalog)
+    }
+
+    /// Not for a capture that stands still: the follower's readers would wait with it, and hear no reason.
+    async fn keep_waiting(&mut self) -> Result<(), LinkError> {
+        match self.master.args.board.get().standstill {
+            Some(reason) => Err(LinkError::CannotServe(reason)),
+            None => self.say(ToFollower::NotYet).await,
+        }
     }
 
     /// Another node may capture the instance by now.

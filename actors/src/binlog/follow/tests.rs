@@ -110,6 +110,17 @@ async fn a_follower_begins_behind_the_masters_buffer_and_can_take_over_at_once()
     assert_eq!(a.store.resets(), 0, "it went on with what it had");
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_waits_for_a_master_which_stands_still_tells_its_readers_why() {
+    let (site, a, mut b) = (Arc::new(SitePipes::default()), node("a"), node("b"));
+    a.args.board.update(|status| (status.captures, status.standstill) = (true, Some("it is purged".into())));
+    a.listen(&site, []);
+    b.follow(&site, "a").await;
+    tokio::time::sleep(Duration::from_secs(15)).await;
+    let standstill = b.args.board.get().standstill;
+    assert!(standstill.as_ref().is_some_and(|why| why.contains("it is purged")), "{standstill:?}");
+}
+
 /// Its master goes on to speak to it: that alone must not keep its readers waiting for what it will never have.
 #[tokio::test(start_paused = true)]
 async fn a_follower_whose_disk_is_full_sends_its_readers_elsewhere_until_it_has_room() {
