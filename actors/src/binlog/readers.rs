@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use weft_core::binlog::primary::LastCaptured;
-use weft_core::binlog::readers::ReaderPlaces;
+use weft_core::binlog::readers::{ReaderPlaces, is_present_capture};
 use weft_core::scn::Scn;
 use weft_core::stop::BEGIN_ANEW;
 
@@ -29,7 +29,7 @@ pub(super) async fn one_is_beyond(args: Arc<ReplicatorArgs>, epoch: u32, server_
     }
 }
 
-/// None: the server does not say, or this capture is outdated and its readers have gone on with another node's.
+/// None: the server does not say, or this capture is outdated.
 async fn look_up(
     args: &ReplicatorArgs,
     places: &ReaderPlaces,
@@ -41,7 +41,7 @@ async fn look_up(
     let last = LastCaptured { server_id, gtids: args.reached.get().gtids };
     let primary = args.source.identify(Some(last)).await.ok()?.server;
     let stored = args.source.history().await.ok()??;
-    (primary.writable && primary.server_id == server_id && stored.epoch <= epoch).then_some(Err(place))
+    is_present_capture(server_id, epoch, &primary, stored.epoch).then_some(Err(place))
 }
 
 /// Why the capture ends. It is remembered, as the binlog grows past that place.

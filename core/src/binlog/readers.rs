@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use super::primary::Candidate;
 use crate::scn::{LogPosition, Scn};
 
 /// Those that were not looked up yet: of each binlog file the furthest.
@@ -43,6 +44,12 @@ impl ReaderPlaces {
             .copied()
             .rfind(|place| place.epoch > epoch || place.epoch == epoch && is_lacking(place))
     }
+}
+
+/// Whether a capture of this server in this epoch is the instance's present one. The readers of an outdated one are beyond it
+/// with every right: they have gone on with another node's.
+pub fn is_present_capture(server_id: u32, epoch: u32, primary: &Candidate, stored_epoch: u32) -> bool {
+    primary.writable && primary.server_id == server_id && stored_epoch <= epoch
 }
 
 #[cfg(test)]
