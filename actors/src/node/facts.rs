@@ -13,7 +13,7 @@ use weft_core::site::{Facts, NodeFacts};
 use super::post::Post;
 use crate::site::GatherFacts;
 
-/// Told of a copy that is being replaced by the site's history: more than nothing, and less than any other.
+/// A copy that is being opened, or replaced by the site's history: more than nothing, and less than any other.
 const LAST_RESORT: Scn = Scn::of_transaction(0, 0, 1);
 
 /// What the node holds of each instance of its site, by full name.
@@ -51,7 +51,9 @@ pub fn gather(
     let site = site.to_owned();
     Arc::new(move || {
         let members = members.borrow().clone();
-        let here = members.iter().filter(|(_, member)| member.place.site == site);
+        // One that has not opened its files yet has said nothing.
+        let here =
+            members.iter().filter(|(_, member)| member.place.site == site && !member.said.sources.is_empty());
         let nodes = here.map(|(id, member)| (id.clone(), node_facts(&member.said))).collect();
         let instances = instances().into_iter().map(|instance| (instance, NonZeroU32::MIN)).collect();
         Facts { nodes, instances }
@@ -63,6 +65,8 @@ fn node_facts(said: &NodeAnnouncement) -> NodeFacts {
     for (instance, holding) in &said.sources {
         if holding.newest > Scn::ZERO {
             facts.copies.insert(instance.clone(), holding.newest);
+        } else if holding.oldest > Scn::ZERO {
+            facts.copies.insert(instance.clone(), LAST_RESORT);
         }
         facts.reach.extend(holding.reach.map(|reach| (instance.clone(), reach)));
         if holding.role == Holds::Master {

@@ -91,6 +91,11 @@ impl Post {
         matches!(*self.role.borrow(), Role::Serve { .. })
     }
 
+    /// Whether the instance is captured, and nothing of that is here.
+    pub fn holds_nothing(&self) -> bool {
+        self.captured.as_ref().is_some_and(|captured| captured.args.buffer.catalog().is_empty())
+    }
+
     /// Whether a channel out of the instance or into it works off a backlog at this node.
     pub fn has_channel_catching_up(&self, now: Micros) -> bool {
         let is_lately = |then: Micros| then <= now && now.since(then) < MOVES_WITHIN_US;

@@ -1,11 +1,13 @@
 //! The node's seat among the nodes of its site: it does what their group agreed, while it may.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
+use weft_core::site::claim::{Hearsay, SeatClaim};
 use weft_core::site::{SiteCommand, SiteState};
 
 use super::post::{Post, Role};
@@ -16,6 +18,8 @@ use crate::task;
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// How long a node that leaves waits for others to take over what it serves.
 const HAND_OVER_MAX: Duration = Duration::from_secs(4);
+/// A node that yields an instance asks again after this.
+const YIELD_MAX: Duration = Duration::from_millis(500);
 
 /// Peer address of the node with this id, as far as it is known.
 pub type WhereIs = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
@@ -36,7 +40,10 @@ impl Seat {
         let kept = posts.iter().map(keep).collect();
         let (leaving, is_leaving) = watch::channel(false);
         let node = node.to_owned();
-        let steering = Steering { group: group.clone(), node: node.clone(), where_is, posts: posts.to_vec() };
+        let empty = posts.iter().filter(|post| post.holds_nothing());
+        let claims = empty.map(|post| (post.instance.clone(), SeatClaim::Open)).collect();
+        let steering =
+            Steering { group: group.clone(), node: node.clone(), where_is, posts: posts.to_vec(), claims };
         Seat { group, node, kept, steering: task::spawn(steering.steer(is_leaving)), leaving }
     }
 
@@ -96,18 +103,27 @@ struct Steering {
     node: String,
     where_is: WhereIs,
     posts: Vec<Arc<Post>>,
+    /// Those that are not settled, by instance.
+    claims: BTreeMap<String, SeatClaim>,
 }
 
 impl Steering {
-    async fn steer(self, leaving: watch::Receiver<bool>) {
-        let (group, node) = (&self.group, &self.node);
+    async fn steer(mut self, leaving: watch::Receiver<bool>) {
+        let (group, node, began) = (&self.group.clone(), &self.node.clone(), Instant::now());
         let (mut state, mut lease) = (group.state(), group.lease());
         loop {
-            let agreed = state.borrow_and_update().clone();
             lease.borrow_and_update();
+            // First: a lease vouches for the state that is read behind it.
             let may_serve = group.has_lease();
+            let agreed = state.borrow_and_update().clone();
             let is_removed = group.view().borrow().is_removed || agreed.removed.contains(node);
+            if may_serve && !self.claims.is_empty() {
+                self.settle_claims(&agreed, began.elapsed());
+            }
             self.tell(&agreed, may_serve, is_removed);
+            if may_serve {
+                self.propose_yielded().await;
+            }
             if may_serve && !*leaving.borrow() && agreed.draining.contains(node) {
                 // It left, and is back.
                 if let Err(error) = group.propose(SiteCommand::Undrain { node: node.clone() }).await {
@@ -122,9 +138,32 @@ impl Steering {
         }
     }
 
+    fn settle_claims(&mut self, state: &SiteState, runs_for: Duration) {
+        let hearsay = Hearsay { node: &self.node, state, facts: &self.group.hearsay(), runs_for };
+        self.claims.retain(|instance, claim| {
+            *claim = claim.next(instance, hearsay);
+            *claim != SeatClaim::Settled
+        });
+    }
+
+    async fn propose_yielded(&self) {
+        for (instance, claim) in &self.claims {
+            if let SeatClaim::Yielded { command, .. } = claim {
+                let answer = timeout(YIELD_MAX, self.group.propose(command.clone())).await;
+                let is_agreed = matches!(answer, Ok(Ok(_)));
+                tracing::info!(
+                    instance,
+                    is_agreed,
+                    "this node holds nothing of it, and yields to one that has a copy"
+                );
+            }
+        }
+    }
+
     fn tell(&self, agreed: &SiteState, may_serve: bool, is_removed: bool) {
         for post in &self.posts {
             post.directions.iter().for_each(|direction| direction.heed(agreed));
+            let may_serve = may_serve && !self.claims.contains_key(&post.instance);
             let wanted = match role_of(agreed, &post.instance, &self.node, may_serve) {
                 // It is to take over nothing any more.
                 Role::Follow if is_removed => Role::Rest,

@@ -43,6 +43,33 @@ async fn whichever_node_dies_another_takes_over_and_nothing_is_lost() {
     assert!(all[all.len() / 2] < 3 * TAKE_OVER_GOAL, "{all:?}");
 }
 
+/// The others stand still meanwhile, so that nobody misses it.
+#[tokio::test]
+async fn a_serving_node_that_is_back_at_once_with_an_empty_disk_yields_to_one_with_a_copy() {
+    let mut cluster = Cluster::start().await;
+    cluster.write(11);
+    cluster.arrival().await;
+    wait_until(PATIENCE, "all nodes of sh have a copy", async || {
+        let sources = cluster.deployment.status(NODES).await?.sources;
+        let copies = sources.iter().filter(|source| source.instance == "sh.main" && source.scn.is_some());
+        if copies.count() == NODES { Ok(()) } else { Err(format!("{sources:?}")) }
+    })
+    .await;
+    // Gossip spreads it.
+    cluster.slowest_arrival(Duration::from_secs(2)).await;
+    let victim = cluster.serving(NODES, 0).await;
+    let others = (0..NODES).filter(|node| *node != victim);
+    others.clone().for_each(|node| cluster.deployment.process(node).freeze());
+    cluster.deployment.kill9(victim);
+    std::fs::remove_dir_all(&cluster.deployment.sites[victim].data).expect("the node is down");
+    cluster.deployment.start(victim);
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    others.for_each(|node| cluster.deployment.process(node).thaw());
+    cluster.replacement(NODES, 0, victim).await;
+    cluster.deployment.wait_ready(victim).await;
+    cluster.assert_whole().await;
+}
+
 /// A frozen node wakes with open connections and the belief that it still serves.
 #[tokio::test]
 async fn a_node_that_stood_still_longer_than_its_lease_does_no_harm() {

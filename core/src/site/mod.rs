@@ -2,13 +2,14 @@
 //!
 //! The node that serves an instance captures it and applies everything that comes into it; the other
 //! nodes hold copies and can take over. [`state`] is what was agreed, the same on every node;
-//! [`plan`](mod@plan) says what to change of it, given the facts; [`founding`] how nodes come together,
-//! [`removal`](mod@removal) when they part, [`contact`] how long each may act on what was agreed, [`edition`] which
-//! configuration holds at all sites, and [`audit`] who had what changed. Nothing
+//! [`plan`](mod@plan) says what to change of it, given the facts; [`claim`] when a node declines;
+//! [`founding`] how nodes come together, [`removal`](mod@removal) when they part, [`contact`] how long each may act
+//! on what was agreed, [`edition`] which configuration holds at all sites, and [`audit`] who had what changed. Nothing
 //! that must not be lost hangs on any of it: the marks in the instances fence off whoever was replaced and
 //! does not know it yet.
 
 pub mod audit;
+pub mod claim;
 pub mod contact;
 pub mod edition;
 pub mod feed;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::time::timeout;
-use weft_core::site::{CommandVerdict, Facts, Removal, plan, removal};
+use weft_core::site::{CommandVerdict, Facts, NodeFacts, Removal, plan, removal};
 
 use super::Group;
 use super::members::{CHANGE_MAX, HEARD_WITHIN};
@@ -20,6 +20,20 @@ impl Group {
     pub fn coordinate(&self, gather: GatherFacts) {
         let gather = self.0.gather.get_or_init(|| gather);
         self.spawn(coordinate(self.clone(), gather.clone()));
+    }
+
+    /// The facts as any node has them: see [`Hearsay::facts`](weft_core::site::claim::Hearsay::facts).
+    pub fn hearsay(&self) -> Facts {
+        let mut facts = self.0.gather.get().map(|gather| gather()).unwrap_or_default();
+        let mut known = std::mem::take(&mut facts.nodes);
+        let members = self.0.raft.metrics().borrow().membership_config.clone();
+        for (_, member) in members.nodes() {
+            let said = known.remove(&member.name);
+            let node =
+                NodeFacts { alive: said.is_some(), zone: member.zone.clone(), ..said.unwrap_or_default() };
+            facts.nodes.insert(member.name.clone(), node);
+        }
+        facts
     }
 
     /// The facts with what the group knows itself; None: this node does not plan now.

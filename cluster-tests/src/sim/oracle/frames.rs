@@ -107,11 +107,9 @@ impl FrameOracle {
         if *known == bytes {
             return Ok(None);
         }
-        // Another server has other positions, and a ledger that has forgotten a key knows no base. Nor does a node that lost
-        // its disk know one from before a gap.
+        // Another server has other positions, and a ledger that has forgotten a key knows no base.
         let known = decode(known);
-        let may_differ =
-            known[0].header.scn.epoch != scn.epoch || setup.scene == Scene::Window || self.begun_anew_in > 0;
+        let may_differ = known[0].header.scn.epoch != scn.epoch || setup.scene == Scene::Window;
         if may_differ && stamps(&known) == stamps(&frames) {
             return Ok(None);
         }
