@@ -10,7 +10,7 @@ use weft_core::tables::TableName;
 
 use super::StatementResult;
 use super::sql::text_literal;
-use crate::definition::create_table::{DefinitionDigest, show};
+use crate::definition::create_table::{DefinitionDigest, show, text_in};
 
 const NAME_CHARACTERS_MAX: usize = 64;
 
@@ -61,7 +61,7 @@ impl DefinitionQuestion {
     ) -> impl Iterator<Item = Option<DefinitionDigest>> {
         answers.chunks(self.statements()).map(|answers| {
             let (_, rows) = answers.get(1)?;
-            let text: String = rows.first()?.get_opt(1)?.ok()?;
+            let text = text_in(rows.first()?)?;
             let is_copied = answers.get(2).is_some_and(|(_, rows)| !rows.is_empty());
             DefinitionDigest::of(&text).map(|definition| DefinitionDigest { is_copied, ..definition })
         })

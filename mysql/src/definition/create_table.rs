@@ -59,10 +59,19 @@ async fn text(conn: &mut Conn, table: &TableName) -> Result<Option<String>, Erro
     // A view's answer has more columns.
     let asked: Result<Option<Row>, Error> = conn.query_first(show(table)).await;
     match asked {
-        Ok(answer) => Ok(answer.and_then(|row| row.get_opt(1)?.ok())),
+        Ok(answer) => Ok(answer.as_ref().and_then(text_in)),
         Err(Error::Server(error)) if NOT_THERE.contains(&error.code) => Ok(None),
         Err(error) => Err(error),
     }
+}
+
+/// The definition in an answer to [`show`]. MariaDB prints the defaults of binary columns as the bytes that they are.
+pub(crate) fn text_in(answer: &Row) -> Option<String> {
+    let bytes: Vec<u8> = answer.get_opt(1)?.ok()?;
+    Some(
+        String::from_utf8(bytes)
+            .unwrap_or_else(|other| String::from_utf8_lossy(other.as_bytes()).into_owned()),
+    )
 }
 
 /// Whether a key of the table is over periods that must not overlap: rows of different values are in each other's way
@@ -88,7 +97,7 @@ fn has_key_over_periods(create: &str) -> bool {
     create.lines().filter(is_key).any(|line| line.contains("` WITHOUT OVERLAPS)"))
 }
 
-/// The question for a table's definition, which is the second column of the answer.
+/// The question for a table's definition.
 pub(crate) fn show(table: &TableName) -> String {
     format!("SHOW CREATE TABLE {}", table.quoted())
 }
