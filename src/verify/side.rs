@@ -99,15 +99,20 @@ impl Side {
         let columns = table
             .data_columns()
             .cloned()
-            .map(|ColumnDefinition { name, data_type, collation, generated, .. }| InformationColumn {
-                is_misordered: data_type == "char"
-                    && collation.as_ref().is_some_and(|name| misorders_char(self.dialect.flavour(), name)),
-                known_as: name.clone(),
-                name,
-                mask: None,
-                data_type,
-                collation,
-                generated,
+            .map(|ColumnDefinition { name, column_type, data_type, collation, generated, .. }| {
+                InformationColumn {
+                    is_misordered: data_type == "char"
+                        && collation
+                            .as_ref()
+                            .is_some_and(|name| misorders_char(self.dialect.flavour(), name)),
+                    known_as: name.clone(),
+                    name,
+                    mask: None,
+                    data_type,
+                    column_type,
+                    collation,
+                    generated,
+                }
             })
             .collect();
         let whole = |key: &KeyDefinition| {

@@ -7,6 +7,7 @@ use weft_core::filter::transform::TableTransform;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_core::verify::compare::{Ask, Comparison};
+use weft_core::verify::recorded::as_shown;
 use weft_core::verify::settle::Patience;
 use weft_core::verify::{RowKey, Side as Which, SurveyCursor};
 use weft_mysql::ask::TextRow;
@@ -210,11 +211,11 @@ impl Survey {
         self.plans[0].named_key(key)
     }
 
-    /// The key of a row that is a JSON object of its columns.
+    /// The key of a row as the conflict log has it: a JSON object of its columns.
     pub fn key_of(&self, row: &str) -> Option<RowKey> {
         let values: BTreeMap<String, serde_json::Value> = serde_json::from_str(row).ok()?;
         let value = |column: &InformationColumn| match values.get(&column.name)? {
-            serde_json::Value::String(text) => column.typed(text),
+            serde_json::Value::String(text) => column.typed(&as_shown(text, &column.column_type)?),
             number => column.typed(&number.to_string()),
         };
         self.plans[0].key(Which::Left).map(value).collect::<Option<_>>().map(RowKey)

@@ -20,6 +20,8 @@ pub(super) struct InformationColumn {
     pub mask: Option<Mask>,
     /// `DATA_TYPE`, for example `varchar`.
     pub data_type: String,
+    /// `COLUMN_TYPE`, for example `varchar(20)`.
+    pub column_type: String,
     /// Collation of a character column.
     pub collation: Option<String>,
     pub generated: bool,

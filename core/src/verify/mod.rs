@@ -5,6 +5,7 @@
 //! The caller carries out what is asked, on both sides, and tells the time.
 
 pub mod compare;
+pub mod recorded;
 pub mod round;
 pub mod settle;
 

@@ -93,8 +93,14 @@ async fn a_round_that_is_too_slow_says_which_load_it_needs_and_goes_on_where_it_
 }
 
 #[tokio::test]
-async fn rows_that_met_are_looked_at_before_their_turn() {
-    let pair = Pair::start(TABLES, &format!("{BOTH_WAYS}verify = {{}}\n")).await;
+async fn rows_that_met_are_looked_at_before_their_turn_whatever_their_key() {
+    let create = format!(
+        "{TABLES}; ALTER TABLE t ADD b BINARY(3) DEFAULT X'FF', ADD w VARBINARY(3) DEFAULT X'FF00', \
+         ADD u UUID DEFAULT '123e4567-e89b-12d3-a456-426614174000', ADD i INET6 DEFAULT '2001:db8::', \
+         ADD e ENUM('x', 'y') DEFAULT 'y', ADD s SET('x', 'y') DEFAULT 'x,y', \
+         DROP PRIMARY KEY, ADD PRIMARY KEY (id, b, w, u, i, e, s)"
+    );
+    let pair = Pair::start(&create, &format!("{BOTH_WAYS}verify = {{}}\n")).await;
     let Pair { sh, bj, deployment } = &pair;
     let first = wait_found(deployment, "a whole round", |found| found.equal_ms.is_some()).await;
     both(&pair, "pause").await;
