@@ -100,7 +100,8 @@ pub struct Column {
     /// `COLUMN_TYPE` of the information schema, for example `int(10) unsigned`. None if the server
     /// could not be asked while the version stood.
     pub column_type: Option<String>,
-    /// `COLUMN_DEFAULT` as the information schema prints it; None where there is no default.
+    /// `COLUMN_DEFAULT` as the information schema prints it; None where there is no default. A target is told
+    /// [the one that the column was added with](crate::ddl::added), and [its history](crate::ddl::column_history).
     pub default: Option<String>,
     /// Computed by the server, so that it is never written by SQL; or dropped since, in what a target is told. A table may do
     /// without it.

@@ -12,6 +12,7 @@
 //! | `ahead` | saves round trips |
 //! | `shape` | the tables as they are there now, checked in every transaction |
 //! | `mapping` | which column of the source's goes into which of the target's, and whether it holds the value |
+//! | `absent` | a column that the target does not have |
 //! | `history`, `filling` | columns that the target had before, and those that it has got since |
 //! | `taken` | what is there of what a statement of the source takes away |
 //! | `docket` | the open conflicts in the conflict log, and writing the row that a rule wants |
@@ -25,6 +26,7 @@
 //! | `metadata_lock` | holds a table's definition for a transaction |
 //! | `values` | values out of row images and answers |
 
+mod absent;
 mod ahead;
 pub mod docket;
 mod errors;

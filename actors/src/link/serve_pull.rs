@@ -11,6 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 use weft_core::catalog::{CatalogEntry, CatalogId};
+use weft_core::ddl::column_history::with_histories;
 use weft_core::instance::InstanceId;
 use weft_core::link::message::{FromClient, FromServer, Pull};
 use weft_core::link::outgoing::{Outgoing, Passed, bytes_behind};
@@ -385,7 +386,10 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
 
     fn entry(&self, id: CatalogId) -> Result<CatalogEntry, LinkError> {
         match self.source.buffer.catalog_entry(id) {
-            Some(entry) => Ok(entry_for_target(&self.source.buffer.catalog(), &entry)),
+            Some(entry) => {
+                let catalog = self.source.buffer.catalog();
+                Ok(with_histories(&catalog, entry_for_target(&catalog, &entry)))
+            }
             None => Err(LinkError::CannotServe(format!("the schema history has no entry {}", id.0))),
         }
     }

@@ -1,7 +1,9 @@
 //! Tables that the sites alter at different times, or while no node reads them.
 
+use cluster_tests::nodes::PATIENCE;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server};
+use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, metrics, wait_rows};
@@ -11,6 +13,7 @@ on_both_flavours! {
     a_new_value_outlives_a_write_of_a_dropped_column_and_nobody_answers_for_ever
     null_arrives_though_the_column_that_the_target_gets_later_has_a_default
     a_value_for_a_column_that_the_target_has_dropped_is_passed_over_and_counted
+    rows_are_found_whose_key_has_another_type_at_the_target
 }
 
 /// Flavours and channels to try one after the other.
@@ -202,6 +205,31 @@ async fn null_arrives_though_the_column_that_the_target_gets_later_has_a_default
     wait_both(&pair, "SELECT * FROM shop.t ORDER BY id", &["1|free", "2|NULL"]).await;
 }
 
+/// With either policy: a table's line waits apart from its direction.
+#[tokio::test]
+async fn a_text_that_a_number_would_not_give_back_waits_until_the_later_site_has_altered_its_column() {
+    for policy in ["stop", "ignore"] {
+        let channel = format!("{ONE_WAY}ddl = '{policy}'\n");
+        let pair = Pair::start("CREATE TABLE t (id INT PRIMARY KEY, zip INT)", &channel).await;
+        for (first, later, kind, zip) in
+            [(&pair.sh, &pair.bj, "VARCHAR(9)", "01067"), (&pair.bj, &pair.sh, "INT", "1067")]
+        {
+            let alter = format!("ALTER TABLE shop.t MODIFY zip {kind}");
+            first.execute(&alter).await;
+            pair.sh.execute("DELETE FROM shop.t; INSERT INTO shop.t VALUES (1, '10115')").await;
+            wait_both(&pair, "SELECT zip FROM shop.t", &["10115"]).await;
+            pair.sh.execute("UPDATE shop.t SET zip = '01067'").await;
+            wait_until(PATIENCE, "the text waits", async || {
+                let status = format!("{:?}", pair.deployment.direction(BJ, "orders", "sh.main").await?);
+                if status.contains("spelled otherwise") { Ok(()) } else { Err(status) }
+            })
+            .await;
+            later.execute(&alter).await;
+            wait_both(&pair, "SELECT zip FROM shop.t", &[zip]).await;
+        }
+    }
+}
+
 /// Each was written as something else, without a word.
 #[tokio::test]
 async fn a_value_that_the_target_would_bend_waits_until_it_has_room() {
@@ -258,4 +286,22 @@ async fn a_value_for_a_column_that_the_target_has_dropped_is_passed_over_and_cou
     assert!(line.is_some_and(|line| line.ends_with(" 1")), "{line:?}");
     bj.execute("ALTER TABLE shop.t DROP COLUMN old, CHANGE was becomes INT; UPDATE shop.t SET v = 3").await;
     wait_both(&pair, "SELECT * FROM shop.t ORDER BY id", &["1|3|1", "2|3|2"]).await;
+}
+
+async fn rows_are_found_whose_key_has_another_type_at_the_target(flavour: Flavour) {
+    let create = "SET GLOBAL time_zone = '+08:00'; SET time_zone = '+08:00'; \
+                  CREATE TABLE t (id INT(3) ZEROFILL, at TIMESTAMP DEFAULT '2020-01-02', v INT, PRIMARY KEY (id, at)); \
+                  INSERT INTO t (id) VALUES (1), (2), (3)";
+    let pair = Pair::of([flavour; 2], create, ONE_WAY).await;
+    // A row that is missing has the whole batch looked up.
+    pair.bj
+        .execute("ALTER TABLE shop.t MODIFY id CHAR(3), MODIFY at DATETIME; DELETE FROM shop.t WHERE id = 3")
+        .await;
+    pair.sh.execute("BEGIN; DELETE FROM shop.t WHERE id = 1; UPDATE shop.t SET v = 7; COMMIT").await;
+    wait_both(
+        &pair,
+        "SELECT * FROM shop.t ORDER BY id",
+        &["002|2020-01-02 00:00:00|7", "003|2020-01-02 00:00:00|7"],
+    )
+    .await;
 }

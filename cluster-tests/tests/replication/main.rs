@@ -17,6 +17,7 @@ mod copy;
 mod crashes;
 mod dashboards;
 mod ddl;
+mod defaults;
 mod differential;
 mod feeds;
 mod flavours;

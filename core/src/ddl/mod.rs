@@ -10,9 +10,13 @@
 //! | `history` | whether the target has run it already, or another one at the same time |
 //! | `judge` | whether it runs, waits, or is done with |
 //! | `filling` | what a new column holds in rows that were written without it |
+//! | `added` | the same as a default, for a target that lacks the column |
+//! | `column_history` | what else a target has to know of a column's `ALTER`s |
 //! | `tools` | gh-ost and pt-online-schema-change, whose whole run is one `ALTER` |
 
+pub mod added;
 mod clause;
+pub mod column_history;
 pub mod filling;
 pub mod history;
 pub mod judge;

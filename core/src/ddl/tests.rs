@@ -2,6 +2,7 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
+use super::column_history::ColumnHistory;
 use super::filling::{Filling, filling_of};
 use super::history::{Precedent, TableHistory};
 use super::judge::{Circumstances, StatementFate, judge};
@@ -184,8 +185,9 @@ fn a_new_column_holds_what_the_statement_that_added_it_gave_whatever_came_later(
         ("DATETIME(3) DEFAULT CURRENT_TIMESTAMP(3) ON UPDATE NOW(3)", Some(Filling::Now { decimals: 3 })),
         ("INT NOT NULL", Some(Filling::Zero)),
         ("INT", Some(Filling::Null)),
-        ("INT DEFAULT (x)", None),
-        ("INT DEFAULT (id + 1)", None),
+        ("INT DEFAULT (x)", Some(Filling::Computed("x".into()))),
+        ("INT DEFAULT (id + 1)", Some(Filling::Computed("id + 1".into()))),
+        ("INT NOT NULL AUTO_INCREMENT UNIQUE", None),
     ] {
         let add = format!("ALTER TABLE t ADD KEY a (id), ADD COLUMN a {definition}, ADD z INT DEFAULT 9");
         let history = [
@@ -199,6 +201,34 @@ fn a_new_column_holds_what_the_statement_that_added_it_gave_whatever_came_later(
             filling_of(&catalog(&history), &table("t"), "b"),
             filling.map(|filling| (scn(3), filling)),
             "{definition}"
+        );
+    }
+}
+
+#[test]
+fn a_column_tells_its_names_since_it_was_added_and_whether_a_target_may_get_its_type() {
+    let history = catalog(&[
+        "ALTER TABLE t CHANGE older a INT",
+        "ALTER TABLE t DROP a, ADD a INT",
+        "ALTER TABLE t ADD z INT, CHANGE COLUMN a `b */` INT",
+        "ALTER TABLE t RENAME INDEX i TO c, RENAME COLUMN `b */` TO C",
+        "ALTER TABLE t CHANGE C c BIGINT",
+        "ALTER TABLE t2 CHANGE x c INT",
+        "ALTER TABLE t MODIFY c TEXT",
+        "ALTER TABLE t MODIFY COLUMN c DATE",
+    ]);
+    let both = &["b */", "a"][..];
+    for (name, known, former, is_retyped) in
+        [("c", 7, both, true), ("c", 8, both, false), ("z", 8, &[], false)]
+    {
+        let mut column = crate::binlog::testing::column(name, 3, 0, 0);
+        column.default = Some("' /* weft '".into());
+        let known: Vec<&CatalogEntry> = history.iter().take(known).collect();
+        ColumnHistory::of(&known, &table("t"), name, scn(6)).tell(&mut column);
+        let former_names = former.iter().map(|name| (*name).to_owned()).collect();
+        assert_eq!(
+            ColumnHistory::told(&column),
+            (Some("' /* weft '"), ColumnHistory { former_names, is_retyped })
         );
     }
 }

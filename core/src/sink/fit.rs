@@ -5,12 +5,15 @@
 //! one, and reads a time as a date, all without an error: such a value does not fit, and is told here. What fits is written so
 //! that the target's column holds what the source's would after the same `ALTER`.
 
+use crate::binlog::image::JSON;
 use crate::binlog::value::Value;
 use crate::catalog::sql_type::{SqlType, is_printed_as};
 use crate::catalog::{ADDRESSES, Column};
 use crate::charset;
 use crate::charset::character_bytes_max;
+use crate::ddl::column_history::ColumnHistory;
 use crate::sink::literal::{LiteralError, write_literal};
+use crate::sink::{printed, spelling};
 
 /// Why a value cannot go into the target's column.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -45,24 +48,48 @@ enum Keeps {
     Labels(Vec<String>),
     /// So many characters.
     Text(usize),
+    Bytes,
+    Bits,
+}
+
+impl Keeps {
+    fn is_number(&self) -> bool {
+        matches!(self, Keeps::Decimals(_) | Keeps::Real { .. } | Keeps::Bits)
+    }
+
+    fn is_string(&self) -> bool {
+        matches!(self, Keeps::Text(_) | Keeps::Bytes)
+    }
 }
 
 /// A column of the target, as one of the source's meets it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ColumnFit {
     keeps: Keeps,
+    takes_null: bool,
+    /// No character of it is a single byte.
+    is_wide: bool,
+    /// Its type, where it may be about to get the source's.
+    old_type: Option<String>,
 }
 
 impl ColumnFit {
     pub fn new(source: &Column, target: &Column) -> ColumnFit {
         let told = target.column_type.as_deref().unwrap_or_default();
         if source.column_type.as_deref() == Some(told) {
-            return ColumnFit { keeps: Keeps::All };
+            return ColumnFit {
+                keeps: Keeps::All,
+                takes_null: target.nullable,
+                is_wide: false,
+                old_type: None,
+            };
         }
         let kind = SqlType::read(told);
         let time = |dated, zoned| Keeps::Time { dated, zoned, decimals: kind.number(0).unwrap_or(0) };
         let keeps = match kind.name {
-            "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "bit" => Keeps::Decimals(0),
+            "tinyint" | "smallint" | "mediumint" | "int" | "bigint" => Keeps::Decimals(0),
+            "bit" => Keeps::Bits,
+            "binary" | "varbinary" | "tinyblob" | "blob" | "mediumblob" | "longblob" => Keeps::Bytes,
             "decimal" => Keeps::Decimals(kind.number(1).unwrap_or(0)),
             "float" | "double" => Keeps::Real { single: kind.name == "float", decimals: kind.number(1) },
             "year" => Keeps::Year,
@@ -72,10 +99,25 @@ impl ColumnFit {
             "timestamp" => time(true, true),
             "enum" | "set" => Keeps::Labels(kind.labels()),
             "char" | "varchar" => Keeps::Text(kind.number(0).unwrap_or(0)),
-            "tinytext" | "text" | "mediumtext" | "longtext" => Keeps::Text(usize::MAX),
+            "tinytext" => Keeps::Text(0xFF),
+            "text" => Keeps::Text(0xFFFF),
+            "mediumtext" => Keeps::Text(0xFF_FFFF),
+            "longtext" => Keeps::Text(usize::MAX),
             _ => Keeps::All,
         };
-        ColumnFit { keeps }
+        let old_type = ColumnHistory::told(source).1.is_retyped.then(|| told.to_owned());
+        let is_wide =
+            matches!(charset::of_collation(target.collation), Some("ucs2" | "utf16" | "utf16le" | "utf32"));
+        ColumnFit { keeps, takes_null: target.nullable, is_wide, old_type }
+    }
+
+    /// Whether [`ColumnFit::write_key`] may give a value another literal than its own.
+    pub fn may_convert(&self, source: &Column) -> bool {
+        match self.keeps {
+            Keeps::Date | Keeps::Time { .. } => true,
+            Keeps::Text(_) | Keeps::Bytes => source.text_collation().is_none(),
+            _ => self.keeps.is_number() && !source.labels.is_empty(),
+        }
     }
 
     /// Appends the literal of a value of the source's column.
@@ -86,13 +128,30 @@ impl ColumnFit {
         if let Some(cause) = self.bends(value, source)? {
             return Err(Unfit::Bent(cause));
         }
+        Ok(self.write_key(out, value, source)?)
+    }
+
+    /// Appends the literal that the target has the value as, if it has it: rows are found by that.
+    ///
+    /// # Errors
+    /// There is no literal.
+    pub fn write_key(
+        &self,
+        out: &mut String,
+        value: &Value<'_>,
+        source: &Column,
+    ) -> Result<(), LiteralError> {
         if let (Value::Bytes(_), Keeps::Text(_), Some(kind)) = (value, &self.keeps, address(source)) {
             out.push_str("CAST(CAST(");
             write_literal(out, value, source)?;
             out.push_str(&format!(" AS {kind}) AS CHAR)"));
             return Ok(());
         }
-        let numeric = matches!(self.keeps, Keeps::Decimals(_) | Keeps::Real { .. });
+        if let Some(text) = self.keeps.is_string().then(|| spelling::of_number(value, source)).flatten() {
+            out.push_str(&text);
+            return Ok(());
+        }
+        let numeric = self.keeps.is_number();
         match (value, &self.keeps) {
             // As an ALTER has it, which sees no label there.
             (Value::Enum(number), _) if numeric => out.push_str(&number.to_string()),
@@ -100,11 +159,11 @@ impl ColumnFit {
             // A moment without a zone is one in the server's.
             (
                 Value::Timestamp { seconds: 1.., .. },
-                Keeps::Time { zoned: false, .. } | Keeps::Date | Keeps::Text(_),
+                Keeps::Time { zoned: false, .. } | Keeps::Date | Keeps::Text(_) | Keeps::Bytes,
             ) => {
                 in_zone(out, value, source, ("'+00:00'", "@@global.time_zone"))?;
             }
-            (Value::DateTime { year: 1.., .. }, Keeps::Time { zoned: true, .. }) => {
+            (_, Keeps::Time { zoned: true, .. }) if is_local_moment(value, source) => {
                 in_zone(out, value, source, ("@@global.time_zone", "'+00:00'"))?;
             }
             _ => write_literal(out, value, source)?,
@@ -115,10 +174,21 @@ impl ColumnFit {
     /// What would be lost of the value; None: nothing, or the server says so.
     fn bends(&self, value: &Value<'_>, source: &Column) -> Result<Option<String>, LiteralError> {
         if matches!(value, Value::Null) {
-            return Ok(None);
+            // Some servers put the time or the next number in its place.
+            return Ok((!self.takes_null).then(|| "NULL in it".to_owned()));
         }
-        Ok(match &self.keeps {
+        let cause = match &self.keeps {
             Keeps::All => None,
+            // Some types give it their bytes, and others the number that these spell.
+            Keeps::Bits if matches!(value, Value::Bytes(_)) => Some("a string in it".to_owned()),
+            Keeps::Bits => too_fine(&number(value, source)?, 0),
+            Keeps::Text(_) | Keeps::Bytes if spelling::is_rounded(value, source) => {
+                Some("a number in it that a server prints with fewer digits".to_owned())
+            }
+            Keeps::Bytes => None,
+            Keeps::Text(_) if self.is_wide && is_raw(value, source) => {
+                Some("bytes in it that are no text".to_owned())
+            }
             Keeps::Decimals(most) => too_fine(&number(value, source)?, *most),
             Keeps::Real { single, decimals } => {
                 let text = number(value, source)?;
@@ -147,7 +217,49 @@ impl ColumnFit {
             },
             Keeps::Labels(labels) => unlabelled(value, source, labels),
             Keeps::Text(most) => cut_spaces(value, source, *most).or_else(|| unreadable(value, source)),
-        })
+        };
+        Ok(cause.or_else(|| self.is_not_given_back(value, source).map(str::to_owned)))
+    }
+
+    /// What the target's column takes, and would make something else of when it gets the source's type.
+    fn is_not_given_back(&self, value: &Value<'_>, source: &Column) -> Option<&'static str> {
+        let old_type = self.old_type.as_deref()?;
+        match (value, &self.keeps) {
+            (Value::Bytes(bytes), _) => (!spelling::is_kept(bytes, source, old_type))
+                .then_some("a string in it that would be spelled otherwise"),
+            (Value::Enum(_) | Value::Set(_), keeps) if keeps.is_number() => Some("a label in it"),
+            // Whether it is midnight is up to the server's zone.
+            (Value::Timestamp { .. }, Keeps::Date) => Some("a date with a time of day in it"),
+            (_, Keeps::Date | Keeps::Time { .. }) if is_number(value) => Some("a number in it"),
+            _ => None,
+        }
+    }
+}
+
+/// An `ALTER` takes its bytes for those of a text, or the other way round.
+fn is_raw(value: &Value<'_>, source: &Column) -> bool {
+    match value {
+        Value::Bytes(_) => {
+            source.text_collation().is_none() && source.type_code != JSON && address(source).is_none()
+        }
+        _ => matches!(value, Value::Bit(_) | Value::Year(0)),
+    }
+}
+
+fn is_number(value: &Value<'_>) -> bool {
+    matches!(
+        value,
+        Value::Int(_) | Value::UInt(_) | Value::Decimal { .. } | Value::Float(_) | Value::Double(_)
+    )
+}
+
+/// Whether a TIMESTAMP reads it in the server's zone. The zero date has none.
+fn is_local_moment(value: &Value<'_>, source: &Column) -> bool {
+    let has_digit = |bytes: &[u8]| bytes.iter().any(|byte| matches!(byte, b'1'..=b'9'));
+    match value {
+        Value::Timestamp { .. } | Value::DateTime { year: 0, .. } => false,
+        Value::Bytes(bytes) => has_digit(bytes),
+        _ => printed::text(value, source).is_some_and(|text| has_digit(text.as_bytes())),
     }
 }
 
@@ -284,7 +396,7 @@ fn unlabelled(value: &Value<'_>, source: &Column, labels: &[String]) -> Option<S
                 None => Some(unknown()),
             })
         }
-        Value::Int(_) | Value::UInt(_) => Some("a number in it".to_owned()),
+        _ if is_number(value) => Some("a number in it".to_owned()),
         _ => {
             let text = text(value, source).filter(|text| !is_there(text))?;
             text.split(',').filter(|label| !label.is_empty()).find_map(missing)

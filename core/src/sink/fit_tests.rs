@@ -11,7 +11,11 @@ fn source(column_type: &str, type_code: u8, collation: u16) -> Column {
 
 /// The literal for a target's column of this type, or why there is none.
 fn write(value: &Value<'_>, source: &Column, target: &str) -> Result<String, String> {
-    let target = Column { column_type: Some(target.to_owned()), ..column("v", 0, 0, source.collation) };
+    let target = Column {
+        column_type: Some(target.to_owned()),
+        nullable: true,
+        ..column("v", 0, 0, source.collation)
+    };
     let mut text = String::new();
     match ColumnFit::new(source, &target).write(&mut text, value, source) {
         Ok(()) => Ok(text),
@@ -140,4 +144,29 @@ fn bytes_that_may_be_an_address_wait_where_texts_are_kept() {
     assert_eq!(text, Ok("X'7369787465656E206C65747465727321'".into()));
     let kept = write(&Value::Bytes(&value), &binary, "binary(16)");
     assert_eq!(kept, Ok("X'00000000000000000000000000000001'".into()));
+}
+
+#[test]
+fn a_string_that_would_be_spelled_otherwise_waits_only_where_the_target_may_get_its_type() {
+    let text = source("varchar(40)", VARCHAR, UTF8MB4);
+    let mut retyped = text.clone();
+    ColumnHistory { is_retyped: true, ..ColumnHistory::default() }.tell(&mut retyped);
+    for (target, kept, other) in [
+        ("int(11)", "-70", "007"),
+        ("decimal(5,2)", "-0.50", "0.5"),
+        ("date", "2020-01-02", "2020-1-2"),
+        ("datetime(1)", "2020-01-02 03:04:05.0", "2020-01-02 03:04:05"),
+        ("char(5)", " a", "a "),
+        ("binary(2)", "ab", "a"),
+        ("enum('a')", "a", "A"),
+        ("set('a','b')", "a,b", "b,a"),
+        ("inet6", "::1", "0::1"),
+    ] {
+        let flows = |value: &str, source| write(&Value::Bytes(value.as_bytes()), source, target).is_ok();
+        assert_eq!(
+            [flows(kept, &retyped), flows(other, &retyped), flows(other, &text)],
+            [true, false, true],
+            "{target}"
+        );
+    }
 }

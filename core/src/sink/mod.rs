@@ -6,6 +6,7 @@
 //! two concurrent ones.
 
 pub mod apply;
+pub mod column_default;
 pub mod defer;
 pub mod fit;
 pub mod held_up;
@@ -13,4 +14,5 @@ pub mod literal;
 pub mod merge;
 pub mod printed;
 pub mod queue;
+mod spelling;
 pub mod step;

@@ -3,16 +3,17 @@
 use weft_core::binlog::settings::SessionSettings;
 use weft_core::catalog::Column;
 use weft_core::catalog::sql_type::SqlType;
-use weft_core::ddl::filling::Filling;
+use weft_core::ddl::filling::{Filling, zero};
 
 use super::sql::text_literal;
 
 /// What the statement that added the column gave to the rows that were there, as SQL; None: that is not known.
-/// `settings` are the statement's.
+/// `settings` are the statement's. Its time counts only where it `is_replicated`: run by hand, it has another at each site.
 pub(super) fn literal(
     column: &Column,
     filling: Filling,
-    settings: Option<SessionSettings>,
+    is_replicated: bool,
+    settings: impl FnOnce() -> Option<SessionSettings>,
 ) -> Option<String> {
     let kind = SqlType::read(column.column_type.as_deref().unwrap_or_default());
     let default = column.default.as_deref().unwrap_or_default().to_ascii_lowercase();
@@ -21,12 +22,13 @@ pub(super) fn literal(
         .strip_prefix("current_timestamp")
         .map(|digits| digits.trim_matches(['(', ')']).parse().unwrap_or(0));
     let decimals = match (filling, now) {
-        (Filling::Literal(literal), _) => return Some(literal),
+        (Filling::Literal(literal), _) => return as_meant(literal, kind.name, settings),
+        (Filling::Computed(_), _) => return None,
         (_, Some(decimals)) | (Filling::Now { decimals }, None) => decimals,
         (Filling::Null, None) => return column.nullable.then(|| "NULL".to_owned()),
         (Filling::Zero, None) => return zero(kind.name).map(str::to_owned),
     };
-    let SessionSettings { time, time_zone, .. } = settings?;
+    let SessionSettings { time, time_zone, .. } = is_replicated.then(settings)??;
     let fraction = format!("{:06}", time.0 % 1_000_000);
     let utc = format!("FROM_UNIXTIME({}.{}0)", time.0 / 1_000_000, &fraction[..decimals.min(6)]);
     Some(match time_zone.filter(|_| kind.name != "timestamp") {
@@ -35,16 +37,19 @@ pub(super) fn literal(
     })
 }
 
-fn zero(type_name: &str) -> Option<&'static str> {
-    Some(match type_name {
-        "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal" | "float" | "double" | "bit"
-        | "year" | "time" => "0",
-        "date" | "datetime" | "timestamp" => "'0000-00-00'",
-        "enum" => "1",
-        "json" => "'null'",
-        name if name == "set" || ["char", "text", "binary", "blob"].iter().any(|end| name.ends_with(end)) => {
-            "''"
-        }
-        _ => return None,
-    })
+/// A literal of the statement's session, for one of Weft's; None: it would mean something else there.
+fn as_meant(
+    literal: String,
+    type_name: &str,
+    settings: impl FnOnce() -> Option<SessionSettings>,
+) -> Option<String> {
+    if literal.contains(char::REPLACEMENT_CHARACTER) {
+        None
+    } else if literal.contains('\\') {
+        settings()?.escapes().then_some(literal)
+    } else if type_name == "timestamp" && literal.contains(|c| matches!(c, '1'..='9')) {
+        Some(format!("CONVERT_TZ({literal}, {}, '+00:00')", text_literal(&settings()?.time_zone?)))
+    } else {
+        Some(literal)
+    }
 }

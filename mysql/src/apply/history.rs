@@ -11,11 +11,13 @@ use weft_core::binlog::query::{Query, leading};
 use weft_core::binlog::settings::SessionSettings;
 use weft_core::buffer::frame;
 use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem, Column};
-use weft_core::ddl::filling::filling_of;
+use weft_core::ddl::added::default_as_added;
+use weft_core::ddl::filling::{filling_of, history_of};
 use weft_core::ddl::tools::HelperTables;
 use weft_core::moment::Moment;
 use weft_core::schema_history::fate::fate_of_column;
 use weft_core::scn::Scn;
+use weft_core::sink::column_default::ColumnDefault;
 use weft_core::tables::{NameCase, TableName};
 use weft_core::time::Micros;
 
@@ -68,10 +70,19 @@ impl TargetHistory {
     }
 
     /// What a statement gave to the rows that were there when it added the column, as SQL; None: that is not known.
-    pub(super) fn filling(&self, table: &TableName, column: &Column) -> Option<String> {
+    pub(super) fn filling(&self, table: &TableName, column: &Column, is_replicated: bool) -> Option<String> {
         let buffer = self.0.as_deref()?;
-        let (scn, filling) = filling_of(&buffer.catalog(), table, &column.name)?;
-        filling::literal(column, filling, settings_at(buffer, scn))
+        let (scn, filling) = filling_of(&history_of(&buffer.catalog(), table), table, &column.name)?;
+        filling::literal(column, filling, is_replicated, || settings_at(buffer, scn))
+    }
+
+    /// The same, to be compared with.
+    pub(super) fn default_as_added(&self, table: &TableName, column: &Column) -> ColumnDefault {
+        let catalog = self.0.as_deref().map(EventBuffer::catalog).unwrap_or_default();
+        ColumnDefault::of(&Column {
+            default: default_as_added(&history_of(&catalog, table), table, column),
+            ..column.clone()
+        })
     }
 
     /// What became of a column that a row from this time has, and the table does not; None: it never had it, as far as is

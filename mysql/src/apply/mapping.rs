@@ -4,10 +4,10 @@ use weft_core::binlog::altered::ColumnFate;
 use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion, is_same_column};
 use weft_core::sink::fit::{ColumnFit, Unfit};
-use weft_core::sink::printed;
 use weft_core::tables::{TableName, quote};
 use weft_core::time::Micros;
 
+use super::absent::Absent;
 use super::errors::StepFailure;
 use super::shape::Shape;
 use super::sql::KeyColumn;
@@ -31,13 +31,6 @@ pub(super) struct Mapping<'a> {
     pub only_there: Vec<usize>,
     /// Those of them that are on their way to the source, and what its rows will hold in them there.
     pub filled: Vec<(String, String)>,
-}
-
-/// A column that the target does not have.
-struct Absent {
-    at: usize,
-    /// It had it, and a statement dropped it there.
-    dropped: bool,
 }
 
 impl<'a> Mapping<'a> {
@@ -72,15 +65,18 @@ impl<'a> Mapping<'a> {
                 }
                 // A generated value can be computed again.
                 Err(_) if column.generated => {}
-                Err(fate) => mapping.absent.push(Absent { at, dropped: fate == Some(ColumnFate::Dropped) }),
+                Err(fate) => mapping.absent.push(Absent::new(source, at, fate.as_ref(), shape)),
             }
         }
         let may_be_written = |at: &usize| !met[*at] && !shape.table.columns[*at].generated;
         mapping.only_there = (0..met.len()).filter(may_be_written).collect();
-        if options.replicates && options.by_version {
+        if options.by_version {
             let columns = mapping.only_there.iter().map(|at| &shape.table.columns[*at]);
             let filled = |column: &Column| {
-                Some((column.name.clone(), options.history.filling(&shape.table.name, column)?))
+                Some((
+                    column.name.clone(),
+                    options.history.filling(&shape.table.name, column, options.replicates)?,
+                ))
             };
             mapping.filled = columns.filter_map(filled).collect();
         }
@@ -100,8 +96,10 @@ impl<'a> Mapping<'a> {
         places: &[usize],
         values: &[Value<'_>],
     ) -> Result<Vec<String>, StepFailure> {
-        let literal =
-            |at: &usize| values::literal(self.options, self.source, &values[*at], &self.source.columns[*at]);
+        let literal = |at: &usize| {
+            let fit = self.written.iter().find(|(written, _)| written == at).map(|(_, fit)| fit);
+            values::key_literal(self.options, self.source, values, *at, fit)
+        };
         places.iter().map(literal).collect()
     }
 
@@ -115,15 +113,7 @@ impl<'a> Mapping<'a> {
     /// # Errors
     /// A value that the target would not hold as it is: going on would hide a loss.
     pub(super) fn row(&self, values: &[Value<'_>]) -> Result<(Vec<String>, u64), StepFailure> {
-        let mut dropped = 0;
-        for Absent { at, dropped: is_dropped } in &self.absent {
-            let column = &self.source.columns[*at];
-            match (says_something(&values[*at], column), is_dropped) {
-                (true, true) => dropped += 1,
-                (true, false) => return Err(self.no_column(column, &values[*at])),
-                (false, _) => {}
-            }
-        }
+        let dropped = self.leave_out(values)?;
         let literal = |((at, fit), name): (&(usize, ColumnFit), &String)| {
             let column = &self.source.columns[*at];
             if self.leaves_generated_out && column.generated && values[*at] == Value::Null {
@@ -132,11 +122,26 @@ impl<'a> Mapping<'a> {
             let mut text = String::new();
             match fit.write(&mut text, &values[*at], column) {
                 Ok(()) => Ok(text),
-                Err(Unfit::Bent(cause)) => Err(self.would_bend(name, column, &cause)),
+                Err(Unfit::Bent(cause)) => Err(self.would_bend(name, column, &values[*at], &cause)),
                 Err(Unfit::NoLiteral(error)) => Err(values::no_literal(self.options, self.source, &error)),
             }
         };
         Ok((self.written.iter().zip(&self.columns).map(literal).collect::<Result<_, _>>()?, dropped))
+    }
+
+    /// How many values of a row stay away, as their column was dropped there.
+    ///
+    /// # Errors
+    /// One has to wait for its column.
+    pub(super) fn leave_out(&self, values: &[Value<'_>]) -> Result<u64, StepFailure> {
+        let mut dropped = 0;
+        for absent in self.absent.iter().filter(|absent| absent.says_something(values)) {
+            if !absent.dropped {
+                return Err(absent.failure(self.options, &self.source.name, values));
+            }
+            dropped += 1;
+        }
+        Ok(dropped)
     }
 
     /// The columns written, and behind them those that are filled.
@@ -149,20 +154,6 @@ impl<'a> Mapping<'a> {
         self.written.iter().all(|(at, _)| before[*at] == after[*at])
     }
 
-    fn no_column(&self, column: &Column, value: &Value<'_>) -> StepFailure {
-        let has =
-            if *value == Value::Null { "NULL in it, which is not its default" } else { "a value in it" };
-        let (place, table) = (self.options.place(), &self.source.name);
-        StepFailure::does_not_fit(format!(
-            "{place}: {table} has no column {} there, and a row has {has}; ALTER TABLE {} ADD COLUMN {} {} there, it \
-             goes on by itself",
-            column.name,
-            table.quoted(),
-            quote(&column.name),
-            definition(column)
-        ))
-    }
-
     fn left_out(&self, name: &str) -> StepFailure {
         StepFailure::does_not_fit(format!(
             "{}: column {name} of {} is computed at the source, which leaves it out of updates; have it computed there as \
@@ -172,8 +163,11 @@ impl<'a> Mapping<'a> {
         ))
     }
 
-    fn would_bend(&self, name: &str, column: &Column, cause: &str) -> StepFailure {
+    fn would_bend(&self, name: &str, column: &Column, value: &Value<'_>, cause: &str) -> StepFailure {
         let wanted = match &column.column_type {
+            Some(column_type) if *value == Value::Null => {
+                format!("to {column_type} NULL, as the source had it then,")
+            }
             Some(column_type) => format!("to {column_type}, as the source had it then,"),
             None => "so that it holds the source's values".to_owned(),
         };
@@ -253,36 +247,4 @@ fn masks_fit(options: &TargetOptions, table: &TableName, shape: &Shape) -> Resul
         })?;
     }
     Ok(())
-}
-
-/// Whether the value is another one than rows get when the column is added as the source has it.
-fn says_something(value: &Value<'_>, column: &Column) -> bool {
-    printed::text(value, column) != default_of(column)
-}
-
-/// The column as `ADD COLUMN` takes it, so that the rows that are there get what they got at the source.
-fn definition(column: &Column) -> String {
-    let mut text = column.column_type.clone().unwrap_or_else(|| "…".to_owned());
-    if !column.nullable {
-        text.push_str(" NOT NULL");
-    }
-    if let Some(default) = column.default.as_deref().filter(|default| *default != "NULL") {
-        // MySQL prints a text without its quotes, as it does what it computes.
-        let is_whole = default.starts_with(['\'', '(']) || default.starts_with("b'");
-        let is_now = default.to_ascii_lowercase().starts_with("current_timestamp");
-        text.push_str(&match default {
-            _ if is_whole || is_now => format!(" DEFAULT {default}"),
-            _ if default.ends_with(')') && default.contains('(') => format!(" DEFAULT ({default})"),
-            _ => format!(" DEFAULT '{}'", default.replace('\\', r"\\").replace('\'', "''")),
-        });
-    }
-    text
-}
-
-/// The text of the column's default; None: NULL, or there is none.
-pub(super) fn default_of(column: &Column) -> Option<String> {
-    // MariaDB puts texts into quotes, and prints what it gives where there is no default.
-    let default = column.default.as_deref().filter(|default| *default != "NULL")?;
-    let quoted = default.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\''));
-    Some(quoted.map_or_else(|| default.to_owned(), |quoted| quoted.replace("''", "'")))
 }

@@ -3,6 +3,7 @@
 use weft_core::binlog::image::Values;
 use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion};
+use weft_core::sink::fit::ColumnFit;
 use weft_core::sink::literal::{LiteralError, write_literal};
 
 use super::TargetOptions;
@@ -67,4 +68,19 @@ pub(super) fn row_number(
 pub(super) fn printed_values(row: mysql_async::Row, from: usize) -> Vec<Option<Vec<u8>>> {
     let bytes = |value| if let mysql_async::Value::Bytes(bytes) = value { Some(bytes) } else { None };
     row.unwrap().into_iter().skip(from).map(bytes).collect()
+}
+
+/// The literal by which the target finds a row's value at this place; `fit` is that of its column there.
+pub(super) fn key_literal(
+    options: &TargetOptions,
+    table: &TableVersion,
+    values: &[Value<'_>],
+    at: usize,
+    fit: Option<&ColumnFit>,
+) -> Result<String, StepFailure> {
+    let (value, column) = (&values[at], &table.columns[at]);
+    let Some(fit) = fit else { return literal(options, table, value, column) };
+    let mut text = String::new();
+    fit.write_key(&mut text, value, column).map_err(|error| no_literal(options, table, &error))?;
+    Ok(text)
 }

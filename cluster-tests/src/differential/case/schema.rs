@@ -56,6 +56,8 @@ pub enum TableChange {
     DropColumn(usize),
     /// A column gets another type.
     Modify(usize, String),
+    /// A column gets another default.
+    SetDefault(usize, String),
     AddKey(CaseKey),
     DropKey(CaseKey),
 }
@@ -168,6 +170,9 @@ impl Ddl {
             TableChange::DropColumn(index) => format!("DROP COLUMN {}", column(*index)?.name),
             TableChange::Modify(index, definition) => {
                 format!("MODIFY COLUMN {} {definition}", column(*index)?.name)
+            }
+            TableChange::SetDefault(index, default) => {
+                format!("ALTER COLUMN {} SET DEFAULT {default}", column(*index)?.name)
             }
             TableChange::AddKey(key) => format!("ADD {}", key.sql(table, out)?),
             TableChange::DropKey(key) => format!("DROP KEY {}", key.sql(table, out).map(|_| key.name())?),

@@ -122,7 +122,11 @@ pub fn altered(seed: u64, flavours: [Flavour; 2]) -> Case {
     let mut tables = vec![table];
     let mut altered: Vec<Vec<Ddl>> = vec![Vec::new()];
     for phase in 1..PHASES {
-        altered.push(ddl(&mut dice, &mut tables[0], phase, flavours).into_iter().collect());
+        let first = ddl(&mut dice, &mut tables[0], phase, flavours);
+        // One way the target knows only a column's present default.
+        let two_ways = first.as_ref().filter(|_| channel.ways.sources().len() > 1);
+        let second = two_ways.and_then(|first| another_default(&mut dice, &tables[0], first));
+        altered.push(first.into_iter().chain(second).collect());
     }
     let phases = altered.into_iter().enumerate().map(|(phase, ddl)| {
         let (first, apart) = (*dice.one(&Side::BOTH), phase > 0 && dice.chance(60));
@@ -158,6 +162,8 @@ fn ddl(dice: &mut Dice, table: &mut Table, phase: usize, flavours: [Flavour; 2])
             if added.definition == "VARCHAR(20)" || dice.chance(30) {
                 (added.definition, added.values) =
                     ("VARCHAR(20) DEFAULT 'free'".to_owned(), vec!["'free'".into(), "'paid'".into()]);
+            } else if takes_default(&added) && dice.chance(60) {
+                added.definition = format!("{} DEFAULT {}", added.definition, dice.one(&added.values));
             }
             added.phases = phase..usize::MAX;
             table.columns.push(added);
@@ -165,6 +171,21 @@ fn ddl(dice: &mut Dice, table: &mut Table, phase: usize, flavours: [Flavour; 2])
         }
     };
     Some(Ddl { part: dice.part(), table: 0, change })
+}
+
+/// To others MySQL gives one only as an expression.
+fn takes_default(column: &CaseColumn) -> bool {
+    !["TEXT", "BLOB", "JSON"].iter().any(|kind| column.definition.contains(kind))
+}
+
+/// As migrations do: a column is added with one default for the rows that are there, and gets another for new ones.
+fn another_default(dice: &mut Dice, table: &Table, first: &Ddl) -> Option<Ddl> {
+    let TableChange::AddColumn(at) = first.change else { return None };
+    let column = &table.columns[at];
+    (takes_default(column) && dice.chance(60)).then(|| {
+        let default = if dice.chance(50) { "NULL".to_owned() } else { dice.one(&column.values).clone() };
+        Ddl { part: dice.part(), table: 0, change: TableChange::SetDefault(at, default) }
+    })
 }
 
 /// Another type of the column's family; once a column, so that what the new type alone holds stays.

@@ -180,10 +180,7 @@ pub const CASES: &[Case] = &[
         name: "not_null",
         target: "CREATE TABLE t (id INT PRIMARY KEY, v INT NOT NULL)",
         write: "INSERT INTO t VALUES (1, NULL)",
-        advice: &[(
-            "'v' cannot be null (1048); alter the column there",
-            Words("ALTER TABLE t MODIFY v INT NULL"),
-        )],
+        advice: &[("NULL in it; alter it there to", With("alter it there to ", "ALTER TABLE t MODIFY v {}"))],
         ..ONE_WAY
     },
     Case {

@@ -5,3 +5,4 @@ mod owner;
 mod shapes;
 mod steps;
 mod support;
+mod type_pairs;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use weft_core::binlog::value::Value;
 use weft_core::catalog::TableVersion;
 use weft_core::key::exact::{KeysDiffer, keys_meet};
+use weft_core::sink::fit::ColumnFit;
 use weft_core::sink::step::{Found, LockBy, LockRow, ReadRow, RowSeen};
 use weft_core::tables::TableName;
 
@@ -13,7 +14,7 @@ use super::{TargetSession, alike, held, holder};
 use crate::apply::errors::StepFailure;
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KEYS_MAX, KeyColumn};
-use crate::apply::values::{decode, literal, row_number};
+use crate::apply::values::{decode, key_literal, literal, row_number};
 use crate::apply::{TargetOptions, exact, json, mapping};
 
 /// A row that is longer as JSON, in bytes, is written again for a rule alone, and not for an operator: whoever keeps it
@@ -42,6 +43,7 @@ pub(super) async fn lock(session: &mut TargetSession, rows: &[LockRow]) -> Resul
     for (asked, keys) in groups {
         let shape = session.shape(&asked.table).await?;
         let key = key_columns(&session.options, &asked, &shape)?;
+        let keys = converted(&session.options, &asked, keys, rows, &shape)?;
         if session.options.by_version && !asked.by_unique {
             let of_key = keys.values().flatten().map(|request| &rows[*request]);
             hashes_meet(&session.options, of_key, &shape)?;
@@ -106,6 +108,7 @@ pub(super) async fn read(session: &mut TargetSession, rows: &[ReadRow]) -> Resul
     for (asked, keys) in group(&session.options, &to_find)? {
         let shape = session.shape(&asked.table).await?;
         let key = key_columns(&session.options, &asked, &shape)?;
+        let keys = converted(&session.options, &asked, keys, &to_find, &shape)?;
         let (json, exact) = (json::expression(&shape), exact::expression(&shape));
         let what = match session.options.decides {
             true => format!("k.i,{json},{exact}"),
@@ -220,6 +223,40 @@ fn group(options: &TargetOptions, rows: &[LockRow]) -> Result<BTreeMap<KeyQuery,
         groups.entry(asked).or_default().entry(key).or_default().push(request);
     }
     Ok(groups)
+}
+
+/// The keys as the target has them, where their columns have other types there: a TIMESTAMP as the DATETIME of its zone.
+fn converted(
+    options: &TargetOptions,
+    asked: &KeyQuery,
+    keys: KeyRequests,
+    rows: &[LockRow],
+    shape: &Shape,
+) -> Result<KeyRequests, StepFailure> {
+    let table_of = |request: &usize| &rows[*request].delivery.tables[usize::from(rows[*request].table)];
+    let fits = |request: &usize| {
+        let table = table_of(request);
+        asked.columns.iter().filter_map(|name| {
+            let (at, there) = (table.column(name)?, shape.table.column(name)?);
+            Some((at, ColumnFit::new(&table.columns[at], &shape.table.columns[there])))
+        })
+    };
+    let mut of_versions: Vec<&usize> = keys.values().flatten().collect();
+    of_versions.dedup_by_key(|request| std::sync::Arc::as_ptr(table_of(request)));
+    if !of_versions
+        .iter()
+        .any(|request| fits(request).any(|(at, fit)| fit.may_convert(&table_of(request).columns[at])))
+    {
+        return Ok(keys);
+    }
+    let mut converted = KeyRequests::new();
+    for request in keys.into_values().flatten() {
+        let (row, table) = (&rows[request], table_of(&request));
+        let values = decode(options, table, row.delivery.transaction.bytes(row.image))?;
+        let key = fits(&request).map(|(at, fit)| key_literal(options, table, &values, at, Some(&fit)));
+        converted.entry(key.collect::<Result<_, _>>()?).or_default().push(request);
+    }
+    Ok(converted)
 }
 
 /// Literals and requests, one statement's worth at a time.

@@ -11,6 +11,7 @@ use weft_core::binlog::value::Value;
 use weft_core::catalog::Column;
 use weft_core::catalog::sql_type::SqlType;
 use weft_core::mark::Mark;
+use weft_core::sink::column_default::ColumnDefault;
 use weft_core::sink::step::WriteOp;
 use weft_core::tables::quote;
 
@@ -18,7 +19,7 @@ use super::TargetSession;
 use super::row_group::RowGroup;
 use crate::apply::errors::StepFailure;
 use crate::apply::exact::{self, Literals};
-use crate::apply::mapping::{Mapping, default_of};
+use crate::apply::mapping::Mapping;
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KEYS_MAX, text_literal};
 use crate::apply::values::{self, row_number};
@@ -45,7 +46,7 @@ pub(super) struct PendingRewrite {
 impl PendingRewrite {
     fn new(column: &Column, literal: Option<&str>) -> Option<PendingRewrite> {
         let other = match literal {
-            None => "DEFAULT".to_owned(),
+            None => own_default(column).or_else(|| other_value(column, "NULL"))?,
             Some(_) if column.nullable => "NULL".to_owned(),
             Some(literal) => other_value(column, literal)?,
         };
@@ -102,6 +103,8 @@ pub(super) async fn find(
             asked.insert(mapping.key_literals(&old)?, number);
         }
     }
+    let as_added = |column: &&Column| session.options.history.default_as_added(&shape.table.name, column);
+    let defaults: Vec<ColumnDefault> = columns.iter().map(as_added).collect();
     let what = format!("k.i,{}", exact::expression_of(columns.iter().copied()));
     let asked: Vec<(Vec<String>, usize)> = asked.into_iter().collect();
     for some in asked.chunks(KEYS_MAX) {
@@ -113,9 +116,13 @@ pub(super) async fn find(
             let Some(literals) = text.and_then(|text| serde_json::from_str::<Literals>(&text).ok()) else {
                 continue;
             };
-            let value = columns.iter().find_map(|column| {
+            let value = columns.iter().zip(&defaults).find_map(|(column, default)| {
                 let literal = literals.get(&column.name)?.as_deref();
-                if says_something(column, literal) { PendingRewrite::new(column, literal) } else { None }
+                if says_something(column, default, literal) {
+                    PendingRewrite::new(column, literal)
+                } else {
+                    None
+                }
             });
             kept.extend(value.map(|value| (number, value)));
         }
@@ -123,21 +130,34 @@ pub(super) async fn find(
     Ok(kept)
 }
 
-/// Whether the value is another one than the column gives to rows that say nothing of it.
-fn says_something(column: &Column, literal: Option<&str>) -> bool {
-    match (literal, default_of(column)) {
-        (Some(literal), Some(default)) => literal != default && literal != text_literal(&default),
-        (literal, default) => literal.is_some() != default.is_some(),
+/// Whether the value may be another one than rows got when the column was added with `default`.
+fn says_something(column: &Column, default: &ColumnDefault, literal: Option<&str>) -> bool {
+    match (literal, default) {
+        // Its literal is the label's number, and a label may look like one.
+        (Some(_), _) if SqlType::read(column.column_type.as_deref().unwrap_or_default()).is_labelled() => {
+            true
+        }
+        (Some(literal), ColumnDefault::Constant(text)) => {
+            !default.is_number(literal) && literal != text_literal(text)
+        }
+        (None, ColumnDefault::Null) => false,
+        _ => true,
     }
 }
 
-/// An expression that is never what the column holds, which takes no NULL and has `literal` now; None: none is known.
+/// The column's present default as an expression, unless that is NULL.
+fn own_default(column: &Column) -> Option<String> {
+    (ColumnDefault::of(column) != ColumnDefault::Null).then(|| "DEFAULT".to_owned())
+}
+
+/// An expression that is neither NULL nor what the column holds, which is `literal` now; None: none is known.
 fn other_value(column: &Column, literal: &str) -> Option<String> {
     let name = quote(&column.name);
     let either = |one: &str, other: &str| Some(format!("IF({name}={one},{other},{one})"));
     let sql_type = SqlType::read(column.column_type.as_deref().unwrap_or_default());
     let shape = |one: &str, other: &str| {
-        let [one, other] = [one, other].map(|text| format!("ST_GeomFromText('{text}',ST_SRID({name}))"));
+        let [one, other] =
+            [one, other].map(|text| format!("ST_GeomFromText('{text}',IFNULL(ST_SRID({name}),0))"));
         // MariaDB gives no shape at all to the rows that are there when the column is added, and takes that from no statement.
         (literal != "X''").then(|| format!("IF(HEX({name})=HEX({one}),{other},{one})"))
     };
@@ -176,7 +196,7 @@ fn other_value(column: &Column, literal: &str) -> Option<String> {
         "geometrycollection" | "geomcollection" => {
             shape("GEOMETRYCOLLECTION(POINT(0 0))", "GEOMETRYCOLLECTION(POINT(1 1))")
         }
-        _ => default_of(column).map(|_| "DEFAULT".to_owned()),
+        _ => own_default(column),
     }
 }
 

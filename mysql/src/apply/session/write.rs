@@ -84,8 +84,11 @@ async fn by_sql(session: &mut TargetSession, run: &RowGroup<'_>, shape: &Shape) 
                 values
             }
             WriteOp::Update { before, after } => {
+                let before = image(before)?;
                 let (key, (mut values, dropped)) =
-                    (mapping.key_literals(&image(before)?)?, mapping.row(&image(after)?)?);
+                    (mapping.key_literals(&before)?, mapping.row(&image(after)?)?);
+                // The target may hold the old value under another name: to take it away is a change too.
+                mapping.leave_out(&before)?;
                 session.unsettled.values_dropped += dropped;
                 vec![match kept.remove(&number) {
                     Some(kept) => kept.update(&mut session.unsettled, shape, &mapping, &key, values),

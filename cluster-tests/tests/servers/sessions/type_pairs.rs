@@ -1,0 +1,145 @@
+//! Every pair of types: a value that is written into the other one waits, or the sites are equal once the later one has
+//! altered its table, whichever that is. The server's own `ALTER` is the oracle.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cluster_tests::on_both_flavours;
+use cluster_tests::servers::Flavour;
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+use weft_actors::ports::Session;
+use weft_core::ddl::column_history::ColumnHistory;
+use weft_core::delivery::Delivery;
+use weft_core::sink::step::Outcome;
+use weft_core::stop::StopKind;
+
+use crate::sessions::support::{Pair, Way, apply_altered, execute};
+
+on_both_flavours! {
+    a_value_waits_or_ends_alike_whichever_site_alters_its_column_later
+}
+
+const TEXTS: &str = "''|'7'|'007'|'+7'|' 7'|'7.50'|'7.5'|'1e1'|'-0'|'2020'|'a'|'A'|'a '|'b,a'|'é'|'2020-01-02'|'2020-1-2'|\
+                     '2020-01-02 03:04:05'|'2020-01-02T03:04:05'|'03:04:05'|'3:4'|'[1,2]'|'::1'|'0::1'|\
+                     '123E4567-E89B-12D3-A456-426614174000'|'123e4567-e89b-12d3-a456-426614174000'";
+
+/// With their values.
+const TYPES: [(&str, &str); 31] = [
+    ("INT", "NULL|0|1|-7|70|2020|200102|20200102"),
+    ("BIGINT UNSIGNED", "1|20200102030405|18446744073709551615"),
+    ("INT(5) ZEROFILL", "7"),
+    ("DECIMAL(10,2)", "0|1|7.5|2020"),
+    ("FLOAT", "1|0.1|7.5|1e20|16777216"),
+    ("DOUBLE", "1|0.1|7.5|1e20"),
+    ("FLOAT(9,2)", "1|0.1|1234567.5"),
+    ("DOUBLE(9,2)", "1|0.1"),
+    ("DECIMAL(5,1) ZEROFILL", "7"),
+    ("TINYTEXT CHARSET utf16", "'7'|'a '"),
+    ("TINYTEXT", "'a'"),
+    ("BIT(16)", "0|1|55|2020"),
+    ("YEAR", "0|2020"),
+    ("DATE", "'2020-01-02'"),
+    ("TIME(3)", "'03:04:05'|'-100:00:00.5'"),
+    ("DATETIME", "'2020-01-02'|'2020-01-02 03:04:05'"),
+    ("DATETIME(3)", "'2020-01-02 03:04:05.678'"),
+    ("TIMESTAMP NULL", "NULL|'2020-01-02'|'2020-01-02 08:00:00'"),
+    ("TIMESTAMP NOT NULL DEFAULT '2020-01-02'", "'2020-01-02 03:04:05'"),
+    ("CHAR(40)", "'7'|'007'|'a'"),
+    ("VARCHAR(40)", TEXTS),
+    ("VARCHAR(40) CHARSET latin1", "'a '|'é'|'Ã©'"),
+    ("TEXT", "'007'|'a '|'[1,2]'|'😀'|RPAD('a', 300, ' ')"),
+    ("BINARY(3)", "'a'|'007'"),
+    ("VARBINARY(40)", "''|'a'|'a '|'007'|'é'|X'FF'"),
+    ("ENUM('a','7','1','2020')", "'a'|'7'|'1'|'2020'"),
+    ("SET('a','b','1')", "''|'a'|'a,b'|'1'"),
+    ("SET('B','a')", "'B,a'"),
+    ("JSON", r#"'7'|'7.5'|'"a"'|'[1,2]'"#),
+    ("UUID", "'123e4567-e89b-12d3-a456-426614174000'"),
+    ("INET6", "'::1'"),
+];
+
+/// By the place of their values in the type's list.
+type Rows = BTreeMap<usize, Option<Vec<u8>>>;
+
+async fn take_rows(conn: &mut Conn) -> Rows {
+    let rows: Vec<(usize, _)> = conn.query("SELECT id, c FROM t").await.expect("the table is there");
+    execute(conn, "DELETE FROM t").await;
+    rows.into_iter().collect()
+}
+
+fn create(kind: &str) -> String {
+    format!("DROP TABLE IF EXISTS s.t; CREATE TABLE s.t (id INT PRIMARY KEY, c {kind}) CHARSET utf8mb4")
+}
+
+fn insert((id, value): (usize, &str)) -> String {
+    format!("INSERT INTO t VALUES ({id}, {value})")
+}
+
+/// None: the server refuses it, so that nothing differs without a word.
+async fn altered(conn: &mut Conn, kind: &str) -> Option<Rows> {
+    conn.query_drop(format!("ALTER TABLE t MODIFY c {kind}")).await.ok()?;
+    Some(take_rows(conn).await)
+}
+
+async fn write(session: &mut Box<dyn Session>, deliveries: &[Arc<Delivery>], wrong: &mut Vec<String>) {
+    for delivery in deliveries {
+        match apply_altered(session, delivery).await {
+            // MariaDB's JSON has a check.
+            Outcome::Ok | Outcome::BreaksCheck(..) => {}
+            Outcome::Refused(stop) if stop.kind == StopKind::DoesNotFit => {}
+            other => wrong.push(format!("it would not go on by itself: {other:?}")),
+        }
+    }
+}
+
+/// As the source tells it where its column has its type from an `ALTER`.
+fn retyped(delivery: &Arc<Delivery>) -> Arc<Delivery> {
+    let mut table = (*delivery.tables[0]).clone();
+    ColumnHistory { is_retyped: true, ..ColumnHistory::default() }.tell(&mut table.columns[1]);
+    Arc::new(Delivery { tables: vec![Arc::new(table)].into(), ..(**delivery).clone() })
+}
+
+async fn a_value_waits_or_ends_alike_whichever_site_alters_its_column_later(flavour: Flavour) {
+    let zone = "SET GLOBAL time_zone = '+08:00'; SET time_zone = '+08:00'";
+    let pair = Pair::start_on(flavour, zone).await;
+    let mut session = pair.session(Way::Replay).await;
+    let conn = &mut Conn::new(pair.target.opts()).await.expect("it runs");
+    execute(conn, "USE s; SET sql_mode = 'STRICT_ALL_TABLES'").await;
+    let has_addresses = conn.query_drop(create("UUID")).await.is_ok();
+    let types = TYPES.into_iter().filter(|(kind, _)| has_addresses || !["UUID", "INET6"].contains(kind));
+    let (mut wrong, mut compared) = (Vec::new(), 0);
+    for (from, values) in types.clone() {
+        let values: Vec<&str> = values.split('|').collect();
+        let inserts: Vec<String> = values.iter().copied().enumerate().map(insert).collect();
+        pair.source.execute(&create(from)).await;
+        let mut deliveries = Vec::new();
+        for insert in &inserts {
+            deliveries.push(pair.capture(insert).await);
+        }
+        execute(conn, &format!("{}; {}", create(from), inserts.join("; "))).await;
+        let written = take_rows(conn).await;
+        for (to, _) in types.clone() {
+            execute(conn, &create(to)).await;
+            write(&mut session, &deliveries, &mut wrong).await;
+            let arrived = take_rows(conn).await;
+            assert!(from != to || arrived == written, "{from} arrives as {arrived:?}");
+            write(&mut session, &deliveries.iter().map(retyped).collect::<Vec<_>>(), &mut wrong).await;
+            let target_later = altered(conn, from).await.map(|rows| ("target", written.clone(), rows));
+            let again = arrived.keys().map(|id| inserts[*id].clone());
+            execute(conn, &[create(from)].into_iter().chain(again).collect::<Vec<_>>().join("; ")).await;
+            let source_later = altered(conn, to).await.map(|rows| ("source", rows, arrived));
+            for (later, source, target) in target_later.into_iter().chain(source_later) {
+                compared += target.len();
+                for (id, there) in target.iter().filter(|(id, there)| source[*id] != **there) {
+                    let [here, there] =
+                        [&source[id], there].map(|value| value.as_deref().unwrap_or(b"NULL").escape_ascii());
+                    wrong.push(format!("{from} {} into {to}, {later} later: {here} is {there}", values[*id]));
+                }
+            }
+        }
+    }
+    eprintln!("{compared} values compared");
+    assert!(wrong.is_empty(), "{} differ:\n{}", wrong.len(), wrong.join("\n"));
+    assert!(compared > 1_000, "only {compared} values did not wait");
+}

@@ -1,0 +1,94 @@
+//! The strings that an `ALTER` makes of the values of other types.
+//!
+//! An INT takes `'007'` without an error, and a CHAR `'a '`. That is right where the source's column is to become such a one. But
+//! where the target's is to become a string, as the source's has, its `ALTER` makes `'7'` and `'a'` of them.
+
+use std::net::{Ipv4Addr, Ipv6Addr};
+
+use crate::binlog::image::{JSON, STRING};
+use crate::binlog::value::Value;
+use crate::catalog::sql_type::{SqlType, is_printed_as};
+use crate::catalog::{ADDRESSES, Column};
+use crate::charset;
+use crate::sink::printed;
+
+/// The literal of a number for a column of strings, where its own would be spelled otherwise there.
+pub(super) fn of_number(value: &Value<'_>, source: &Column) -> Option<String> {
+    let told = source.column_type.as_deref().unwrap_or_default();
+    let kind = SqlType::read(told);
+    let has_point = kind.name == "decimal" && kind.number(1) > Some(0);
+    let width =
+        kind.number(0).filter(|_| told.ends_with("zerofill")).map(|digits| digits + usize::from(has_point));
+    let text = match (value, kind.number(1)) {
+        (Value::Float(number), None) => return Some(format!("{number:.5e}")),
+        (Value::Float(number), Some(decimals)) => format!("{number:.decimals$}"),
+        (Value::Double(number), Some(decimals)) => format!("{number:.decimals$}"),
+        (Value::Year(_), _) => printed::text(value, source)?,
+        _ => width.and_then(|_| printed::text(value, source))?,
+    };
+    Some(format!("'{text:0>width$}'", width = width.unwrap_or(0)))
+}
+
+/// Servers print six digits of a FLOAT.
+pub(super) fn is_rounded(value: &Value<'_>, source: &Column) -> bool {
+    let Value::Float(number) = value else { return false };
+    let read = of_number(value, source).and_then(|text| text.trim_matches('\'').parse::<f32>().ok());
+    read.map(f32::to_bits) != Some(number.to_bits())
+}
+
+/// Whether a column of this type gives a string of the source's back. One that refuses it may be said to.
+pub(super) fn is_kept(bytes: &[u8], source: &Column, column_type: &str) -> bool {
+    let kind = SqlType::read(column_type);
+    let text = source.text_collation().and_then(|collation| charset::text(collation, bytes));
+    let text = text.as_deref();
+    let is_padded = source.type_code == STRING && source.text_collation().is_none();
+    let fraction = |place| {
+        kind.number(place).filter(|digits| *digits > 0).map(|digits| format!(".{}", "0".repeat(digits)))
+    };
+    let is = |test: &dyn Fn(&str) -> bool| text.is_some_and(test);
+    let is_time =
+        |form: &str| is(&|text| has_form(text, &format!("{form}{}", fraction(0).unwrap_or_default())));
+    match kind.name {
+        _ if column_type.ends_with("zerofill") => false,
+        name if is_padded && (name == "binary" || ADDRESSES.contains(&name)) => true,
+        "tinyint" | "smallint" | "mediumint" | "int" | "bigint" | "decimal" => {
+            is(&|text| is_number(text, &fraction(1).unwrap_or_default()))
+        }
+        // Longer ones are rounded, or get an exponent.
+        "float" | "double" => {
+            is(&|text| text.len() <= 6 && is_number(text, &fraction(1).unwrap_or_default()))
+        }
+        "year" => is(&|text| has_form(text, "0000") && !text.starts_with('0')),
+        "date" => is_time("0000-00-00"),
+        "time" => is_time("00:00:00"),
+        "datetime" | "timestamp" => is_time("0000-00-00 00:00:00"),
+        "enum" => is(&|text| kind.labels().iter().any(|label| is_printed_as(text, label))),
+        "set" => is(&|text| {
+            let mut labels = kind.labels().into_iter();
+            text.is_empty() || text.split(',').all(|part| labels.any(|label| is_printed_as(part, &label)))
+        }),
+        "char" => !text.map_or(bytes, str::as_bytes).ends_with(b" "),
+        "binary" => kind.number(0) == Some(bytes.len()),
+        "uuid" => is(&|text| {
+            has_form(&text.replace(|c| matches!(c, 'a'..='f'), "0"), "00000000-0000-0000-0000-000000000000")
+        }),
+        "inet4" => is(&|text| text.parse().is_ok_and(|address: Ipv4Addr| address.to_string() == text)),
+        "inet6" => is(&|text| text.parse().is_ok_and(|address: Ipv6Addr| address.to_string() == text)),
+        // MariaDB's JSON is a LONGTEXT, and stays one beside MySQL's.
+        "json" => source.type_code == JSON || source.column_type.as_deref() == Some("longtext"),
+        _ => true,
+    }
+}
+
+/// A `0` of the form stands for any digit.
+fn has_form(text: &str, form: &str) -> bool {
+    text.chars().map(|c| if c.is_ascii_digit() { '0' } else { c }).eq(form.chars())
+}
+
+/// As a server prints one whose fraction has this form.
+fn is_number(text: &str, fraction: &str) -> bool {
+    let (whole, rest) = text.split_at(text.find('.').unwrap_or(text.len()));
+    let is_small = whole == "-0" && rest.contains(|c| matches!(c, '1'..='9'));
+    has_form(rest, fraction)
+        && (is_small || whole.parse().is_ok_and(|number: i128| number.to_string() == whole))
+}

@@ -1,0 +1,104 @@
+//! A column of the source's that the target does not have: which of its values have to wait, and for what.
+
+use weft_core::binlog::altered::ColumnFate;
+use weft_core::binlog::value::Value;
+use weft_core::catalog::{Column, TableVersion};
+use weft_core::ddl::column_history::ColumnHistory;
+use weft_core::sink::column_default::ColumnDefault;
+use weft_core::tables::{TableName, quote};
+
+use super::TargetOptions;
+use super::errors::StepFailure;
+use super::shape::Shape;
+
+pub(super) struct Absent {
+    at: usize,
+    /// It had it, and a statement dropped it there.
+    pub dropped: bool,
+    column: Column,
+    /// What rows get when it is added as the source added it.
+    default: ColumnDefault,
+    /// The target has one of this name, which it had at the source.
+    former_name: Option<String>,
+    /// The target has one of this name in its place, which the source does not have.
+    in_its_place: Option<String>,
+}
+
+impl Absent {
+    pub(super) fn new(source: &TableVersion, at: usize, fate: Option<&ColumnFate>, shape: &Shape) -> Absent {
+        let (default, history) = ColumnHistory::told(&source.columns[at]);
+        let column = Column { default: default.map(str::to_owned), ..source.columns[at].clone() };
+        let there = shape.table.columns.get(at).map(|there| there.name.clone());
+        let in_its_place = there.filter(|name| source.column(name).is_none());
+        let former_name = history.former_names.into_iter().find(|name| shape.table.column(name).is_some());
+        Absent {
+            at,
+            dropped: fate == Some(&ColumnFate::Dropped),
+            default: ColumnDefault::of(&column),
+            column,
+            former_name,
+            in_its_place,
+        }
+    }
+
+    /// Whether the target may not come to hold the row's value by altering its table alone.
+    pub(super) fn says_something(&self, values: &[Value<'_>]) -> bool {
+        self.former_name.is_some() || !self.default.is(&values[self.at], &self.column)
+    }
+
+    /// Why a row that says something waits, and how to go on.
+    pub(super) fn failure(
+        &self,
+        options: &TargetOptions,
+        table: &TableName,
+        values: &[Value<'_>],
+    ) -> StepFailure {
+        let Absent { column, former_name, in_its_place, .. } = self;
+        let has = if values[self.at] == Value::Null {
+            "NULL in it, which it was not added with"
+        } else {
+            "a value in it"
+        };
+        let place = options.place();
+        if let Some(former) = former_name {
+            return StepFailure::does_not_fit(format!(
+                "{place}: {table} has no column {} there, which was called {former} at the source; alter the table there as at \
+                 the source, it goes on by itself",
+                column.name
+            ));
+        }
+        let unless =
+            in_its_place.as_ref().map(|name| format!("if it is called {name} there, rename it back, else "));
+        let unless = unless.unwrap_or_default();
+        StepFailure::does_not_fit(format!(
+            "{place}: {table} has no column {} there, and a row has {has}; {unless}ALTER TABLE {} ADD COLUMN {} {} there, it \
+             goes on by itself",
+            column.name,
+            table.quoted(),
+            quote(&column.name),
+            definition(column)
+        ))
+    }
+}
+
+/// The column as `ADD COLUMN` takes it, so that the rows that are there get what they got at the source.
+fn definition(column: &Column) -> String {
+    let mut text = column.column_type.clone().unwrap_or_else(|| "…".to_owned());
+    // To these MySQL gives a default only as an expression.
+    let is_long = ["text", "blob", "json"].iter().any(|end| text.ends_with(end));
+    if !column.nullable {
+        text.push_str(" NOT NULL");
+    }
+    if let Some(default) = column.default.as_deref().filter(|default| *default != "NULL") {
+        // MySQL prints a text without its quotes, as it does what it computes.
+        let is_whole = default.starts_with(['\'', '(']) || default.starts_with("b'");
+        let is_now = default.to_ascii_lowercase().starts_with("current_timestamp");
+        text.push_str(&match default {
+            _ if is_long && default.starts_with('\'') => format!(" DEFAULT ({default})"),
+            _ if is_whole || is_now => format!(" DEFAULT {default}"),
+            _ if default.ends_with(')') && default.contains('(') => format!(" DEFAULT ({default})"),
+            _ => format!(" DEFAULT '{}'", default.replace('\\', r"\\").replace('\'', "''")),
+        });
+    }
+    text
+}
