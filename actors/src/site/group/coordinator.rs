@@ -24,7 +24,11 @@ impl Group {
 
     /// The facts as any node has them: see [`Hearsay::facts`](weft_core::site::claim::Hearsay::facts).
     pub fn hearsay(&self) -> Facts {
-        let mut facts = self.0.gather.get().map(|gather| gather()).unwrap_or_default();
+        self.of_members(self.0.gather.get().map(|gather| gather()).unwrap_or_default())
+    }
+
+    /// Who is no member has no lease, and so serves nothing.
+    fn of_members(&self, mut facts: Facts) -> Facts {
         let mut known = std::mem::take(&mut facts.nodes);
         let members = self.0.raft.metrics().borrow().membership_config.clone();
         for (_, member) in members.nodes() {
@@ -45,15 +49,9 @@ impl Group {
         if !self.has_lease() || !alone && leading_for < shared.timing.settle() {
             return None;
         }
-        let mut facts = gather();
-        let heard = self.heard();
-        // Who is no member has no lease, and so serves nothing.
-        let mut known = std::mem::take(&mut facts.nodes);
-        for (_, member) in members.nodes() {
-            let mut node = known.remove(&member.name).unwrap_or_default();
-            node.zone.clone_from(&member.zone);
-            node.alive = heard.get(&member.name).is_some_and(|silent| *silent < shared.timing.dead_after);
-            facts.nodes.insert(member.name.clone(), node);
+        let (mut facts, heard) = (self.of_members(gather()), self.heard());
+        for (name, node) in &mut facts.nodes {
+            node.alive = heard.get(name).is_some_and(|silent| *silent < shared.timing.dead_after);
         }
         Some(facts)
     }
