@@ -34,9 +34,10 @@ impl Database {
         }
     }
 
-    /// Of the file that is written, and of those before it that have a transaction.
+    /// Of every file: one that a crash has emptied is still listed, and so is not taken for purged.
     pub fn file_ends(&self) -> Vec<LogPosition> {
-        let places = self.binlog.iter().map(|logged| logged.end).chain([self.position]);
+        let heads = (1..self.position.log_index).map(|log_index| LogPosition { log_index, log_pos: 4 });
+        let places = heads.chain(self.binlog.iter().map(|logged| logged.end)).chain([self.position]);
         places.map(|end| (end.log_index, end)).collect::<BTreeMap<_, _>>().into_values().collect()
     }
 

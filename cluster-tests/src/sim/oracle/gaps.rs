@@ -1,6 +1,6 @@
 //! Writes in a gap have no version, and lose to other sites' changes: never without a record.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use weft_core::filter::verdict::Verdict;
@@ -8,26 +8,43 @@ use weft_core::filter::verdict::Verdict;
 use super::{Broken, Failure};
 use crate::sim::coverage::{Situation, saw};
 use crate::sim::database::{BinlogEvent, Logged};
-use crate::sim::row::{self, RowPlace};
+use crate::sim::row::{self, AGAIN, Row, RowPlace, TableId};
 
-/// Looks at a binlog of which the transactions in `gap` were never captured.
+/// The rows that the site's applications changed while they had a value that another site may have set as well.
+pub fn common_rows_changed(binlog: &[Logged]) -> impl Iterator<Item = (TableId, Row)> {
+    binlog.iter().filter(|logged| !logged.foreign).flat_map(|logged| &logged.events).filter_map(|event| {
+        match *event {
+            BinlogEvent::Row { table, before: Some(before), .. } if before.value >= AGAIN => {
+                Some((table, before))
+            }
+            _ => None,
+        }
+    })
+}
+
+/// Looks at a binlog of which the transactions in `gap` were never captured. Nothing is lost to a change that was made
+/// `elsewhere` upon a row just like the one here.
 ///
 /// # Errors
 /// A row that was written there is gone without a word.
-pub fn losses_are_on_record(instance: &str, binlog: &[Logged], gap: Range<usize>) -> Result<(), Failure> {
-    let mut unversioned: BTreeMap<RowPlace, u64> = BTreeMap::new();
+pub fn losses_are_on_record(
+    instance: &str,
+    binlog: &[Logged],
+    gap: Range<usize>,
+    elsewhere: &BTreeSet<(TableId, Row)>,
+) -> Result<(), Failure> {
+    let mut unversioned: BTreeMap<RowPlace, Row> = BTreeMap::new();
     for (at, logged) in binlog.iter().enumerate().skip(gap.start) {
         for (place, row) in logged.changes() {
-            if let Some(value) = unversioned.remove(&place).filter(|_| logged.foreign) {
+            if let Some(was) = unversioned.remove(&place).filter(|_| logged.foreign) {
                 saw(Situation::GapWriteReplaced);
-                if !has_record(logged, place) {
+                if !has_record(logged, place) && !elsewhere.contains(&(place.0, was)) {
                     let what =
-                        format!("{place:?} was {value} in the gap of {instance}, until {:?}", logged.end);
+                        format!("{place:?} was {was:?} in the gap of {instance}, until {:?}", logged.end);
                     return Err(Failure::new(Broken::NotOnRecord, what));
                 }
             }
-            unversioned
-                .extend(row.filter(|_| gap.contains(&at) && !logged.foreign).map(|row| (place, row.value)));
+            unversioned.extend(row.filter(|_| gap.contains(&at) && !logged.foreign).map(|row| (place, row)));
         }
     }
     Ok(())

@@ -161,14 +161,19 @@ impl World {
     }
 
     fn gap_losses_are_on_record(&self) -> Result<(), Failure> {
-        for one in self.sites.iter().flat_map(|site| &site.instances) {
+        let instances = || self.sites.iter().flat_map(|site| &site.instances);
+        for one in instances() {
+            let mut elsewhere = std::collections::BTreeSet::new();
+            for other in instances().filter(|other| other.instance.name != one.instance.name) {
+                elsewhere.extend(gaps::common_rows_changed(&other.instance.server().database.binlog));
+            }
             let server = one.instance.server();
             let mut events = server.database.binlog.iter().flat_map(|logged| &logged.events);
             let has_record = events.any(|event| matches!(event, BinlogEvent::Conflict { .. }));
             saw_if(self.has_stale_tables && has_record, Situation::StaleRowEvicted);
             if let Some(end) = server.gap_ends.first() {
                 let gap = one.frames.before_gap..end.skipped;
-                gaps::losses_are_on_record(&one.instance.name, &server.database.binlog, gap)?;
+                gaps::losses_are_on_record(&one.instance.name, &server.database.binlog, gap, &elsewhere)?;
             }
         }
         Ok(())
