@@ -128,7 +128,7 @@ impl FeedReader {
     }
 
     /// The next lines: all that are there, until they are many, or a transaction ends with `records_max` or more. There are
-    /// none where the reader has just become current. Not to be called again after it was given up.
+    /// none where the reader has become current where it was. Not to be called again after it was given up.
     ///
     /// # Errors
     /// It gets no further.
@@ -155,6 +155,7 @@ impl FeedReader {
     /// Says whether the node has nothing more.
     async fn fill(&mut self, out: &mut FeedOutput, records_max: u64) -> Result<bool, FeedError> {
         let (mut now, was_copying) = (self.frames.args.clock.now(), self.position().copy.is_some());
+        let began = self.position().scn;
         for turn in 0_u32.. {
             if turn % FRAMES_PER_TURN == 0 {
                 if out.bytes.is_empty() && !self.engine.is_midway() && Instant::now() >= self.position_due {
@@ -186,7 +187,13 @@ impl FeedReader {
                     self.time = frame.header.commit_time;
                     self.engine.take(frame, &self.frames.catalog)?;
                 }
-                None if !out.bytes.is_empty() || !self.was_current => return Ok(!was_copying),
+                None if !out.bytes.is_empty() || !self.was_current => {
+                    // A poll may end before a position is due, and would never get past what gives no lines.
+                    if out.bytes.is_empty() && self.position().scn != began {
+                        position_line(self.position(), out);
+                    }
+                    return Ok(!was_copying);
+                }
                 None if timeout_at(self.position_due, self.newest.changed()).await.is_ok() => {
                     now = self.frames.args.clock.now();
                 }

@@ -129,6 +129,19 @@ async fn a_reader_is_not_kept_at_a_node_that_gets_nothing() {
     assert_eq!(goes_on(&node, scn(2, 8), "0-11-4").await, Err(FeedErrorKind::Lost));
 }
 
+/// A poll ends when its time is up, with the last position that it was told. Heartbeats stood behind that, so the next poll was
+/// not at the end either, and none learned that capture stood.
+#[tokio::test(start_paused = true)]
+async fn a_reader_that_has_passed_what_gives_no_lines_is_told_its_position_before_it_waits() {
+    let node = node();
+    let mut reader = open(&node, scn(1, 20), "0-11-2").await.expect("it is there");
+    assert!(!reader.next(u64::MAX).await.expect("where it begins").reached.is_current);
+    let part = reader.next(u64::MAX).await.expect("the heartbeats are passed");
+    assert_eq!((part.reached.is_current, part.reached.position.scn), (true, scn(2, 8)));
+    let line = String::from_utf8_lossy(&part.output.bytes);
+    assert!(line.contains(&part.reached.position.to_string()), "{line:?}");
+}
+
 /// A follower may still have the feed in its configuration.
 #[tokio::test(start_paused = true)]
 async fn a_position_does_not_move_over_frames_that_lack_the_tables() {

@@ -207,6 +207,11 @@ async fn who_has_read_what_a_promoted_replica_lacks_is_told_so(flavour: Flavour)
     primary.execute("INSERT INTO shop.t VALUES (2)").await;
     let lines = read(&nodes, 0, &format!("orders/changes?after={now}&limit=1")).await;
     let (lost, gtid) = (position(&lines), lines[lines.len() - 1]["id"].as_str().expect("an END"));
+    wait_until(PATIENCE, "a heartbeat stands behind it", async || {
+        let newest = position(&read(&nodes, 0, "orders/changes?wait=1ms").await);
+        (newest != lost).then_some(()).ok_or(newest)
+    })
+    .await;
     primary.kill9();
     promote(&replica).await;
     replica.execute("INSERT INTO shop.t VALUES (3)").await;
@@ -215,7 +220,7 @@ async fn who_has_read_what_a_promoted_replica_lacks_is_told_so(flavour: Flavour)
             // Heartbeats that were lost with it stand behind its position.
             let mut at = lost.clone();
             loop {
-                let (code, text) = ask(&nodes, 0, &format!("orders/changes?after={at}&wait=1s")).await;
+                let (code, text) = ask(&nodes, 0, &format!("orders/changes?after={at}&wait=100ms")).await;
                 assert!(!text.contains("\"op\""), "{text}");
                 if code == 409 || text.contains("\"code\":409") {
                     return Ok(text);
