@@ -18,6 +18,9 @@ use crate::tables::TableName;
 #[rkyv(derive(Debug))]
 pub struct CatalogId(pub u32);
 
+/// A copy's chunk brings its own table version and format, which no catalog has.
+pub const UNLISTED: CatalogId = CatalogId(u32::MAX);
+
 /// One entry of the schema history. Persisted and sent as rkyv; `CATALOG_FORMAT` versions it.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq, Eq)]
 pub struct CatalogEntry {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use crate::binlog::table_map_names::with_primary_key;
-use crate::catalog::{CatalogId, TableVersion};
+use crate::catalog::{CatalogId, TableVersion, UNLISTED};
 use crate::cursor::Malformed;
 use crate::scn::Scn;
 use crate::transaction::{Part, RowStamp, Rows, Span, Transaction};
@@ -29,6 +29,11 @@ pub struct Delivery {
 }
 
 impl Delivery {
+    /// Whether its rows are from the source's binlog, and were not read for a copy.
+    pub fn is_logged(&self) -> bool {
+        self.transaction.header.format != UNLISTED
+    }
+
     /// The table map event of one of its tables, for rows that are told on. It names the key that rows are known by:
     /// that of a versioned table has one column more in the binlog.
     ///

@@ -1,8 +1,10 @@
 //! Which change was the last one at a time.
 
 use weft_core::buffer::frame;
+use weft_core::ddl::lineage::NAME_LINGERS_US;
 use weft_core::moment::Moment;
 use weft_core::scn::Scn;
+use weft_core::time::Micros;
 
 use crate::ports::{BufferError, EventBuffer};
 
@@ -42,6 +44,19 @@ pub fn committed_by(buffer: &dyn EventBuffer, moment: Moment) -> Result<Option<S
     Ok(Some(scn(behind)))
 }
 
+/// Until when rows of other sites may mean the column that gave up its name by the statement with this SCN. Once the buffer has
+/// dropped that, its time is not known: then only rows count that are older than the buffer too.
+pub fn name_lingers_until(buffer: &dyn EventBuffer, scn: Scn) -> Micros {
+    let time_behind =
+        |after| Some(frame::decode(&buffer.reader(after).ok()?.next().ok()??).ok()?.header.commit_time);
+    let before = Scn { log_pos: scn.log_pos.saturating_sub(1), ..scn };
+    let until = match buffer.oldest() {
+        Some(oldest) if oldest > before => time_behind(oldest),
+        _ => time_behind(before).map(|time| time.plus(NAME_LINGERS_US)),
+    };
+    until.unwrap_or(Micros(u64::MAX))
+}
+
 /// SCNs of whole transactions as numbers that compare like them.
 fn number(scn: Scn) -> u128 {
     u128::from(scn.epoch) << 96 | u128::from(scn.log_index) << 64 | u128::from(scn.log_pos)
@@ -58,7 +73,6 @@ fn scn(number: u128) -> Scn {
 mod tests {
     use bytes::Bytes;
     use weft_core::catalog::CatalogId;
-    use weft_core::time::Micros;
     use weft_core::transaction::{Body, Transaction, TransactionHeader};
 
     use super::*;
@@ -109,5 +123,15 @@ mod tests {
         assert_eq!((by_scn(commits[0].0), by_scn(commits[1].0)), (None, Some(commits[1].0)));
         assert_eq!(committed_by(&held, at(15)).expect("sound"), None, "it reaches back no more");
         assert_eq!(committed_by(&held, at(25)).expect("sound"), Some(commits[2].0));
+    }
+
+    #[test]
+    fn a_name_lingers_for_a_day_behind_its_statement_or_as_far_as_the_buffer_reaches_back() {
+        let at = |position| Scn::of_transaction(1, 1, position);
+        let buffer = buffer(&[(at(10), 4), (at(20), 5), (at(30), 6)]);
+        buffer.forget_up_to(at(10));
+        assert_eq!(name_lingers_until(&buffer, at(30)), Micros(6 + NAME_LINGERS_US));
+        assert_eq!(name_lingers_until(&buffer, at(10)), Micros(5));
+        assert_eq!(name_lingers_until(&buffer, at(40)), Micros(u64::MAX), "its frame is yet to come");
     }
 }

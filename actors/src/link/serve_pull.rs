@@ -15,13 +15,14 @@ use weft_core::ddl::column_history::with_histories;
 use weft_core::instance::InstanceId;
 use weft_core::link::message::{FromClient, FromServer, Pull};
 use weft_core::link::outgoing::{Outgoing, Passed, bytes_behind};
-use weft_core::schema_history::fate::entry_for_target;
+use weft_core::schema_history::types::entry_for_target;
 use weft_core::scn::Scn;
 use weft_core::time::Micros;
 use weft_core::transaction::RowStamp;
 
 use super::stream::{LinkError, MessageReader, MessageWriter, hear};
 use super::{BACKLOG_BYTES, SOURCE_SILENT_MAX, SourceHandle};
+use crate::binlog::when::name_lingers_until;
 use crate::metrics;
 use crate::pace::PROGRESS_EVERY;
 use crate::ports::{BufferError, Clock, FrameReader, SourceError};
@@ -366,7 +367,7 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
             return Ok(());
         };
         if !catalog.is_empty() {
-            let entries = catalog.into_iter().map(|id| self.entry(id)).collect::<Result<_, _>>()?;
+            let entries = catalog.into_iter().map(|id| self.entry(id, before)).collect::<Result<_, _>>()?;
             self.writer.queue(&FromServer::Catalog(entries)).await?;
         }
         self.credit.take(frame.len());
@@ -384,11 +385,13 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
         Ok(())
     }
 
-    fn entry(&self, id: CatalogId) -> Result<CatalogEntry, LinkError> {
+    /// For the rows behind `after`.
+    fn entry(&self, id: CatalogId, after: Scn) -> Result<CatalogEntry, LinkError> {
         match self.source.buffer.catalog_entry(id) {
             Some(entry) => {
                 let catalog = self.source.buffer.catalog();
-                Ok(with_histories(&catalog, entry_for_target(&catalog, &entry)))
+                let lingers_until = |scn| name_lingers_until(&*self.source.buffer, scn);
+                Ok(with_histories(&catalog, entry_for_target(&catalog, &entry), after, &lingers_until))
             }
             None => Err(LinkError::CannotServe(format!("the schema history has no entry {}", id.0))),
         }

@@ -32,6 +32,7 @@ mod loops;
 mod lost_commits;
 mod mariadb11;
 mod mesh;
+mod migrations;
 mod monitoring;
 mod operations;
 mod owners;

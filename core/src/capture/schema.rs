@@ -13,6 +13,7 @@ use crate::binlog::event::{EventHeader, EventType};
 use crate::binlog::format::Format;
 use crate::binlog::table_map::{TableMap, TableShape};
 use crate::catalog::{CatalogEntry, CatalogId, CatalogItem, TableVersion};
+use crate::ddl::lineage::is_handed_over;
 use crate::ddl::tools::{HelperTables, ToolStep};
 use crate::flavour::Flavour;
 use crate::schema_history::at::standing;
@@ -253,14 +254,15 @@ fn resolve(known: &HashMap<u64, Resolved>, map: &TableMap<'_>) -> Resolved {
     known.get(&map.fingerprint()).cloned().unwrap_or(Resolved::Unknown)
 }
 
-/// The id of the table's newest version up to `at` (inclusive), if that is this one.
+/// The id of the table's newest version up to `at` (inclusive), if that is this one. Behind `DROP a, ADD a` it may look so, and
+/// targets have to be told of it anew.
 fn cataloged_as(version: &TableVersion, at: Scn, catalog: &[Arc<CatalogEntry>]) -> Option<CatalogId> {
-    let (id, newest) =
+    let (entry, newest) =
         catalog.iter().rev().filter(|entry| entry.began <= at).find_map(|entry| match &entry.what {
-            CatalogItem::Table(table) if table.name == version.name => Some((entry.id, table)),
+            CatalogItem::Table(table) if table.name == version.name => Some((entry, table)),
             _ => None,
         })?;
-    (newest == version).then_some(id)
+    (newest == version && !is_handed_over(catalog, &version.name, entry.began..=at)).then_some(entry.id)
 }
 
 /// Keeps only the types of key columns, which are alike in both flavours. Without the others no image is taken for one

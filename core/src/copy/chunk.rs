@@ -8,7 +8,7 @@ use rkyv::util::AlignedVec;
 use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::binlog::format::Format;
-use crate::catalog::{CatalogId, TableVersion};
+use crate::catalog::{TableVersion, UNLISTED};
 use crate::channel::throttle::RateLimit;
 use crate::cursor::Malformed;
 use crate::delivery::Delivery;
@@ -18,8 +18,6 @@ use crate::stamp::{Resolved, ScanError, Scanner};
 use crate::time::Micros;
 use crate::transaction::{Body, Transaction, TransactionHeader};
 
-/// A chunk brings its own table version and format, which no catalog has.
-const UNLISTED: CatalogId = CatalogId(u32::MAX);
 /// The first of zstd's fast levels.
 const LEVEL: i32 = -1;
 

@@ -5,21 +5,20 @@
 
 use std::borrow::Borrow;
 
-use super::filling::{Filling, filling_of, zero};
+use super::filling::{Filling, zero};
 use crate::binlog::resume::captured_flavour;
 use crate::catalog::sql_type::SqlType;
 use crate::catalog::{CatalogEntry, Column};
 use crate::flavour::Flavour;
-use crate::tables::TableName;
 
 const NUMBERS: [&str; 8] =
     ["tinyint", "smallint", "mediumint", "int", "bigint", "decimal", "float", "double"];
 
-/// For [`Column::default`], as MariaDB prints one; in parentheses what no value is known to equal. Where the history has no
-/// statement that added the column, its present default stands in.
+/// For [`Column::default`], as MariaDB prints one; in parentheses what no value is known to equal. Without the `filling` of
+/// a statement that added the column, its present default stands in.
 pub fn default_as_added<E: Borrow<CatalogEntry>>(
     catalog: &[E],
-    table: &TableName,
+    filling: Option<Filling>,
     column: &Column,
 ) -> Option<String> {
     let present = column.default.as_deref();
@@ -27,7 +26,7 @@ pub fn default_as_added<E: Borrow<CatalogEntry>>(
     if present.is_some_and(|default| default.to_ascii_lowercase().starts_with("current_timestamp")) {
         return column.default.clone();
     }
-    let Some((_, filling)) = filling_of(catalog, table, &column.name) else {
+    let Some(filling) = filling else {
         // MySQL prints texts without quotes.
         return present.map(|default| {
             let misleads = default == "NULL" || default.starts_with('\'');

@@ -8,24 +8,41 @@ use std::borrow::Borrow;
 use serde::{Deserialize, Serialize};
 
 use super::added::default_as_added;
-use super::filling::{filling_of, find_clause, history_of};
-use super::words::Words;
-use crate::catalog::{CatalogEntry, CatalogItem, Column, is_same_column};
+use super::lineage::{ColumnLife, Lineage, Vacancy, history_of};
+use crate::catalog::{CatalogEntry, CatalogItem, Column, TableVersion};
 use crate::scn::Scn;
-use crate::tables::TableName;
+use crate::time::Micros;
 
 const OPENS: &str = " /* weft ";
 const CLOSES: &str = " */";
 
-/// The entry with its columns' histories, and the defaults that they were added with.
-pub fn with_histories<E: Borrow<CatalogEntry>>(catalog: &[E], mut entry: CatalogEntry) -> CatalogEntry {
+/// The entry for rows behind `after`, with its columns' histories and the defaults that they were added with. `lingers_until`
+/// says until when rows may mean the column that gave up its name at an SCN.
+pub fn with_histories<E: Borrow<CatalogEntry>>(
+    catalog: &[E],
+    mut entry: CatalogEntry,
+    after: Scn,
+    lingers_until: &dyn Fn(Scn) -> Micros,
+) -> CatalogEntry {
     if let CatalogItem::Table(table) = &mut entry.what {
-        let history = history_of(catalog, &table.name);
-        let until_then: Vec<&CatalogEntry> =
-            history.iter().copied().filter(|one| one.began <= entry.began).collect();
+        // A version outlasts statements that leave no trace in it.
+        let (then, catalog) = (entry.began.max(after), history_of(catalog, &table.name));
+        let lineage = Lineage::of(&catalog, &table.name, then);
         for column in &mut table.columns {
-            column.default = default_as_added(&until_then, &table.name, column);
-            ColumnHistory::of(&history, &table.name, &column.name, entry.began).tell(column);
+            let life = lineage.column(&column.name, then);
+            column.default = default_as_added(&catalog, life.and_then(|life| life.filling.clone()), column);
+            // What was dropped since is like what can be computed again: a target that lacks it does without.
+            column.generated |= life.is_some_and(|life| life.name().is_none());
+            let (before, since): (Vec<&Vacancy>, Vec<&Vacancy>) =
+                lineage.handovers(&column.name).partition(|one| one.handed_over <= Some(then));
+            let mut history = ColumnHistory {
+                handovers_before: before.len(),
+                handovers_since: since.len(),
+                lingers_until_us: before.last().map_or(0, |last| lingers_until(last.since).0),
+                ..life.map(|life| ColumnHistory::of(life, then)).unwrap_or_default()
+            };
+            history.later_names.retain(|name| lineage.handovers(name).next().is_none());
+            history.tell(column);
         }
     }
     entry
@@ -39,31 +56,37 @@ pub struct ColumnHistory {
     /// It has its type from an `ALTER`, and no later one made it anything but a string of any length. A target with another type
     /// may have that `ALTER` before it, which is to give each value back as it was written.
     pub is_retyped: bool,
+    /// The oldest first, but for those that another column has had too.
+    pub later_names: Vec<String>,
+    /// Its last `ALTER` came before the rows, and does not have it computed.
+    pub is_declared_plain: bool,
+    /// How often its name went to another column before the rows.
+    pub handovers_before: usize,
+    pub handovers_since: usize,
+    /// Rows from before this time wait for a target that has not handed the name over as often.
+    pub lingers_until_us: u64,
 }
 
 impl ColumnHistory {
-    /// Of the column that had this name `then`.
-    pub(super) fn of(catalog: &[&CatalogEntry], table: &TableName, name: &str, then: Scn) -> ColumnHistory {
-        let (before, since): (Vec<&CatalogEntry>, Vec<&CatalogEntry>) =
-            catalog.iter().partition(|entry| entry.began <= then);
-        let added = filling_of(&before, table, name).map(|(scn, _)| scn);
-        let mut history = ColumnHistory::default();
-        for entry in before.iter().rev().filter(|entry| Some(entry.began) > added) {
-            let name = history.former_names.last().map_or(name, String::as_str);
-            let gave_name =
-                |clause: Words<'_>| Redefinition::read(clause).filter(|one| is_same_column(&one.new, name));
-            if let Some(Redefinition { old, new, type_name }) = find_clause(entry, table, gave_name) {
-                history.is_retyped |= type_name.is_some();
-                history.former_names.extend((!is_same_column(&old, &new)).then_some(old));
-            }
+    pub(super) fn of(life: &ColumnLife, then: Scn) -> ColumnHistory {
+        let (had, later) = life.names.split_at(life.names.partition_point(|(since, _)| *since <= then));
+        let (before, since) =
+            life.definitions.split_at(life.definitions.partition_point(|(scn, _)| *scn <= then));
+        let keeps_all =
+            |kind: &str| kind.starts_with("var") || kind.ends_with("text") || kind.ends_with("blob");
+        let is_last = since.is_empty() && life.name().is_some();
+        ColumnHistory {
+            former_names: had.iter().rev().skip(1).filter_map(|(_, name)| name.clone()).collect(),
+            later_names: later.iter().filter_map(|(_, name)| name.clone()).collect(),
+            is_retyped: !before.is_empty() && since.iter().all(|(_, one)| keeps_all(&one.type_name)),
+            is_declared_plain: is_last && before.last().is_some_and(|(_, one)| !one.is_generated),
+            ..ColumnHistory::default()
         }
-        let gave_type = |clause: Words<'_>| {
-            Redefinition::read(clause).filter(|one| is_same_column(&one.old, name))?.type_name
-        };
-        let mut later = since.iter().filter_map(|entry| find_clause(entry, table, gave_type));
-        history.is_retyped &=
-            later.all(|kind| kind.starts_with("var") || kind.ends_with("text") || kind.ends_with("blob"));
-        history
+    }
+
+    /// A name that the column had, and the table has.
+    pub fn former_name_in(&self, table: &TableVersion) -> Option<String> {
+        self.former_names.iter().find(|name| table.column(name).is_some()).cloned()
     }
 
     /// Puts it behind the column's default.
@@ -82,30 +105,5 @@ impl ColumnHistory {
             Some((Some(default), serde_json::from_str(history).ok()?))
         });
         parted.unwrap_or((told, ColumnHistory::default()))
-    }
-}
-
-/// `MODIFY`, `CHANGE` or `RENAME COLUMN`.
-struct Redefinition {
-    old: String,
-    new: String,
-    /// In lower case; None: it stays.
-    type_name: Option<String>,
-}
-
-impl Redefinition {
-    fn read(mut clause: Words<'_>) -> Option<Redefinition> {
-        let keeps_name = clause.begins(&["MODIFY"]);
-        let is_one =
-            clause.accept(&["MODIFY", "CHANGE"]) || clause.accept(&["RENAME"]) && clause.begins(&["COLUMN"]);
-        is_one.then(|| clause.skip(&["COLUMN", "IF", "EXISTS"]))?;
-        let old = clause.name()?;
-        clause.accept(&["TO"]);
-        let new = if keeps_name { old } else { clause.name()? };
-        Some(Redefinition {
-            old: old.to_owned(),
-            new: new.to_owned(),
-            type_name: clause.name().map(str::to_lowercase),
-        })
     }
 }

@@ -9,6 +9,8 @@
 //! | `origin` | where it was run first: Weft signs what it runs, so that nothing goes round |
 //! | `history` | whether the target has run it already, or another one at the same time |
 //! | `judge` | whether it runs, waits, or is done with |
+//! | `column_edit` | what it does to columns |
+//! | `lineage` | which column had which name when |
 //! | `filling` | what a new column holds in rows that were written without it |
 //! | `added` | the same as a default, for a target that lacks the column |
 //! | `column_history` | what else a target has to know of a column's `ALTER`s |
@@ -16,10 +18,12 @@
 
 pub mod added;
 mod clause;
+mod column_edit;
 pub mod column_history;
 pub mod filling;
 pub mod history;
 pub mod judge;
+pub mod lineage;
 pub mod origin;
 pub mod statement;
 #[cfg(test)]

@@ -3,9 +3,10 @@ use std::collections::BTreeSet;
 use proptest::prelude::*;
 
 use super::column_history::ColumnHistory;
-use super::filling::{Filling, filling_of};
+use super::filling::Filling;
 use super::history::{Precedent, TableHistory};
 use super::judge::{Circumstances, StatementFate, judge};
+use super::lineage::Lineage;
 use super::origin::StatementId;
 use super::statement::SchemaChange;
 use super::tools::{HelperTables, ToolStep};
@@ -198,7 +199,7 @@ fn a_new_column_holds_what_the_statement_that_added_it_gave_whatever_came_later(
             "ALTER TABLE t RENAME COLUMN a TO b",
         ];
         assert_eq!(
-            filling_of(&catalog(&history), &table("t"), "b"),
+            Lineage::of(&catalog(&history), &table("t"), scn(9)).filling("b"),
             filling.map(|filling| (scn(3), filling)),
             "{definition}"
         );
@@ -223,13 +224,11 @@ fn a_column_tells_its_names_since_it_was_added_and_whether_a_target_may_get_its_
     {
         let mut column = crate::binlog::testing::column(name, 3, 0, 0);
         column.default = Some("' /* weft '".into());
-        let known: Vec<&CatalogEntry> = history.iter().take(known).collect();
-        ColumnHistory::of(&known, &table("t"), name, scn(6)).tell(&mut column);
-        let former_names = former.iter().map(|name| (*name).to_owned()).collect();
-        assert_eq!(
-            ColumnHistory::told(&column),
-            (Some("' /* weft '"), ColumnHistory { former_names, is_retyped })
-        );
+        let lineage = Lineage::of(&history[..known], &table("t"), scn(6));
+        ColumnHistory::of(lineage.column(name, scn(6)).expect("it was there"), scn(6)).tell(&mut column);
+        let (default, told) = ColumnHistory::told(&column);
+        assert_eq!((default, told.is_retyped), (Some("' /* weft '"), is_retyped));
+        assert_eq!(told.former_names, former);
     }
 }
 
@@ -308,6 +307,6 @@ proptest! {
         prop_assert_eq!(judged(&text).len(), 2);
         prop_assert!(change(&text).text(THERE, &[], true).contains(&THERE.to_string()));
         prop_assert!(sent(&[PT_BEGINS[0], &text]).len() <= 1);
-        filling_of(&catalog(&[&text]), &table("t"), "t");
+        Lineage::of(&catalog(&[&text]), &table("t"), scn(9)).filling("t");
     }
 }

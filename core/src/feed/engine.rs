@@ -17,7 +17,7 @@ use crate::catalog::{CatalogEntry, CatalogId, CatalogItem, TableVersion};
 use crate::delivery::Delivery;
 use crate::filter::transform::Transformer;
 use crate::flavour::Flavour;
-use crate::schema_history::fate::entry_for_target;
+use crate::schema_history::types::entry_for_target;
 use crate::scn::Scn;
 use crate::stamp::carried::own_events_end;
 use crate::time::Micros;

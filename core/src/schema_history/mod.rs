@@ -1,4 +1,4 @@
 //! What tables and their columns were at an SCN, read from the statements and shapes that were captured.
 
 pub mod at;
-pub mod fate;
+pub mod types;

@@ -1,30 +1,11 @@
-//! What became of columns, by the statements of the schema history.
+//! Types of columns that only the statements of the schema history tell.
 
 use std::borrow::Borrow;
 
-use crate::binlog::altered::{ColumnFate, fate_of, type_word};
+use crate::binlog::altered::type_word;
 use crate::catalog::{ADDRESSES, CatalogEntry, CatalogItem};
 use crate::scn::Scn;
 use crate::tables::TableName;
-
-/// What became of a column of the table behind `since`, and the SCN of the statement that did it; None: no statement took
-/// it away.
-pub fn fate_of_column<E: Borrow<CatalogEntry>>(
-    catalog: &[E],
-    table: &TableName,
-    column: &str,
-    since: Scn,
-) -> Option<(Scn, ColumnFate)> {
-    let entries = catalog.iter().map(Borrow::borrow).filter(|entry| entry.began > since);
-    entries.fold(None, |known, entry| {
-        let CatalogItem::Ddl { schema, statement } = &entry.what else { return known };
-        let name = match &known {
-            Some((_, ColumnFate::Renamed(name))) => name,
-            _ => column,
-        };
-        fate_of(schema, statement, table, name).map(|fate| (entry.began, fate)).or(known)
-    })
-}
 
 /// The type that the newest statement up to `until` gave the column, if it is one of those.
 fn address_type<E: Borrow<CatalogEntry>>(
@@ -41,14 +22,11 @@ fn address_type<E: Borrow<CatalogEntry>>(
     words.last().map(|word| word.to_lowercase()).filter(|word| ADDRESSES.contains(&word.as_str()))
 }
 
-/// The entry as a target is to get it. A column that the source has dropped since is like one that can be computed again: a
-/// target that does not have it does without.
+/// The entry as a target is to get it.
 pub fn entry_for_target<E: Borrow<CatalogEntry>>(catalog: &[E], entry: &CatalogEntry) -> CatalogEntry {
     let mut entry = entry.clone();
     if let CatalogItem::Table(table) = &mut entry.what {
         for column in &mut table.columns {
-            let fate = fate_of_column(catalog, &table.name, &column.name, entry.began);
-            column.generated |= matches!(fate, Some((_, ColumnFate::Dropped)));
             if column.may_be_address() {
                 column.column_type = address_type(catalog, &table.name, &column.name, entry.began);
             }
@@ -99,46 +77,5 @@ mod tests {
             table.columns[0].column_type.clone()
         };
         assert_eq!((told(scn(15)), told(scn(5)), told(scn(25))), (Some("uuid".into()), None, None));
-    }
-
-    const STATEMENTS: [&str; 4] = [
-        "ALTER TABLE t CHANGE a b INT",
-        "ALTER TABLE t RENAME COLUMN b TO c",
-        "ALTER TABLE t DROP x",
-        "ALTER TABLE t DROP c",
-    ];
-
-    #[test]
-    fn a_column_is_followed_over_its_names_until_it_is_dropped() {
-        let fate = |upto: usize, column, since| {
-            fate_of_column(&history(&STATEMENTS[..upto]), &TableName::new("shop", "t"), column, scn(since))
-        };
-        assert_eq!(fate(3, "a", 0), Some((scn(20), ColumnFate::Renamed("c".to_owned()))));
-        assert_eq!(fate(4, "a", 0), Some((scn(40), ColumnFate::Dropped)));
-        assert_eq!(fate(4, "x", 0), Some((scn(30), ColumnFate::Dropped)));
-        assert_eq!(fate(4, "x", 30), None, "another column of its name, which came later");
-        assert_eq!(fate(4, "never", 0), None);
-    }
-
-    #[test]
-    fn a_target_may_do_without_what_the_source_has_dropped_since() {
-        let table = TableVersion {
-            name: TableName::new("shop", "t"),
-            columns: vec![column("id", 3, 0, 0), column("x", 3, 0, 0)],
-            primary_key: vec![0],
-            unique_keys: vec![],
-            foreign_keys: vec![],
-            exact: true,
-        };
-        let may_do_without = |began| {
-            let what = CatalogItem::Table(table.clone());
-            let entry = CatalogEntry { id: CatalogId(9), began: scn(began), what };
-            let CatalogItem::Table(told) = entry_for_target(&history(&STATEMENTS), &entry).what else {
-                panic!()
-            };
-            told.columns.iter().map(|column| column.generated).collect::<Vec<bool>>()
-        };
-        assert_eq!(may_do_without(5), [false, true]);
-        assert_eq!(may_do_without(35), [false, false]);
     }
 }

@@ -73,6 +73,7 @@ mod tests {
     use crate::binlog::testing::column;
     use crate::catalog::{CatalogEntry, CatalogId, CatalogItem};
     use crate::ddl::added::default_as_added;
+    use crate::ddl::lineage::Lineage;
     use crate::scn::Scn;
     use crate::tables::TableName;
 
@@ -93,7 +94,8 @@ mod tests {
             nullable: true,
             ..column("c", 0, 0, collation)
         };
-        column.default = default_as_added(&catalog, &TableName::new("shop", "t"), &column);
+        let filling = Lineage::of(&catalog, &TableName::new("shop", "t"), Scn::ZERO).filling("c");
+        column.default = default_as_added(&catalog, filling.map(|(_, filling)| filling), &column);
         ColumnDefault::of(&column).is(value, &column)
     }
 

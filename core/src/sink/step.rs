@@ -10,7 +10,7 @@ use crate::scn::{LogPosition, Scn};
 use crate::sink::merge::{Credit, HeldRow, MergeAccount};
 use crate::stop::Stop;
 use crate::time::Micros;
-use crate::transaction::{RowKind, Span};
+use crate::transaction::{RowKind, RowStamp, Span};
 use crate::version::Version;
 
 /// What to do at the target next. Exactly one [`Outcome`] answers each step, but the last ones
@@ -101,6 +101,23 @@ pub enum LockBy {
     UniqueKey(u16),
 }
 
+impl Step {
+    /// Visits the delivery of each row that the step is about, with the index of the row's table in it.
+    pub fn each_row(&mut self, mut visit: impl FnMut(&mut Arc<Delivery>, u16)) {
+        match self {
+            Step::Lock(rows) => rows.iter_mut().for_each(|row| visit(&mut row.delivery, row.table)),
+            Step::ReadRows(rows) => {
+                rows.iter_mut().for_each(|read| visit(&mut read.row.delivery, read.row.table))
+            }
+            Step::Write(rows) => rows.iter_mut().for_each(|row| visit(&mut row.delivery, row.table)),
+            Step::RecordConflicts(records) => {
+                records.iter_mut().for_each(|one| visit(&mut one.delivery, one.table))
+            }
+            _ => {}
+        }
+    }
+}
+
 /// A row to write.
 #[derive(Debug, Clone)]
 pub struct RowWrite {
@@ -108,6 +125,9 @@ pub struct RowWrite {
     /// Index into the transaction's tables.
     pub table: u16,
     pub op: WriteOp,
+    /// Of the change that it is written for.
+    pub key: KeyHash,
+    pub version: Version,
     /// It replaces a version that its writer had not seen.
     pub has_won: bool,
 }
@@ -170,11 +190,13 @@ impl ConflictRecord {
     /// Whether both sites inserted the row: its origin knew nothing of the key when it took it. So two different rows
     /// have one key, and one of them is lost. The row that was there must be there.
     pub fn both_inserted(&self) -> bool {
-        let Some(rows) = self.delivery.transaction.rows().filter(|_| self.base.is_none()) else {
-            return false;
-        };
-        let place = rows.rows.binary_search_by_key(&self.scn.row, |stamp| stamp.row);
-        place.is_ok_and(|place| rows.rows[place].kind == RowKind::Insert)
+        self.base.is_none() && self.stamp().is_some_and(|row| row.kind == RowKind::Insert)
+    }
+
+    /// Of the incoming change.
+    pub(super) fn stamp(&self) -> Option<&RowStamp> {
+        let rows = &self.delivery.transaction.rows()?.rows;
+        rows.binary_search_by_key(&self.scn.row, |stamp| stamp.row).ok().map(|place| &rows[place])
     }
 }
 

@@ -1,10 +1,10 @@
 //! A column of the source's that the target does not have: which of its values have to wait, and for what.
 
-use weft_core::binlog::altered::ColumnFate;
 use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion};
 use weft_core::ddl::column_history::ColumnHistory;
 use weft_core::sink::column_default::ColumnDefault;
+use weft_core::sink::names::NamesDiffer;
 use weft_core::tables::{TableName, quote};
 
 use super::TargetOptions;
@@ -25,20 +25,13 @@ pub(super) struct Absent {
 }
 
 impl Absent {
-    pub(super) fn new(source: &TableVersion, at: usize, fate: Option<&ColumnFate>, shape: &Shape) -> Absent {
+    pub(super) fn new(source: &TableVersion, at: usize, dropped: bool, shape: &Shape) -> Absent {
         let (default, history) = ColumnHistory::told(&source.columns[at]);
         let column = Column { default: default.map(str::to_owned), ..source.columns[at].clone() };
         let there = shape.table.columns.get(at).map(|there| there.name.clone());
         let in_its_place = there.filter(|name| source.column(name).is_none());
-        let former_name = history.former_names.into_iter().find(|name| shape.table.column(name).is_some());
-        Absent {
-            at,
-            dropped: fate == Some(&ColumnFate::Dropped),
-            default: ColumnDefault::of(&column),
-            column,
-            former_name,
-            in_its_place,
-        }
+        let former_name = history.former_name_in(&shape.table);
+        Absent { at, dropped, default: ColumnDefault::of(&column), column, former_name, in_its_place }
     }
 
     /// Whether the target may not come to hold the row's value by altering its table alone.
@@ -60,12 +53,9 @@ impl Absent {
             "a value in it"
         };
         let place = options.place();
-        if let Some(former) = former_name {
-            return StepFailure::does_not_fit(format!(
-                "{place}: {table} has no column {} there, which was called {former} at the source; alter the table there as at \
-                 the source, it goes on by itself",
-                column.name
-            ));
+        if let Some(former) = former_name.clone() {
+            let why = NamesDiffer::Renamed { table: table.clone(), column: column.name.clone(), former };
+            return StepFailure::does_not_fit(format!("{place}: {why}"));
         }
         let unless =
             in_its_place.as_ref().map(|name| format!("if it is called {name} there, rename it back, else "));

@@ -1,21 +1,19 @@
 //! What the target's own schema history says of columns that only one side has, and of tools at work on a table.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use weft_actors::binlog::when::committed_by;
-use weft_actors::ports::{BufferError, EventBuffer};
-use weft_core::binlog::altered::ColumnFate;
+use weft_actors::binlog::when::{committed_by, name_lingers_until};
+use weft_actors::ports::EventBuffer;
 use weft_core::binlog::format::Format;
 use weft_core::binlog::query::{Query, leading};
 use weft_core::binlog::settings::SessionSettings;
 use weft_core::buffer::frame;
 use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem, Column};
 use weft_core::ddl::added::default_as_added;
-use weft_core::ddl::filling::{filling_of, history_of};
+use weft_core::ddl::lineage::{Lineage, Lineages, NAME_LINGERS_US};
 use weft_core::ddl::tools::HelperTables;
 use weft_core::moment::Moment;
-use weft_core::schema_history::fate::fate_of_column;
 use weft_core::scn::Scn;
 use weft_core::sink::column_default::ColumnDefault;
 use weft_core::tables::{NameCase, TableName};
@@ -23,21 +21,18 @@ use weft_core::time::Micros;
 
 use super::filling;
 
-/// How long after a column was dropped here others may still write it without being waited for: a day, in microseconds.
-/// One of its name that comes later may be a new one.
-const DROPPED_FOR_US: u64 = 86_400 * 1_000_000;
-
 /// The target's event buffer; None: nobody captures the target.
 #[derive(Clone, Default)]
-pub struct TargetHistory(Option<Arc<dyn EventBuffer>>, Arc<Mutex<Triggered>>);
+pub struct TargetHistory(Option<Arc<dyn EventBuffer>>, Arc<Mutex<WorkedOut>>);
 
 /// Asked for every batch, so it is worked out only when the history has grown.
 #[derive(Default)]
-struct Triggered {
+struct WorkedOut {
     /// The newest entry of the history then.
     by: Option<Arc<CatalogEntry>>,
     /// In lower case.
-    tables: Vec<TableName>,
+    triggered: Vec<TableName>,
+    lineages: Lineages,
 }
 
 impl fmt::Debug for TargetHistory {
@@ -51,54 +46,68 @@ impl TargetHistory {
         TargetHistory(Some(buffer), Arc::default())
     }
 
-    /// Whether pt-online-schema-change learns of the table's changes by triggers, which replayed rows do not fire.
-    pub(super) fn is_followed_by_triggers(&self, table: &TableName) -> bool {
-        let Some(buffer) = self.0.as_deref() else { return false };
+    pub(super) fn is_captured(&self) -> bool {
+        self.0.is_some()
+    }
+
+    fn worked_out(&self) -> Option<MutexGuard<'_, WorkedOut>> {
+        let buffer = self.0.as_deref()?;
         let mut known = self.1.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_newest = |by: &Arc<CatalogEntry>| {
-            buffer.catalog_entry(CatalogId(by.id.0 + 1)).is_none()
-                && buffer.catalog_entry(by.id).is_some_and(|entry| Arc::ptr_eq(&entry, by))
-        };
-        if !known.by.as_ref().is_some_and(is_newest) {
+        // A node may have taken another one's history in place of its own.
+        let is_there =
+            |by: &Arc<CatalogEntry>| buffer.catalog_entry(by.id).is_some_and(|entry| Arc::ptr_eq(&entry, by));
+        if !known.by.as_ref().is_some_and(is_there) {
+            *known = WorkedOut::default();
+        }
+        let next = known.by.as_ref().map_or(0, |by| by.id.0 + 1);
+        if buffer.catalog_entry(CatalogId(next)).is_some() {
             let catalog = buffer.catalog();
             let helpers =
                 HelperTables::before(&catalog, Scn { epoch: u32::MAX, ..Scn::ZERO }, NameCase::Ignored);
-            *known =
-                Triggered { by: catalog.last().cloned(), tables: helpers.triggered().cloned().collect() };
+            known.triggered = helpers.triggered().cloned().collect();
+            catalog.iter().skip(next as usize).for_each(|entry| known.lineages.take(entry));
+            known.by = catalog.last().cloned();
         }
-        !known.tables.is_empty() && known.tables.contains(&NameCase::Ignored.name(table.clone()))
+        Some(known)
+    }
+
+    /// Whether pt-online-schema-change learns of the table's changes by triggers, which replayed rows do not fire.
+    pub(super) fn is_followed_by_triggers(&self, table: &TableName) -> bool {
+        self.worked_out().is_some_and(|known| {
+            !known.triggered.is_empty() && known.triggered.contains(&NameCase::Ignored.name(table.clone()))
+        })
+    }
+
+    pub(super) fn lineage(&self, table: &TableName) -> Arc<Lineage> {
+        self.worked_out().map(|known| known.lineages.of(table)).unwrap_or_default()
+    }
+
+    /// See [`name_lingers_until`].
+    pub(super) fn lingers_until(&self, scn: Scn) -> Micros {
+        self.0.as_deref().map_or(Micros::ZERO, |buffer| name_lingers_until(buffer, scn))
     }
 
     /// What a statement gave to the rows that were there when it added the column, as SQL; None: that is not known.
     pub(super) fn filling(&self, table: &TableName, column: &Column, is_replicated: bool) -> Option<String> {
         let buffer = self.0.as_deref()?;
-        let (scn, filling) = filling_of(&history_of(&buffer.catalog(), table), table, &column.name)?;
+        let (scn, filling) = self.lineage(table).filling(&column.name)?;
         filling::literal(column, filling, is_replicated, || settings_at(buffer, scn))
     }
 
     /// The same, to be compared with.
     pub(super) fn default_as_added(&self, table: &TableName, column: &Column) -> ColumnDefault {
         let catalog = self.0.as_deref().map(EventBuffer::catalog).unwrap_or_default();
-        ColumnDefault::of(&Column {
-            default: default_as_added(&history_of(&catalog, table), table, column),
-            ..column.clone()
-        })
+        let filling = self.lineage(table).filling(&column.name).map(|(_, filling)| filling);
+        ColumnDefault::of(&Column { default: default_as_added(&catalog, filling, column), ..column.clone() })
     }
 
-    /// What became of a column that a row from this time has, and the table does not; None: it never had it, as far as is
-    /// known.
-    pub(super) fn fate(&self, table: &TableName, column: &str, written: Micros) -> Option<ColumnFate> {
-        let buffer = self.0.as_deref()?;
-        let (altered, fate) = fate_of_column(&buffer.catalog(), table, column, Scn::ZERO)?;
-        let since = |buffer: &dyn EventBuffer| -> Result<_, BufferError> {
-            let since = committed_by(buffer, Moment::Time(written.minus(DROPPED_FOR_US)))?;
-            Ok(since.or(buffer.oldest()))
+    /// Whether a column that a row from this time has was dropped here. One of its name that comes much later may be a new one.
+    pub(super) fn has_dropped(&self, table: &TableName, column: &str, written: Micros) -> bool {
+        let Some((buffer, dropped)) = self.0.as_deref().zip(self.lineage(table).dropped(column)) else {
+            return false;
         };
-        match (&fate, since(buffer)) {
-            (ColumnFate::Renamed(_), _) => Some(fate),
-            (ColumnFate::Dropped, Ok(since)) => since.is_none_or(|since| altered > since).then_some(fate),
-            (ColumnFate::Dropped, Err(_)) => None,
-        }
+        let since = committed_by(buffer, Moment::Time(written.minus(NAME_LINGERS_US)));
+        since.is_ok_and(|since| since.or(buffer.oldest()).is_none_or(|since| dropped > since))
     }
 }
 

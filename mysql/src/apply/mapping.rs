@@ -1,6 +1,5 @@
 //! How the columns of a source's table meet those of the target's: by name, each value as the target's column holds it.
 
-use weft_core::binlog::altered::ColumnFate;
 use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion, is_same_column};
 use weft_core::sink::fit::{ColumnFit, Unfit};
@@ -12,6 +11,10 @@ use super::errors::StepFailure;
 use super::shape::Shape;
 use super::sql::KeyColumn;
 use super::{TargetOptions, values};
+
+/// Versions are kept by the hash of a key: those under one key say nothing of rows under another.
+pub(super) const KEY_OF_ITS_TIME: &str = "Where the source has changed its key since it wrote these rows, do so only until they \
+                                          have arrived. If two sites wrote while their keys differed, weft repair the table";
 
 /// The columns of one version of a table, and where their values go.
 pub(super) struct Mapping<'a> {
@@ -58,14 +61,17 @@ impl<'a> Mapping<'a> {
         };
         let mut met = vec![false; shape.table.columns.len()];
         for (at, column) in source.columns.iter().enumerate() {
-            match place_of(options, source, column, shape, written) {
-                Ok(there) => {
+            match shape.table.column(&column.name) {
+                Some(there) => {
                     met[there] = true;
                     mapping.meets(at, column, &shape.table.columns[there]);
                 }
                 // A generated value can be computed again.
-                Err(_) if column.generated => {}
-                Err(fate) => mapping.absent.push(Absent::new(source, at, fate.as_ref(), shape)),
+                None if column.generated => {}
+                None => {
+                    let dropped = options.history.has_dropped(&shape.table.name, &column.name, written);
+                    mapping.absent.push(Absent::new(source, at, dropped, shape));
+                }
             }
         }
         let may_be_written = |at: &usize| !met[*at] && !shape.table.columns[*at].generated;
@@ -180,28 +186,6 @@ impl<'a> Mapping<'a> {
     }
 }
 
-/// The index at the target of a column of the source, which was `written` then.
-///
-/// # Errors
-/// The target does not have it: what became of it, if that is known.
-pub(super) fn place_of(
-    options: &TargetOptions,
-    source: &TableVersion,
-    column: &Column,
-    shape: &Shape,
-    written: Micros,
-) -> Result<usize, Option<ColumnFate>> {
-    if let Some(same) = shape.table.column(&column.name) {
-        return Ok(same);
-    }
-    let fate = options.history.fate(&shape.table.name, &column.name, written);
-    let renamed = match &fate {
-        Some(ColumnFate::Renamed(name)) if source.column(name).is_none() => shape.table.column(name),
-        _ => None,
-    };
-    renamed.ok_or(fate)
-}
-
 fn key_of(
     options: &TargetOptions,
     source: &TableVersion,
@@ -224,7 +208,7 @@ pub(super) fn another_key(options: &TargetOptions, source: &TableVersion, shape:
     let columns = source.primary_key.iter().map(|at| quote(&source.columns[usize::from(*at)].name));
     StepFailure::does_not_fit(format!(
         "{}: the primary key of {} is another one there than at the source; ALTER TABLE {} {drop}ADD PRIMARY KEY ({}) \
-         there, it goes on by itself",
+         there, it goes on by itself. {KEY_OF_ITS_TIME}",
         options.place(),
         source.name,
         source.name.quoted(),

@@ -2,6 +2,7 @@
 //!
 //! | file | what |
 //! |---|---|
+//! | `names` | gives rows the target's names for their columns |
 //! | `find` | locks and reads rows by the keys of images |
 //! | `holder` | the row that holds a unique key, as the event that deletes it |
 //! | `held`, `credits` | rows that are read whole to be merged, and what they hold on credit |
@@ -20,6 +21,7 @@ mod held;
 mod holder;
 mod kept;
 mod losses;
+mod names;
 mod row_events;
 mod row_group;
 mod write;
@@ -65,6 +67,7 @@ pub(super) struct TargetSession {
     shard: u16,
     epoch: Epoch,
     shapes: Shapes,
+    names: names::KnownNames,
     replayer: Replayer,
     /// The answer to the transaction's last `ReadRows`, which its conflict records point into.
     rows_read: Vec<find::RowRead>,
@@ -127,6 +130,7 @@ pub(super) async fn open(
         shard,
         epoch,
         shapes,
+        names: names::KnownNames::default(),
         rows_read: Vec::new(),
         unsettled: Unsettled::default(),
         conflicts_written: 0,
@@ -232,6 +236,7 @@ impl TargetSession {
             columns.any(|(column, there)| column.generated && !(there.generated && computes));
         self.replayer.takes(format, keeps_generated)
             && source.images_fit(&here.table)
+            && !self.names.is_renamed(source)
             && !here.is_copied()
             && !self.options.history.is_followed_by_triggers(&here.table.name)
     }
@@ -275,7 +280,8 @@ impl TargetSession {
         }
     }
 
-    async fn carry_out(&mut self, step: Step) -> Result<Outcome, StepFailure> {
+    async fn carry_out(&mut self, mut step: Step) -> Result<Outcome, StepFailure> {
+        names::meet(self, &mut step).await?;
         match step {
             Step::Begin(isolation) => {
                 self.transaction_ended();
@@ -292,11 +298,12 @@ impl TargetSession {
             Step::WriteCredits(all, horizon) => {
                 credits::write(self, &all, horizon).await.map(|()| Outcome::Ok)
             }
-            Step::WriteMark(mark) => {
+            Step::WriteMark(mut mark) => {
                 // What the part before left to be done comes before what this one names.
                 if mark.carried.is_empty() {
                     kept::write_again(self).await?;
                 }
+                self.unsettled.answers.go_on(&mut mark.named);
                 self.unsettled.mark = self.options.by_version.then(|| mark.unnamed());
                 self.write_mark(&mark);
                 Ok(Outcome::Ok)

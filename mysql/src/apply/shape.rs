@@ -176,6 +176,11 @@ impl Shapes {
         Ok(Arc::clone(&self.proved[table]))
     }
 
+    /// The shape of a table that the transaction has proved.
+    pub(super) fn proved(&self, table: &TableName) -> &Shape {
+        &self.proved[table]
+    }
+
     /// Takes the tables for what they were, if all were compared when the server had opened as much.
     async fn assume(&mut self, tables: &[&TableName]) -> bool {
         let Some((opened, shapes)) = self.known.compared_together(tables).await else { return false };

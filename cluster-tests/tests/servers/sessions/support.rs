@@ -203,7 +203,14 @@ pub fn writes(delivery: &Arc<Delivery>) -> Vec<RowWrite> {
                 RowKind::Update => WriteOp::Update { before: row.before, after: row.after },
                 RowKind::Delete | RowKind::Evict => WriteOp::Delete { before: row.before },
             };
-            RowWrite { delivery: Arc::clone(delivery), table: row.table, op, has_won: false }
+            RowWrite {
+                delivery: Arc::clone(delivery),
+                table: row.table,
+                op,
+                key: row.key,
+                version: row.version,
+                has_won: false,
+            }
         })
         .collect()
 }

@@ -45,7 +45,7 @@ pub(super) struct Change {
 }
 
 impl Change {
-    fn stamp(&self) -> &RowStamp {
+    pub fn stamp(&self) -> &RowStamp {
         let rows = self.delivery.transaction.rows().expect("a change is one of rows");
         &rows.rows[self.row as usize]
     }

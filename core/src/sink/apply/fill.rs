@@ -59,6 +59,8 @@ pub(super) fn plan(
             delivery: change.delivery.clone(),
             table: change.table,
             op,
+            key: change.key,
+            version: change.version(),
             has_won: false,
         });
         plan.inserted.push((change.key, None));

@@ -13,6 +13,7 @@ use crate::key::exact::{Unweighed, unweighed};
 use crate::key_hash::{KeyHash, KeyMap, spread};
 use crate::ledger::LedgerView;
 use crate::mark::{Carried, Eviction, Named};
+use crate::sink::answers::may_answer;
 use crate::sink::apply::cannot_plan::CannotPlan;
 use crate::sink::apply::carry::{Before, Carrier};
 use crate::sink::apply::change::{Change, Changes};
@@ -187,7 +188,10 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
         if let Some(verdict) = decision.conflict {
             self.plan.record(change, verdict, local, change.row_by_primary_key());
             if let Some(asked) = self.plan.to_read.last_mut().filter(|_| verdict == Verdict::IncomingWon) {
-                asked.before = change.made_upon();
+                // Only a table that is not as the source's has answers, and one is the row that it answers.
+                let is_over_answer =
+                    self.carrier.converts && change.expected && may_answer(local, change.base());
+                asked.before = if is_over_answer { Some(change.stamp().before) } else { change.made_upon() };
                 self.won.insert(change.key, ());
             }
         }
@@ -288,6 +292,8 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
             delivery: change.delivery.clone(),
             table: change.table,
             op,
+            key: change.key,
+            version: change.version(),
             has_won,
         });
     }

@@ -69,6 +69,8 @@ pub(super) fn plan(
             delivery: change.delivery.clone(),
             table: change.table,
             op,
+            key: change.key,
+            version: change.version(),
             has_won: false,
         });
     }

@@ -337,8 +337,8 @@ impl Apply {
         Stop {
             scn: single,
             reason: format!(
-                "{}{at} has a unique value that another row has at the target; delete that row \
-                 there or give it another value, it goes on by itself",
+                "{}{at} has a unique value that another row has at the target; if the source has dropped or changed \
+                 that key, do the same there, else delete that row there or give it another value, it goes on by itself",
                 self.changes.named()
             ),
             kind: StopKind::DoesNotFit,

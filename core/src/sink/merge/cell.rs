@@ -101,8 +101,9 @@ pub(in crate::sink) fn compose(source: &TableVersion, cells: &[Cell<'_>]) -> (Op
             None => image[at / 8] |= 1 << (at % 8),
         }
         if !is_typed_alike(cell.column, column) || cell.column.nullable != column.nullable {
+            // The default has the column's history, without which its name may be taken for another's.
             layout.get_or_insert_with(|| source.clone()).columns[at] =
-                Column { name: column.name.clone(), ..cell.column.clone() };
+                Column { name: column.name.clone(), default: column.default.clone(), ..cell.column.clone() };
         }
     }
     (layout, image)

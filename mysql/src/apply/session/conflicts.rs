@@ -6,6 +6,7 @@ use weft_core::binlog::value::Value;
 use weft_core::catalog::TableVersion;
 use weft_core::filter::referee::{Ruling, opens};
 use weft_core::filter::verdict::Verdict;
+use weft_core::sink::answers::is_outdated_answer;
 use weft_core::sink::merge::MergeAccount;
 use weft_core::sink::step::ConflictRecord;
 
@@ -65,7 +66,8 @@ fn fields(session: &mut TargetSession, record: &ConflictRecord) -> Result<[Sql; 
     let incoming = record.incoming.map(image).transpose()?;
     let local = record.local.and_then(|index| session.rows_read.get(index as usize)).cloned();
     let local = local.unwrap_or_default();
-    let has_lost = record.has_lost(local.json.is_some(), local.as_incoming);
+    let counts = !is_outdated_answer(record, &session.shapes.proved(&table.name).table);
+    let has_lost = counts && record.has_lost(local.json.is_some(), local.as_incoming);
     // One way only the source inserts.
     let both_inserted = session.options.by_version && local.json.is_some() && record.both_inserted();
     let is_of_inserts = both_inserted && (has_lost || record.merged.is_none());
@@ -85,7 +87,7 @@ fn fields(session: &mut TargetSession, record: &ConflictRecord) -> Result<[Sql; 
         };
         session.losses.watched.push((table.name.clone(), key));
     }
-    let is_contest = opens(record.verdict, record.incoming_version, record.local_version);
+    let is_contest = counts && opens(record.verdict, record.incoming_version, record.local_version);
     let kept = match is_contest {
         true => LosingRow::new(
             session,

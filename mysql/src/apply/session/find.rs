@@ -1,11 +1,13 @@
 //! Locks and reads rows by the key values of images.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use weft_core::binlog::value::Value;
 use weft_core::catalog::TableVersion;
 use weft_core::key::exact::{KeysDiffer, keys_meet};
+use weft_core::key::rivals::rival_columns;
 use weft_core::sink::fit::ColumnFit;
 use weft_core::sink::step::{Found, LockBy, LockRow, ReadRow, RowSeen};
 use weft_core::tables::TableName;
@@ -37,10 +39,7 @@ type KeyRequests = BTreeMap<Vec<String>, Vec<usize>>;
 /// Locks the rows; the answer is parallel to them.
 pub(super) async fn lock(session: &mut TargetSession, rows: &[LockRow]) -> Result<Vec<Found>, StepFailure> {
     let mut found = vec![Found::No; rows.len()];
-    let groups = group(&session.options, rows)?;
-    let tables = groups.keys().map(|asked| &asked.table);
-    session.know(rows.len(), tables).await?;
-    for (asked, keys) in groups {
+    for (asked, keys) in group(session, rows)? {
         let shape = session.shape(&asked.table).await?;
         let key = key_columns(&session.options, &asked, &shape)?;
         let keys = converted(&session.options, &asked, keys, rows, &shape)?;
@@ -55,8 +54,8 @@ pub(super) async fn lock(session: &mut TargetSession, rows: &[LockRow]) -> Resul
             };
         for (literals, requests) in chunks(&keys) {
             if asked.by_unique {
-                let first = &rows[requests[0][0]];
-                for (number, holder) in holder::read(session, first, &shape, &key, &literals).await? {
+                let wanted: Vec<&LockRow> = requests.iter().map(|requests| &rows[requests[0]]).collect();
+                for (number, holder) in holder::read(session, &wanted, &shape, &key, &literals).await? {
                     requests[number].iter().for_each(|request| found[*request] = holder.clone());
                 }
             } else if requests.iter().any(|requests| rows[requests[0]].by == LockBy::Reading) {
@@ -105,7 +104,7 @@ impl RowRead {
 pub(super) async fn read(session: &mut TargetSession, rows: &[ReadRow]) -> Result<Vec<RowRead>, StepFailure> {
     let mut read = vec![RowRead::default(); rows.len()];
     let to_find: Vec<LockRow> = rows.iter().map(|row| row.row.clone()).collect();
-    for (asked, keys) in group(&session.options, &to_find)? {
+    for (asked, keys) in group(session, &to_find)? {
         let shape = session.shape(&asked.table).await?;
         let key = key_columns(&session.options, &asked, &shape)?;
         let keys = converted(&session.options, &asked, keys, &to_find, &shape)?;
@@ -153,9 +152,9 @@ fn hashes_meet<'a>(
         keys_meet(table, &shape.table).map_err(|cause| match cause {
             KeysDiffer::Columns => mapping::another_key(options, table, shape),
             KeysDiffer::Type { .. } | KeysDiffer::Collation { .. } => StepFailure::does_not_fit(format!(
-                "{}: {} cannot be replicated two ways: {cause}; ALTER it to be alike at all sites, it goes on by itself",
+                "{}: {} cannot be replicated two ways: {cause}; ALTER it there to be alike, it goes on by itself. {}",
                 options.place(),
-                table.name
+                table.name, mapping::KEY_OF_ITS_TIME
             )),
         })?;
     }
@@ -198,18 +197,24 @@ fn key_columns(
     })
 }
 
-/// Values of a unique key with a NULL in it are held by nobody and left out. So are those that no image shows.
-fn group(options: &TargetOptions, rows: &[LockRow]) -> Result<BTreeMap<KeyQuery, KeyRequests>, StepFailure> {
+/// Values of a unique key with a NULL in it are held by nobody and left out. So are those that no image shows, and keys
+/// that the target lacks.
+fn group(session: &TargetSession, rows: &[LockRow]) -> Result<BTreeMap<KeyQuery, KeyRequests>, StepFailure> {
+    let options = &session.options;
     let mut groups: BTreeMap<KeyQuery, KeyRequests> = BTreeMap::new();
     for (request, row) in rows.iter().enumerate() {
         let table = &row.delivery.tables[usize::from(row.table)];
         let (columns, by_unique) = match row.by {
-            LockBy::PrimaryKey | LockBy::Reading => (&table.primary_key, false),
-            LockBy::UniqueKey(index) => (&table.unique_keys[usize::from(index)].columns, true),
+            LockBy::PrimaryKey | LockBy::Reading => (Cow::from(&table.primary_key), false),
+            LockBy::UniqueKey(index) => {
+                match rival_columns(table, index, &session.shapes.proved(&table.name).table) {
+                    Some(columns) => (Cow::from(columns), true),
+                    None => continue,
+                }
+            }
         };
         let values = decode(options, table, row.delivery.transaction.bytes(row.image))?;
-        if by_unique && columns.is_empty() || columns.iter().any(|at| values[usize::from(*at)] == Value::Null)
-        {
+        if columns.iter().any(|at| values[usize::from(*at)] == Value::Null) {
             continue;
         }
         let of = |at: &u16| (&table.columns[usize::from(*at)], &values[usize::from(*at)]);

@@ -11,7 +11,6 @@ use weft_core::tables::TableName;
 
 use super::TargetSession;
 use crate::apply::errors::StepFailure;
-use crate::apply::mapping::place_of;
 use crate::apply::packed::PackedTable;
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KeyColumn};
@@ -99,11 +98,7 @@ fn described(session: &mut TargetSession, request: &LockRow, packed: &PackedTabl
     if let Some((_, held)) = known.filter(|(of, _)| Arc::ptr_eq(of, source)) {
         return held.clone();
     }
-    let written = request.delivery.transaction.header.commit_time;
-    let places = source.columns.iter().map(|column| {
-        let there = place_of(&session.options, source, column, shape, written).ok()?;
-        packed.table.column(&shape.table.columns[there].name)
-    });
+    let places = source.columns.iter().map(|column| packed.table.column(&column.name));
     let held = Arc::new(HeldTable {
         version: packed.table.clone(),
         map: packed.map.clone(),

@@ -11,6 +11,7 @@ use weft_core::binlog::pack;
 use weft_core::binlog::rows::RowsKind;
 use weft_core::binlog::write::row_event;
 use weft_core::key::TableKeys;
+use weft_core::key::rivals::tells_apart;
 use weft_core::sink::apply::flavour_of;
 use weft_core::sink::step::{Found, LockRow};
 use weft_core::tables::quote;
@@ -19,17 +20,18 @@ use super::TargetSession;
 use crate::apply::errors::StepFailure;
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KeyColumn};
-use crate::apply::values::{printed_values, row_number};
+use crate::apply::values::{decode, printed_values, row_number};
 
-/// Locks and reads the holders; with the number of the value in `literals`. `first` is one of the
-/// requests: its table version is the layout.
+/// Locks and reads the holders; with the number of the value in `literals`. `requests` has one for each
+/// value: the table version of the first is the layout.
 pub(super) async fn read(
     session: &mut TargetSession,
-    first: &LockRow,
+    requests: &[&LockRow],
     shape: &Arc<Shape>,
     key: &[KeyColumn],
     literals: &[Vec<String>],
 ) -> Result<Vec<(usize, Found)>, StepFailure> {
+    let first = requests[0];
     let table = Arc::clone(&first.delivery.tables[usize::from(first.table)]);
     let mut what = vec![String::from("k.i")];
     for column in &table.columns {
@@ -66,6 +68,15 @@ pub(super) async fn read(
         let values: Vec<_> = Values::new(&table.columns, &image)
             .collect::<Result<_, _>>()
             .expect("an image that was packed just now can be read");
+        if session.options.by_version {
+            let LockRow { delivery, table: of, image, .. } = requests[number];
+            let source = &*delivery.tables[usize::from(*of)];
+            let wanted = decode(&session.options, source, delivery.transaction.bytes(*image))?;
+            let rows = [(source, &wanted[..]), (&*table, &values[..])];
+            if key.iter().any(|column| tells_apart(rows, &shape.table, &column.name)) {
+                continue;
+            }
+        }
         let key = keys.primary(&table.columns, &values);
         let delete_events = row_event(RowsKind::Delete, &table_map, &image, flavour).map_err(unreadable)?;
         holders.push((number, Found::Holder { key, delete_events }));

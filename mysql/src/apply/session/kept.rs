@@ -2,18 +2,22 @@
 //!
 //! Its rows come without them and say nothing of them: they stay. But then the row here is another one than that site
 //! wrote, and others may decide by its version against the very change that brought the value. So the row gets a version of
-//! its own: the site's change takes one such value away, and behind a mark that names nothing the value is written again. That
-//! is a change of this site like any other, newer than what it answers, and goes to all others.
+//! its own: the site's change takes one such value away, and behind another mark the value is written again. That
+//! [answer](weft_core::sink::answers) is a change of this site, and goes to all others.
 
 use std::collections::{BTreeMap, HashMap};
 
 use weft_core::binlog::value::Value;
 use weft_core::catalog::Column;
 use weft_core::catalog::sql_type::SqlType;
+use weft_core::instance::InstanceId;
+use weft_core::key_hash::{KeyHash, KeyMap};
 use weft_core::mark::Mark;
+use weft_core::sink::answers::AnswerVersions;
 use weft_core::sink::column_default::ColumnDefault;
-use weft_core::sink::step::WriteOp;
+use weft_core::sink::step::{RowWrite, WriteOp};
 use weft_core::tables::quote;
+use weft_core::version::Version;
 
 use super::TargetSession;
 use super::row_group::RowGroup;
@@ -29,14 +33,38 @@ use crate::apply::values::{self, row_number};
 pub(super) struct Unsettled {
     /// The transaction's last mark, without what it names; None: it names nothing in any case.
     pub mark: Option<Mark>,
-    /// Updates that write kept values again.
-    pub again: Vec<String>,
+    /// Updates that write kept values again, each with the change that it answers.
+    pub again: Vec<(String, (KeyHash, Version))>,
+    pub answers: AnswerVersions,
     /// Values that stayed away, as their columns were dropped here.
     pub values_dropped: u64,
 }
 
+/// The writes of one step. Of a row's only the last is answered: it may set the column, or delete the row.
+pub(super) struct StepWrites<'a> {
+    all: &'a [RowWrite],
+    /// Each key's last write, and whether it has others; made when it is first asked for.
+    last: KeyMap<(&'a RowWrite, bool)>,
+}
+
+impl<'a> StepWrites<'a> {
+    pub(super) fn new(all: &'a [RowWrite]) -> StepWrites<'a> {
+        StepWrites { all, last: KeyMap::default() }
+    }
+
+    fn last_of(&mut self, key: KeyHash) -> (&'a RowWrite, bool) {
+        if self.last.is_empty() {
+            for row in self.all {
+                self.last.entry(row.key).and_modify(|last| *last = (row, true)).or_insert((row, false));
+            }
+        }
+        self.last[&key]
+    }
+}
+
 /// A value to be written again.
 pub(super) struct PendingRewrite {
+    change: (KeyHash, Version),
     column: String,
     literal: String,
     /// Another value for the column, as an expression.
@@ -44,13 +72,14 @@ pub(super) struct PendingRewrite {
 }
 
 impl PendingRewrite {
-    fn new(column: &Column, literal: Option<&str>) -> Option<PendingRewrite> {
+    fn new(row: &RowWrite, column: &Column, literal: Option<&str>) -> Option<PendingRewrite> {
         let other = match literal {
             None => own_default(column).or_else(|| other_value(column, "NULL"))?,
             Some(_) if column.nullable => "NULL".to_owned(),
             Some(literal) => other_value(column, literal)?,
         };
         Some(PendingRewrite {
+            change: (row.key, row.version),
             column: column.name.clone(),
             literal: literal.unwrap_or("NULL").to_owned(),
             other,
@@ -72,7 +101,9 @@ impl PendingRewrite {
         let mut same: Vec<String> = columns.iter().map(|name| quote(name)).collect();
         columns.push(self.column.clone());
         same.push(self.literal);
-        unsettled.again.push(sql::update(&shape.table.name, &mapping.key, key, &columns, &same));
+        unsettled
+            .again
+            .push((sql::update(&shape.table.name, &mapping.key, key, &columns, &same), self.change));
         let columns: Vec<String> = mapping.columns.iter().cloned().chain([self.column]).collect();
         values.push(self.other);
         sql::update(&shape.table.name, &mapping.key, key, &columns, &values)
@@ -83,6 +114,7 @@ impl PendingRewrite {
 pub(super) async fn find(
     session: &mut TargetSession,
     run: &RowGroup<'_>,
+    step: &mut StepWrites<'_>,
     shape: &Shape,
     mapping: &Mapping<'_>,
 ) -> Result<HashMap<usize, PendingRewrite>, StepFailure> {
@@ -94,12 +126,16 @@ pub(super) async fn find(
     let mut asked: BTreeMap<Vec<String>, usize> = BTreeMap::new();
     for (number, row) in run.rows.iter().enumerate() {
         let WriteOp::Update { before, after } = row.op else { return Ok(kept) };
+        let (last, has_others) = step.last_of(row.key);
+        if !std::ptr::eq(last, row) {
+            continue;
+        }
         let decode =
             |span| values::decode(&session.options, &run.table, row.delivery.transaction.bytes(span));
         let (old, new): (Vec<Value<'_>>, Vec<Value<'_>>) = (decode(before)?, decode(after)?);
         // A change of what the table here does not have may be the other site's answer to one from here: two sites would
         // answer each other for ever. An answer is made upon what it answers, and so has no conflict to win.
-        if row.has_won || before == after || !mapping.is_unchanged(&old, &new) {
+        if row.has_won || has_others || before == after || !mapping.is_unchanged(&old, &new) {
             asked.insert(mapping.key_literals(&old)?, number);
         }
     }
@@ -119,7 +155,7 @@ pub(super) async fn find(
             let value = columns.iter().zip(&defaults).find_map(|(column, default)| {
                 let literal = literals.get(&column.name)?.as_deref();
                 if says_something(column, default, literal) {
-                    PendingRewrite::new(column, literal)
+                    PendingRewrite::new(&run.rows[number], column, literal)
                 } else {
                     None
                 }
@@ -200,14 +236,16 @@ fn other_value(column: &Column, literal: &str) -> Option<String> {
     }
 }
 
-/// Writes again what was kept, behind a mark that names nothing.
+/// Writes again what was kept, behind a mark of its own.
 pub(super) async fn write_again(session: &mut TargetSession) -> Result<(), StepFailure> {
     let again = std::mem::take(&mut session.unsettled.again);
-    let Some(mark) = session.unsettled.mark.clone().filter(|_| !again.is_empty()) else { return Ok(()) };
+    let Some(mut mark) = session.unsettled.mark.clone().filter(|_| !again.is_empty()) else { return Ok(()) };
+    let target = InstanceId::of(&session.options.target);
+    mark.named = session.unsettled.answers.answer(again.iter().map(|(_, change)| *change), target);
     session.write_mark(&mark);
     let bytes_max = session.packet_bytes / 2;
     let mut text = String::new();
-    for statement in again {
+    for (statement, _) in again {
         if !text.is_empty() && text.len() + statement.len() > bytes_max {
             session.ask(&std::mem::take(&mut text), "writing kept values").await?;
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use weft_core::binlog::value::Value;
 use weft_core::catalog::TableVersion;
+use weft_core::key::rivals::rival_columns;
 use weft_core::sink::step::{RowWrite, WriteOp};
 use weft_core::tables::quote;
 
@@ -22,12 +23,10 @@ const STATEMENT_BYTES: usize = 1 << 20;
 
 /// Writes the rows in their order.
 pub(super) async fn write(session: &mut TargetSession, rows: &[RowWrite]) -> Result<(), StepFailure> {
-    // Looked through once: a large batch is longer than what the processor has at hand.
-    let alike: Vec<&[RowWrite]> = rows.chunk_by(same_run).collect();
-    session.know(rows.len(), alike.iter().map(|rows| &table_of(&rows[0]).name)).await?;
+    let mut step = kept::StepWrites::new(rows);
     // Runs for one replay: same format description event.
     let mut replayed: Vec<RowGroup<'_>> = Vec::new();
-    for rows in alike {
+    for rows in rows.chunk_by(same_run) {
         let table = Arc::clone(table_of(&rows[0]));
         let shape = session.shape(&table.name).await?;
         let has_generated = shape.table.columns.iter().any(|column| column.generated);
@@ -46,7 +45,7 @@ pub(super) async fn write(session: &mut TargetSession, rows: &[RowWrite]) -> Res
             replayed.push(run);
         } else {
             row_events::replay(session, &std::mem::take(&mut replayed)).await?;
-            by_sql(session, &run, &shape).await?;
+            by_sql(session, &run, &mut step, &shape).await?;
         }
     }
     row_events::replay(session, &replayed).await
@@ -64,13 +63,18 @@ fn same_run(a: &RowWrite, b: &RowWrite) -> bool {
         && (Arc::ptr_eq(format, other) || format == other)
 }
 
-async fn by_sql(session: &mut TargetSession, run: &RowGroup<'_>, shape: &Shape) -> Result<(), StepFailure> {
+async fn by_sql(
+    session: &mut TargetSession,
+    run: &RowGroup<'_>,
+    step: &mut kept::StepWrites<'_>,
+    shape: &Shape,
+) -> Result<(), StepFailure> {
     let (options, table) = (Arc::clone(&session.options), &run.table);
     let written = run.rows[0].delivery.transaction.header.commit_time;
     let mut mapping = Mapping::new(&options, table, shape, written)?;
     let source = session.replayer.source(&run.rows[0].delivery.format);
     mapping.leaves_generated_out = source.is_some_and(Dialect::leaves_generated_out);
-    let mut kept = kept::find(session, run, shape, &mapping).await?;
+    let mut kept = kept::find(session, run, step, shape, &mapping).await?;
     let mut statements: Vec<Vec<String>> = Vec::new();
     let bytes_max = STATEMENT_BYTES.min(session.packet_bytes / 2);
     let (mut bytes, columns) = (0, mapping.all_columns());
@@ -101,7 +105,8 @@ async fn by_sql(session: &mut TargetSession, run: &RowGroup<'_>, shape: &Shape) 
             }
             WriteOp::Delete { before } => mapping.key_literals(&image(before)?)?,
             WriteOp::DeleteHolder { image: span, unique } => {
-                vec![delete_holder(table, &mapping, unique, &image(span)?)?]
+                let columns = rival_columns(table, unique, &shape.table).ok_or(StepFailure::Reshaped)?;
+                vec![delete_holder(table, &mapping, &columns, &image(span)?)?]
             }
         };
         // Brackets, commas and numbers too.
@@ -145,15 +150,14 @@ async fn run_checked(
 fn delete_holder(
     table: &TableVersion,
     mapping: &Mapping<'_>,
-    unique: u16,
+    unique: &[u16],
     values: &[Value<'_>],
 ) -> Result<String, StepFailure> {
     let pairs = |places: &[usize]| -> Result<Vec<(String, String)>, StepFailure> {
         let names = places.iter().map(|at| table.columns[*at].name.clone());
         Ok(names.zip(mapping.literals(places, values)?).collect())
     };
-    let unique: Vec<usize> =
-        table.unique_keys[usize::from(unique)].columns.iter().map(|at| usize::from(*at)).collect();
+    let unique: Vec<usize> = unique.iter().map(|at| usize::from(*at)).collect();
     Ok(sql::delete_holder(&table.name, &pairs(&unique)?, &pairs(&mapping.key_at)?))
 }
 

@@ -1,0 +1,88 @@
+//! Keys that differ between the sites for a while.
+
+use cluster_tests::on_both_flavours;
+use cluster_tests::servers::Flavour;
+use weft_actors::status::ChannelState;
+
+use super::{at_bj, at_sh, next_second, repair, statement_in, stopped_back, wait_both};
+use crate::pair::{BOTH_WAYS, Pair, wait_rows};
+
+on_both_flavours! {
+    a_row_is_not_evicted_for_one_that_its_own_site_tells_apart_from_it
+    rows_are_found_and_evicted_by_the_keys_that_the_target_has_now
+}
+
+/// The row with `x` was deleted at both sites.
+async fn a_row_is_not_evicted_for_one_that_its_own_site_tells_apart_from_it(flavour: Flavour) {
+    let table = "CREATE TABLE t (id INT PRIMARY KEY, a VARCHAR(9) COLLATE utf8mb4_general_ci UNIQUE)";
+    let pair = Pair::of([flavour; 2], table, BOTH_WAYS).await;
+    let migration = "ALTER TABLE t MODIFY a VARCHAR(9) COLLATE utf8mb4_bin";
+    at_sh(&pair, &format!("{migration}; INSERT INTO t VALUES (1, 'x')")).await;
+    wait_both(&pair, "t", &["1|x"]).await;
+    at_sh(&pair, "INSERT INTO t VALUES (2, 'X')").await;
+    let reason = pair.stopped().await;
+    assert!(reason.contains("dropped or changed that key, do the same there"), "{reason}");
+    at_bj(&pair, migration).await;
+    wait_both(&pair, "t", &["1|x", "2|X"]).await;
+}
+
+/// A row was evicted for a key that its site had dropped; and a key's column that was dropped or renamed was asked for, for ever.
+async fn rows_are_found_and_evicted_by_the_keys_that_the_target_has_now(flavour: Flavour) {
+    // The other site's later row is (3, 30, 31).
+    let cases = [
+        ("loosened", "DROP KEY a", "(1, 30, 11), (2, 20, 31)", &["2|20|31", "3|30|31"][..]),
+        (
+            "widened",
+            "DROP KEY v, DROP KEY a, ADD UNIQUE (a, v)",
+            "(1, 30, 31), (2, 20, 31)",
+            &["2|20|31", "3|30|31"],
+        ),
+        ("dropped", "DROP a", "(1, 30)", &["3|30"]),
+        (
+            "renamed",
+            "RENAME COLUMN a TO b, RENAME COLUMN id TO pk",
+            "(1, 10, 31), (2, 20, 21)",
+            &["2|20|21", "3|30|31"],
+        ),
+    ];
+    let tables =
+        cases.map(|case| format!("CREATE TABLE {} (id INT PRIMARY KEY, v INT UNIQUE, a INT UNIQUE)", case.0));
+    let pair = Pair::of([flavour; 2], &tables.join(";"), BOTH_WAYS).await;
+    pair.channel("pause");
+    pair.state(ChannelState::Paused).await;
+    for (table, clauses, written, rows) in cases {
+        at_sh(&pair, &format!("ALTER TABLE {table} {clauses}; INSERT INTO {table} VALUES {written}")).await;
+        next_second(&pair).await;
+        at_bj(&pair, &format!("INSERT INTO {table} VALUES (3, 30, 31)")).await;
+        wait_rows(&pair.sh, &format!("SELECT * FROM shop.{table} ORDER BY 1"), rows).await;
+    }
+    let [others @ .., renames] = cases.map(|(table, clauses, ..)| format!("ALTER TABLE {table} {clauses}"));
+    at_bj(&pair, &others.join(";")).await;
+    pair.channel("resume");
+    let reason = pair.stopped().await;
+    assert!(reason.contains("no column pk there, which was called id"), "{reason}");
+    at_bj(&pair, &renames).await;
+    for (table, _, _, rows) in cases {
+        wait_both(&pair, table, rows).await;
+    }
+}
+
+/// Once both had the new key, the reason asked for the old one and said no more. Each site then kept the other's row.
+#[tokio::test]
+async fn rows_from_before_a_new_primary_key_arrive_and_end_equal_by_the_advice() {
+    let table =
+        "CREATE TABLE t (id INT PRIMARY KEY, part INT NOT NULL, v INT); INSERT INTO t VALUES (1, 0, 0)";
+    let pair = Pair::start(table, BOTH_WAYS).await;
+    let migration = "ALTER TABLE t DROP PRIMARY KEY, ADD PRIMARY KEY (id, part)";
+    at_sh(&pair, &format!("{migration}; UPDATE t SET v = 1")).await;
+    at_bj(&pair, "UPDATE t SET v = 2").await;
+    at_bj(&pair, statement_in(&pair.stopped().await, " there,")).await;
+    wait_both(&pair, "t", &["1|0|1"]).await;
+    let reason = stopped_back(&pair).await;
+    assert!(reason.contains("only until they have arrived") && reason.contains("weft repair"), "{reason}");
+    at_sh(&pair, statement_in(&reason, " there,")).await;
+    wait_rows(&pair.sh, "SELECT v FROM shop.t", &["2"]).await;
+    at_sh(&pair, migration).await;
+    repair(&pair, "--right sh.main").await;
+    wait_both(&pair, "t", &["1|0|2"]).await;
+}

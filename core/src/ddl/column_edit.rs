@@ -1,0 +1,93 @@
+//! What a statement does to the columns of a table.
+
+use super::clause::{self, Clause, added, is_column};
+use super::filling::Filling;
+use super::words::Words;
+use crate::binlog::sql::placed_tokens;
+use crate::tables::{NameCase, TableName};
+
+pub(super) enum TableEdit {
+    /// What was done to an earlier table of its name counts no more.
+    Create,
+    /// All at once: each names a column as it was called before the statement.
+    Alter(Vec<ColumnEdit>),
+}
+
+pub(super) struct ColumnEdit {
+    pub name: String,
+    /// With `IF EXISTS` or `IF NOT EXISTS` it may have done nothing.
+    pub is_conditional: bool,
+    pub kind: EditKind,
+}
+
+pub(super) enum EditKind {
+    Add(Option<Filling>),
+    Drop,
+    /// `MODIFY`, `CHANGE` or `RENAME COLUMN`.
+    Change {
+        to: String,
+        definition: Option<Redefinition>,
+    },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Redefinition {
+    /// In lower case.
+    pub type_name: String,
+    pub is_generated: bool,
+}
+
+impl TableEdit {
+    /// With the table's name in lower case. `schema` is the session's.
+    pub fn read(schema: &str, statement: &str) -> Option<(TableName, TableEdit)> {
+        let tokens = placed_tokens(statement);
+        let mut words = Words::new(statement, &tokens);
+        if words.begins(&["SET"]) {
+            words = words.behind("FOR")?;
+        }
+        let creates = words.begins(&["CREATE"]);
+        words
+            .accept(&["CREATE", "ALTER"])
+            .then(|| words.skip(&["OR", "REPLACE", "ONLINE", "OFFLINE", "IGNORE"]))?;
+        if !words.accept(&["TABLE"]) || creates && words.begins(&["IF"]) {
+            return None;
+        }
+        words.skip(&["IF", "EXISTS"]);
+        let table = NameCase::Ignored.name(words.table(schema)?);
+        let waits = words.accept(&["WAIT"]);
+        words.take(waits.into());
+        words.accept(&["NOWAIT"]);
+        let edit = if creates {
+            TableEdit::Create
+        } else {
+            TableEdit::Alter(words.list().flat_map(edits).collect())
+        };
+        Some((table, edit))
+    }
+}
+
+fn edits(mut words: Words<'_>) -> Vec<ColumnEdit> {
+    let is_conditional = words.behind("EXISTS").is_some();
+    let edit = |name: &str, kind| ColumnEdit { name: name.to_owned(), is_conditional, kind };
+    if let Some(list) = added(&mut words) {
+        let add = |mut one: Words<'_>| Some(edit(one.name()?, EditKind::Add(Filling::read(one))));
+        return list.into_iter().filter(|one| is_column(*one)).filter_map(add).collect();
+    }
+    match &clause::read(words)[..] {
+        [Clause::DropColumn(name)] => vec![edit(name, EditKind::Drop)],
+        _ => change(words).map(|(name, kind)| edit(name, kind)).into_iter().collect(),
+    }
+}
+
+fn change(mut words: Words<'_>) -> Option<(&str, EditKind)> {
+    let keeps_name = words.begins(&["MODIFY"]);
+    let is_one =
+        words.accept(&["MODIFY", "CHANGE"]) || words.accept(&["RENAME"]) && words.begins(&["COLUMN"]);
+    is_one.then(|| words.skip(&["COLUMN", "IF", "EXISTS"]))?;
+    let name = words.name()?;
+    words.accept(&["TO"]);
+    let to = if keeps_name { name } else { words.name()? }.to_owned();
+    let is_generated = words.behind("AS").is_some();
+    let definition = words.name().map(|kind| Redefinition { type_name: kind.to_lowercase(), is_generated });
+    Some((name, EditKind::Change { to, definition }))
+}

@@ -1,0 +1,248 @@
+//! Which column had which name when, by the `ALTER`s of one site.
+//!
+//! A name does not tell a column: a migration may hand it over to another one, by `DROP a` and `ADD a`, or by renaming. Sites
+//! that run the same migrations agree on how often that was done, and so on which column a row means.
+
+use std::borrow::Borrow;
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use super::column_edit::{ColumnEdit, EditKind, Redefinition, TableEdit};
+use super::filling::Filling;
+use crate::catalog::{CatalogEntry, CatalogItem, is_same_column};
+use crate::scn::Scn;
+use crate::tables::{NameCase, TableName};
+
+/// How long after a column gave up its name other sites may still write it so: a day, in microseconds.
+pub const NAME_LINGERS_US: u64 = 86_400 * 1_000_000;
+
+/// The columns of one table that statements have named.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Lineage {
+    columns: Vec<ColumnLife>,
+    vacancies: Vec<Vacancy>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct ColumnLife {
+    /// Each with the SCN from which it had it, the oldest first; None: it was dropped.
+    pub names: Vec<(Scn, Option<String>)>,
+    /// None: it is older than the history, or had its rows numbered.
+    pub filling: Option<Filling>,
+    pub definitions: Vec<(Scn, Redefinition)>,
+}
+
+/// A column gave up a name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Vacancy {
+    name: String,
+    /// Index into the lineage's columns.
+    column: usize,
+    pub since: Scn,
+    /// When another column got the name.
+    pub handed_over: Option<Scn>,
+}
+
+impl ColumnLife {
+    /// None: it was dropped.
+    pub fn name(&self) -> Option<&str> {
+        self.names.last()?.1.as_deref()
+    }
+}
+
+impl Lineage {
+    /// Of the table that had this name `then`, with what became of it later.
+    pub fn of<E: Borrow<CatalogEntry>>(catalog: &[E], table: &TableName, then: Scn) -> Arc<Lineage> {
+        let is_later_table = |entry: &CatalogEntry| {
+            entry.began > then && matches!(edit_of(entry, table), Some(TableEdit::Create))
+        };
+        let mut all = Lineages::default();
+        history_of(catalog, table)
+            .into_iter()
+            .take_while(|entry| !is_later_table(entry))
+            .for_each(|entry| all.take(entry));
+        all.of(table)
+    }
+
+    /// The times that the name went to another column, the oldest first.
+    pub fn handovers(&self, name: &str) -> impl Iterator<Item = &Vacancy> {
+        self.vacancies.iter().filter(move |one| one.handed_over.is_some() && is_same_column(&one.name, name))
+    }
+
+    /// When a column gave up this name last.
+    pub fn vacancy(&self, name: &str) -> Option<&Vacancy> {
+        self.vacancies.iter().rfind(|one| is_same_column(&one.name, name))
+    }
+
+    /// What that column is called now; None: it was dropped.
+    pub fn name_after(&self, vacancy: &Vacancy) -> Option<&str> {
+        self.columns[vacancy.column].name()
+    }
+
+    /// When the last column of this name was dropped, under whichever name.
+    pub fn dropped(&self, name: &str) -> Option<Scn> {
+        let (scn, name) = self.columns[self.vacancy(name)?.column].names.last()?;
+        name.is_none().then_some(*scn)
+    }
+
+    /// What the statement that added the column gave to the rows that were there, and its SCN; None: the history has no such
+    /// statement, or it had the rows numbered.
+    pub fn filling(&self, name: &str) -> Option<(Scn, Filling)> {
+        let column = &self.columns[self.holder(name)?];
+        Some((column.names[0].0, column.filling.clone()?))
+    }
+
+    /// The column that had the name `then`.
+    pub(super) fn column(&self, name: &str, then: Scn) -> Option<&ColumnLife> {
+        self.columns.iter().find(|column| {
+            let had = column.names.iter().rfind(|(since, _)| *since <= then);
+            had.and_then(|(_, had)| had.as_deref()).is_some_and(|had| is_same_column(had, name))
+        })
+    }
+
+    fn holder(&self, name: &str) -> Option<usize> {
+        self.columns.iter().rposition(|column| column.name().is_some_and(|has| is_same_column(has, name)))
+    }
+
+    /// `seen`: the columns of the table's last rows, if it had any.
+    fn alter(&mut self, scn: Scn, edits: Vec<ColumnEdit>, seen: Option<&[String]>) {
+        let (mut renamed, mut added) = (Vec::new(), Vec::new());
+        for ColumnEdit { name, is_conditional, kind } in edits {
+            match kind {
+                EditKind::Add(filling) => added.push((name, filling, is_conditional)),
+                _ if is_conditional && self.has(&name, seen) == Some(false) => {}
+                EditKind::Drop => renamed.push((self.named(&name), name, None)),
+                // It changes nothing at the server: an operator says so that the names mean the same at all sites.
+                EditKind::Change { to, definition: None } if to == name => {
+                    self.vacancies.retain(|one| one.handed_over.is_none());
+                }
+                EditKind::Change { to, definition } => {
+                    let column = self.named(&name);
+                    self.columns[column].definitions.extend(definition.map(|one| (scn, one)));
+                    renamed.extend((!is_same_column(&name, &to)).then_some((column, name, Some(to))));
+                }
+            }
+        }
+        let mut given = Vec::new();
+        for (column, name, to) in renamed {
+            self.vacancies.push(Vacancy { name, column, since: scn, handed_over: None });
+            self.columns[column].names.push((scn, to.clone()));
+            given.extend(to.map(|to| (column, to)));
+        }
+        for (name, filling, is_conditional) in added {
+            if !is_conditional || self.has(&name, seen) != Some(true) {
+                given.push((self.push(scn, &name, filling), name));
+            }
+        }
+        given.into_iter().for_each(|(column, name)| self.give(scn, column, &name));
+    }
+
+    fn give(&mut self, scn: Scn, column: usize, name: &str) {
+        let is_open = |one: &Vacancy| one.handed_over.is_none() && is_same_column(&one.name, name);
+        match self.vacancies.iter().rposition(is_open) {
+            Some(at) if self.vacancies[at].column == column => drop(self.vacancies.remove(at)),
+            Some(at) => self.vacancies[at].handed_over = Some(scn),
+            None => {}
+        }
+    }
+
+    /// None: nothing tells.
+    fn has(&self, name: &str, seen: Option<&[String]>) -> Option<bool> {
+        match (self.holder(name), self.vacancy(name)) {
+            (None, None) => seen.map(|seen| seen.iter().any(|one| is_same_column(one, name))),
+            (holder, _) => Some(holder.is_some()),
+        }
+    }
+
+    /// One that no statement has named yet was always there.
+    fn named(&mut self, name: &str) -> usize {
+        self.holder(name).unwrap_or_else(|| self.push(Scn::ZERO, name, None))
+    }
+
+    fn push(&mut self, since: Scn, name: &str, filling: Option<Filling>) -> usize {
+        self.columns.push(ColumnLife {
+            names: vec![(since, Some(name.to_owned()))],
+            filling,
+            definitions: Vec::new(),
+        });
+        self.columns.len() - 1
+    }
+}
+
+/// Those of all tables, by their names in lower case.
+#[derive(Debug, Default)]
+pub struct Lineages(BTreeMap<TableName, KnownColumns>);
+
+#[derive(Debug, Default)]
+struct KnownColumns {
+    lineage: Arc<Lineage>,
+    seen: Option<Vec<String>>,
+}
+
+impl Lineages {
+    /// Takes the next entry of the schema history.
+    pub fn take(&mut self, entry: &CatalogEntry) {
+        match &entry.what {
+            CatalogItem::Table(table) => {
+                let known = self.0.entry(NameCase::Ignored.name(table.name.clone())).or_default();
+                known.seen = Some(table.columns.iter().map(|column| column.name.clone()).collect());
+            }
+            CatalogItem::Ddl { schema, statement } => match TableEdit::read(schema, statement) {
+                Some((table, TableEdit::Create)) => drop(self.0.remove(&table)),
+                Some((table, TableEdit::Alter(edits))) if !edits.is_empty() => {
+                    let known = self.0.entry(table).or_default();
+                    Arc::make_mut(&mut known.lineage).alter(entry.began, edits, known.seen.as_deref());
+                }
+                _ => {}
+            },
+            CatalogItem::Format(_) | CatalogItem::Server { .. } => {}
+        }
+    }
+
+    pub fn of(&self, table: &TableName) -> Arc<Lineage> {
+        self.0
+            .get(&NameCase::Ignored.name(table.clone()))
+            .map(|known| known.lineage.clone())
+            .unwrap_or_default()
+    }
+}
+
+/// Whether a name went to another column of the table within these SCNs.
+pub fn is_handed_over<E: Borrow<CatalogEntry>>(
+    catalog: &[E],
+    table: &TableName,
+    within: RangeInclusive<Scn>,
+) -> bool {
+    // Asked of every table behind every statement, so the whole history is read only for one that was altered.
+    let mut entries = catalog.iter().map(Borrow::borrow).filter(|entry| within.contains(&entry.began));
+    let is_within = |one: &Vacancy| one.handed_over.is_some_and(|scn| within.contains(&scn));
+    entries.any(|entry| edit_of(entry, table).is_some())
+        && Lineage::of(catalog, table, *within.end()).vacancies.iter().any(is_within)
+}
+
+/// The table's versions and statements, and the formats that tell the flavour: less to read for each column.
+pub(super) fn history_of<'a, E: Borrow<CatalogEntry>>(
+    catalog: &'a [E],
+    table: &TableName,
+) -> Vec<&'a CatalogEntry> {
+    let counts = |entry: &&CatalogEntry| match &entry.what {
+        CatalogItem::Format(_) => true,
+        CatalogItem::Table(version) => version.name == *table,
+        _ => edit_of(entry, table).is_some(),
+    };
+    catalog.iter().map(Borrow::borrow).filter(counts).collect()
+}
+
+fn edit_of(entry: &CatalogEntry, table: &TableName) -> Option<TableEdit> {
+    let CatalogItem::Ddl { schema, statement } = &entry.what else { return None };
+    let (edited, edit) = may_name(statement, &table.table).then(|| TableEdit::read(schema, statement))??;
+    (edited == NameCase::Ignored.name(table.clone())).then_some(edit)
+}
+
+/// Spares reading the statements of other tables.
+fn may_name(statement: &str, table: &str) -> bool {
+    let plain =
+        table.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap_or_default().as_bytes();
+    plain.is_empty() || statement.as_bytes().windows(plain.len()).any(|part| part.eq_ignore_ascii_case(plain))
+}

@@ -1,0 +1,88 @@
+//! Versions for rows that the target writes again, as it has kept values in them which the source's change knew nothing of.
+//!
+//! Such an answer has the least version above the change. With the time of its commit it would beat what the source has written
+//! to the row since, and is still under way.
+
+use std::collections::BTreeMap;
+
+use super::step::ConflictRecord;
+use crate::binlog::image::Values;
+use crate::catalog::TableVersion;
+use crate::filter::verdict::Verdict;
+use crate::instance::InstanceId;
+use crate::key_hash::{KeyHash, KeyMap};
+use crate::mark::Named;
+use crate::transaction::RowKind;
+use crate::version::Version;
+
+/// Those of one transaction at the target.
+#[derive(Debug, Default)]
+pub struct AnswerVersions(KeyMap<Version>);
+
+impl AnswerVersions {
+    /// What a mark says of the answers to these changes.
+    pub fn answer(
+        &mut self,
+        changes: impl Iterator<Item = (KeyHash, Version)>,
+        target: InstanceId,
+    ) -> Vec<Named> {
+        let answers: Vec<_> = changes.map(|(key, version)| (key, least_above(version, target))).collect();
+        self.0.extend(answers.iter().copied());
+        by_version(answers.into_iter())
+    }
+
+    /// What a later part of a large transaction does to a row belongs to its answer, which would else bring back a deleted row.
+    pub fn go_on(&self, named: &mut Vec<Named>) {
+        if !self.0.is_empty() {
+            let keys = named.iter().flat_map(|named| &named.keys);
+            named.extend(by_version(keys.filter_map(|key| Some((*key, *self.0.get(key)?)))));
+        }
+    }
+}
+
+/// Whether the version is that of an answer to `change`. Where commits have no fractions of a second, an application's write may
+/// have it too: the values have to tell.
+pub(super) fn may_answer(version: Option<Version>, change: Option<Version>) -> bool {
+    version.zip(change).is_some_and(|(version, change)| {
+        version.origin != change.origin && version == least_above(change, version.origin)
+    })
+}
+
+/// Whether the change that lost is an answer, and changed only what the target's table lacks. No application's write is lost
+/// with it, and a rule that preferred it would bring an old row back.
+pub fn is_outdated_answer(record: &ConflictRecord, target: &TableVersion) -> bool {
+    if record.verdict != Verdict::LocalWon || !may_answer(Some(record.incoming_version), record.base) {
+        return false;
+    }
+    let Some(row) = record.stamp().filter(|row| row.kind == RowKind::Update) else { return false };
+    let columns = &record.delivery.tables[usize::from(record.table)].columns;
+    let [before, after] =
+        [row.before, row.after].map(|image| Values::new(columns, record.delivery.transaction.bytes(image)));
+    let mut changed = columns.iter().zip(before.zip(after)).filter(|(_, (old, new))| old != new).peekable();
+    changed.peek().is_some() && changed.all(|(column, _)| target.column(&column.name).is_none())
+}
+
+fn least_above(version: Version, origin: InstanceId) -> Version {
+    Version::new(version.time.plus((origin <= version.origin).into()), origin)
+}
+
+fn by_version(keys: impl Iterator<Item = (KeyHash, Version)>) -> Vec<Named> {
+    let mut named: BTreeMap<Version, Vec<KeyHash>> = BTreeMap::new();
+    keys.for_each(|(key, version)| named.entry(version).or_default().push(key));
+    named.into_iter().map(|(version, keys)| Named { version, keys }).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::time::Micros;
+
+    #[test]
+    fn an_answer_stands_between_a_change_and_the_next_one_of_its_site() {
+        let [change, next] = [7, 8].map(|time| Version::new(Micros(time), InstanceId(5)));
+        for target in [4, 6].map(InstanceId) {
+            let answer = least_above(change, target);
+            assert!(change < answer && answer < next && answer.origin == target, "{answer:?}");
+        }
+    }
+}

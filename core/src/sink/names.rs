@@ -1,0 +1,181 @@
+//! Which column of the target a name in the source's rows stands for, by the [lineages](crate::ddl::lineage) of both.
+//!
+//! | the name was handed over | the value |
+//! |---|---|
+//! | as often at the target as at the source before the row | goes by its name, or by the one that its column has got since |
+//! | at both sites since the row | follows its column: to a new name, or away with it |
+//! | at one site alone, lately | waits: only an operator knows whether the other will follow |
+//! | at one site alone, long ago | goes by its name: the other's history begins later, or lacks what was not logged |
+
+use crate::catalog::{Column, TableVersion};
+use crate::ddl::column_history::ColumnHistory;
+use crate::ddl::lineage::Lineage;
+use crate::scn::Scn;
+use crate::tables::{TableName, quote};
+use crate::time::Micros;
+
+/// A table at the target.
+pub struct TargetNames<'a> {
+    pub table: &'a TableVersion,
+    /// Empty where nobody reads the target's binlog.
+    pub lineage: &'a Lineage,
+    /// Until when rows may mean the column that gave up its name at this SCN of the target.
+    pub lingers_until: &'a dyn Fn(Scn) -> Micros,
+    pub alters: TargetAlters,
+}
+
+/// What is known of the target's `ALTER`s.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TargetAlters {
+    /// Each has its place among the rows: they are the source's, which are replicated one way.
+    InStep,
+    Captured,
+    Unknown,
+}
+
+/// Why rows wait.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum NamesDiffer {
+    #[error(
+        "the name {column} went to another column of {table} {ahead}, and not {behind}; alter the table {behind} the same way, it \
+         goes on by itself. If its columns are as they should be at all sites, say so at each, in a session that logs: {word}; \
+         then weft repair it"
+    )]
+    HandedOver { table: TableName, column: String, ahead: &'static str, behind: &'static str, word: String },
+    #[error(
+        "the name {column} went to another column of {table} at the source; alter the table there the same way, and say so at \
+         the source, in a session that logs: {word}; it goes on by itself. If it was altered there before the older rows had \
+         arrived, weft repair it"
+    )]
+    HandedOverUnseen { table: TableName, column: String, word: String },
+    #[error(
+        "{table} has no column {column} there, which was called {former} at the source; alter the table there as at the \
+         source, it goes on by itself"
+    )]
+    Renamed { table: TableName, column: String, former: String },
+    #[error(
+        "column {column} of {table} is computed there, and takes values at the source; alter the table there as at the source, \
+         it goes on by itself"
+    )]
+    Computed { table: TableName, column: String },
+}
+
+const THERE: &str = "there";
+const AT_SOURCE: &str = "at the source";
+
+impl TargetNames<'_> {
+    /// The source's table with the target's names, for rows that were `written` then; None: it has those.
+    ///
+    /// # Errors
+    /// Its rows have to wait.
+    pub fn rename(
+        &self,
+        source: &TableVersion,
+        written: Micros,
+    ) -> Result<Option<TableVersion>, Box<NamesDiffer>> {
+        let mut table = source.clone();
+        let histories: Vec<ColumnHistory> =
+            source.columns.iter().map(|one| ColumnHistory::told(one).1).collect();
+        if self.alters != TargetAlters::InStep {
+            for (column, history) in table.columns.iter_mut().zip(&histories) {
+                // What needs no value need not wait.
+                let is_needless =
+                    column.generated && self.column(&column.name).is_none_or(|there| there.generated);
+                match self.follow_handovers(column, history, written) {
+                    Err(_) if is_needless => leave_out(column),
+                    followed => followed?,
+                }
+            }
+        }
+        for (at, history) in histories.iter().enumerate() {
+            let is_followed = table.columns[at].name != source.columns[at].name;
+            if !is_followed && let Some(name) = self.later_name(&table, at, history) {
+                name.clone_into(&mut table.columns[at].name);
+            }
+            self.require_altered(&table, at, history)?;
+        }
+        Ok((table != *source).then_some(table))
+    }
+
+    fn follow_handovers(
+        &self,
+        column: &mut Column,
+        history: &ColumnHistory,
+        written: Micros,
+    ) -> Result<(), Box<NamesDiffer>> {
+        let name = column.name.clone();
+        let here: Vec<_> = self.lineage.handovers(&name).collect();
+        let Some(next) = here.get(history.handovers_before) else {
+            let is_behind = here.len() < history.handovers_before && written.0 < history.lingers_until_us;
+            return if is_behind { Err(self.handed_over(&name, AT_SOURCE, THERE)) } else { Ok(()) };
+        };
+        if history.handovers_before + history.handovers_since >= here.len() {
+            match self.lineage.name_after(next) {
+                Some(name) => name.clone_into(&mut column.name),
+                None => leave_out(column),
+            }
+        } else if here.last().is_some_and(|last| written < (self.lingers_until)(last.since)) {
+            return Err(self.handed_over(&name, THERE, AT_SOURCE));
+        }
+        Ok(())
+    }
+
+    /// What a column is called that the target lacks under its name, where either site has renamed it since.
+    fn later_name<'a>(
+        &'a self,
+        source: &TableVersion,
+        at: usize,
+        history: &'a ColumnHistory,
+    ) -> Option<&'a str> {
+        let name = Some(&source.columns[at].name).filter(|name| self.column(name).is_none())?;
+        let is_free = |name: &&str| source.column(name).is_none() && self.column(name).is_some();
+        match self.lineage.vacancy(name) {
+            Some(vacancy) => self.lineage.name_after(vacancy).filter(is_free),
+            None => history.later_names.iter().map(String::as_str).find(is_free),
+        }
+    }
+
+    fn require_altered(
+        &self,
+        source: &TableVersion,
+        at: usize,
+        history: &ColumnHistory,
+    ) -> Result<(), Box<NamesDiffer>> {
+        let (table, column) = (source.name.clone(), source.columns[at].name.clone());
+        let is_in_key = source.primary_key.iter().any(|one| usize::from(*one) == at);
+        match (self.column(&column), history.former_name_in(self.table)) {
+            (Some(there), _) if there.generated && history.is_declared_plain => {
+                Err(NamesDiffer::Computed { table, column }.into())
+            }
+            // Without other columns rows can still be deleted.
+            (None, Some(former)) if is_in_key => Err(NamesDiffer::Renamed { table, column, former }.into()),
+            _ => Ok(()),
+        }
+    }
+
+    fn column(&self, name: &str) -> Option<&Column> {
+        self.table.column(name).map(|at| &self.table.columns[at])
+    }
+
+    fn handed_over(&self, name: &str, ahead: &'static str, behind: &'static str) -> Box<NamesDiffer> {
+        let (table, column) = (self.table.name.clone(), name.to_owned());
+        // Any column will do, and one of the key outlasts migrations.
+        let key = self.table.primary_key.first().map(|at| &self.table.columns[usize::from(*at)].name);
+        let any = quote(key.unwrap_or(&column));
+        let word = format!("ALTER TABLE {} RENAME COLUMN {any} TO {any}", table.quoted());
+        Box::new(match self.alters {
+            TargetAlters::Unknown => NamesDiffer::HandedOverUnseen { table, column, word },
+            _ => NamesDiffer::HandedOver { table, column, ahead, behind, word },
+        })
+    }
+}
+
+/// Makes it one that no table has, as no server takes a name that ends so, and that a table may do without.
+fn leave_out(column: &mut Column) {
+    column.name.push(' ');
+    column.generated = true;
+}
+
+#[cfg(test)]
+#[path = "names_tests.rs"]
+mod tests;

@@ -1,0 +1,143 @@
+//! Gives the rows of a step [the target's names](weft_core::sink::names) for their columns. All that follows goes by name.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use weft_core::catalog::TableVersion;
+use weft_core::ddl::lineage::Lineage;
+use weft_core::delivery::Delivery;
+use weft_core::sink::names::{TargetAlters, TargetNames};
+use weft_core::sink::step::Step;
+use weft_core::tables::TableName;
+use weft_core::time::Micros;
+
+use super::TargetSession;
+use crate::apply::TargetOptions;
+use crate::apply::errors::StepFailure;
+use crate::apply::shape::Shape;
+
+/// Of a table's versions so many are remembered.
+const VERSIONS_MAX: usize = 8;
+
+/// What a session has worked out of each table.
+#[derive(Default)]
+pub(super) struct KnownNames(HashMap<TableName, TableNames>);
+
+struct TableNames {
+    shape: Arc<Shape>,
+    lineage: Arc<Lineage>,
+    versions: Vec<NamedVersion>,
+}
+
+struct NamedVersion {
+    source: Arc<TableVersion>,
+    /// It holds for rows from then on: what lingers ends with time.
+    written: Micros,
+    renamed: Option<Arc<TableVersion>>,
+}
+
+/// A version of a table in a step.
+struct UsedVersion {
+    table: Arc<TableVersion>,
+    /// Of its oldest row; None: its rows were read from a table, whose names are the present ones.
+    written: Option<Micros>,
+}
+
+/// Has the shapes of the step's tables, and renames what is called otherwise in them.
+pub(super) async fn meet(session: &mut TargetSession, step: &mut Step) -> Result<(), StepFailure> {
+    let (used, rows) = versions_of(step);
+    if rows > 0 {
+        session.know(rows, used.iter().map(|one| &one.table.name)).await?;
+    }
+    let mut renamed = Vec::new();
+    for UsedVersion { table, written } in used {
+        let shape = session.shape(&table.name).await?;
+        let known = session.names.of(&session.options, shape)?;
+        if let Some(written) = written {
+            renamed.extend(known.rename(&session.options, &table, written)?.map(|new| (table, new)));
+        }
+    }
+    if !renamed.is_empty() {
+        replace(step, &renamed);
+    }
+    Ok(())
+}
+
+/// And the number of its rows.
+fn versions_of(step: &mut Step) -> (Vec<UsedVersion>, usize) {
+    let (mut used, mut rows): (Vec<UsedVersion>, usize) = (Vec::new(), 0);
+    step.each_row(|delivery, table| {
+        rows += 1;
+        let table = &delivery.tables[usize::from(table)];
+        let written = delivery.is_logged().then_some(delivery.transaction.header.commit_time);
+        match used.binary_search_by_key(&Arc::as_ptr(table), |one| Arc::as_ptr(&one.table)) {
+            Ok(at) => used[at].written = used[at].written.min(written),
+            Err(at) => used.insert(at, UsedVersion { table: table.clone(), written }),
+        }
+    });
+    (used, rows)
+}
+
+fn replace(step: &mut Step, renamed: &[(Arc<TableVersion>, Arc<TableVersion>)]) {
+    let new_for = |table: &Arc<TableVersion>| {
+        renamed.iter().find(|(old, _)| Arc::ptr_eq(old, table)).map_or(table, |(_, new)| new).clone()
+    };
+    let mut copies: HashMap<*const Delivery, Arc<Delivery>> = HashMap::new();
+    step.each_row(|delivery, _| {
+        let copy = || {
+            Arc::new(Delivery {
+                tables: delivery.tables.iter().map(new_for).collect(),
+                ..Delivery::clone(delivery)
+            })
+        };
+        *delivery = copies.entry(Arc::as_ptr(delivery)).or_insert_with(copy).clone();
+    });
+}
+
+impl KnownNames {
+    /// Whether the events of this version have other names than it has.
+    pub(super) fn is_renamed(&self, table: &TableVersion) -> bool {
+        let mut versions = self.0.get(&table.name).into_iter().flat_map(|known| &known.versions);
+        versions.any(|one| one.renamed.as_deref().is_some_and(|renamed| std::ptr::eq(renamed, table)))
+    }
+
+    fn of(&mut self, options: &TargetOptions, shape: Arc<Shape>) -> Result<&mut TableNames, StepFailure> {
+        let lineage = options.history.lineage(&shape.table.name);
+        let anew = || TableNames { shape: shape.clone(), lineage: lineage.clone(), versions: Vec::new() };
+        let known = self.0.entry(shape.table.name.clone()).or_insert_with(anew);
+        if !Arc::ptr_eq(&known.shape, &shape) {
+            *known = anew();
+        } else if known.lineage != lineage {
+            // Rows are locked and read before the target's binlog is waited for, which may then tell of an ALTER.
+            *known = anew();
+            return Err(StepFailure::Reshaped);
+        }
+        Ok(known)
+    }
+}
+
+impl TableNames {
+    fn rename(
+        &mut self,
+        options: &TargetOptions,
+        source: &Arc<TableVersion>,
+        written: Micros,
+    ) -> Result<Option<Arc<TableVersion>>, StepFailure> {
+        let holds = |one: &&NamedVersion| Arc::ptr_eq(&one.source, source) && one.written <= written;
+        if let Some(known) = self.versions.iter().find(holds) {
+            return Ok(known.renamed.clone());
+        }
+        let alters = match (options.replicates && !options.by_version, options.history.is_captured()) {
+            (true, _) => TargetAlters::InStep,
+            (false, true) => TargetAlters::Captured,
+            (false, false) => TargetAlters::Unknown,
+        };
+        let lingers_until = &|scn| options.history.lingers_until(scn);
+        let target = TargetNames { table: &self.shape.table, lineage: &self.lineage, lingers_until, alters };
+        let waits = |why| StepFailure::does_not_fit(format!("{}: {why}", options.place()));
+        let renamed = target.rename(source, written).map_err(waits)?.map(Arc::new);
+        self.versions.truncate(VERSIONS_MAX - 1);
+        self.versions.insert(0, NamedVersion { source: source.clone(), written, renamed: renamed.clone() });
+        Ok(renamed)
+    }
+}
