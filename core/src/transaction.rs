@@ -6,6 +6,8 @@
 
 pub mod packed;
 
+use std::collections::HashSet;
+
 use bytes::Bytes;
 use rkyv::{Archive, Deserialize, Serialize};
 use smallvec::SmallVec;
@@ -70,14 +72,15 @@ pub struct Rows {
     /// What foreign keys tie the rows to; sorted by row.
     pub parents: ThinVec<ParentStamp>,
     /// Keys that got a version without a row event: named in the mark, but equal or absent at this
-    /// instance. They belong to the ledger's history and are not sent on.
+    /// instance. They belong to the ledger's history. So do those of rows that Weft wrote on its own account, which are told
+    /// from an application's by that; only these matter to other sites.
     pub silent: ThinVec<SilentKey>,
     /// None: the transaction is whole.
     pub part: Option<Part>,
 }
 
 /// A key that got a version without a row event.
-#[derive(Archive, Serialize, Deserialize, Debug, Clone, Copy, PartialEq)]
+#[derive(Archive, Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct SilentKey {
     pub key: KeyHash,
     pub version: Version,
@@ -239,13 +242,20 @@ impl Transaction {
 }
 
 impl Rows {
-    /// The wanted rows with their unique stamps and tables, renumbered; spans still as they were. No silent keys.
+    /// Tells whether a row stands among the silent keys too.
+    pub fn also_silent(&self) -> impl Fn(&RowStamp) -> bool {
+        let silent: HashSet<&SilentKey> = self.silent.iter().collect();
+        move |row| silent.contains(&row.as_silent())
+    }
+
+    /// The wanted rows with their unique stamps, tables and own silent keys, renumbered; spans still as they were.
     #[must_use]
     pub fn keeping(&self, wanted: impl Fn(&RowStamp) -> bool) -> Rows {
         let mut kept = Rows { part: self.part, ..Rows::default() };
         let mut new_table: Vec<Option<u16>> = vec![None; self.tables.len()];
         let mut unique = self.unique.iter().peekable();
         let mut parents = self.parents.iter().peekable();
+        let is_silent = self.also_silent();
         for (old_row, row) in self.rows.iter().enumerate() {
             let wanted = wanted(row);
             let new_row = kept.rows.len() as u32;
@@ -265,6 +275,7 @@ impl Rows {
                     (kept.tables.len() - 1) as u16
                 });
                 kept.rows.push(RowStamp { table, ..row.clone() });
+                kept.silent.extend(is_silent(row).then(|| row.as_silent()));
             }
         }
         kept
@@ -275,6 +286,11 @@ impl RowStamp {
     /// SCN of this row, given any SCN of its transaction.
     pub const fn scn(&self, transaction: Scn) -> Scn {
         transaction.with_row(self.row)
+    }
+
+    /// Its key and version, for [`Rows::silent`].
+    pub const fn as_silent(&self) -> SilentKey {
+        SilentKey { key: self.key, version: self.version }
     }
 
     /// The keys that the change touches: its own and, where it moved, the old one.

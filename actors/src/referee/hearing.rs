@@ -6,6 +6,7 @@ use weft_core::filter::referee::{
     Answers, Case, Close, Contest, Hearing, PureRule, Rule, Ruled, Ruling, WebhookAnswer, Why, hear,
 };
 use weft_core::key_hash::KeyHash;
+use weft_core::sink::answers::stands_for;
 use weft_core::version::Version;
 
 use super::args::{ChannelRule, RefereeArgs};
@@ -50,7 +51,8 @@ pub async fn hear_case(
         }
         let entries = held.entries().await?;
         let newest = args.ledger.newest(&case.key);
-        let facts = Case { decider: args.id, newest, row: held.row(), entries };
+        let written = newest.map(|newest| stands_for(case.key, newest, &*args.ledger.read()));
+        let facts = Case { decider: args.id, newest: written, row: held.row(), entries };
         let hearing = if held.fits() {
             hear(&facts, &channel.rule, answers)
         } else {

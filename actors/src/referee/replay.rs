@@ -5,6 +5,7 @@
 
 use weft_core::filter::referee::{Case, Objection, Why};
 use weft_core::instance::InstanceId;
+use weft_core::sink::answers::stands_for;
 
 use super::hearing::{FENCE_TIMEOUT, commit_unless_changed};
 use super::ports::Docket;
@@ -53,7 +54,8 @@ pub async fn replay(
             continue;
         }
         let newest = ledger.newest(&case.key);
-        let facts = Case { decider: of, newest, row: held.row(), entries: held.entries().await? };
+        let written = newest.map(|newest| stands_for(case.key, newest, &*ledger.read()));
+        let facts = Case { decider: of, newest: written, row: held.row(), entries: held.entries().await? };
         let ruled = match facts.replay(id) {
             Ok(ruled) => ruled,
             Err(objection) => {

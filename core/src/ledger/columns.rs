@@ -8,6 +8,7 @@
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
+use crate::instance::InstanceId;
 use crate::key_hash::KeyHash;
 
 /// The low 48 bits of keys that are kept for minutes. One row in 2^48 has them too, and is forgotten early.
@@ -34,6 +35,11 @@ pub fn inserted(row: KeyHash) -> KeyHash {
 /// came, however old that is.
 pub fn deleted(row: KeyHash) -> KeyHash {
     KeyHash(about(row, 1))
+}
+
+/// Has the version of the row's last change that the instance has [answered](crate::sink::answers); also where nothing is merged.
+pub fn answered(row: KeyHash, by: InstanceId) -> KeyHash {
+    KeyHash(about(row, 2 + u64::from(by.0)))
 }
 
 pub(super) fn is_brief(key: KeyHash) -> bool {

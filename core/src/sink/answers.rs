@@ -1,7 +1,7 @@
 //! Versions for rows that the target writes again, as it has kept values in them which the source's change knew nothing of.
 //!
 //! Such an answer has the least version above the change. With the time of its commit it would beat what the source has written
-//! to the row since, and is still under way.
+//! to the row since, and is still under way. It is no application's write: no rule may prefer it, and no sum counts it.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +11,9 @@ use crate::catalog::TableVersion;
 use crate::filter::verdict::Verdict;
 use crate::instance::InstanceId;
 use crate::key_hash::{KeyHash, KeyMap};
+use crate::ledger::{LedgerView, columns};
 use crate::mark::Named;
-use crate::transaction::RowKind;
+use crate::transaction::{RowKind, RowStamp, Transaction};
 use crate::version::Version;
 
 /// Those of one transaction at the target.
@@ -23,12 +24,13 @@ impl AnswerVersions {
     /// What a mark says of the answers to these changes.
     pub fn answer(
         &mut self,
-        changes: impl Iterator<Item = (KeyHash, Version)>,
+        changes: impl Iterator<Item = (KeyHash, Version)> + Clone,
         target: InstanceId,
     ) -> Vec<Named> {
-        let answers: Vec<_> = changes.map(|(key, version)| (key, least_above(version, target))).collect();
+        let answers: Vec<_> =
+            changes.clone().map(|(key, version)| (key, least_above(version, target))).collect();
         self.0.extend(answers.iter().copied());
-        by_version(answers.into_iter())
+        [by_version(answers.into_iter()), as_answered(changes, target)].concat()
     }
 
     /// What a later part of a large transaction does to a row belongs to its answer, which would else bring back a deleted row.
@@ -41,16 +43,36 @@ impl AnswerVersions {
 }
 
 /// Whether the version is that of an answer to `change`. Where commits have no fractions of a second, an application's write may
-/// have it too: the values have to tell.
+/// have it too.
 pub(super) fn may_answer(version: Option<Version>, change: Option<Version>) -> bool {
     version.zip(change).is_some_and(|(version, change)| {
         version.origin != change.origin && version == least_above(change, version.origin)
     })
 }
 
-/// Whether the change that lost is an answer, and changed only what the target's table lacks. No application's write is lost
-/// with it, and a rule that preferred it would bring an old row back.
-pub fn is_outdated_answer(record: &ConflictRecord, target: &TableVersion) -> bool {
+/// Whether the row is an answer. Only a frame from the row's origin [tells](crate::stamp).
+pub(super) fn is_answer(transaction: &Transaction, row: &RowStamp) -> bool {
+    !row.version.removed
+        && (row.goes_on() || may_answer(Some(row.version), row.base))
+        && transaction.rows().is_some_and(|rows| rows.silent.contains(&row.as_silent()))
+}
+
+/// What a mark names so that the ledger knows these changes to be answered.
+pub(super) fn as_answered(changes: impl Iterator<Item = (KeyHash, Version)>, by: InstanceId) -> Vec<Named> {
+    by_version(changes.map(|(key, version)| (columns::answered(key, by), version)))
+}
+
+/// The application's change that this version of the row is, or answers.
+pub fn stands_for(key: KeyHash, version: Version, ledger: &dyn LedgerView) -> Version {
+    ledger
+        .newest(&columns::answered(key, version.origin))
+        .filter(|change| may_answer(Some(version), Some(*change)))
+        .unwrap_or(version)
+}
+
+/// Whether the change that lost is an answer that came by way of another site, so that no write is lost with it. It is known by
+/// changing only what the target's table lacks.
+pub fn is_relayed_answer(record: &ConflictRecord, target: &TableVersion) -> bool {
     if record.verdict != Verdict::LocalWon || !may_answer(Some(record.incoming_version), record.base) {
         return false;
     }

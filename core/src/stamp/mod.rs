@@ -181,7 +181,7 @@ fn stamp_row(
             return false;
         }
         if !is_local && row.version.origin == local.origin && !row.version.removed {
-            silent.push(SilentKey { key: row.key, version: row.version });
+            silent.push(row.as_silent());
         }
         if row.kind == RowKind::Delete && row.version.removed {
             row.kind = RowKind::Evict;

@@ -1,5 +1,6 @@
 //! Scheduling and applying, each engine against its promises.
 
+mod answers;
 mod converge;
 mod handouts;
 mod keys;

@@ -4,12 +4,13 @@ use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use weft_actors::status::ChannelState;
 
-use super::{at_bj, at_sh, next_second, wait_both};
+use super::{at_bj, at_sh, next_second, stopped_back, wait_both};
 use crate::pair::{BOTH_WAYS, Pair, insert_many, wait_rows};
 
 on_both_flavours! {
     a_kept_value_undoes_nothing_that_the_other_site_has_written_since
     no_increment_is_lost_while_the_sites_drop_a_column_in_turn
+    a_sum_that_the_merging_site_adds_last_counts_each_increment_once
 }
 
 /// The row was written again with the time of that moment, and so beat all later changes that were still under way.
@@ -74,6 +75,72 @@ async fn count_without_a_column(flavour: Flavour, channel: &str) {
     at_bj(&pair, drop).await;
     wait_both(&pair, "t", &["1|500"]).await;
     for server in [&pair.sh, &pair.bj] {
-        assert_eq!(server.text("SELECT COUNT(ruling) FROM weft.conflict").await, ["0"], "no rule was asked");
+        assert_eq!(server.text("SELECT COUNT(*) FROM weft.conflict").await, ["0"]);
+    }
+}
+
+/// Each time that the value was written again counted as an increment by all of it.
+async fn a_sum_that_the_merging_site_adds_last_counts_each_increment_once(flavour: Flavour) {
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY, sold INT NOT NULL); CREATE TABLE pad (id INT PRIMARY KEY, p TEXT); \
+                  INSERT INTO t VALUES (1, 0)";
+    let channel = format!("{BOTH_WAYS}conflict = 'merge'\nsums = ['shop.t.s*']\n");
+    let pair = Pair::of([flavour; 2], tables, &channel).await;
+    let (add, sell) = ("ALTER TABLE t ADD seen INT NOT NULL", "UPDATE t SET sold = sold + 1");
+    at_bj(&pair, &format!("{add}; UPDATE t SET seen = seen + 7")).await;
+    next_second(&pair).await;
+    let pad = insert_many(flavour, "pad", "seq, REPEAT('x', 50000)", 200);
+    for (sql, row) in [(sell, "1|1|7"), (&format!("BEGIN; {sell}; {pad}; {sell}; COMMIT"), "1|3|7")] {
+        at_sh(&pair, sql).await;
+        wait_rows(&pair.bj, "SELECT * FROM shop.t", &[row]).await;
+    }
+    at_sh(&pair, add).await;
+    at_bj(&pair, "UPDATE t SET seen = seen + 100").await;
+    wait_both(&pair, "t", &["1|3|107"]).await;
+}
+
+/// The value was written again before the last site dropped its column, and the next change came after.
+#[tokio::test]
+async fn a_kept_value_has_no_priority_once_the_tables_are_alike() {
+    let table = "CREATE TABLE t (id INT PRIMARY KEY, v INT, old INT); INSERT INTO t VALUES (1, 0, 7)";
+    let channel =
+        format!("{BOTH_WAYS}conflict = 'site-priority'\nsite_priority = ['bj', 'sh']\ndecides = 'bj'\n");
+    let pair = Pair::of([Flavour::MariaDb; 2], table, &channel).await;
+    let alter = "ALTER TABLE t DROP old, ADD new INT";
+    pair.channel("pause");
+    pair.state(ChannelState::Paused).await;
+    at_sh(
+        &pair,
+        &format!(
+            "{alter}; UPDATE t SET v = 1; ALTER TABLE t COMMENT 'ends a batch'; UPDATE t SET v = 2, new = 3"
+        ),
+    )
+    .await;
+    pair.channel("resume");
+    wait_rows(&pair.bj, "SELECT * FROM shop.t", &["1|1|7"]).await;
+    at_bj(&pair, alter).await;
+    wait_both(&pair, "t", &["1|2|3"]).await;
+    for server in [&pair.sh, &pair.bj] {
+        assert_eq!(server.text("SELECT COUNT(*) FROM weft.conflict").await, ["0"]);
+    }
+}
+
+/// A change that was older than the row, and wrote nothing that the table had yet, was passed over.
+#[tokio::test]
+async fn a_merge_waits_for_a_column_that_is_yet_to_be_added_or_renamed() {
+    for (alter, row) in [("ADD seen INT NOT NULL", "1|1|0|107"), ("RENAME COLUMN shown TO seen", "1|1|107")] {
+        let table =
+            "CREATE TABLE t (id INT PRIMARY KEY, v INT, shown INT NOT NULL); INSERT INTO t VALUES (1, 0, 0)";
+        let channel = format!("{BOTH_WAYS}conflict = 'merge'\nsums = ['shop.t.s*']\n");
+        let pair = Pair::of([Flavour::MariaDb; 2], table, &channel).await;
+        pair.channel("pause");
+        pair.state(ChannelState::Paused).await;
+        // With a later time, so that it is there first and the newer one all the same.
+        at_sh(&pair, "SET timestamp = UNIX_TIMESTAMP() + 3; UPDATE t SET v = 1").await;
+        at_bj(&pair, &format!("ALTER TABLE t {alter}; UPDATE t SET seen = seen + 7")).await;
+        let reason = stopped_back(&pair).await;
+        assert!(reason.contains("seen"), "{reason}");
+        at_sh(&pair, &format!("ALTER TABLE t {alter}; UPDATE t SET seen = seen + 100")).await;
+        pair.channel("resume");
+        wait_both(&pair, "t", &[row]).await;
     }
 }

@@ -104,7 +104,7 @@ pub struct Case {
     pub decider: InstanceId,
     /// By rising id; closed ones too, as far back as they are kept.
     pub entries: Vec<Entry>,
-    /// The ledger's newest version of the key; None: not changed within the conflict window.
+    /// The ledger's newest version of the key, or what that [stands for](crate::sink::answers::stands_for); None: not changed within the conflict window.
     pub newest: Option<Version>,
     /// The row; None: there is none.
     pub row: Option<Row>,

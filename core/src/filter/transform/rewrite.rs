@@ -105,6 +105,7 @@ impl Transformer {
         }
         let mut unique = rows.unique.iter().peekable();
         let mut parents = rows.parents.iter().peekable();
+        let is_silent = rows.also_silent();
         for (index, row) in rows.rows.iter().enumerate() {
             let version = rows.tables[usize::from(row.table)].version;
             let known = self.known.get_mut(&version).expect("every table was fitted above");
@@ -116,6 +117,9 @@ impl Transformer {
             } else {
                 out.rows.rows.push(row.clone());
                 out.rows.unique.extend(unique.map(|stamp| UniqueStamp { row: new_row, ..*stamp }));
+            }
+            if is_silent(row) {
+                out.rows.silent.extend(out.rows.rows.get(new_row as usize).map(RowStamp::as_silent));
             }
             while let Some(stamp) = parents.next_if(|stamp| stamp.row as usize <= index) {
                 if out.rows.rows.len() as u32 > new_row {

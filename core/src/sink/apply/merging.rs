@@ -23,6 +23,7 @@ use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;
 use crate::ledger::columns::INSERTS_ARE_WHOLE;
 use crate::mark::{Carried, Named};
+use crate::sink::answers::is_answer;
 use crate::sink::apply::carry::row_events;
 use crate::sink::merge::{
     Credit, HeldRow, HeldTable, IncomingChange, MergeAccount, MergeError, MergingRow, MergingTable,
@@ -242,12 +243,16 @@ fn is_same_image(table: &TableVersion, held: &[u8], image: &[u8]) -> bool {
 
 fn incoming(change: &Change) -> IncomingChange<'_> {
     let bytes = |span| change.delivery.transaction.bytes(span);
+    let answers = is_answer(&change.delivery.transaction, change.stamp());
+    // What an answer seems to change was only taken away, so that the server logs the row.
+    let before = if answers { change.image } else { change.find_by() };
     IncomingChange {
         version: change.version(),
         base: change.base(),
-        before: change.expected.then(|| bytes(change.find_by())),
+        before: change.expected.then(|| bytes(before)),
         after: change.present.then(|| bytes(change.image)),
         evicts: change.evicts(),
+        answers,
     }
 }
 

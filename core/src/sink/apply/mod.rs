@@ -28,6 +28,7 @@
 //! - Where the target merges, rows whose changes met others are read, and their changes replaced by one, before the batch is
 //!   planned: see `merging`.
 
+mod answered;
 mod batch;
 mod cannot_plan;
 mod careful;

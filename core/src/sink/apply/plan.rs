@@ -13,7 +13,6 @@ use crate::key::exact::{Unweighed, unweighed};
 use crate::key_hash::{KeyHash, KeyMap, spread};
 use crate::ledger::LedgerView;
 use crate::mark::{Carried, Eviction, Named};
-use crate::sink::answers::may_answer;
 use crate::sink::apply::cannot_plan::CannotPlan;
 use crate::sink::apply::carry::{Before, Carrier};
 use crate::sink::apply::change::{Change, Changes};
@@ -106,9 +105,15 @@ impl Plan {
 
     /// Leaves on record only the rows that were evicted.
     pub fn keep_evictions_only(&mut self) {
+        self.keep_on_record(|conflict| {
+            matches!(conflict.verdict, Verdict::IncomingEvicted | Verdict::LocalEvicted)
+        });
+    }
+
+    /// Leaves only these conflicts on record, and reads no rows for the others.
+    pub fn keep_on_record(&mut self, stays: impl Fn(&mut ConflictRecord) -> bool) {
         let asked = std::mem::take(&mut self.to_read);
-        self.conflicts
-            .retain(|conflict| matches!(conflict.verdict, Verdict::IncomingEvicted | Verdict::LocalEvicted));
+        self.conflicts.retain_mut(stays);
         for at in self.conflicts.iter_mut().filter_map(|conflict| conflict.local.as_mut()) {
             self.to_read.push(asked[*at as usize].clone());
             *at = self.to_read.len() as u32 - 1;
@@ -188,10 +193,7 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
         if let Some(verdict) = decision.conflict {
             self.plan.record(change, verdict, local, change.row_by_primary_key());
             if let Some(asked) = self.plan.to_read.last_mut().filter(|_| verdict == Verdict::IncomingWon) {
-                // Only a table that is not as the source's has answers, and one is the row that it answers.
-                let is_over_answer =
-                    self.carrier.converts && change.expected && may_answer(local, change.base());
-                asked.before = if is_over_answer { Some(change.stamp().before) } else { change.made_upon() };
+                asked.before = change.made_upon();
                 self.won.insert(change.key, ());
             }
         }

@@ -1,12 +1,15 @@
 //! Which step follows which.
 
-use super::{Apply, Asked, Awaits, Care, LOCK_WAITS_MAX, Then, careful, fill, is_chunk, plan, stale, unseen};
+use super::{
+    Apply, Asked, Awaits, Care, LOCK_WAITS_MAX, Then, answered, careful, fill, is_chunk, plan, stale, unseen,
+};
 use crate::filter::decide::ConflictRule;
 use crate::filter::verdict::Verdict;
 use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;
 use crate::mark::{Carried, Mark};
 use crate::sink::apply::carry::MARK_EVENTS_BYTES;
+use crate::sink::merge::Merging;
 use crate::sink::step::{Found, Isolation, LockRow, Outcome, RetryCause, RowSeen, Step};
 use crate::stop::Stop;
 use crate::stop::StopKind;
@@ -204,6 +207,9 @@ impl Apply {
         };
         self.came_again.extend(self.plan.came_again.drain());
         self.complete_plan(binlog);
+        if self.config.rule != ConflictRule::None && matches!(self.config.merging, Merging::No) {
+            answered::see_through(&mut self.plan, &self.changes, self.config.source, binlog);
+        }
         unseen::record(&mut self.plan, &overwrites);
         if self.asks_for_more && !self.plan.evictions.is_empty() && !self.is_in_parts() {
             return self.roll_back(Then::Retry(RetryCause::Contested));

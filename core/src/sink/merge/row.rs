@@ -39,6 +39,8 @@ pub(in crate::sink) struct IncomingChange<'a> {
     pub before: Option<&'a [u8]>,
     pub after: Option<&'a [u8]>,
     pub evicts: bool,
+    /// It is an [answer](crate::sink::answers).
+    pub answers: bool,
 }
 
 /// What became of a change.
@@ -171,7 +173,8 @@ impl<'a> MergingRow<'a> {
         if action == Action::RefuseTooOld {
             return Err(MergeError::TooOld);
         }
-        if change.evicts || is_restated || is_repeat || is_upon_this {
+        let is_outdated = change.answers && action == Action::Skip;
+        if change.evicts || is_outdated || is_restated || is_repeat || is_upon_this {
             if action == Action::Apply {
                 self.note_whole(version, before.as_deref(), after.as_deref());
                 self.stand_as_change(version, after);

@@ -6,7 +6,7 @@ use weft_core::binlog::value::Value;
 use weft_core::catalog::TableVersion;
 use weft_core::filter::referee::{Ruling, opens};
 use weft_core::filter::verdict::Verdict;
-use weft_core::sink::answers::is_outdated_answer;
+use weft_core::sink::answers::is_relayed_answer;
 use weft_core::sink::merge::MergeAccount;
 use weft_core::sink::step::ConflictRecord;
 
@@ -66,7 +66,7 @@ fn fields(session: &mut TargetSession, record: &ConflictRecord) -> Result<[Sql; 
     let incoming = record.incoming.map(image).transpose()?;
     let local = record.local.and_then(|index| session.rows_read.get(index as usize)).cloned();
     let local = local.unwrap_or_default();
-    let counts = !is_outdated_answer(record, &session.shapes.proved(&table.name).table);
+    let counts = !is_relayed_answer(record, &session.shapes.proved(&table.name).table);
     let has_lost = counts && record.has_lost(local.json.is_some(), local.as_incoming);
     // One way only the source inserts.
     let both_inserted = session.options.by_version && local.json.is_some() && record.both_inserted();

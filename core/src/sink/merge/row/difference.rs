@@ -36,10 +36,15 @@ impl<'a> MergingRow<'a> {
         let started = before.map_or_else(|| self.start_of_insert(change), Started::From);
         let mut merged = row.clone();
         let mut values: Vec<usize> = Vec::new();
+        // For a column that is yet to come; only writing the row tells.
+        let mut may_wait = false;
         for (at, column) in self.table.columns.iter().enumerate() {
             let is_written = before.is_none_or(|before| after[at].was_written(&before[at]));
             match column.role {
-                ColumnRole::Absent => merged[at] = after[at].clone(),
+                ColumnRole::Absent => {
+                    merged[at] = after[at].clone();
+                    may_wait |= is_written;
+                }
                 ColumnRole::Generated => {}
                 ColumnRole::Sum
                     if is_written && self.add(at, version, &started, &after[at], &mut merged[at]) => {}
@@ -60,7 +65,9 @@ impl<'a> MergingRow<'a> {
         let is_first_try = self.restraint.is_none();
         if is_first_try && Some(version) > self.version && self.is_same_row(&merged, &after) {
             self.stand_as_change(version, Some(after));
-        } else if !(is_first_try && Some(version) < self.version && self.is_same_row(&merged, &row)) {
+        } else if may_wait
+            || !(is_first_try && Some(version) < self.version && self.is_same_row(&merged, &row))
+        {
             // Also if it stays as it is: others show the change, whose version is greater.
             self.stand_merged(version, Some(merged));
         }
