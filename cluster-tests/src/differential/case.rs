@@ -1,10 +1,13 @@
 //! A case: tables, and what is written into them at either side.
 
+mod channel;
 pub mod schema;
 pub mod statement;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
+pub use channel::{CaseWays, Channel};
 use schema::{Ddl, Table, TableChange};
 use statement::CaseStatement;
 
@@ -39,74 +42,6 @@ impl Side {
             Side::Sh => "sh",
             Side::Bj => "bj",
         }
-    }
-}
-
-/// In which directions the case's tables are replicated.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CaseWays {
-    /// From sh to bj, without conflicts.
-    One,
-    /// Both ways, the last write wins.
-    Two,
-}
-
-impl CaseWays {
-    pub const ALL: [CaseWays; 2] = [CaseWays::One, CaseWays::Two];
-
-    /// The sides that are sources.
-    pub const fn sources(self) -> &'static [Side] {
-        match self {
-            CaseWays::One => &[Side::Sh],
-            CaseWays::Two => &Side::BOTH,
-        }
-    }
-}
-
-/// What the channel of a case holds together.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Consistency {
-    Transaction,
-    Row,
-}
-
-/// The channel that a case's tables are in.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Channel {
-    pub ways: CaseWays,
-    pub consistency: Consistency,
-}
-
-impl Channel {
-    pub const ALL: [Channel; 4] = [
-        Channel { ways: CaseWays::One, consistency: Consistency::Transaction },
-        Channel { ways: CaseWays::Two, consistency: Consistency::Transaction },
-        Channel { ways: CaseWays::One, consistency: Consistency::Row },
-        Channel { ways: CaseWays::Two, consistency: Consistency::Row },
-    ];
-
-    /// Its name, and that of its tables' schema.
-    pub const fn name(self) -> &'static str {
-        match (self.ways, self.consistency) {
-            (CaseWays::One, Consistency::Transaction) => "one",
-            (CaseWays::Two, Consistency::Transaction) => "two",
-            (CaseWays::One, Consistency::Row) => "one_by_row",
-            (CaseWays::Two, Consistency::Row) => "two_by_row",
-        }
-    }
-
-    /// Its part of the configuration.
-    pub fn toml(self) -> String {
-        let name = self.name();
-        let consistency = match self.consistency {
-            Consistency::Transaction => "transaction",
-            Consistency::Row => "row",
-        };
-        let ways = match self.ways {
-            CaseWays::One => "from = \"sh.main\"\nto = \"bj.main\"\nconflict = \"none\"",
-            CaseWays::Two => "between = [\"sh.main\", \"bj.main\"]",
-        };
-        format!("[channels.{name}]\n{ways}\ntables = [\"{name}.*\"]\nconsistency = \"{consistency}\"\n")
     }
 }
 
@@ -149,6 +84,8 @@ pub struct CasePhase {
     pub apart: bool,
     /// No node runs while the phase is written, nor until the tables are altered for the next one.
     pub unread: bool,
+    /// Before each transaction, so that what the other side makes of the last one may be on its way.
+    pub pause: Duration,
     /// What the sides write then, at the same time. By [`Side`].
     pub writes: [Vec<Transaction>; 2],
 }
@@ -159,6 +96,8 @@ pub struct Case {
     pub seed: u64,
     pub channel: Channel,
     pub path: Path,
+    /// No row is written by both sides.
+    pub own_rows: bool,
     pub tables: Vec<Table>,
     pub phases: Vec<CasePhase>,
     /// How many parts there are.
@@ -194,7 +133,7 @@ impl Case {
     }
 
     /// All parts, the larger ones first: what is within a part comes behind it. A column that is added
-    /// later goes with the statement that adds it.
+    /// or renamed later goes with the statement that does so.
     pub fn parts_from_large_to_small(&self) -> Vec<Vec<CasePart>> {
         let transactions = || self.phases.iter().flat_map(|phase| phase.writes.iter().flatten());
         let statements = || transactions().flat_map(|transaction| &transaction.statements);
@@ -204,7 +143,7 @@ impl Case {
             transactions().map(|transaction| transaction.part).collect(),
             statements().map(|statement| statement.part).collect(),
             ddl()
-                .filter(|ddl| !matches!(ddl.change, TableChange::AddColumn(_)))
+                .filter(|ddl| !matches!(ddl.change, TableChange::AddColumn(_) | TableChange::Rename(_)))
                 .map(|ddl| ddl.part)
                 .collect(),
             self.tables.iter().flat_map(|table| table.keys.iter().map(|key| key.part)).collect(),

@@ -13,9 +13,9 @@ const ROWS_SHOWN: usize = 8;
 pub enum Difference {
     /// Both sides have everything, and other rows.
     Rows { table: String, sh: Vec<String>, bj: Vec<String> },
-    /// Only one side wrote, and its own rows are others now.
+    /// Rows that only one side wrote are others than it wrote.
     OwnRows { table: String, wrote: Vec<String>, has: Vec<String> },
-    /// Only one side wrote, and there are conflicts.
+    /// No row was written by both sides, and there are conflicts.
     Conflicts(Vec<String>),
     /// The same rows by `SELECT`, but not by `CHECKSUM TABLE`. By [`Side`].
     Checksums { table: String, sums: [Option<i64>; 2] },
@@ -72,12 +72,12 @@ impl fmt::Display for Difference {
                 only(f, "bj", bj, sh)
             }
             Difference::OwnRows { table, wrote, has } => {
-                writeln!(f, "{table} was changed by nobody's statement at the side that wrote:")?;
-                only(f, "before", wrote, has)?;
-                only(f, "after", has, wrote)
+                writeln!(f, "{table} was changed by nobody's statement:")?;
+                only(f, "written", wrote, has)?;
+                only(f, "there", has, wrote)
             }
             Difference::Conflicts(conflicts) => {
-                writeln!(f, "conflicts where one side alone wrote:")?;
+                writeln!(f, "conflicts of rows that one side alone wrote:")?;
                 conflicts.iter().take(ROWS_SHOWN).try_for_each(|conflict| writeln!(f, "  {conflict}"))
             }
             Difference::Checksums { table, sums } => writeln!(f, "{table} has other checksums: {sums:?}"),
@@ -104,7 +104,7 @@ pub fn script(case: &Case, out: &LeftOut, names: &[String]) -> String {
         CaseWays::Two => "two ways",
     };
     let path = if case.path == Path::Replay { "by replay" } else { "by SQL" };
-    let mut text = format!("-- {ways}, {path}, channel {}\n", case.channel.name());
+    let mut text = format!("-- {ways}, {path}, channel {}\n", case.channel.name);
     for (table, name) in case.tables.iter().zip(names).filter(|(table, _)| !out.contains(&table.part)) {
         let [sh, bj] = Side::BOTH.map(|side| table.create(name, side, case.path, out));
         text += &format!("{sh};\n");
@@ -114,7 +114,7 @@ pub fn script(case: &Case, out: &LeftOut, names: &[String]) -> String {
     }
     for (number, phase) in case.phases.iter().enumerate() {
         for ddl in &phase.ddl {
-            let Some(sql) = ddl.sql(&case.tables, names, Side::Sh, case.path, out) else { continue };
+            let Some(sql) = ddl.sql(&case.tables, number, names, Side::Sh, case.path, out) else { continue };
             let when = match (phase.quiet, phase.apart) {
                 (true, _) => "when all has arrived",
                 (false, false) => "at once",

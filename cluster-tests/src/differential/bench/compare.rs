@@ -1,9 +1,11 @@
 //! What both sides have, compared in several ways.
 
+use std::time::{Duration, Instant};
+
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
 
-use super::{Bench, Run};
+use super::{Bench, Run, must};
 use crate::differential::case::schema::CaseColumn;
 use crate::differential::case::{CaseWays, Path, Side};
 use crate::differential::report::Difference;
@@ -12,6 +14,8 @@ use crate::servers::row_text;
 
 /// A change may answer a change of the other side, and that one another one.
 const EXCHANGES_MAX: u32 = 4;
+/// A schema that no channel has.
+pub(super) const ALONE: &str = "alone";
 
 impl Bench {
     /// Waits until both sides have what the other wrote in so many phases, and compares them. Gives the
@@ -21,6 +25,7 @@ impl Bench {
         loop {
             self.exchange(run.case.channel).await?;
             exchanges += 1;
+            self.ruled().await?;
             let sh = self.rows(Side::Sh, run, phases).await;
             let bj = self.rows(Side::Bj, run, phases).await;
             // An eviction may be on its way back.
@@ -36,7 +41,22 @@ impl Bench {
         }
     }
 
-    /// Where only one side wrote, its rows are still those that it wrote.
+    /// Waits until the deciding side has no open conflict.
+    async fn ruled(&mut self) -> Result<(), Difference> {
+        let began = Instant::now();
+        loop {
+            let sql = "SELECT table_name FROM weft.conflict WHERE ruling = 'open' LIMIT 1";
+            let open: Option<String> =
+                self.conns[Side::Sh as usize].query_first(sql).await.expect("the nodes have made it");
+            let Some(table) = open else { return Ok(()) };
+            if began.elapsed() > self.waits.arrival {
+                return Err(Difference::Stopped(format!("a conflict of {table} stays open")));
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+
+    /// The side has these rows.
     pub(super) async fn unchanged(
         &mut self,
         run: &Run<'_>,
@@ -51,6 +71,24 @@ impl Bench {
                 Err(Difference::OwnRows { table: run.names[at].clone(), wrote, has })
             }
         }
+    }
+
+    /// Each side's own rows are what its statements make of tables that nothing replicates. Sides that lose the same write
+    /// are equal: only this shows it.
+    pub(super) async fn as_if_alone(&mut self, run: &Run<'_>) -> Result<(), Difference> {
+        let mut wrote = vec![Vec::new(); run.names.len()];
+        for side in Side::BOTH {
+            let conn = &mut self.conns[side as usize];
+            must(conn, &format!("USE {ALONE}; SET sql_log_bin = 0")).await;
+            self.journals[side as usize].repeat(conn).await;
+            for (all, rows) in wrote.iter_mut().zip(self.rows(side, run, run.case.phases.len()).await) {
+                all.extend(rows);
+                all.sort();
+            }
+            let back = format!("USE {}; SET sql_log_bin = 1", run.case.channel.name);
+            must(&mut self.conns[side as usize], &back).await;
+        }
+        self.unchanged(run, Side::Sh, wrote).await
     }
 
     /// Compares by `CHECKSUM TABLE` where servers and tables are alike: it sees what no `SELECT` shows. A
@@ -112,7 +150,7 @@ impl Bench {
     pub(super) async fn conflicts(&mut self, run: &Run<'_>) -> Vec<String> {
         let names: Vec<String> = run.names.iter().map(|name| format!("'{name}'")).collect();
         let sql = format!(
-            "SELECT table_name, verdict FROM weft.conflict WHERE table_name IN ({}) ORDER BY id",
+            "SELECT table_name, verdict, source, incoming, local FROM weft.conflict WHERE table_name IN ({}) ORDER BY id",
             names.join(", ")
         );
         let mut all = Vec::new();

@@ -94,7 +94,7 @@ impl Bench {
             let mut arrived = true;
             for channel in Channel::ALL {
                 for conn in &mut self.conns {
-                    must(conn, &format!("USE {}", channel.name())).await;
+                    must(conn, &format!("USE {}", channel.name)).await;
                 }
                 arrived = arrived && self.exchange(channel).await.is_ok();
             }

@@ -2,6 +2,7 @@
 
 mod compare;
 mod exchange;
+mod journal;
 
 use std::ops::AddAssign;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use std::time::Duration;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
+use self::journal::Journal;
 use super::case::{Case, Channel, LeftOut, Side};
 use super::report::Difference;
 use crate::nodes::{Deployment, PATIENCE};
@@ -23,6 +25,8 @@ pub struct Bench {
     deployment: Deployment,
     /// By [`Side`].
     conns: [Conn; 2],
+    /// Of the case that runs.
+    journals: [Journal; 2],
     servers: [Server; 2],
     /// Cases that ran.
     runs: u32,
@@ -80,18 +84,28 @@ impl Bench {
         let mut conns = [servers[0].conn().await, servers[1].conn().await];
         for conn in &mut conns {
             for channel in Channel::ALL {
-                let schema = channel.name();
+                let schema = channel.name;
                 must(conn, &format!("CREATE DATABASE {schema}")).await;
                 must(conn, &format!("USE {schema}")).await;
                 must(conn, exchange::FENCE).await;
             }
+            must(conn, &format!("CREATE DATABASE {}", compare::ALONE)).await;
             must(conn, SESSION).await;
         }
         let channels = Channel::ALL.map(Channel::toml).concat();
         let mut deployment = Deployment::new(&["sh", "bj"], &[&servers[0], &servers[1]], "", &channels);
         deployment.start_all().await;
         let waits = Waits { arrival: PATIENCE, stop: Duration::from_secs(8) };
-        Bench { deployment, conns, servers, runs: 0, fences: 0, waits, nodes_run: true }
+        Bench {
+            deployment,
+            conns,
+            journals: Default::default(),
+            servers,
+            runs: 0,
+            fences: 0,
+            waits,
+            nodes_run: true,
+        }
     }
 
     /// Waits less from now on: what is looked for was seen before.
@@ -113,6 +127,7 @@ impl Bench {
     /// A server does not understand what it must, or is gone.
     pub async fn run(&mut self, case: &Case, out: &LeftOut) -> Result<Ran, Difference> {
         self.runs += 1;
+        self.journals = Default::default();
         let name = |at| format!("seed{}_{at}_{}", case.seed, self.runs);
         let names = (0..case.tables.len()).map(name).collect();
         let ran = self.run_on(&Run { case, out, names }).await;
@@ -127,10 +142,14 @@ impl Bench {
         let Run { case, out, names } = run;
         for side in Side::BOTH {
             let conn = &mut self.conns[side as usize];
-            must(conn, &format!("USE {}", case.channel.name())).await;
+            must(conn, &format!("USE {}", case.channel.name)).await;
             for (table, name) in case.tables.iter().zip(names).filter(|(table, _)| !out.contains(&table.part))
             {
-                must(conn, &table.create(name, side, case.path, out)).await;
+                let sql = table.create(name, side, case.path, out);
+                self.journals[side as usize]
+                    .define(conn, &sql)
+                    .await
+                    .unwrap_or_else(|error| panic!("{sql}: {error}"));
             }
         }
         let mut ran = Ran { cases: 1, ..Ran::default() };
@@ -138,10 +157,10 @@ impl Bench {
             let sides = [phase.first, phase.first.other()];
             self.alter(run, number, if phase.apart { &sides[..1] } else { &sides }).await?;
             self.nodes_run(!phase.unread).await;
-            let [sh, bj] = &mut self.conns;
+            let ([sh, bj], [at_sh, at_bj]) = (&mut self.conns, &mut self.journals);
             let (sh, bj) = futures::join!(
-                write(sh, case.writes(number, Side::Sh, out, names)),
-                write(bj, case.writes(number, Side::Bj, out, names))
+                at_sh.write(sh, case.writes(number, Side::Sh, out, names), phase.pause),
+                at_bj.write(bj, case.writes(number, Side::Bj, out, names), phase.pause)
             );
             ran += sh;
             ran += bj;
@@ -157,8 +176,13 @@ impl Bench {
         };
         ran.rows = self.settle(run, phases).await?;
         self.checksums(run).await?;
+        if case.own_rows {
+            self.as_if_alone(run).await?;
+        }
         if let Some((side, wrote)) = own {
             self.unchanged(run, side, wrote).await?;
+        }
+        if case.own_rows || case.writer().is_some() {
             let conflicts = self.conflicts(run).await;
             if !conflicts.is_empty() {
                 return Err(Difference::Conflicts(conflicts));
@@ -186,7 +210,8 @@ impl Bench {
         let Run { case, out, names } = run;
         let phase = &case.phases[number];
         let sql = |side| {
-            let texts = phase.ddl.iter().filter_map(|ddl| ddl.sql(&case.tables, names, side, case.path, out));
+            let texts =
+                phase.ddl.iter().filter_map(|ddl| ddl.sql(&case.tables, number, names, side, case.path, out));
             texts.collect::<Vec<String>>()
         };
         if phase.quiet && !sql(phase.first).is_empty() {
@@ -195,7 +220,7 @@ impl Bench {
         for side in sides {
             for sql in sql(*side) {
                 let conn = &mut self.conns[*side as usize];
-                if let Err(error) = alter(conn, &sql).await {
+                if let Err(error) = self.journals[*side as usize].define(conn, &sql).await {
                     return Err(Difference::Refused(format!("{} refuses {sql}: {error}", side.name())));
                 }
             }
@@ -204,39 +229,8 @@ impl Bench {
     }
 }
 
-/// Alters a table that others write to. A server that rebuilds it meanwhile may take a value that goes from row to row
-/// for a duplicate, and refuse; whoever alters tables repeats it then. Source: MySQL's manual, "Online DDL Limitations".
-async fn alter(conn: &mut Conn, sql: &str) -> mysql_async::Result<()> {
-    const DUPLICATE_ENTRY: u16 = 1062;
-    for _ in 0..50 {
-        match conn.query_drop(sql).await {
-            Err(mysql_async::Error::Server(error)) if error.code == DUPLICATE_ENTRY => {
-                tokio::time::sleep(Duration::from_millis(100)).await;
-            }
-            done => return done,
-        }
-    }
-    conn.query_drop(sql).await
-}
-
 async fn must(conn: &mut Conn, sql: &str) {
     if let Err(error) = conn.query_drop(sql).await {
         panic!("{sql}: {error}");
     }
-}
-
-/// Runs the statements of transactions. What the server refuses is refused.
-async fn write(conn: &mut Conn, transactions: Vec<Vec<String>>) -> Ran {
-    let mut ran = Ran::default();
-    for sql in transactions.iter().flatten() {
-        ran.statements += 1;
-        match conn.query_drop(sql).await {
-            Ok(()) => {}
-            Err(mysql_async::Error::Server(_)) => ran.refused += 1,
-            Err(error) => panic!("{sql}: {error}"),
-        }
-    }
-    // Where the server has rolled back on its own account, what follows stands alone.
-    must(conn, "ROLLBACK").await;
-    ran
 }

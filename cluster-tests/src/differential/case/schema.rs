@@ -28,6 +28,8 @@ pub struct CaseColumn {
     pub phases: std::ops::Range<usize>,
     /// Its values from a phase on, in which it got another type.
     pub later: Option<(usize, Vec<String>)>,
+    /// Its name from a phase on.
+    pub renamed: Option<(usize, String)>,
     /// An expression that distinguishes its values.
     pub shown: String,
 }
@@ -54,6 +56,7 @@ pub struct Ddl {
 pub enum TableChange {
     AddColumn(usize),
     DropColumn(usize),
+    Rename(usize),
     /// A column gets another type.
     Modify(usize, String),
     /// A column gets another default.
@@ -83,6 +86,14 @@ impl CaseColumn {
         match &self.later {
             Some((since, values)) if phase >= *since => values,
             _ => &self.values,
+        }
+    }
+
+    /// What statements of the phase call it.
+    pub fn name_in(&self, phase: usize) -> &str {
+        match &self.renamed {
+            Some((since, name)) if phase >= *since => name,
+            _ => &self.name,
         }
     }
 
@@ -142,7 +153,8 @@ impl Table {
         let last = phases - 1;
         // Left in the tables if the statement that drops it is left out; not looked at then.
         let shown = self.columns.iter().filter(|column| column.in_phase(last, out));
-        let shown: Vec<&str> = shown.map(|column| column.shown.as_str()).collect();
+        let shown: Vec<String> =
+            shown.map(|column| column.shown.replace(&column.name, column.name_in(last))).collect();
         format!("SELECT {} FROM {name}", shown.join(", "))
     }
 }
@@ -152,6 +164,7 @@ impl Ddl {
     pub fn sql(
         &self,
         tables: &[Table],
+        phase: usize,
         names: &[String],
         side: Side,
         path: Path,
@@ -167,12 +180,16 @@ impl Ddl {
                 let place = if path == Path::Sql && side == Side::Bj { " FIRST" } else { "" };
                 format!("ADD COLUMN {}{place}", column(*index)?.sql())
             }
-            TableChange::DropColumn(index) => format!("DROP COLUMN {}", column(*index)?.name),
+            TableChange::DropColumn(index) => format!("DROP COLUMN {}", column(*index)?.name_in(phase)),
+            TableChange::Rename(index) => {
+                let column = column(*index)?;
+                format!("RENAME COLUMN {} TO {}", column.name, column.name_in(phase))
+            }
             TableChange::Modify(index, definition) => {
-                format!("MODIFY COLUMN {} {definition}", column(*index)?.name)
+                format!("MODIFY COLUMN {} {definition}", column(*index)?.name_in(phase))
             }
             TableChange::SetDefault(index, default) => {
-                format!("ALTER COLUMN {} SET DEFAULT {default}", column(*index)?.name)
+                format!("ALTER COLUMN {} SET DEFAULT {default}", column(*index)?.name_in(phase))
             }
             TableChange::AddKey(key) => format!("ADD {}", key.sql(table, out)?),
             TableChange::DropKey(key) => format!("DROP KEY {}", key.sql(table, out).map(|_| key.name())?),

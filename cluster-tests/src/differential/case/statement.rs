@@ -118,7 +118,7 @@ impl CaseStatement {
             return None;
         }
         let named: Vec<&str> =
-            kept.iter().map(|at| case.tables[*table].columns[columns[*at]].name.as_str()).collect();
+            kept.iter().map(|at| case.tables[*table].columns[columns[*at]].name_in(self.phase)).collect();
         let mut sql =
             format!("{verb} INTO {} ({}) VALUES {}", names[*table], named.join(", "), rows.join(", "));
         let set = self.assignments(case, out, *table, on_duplicate);
@@ -131,8 +131,9 @@ impl CaseStatement {
 
     fn assignments(&self, case: &Case, out: &LeftOut, table: usize, given: &[Given]) -> String {
         let kept = given.iter().filter(|given| self.has(case, out, table, given.column));
-        let texts =
-            kept.map(|given| format!("{} = {}", case.tables[table].columns[given.column].name, given.value));
+        let texts = kept.map(|given| {
+            format!("{} = {}", case.tables[table].columns[given.column].name_in(self.phase), given.value)
+        });
         texts.collect::<Vec<String>>().join(", ")
     }
 }

@@ -1,16 +1,21 @@
 //! Cases about tables that the sides alter at different times, and while no node runs.
 
+use std::time::Duration;
+
 use rand::Rng;
+use rand::seq::SliceRandom;
 
 use super::tables::integer;
 use super::{Dice, writes};
 use crate::differential::case::schema::{CaseColumn, Ddl, Table, TableChange};
-use crate::differential::case::{Case, CasePhase, Channel, LeftOut, Path, Side};
+use crate::differential::case::{Case, CasePhase, CaseWays, Channel, LeftOut, Path, Side};
 use crate::servers::Flavour;
 
 const PHASES: usize = 3;
-const TRANSACTIONS_MAX: usize = 6;
+const TRANSACTIONS_MAX: usize = 8;
+const COUNTS_MAX: usize = 50;
 const COLUMNS_MAX: usize = 3;
+const PAUSES_MS: [u64; 4] = [0, 3, 8, 20];
 
 /// Types that a column may go between, each to each other, and values that all of them hold.
 struct ConvertibleTypes {
@@ -105,6 +110,7 @@ fn column(dice: &mut Dice, name: String, flavours: [Flavour; 2]) -> CaseColumn {
         values: family.values.iter().map(|value| (*value).to_owned()).collect(),
         phases: 0..usize::MAX,
         later: None,
+        renamed: None,
     }
 }
 
@@ -112,65 +118,101 @@ fn column(dice: &mut Dice, name: String, flavours: [Flavour; 2]) -> CaseColumn {
 pub fn altered(seed: u64, flavours: [Flavour; 2]) -> Case {
     let mut dice = Dice::new(seed);
     let channel = *dice.one(&Channel::ALL);
+    let own_rows = channel.ways == CaseWays::One || dice.chance(50);
     let path = *dice.one(&[Path::Replay, Path::Sql]);
     let mut columns = vec![integer(&mut dice, "id", "INT NOT NULL", 6), integer(&mut dice, "n", "INT", 5)];
     for at in 0..dice.up_to(COLUMNS_MAX) {
         columns.push(column(&mut dice, format!("c{at}"), flavours));
     }
+    let mut primary_key = vec![0];
+    if own_rows {
+        primary_key.insert(0, columns.len());
+        columns.push(integer(&mut dice, "owner", "INT NOT NULL", 1));
+    }
     let part = dice.part();
-    let table = Table { part, columns, primary_key: vec![0], keys: Vec::new(), dropped: LeftOut::new() };
+    let table = Table { part, columns, primary_key, keys: Vec::new(), dropped: LeftOut::new() };
     let mut tables = vec![table];
     let mut altered: Vec<Vec<Ddl>> = vec![Vec::new()];
     for phase in 1..PHASES {
         let first = ddl(&mut dice, &mut tables[0], phase, flavours);
-        // One way the target knows only a column's present default.
-        let two_ways = first.as_ref().filter(|_| channel.ways.sources().len() > 1);
-        let second = two_ways.and_then(|first| another_default(&mut dice, &tables[0], first));
+        // One way the target knows only a column's present default, and nobody sees it give a name away.
+        let two_ways = first.as_ref().filter(|_| channel.ways == CaseWays::Two);
+        let second = two_ways.and_then(|first| match first.change {
+            TableChange::AddColumn(at) => another_default(&mut dice, &tables[0], at),
+            TableChange::DropColumn(at) | TableChange::Rename(at) if dice.chance(40) => {
+                let name = tables[0].columns[at].name_in(phase - 1).to_owned();
+                Some(add(&mut dice, &mut tables[0], name, phase, flavours))
+            }
+            _ => None,
+        });
+        let second = second.map(|change| Ddl { part: dice.part(), table: 0, change });
         altered.push(first.into_iter().chain(second).collect());
     }
     let phases = altered.into_iter().enumerate().map(|(phase, ddl)| {
         let (first, apart) = (*dice.one(&Side::BOTH), phase > 0 && dice.chance(60));
         let mut writes = [Vec::new(), Vec::new()];
         for side in channel.ways.sources() {
-            let lags = apart && *side != first;
-            let count = dice.up_to(TRANSACTIONS_MAX);
-            writes[*side as usize] = (0..count)
-                .map(|_| writes::transaction(&mut dice, &tables, phase - usize::from(lags)))
-                .collect();
+            let phase = phase - usize::from(apart && *side != first);
+            let own = &mut writes[*side as usize];
+            own.extend(
+                (0..dice.up_to(TRANSACTIONS_MAX)).map(|_| writes::transaction(&mut dice, &tables, phase)),
+            );
+            if own_rows {
+                own.extend((0..dice.up_to(COUNTS_MAX)).map(|_| writes::count_up(&mut dice, phase)));
+                own[1..].shuffle(&mut dice.random);
+                writes::keep_to_own_rows(own, &tables[0], *side);
+            }
         }
-        CasePhase { ddl, first, quiet: false, apart, unread: dice.chance(30), writes }
+        let pause = Duration::from_millis(*dice.one(&PAUSES_MS));
+        CasePhase { ddl, first, quiet: false, apart, unread: dice.chance(15), pause, writes }
     });
     let phases = phases.collect();
-    Case { seed, channel, path, tables, phases, parts: dice.parts }
+    Case { seed, channel, path, own_rows, tables, phases, parts: dice.parts }
 }
 
 fn ddl(dice: &mut Dice, table: &mut Table, phase: usize, flavours: [Flavour; 2]) -> Option<Ddl> {
     let there = |column: &CaseColumn| column.phases.contains(&(phase - 1)) && column.phases.end > phase;
-    let free: Vec<usize> = (2..table.columns.len()).filter(|at| there(&table.columns[*at])).collect();
+    let free: Vec<usize> = (2..table.columns.len())
+        .filter(|at| there(&table.columns[*at]) && !table.primary_key.contains(at))
+        .collect();
     let change = match dice.random.random_range(0..100) {
-        0..60 if !free.is_empty() => {
+        0..45 if !free.is_empty() => {
             let at = *dice.one(&free);
             modify(dice, table, at, phase)?
         }
-        60..75 if !free.is_empty() => {
+        45..65 if !free.is_empty() => {
             let at = *dice.one(&free);
             table.columns[at].phases.end = phase;
             TableChange::DropColumn(at)
         }
-        _ => {
-            let mut added = column(dice, format!("c{}", table.columns.len()), flavours);
-            if added.definition == "VARCHAR(20)" || dice.chance(30) {
-                (added.definition, added.values) =
-                    ("VARCHAR(20) DEFAULT 'free'".to_owned(), vec!["'free'".into(), "'paid'".into()]);
-            } else if takes_default(&added) && dice.chance(60) {
-                added.definition = format!("{} DEFAULT {}", added.definition, dice.one(&added.values));
-            }
-            added.phases = phase..usize::MAX;
-            table.columns.push(added);
-            TableChange::AddColumn(table.columns.len() - 1)
+        65..77 if !free.is_empty() => {
+            let at = *dice.one(&free);
+            let column = table.columns.get_mut(at).filter(|column| column.renamed.is_none())?;
+            column.renamed = Some((phase, format!("r{at}")));
+            TableChange::Rename(at)
         }
+        _ => add(dice, table, format!("c{}", table.columns.len()), phase, flavours),
     };
     Some(Ddl { part: dice.part(), table: 0, change })
+}
+
+fn add(
+    dice: &mut Dice,
+    table: &mut Table,
+    name: String,
+    phase: usize,
+    flavours: [Flavour; 2],
+) -> TableChange {
+    let mut added = column(dice, name, flavours);
+    if added.definition == "VARCHAR(20)" || dice.chance(30) {
+        (added.definition, added.values) =
+            ("VARCHAR(20) DEFAULT 'free'".to_owned(), vec!["'free'".into(), "'paid'".into()]);
+    } else if takes_default(&added) && dice.chance(60) {
+        added.definition = format!("{} DEFAULT {}", added.definition, dice.one(&added.values));
+    }
+    added.phases = phase..usize::MAX;
+    table.columns.push(added);
+    TableChange::AddColumn(table.columns.len() - 1)
 }
 
 /// To others MySQL gives one only as an expression.
@@ -179,12 +221,11 @@ fn takes_default(column: &CaseColumn) -> bool {
 }
 
 /// As migrations do: a column is added with one default for the rows that are there, and gets another for new ones.
-fn another_default(dice: &mut Dice, table: &Table, first: &Ddl) -> Option<Ddl> {
-    let TableChange::AddColumn(at) = first.change else { return None };
+fn another_default(dice: &mut Dice, table: &Table, at: usize) -> Option<TableChange> {
     let column = &table.columns[at];
     (takes_default(column) && dice.chance(60)).then(|| {
         let default = if dice.chance(50) { "NULL".to_owned() } else { dice.one(&column.values).clone() };
-        Ddl { part: dice.part(), table: 0, change: TableChange::SetDefault(at, default) }
+        TableChange::SetDefault(at, default)
     })
 }
 

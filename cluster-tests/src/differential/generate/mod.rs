@@ -4,6 +4,8 @@ mod alters;
 mod tables;
 mod writes;
 
+use std::time::Duration;
+
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
@@ -75,10 +77,10 @@ pub fn case(seed: u64, flavours: [Flavour; 2]) -> Case {
             writes[*side as usize] =
                 (0..count).map(|_| writes::transaction(&mut dice, &tables, phase)).collect();
         }
-        CasePhase { ddl, first, quiet, apart: false, unread: false, writes }
+        CasePhase { ddl, first, quiet, apart: false, unread: false, pause: Duration::ZERO, writes }
     });
     let phases = phases.collect();
-    Case { seed, channel, path, tables, phases, parts: dice.parts }
+    Case { seed, channel, path, own_rows: false, tables, phases, parts: dice.parts }
 }
 
 #[cfg(test)]

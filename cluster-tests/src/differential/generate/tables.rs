@@ -57,6 +57,7 @@ fn column(dice: &mut Dice, name: String, of: &types::TypeColumn) -> CaseColumn {
         values,
         phases: 0..usize::MAX,
         later: None,
+        renamed: None,
         shown,
     }
 }
@@ -69,6 +70,7 @@ pub(super) fn integer(dice: &mut Dice, name: &str, definition: &str, most: i32) 
         values: (0..most).map(|value| value.to_string()).collect(),
         phases: 0..usize::MAX,
         later: None,
+        renamed: None,
         shown: name.to_owned(),
     }
 }
@@ -116,6 +118,7 @@ fn large(dice: &mut Dice) -> CaseColumn {
         values: values.map(str::to_owned).to_vec(),
         phases: 0..usize::MAX,
         later: None,
+        renamed: None,
         shown: format!("CONCAT(LENGTH({LARGE}), ' ', SHA2({LARGE}, 256))"),
     }
 }
@@ -129,6 +132,7 @@ fn text(dice: &mut Dice, name: &str) -> CaseColumn {
         values: values.map(str::to_owned).to_vec(),
         phases: 0..usize::MAX,
         later: None,
+        renamed: None,
         shown: format!("HEX({name})"),
     }
 }

@@ -6,7 +6,7 @@ use super::Dice;
 use super::tables::{CODE, IDS, LARGE};
 use crate::differential::case::schema::Table;
 use crate::differential::case::statement::{Action, CaseStatement, Given};
-use crate::differential::case::{CasePart, Transaction, TransactionEnd};
+use crate::differential::case::{CasePart, Side, Transaction, TransactionEnd};
 
 const STATEMENTS_MAX: usize = 5;
 const BULK_ROWS: usize = 60;
@@ -34,6 +34,37 @@ pub(super) fn transaction(dice: &mut Dice, tables: &[Table], phase: usize) -> Tr
     let statements =
         actions.into_iter().map(|action| CaseStatement { part: dice.part(), phase, action }).collect();
     Transaction { part, end, statements }
+}
+
+/// Counts up in some rows of the first table: a count that is lost stays so, where another write would be overwritten.
+pub(super) fn count_up(dice: &mut Dice, phase: usize) -> Transaction {
+    let set = vec![Given { column: 1, value: "IFNULL(n, 0) + 1".to_owned() }];
+    let condition = format!("id % 3 = {} ORDER BY id LIMIT 4", dice.random.random_range(0..3));
+    let action = Action::Update { verb: "UPDATE", table: 0, set, condition };
+    let statements = vec![CaseStatement { part: dice.part(), phase, action }];
+    Transaction { part: dice.part(), end: TransactionEnd::Each, statements }
+}
+
+/// Has the transactions touch only the rows that have the side's number in the first column of the table's primary key.
+pub(super) fn keep_to_own_rows(transactions: &mut [Transaction], table: &Table, side: Side) {
+    let (owner, number) = (table.primary_key[0], (side as usize).to_string());
+    let own = format!("{} = {number} AND ", table.columns[owner].name);
+    for statement in transactions.iter_mut().flat_map(|transaction| &mut transaction.statements) {
+        match &mut statement.action {
+            Action::Insert { columns, rows, on_duplicate, .. } => {
+                let at = columns.iter().position(|column| *column == owner).expect("an insert gives the key");
+                rows.iter_mut().for_each(|(_, values)| values[at].clone_from(&number));
+                on_duplicate.retain(|given| given.column != owner);
+            }
+            Action::Update { set, condition, .. } => {
+                set.retain(|given| given.column != owner);
+                condition.insert_str(0, &own);
+            }
+            Action::Delete { condition, .. } => condition.insert_str(0, &own),
+            Action::Swap { .. } => unreachable!("a unique value is nobody's own"),
+            Action::Savepoint(_) | Action::RollbackTo(_) => {}
+        }
+    }
 }
 
 fn action(dice: &mut Dice, tables: &[Table], phase: usize, end: TransactionEnd) -> Action {

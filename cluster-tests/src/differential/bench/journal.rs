@@ -1,0 +1,72 @@
+//! Runs the statements of a case at one side, and keeps those that took effect.
+
+use std::time::Duration;
+
+use mysql_async::Conn;
+use mysql_async::prelude::Queryable;
+
+use super::Ran;
+
+const DUPLICATE_ENTRY: u16 = 1062;
+const DEADLOCK: u16 = 1213;
+
+/// The statements of a case that took effect at a side, in their order.
+#[derive(Debug, Default)]
+pub(super) struct Journal(Vec<String>);
+
+impl Journal {
+    /// Creates a table, or alters one that others write to. A server that rebuilds it meanwhile may take a value that goes from row to row
+    /// for a duplicate, and refuse; whoever alters tables repeats it then. Source: MySQL's manual, "Online DDL Limitations".
+    pub(super) async fn define(&mut self, conn: &mut Conn, sql: &str) -> mysql_async::Result<()> {
+        self.0.push(sql.to_owned());
+        for _ in 0..50 {
+            match conn.query_drop(sql).await {
+                Err(mysql_async::Error::Server(error)) if error.code == DUPLICATE_ENTRY => {
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
+                done => return done,
+            }
+        }
+        conn.query_drop(sql).await
+    }
+
+    /// Runs transactions, with a pause before each. What the server refuses is refused.
+    pub(super) async fn write(
+        &mut self,
+        conn: &mut Conn,
+        transactions: Vec<Vec<String>>,
+        pause: Duration,
+    ) -> Ran {
+        let mut ran = Ran::default();
+        for transaction in transactions {
+            if !pause.is_zero() {
+                tokio::time::sleep(pause).await;
+            }
+            for sql in transaction {
+                ran.statements += 1;
+                match conn.query_drop(&sql).await {
+                    Ok(()) => self.0.push(sql),
+                    Err(mysql_async::Error::Server(error)) => {
+                        ran.refused += 1;
+                        if error.code == DEADLOCK {
+                            self.0.push("ROLLBACK".to_owned());
+                        }
+                    }
+                    Err(error) => panic!("{sql}: {error}"),
+                }
+            }
+        }
+        ran
+    }
+
+    /// Runs them again, in the schema that the connection uses now.
+    pub(super) async fn repeat(&self, conn: &mut Conn) {
+        for sql in &self.0 {
+            match conn.query_drop(sql).await {
+                // It took effect only as a row was missing: the comparison shows more than this error.
+                Err(mysql_async::Error::Server(error)) if error.code == DUPLICATE_ENTRY => {}
+                done => done.unwrap_or_else(|error| panic!("{sql}: {error}")),
+            }
+        }
+    }
+}
