@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
+use std::process::Command;
 
 use cluster_tests::nodes::PATIENCE;
 use cluster_tests::on_both_flavours;
@@ -98,6 +99,42 @@ async fn a_binlog_is_purged_and_the_node_has_lost_its_disk(flavour: Flavour) {
     purge(&pair.sh).await;
     pair.deployment.start(SH);
     begin_anew(pair, "bj.main", "1,2,3").await;
+}
+
+/// The sites begin anew, and then these parts of sh's data directory are as they were before the gap.
+async fn set_back_before_a_gap(parts: &[&str]) -> Pair {
+    let mut pair = running(Flavour::MariaDb).await;
+    let (data, snapshot) =
+        (pair.deployment.sites[SH].data.clone(), pair.deployment.directory.path().join("snapshot"));
+    assert_eq!(pair.deployment.terminate(SH), Some(0));
+    assert!(Command::new("cp").arg("-a").args([&data, &snapshot]).status().expect("there is a cp").success());
+    pair.deployment.start(SH);
+    exchange(&pair, 3).await;
+    in_a_gap(&mut pair, "INSERT INTO shop.t VALUES (5, '')").await;
+    weft(&pair.deployment, "copy start orders --to bj.main", 0).await;
+    ended(&pair.deployment).await;
+    exchange(&pair, 6).await;
+    pair.deployment.kill9(SH);
+    for part in parts {
+        std::fs::remove_dir_all(data.join(part)).expect("the node is down");
+        std::fs::rename(snapshot.join(part), data.join(part)).expect("it was copied");
+    }
+    insert(&pair.sh, 8).await;
+    pair.deployment.start(SH);
+    pair
+}
+
+/// As a follower has it that was away meanwhile, and is the only one left.
+#[tokio::test]
+async fn a_node_knows_of_a_gap_and_holds_only_what_was_before_it() {
+    let pair = set_back_before_a_gap(&["buffer", "ledger"]).await;
+    stopped(&pair, "orders", "only what was before them").await;
+    begin_anew(pair, "bj.main", "1,2,3,4,5,6,7,8").await;
+}
+
+#[tokio::test]
+async fn a_node_is_restored_from_a_snapshot_that_is_older_than_a_gap() {
+    begin_anew(set_back_before_a_gap(&[""]).await, "bj.main", "1,2,3,4,5,6,7,8").await;
 }
 
 /// The backup lacks the rows 3 and 4; 5 is written behind it.
