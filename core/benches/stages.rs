@@ -154,6 +154,7 @@ fn decide(rule: ConflictRule, units: Vec<Unit>, ledger: &Ledger) {
         names_versions: false,
         source: SOURCE,
         began_apart: false,
+        source_gap_end: None,
         merging: Merging::No,
         passes_on: false,
         row_events,

@@ -263,6 +263,7 @@ impl ShardState {
         let rows_max = if self.one_by_one > 0 { 1 } else { self.queue.batch_rows(self.args.batch_rows_max) };
         let (units, progress) = (self.queue.take(rows_max), &self.args.context.progress);
         progress.risks(&units);
+        self.args.apply.learn(&units);
         let batch = Batch::new(self.args.apply.clone(), units);
         progress.survived();
         batch

@@ -140,6 +140,7 @@ impl World {
             names_versions: true,
             source: SOURCE,
             began_apart: false,
+            source_gap_end: None,
             merging: Merging::No,
             passes_on: false,
             row_events: |delivery, _, image, _| Ok(delivery.transaction.bytes(image).to_vec()),

@@ -35,17 +35,20 @@ pub fn batch(rule: ConflictRule, deliveries: &[Arc<Delivery>]) -> Apply {
 }
 
 fn batch_of(rule: ConflictRule, passes_on: bool, deliveries: &[Arc<Delivery>]) -> Apply {
-    let config = ApplyConfig {
+    let mut config = ApplyConfig {
         rule,
         names_versions: false,
         source: SOURCE,
         began_apart: false,
+        source_gap_end: None,
         merging: Merging::No,
         passes_on,
         row_events: |delivery, _, image, _| Ok(delivery.transaction.bytes(image).to_vec()),
     };
     let base = MarkBase { watermark: scn(1), watermark_time: Micros(1), runs: ShardRuns::default() };
-    let units = deliveries.iter().zip(0..).map(|(delivery, sequence)| unit(delivery, sequence)).collect();
+    let units: Vec<_> =
+        deliveries.iter().zip(0..).map(|(delivery, sequence)| unit(delivery, sequence)).collect();
+    config.learn(&units);
     Apply::new(Batch::new(config, units), base)
 }
 
@@ -139,6 +142,27 @@ fn a_row_that_may_have_been_written_in_a_gap_is_compared_before_it_is_replaced()
                 "{case}"
             );
         }
+    }
+}
+
+/// A server lost a write that others had, and its application made it again. That left no event at the relay, and went no further.
+#[test]
+fn an_update_upon_a_version_from_before_a_gap_is_carried() {
+    let late = 21 + JUMP_MAX_US;
+    for (epoch, gap_here, base, carried) in
+        [(1, false, 5, 0), (2, false, 5, 1), (1, true, 5, 1), (2, true, late, 0)]
+    {
+        let mut builder = Builder::new(10);
+        builder.scn.epoch = epoch;
+        let change = Change::of(Some(row(1, 0)), Some(row(1, 7)), version(late + 1), Some(version(base)));
+        let mut script = Script::new(&[1], &[(1, version(base))]);
+        script.ledger.0.extend(gap_here.then(|| (GAP_END, local(20))));
+        script.run(relaying(&[builder.change(change).build()]));
+        assert_eq!(
+            script.marks.iter().flat_map(|mark| &mark.carried).count(),
+            carried,
+            "{epoch} {gap_here} {base}"
+        );
     }
 }
 

@@ -47,8 +47,21 @@ impl Batch {
 }
 
 impl ApplyConfig {
+    /// Takes note of the units of the next batch. Behind a gap the source has a new epoch, and the direction begins again: so any
+    /// gap lies before the first that come.
+    pub fn learn(&mut self, units: &[Unit]) {
+        let first = units.first().filter(|unit| unit.scn.epoch > 1 && unit.delivery.is_logged());
+        self.source_gap_end =
+            self.source_gap_end.or(first.map(|unit| unit.delivery.transaction.header.commit_time));
+    }
+
     pub(super) fn carrier(&self, converts: bool) -> Carrier {
-        Carrier { passes_on: self.passes_on, converts, row_events: self.row_events }
+        Carrier {
+            passes_on: self.passes_on,
+            converts,
+            gap_end: self.source_gap_end,
+            row_events: self.row_events,
+        }
     }
 
     /// Plans without regard to unique keys; see [`plan::plan`].

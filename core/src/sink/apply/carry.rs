@@ -15,6 +15,7 @@ use crate::flavour::Flavour;
 use crate::mark::Carried;
 use crate::sink::apply::cannot_plan::CannotPlan;
 use crate::sink::apply::change::Change;
+use crate::time::{JUMP_MAX_US, Micros};
 use crate::transaction::Span;
 use crate::version::Version;
 
@@ -52,6 +53,8 @@ pub(super) struct Carrier {
     pub passes_on: bool,
     /// Values of the batch's rows are converted at the target.
     pub converts: bool,
+    /// Of either site's capture. A row may be another one than its version from before says.
+    pub gap_end: Option<Micros>,
     pub row_events: RowEvents,
 }
 
@@ -72,7 +75,7 @@ impl Carrier {
     pub fn carry(&self, change: &Change, before: Before) -> Result<Option<Carried>, CannotPlan> {
         let kind = if change.present { RowsKind::Write } else { RowsKind::Delete };
         // A merged row is carried by whoever merged it.
-        if !self.passes_on || change.delivery.merged || !may_be_silent(change, before, self.converts) {
+        if !self.passes_on || change.delivery.merged || !may_be_silent(change, before, self) {
             return Ok(None);
         }
         let events = self.events(change, kind)?;
@@ -91,13 +94,15 @@ impl Carrier {
 /// row is what the source's was before it, and becomes what the source's did: a source logs no update that
 /// changes nothing. Else the row may happen to be what it becomes. But where it had the change's version before, that
 /// was passed on already.
-fn may_be_silent(change: &Change, before: Before, converts: bool) -> bool {
+fn may_be_silent(change: &Change, before: Before, carrier: &Carrier) -> bool {
     let Before { there, version, changed_again } = before;
     if version == Some(change.version()) {
         return false;
     }
-    let known = version.is_some() && version == change.base();
-    let as_at_source = known && change.expected && !changed_again && !converts;
+    // Clocks differ.
+    let holds = |version: Version| carrier.gap_end.is_none_or(|end| version.time > end.plus(JUMP_MAX_US));
+    let known = version.is_some_and(holds) && version == change.base();
+    let as_at_source = known && change.expected && !changed_again && !carrier.converts;
     match (there, change.present) {
         (true, true) => !as_at_source,
         (false, false) => true,

@@ -85,6 +85,8 @@ pub struct ApplyConfig {
     pub passes_on: bool,
     /// The sites began with different rows: an insert that replaces a row which nobody changed is a conflict.
     pub began_apart: bool,
+    /// The source's capture may have had a gap up to then; [learnt](ApplyConfig::learn) from what comes.
+    pub source_gap_end: Option<Micros>,
     pub merging: Merging,
     pub row_events: RowEvents,
 }

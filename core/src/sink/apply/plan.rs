@@ -157,6 +157,7 @@ pub(super) struct Planner<'a, L: LedgerView + ?Sized> {
 
 impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
     pub fn new(rule: ConflictRule, ledger: &'a L, there: KeyMap<bool>, carrier: Carrier) -> Planner<'a, L> {
+        let carrier = Carrier { gap_end: carrier.gap_end.max(ledger.gap_end()), ..carrier };
         let was_there = if carrier.passes_on { there.clone() } else { KeyMap::default() };
         let (versions, repeated, won, plan) = Default::default();
         Planner {

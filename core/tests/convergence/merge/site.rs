@@ -126,6 +126,7 @@ impl Site {
             source,
             passes_on: false,
             began_apart: false,
+            source_gap_end: None,
             merging: self.merging.clone(),
             row_events,
         };
