@@ -6,6 +6,7 @@
 
 pub mod packed;
 
+use std::cell::LazyCell;
 use std::collections::HashSet;
 
 use bytes::Bytes;
@@ -244,7 +245,7 @@ impl Transaction {
 impl Rows {
     /// Tells whether a row stands among the silent keys too.
     pub fn also_silent(&self) -> impl Fn(&RowStamp) -> bool {
-        let silent: HashSet<&SilentKey> = self.silent.iter().collect();
+        let silent = LazyCell::new(|| self.silent.iter().collect::<HashSet<&SilentKey>>());
         move |row| silent.contains(&row.as_silent())
     }
 

@@ -12,12 +12,12 @@ use metrics_exporter_prometheus::PrometheusBuilder;
 use ractor::Actor;
 use tokio::sync::Semaphore;
 use weft_core::filter::referee::{
-    ConflictingRow, Contest, Entry, PureRule, Row, Rule, Ruled, Ruling, Why, Winner,
+    ConflictingRow, Contest, Entry, Objection, PureRule, Row, Rule, Ruled, Ruling, Why, Winner,
 };
 use weft_core::filter::verdict::Verdict;
 use weft_core::instance::InstanceId;
 use weft_core::key_hash::KeyHash;
-use weft_core::ledger::Ledger;
+use weft_core::ledger::{Ledger, columns};
 use weft_core::scn::LogPosition;
 use weft_core::scn::Scn;
 use weft_core::tables::TableName;
@@ -27,6 +27,7 @@ use weft_core::version::Version;
 use super::actor::{Referee, RefereeMetrics};
 use super::args::{Asking, ChannelRule, RefereeArgs};
 use super::ports::{Arbiter, ArbiterError, Backlog, Docket, OpenCase, RowHold};
+use super::replay::replay;
 use crate::binlog::ledger::SharedLedger;
 use crate::ports::TargetError;
 
@@ -83,8 +84,19 @@ fn change(time: u64, origin: u32) -> ConflictingRow {
     ConflictingRow { version: Version::new(Micros(time), InstanceId(origin)), row: Some(row) }
 }
 
-/// One conflict is open until its row can be written, which the first `refusals` hearings cannot.
+fn case() -> OpenCase {
+    OpenCase {
+        key: KEY,
+        channel: "orders".to_owned(),
+        table: TableName::new("shop", "t"),
+        row_key: vec![("id".to_owned(), "1".to_owned())],
+    }
+}
+
+/// One conflict has this ruling until its row can be written, which the first `refusals` hearings cannot.
+#[derive(Clone)]
 struct Crowded {
+    ruling: Ruling,
     refusals: usize,
     hearings: Arc<AtomicUsize>,
 }
@@ -92,13 +104,7 @@ struct Crowded {
 impl Docket for Crowded {
     fn open(&self, _cases_max: usize) -> BoxFuture<'_, Result<Vec<OpenCase>, TargetError>> {
         let closed = self.hearings.load(Ordering::SeqCst) > self.refusals;
-        let case = OpenCase {
-            key: KEY,
-            channel: "orders".to_owned(),
-            table: TableName::new("shop", "t"),
-            row_key: vec![("id".to_owned(), "1".to_owned())],
-        };
-        ready(Ok(if closed { Vec::new() } else { vec![case] })).boxed()
+        ready(Ok(if closed { Vec::new() } else { vec![case()] })).boxed()
     }
 
     fn backlog(&self) -> BoxFuture<'_, Result<Backlog, TargetError>> {
@@ -106,21 +112,15 @@ impl Docket for Crowded {
     }
 
     fn recorded(&self, _id: u64) -> BoxFuture<'_, Result<Option<OpenCase>, TargetError>> {
-        ready(Ok(None)).boxed()
+        ready(Ok(Some(case()))).boxed()
     }
 
     fn hold<'a>(&'a self, _case: &'a OpenCase) -> BoxFuture<'a, Result<Box<dyn RowHold>, TargetError>> {
-        let row = CrowdedRow { refusals: self.refusals, hearings: self.hearings.clone() };
-        ready(Ok(Box::new(row) as Box<dyn RowHold>)).boxed()
+        ready(Ok(Box::new(self.clone()) as Box<dyn RowHold>)).boxed()
     }
 }
 
-struct CrowdedRow {
-    refusals: usize,
-    hearings: Arc<AtomicUsize>,
-}
-
-impl RowHold for CrowdedRow {
+impl RowHold for Crowded {
     fn fits(&self) -> bool {
         true
     }
@@ -146,7 +146,7 @@ impl RowHold for CrowdedRow {
             base: None,
             local: change(20, 1),
             verdict: Verdict::LocalWon,
-            ruling: Ruling::Open,
+            ruling: self.ruling,
             stands_for: None,
         };
         ready(Ok(vec![entry])).boxed()
@@ -187,21 +187,26 @@ impl Arbiter for Program {
     }
 }
 
-/// The program's answer may have cost a person's minute, and may have effects of its own.
-#[tokio::test(start_paused = true)]
-async fn a_program_is_not_asked_again_when_its_answer_could_not_be_written_at_once() {
-    let program = Arc::new(Program::default());
-    let hearings = Arc::new(AtomicUsize::new(0));
+fn ledger_of(newest: &[(KeyHash, Version)]) -> Arc<SharedLedger> {
     let mut ledger = Ledger::default();
-    ledger.record(KEY, change(20, 1).version);
+    for (key, version) in newest {
+        ledger.record(*key, *version);
+    }
     let ledger = Arc::new(SharedLedger::new(ledger));
     ledger.follow(1, LogPosition::default());
+    ledger
+}
+
+/// How often the conflict is heard, and how often a program is asked about it.
+async fn hearings_and_questions(ledger: Arc<SharedLedger>, refusals: usize) -> (usize, usize) {
+    let program = Arc::new(Program::default());
+    let hearings = Arc::new(AtomicUsize::new(0));
     let asking = Asking { arbiter: program.clone(), retries: 0, permits: Arc::new(Semaphore::new(1)) };
     let rule = Rule::Webhook { fallback: PureRule::LastWriteWins };
     let args = RefereeArgs {
         instance: "sh.main".to_owned(),
         id: InstanceId(1),
-        docket: Arc::new(Crowded { refusals: 4, hearings: hearings.clone() }),
+        docket: Arc::new(Crowded { ruling: Ruling::Open, refusals, hearings: hearings.clone() }),
         ledger,
         rules: BTreeMap::from([("orders".to_owned(), ChannelRule { rule, asking: Some(asking) })]),
         metrics: RefereeMetrics::new("sh.main", iter::once("orders")),
@@ -209,8 +214,35 @@ async fn a_program_is_not_asked_again_when_its_answer_could_not_be_written_at_on
     };
     let (referee, ended) = Actor::spawn(None, Referee, Arc::new(args)).await.expect("it starts");
     tokio::time::sleep(Duration::from_secs(10)).await;
-    assert_eq!(hearings.load(Ordering::SeqCst), 5, "to ask, thrice in vain, and once for good");
-    assert_eq!(program.0.load(Ordering::SeqCst), 1);
     referee.stop(None);
     ended.await.expect("it stops");
+    (hearings.load(Ordering::SeqCst), program.0.load(Ordering::SeqCst))
+}
+
+/// The program's answer may have cost a person's minute, and may have effects of its own.
+#[tokio::test(start_paused = true)]
+async fn a_program_is_not_asked_again_when_its_answer_could_not_be_written_at_once() {
+    let ledger = ledger_of(&[(KEY, change(20, 1).version)]);
+    assert_eq!(hearings_and_questions(ledger, 4).await, (5, 1), "to ask, thrice in vain, and once for good");
+}
+
+/// Another site has written the winner's row again: as an application might, and as an answer that keeps a value.
+fn written_and_answered() -> [Arc<SharedLedger>; 2] {
+    let (won, again) = (change(20, 1).version, change(20, 3).version);
+    [ledger_of(&[(KEY, again)]), ledger_of(&[(KEY, again), (columns::answered(KEY, again.origin), won)])]
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_later_write_ends_a_conflict_unasked_and_a_kept_value_does_not() {
+    let [written, answered] = written_and_answered();
+    assert_eq!(hearings_and_questions(written, 0).await, (1, 0));
+    assert_eq!(hearings_and_questions(answered, 0).await, (2, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_later_write_forbids_a_replay_and_a_kept_value_does_not() {
+    let docket = Crowded { ruling: Ruling::Upheld, refusals: 0, hearings: Arc::default() };
+    let [written, answered] = written_and_answered();
+    assert_eq!(replay(&docket, &written, InstanceId(1), 1).await, Err(Objection::Changed.into()));
+    assert_eq!(replay(&docket, &answered, InstanceId(1), 1).await, Ok(()));
 }

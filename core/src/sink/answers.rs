@@ -13,7 +13,7 @@ use crate::instance::InstanceId;
 use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::{LedgerView, columns};
 use crate::mark::Named;
-use crate::transaction::{RowKind, RowStamp, Transaction};
+use crate::transaction::{RowKind, RowStamp, Rows};
 use crate::version::Version;
 
 /// Those of one transaction at the target.
@@ -50,11 +50,12 @@ pub(super) fn may_answer(version: Option<Version>, change: Option<Version>) -> b
     })
 }
 
-/// Whether the row is an answer. Only a frame from the row's origin [tells](crate::stamp).
-pub(super) fn is_answer(transaction: &Transaction, row: &RowStamp) -> bool {
-    !row.version.removed
-        && (row.goes_on() || may_answer(Some(row.version), row.base))
-        && transaction.rows().is_some_and(|rows| rows.silent.contains(&row.as_silent()))
+/// Tells whether one of these rows is an answer. Only a frame from the row's origin [says so](crate::stamp).
+pub(crate) fn answers_among(rows: &Rows) -> impl Fn(&RowStamp) -> bool {
+    let is_silent = rows.also_silent();
+    move |row| {
+        !row.version.removed && (row.goes_on() || may_answer(Some(row.version), row.base)) && is_silent(row)
+    }
 }
 
 /// What a mark names so that the ledger knows these changes to be answered.

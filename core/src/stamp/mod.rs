@@ -33,7 +33,7 @@ mod time;
 mod tests;
 
 use std::cell::LazyCell;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
 use thin_vec::ThinVec;
 
@@ -214,32 +214,25 @@ pub fn record_stamped(rows: &Rows, ledger: &mut Ledger) {
     for silent in &rows.silent {
         ledger.record(silent.key, silent.version);
     }
-    let silent = silent_keys(rows);
+    let silent = LazyCell::new(|| rows.silent.iter().map(|silent| silent.key).collect::<HashSet<KeyHash>>());
     for row in &rows.rows {
         ledger.record(row.key, row.version);
-        let named_apart = |old_key| silent.contains_key(&old_key);
+        let named_apart = |old_key| silent.contains(&old_key);
         if let Some(old_key) = row.old_key().filter(|old_key| !named_apart(*old_key)) {
             ledger.record(old_key, row.version);
         }
     }
 }
 
-/// Made only when it is asked.
-fn silent_keys(
-    rows: &Rows,
-) -> LazyCell<HashMap<KeyHash, Version>, impl FnOnce() -> HashMap<KeyHash, Version>> {
-    LazyCell::new(|| rows.silent.iter().map(|silent| (silent.key, silent.version)).collect())
-}
-
 /// The time that the local rows of a captured transaction got, if it is not the commit time. `origin` is the
 /// instance that it was captured from.
 pub fn raised_time(transaction: &Transaction, origin: InstanceId) -> Option<Micros> {
     let rows = transaction.rows()?;
-    let silent = silent_keys(rows);
+    let is_silent = rows.also_silent();
     // An eviction comes back to where the row is from; what is restated or merged has its version from a mark.
     let is_local = |row: &&RowStamp| {
         let is_own = row.version.origin == origin && !row.version.removed && !row.is_for_feeds_only();
-        is_own && row.base != Some(row.version) && silent.get(&row.key) != Some(&row.version)
+        is_own && row.base != Some(row.version) && !is_silent(row)
     };
     let local = rows.rows.iter().find(is_local)?;
     Some(local.version.time).filter(|time| *time != transaction.header.commit_time)

@@ -11,6 +11,7 @@ use crate::binlog::testing::{columns, image, table_map};
 use crate::catalog::UniqueKey;
 use crate::instance::InstanceId;
 use crate::scn::Scn;
+use crate::sink::answers::answers_among;
 use crate::tables::TableName;
 use crate::time::Micros;
 use crate::transaction::{Moved, TableUse, Transaction, TransactionHeader};
@@ -178,6 +179,22 @@ fn a_renamed_table_has_the_targets_names_and_keys() {
     let map = out.transaction.bytes(rows(&out).tables[0].table_map);
     let map = crate::binlog::table_map::TableMap::parse(map, &crate::binlog::format::tests::mariadb());
     assert_eq!(map.expect("a table map").name(), target.name);
+}
+
+#[test]
+fn an_answer_stays_one_under_another_key_and_no_other_row_becomes_one() {
+    let update = |id| (Some((id, Some("a"))), Some((id, Some("b"))));
+    let mut source = Arc::into_inner(delivery(&[1, 2, 3].map(update))).expect("it is new");
+    let Body::Rows(stamped) = &mut source.transaction.header.body else { panic!("it has rows") };
+    stamped.rows.iter_mut().for_each(|row| row.version = Version::new(BASE.time, InstanceId(2)));
+    stamped.silent = [0, 2].map(|at| stamped.rows[at].as_silent()).into();
+    let rename_table = Some(TableName::new("other", "members"));
+    let out = transformed(
+        TableTransform { rename_table, condition: condition("id > 1"), ..transform() },
+        source.into(),
+    );
+    let answers: Vec<bool> = rows(&out).rows.iter().map(answers_among(rows(&out))).collect();
+    assert_eq!(answers, [false, true]);
 }
 
 #[test]

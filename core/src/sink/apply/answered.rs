@@ -8,17 +8,16 @@ use crate::filter::verdict::Verdict;
 use crate::instance::InstanceId;
 use crate::key_hash::KeyHash;
 use crate::ledger::LedgerView;
-use crate::sink::answers::{as_answered, is_answer, may_answer, stands_for};
+use crate::sink::answers::{as_answered, may_answer, stands_for};
 use crate::version::Version;
 
 /// Has the ledger learn of the source's answers, and takes off the record what is a conflict only because of an answer.
 pub(super) fn see_through(plan: &mut Plan, changes: &Changes, source: InstanceId, ledger: &dyn LedgerView) {
     let mut answers: HashMap<(KeyHash, Version), Version> = HashMap::new();
     let mut applied = Vec::new();
-    for change in &changes.all {
+    for change in changes.all.iter().filter(|change| change.is_answer) {
         let row = change.stamp();
         if row.version.origin == source
-            && is_answer(&change.delivery.transaction, row)
             && let Some(base) = row.base
         {
             answers.entry((row.key, row.version)).or_insert(base);

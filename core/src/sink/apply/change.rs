@@ -16,6 +16,7 @@ use crate::key::exact::unweighed;
 use crate::key::hasher::value_of_all_rows_before;
 use crate::key_hash::{KeyHash, KeyMap};
 use crate::scn::Scn;
+use crate::sink::answers::answers_among;
 use crate::sink::literal::write_literal;
 use crate::sink::step::{LockBy, LockRow};
 use crate::tables::TableName;
@@ -42,6 +43,8 @@ pub(super) struct Change {
     pub expected: bool,
     /// First half of a move, which is counted with the other.
     pub half: bool,
+    /// See [`crate::sink::answers`].
+    pub is_answer: bool,
 }
 
 impl Change {
@@ -215,10 +218,11 @@ impl Changes {
         changes.all.reserve(units.iter().map(|unit| unit.rows.len()).sum());
         let mut tables = TableNumbers::default();
         let mut before: Vec<Option<KeyHash>> = Vec::new();
-        for unit in units {
-            let Some(rows) = unit.delivery.transaction.rows() else { continue };
+        for units in units.chunk_by(|one, next| Arc::ptr_eq(&one.delivery, &next.delivery)) {
+            let delivery = &units[0].delivery;
+            let Some(rows) = delivery.transaction.rows() else { continue };
             let mut numbers: SmallVec<[usize; 4]> = SmallVec::new();
-            for (used, table) in rows.tables.iter().zip(&unit.delivery.tables) {
+            for (used, table) in rows.tables.iter().zip(&delivery.tables) {
                 let (number, is_new) = tables.of(&used.name, table);
                 if is_new {
                     changes.foldable.resize(tables.len(), true);
@@ -231,11 +235,19 @@ impl Changes {
                 }
                 numbers.push(number);
             }
-            for (index, stamp) in unit.stamps() {
-                changes.push(unit, index, stamp, numbers[usize::from(stamp.table)] as u32);
+            let is_answer = answers_among(rows);
+            for (index, stamp) in units.iter().flat_map(Unit::stamps) {
+                changes.push(
+                    delivery,
+                    (index, stamp),
+                    numbers[usize::from(stamp.table)] as u32,
+                    is_answer(stamp),
+                );
             }
-            let first = rows.unique.partition_point(|unique| unique.row < unit.rows.start);
-            for unique in rows.unique[first..].iter().take_while(|unique| unique.row < unit.rows.end) {
+            let first_of = |row: u32| rows.unique.partition_point(|unique| unique.row < row);
+            for unique in
+                units.iter().flat_map(|unit| &rows.unique[first_of(unit.rows.start)..first_of(unit.rows.end)])
+            {
                 let stamp = &rows.rows[unique.row as usize];
                 let number = numbers[usize::from(stamp.table)];
                 let is_of_earlier = before[number] == Some(unique.hash);
@@ -248,10 +260,16 @@ impl Changes {
         changes
     }
 
-    fn push(&mut self, unit: &Unit, row: u32, stamp: &RowStamp, table_number: u32) {
+    fn push(
+        &mut self,
+        delivery: &Arc<Delivery>,
+        (row, stamp): (u32, &RowStamp),
+        table_number: u32,
+        is_answer: bool,
+    ) {
         let present = matches!(stamp.kind, RowKind::Insert | RowKind::Update);
         let change = Change {
-            delivery: unit.delivery.clone(),
+            delivery: delivery.clone(),
             key: stamp.key,
             table_number,
             row,
@@ -260,6 +278,7 @@ impl Changes {
             present,
             expected: stamp.kind != RowKind::Insert,
             half: false,
+            is_answer,
         };
         let Some(old_key) = stamp.old_key().filter(|_| present) else {
             self.all.push(change);

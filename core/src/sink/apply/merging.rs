@@ -23,7 +23,6 @@ use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;
 use crate::ledger::columns::INSERTS_ARE_WHOLE;
 use crate::mark::{Carried, Named};
-use crate::sink::answers::is_answer;
 use crate::sink::apply::carry::row_events;
 use crate::sink::merge::{
     Credit, HeldRow, HeldTable, IncomingChange, MergeAccount, MergeError, MergingRow, MergingTable,
@@ -243,16 +242,15 @@ fn is_same_image(table: &TableVersion, held: &[u8], image: &[u8]) -> bool {
 
 fn incoming(change: &Change) -> IncomingChange<'_> {
     let bytes = |span| change.delivery.transaction.bytes(span);
-    let answers = is_answer(&change.delivery.transaction, change.stamp());
     // What an answer seems to change was only taken away, so that the server logs the row.
-    let before = if answers { change.image } else { change.find_by() };
+    let before = if change.is_answer { change.image } else { change.find_by() };
     IncomingChange {
         version: change.version(),
         base: change.base(),
         before: change.expected.then(|| bytes(before)),
         after: change.present.then(|| bytes(change.image)),
         evicts: change.evicts(),
-        answers,
+        answers: change.is_answer,
     }
 }
 
@@ -304,7 +302,17 @@ fn of_merged(
         refused: None,
         merged: true,
     });
-    Ok(Change { delivery, row: 0, image, table: 0, present, expected: is_there, half: false, ..last.clone() })
+    Ok(Change {
+        delivery,
+        row: 0,
+        image,
+        table: 0,
+        present,
+        expected: is_there,
+        half: false,
+        is_answer: false,
+        ..last.clone()
+    })
 }
 
 impl Merged {
