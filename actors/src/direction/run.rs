@@ -144,9 +144,13 @@ impl Run {
                 Pulled::Disconnected { reason } => self.trouble = Some(Trouble { reason, refused: false }),
                 Pulled::Refused { reason, .. } => self.trouble = Some(Trouble { reason, refused: true }),
                 Pulled::Restarted { after } => {
-                    return again(format!(
+                    let cut = format!(
                         "a large transaction was cut off by the link and is pulled again from {after}"
-                    ));
+                    );
+                    return again(match &self.trouble {
+                        Some(Trouble { reason, refused: true }) => format!("{cut}: {reason}"),
+                        _ => cut,
+                    });
                 }
             }
             if let Some(stop) = self.admit(now) {

@@ -230,6 +230,21 @@ async fn a_refusal_of_the_source_is_not_hidden_by_the_stop_before_it() {
     channel.stop(None);
 }
 
+/// A source that fails at the same place each time is no trouble of the link.
+#[tokio::test(start_paused = true)]
+async fn a_large_transaction_that_a_refusal_cuts_off_has_that_as_its_reason() {
+    let pull = |_: PullFrom| {
+        let refused = Pulled::Refused { reason: "the binlog is damaged".into(), retry: true };
+        PullHandle::of(vec![refused, Pulled::Restarted { after: Scn::ZERO }])
+    };
+    let args = args_pulling(Faulty::new(Fault::None), &watch::Sender::new(false), Arc::new(pull));
+    let (channel, _) = Actor::spawn(None, Direction, args.clone()).await.expect("it starts");
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let why = args.board.get().reason.unwrap_or_default();
+    assert!(why.contains("cut off") && why.ends_with(": the binlog is damaged"), "{why}");
+    channel.stop(None);
+}
+
 /// Nobody could say which of a hundred changes it was, and so nobody could skip it.
 #[tokio::test(start_paused = true)]
 async fn the_one_change_that_breaks_a_shard_is_found_and_can_be_skipped() {

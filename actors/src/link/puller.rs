@@ -266,9 +266,6 @@ impl Puller {
     /// Takes note of a connection's end and tells the consumer; of its reason only if that `is_news`.
     async fn settle(&mut self, ended: Ended, is_news: bool) -> Result<(), ConsumerGone> {
         self.reconnects(ended.kind).increment(1);
-        if let Some(after) = self.incoming.disconnected() {
-            self.tell(Pulled::Restarted { after }).await?;
-        }
         if is_news && self.trouble.as_ref() != Some(&ended) {
             let PullerConfig { channel, source, .. } = &self.config;
             let reason = &ended.reason;
@@ -283,6 +280,10 @@ impl Puller {
             }
             self.trouble = Some(ended.clone());
             self.tell(ended.into_pulled()).await?;
+        }
+        // Last: a direction ends at this, and hears no more.
+        if let Some(after) = self.incoming.disconnected() {
+            self.tell(Pulled::Restarted { after }).await?;
         }
         Ok(())
     }

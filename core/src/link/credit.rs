@@ -57,12 +57,17 @@ impl Window {
     /// would stand still without it.
     pub fn grant(&mut self) -> Option<u64> {
         let due = signed(self.window) - signed(self.held) - self.granted;
-        let worth = due >= least(self.window) || self.granted <= 0;
+        let worth = due >= least(self.window) || self.is_shut();
         if due <= 0 || !worth {
             return None;
         }
         self.granted += due;
         Some(due as u64)
+    }
+
+    /// Whether the server may send nothing, as far as it was told.
+    pub fn is_shut(&self) -> bool {
+        self.granted <= 0
     }
 
     /// Received and not given back, in bytes.

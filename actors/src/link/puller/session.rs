@@ -18,7 +18,7 @@ use crate::pace::KEEPALIVE;
 use crate::ports::{PeerError, PeerStream};
 use crate::pulled::Pulled;
 
-/// A connection that lived so long works, even if there was nothing to send.
+/// A connection that lived so long works, if there is nothing that it could bring.
 const PROVEN_AFTER: Duration = Duration::from_secs(5);
 
 /// As [`SOURCE_SILENT_MAX`], where another node serves the source better by now, as the present one is thought
@@ -240,8 +240,10 @@ impl PullSession {
             FromServer::Progress { scn, source_time, sent_at, behind_bytes } => {
                 let before = puller.incoming.position();
                 puller.incoming.progress(scn).map_err(Ended::protocol)?;
-                // A server that fails at its first read says progress too, each time anew.
-                let is_proven = puller.incoming.position() > before || self.opened.elapsed() >= PROVEN_AFTER;
+                // A server that fails at its first read says progress too, for as long as that read takes.
+                let owes_nothing = behind_bytes == 0 || puller.window.is_shut();
+                let is_idle = owes_nothing && self.opened.elapsed() >= PROVEN_AFTER;
+                let is_proven = puller.incoming.position() > before || is_idle;
                 // To the consumer progress says that the trouble is over, so that it has to be told again if it is not.
                 if is_proven || !puller.trouble.as_ref().is_some_and(Ended::is_refusal) {
                     puller.trouble = None;

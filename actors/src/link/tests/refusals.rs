@@ -1,11 +1,13 @@
 //! A direction shows what its pull said last. While it is refused, that is the refusal.
 
 use tokio::time::{Instant, timeout_at};
+use weft_core::transaction::Part;
 
 use super::*;
 use crate::link::puller::{PullHandle, spawn};
 use crate::ports::{PeerError, PeerStream, Peers};
 use crate::testing::peers::PipePeers;
+use crate::testing::transactions::inserts_part;
 
 /// By address; all others are down.
 struct NamedNodes(HashMap<&'static str, Arc<PipePeers>>);
@@ -36,9 +38,9 @@ fn peers(fixture: &Fixture) -> Arc<PipePeers> {
     PipePeers::new(fixture.server.clone(), 4096, [])
 }
 
-/// The first refusal, behind which nothing may be said for a minute.
+/// The first refusal, behind which nothing may be said for minutes.
 async fn lasting_refusal(mut handle: PullHandle) -> String {
-    let (end, mut refusal) = (Instant::now() + Duration::from_secs(60), None);
+    let (end, mut refusal) = (Instant::now() + Duration::from_secs(300), None);
     while let Ok(Some(pulled)) = timeout_at(end, handle.pulled.recv()).await {
         assert!(refusal.is_none(), "{pulled:?} hides {refusal:?}");
         if let Pulled::Refused { reason, .. } = pulled {
@@ -51,10 +53,69 @@ async fn lasting_refusal(mut handle: PullHandle) -> String {
 /// The direction took the progress for the end of its trouble, was not told again, and was "running" from then on.
 #[tokio::test(start_paused = true)]
 async fn progress_that_comes_before_each_refusal_does_not_hide_it() {
+    for seconds in [1, 6, 60] {
+        let fixture = purged();
+        fixture.history.slow.set(Duration::from_secs(seconds));
+        let reason = lasting_refusal(spawn(peers(&fixture), config(Some(scn(2)), 1 << 20))).await;
+        assert!(reason.contains("it is purged"), "{reason}");
+    }
+}
+
+/// Whether a refusal stands after ten seconds more; None: nothing was said of that.
+async fn is_refused(handle: &mut PullHandle) -> Option<bool> {
+    let (end, mut last) = (Instant::now() + Duration::from_secs(10), None);
+    while let Ok(Some(pulled)) = timeout_at(end, handle.pulled.recv()).await {
+        match pulled {
+            Pulled::Refused { .. } => last = Some(true),
+            Pulled::Progress { .. } => last = Some(false),
+            _ => {}
+        }
+    }
+    last
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_ends_though_the_source_has_nothing_new() {
     let fixture = purged();
-    fixture.history.slow.set(Duration::from_secs(1));
-    let reason = lasting_refusal(spawn(peers(&fixture), config(Some(scn(2)), 1 << 20))).await;
-    assert!(reason.contains("it is purged"), "{reason}");
+    fixture.history.standstill.set(Some("the disk is full".into()));
+    let mut pull = spawn(peers(&fixture), config(Some(scn(9)), 1 << 20));
+    assert_eq!(is_refused(&mut pull).await, Some(true));
+    fixture.history.standstill.set(None);
+    assert_eq!(is_refused(&mut pull).await, Some(false));
+}
+
+/// As that of a delayed direction does, for hours.
+#[tokio::test(start_paused = true)]
+async fn a_refusal_ends_though_the_window_stays_full() {
+    let fixture = purged();
+    let mut pull = spawn(PipePeers::new(fixture.server.clone(), 4096, [20_000]), config(Some(scn(7)), 1));
+    assert_eq!(is_refused(&mut pull).await, Some(false));
+    fixture.history.follows.store(true, Ordering::Relaxed);
+    fixture.history.passes_on.store(true, Ordering::Relaxed);
+    while !is_refused(&mut pull).await.expect("progress is said until the cut") {}
+    fixture.history.follows.store(false, Ordering::Relaxed);
+    assert_eq!(is_refused(&mut pull).await, Some(false));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_amid_a_large_transaction_is_told_before_that_is_given_up() {
+    let fixture = Fixture::new();
+    for index in 0..2 {
+        let (row, part) = ((1, TableName::new("shop", "a"), LOCAL), Part { index, last: index == 1 });
+        fixture.buffer.append(&inserts_part(scn(1).with_row(index), &[row], 10, Some(part))).expect("rising");
+    }
+    fixture.append(2..=2, 10);
+    let first_part = fixture.buffer.forget_up_to(scn(1)).into_iter().take(1);
+    fixture.history.forgotten.lock().expect("no panic").extend(first_part);
+    let mut pull = spawn(peers(&fixture), config(Some(Scn::ZERO), 1 << 20));
+    let mut said = Vec::new();
+    while said.len() < 4 {
+        said.extend(pull.pulled.recv().await);
+    }
+    assert!(
+        matches!(said[1..], [Pulled::Delivery(..), Pulled::Refused { .. }, Pulled::Restarted { .. }]),
+        "{said:?}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
