@@ -222,7 +222,8 @@ groups:
             Both sites inserted a row under one key, and one of the two rows is gone: mostly AUTO_INCREMENT gives out the same
             numbers at both, as after a restart that forgot `SET GLOBAL`. `weft check` names the statements that mend it.
             `SELECT * FROM weft.conflict WHERE kind = 'inserts'` at the target has both rows of each: insert the one that lost
-            once more, under a key of its own.
+            once more, under a key of its own. Where the verdict ends in `evicted`, the key is a unique one, such as an e-mail
+            address, and the settings are not at fault: the row needs another value there.
 
       - alert: WeftWriteLost
         expr: sum by (channel, source, target) (increase(weft_shard_losses_total[15m])) > 0
