@@ -30,7 +30,7 @@ use weft_core::flavour::Flavour;
 use weft_core::ledger::Ledger;
 use weft_core::mark::runs::AppliedSet;
 use weft_core::scn::LogPosition;
-use weft_core::sink::apply::{Apply, ApplyConfig, Batch, MarkBase, row_events};
+use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase, row_events};
 use weft_core::sink::merge::Merging;
 use weft_core::sink::step::{Found, Outcome, Step};
 use weft_core::stamp::{self, Resolved, Scanner};
@@ -154,14 +154,13 @@ fn decide(rule: ConflictRule, units: Vec<Unit>, ledger: &Ledger) {
         names_versions: false,
         source: SOURCE,
         began_apart: false,
-        source_gap_end: None,
         merging: Merging::No,
         passes_on: false,
         row_events,
     };
     let base =
         MarkBase { watermark: scn(0), watermark_time: Micros::ZERO, runs: ShardRuns::recovered(Vec::new()) };
-    let mut apply = Apply::new(Batch::new(config, units), base);
+    let mut apply = Apply::new(Batcher::new(config).batch(units), base);
     let mut step = apply.start();
     loop {
         let outcome = match step {

@@ -183,7 +183,6 @@ pub(super) fn args_pulling(
             names_versions: false,
             source: InstanceId(1),
             began_apart: false,
-            source_gap_end: None,
             merging: Merging::No,
             passes_on: false,
             row_events,

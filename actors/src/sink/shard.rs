@@ -14,7 +14,7 @@ use weft_core::channel::runs::ShardRuns;
 use weft_core::delivery::Unit;
 use weft_core::mark::Epoch;
 use weft_core::scn::Scn;
-use weft_core::sink::apply::{Apply, ApplyConfig, Batch, MarkBase, StaleTables};
+use weft_core::sink::apply::{Apply, ApplyConfig, Batch, Batcher, MarkBase, StaleTables};
 use weft_core::sink::defer::{Deferral, GATHER_EVERY, longest};
 use weft_core::sink::queue::Queue;
 use weft_core::sink::step::{Outcome, Report, RetryCause, Step};
@@ -79,6 +79,7 @@ pub struct Shard;
 pub struct ShardState {
     args: ShardArgs,
     queue: Queue,
+    batcher: Batcher,
     /// The batch behind the one under way.
     ahead: Option<Batch>,
     runs: ShardRuns,
@@ -143,6 +144,7 @@ impl Actor for Shard {
         // The batch that it died for, and the one that was worked out meanwhile.
         let one_by_one = if args.finds_broken { 2 * args.batch_rows_max } else { 0 };
         Ok(ShardState {
+            batcher: Batcher::new(args.apply.clone()),
             args,
             queue: Queue::default(),
             ahead: None,
@@ -263,8 +265,7 @@ impl ShardState {
         let rows_max = if self.one_by_one > 0 { 1 } else { self.queue.batch_rows(self.args.batch_rows_max) };
         let (units, progress) = (self.queue.take(rows_max), &self.args.context.progress);
         progress.risks(&units);
-        self.args.apply.learn(&units);
-        let batch = Batch::new(self.args.apply.clone(), units);
+        let batch = self.batcher.batch(units);
         progress.survived();
         batch
     }
@@ -413,7 +414,7 @@ impl ShardState {
     fn again(&mut self, myself: &ActorRef<ShardMessage>) {
         match std::mem::replace(&mut self.work, Work::Stopped) {
             Work::BackingOff { session, units } => {
-                let batch = Batch::new(self.args.apply.clone(), Arc::unwrap_or_clone(units));
+                let batch = self.batcher.batch(Arc::unwrap_or_clone(units));
                 self.start(myself, session, batch);
             }
             Work::Gathering(session) => self.work = Work::Idle(session),

@@ -121,7 +121,6 @@ async fn start(
             names_versions: false,
             source: InstanceId(1),
             began_apart: false,
-            source_gap_end: None,
             merging: Merging::No,
             passes_on: false,
             row_events,

@@ -16,7 +16,7 @@ use weft_core::filter::decide::ConflictRule;
 use weft_core::key_hash::KeyHash;
 use weft_core::mark::runs::AppliedSet;
 use weft_core::scn::Scn;
-use weft_core::sink::apply::{Apply, ApplyConfig, Batch, MarkBase, StaleTables};
+use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase, StaleTables};
 use weft_core::sink::merge::Merging;
 use weft_core::sink::step::{Outcome, RetryCause, RowSeen, Step};
 use weft_core::stop::StopKind;
@@ -140,7 +140,6 @@ impl World {
             names_versions: true,
             source: SOURCE,
             began_apart: false,
-            source_gap_end: None,
             merging: Merging::No,
             passes_on: false,
             row_events: |delivery, _, image, _| Ok(delivery.transaction.bytes(image).to_vec()),
@@ -208,7 +207,7 @@ impl World {
         let shard = &mut self.shards[index];
         let base =
             MarkBase { watermark: watermark.scn, watermark_time: watermark.time, runs: shard.runs.clone() };
-        let batch = Batch::new(config, shard.batch.clone());
+        let batch = Batcher::new(config).batch(shard.batch.clone());
         let mut apply = Apply::new(batch, base).after_races(shard.races).over_stale(self.stale.clone());
         if shard.asks_for_more {
             apply = apply.asking_for_more();

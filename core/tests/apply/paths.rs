@@ -10,7 +10,7 @@ use weft_core::key_hash::KeyHash;
 use weft_core::ledger::GAP_END;
 use weft_core::mark::ScnRange;
 use weft_core::scn::LogPosition;
-use weft_core::sink::apply::{Apply, ApplyConfig, Batch, MarkBase};
+use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase};
 use weft_core::sink::merge::Merging;
 use weft_core::sink::step::{Found, Outcome, RetryCause, Step};
 use weft_core::stop::Stop;
@@ -35,12 +35,11 @@ pub fn batch(rule: ConflictRule, deliveries: &[Arc<Delivery>]) -> Apply {
 }
 
 fn batch_of(rule: ConflictRule, passes_on: bool, deliveries: &[Arc<Delivery>]) -> Apply {
-    let mut config = ApplyConfig {
+    let config = ApplyConfig {
         rule,
         names_versions: false,
         source: SOURCE,
         began_apart: false,
-        source_gap_end: None,
         merging: Merging::No,
         passes_on,
         row_events: |delivery, _, image, _| Ok(delivery.transaction.bytes(image).to_vec()),
@@ -48,8 +47,7 @@ fn batch_of(rule: ConflictRule, passes_on: bool, deliveries: &[Arc<Delivery>]) -
     let base = MarkBase { watermark: scn(1), watermark_time: Micros(1), runs: ShardRuns::default() };
     let units: Vec<_> =
         deliveries.iter().zip(0..).map(|(delivery, sequence)| unit(delivery, sequence)).collect();
-    config.learn(&units);
-    Apply::new(Batch::new(config, units), base)
+    Apply::new(Batcher::new(config).batch(units), base)
 }
 
 /// At a target that passes rows on.

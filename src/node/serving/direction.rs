@@ -143,7 +143,6 @@ fn plan(
             names_versions: deployment.is_source(&direction.to),
             source: source.id,
             began_apart: channel.is_two_way() && deployment.group(channel).iter().any(|one| one.copies),
-            source_gap_end: None,
             passes_on: deployment.passes_on(channel, &direction.to),
             merging: merging(channel, &deployment.instances[&direction.to]),
             row_events: weft_core::sink::apply::row_events,

@@ -199,7 +199,6 @@ impl NodeSetup {
                 names_versions: captured.is_some(),
                 source: source.id(),
                 began_apart: false,
-                source_gap_end: None,
                 merging: match (setup.merges, place.site) {
                     (false, _) => Merging::No,
                     (true, 0) => Merging::Here(place.id(), Arc::new(Sums::new(["shop.plain.value"]))),

@@ -12,11 +12,13 @@ use crate::sink::apply::change::Changes;
 use crate::sink::apply::plan::{self, Plan};
 use crate::sink::apply::steps::NoLedger;
 use crate::sink::apply::{ApplyConfig, is_chunk, is_in_parts};
+use crate::time::Micros;
 
 /// Units for one transaction at the target, worked out as far as they alone tell.
 #[derive(Debug)]
 pub struct Batch {
     pub(super) config: ApplyConfig,
+    pub(super) carrier: Carrier,
     /// In the order of pulling.
     pub(super) units: Arc<Vec<Unit>>,
     pub(super) changes: Changes,
@@ -25,16 +27,6 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// Of units that one shard was given, in that order. A part of a large transaction stands alone.
-    pub fn new(config: ApplyConfig, mut units: Vec<Unit>) -> Batch {
-        units.sort_by_key(|unit| (unit.sequence, unit.rows.start));
-        assert!(!is_in_parts(&units) || units.len() == 1, "parts of large transactions stand alone");
-        let changes = Changes::of(&units);
-        let plan = (config.rule == ConflictRule::None && !is_chunk(&units))
-            .then(|| config.plan(&changes, KeyMap::default(), &NoLedger, false));
-        Batch { config, units: Arc::new(units), changes, plan }
-    }
-
     /// Not copied: that would look at each of their deliveries.
     pub fn units(&self) -> Arc<Vec<Unit>> {
         Arc::clone(&self.units)
@@ -46,33 +38,48 @@ impl Batch {
     }
 }
 
-impl ApplyConfig {
-    /// Takes note of the units of the next batch. Behind a gap the source has a new epoch, and the direction begins again: so any
-    /// gap lies before the first that come.
-    pub fn learn(&mut self, units: &[Unit]) {
+/// Makes the batches of one shard.
+#[derive(Debug)]
+pub struct Batcher {
+    config: ApplyConfig,
+    /// The source's capture may have had a gap up to then.
+    source_gap_end: Option<Micros>,
+}
+
+impl Batcher {
+    pub fn new(config: ApplyConfig) -> Batcher {
+        Batcher { config, source_gap_end: None }
+    }
+
+    /// Of units that the shard was given, in that order. A part of a large transaction stands alone.
+    pub fn batch(&mut self, mut units: Vec<Unit>) -> Batch {
+        // Behind a gap the source has a new epoch, and the direction begins again: so any gap lies before the first
+        // units that come.
         let first = units.first().filter(|unit| unit.scn.epoch > 1 && unit.delivery.is_logged());
         self.source_gap_end =
             self.source_gap_end.or(first.map(|unit| unit.delivery.transaction.header.commit_time));
+        units.sort_by_key(|unit| (unit.sequence, unit.rows.start));
+        assert!(!is_in_parts(&units) || units.len() == 1, "parts of large transactions stand alone");
+        let config = self.config.clone();
+        let ApplyConfig { passes_on, row_events, .. } = config;
+        let carrier = Carrier { passes_on, converts: false, gap_end: self.source_gap_end, row_events };
+        let changes = Changes::of(&units);
+        let plan = (config.rule == ConflictRule::None && !is_chunk(&units))
+            .then(|| config.plan(&changes, KeyMap::default(), &NoLedger, carrier));
+        Batch { config, carrier, units: Arc::new(units), changes, plan }
     }
+}
 
-    pub(super) fn carrier(&self, converts: bool) -> Carrier {
-        Carrier {
-            passes_on: self.passes_on,
-            converts,
-            gap_end: self.source_gap_end,
-            row_events: self.row_events,
-        }
-    }
-
+impl ApplyConfig {
     /// Plans without regard to unique keys; see [`plan::plan`].
     pub(super) fn plan<L: LedgerView + ?Sized>(
         &self,
         changes: &Changes,
         there: KeyMap<bool>,
         ledger: &L,
-        converts: bool,
+        carrier: Carrier,
     ) -> Result<Plan, CannotPlan> {
-        plan::plan(changes, self.rule, self.names(), there, ledger, self.carrier(converts))
+        plan::plan(changes, self.rule, self.names(), there, ledger, carrier)
     }
 
     /// Whether marks name the rows that follow.

@@ -69,7 +69,7 @@ impl Apply {
         self.merge.facts.held.reserve(found.iter().filter(|found| matches!(found, Found::Row(_))).count());
         for (key, found) in keys.iter().zip(found) {
             if let Found::Row(held) = found {
-                self.converts |= held.table.converts;
+                self.carrier.converts |= held.table.converts;
                 self.merge.facts.held.insert(*key, held);
             }
         }

@@ -42,7 +42,7 @@ mod stale;
 mod steps;
 mod unseen;
 
-pub use batch::Batch;
+pub use batch::{Batch, Batcher};
 pub use carry::{RowEvents, flavour_of, row_events};
 pub use stale::StaleTables;
 
@@ -62,6 +62,7 @@ use crate::stop::Stop;
 use crate::time::Micros;
 use crate::version::Version;
 use cannot_plan::CannotPlan;
+use carry::Carrier;
 use change::{Change, Changes};
 use plan::Plan;
 
@@ -85,8 +86,6 @@ pub struct ApplyConfig {
     pub passes_on: bool,
     /// The sites began with different rows: an insert that replaces a row which nobody changed is a conflict.
     pub began_apart: bool,
-    /// The source's capture may have had a gap up to then; [learnt](ApplyConfig::learn) from what comes.
-    pub source_gap_end: Option<Micros>,
     pub merging: Merging,
     pub row_events: RowEvents,
 }
@@ -119,8 +118,7 @@ pub struct Apply {
     /// Keys or changes that the requested locks stand for.
     asked: Asked,
     there: KeyMap<bool>,
-    /// Values of some rows that are there are converted.
-    converts: bool,
+    carrier: Carrier,
     holders: careful::Holders,
     stale: StaleTables,
     plan: Plan,
@@ -204,7 +202,7 @@ enum Then {
 
 impl Apply {
     pub fn new(batch: Batch, base: MarkBase) -> Apply {
-        let Batch { config, units, changes, plan } = batch;
+        let Batch { config, carrier, units, changes, plan } = batch;
         // A large transaction cannot begin again for its gaps: its first parts are gone by then. Without a rule it needs
         // none, and must see tables as they are now: MySQL answers for them from the transaction's snapshot.
         let holds_gaps = is_in_parts(&units) && config.rule != ConflictRule::None;
@@ -219,7 +217,7 @@ impl Apply {
             awaits: Awaits::Start,
             asked: Asked::default(),
             there: KeyMap::default(),
-            converts: false,
+            carrier,
             holders: Vec::new(),
             stale: StaleTables::default(),
             plan: Plan::default(),

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::ApplyConfig;
 use super::cannot_plan::CannotPlan;
 use super::careful::{Holders, holder_by, holders_of};
+use super::carry::Carrier;
 use super::change::{Change, Changes};
 use super::plan::Plan;
 use crate::filter::verdict::Verdict;
@@ -46,7 +47,7 @@ impl StaleTables {
 pub(super) fn plan(
     config: &ApplyConfig,
     changes: &mut Changes,
-    (mut there, converts): (KeyMap<bool>, bool),
+    (mut there, carrier): (KeyMap<bool>, Carrier),
     holders: &Holders,
     ledger: &dyn LedgerView,
 ) -> Result<Plan, CannotPlan> {
@@ -60,7 +61,7 @@ pub(super) fn plan(
             evictions.push((change, holder.unique));
         }
     }
-    let mut plan = config.plan(changes, there, ledger, converts)?;
+    let mut plan = config.plan(changes, there, ledger, carrier)?;
     let writes = std::mem::take(&mut plan.writes);
     for (change, unique) in evictions {
         plan.record(change, Verdict::LocalEvicted, None, holder_by(change, unique));

@@ -149,7 +149,7 @@ impl Apply {
         assert_eq!(found.len(), asked.keys.len() + asked.holders_of.len(), "one answer for each row");
         let holders = found.split_off(asked.keys.len());
         self.there = asked.keys.iter().copied().zip(found.iter().map(|found| *found != Found::No)).collect();
-        self.converts = found.contains(&Found::Converted);
+        self.carrier.converts = found.contains(&Found::Converted);
         self.hold(&asked.keys, found);
         self.holders = careful::holders(&self.changes, &asked.holders_of, &holders);
         if self.config.rule == ConflictRule::None {
@@ -188,17 +188,17 @@ impl Apply {
                 let given = careful::Given {
                     there,
                     holders: &self.holders,
-                    carrier: self.config.carrier(self.converts),
+                    carrier: self.carrier,
                     // What a later part merges into is read from the table.
                     more_comes: self.is_partial() && self.may_postpone() && !self.merge.has_contested(),
                 };
                 careful::plan(&self.changes, given, ledger)
             }
             (_, Care::Evicting) => {
-                stale::plan(&self.config, &mut self.changes, (there, self.converts), &self.holders, ledger)
+                stale::plan(&self.config, &mut self.changes, (there, self.carrier), &self.holders, ledger)
             }
             (_, Care::Usual | Care::Corrected) => {
-                self.config.plan(&self.changes, there, ledger, self.converts)
+                self.config.plan(&self.changes, there, ledger, self.carrier)
             }
         };
         self.plan = match planned {

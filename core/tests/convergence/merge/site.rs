@@ -12,7 +12,7 @@ use weft_core::instance::InstanceId;
 use weft_core::key_hash::KeyHash;
 use weft_core::ledger::{Ledger, LedgerView};
 use weft_core::scn::{LogPosition, Scn};
-use weft_core::sink::apply::{Apply, ApplyConfig, Batch, MarkBase, row_events};
+use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase, row_events};
 use weft_core::sink::merge::{Credit, HeldRow, HeldTable, Merging, Sums};
 use weft_core::sink::step::{
     ConflictRecord, Found, LockBy, LockRow, Outcome, RowSeen, RowWrite, Step, WriteOp,
@@ -126,13 +126,12 @@ impl Site {
             source,
             passes_on: false,
             began_apart: false,
-            source_gap_end: None,
             merging: self.merging.clone(),
             row_events,
         };
         let base =
             MarkBase { watermark: Scn::ZERO, watermark_time: Micros::ZERO, runs: ShardRuns::default() };
-        let mut apply = Apply::new(Batch::new(config, units), base);
+        let mut apply = Apply::new(Batcher::new(config).batch(units), base);
         let (mut step, began) = (apply.start(), self.stored.clone());
         loop {
             let outcome = match step {
