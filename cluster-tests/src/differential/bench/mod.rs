@@ -9,12 +9,14 @@ use std::time::Duration;
 
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
+use weft_actors::status::ChannelState;
 
 use self::journal::Journal;
 use super::case::{Case, Channel, LeftOut, Side};
 use super::report::Difference;
 use crate::nodes::{Deployment, PATIENCE};
 use crate::servers::{Flavour, Server, ServerOptions};
+use crate::wait::wait_until;
 
 const SESSION: &str = "SET NAMES utf8mb4; SET sql_mode = 'ALLOW_INVALID_DATES', time_zone = '+00:00', \
                        innodb_lock_wait_timeout = 2";
@@ -199,10 +201,29 @@ impl Bench {
                     self.deployment.terminate(index);
                 }
             }
-            (false, true) => self.deployment.start_all().await,
+            (false, true) => self.start_again().await,
             _ => {}
         }
         self.nodes_run = run;
+    }
+
+    /// The nodes need not get ready: a direction may wait for an `ALTER` that one side has yet to run. A stop that
+    /// outlasts that fails the case when it settles.
+    async fn start_again(&mut self) {
+        (0..2).for_each(|index| self.deployment.start(index));
+        for channel in Channel::ALL {
+            for side in channel.ways.sources() {
+                let (target, from) = (side.other() as usize, format!("{}.main", side.name()));
+                let has_begun = async || {
+                    let now = self.deployment.direction(target, channel.name, &from).await?;
+                    match now.state {
+                        ChannelState::Running | ChannelState::Stopped => Ok(()),
+                        _ => Err(format!("{now:?}")),
+                    }
+                };
+                wait_until(PATIENCE, "the direction has begun", has_begun).await;
+            }
+        }
     }
 
     /// Alters the tables for a phase, at these sides one after the other.
