@@ -4,8 +4,9 @@
 
 use std::time::Duration;
 
-use cluster_tests::nodes::{run_program, wait_equal};
+use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
 use cluster_tests::servers::Flavour;
+use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
@@ -104,6 +105,30 @@ async fn an_alter_that_is_logged_in_two_phases_and_its_rows_pass() {
 
 const COMPUTED: &str = "CREATE TABLE c (id INT PRIMARY KEY, a INT, twice INT AS (a * 2) STORED, thrice INT AS (a * 3) VIRTUAL, \
                         KEY (twice), KEY (thrice), link TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_general_ci UNIQUE)";
+
+/// A target may do without a dropped column as without a generated one; but NULL in it is a value.
+#[tokio::test]
+async fn null_arrives_in_a_column_that_the_source_has_dropped_since() {
+    if !Flavour::MariaDb11.is_there("NULL in a column that was dropped since") {
+        return;
+    }
+    let mut pair = Pair::of([Flavour::MariaDb11; 2], TABLE, ONE_WAY).await;
+    pair.deployment.terminate(BJ);
+    pair.sh
+        .execute(
+            "INSERT INTO shop.t VALUES (1, NULL), (2, 'a'), (3, 'b'); UPDATE shop.t SET v = NULL WHERE id = 2; \
+             ALTER TABLE shop.t DROP v; INSERT INTO shop.t VALUES (4)",
+        )
+        .await;
+    let has_read = async || {
+        let log = pair.deployment.log(SH);
+        if log.contains("table=shop.t columns=1") { Ok(()) } else { Err(log) }
+    };
+    wait_until(PATIENCE, "the source's node knows that the column is gone", has_read).await;
+    pair.deployment.start(BJ);
+    wait_rows(&pair.bj, "SELECT id, IFNULL(v, '-') FROM shop.t ORDER BY id", &["1|-", "2|-", "3|b", "4|-"])
+        .await;
+}
 
 /// NULL would stand for what nobody sent.
 #[tokio::test]

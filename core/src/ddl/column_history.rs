@@ -32,10 +32,12 @@ pub fn with_histories<E: Borrow<CatalogEntry>>(
             let life = lineage.column(&column.name, then);
             column.default = default_as_added(&catalog, life.and_then(|life| life.filling.clone()), column);
             // What was dropped since is like what can be computed again: a target that lacks it does without.
-            column.generated |= life.is_some_and(|life| life.name().is_none());
+            let is_only_dropped = !column.generated && life.is_some_and(|life| life.name().is_none());
+            column.generated |= is_only_dropped;
             let (before, since): (Vec<&Vacancy>, Vec<&Vacancy>) =
                 lineage.handovers(&column.name).partition(|one| one.handed_over <= Some(then));
             let mut history = ColumnHistory {
+                is_only_dropped,
                 handovers_before: before.len(),
                 handovers_since: since.len(),
                 lingers_until_us: before.last().map_or(0, |last| lingers_until(last.since).0),
@@ -60,6 +62,8 @@ pub struct ColumnHistory {
     pub later_names: Vec<String>,
     /// Its last `ALTER` came before the rows, and does not have it computed.
     pub is_declared_plain: bool,
+    /// It is told as generated only because it was dropped since: the rows have all its values.
+    pub is_only_dropped: bool,
     /// How often its name went to another column before the rows.
     pub handovers_before: usize,
     pub handovers_since: usize,
