@@ -106,7 +106,8 @@ async fn an_alter_that_is_logged_in_two_phases_and_its_rows_pass() {
 const COMPUTED: &str = "CREATE TABLE c (id INT PRIMARY KEY, a INT, twice INT AS (a * 2) STORED, thrice INT AS (a * 3) VIRTUAL, \
                         KEY (twice), KEY (thrice), link TEXT CHARACTER SET utf8mb4 COLLATE utf8mb4_general_ci UNIQUE)";
 
-/// A target may do without a dropped column as without a generated one; but NULL in it is a value.
+/// A target may do without a dropped column as without a generated one; but NULL in it is a value, and rows that fit the
+/// target need no SQL, which fires its triggers.
 #[tokio::test]
 async fn null_arrives_in_a_column_that_the_source_has_dropped_since() {
     if !Flavour::MariaDb11.is_there("NULL in a column that was dropped since") {
@@ -114,6 +115,12 @@ async fn null_arrives_in_a_column_that_the_source_has_dropped_since() {
     }
     let mut pair = Pair::of([Flavour::MariaDb11; 2], TABLE, ONE_WAY).await;
     pair.deployment.terminate(BJ);
+    pair.bj
+        .execute(
+            "SET sql_log_bin = 0; CREATE DATABASE own; CREATE TABLE own.fired (id INT PRIMARY KEY); CREATE TRIGGER shop.note \
+             AFTER INSERT ON shop.t FOR EACH ROW INSERT INTO own.fired VALUES (NEW.id); SET sql_log_bin = 1",
+        )
+        .await;
     pair.sh
         .execute(
             "INSERT INTO shop.t VALUES (1, NULL), (2, 'a'), (3, 'b'); UPDATE shop.t SET v = NULL WHERE id = 2; \
@@ -128,6 +135,7 @@ async fn null_arrives_in_a_column_that_the_source_has_dropped_since() {
     pair.deployment.start(BJ);
     wait_rows(&pair.bj, "SELECT id, IFNULL(v, '-') FROM shop.t ORDER BY id", &["1|-", "2|-", "3|b", "4|-"])
         .await;
+    assert_eq!(pair.bj.text("SELECT id FROM own.fired").await, ["4"], "only the last row has other columns");
 }
 
 /// NULL would stand for what nobody sent.

@@ -31,7 +31,7 @@ pub fn with_histories<E: Borrow<CatalogEntry>>(
         for column in &mut table.columns {
             let life = lineage.column(&column.name, then);
             column.default = default_as_added(&catalog, life.and_then(|life| life.filling.clone()), column);
-            // What was dropped since is like what can be computed again: a target that lacks it does without.
+            // So that a build that knows no histories does without it too. Others undo that: `as_received`.
             let is_only_dropped = !column.generated && life.is_some_and(|life| life.name().is_none());
             column.generated |= is_only_dropped;
             let (before, since): (Vec<&Vacancy>, Vec<&Vacancy>) =
@@ -50,6 +50,19 @@ pub fn with_histories<E: Borrow<CatalogEntry>>(
     entry
 }
 
+/// A table as a source has told it, with no column generated but those that its server computed.
+pub fn as_received(mut table: TableVersion) -> TableVersion {
+    for column in table.columns.iter_mut().filter(|column| column.generated) {
+        column.generated = !ColumnHistory::told(column).1.is_only_dropped;
+    }
+    table
+}
+
+/// Whether a target that lacks this column of a source does without: it can be computed again, or the source has dropped it.
+pub fn is_dispensable(column: &Column) -> bool {
+    column.generated || ColumnHistory::told(column).1.is_only_dropped
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ColumnHistory {
@@ -62,7 +75,7 @@ pub struct ColumnHistory {
     pub later_names: Vec<String>,
     /// Its last `ALTER` came before the rows, and does not have it computed.
     pub is_declared_plain: bool,
-    /// It is told as generated only because it was dropped since: the rows have all its values.
+    /// It was dropped since, and is not generated: the rows have all its values.
     pub is_only_dropped: bool,
     /// How often its name went to another column before the rows.
     pub handovers_before: usize,

@@ -8,6 +8,7 @@ use hashbrown::HashMap;
 
 use crate::buffer::frame::{self, FrameError};
 use crate::catalog::{CatalogEntry, CatalogId, CatalogItem, TableVersion};
+use crate::ddl::column_history::as_received;
 use crate::delivery::Delivery;
 use crate::delivery::TableVersions;
 use crate::scn::Scn;
@@ -100,7 +101,7 @@ impl Incoming {
                     return Err(IncomingError::UnsoundEntry { id: entry.id.0 });
                 }
                 CatalogItem::Table(version) => {
-                    self.tables.insert(entry.id, Arc::new(version));
+                    self.tables.insert(entry.id, Arc::new(as_received(version)));
                 }
                 CatalogItem::Format(event) => {
                     self.formats.insert(entry.id, event.into());

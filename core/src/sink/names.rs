@@ -8,7 +8,7 @@
 //! | at one site alone, long ago | goes by its name: the other's history begins later, or lacks what was not logged |
 
 use crate::catalog::{Column, TableVersion};
-use crate::ddl::column_history::ColumnHistory;
+use crate::ddl::column_history::{ColumnHistory, is_dispensable};
 use crate::ddl::lineage::Lineage;
 use crate::scn::Scn;
 use crate::tables::{TableName, quote};
@@ -80,7 +80,7 @@ impl TargetNames<'_> {
             for (column, history) in table.columns.iter_mut().zip(&histories) {
                 // What needs no value need not wait.
                 let is_needless =
-                    column.generated && self.column(&column.name).is_none_or(|there| there.generated);
+                    is_dispensable(column) && self.column(&column.name).is_none_or(|there| there.generated);
                 match self.follow_handovers(column, history, written) {
                     Err(_) if is_needless => leave_out(column),
                     followed => followed?,

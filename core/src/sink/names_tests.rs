@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::binlog::testing::column;
 use crate::catalog::{CatalogEntry, CatalogId, CatalogItem};
-use crate::ddl::column_history::with_histories;
+use crate::ddl::column_history::{as_received, with_histories};
 
 const LINGERS_UNTIL: Micros = Micros(100);
 
@@ -35,7 +35,7 @@ fn history(statements: &[&str]) -> Vec<CatalogEntry> {
 fn told(names: &str, behind: usize, statements: &[&str]) -> TableVersion {
     let entry = CatalogEntry { id: CatalogId(99), began: scn(0), what: CatalogItem::Table(table(names)) };
     match with_histories(&history(statements), entry, scn(behind), &|_| LINGERS_UNTIL).what {
-        CatalogItem::Table(table) => table,
+        CatalogItem::Table(table) => as_received(table),
         other => panic!("{other:?}"),
     }
 }
@@ -170,8 +170,9 @@ fn a_target_that_nobody_reads_gets_old_rows_under_the_names_that_the_source_has_
     for (names, expected) in [("id a b", "id a b"), ("pk c b", "pk c b"), ("pk d", "pk d -")] {
         assert_eq!(met(&old, Micros(1), &table(names), &[], TargetAlters::Unknown), expected);
     }
-    let may_do_without: Vec<bool> = old.columns.iter().map(|column| column.generated).collect();
+    let may_do_without: Vec<bool> = old.columns.iter().map(is_dispensable).collect();
     assert_eq!(may_do_without, [false, false, true]);
+    assert!(old.columns.iter().all(|column| !column.generated), "the rows have the dropped column's values");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion, is_same_column};
-use weft_core::ddl::column_history::ColumnHistory;
+use weft_core::ddl::column_history::is_dispensable;
 use weft_core::sink::fit::{ColumnFit, Unfit};
 use weft_core::tables::{TableName, quote};
 use weft_core::time::Micros;
@@ -28,8 +28,6 @@ pub(super) struct Mapping<'a> {
     pub columns: Vec<String>,
     /// Parallel to them: their places in the image, and how the target takes the values.
     written: Vec<(usize, ColumnFit)>,
-    /// Those of these places whose values the source computes.
-    computed: Vec<usize>,
     absent: Vec<Absent>,
     /// The source leaves generated columns out of some rows: NULL in them may be no value.
     pub leaves_generated_out: bool,
@@ -57,7 +55,6 @@ impl<'a> Mapping<'a> {
             key_at,
             columns: Vec::new(),
             written: Vec::new(),
-            computed: Vec::new(),
             absent: Vec::new(),
             leaves_generated_out: false,
             only_there: Vec::new(),
@@ -70,8 +67,7 @@ impl<'a> Mapping<'a> {
                     met[there] = true;
                     mapping.meets(at, column, &shape.table.columns[there]);
                 }
-                // A generated value can be computed again.
-                None if column.generated => {}
+                None if is_dispensable(column) => {}
                 None => {
                     let dropped = options.history.has_dropped(&shape.table.name, &column.name, written);
                     mapping.absent.push(Absent::new(source, at, dropped, shape));
@@ -97,9 +93,6 @@ impl<'a> Mapping<'a> {
         if !there.generated {
             self.columns.push(there.name.clone());
             self.written.push((at, ColumnFit::new(column, there)));
-            if column.generated && !ColumnHistory::told(column).1.is_only_dropped {
-                self.computed.push(at);
-            }
         }
     }
 
@@ -129,7 +122,7 @@ impl<'a> Mapping<'a> {
         let dropped = self.leave_out(values)?;
         let literal = |((at, fit), name): (&(usize, ColumnFit), &String)| {
             let column = &self.source.columns[*at];
-            if self.leaves_generated_out && self.computed.contains(at) && values[*at] == Value::Null {
+            if self.leaves_generated_out && column.generated && values[*at] == Value::Null {
                 return Err(self.left_out(name));
             }
             let mut text = String::new();
