@@ -31,6 +31,6 @@ pub enum Pulled {
     /// changes or frames come again.
     Disconnected { reason: String },
     /// The source's node refused, or (`retry`) cannot serve this pull now; said as `Disconnected` is. Both
-    /// are tried again for ever.
+    /// are tried again for ever. A puller that panics says so this way too, and ends.
     Refused { reason: String, retry: bool },
 }

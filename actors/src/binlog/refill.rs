@@ -23,6 +23,7 @@ use super::args::ReplicatorArgs;
 use super::error::CaptureError;
 use super::pipe::{Output, Pipe};
 use super::place::Place;
+use crate::caught::caught;
 use crate::ports::FrameStream;
 use crate::ports::Refill;
 use crate::ports::{CaptureStart, EventStream, FrameRef, SourceError, StreamFrom};
@@ -44,9 +45,7 @@ impl Refill for FromSource {
         Box::pin(async move {
             let legs = self.legs(after, until).await?;
             tracing::info!(instance = self.args.instance, %after, %until, "history is read from the source again");
-            let (frames, receiver) = mpsc::channel(FRAMES_AHEAD);
-            let task = task::spawn(read_all(legs, ToReader { frames, until, only: None }));
-            Ok(Box::new(Refilled { frames: receiver, task }) as Box<dyn FrameStream>)
+            Ok(Box::new(Refilled::start(legs, until)) as Box<dyn FrameStream>)
         })
     }
 }
@@ -137,8 +136,6 @@ fn lost(instance: &str) -> SourceError {
 const FRAMES_AHEAD: usize = 16;
 
 /// What the reading task and the reader say to each other.
-type FrameSender = mpsc::Sender<Result<FrameRef, SourceError>>;
-
 /// What a refill reads of one server.
 struct RefillLeg {
     instance: String,
@@ -149,14 +146,11 @@ struct RefillLeg {
     only: Option<GtidPosition>,
 }
 
-async fn read_all(legs: Vec<RefillLeg>, mut output: ToReader) {
+async fn read_all(legs: Vec<RefillLeg>, output: &mut ToReader) -> Result<(), SourceError> {
     for leg in legs {
-        if let Err(error) = leg.read(&mut output).await {
-            // A reader that is gone needs no reason.
-            let _ = output.frames.send(Err(as_source_error(error))).await;
-            return;
-        }
+        leg.read(output).await.map_err(as_source_error)?;
     }
+    Ok(())
 }
 
 impl RefillLeg {
@@ -179,7 +173,7 @@ impl RefillLeg {
 }
 
 struct ToReader {
-    frames: FrameSender,
+    frames: mpsc::Sender<Result<FrameRef, SourceError>>,
     until: Scn,
     only: Option<GtidPosition>,
 }
@@ -207,6 +201,27 @@ impl Output for ToReader {
 struct Refilled {
     frames: mpsc::Receiver<Result<FrameRef, SourceError>>,
     task: JoinHandle<()>,
+}
+
+impl Refilled {
+    /// Frames that end without an error are all there were: the reader goes on behind `until`. So a panic must be one.
+    fn start(legs: Vec<RefillLeg>, until: Scn) -> Refilled {
+        let (sender, frames) = mpsc::channel(FRAMES_AHEAD);
+        let task = task::spawn(async move {
+            let mut output = ToReader { frames: sender, until, only: None };
+            let read = caught(read_all(legs, &mut output)).await.unwrap_or_else(|panicked| {
+                let why = format!(
+                    "reading history again broke: {panicked}; it is tried again by itself; report this"
+                );
+                Err(SourceError::Refused(why))
+            });
+            if let Err(error) = read {
+                // A reader that is gone needs no reason.
+                let _ = output.frames.send(Err(error)).await;
+            }
+        });
+        Refilled { frames, task }
+    }
 }
 
 impl Drop for Refilled {
@@ -266,7 +281,7 @@ mod tests {
     }
 
     /// Reads up to 900 of file 1 from a dump that comes to these places.
-    async fn read_through(places: &[(&str, u64)]) -> Result<(), CaptureError> {
+    async fn read_through(places: &[(&str, u64)]) -> Result<(), SourceError> {
         let mut events = Events::default();
         for (file, position) in places {
             let mut header = [0; 19];
@@ -281,8 +296,7 @@ mod tests {
         let dump = Box::new(Rotating(Some(events), Events::default()));
         let end = LogPosition { log_index: 1, log_pos: 900 };
         let leg = FromSource::new(node.args.clone()).leg(dump, &place, after, end).await?;
-        let (frames, _reader) = mpsc::channel(1);
-        leg.read(&mut ToReader { frames, until, only: None }).await
+        Refilled::start(vec![leg], until).next().await.map(|frame| assert!(frame.is_none()))
     }
 
     /// Capture need not have seen the loss yet.
@@ -291,6 +305,14 @@ mod tests {
         let whole = read_through(&[("binlog.000001", 900), ("binlog.000002", 4)]).await;
         assert!(whole.is_ok(), "{whole:?}");
         let cut = read_through(&[("binlog.000001", 899), ("binlog.000002", 4)]).await;
-        assert!(matches!(cut, Err(CaptureError::Source(SourceError::Purged(_)))), "{cut:?}");
+        assert!(matches!(cut, Err(SourceError::Purged(_))), "{cut:?}");
+    }
+
+    /// It looked like its end: the reader was told that all had passed, and went on behind what it never got.
+    #[tokio::test]
+    async fn a_refill_that_panics_does_not_end_as_if_all_was_read() {
+        let broke = read_through(&[("binlog.000001", 500)]).await;
+        let says = |why: &str| why.contains("nothing is read behind the end") && why.contains("report this");
+        assert!(matches!(&broke, Err(SourceError::Refused(why)) if says(why)), "{broke:?}");
     }
 }

@@ -348,15 +348,15 @@ impl DirectionState {
     }
 
     fn pull_ended(&mut self, myself: &ActorRef<DirectionMessage>) {
-        let reason =
-            "fetching changes broke on this node; it is begun again by itself; report this".to_owned();
+        let Life::Running(run) = &self.life else { return };
+        let reason = run.trouble().map_or("the pull ended; report this", |last| &last.reason).to_owned();
         self.stop(myself, Stop { scn: None, reason, kind: StopKind::Broken });
     }
 
     /// Forgets why the life before ended, once this one shows that it is gone.
     fn forget_stop(&mut self) {
         let Life::Running(run) = &self.life else { return };
-        if run.is_proven() && self.stopped_at.as_ref().is_some_and(|stop| !shows_later(stop)) {
+        if self.stopped_at.as_ref().is_some_and(|stop| !shows_later(stop) && run.is_past(stop.kind)) {
             self.stopped_at = None;
             self.show();
         }

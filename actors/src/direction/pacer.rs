@@ -11,6 +11,7 @@ use weft_core::sink::held_up::HeldUp;
 use super::args::DirectionArgs;
 use super::message::DirectionMessage;
 use crate::board::Board;
+use crate::caught::caught;
 use crate::task;
 
 const WAKE_EVERY: Duration = Duration::from_millis(50);
@@ -32,12 +33,17 @@ impl Pacer {
                 (args.target.clone(), args.target_name.clone(), pacer.lagging.clone());
             task::spawn_in(&mut pacer.tasks, async move {
                 loop {
-                    let reason = target.lagging_replica(lag_max).await.map(|address| {
-                        format!(
+                    let reason = match caught(async { target.lagging_replica(lag_max).await }).await {
+                        Ok(None) => None,
+                        Ok(Some(address)) => Some(format!(
                             "replica {address} of {name} is further behind than replica_lag_max; it goes on by itself once \
                              that has caught up, or is taken out of urls"
-                        )
-                    });
+                        )),
+                        Err(panicked) => Some(format!(
+                            "looking at the replicas of {name} broke on this node: {panicked}; it is tried again by itself; \
+                             report this"
+                        )),
+                    };
                     lagging.update(|known| *known = reason);
                     sleep(LOOK_EVERY).await;
                 }

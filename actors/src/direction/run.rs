@@ -80,6 +80,8 @@ pub struct Run {
     /// What each shard committed last in this life.
     committed: BTreeMap<u16, Scn>,
     has_applied: bool,
+    /// The source has said in this life that it had nothing more.
+    has_all: bool,
     /// The target is asked about the statement that it stands at.
     is_asked: bool,
     /// Hand out nothing more: pausing or draining.
@@ -136,6 +138,7 @@ impl Run {
                 Pulled::Progress { scn, source_time, behind_bytes, .. } => {
                     self.trouble = None;
                     self.behind_bytes = behind_bytes;
+                    self.has_all |= behind_bytes == 0;
                     self.intake.push(Arrival::Progress(scn, source_time), now);
                 }
                 Pulled::Floor { scn, floor } => {
@@ -357,9 +360,10 @@ impl Run {
     }
 
     /// Whether it shows by now that what ended the life before is gone: something was applied, or there was nothing to
-    /// do for a moment.
-    pub fn is_proven(&self) -> bool {
-        self.has_applied || (self.is_drained() && self.began.elapsed() >= PROVEN_AFTER)
+    /// do for a moment. What broke may do so again at the next change, however long that takes to come.
+    pub fn is_past(&self, ended: StopKind) -> bool {
+        let is_idle = self.is_drained() && self.began.elapsed() >= PROVEN_AFTER;
+        self.has_applied || is_idle && (ended != StopKind::Broken || self.has_all)
     }
 
     /// If this is a shard of this life: the changes that it died for, where they are known.

@@ -8,6 +8,8 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use ractor::{Actor, ActorRef};
 use tokio::sync::watch;
+use weft_core::buffer::row_filter::RowFilter;
+use weft_core::channel::statement::Taken;
 use weft_core::instance::InstanceId;
 use weft_core::mark::{Epoch, Mark};
 use weft_core::scn::LogPosition;
@@ -19,11 +21,16 @@ use super::actor::Direction;
 use super::args::{DirectionArgs, PullFrom};
 use super::message::{Command, DirectionMessage};
 use super::tests::{args_pulling, command};
-use crate::link::puller::PullHandle;
+use crate::board::Board;
+use crate::link::addresses::Addresses;
+use crate::link::puller::{self, PullHandle, PullerConfig};
+use crate::node::direction::RunningDirection;
+use crate::node::supervisor::Supervisor;
 use crate::ports::{Recovered, Session, Target, TargetError};
 use crate::pulled::Pulled;
-use crate::report::status::Phase;
-use crate::testing::transactions::{one_row, scn};
+use crate::report::status::{DirectionStatus, Phase};
+use crate::testing::peers::BreakingPeers;
+use crate::testing::transactions::{one_row, scn, truncate};
 
 /// What is wrong with a target, or with Weft's own work on it.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -33,6 +40,8 @@ enum Fault {
     Recovering,
     Opening,
     Writing(Scn),
+    Judging,
+    Pacing,
     /// Every write waits for locks in vain.
     Locked,
     /// Every write takes so long.
@@ -111,6 +120,16 @@ impl Target for Faulty {
         async { Ok(()) }.boxed()
     }
 
+    fn has_any<'a>(&'a self, _taken: &'a Taken) -> BoxFuture<'a, Result<bool, TargetError>> {
+        self.breaks_if(Fault::Judging);
+        async { Ok(false) }.boxed()
+    }
+
+    fn lagging_replica(&self, _lag_max: Duration) -> BoxFuture<'_, Option<String>> {
+        self.breaks_if(Fault::Pacing);
+        async { None }.boxed()
+    }
+
     fn may_rewind(&self, _to: Scn) -> BoxFuture<'_, Result<(), TargetError>> {
         unreachable!("no operator has it begin again")
     }
@@ -143,7 +162,8 @@ impl Session for FaultySession {
                         }
                         Fault::Locked => return Outcome::LockTimedOut,
                         Fault::Slow(long) => tokio::time::sleep(long).await,
-                        Fault::None | Fault::Recovering | Fault::Opening => {}
+                        Fault::None | Fault::Recovering | Fault::Opening | Fault::Judging | Fault::Pacing => {
+                        }
                     }
                 }
                 Step::Commit => {
@@ -174,38 +194,102 @@ async fn start(target: &Arc<Faulty>, transactions: u64) -> (Arc<DirectionArgs>, 
 }
 
 /// Waits until the direction is in this phase.
-async fn becomes(args: &DirectionArgs, phase: Phase) {
+async fn becomes(board: &Board<DirectionStatus>, phase: Phase) {
     for _ in 0..200 {
-        if args.board.get().phase == phase {
+        if board.get().phase == phase {
             return;
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    panic!("it is not {phase:?} after 10 s: {:?}", args.board.get());
+    panic!("it is not {phase:?} after 10 s: {:?}", board.get());
+}
+
+/// It stops, and says why for half a minute without a break.
+async fn stays_broken(board: &Board<DirectionStatus>, what: &str) {
+    becomes(board, Phase::Stopped).await;
+    for _ in 0..600 {
+        let status = board.get();
+        let why = status.reason.clone().unwrap_or_default();
+        let tells = why.contains("an invariant is broken") && why.contains("report this");
+        assert!(status.phase == Phase::Stopped && tells, "{what}: {status:?}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
 }
 
 /// A writer that panicked was waited for in vain, and one that died was started anew every few seconds: both looked
 /// as if they ran.
 #[tokio::test(start_paused = true)]
 async fn what_breaks_again_and_again_is_stopped_all_the_time_and_says_why() {
-    for fault in [Fault::Recovering, Fault::Opening, Fault::Writing(scn(1))] {
+    for fault in [Fault::Recovering, Fault::Opening, Fault::Writing(scn(2)), Fault::Judging, Fault::Pacing] {
         let target = Faulty::new(fault);
-        let (args, channel) = start(&target, 1).await;
-        becomes(&args, Phase::Stopped).await;
-        for _ in 0..600 {
-            let status = args.board.get();
-            let why = status.reason.clone().unwrap_or_default();
-            let tells = why.contains("an invariant is broken") && why.contains("report this");
-            assert!(status.phase == Phase::Stopped && tells, "{fault:?}: {status:?}");
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        let pull = |_: PullFrom| {
+            let begins = Pulled::Begins { after: Scn::ZERO, server_id: 1 };
+            PullHandle::of(vec![
+                begins,
+                Pulled::Delivery(truncate(1), 100),
+                Pulled::Delivery(one_row(2), 100),
+            ])
+        };
+        let mut args = args_pulling(target.clone(), &watch::Sender::new(false), Arc::new(pull));
+        Arc::get_mut(&mut args).expect("nobody has it yet").replica_lag_max = Some(Duration::from_secs(10));
+        let (channel, _) = Actor::spawn(None, Direction, args.clone()).await.expect("it starts");
+        stays_broken(&args.board, &format!("{fault:?}")).await;
         target.fault.send_replace(Fault::None);
-        becomes(&args, Phase::Running).await;
+        becomes(&args.board, Phase::Running).await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
         let status = args.board.get();
         assert_eq!((status.reason, status.stopped_at), (None, None), "{fault:?}");
-        assert_eq!(target.committed(), [scn(1)], "{fault:?}");
+        assert_eq!(target.committed(), [scn(2)], "{fault:?}");
         channel.stop(None);
     }
+}
+
+/// A second in which nothing came was taken for its end, so that it ran most of the time.
+#[tokio::test(start_paused = true)]
+async fn a_pull_that_breaks_late_each_time_is_stopped_until_the_source_has_nothing_more() {
+    let is_mended = Arc::new(AtomicBool::new(false));
+    let mended = is_mended.clone();
+    let pull = move |from: PullFrom| {
+        if mended.load(Ordering::Relaxed) {
+            let (source_time, sent_at) = (Micros::ZERO, Micros::ZERO);
+            return PullHandle::of(vec![Pulled::Progress {
+                scn: scn(1),
+                source_time,
+                sent_at,
+                behind_bytes: 0,
+            }]);
+        }
+        let config = PullerConfig {
+            addresses: Addresses::fixed(vec!["sh-1".into()]),
+            cluster: "shop".into(),
+            node: "bj-1".into(),
+            source: "sh.main".into(),
+            channel: "orders".into(),
+            filter: RowFilter { tables: Default::default(), target: InstanceId(2), direct: Vec::new() },
+            after: from.after,
+            renews_to: None,
+            window_bytes: 1000,
+            packed: false,
+        };
+        puller::spawn(Arc::new(BreakingPeers), config)
+    };
+    let args = args_pulling(Faulty::new(Fault::None), &watch::Sender::new(false), Arc::new(pull));
+    let (channel, _) = Actor::spawn(None, Direction, args.clone()).await.expect("it starts");
+    stays_broken(&args.board, "the pull").await;
+    is_mended.store(true, Ordering::Relaxed);
+    becomes(&args.board, Phase::Running).await;
+    channel.stop(None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_direction_whose_actor_dies_again_and_again_is_stopped_all_the_time() {
+    let pull = |_: PullFrom| panic!("an invariant is broken");
+    let paused = watch::Sender::new(false);
+    let args = Arc::into_inner(args_pulling(Faulty::new(Fault::None), &paused, Arc::new(pull)));
+    let direction = RunningDirection::new(args.expect("nobody has it yet"), paused);
+    let (supervisor, _) = Actor::spawn(None, Supervisor, vec![direction.child()]).await.expect("it starts");
+    stays_broken(&direction.board, "the actor").await;
+    supervisor.stop(None);
 }
 
 /// It went on saying that it would try that change again, while a person had to see to the source.
@@ -222,7 +306,7 @@ async fn a_refusal_of_the_source_is_not_hidden_by_the_stop_before_it() {
     };
     let args = args_pulling(target, &watch::Sender::new(false), Arc::new(pull));
     let (channel, _) = Actor::spawn(None, Direction, args.clone()).await.expect("it starts");
-    becomes(&args, Phase::Stopped).await;
+    becomes(&args.board, Phase::Stopped).await;
     is_refused.store(true, Ordering::Relaxed);
     tokio::time::sleep(Duration::from_secs(60)).await;
     let why = args.board.get().reason.unwrap_or_default();
@@ -259,7 +343,7 @@ async fn the_one_change_that_breaks_a_shard_is_found_and_can_be_skipped() {
     }
     assert_eq!(args.board.get().stopped_at.map(Scn::transaction), Some(scn(30)));
     command(&channel, Command::Skip(scn(30))).await;
-    becomes(&args, Phase::Running).await;
+    becomes(&args.board, Phase::Running).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     let mut committed = target.committed();
     committed.dedup();
@@ -274,7 +358,7 @@ async fn a_batch_that_is_tried_for_ever_is_stopped_and_one_that_takes_long_says_
     // An application may hold locks for some seconds.
     tokio::time::sleep(Duration::from_secs(8)).await;
     assert!(args.board.get().phase == Phase::Running && args.board.get().reason.is_some());
-    becomes(&args, Phase::Stopped).await;
+    becomes(&args.board, Phase::Stopped).await;
     let why = args.board.get().reason.unwrap_or_default();
     assert!(why.contains("bj.main") && why.contains("locks that other sessions hold"), "{why}");
     target.fault.send_replace(Fault::Slow(Duration::from_secs(90)));

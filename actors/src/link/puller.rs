@@ -17,6 +17,7 @@ use weft_core::link::message::{Hello, PROTOCOL, Pull, Purpose};
 use weft_core::scn::Scn;
 
 use super::addresses::{Addresses, Turns};
+use crate::caught::caught;
 use crate::metrics;
 use crate::pace::Backoff;
 use crate::ports::Peers;
@@ -177,8 +178,13 @@ impl Puller {
     }
 
     async fn run(mut self) {
-        // The only way out is that nobody listens.
-        let ConsumerGone = self.pull_for_ever().await;
+        // The only other way out is that nobody listens.
+        if let Err(panicked) = caught(self.pull_for_ever()).await {
+            let reason = format!(
+                "fetching changes broke on this node: {panicked}; it is begun again by itself; report this"
+            );
+            let _ = self.tell(Pulled::Refused { reason, retry: false }).await;
+        }
     }
 
     async fn pull_for_ever(&mut self) -> ConsumerGone {

@@ -13,6 +13,7 @@ use super::calls::serve_calls;
 use super::serve_follow::serve_follow;
 use super::serve_pull::serve_pull;
 use super::stream::{LinkError, MessageReader, MessageWriter, hear};
+use crate::caught::caught;
 use crate::metrics;
 use crate::pace::DEAD_AFTER;
 use crate::ports::{Answers, Clock};
@@ -49,7 +50,11 @@ impl LinkServer {
         let (read, write) = tokio::io::split(stream);
         let mut reader = MessageReader::new(read, HELLO_BYTES_MAX);
         let mut writer = MessageWriter::new(write);
-        let outcome = self.converse(&mut reader, &mut writer).await;
+        // Who only lost the connection would take it for a trouble of the network.
+        let outcome = caught(self.converse(&mut reader, &mut writer)).await.unwrap_or_else(|panicked| {
+            let node = &self.own.node;
+            Err(LinkError::CannotServe(format!("serving broke on node {node}: {panicked}; report this")))
+        });
         if let Err(cause) = &outcome
             && let Some((reason, retry)) = worth_telling(cause)
         {

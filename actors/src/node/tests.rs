@@ -14,17 +14,25 @@ use super::post::{Post, Role};
 use super::supervisor::{Child, ChildKind};
 use crate::binlog::follow::args::FollowerArgs;
 use crate::board::Board;
+use crate::ports::Peers;
 use crate::testing::buffer::ModelBuffer;
+use crate::testing::peers::BreakingPeers;
 use crate::testing::site::{INSTANCE, SiteNode, SitePipes};
 use crate::testing::store::ModelStore;
 
 fn post() -> Post {
-    let node = SiteNode::start("a", Arc::new(ModelBuffer::default()), ModelStore::default());
+    post_of(
+        &SiteNode::start("a", Arc::new(ModelBuffer::default()), ModelStore::default()),
+        Arc::new(SitePipes::default()),
+    )
+}
+
+fn post_of(node: &SiteNode, peers: Arc<dyn Peers>) -> Post {
     let master = watch::Sender::new(None);
     let following = FollowerArgs {
         capture: node.args.clone(),
         watermarks: Arc::new(node.store.clone()),
-        peers: Arc::new(SitePipes::default()),
+        peers,
         master: master.subscribe(),
         cluster: "shop".into(),
         node: node.name.clone(),
@@ -83,6 +91,28 @@ async fn a_node_that_never_gets_a_part_sends_its_readers_to_others() {
     assert_eq!(args.board.get().standstill, None, "it has a part now");
     post.role.send_replace(Role::Leave);
     keeping.await.expect("it ends");
+}
+
+/// Readers are refused with that reason, and so their directions stop.
+#[tokio::test(start_paused = true)]
+async fn a_capture_or_a_follower_that_panics_again_and_again_stands_still_all_the_time() {
+    for role in [Role::Serve { epoch: 1 }, Role::Follow] {
+        let (buffer, store) = (Arc::new(ModelBuffer::default()), ModelStore::default());
+        let node = SiteNode::asking("a", buffer, store, || panic!("an invariant is broken"));
+        let post = Arc::new(post_of(&node, Arc::new(BreakingPeers)));
+        post.captured.iter().for_each(|captured| captured.is_served_at(Some("b".to_owned())));
+        post.role.send_replace(role.clone());
+        let keeping = tokio::spawn(post.clone().keep());
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        for _ in 0..600 {
+            let status = node.args.board.get();
+            let says = status.standstill.as_ref().is_some_and(|why| why.contains("panicked"));
+            assert!(says && status.fails_here && !status.running, "{role}: {status:?}");
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        post.role.send_replace(Role::Leave);
+        keeping.await.expect("it ends");
+    }
 }
 
 /// Does nothing.

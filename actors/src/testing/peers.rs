@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -94,5 +95,22 @@ impl AsyncWrite for CutAfter {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+/// Calling any of them panics, after some seconds.
+pub struct BreakingPeers;
+
+impl Peers for BreakingPeers {
+    fn connect(
+        &self,
+        _address: String,
+        _hello: Hello,
+    ) -> BoxFuture<'_, Result<Box<dyn PeerStream>, PeerError>> {
+        async {
+            tokio::time::sleep(Duration::from_secs(4)).await;
+            panic!("an invariant is broken")
+        }
+        .boxed()
     }
 }

@@ -11,7 +11,7 @@ use weft_core::scn::Scn;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_core::transaction::{
-    Body, Part, RowKind, RowStamp, Rows, Span, TableUse, Transaction, TransactionHeader,
+    Body, Ddl, DdlKind, Part, RowKind, RowStamp, Rows, Span, TableUse, Transaction, TransactionHeader,
 };
 use weft_core::version::Version;
 
@@ -69,6 +69,18 @@ pub fn one_row(n: u64) -> Arc<Delivery> {
         refused: None,
         merged: false,
     })
+}
+
+/// The same of a TRUNCATE of that table.
+pub fn truncate(n: u64) -> Arc<Delivery> {
+    let statement = Ddl {
+        kind: DdlKind::Destructive,
+        schema: "shop".to_owned(),
+        statement: "TRUNCATE t".to_owned(),
+        tables: vec![TableName::new("shop", "t")],
+    };
+    let transaction = with_body(scn(n), Body::Ddl(statement), Vec::new());
+    Arc::new(Delivery { transaction, tables: Default::default(), ..Delivery::clone(&one_row(n)) })
 }
 
 /// One inserted row for each `(catalog id, table, origin)`, each with an image of `image_bytes`.

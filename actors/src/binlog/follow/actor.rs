@@ -72,7 +72,11 @@ impl Actor for Follower {
         state: &mut FollowerState,
     ) -> Result<(), ActorProcessingErr> {
         match message {
-            FollowerMessage::Tick => state.gauges.show(&state.args.capture),
+            FollowerMessage::Tick => {
+                state.gauges.show(&state.args.capture);
+                // They go on for ever, unless one panics: nothing would be checkpointed, or forgotten.
+                state.tasks.try_join_next().transpose()?;
+            }
             FollowerMessage::Broken => return Err("copying from the master panicked".into()),
         }
         Ok(())

@@ -10,6 +10,7 @@ use weft_core::stop::{Stop, StopKind};
 use weft_core::transaction::{Body, Ddl};
 
 use super::{DirectionState, Life};
+use crate::caught::{Panicked, caught};
 use crate::direction::args::DirectionArgs;
 use crate::direction::message::DirectionMessage;
 use crate::task;
@@ -24,7 +25,10 @@ impl DirectionState {
         task::spawn(async move {
             let scn = delivery.transaction.header.scn;
             let stop = match &delivery.transaction.header.body {
-                Body::Ddl(statement) => judge(&args, scn, statement, is_skipped).await,
+                Body::Ddl(statement) => {
+                    let judged = caught(judge(&args, scn, statement, is_skipped)).await;
+                    judged.unwrap_or_else(|panicked| Some(broken(scn, &panicked)))
+                }
                 Body::Rows(_) | Body::Heartbeat { .. } => None,
             };
             let _ = myself.cast(DirectionMessage::Judged(incarnation, stop));
@@ -60,6 +64,13 @@ impl DirectionState {
         let _ = reply.send(Ok(()));
         let _ = myself.cast(DirectionMessage::Begin);
     }
+}
+
+fn broken(scn: Scn, panicked: &Panicked) -> Stop {
+    let reason = format!(
+        "looking at the statement at SCN {scn} broke on this node: {panicked}; it is tried again by itself; report this"
+    );
+    Stop { scn: Some(scn), reason, kind: StopKind::Broken }
 }
 
 /// Why the direction stops at the statement; None: it is skipped.

@@ -98,6 +98,7 @@ impl Run {
             renews_to: ready.renews_to,
             committed: BTreeMap::new(),
             has_applied: false,
+            has_all: false,
             is_asked: false,
             holding: false,
             metrics: args.metrics.clone(),

@@ -65,6 +65,8 @@ pub(super) struct SourceHistory {
     pub(super) standstill: Board<Option<String>>,
     /// So long a refill takes to begin, or to fail.
     pub(super) slow: Board<Duration>,
+    /// A refill panics.
+    pub(super) breaks: Board<bool>,
     /// Where pulls began.
     pub(super) readers: Board<Vec<Scn>>,
 }
@@ -107,6 +109,7 @@ impl Refill for SourceHistory {
     fn refill(&self, after: Scn, until: Scn) -> BoxFuture<'_, Result<Box<dyn FrameStream>, SourceError>> {
         async move {
             tokio::time::sleep(self.slow.get()).await;
+            assert!(!self.breaks.get(), "an invariant is broken");
             if let Some(cause) = self.failing.lock().expect("no panic").clone() {
                 return Err(cause);
             }

@@ -61,6 +61,15 @@ async fn progress_that_comes_before_each_refusal_does_not_hide_it() {
     }
 }
 
+/// The direction saw a connection end again and again, and ran with a trouble of the network.
+#[tokio::test(start_paused = true)]
+async fn a_server_that_panics_refuses_and_says_why() {
+    let fixture = purged();
+    fixture.history.breaks.set(true);
+    let reason = lasting_refusal(spawn(peers(&fixture), config(Some(scn(2)), 1 << 20))).await;
+    assert!(reason.contains("node sh-1") && reason.contains("an invariant is broken"), "{reason}");
+}
+
 /// Whether a refusal stands after ten seconds more; None: nothing was said of that.
 async fn is_refused(handle: &mut PullHandle) -> Option<bool> {
     let (end, mut last) = (Instant::now() + Duration::from_secs(10), None);
