@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
-use ractor::{Actor, ActorProcessingErr, ActorRef};
+use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
+use tokio::sync::Mutex;
 use tokio::task::{JoinError, JoinSet};
 use weft_core::scn::Scn;
 
@@ -22,6 +23,8 @@ use crate::task;
 /// How long to wait before capture is tried again, at first and at most.
 const RETRY_FIRST: Duration = Duration::from_millis(200);
 const RETRY_MAX: Duration = Duration::from_secs(3);
+/// A capture that has read nothing for so long is not waited for when the node ends.
+const READS_NO_MORE: Duration = Duration::from_secs(2);
 
 /// Messages to a replicator.
 pub enum ReplicatorMessage {
@@ -34,6 +37,9 @@ pub enum ReplicatorMessage {
     Ended { incarnation: u64, error: CaptureError, got_on: bool },
     /// From the same task: it panicked. The actor ends, and what is durable is gone on with.
     Broken,
+    /// From a node that ends with nobody to take over: write no more heartbeats, and answer once the binlog is read to where
+    /// it ends now, or cannot be. What is purged unread is a gap, be it only a heartbeat.
+    ReadToEnd(RpcReplyPort<()>),
 }
 
 pub struct Replicator;
@@ -44,6 +50,8 @@ pub struct ReplicatorState {
     /// The capture of this incarnation. Ends with the state, as the helpers do.
     capture: JoinSet<()>,
     helpers: JoinSet<()>,
+    /// To write a heartbeat.
+    turn: Arc<Mutex<()>>,
     gauges: SourceGauges,
     retry: Duration,
     /// The last capture, be it of an actor before this one, ended for a reason that does not pass by itself.
@@ -75,6 +83,7 @@ impl Actor for Replicator {
             incarnation: 0,
             capture: JoinSet::new(),
             helpers: JoinSet::new(),
+            turn: Arc::default(),
             gauges,
             retry: RETRY_FIRST,
             stands,
@@ -98,6 +107,7 @@ impl Actor for Replicator {
             }
             ReplicatorMessage::Ended { .. } => {}
             ReplicatorMessage::Broken => return Err(state.broke().into()),
+            ReplicatorMessage::ReadToEnd(reply) => state.read_to_end(reply),
         }
         Ok(())
     }
@@ -140,12 +150,27 @@ impl ReplicatorState {
             task::spawn_in(&mut self.helpers, Checkpoints::of(&args).keep_writing(args.checkpoint_interval));
             task::spawn_in(&mut self.helpers, stamps::keep_forgetting(args.clone()));
             if let Some(interval) = args.heartbeat {
-                task::spawn_in(
-                    &mut self.helpers,
-                    async move { heartbeat::keep_writing(&args, interval).await },
-                );
+                let turn = self.turn.clone();
+                task::spawn_in(&mut self.helpers, async move {
+                    heartbeat::keep_writing(&args, interval, &turn).await
+                });
             }
         }
+    }
+
+    fn read_to_end(&mut self, reply: RpcReplyPort<()>) {
+        let (args, turn) = (self.args.clone(), self.turn.clone());
+        task::spawn_in(&mut self.helpers, async move {
+            let _kept_for_good = turn.lock().await;
+            if args.board.get().running
+                && let Ok(files) = args.source.files().await
+                && let Some(end) = files.ends.last()
+            {
+                args.ledger.passed_while_it_reads(files.server_id, *end, READS_NO_MORE).await;
+            }
+            let _ = reply.send(());
+            std::future::pending().await
+        });
     }
 
     fn ended(&mut self, myself: &ActorRef<ReplicatorMessage>, error: &CaptureError, got_on: bool) {

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use tokio::sync::Mutex;
+
 use super::args::ReplicatorArgs;
 
 /// Writes a heartbeat every `interval` while capture runs, for ever. What fails is tried again with the next
-/// one: an instance that cannot be written shows as growing lag.
-pub async fn keep_writing(args: &ReplicatorArgs, interval: Duration) {
+/// one: an instance that cannot be written shows as growing lag. None is written while somebody else has the `turn`.
+pub async fn keep_writing(args: &ReplicatorArgs, interval: Duration, turn: &Mutex<()>) {
     let mut ticks = tokio::time::interval(interval);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Skip);
     loop {
@@ -15,6 +17,7 @@ pub async fn keep_writing(args: &ReplicatorArgs, interval: Duration) {
         if !args.board.get().running {
             continue;
         }
+        let _turn = turn.lock().await;
         match args.source.heartbeat(args.clock.now()).await {
             Ok(server_id) => args.board.update(|status| status.server_id = server_id),
             Err(error) => tracing::debug!(%error, "no heartbeat was written"),

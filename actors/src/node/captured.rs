@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use ractor::{Actor, ActorCell};
+use ractor::{Actor, ActorRef};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use weft_core::binlog::resume::CapturedServer;
@@ -17,7 +17,7 @@ use weft_core::scn::Scn;
 use weft_core::time::Micros;
 
 use super::supervisor::{Child, ChildKind, TellDead};
-use crate::binlog::actor::Replicator;
+use crate::binlog::actor::{Replicator, ReplicatorMessage};
 use crate::binlog::args::ReplicatorArgs;
 use crate::binlog::follow::actor::Follower;
 use crate::binlog::follow::args::FollowerArgs;
@@ -42,7 +42,7 @@ pub struct Captured {
     pub(super) backlog_sent: Board<Micros>,
     inbound: Inbound,
     relays: Arc<Relays>,
-    running: Arc<Mutex<Option<ActorCell>>>,
+    running: Arc<Mutex<Option<ActorRef<ReplicatorMessage>>>>,
     following: Arc<FollowerArgs>,
     /// Peer address of the node that serves the instance, if that is another one.
     master: watch::Sender<Option<String>>,
@@ -94,7 +94,7 @@ impl Captured {
                 async move {
                     let (actor, _) = Actor::spawn_linked(None, Replicator, args, supervisor).await?;
                     let cell = actor.get_cell();
-                    *running.lock().unwrap_or_else(PoisonError::into_inner) = Some(cell.clone());
+                    *running.lock().unwrap_or_else(PoisonError::into_inner) = Some(actor);
                     Ok(cell)
                 }
                 .boxed()
@@ -148,11 +148,20 @@ impl Captured {
         SourceGauges::new(&self.name).rest();
     }
 
+    /// See [`ReplicatorMessage::ReadToEnd`]; nothing where the node does not capture.
+    pub async fn read_to_end(&self) {
+        let replicator = self.running.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        if let Some(replicator) = replicator {
+            // One that is gone reads nothing.
+            let _ = replicator.call(ReplicatorMessage::ReadToEnd, None).await;
+        }
+    }
+
     /// Stops the replicator and waits until it has written its checkpoint, at most `timeout`.
     pub async fn stop(&self, timeout: Duration) {
-        let cell = self.running.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let Some(cell) = cell else { return };
-        if cell.stop_and_wait(None, Some(timeout)).await.is_err() {
+        let replicator = self.running.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let Some(replicator) = replicator else { return };
+        if replicator.stop_and_wait(None, Some(timeout)).await.is_err() {
             tracing::warn!(instance = self.name, "the replicator did not stop in time");
         }
     }

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 use weft_core::site::claim::{Hearsay, SeatClaim};
 use weft_core::site::{SiteCommand, SiteState};
 
@@ -18,6 +19,8 @@ use crate::task;
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// How long a node that leaves waits for others to take over what it serves.
 const HAND_OVER_MAX: Duration = Duration::from_secs(4);
+/// How long one that nobody takes over from reads on in its binlogs.
+const LAST_READ_MAX: Duration = Duration::from_secs(3);
 /// A node that yields an instance asks again after this.
 const YIELD_MAX: Duration = Duration::from_millis(500);
 
@@ -48,22 +51,34 @@ impl Seat {
     }
 
     /// Gives everything up: to the other nodes if there are any that can take it, else after what is in
-    /// flight is committed.
+    /// flight is committed, and captured.
     pub async fn leave(self, drain_max: Duration) {
         self.leaving.send_replace(true);
         let deadline = Instant::now() + drain_max;
         if self.group.view().borrow().members.len() > 1 {
             self.hand_over().await;
         }
-        self.rest(deadline.saturating_duration_since(Instant::now())).await;
+        self.drain(deadline).await;
+        let captured = self.kept.iter().filter_map(|(post, _)| post.captured.as_ref());
+        // A backlog stays in the binlog.
+        let read_by = deadline.min(Instant::now() + LAST_READ_MAX);
+        let _ = timeout_at(read_by, join_all(captured.map(|captured| captured.read_to_end()))).await;
+        self.end().await;
     }
 
     /// Ends all that runs, after what is in flight is committed.
     pub async fn rest(self, drain_max: Duration) {
-        let drains = futures::future::join_all(self.kept.iter().map(|(post, _)| post.drain()));
-        if timeout(drain_max, drains).await.is_err() {
+        self.drain(Instant::now() + drain_max).await;
+        self.end().await;
+    }
+
+    async fn drain(&self, deadline: Instant) {
+        if timeout_at(deadline, join_all(self.kept.iter().map(|(post, _)| post.drain()))).await.is_err() {
             tracing::warn!("what was in flight did not finish in time; it is applied after the next start");
         }
+    }
+
+    async fn end(self) {
         self.steering.abort();
         let _ = self.steering.await;
         for (post, _) in &self.kept {

@@ -1,8 +1,11 @@
 //! Readers that are older than what the source's node holds.
 
-use cluster_tests::nodes::{Deployment, PATIENCE, run_program, wait_equal};
+use std::time::Duration;
+
+use cluster_tests::nodes::{Deployment, PATIENCE, wait_equal};
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use cluster_tests::wait::wait_until;
+use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
 use weft_core::stop::BEGIN_ANEW;
 
@@ -133,28 +136,20 @@ async fn a_binlog_that_was_purged_after_it_was_captured_is_gone_on_behind_by_gti
         if !flavour.is_there("a_binlog_that_was_purged_after_it_was_captured_is_gone_on_behind_by_gtid") {
             continue;
         }
-        // A heartbeat or a mark in a node's last moment would be purged without having been captured.
         let create = "CREATE TABLE t (id INT PRIMARY KEY)";
-        let mut pair = Pair::servers_of([flavour; 2], create, "heartbeat = 'off'", BOTH_WAYS).await;
-        let order = |pair: &Pair, verb: &str| {
-            for (site, to) in [(SH, "sh.main"), (BJ, "bj.main")] {
-                let admin = pair.deployment.admin_url(site);
-                let (status, out, err) =
-                    run_program(&["channel", verb, "orders", "--to", to, "--admin", &admin]);
-                assert_eq!(status, Some(0), "{out}{err}");
-            }
-        };
+        let mut pair = Pair::servers_of([flavour; 2], create, "heartbeat = '100ms'", BOTH_WAYS).await;
         pair.deployment.start_all().await;
         pair.sh.execute("INSERT INTO shop.t VALUES (1)").await;
         pair.bj.execute("INSERT INTO shop.t VALUES (2)").await;
         wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
-        order(&pair, "pause");
-        for (site, server, from) in [(SH, &pair.sh, "bj.main"), (BJ, &pair.bj, "sh.main")] {
-            pair.deployment.wait_state(site, "orders", from, ChannelState::Paused).await;
-            wait_captured_at(&pair.deployment, site, server).await;
-        }
-        for site in [SH, BJ] {
+        for (site, server) in [(SH, &pair.sh), (BJ, &pair.bj)] {
+            // A heartbeat is under way when the node is told to end, and commits later.
+            let mut holder = server.conn().await;
+            holder.query_drop("BEGIN; SELECT * FROM weft.heartbeat FOR UPDATE").await.expect("it answers");
+            let holding = tokio::spawn(async move { holder.query_drop("DO SLEEP(1); ROLLBACK").await });
+            tokio::time::sleep(Duration::from_millis(400)).await;
             assert_eq!(pair.deployment.terminate(site), Some(0));
+            holding.await.expect("no panic").expect("it answers");
         }
         for (server, id) in [(&pair.sh, 3), (&pair.bj, 4)] {
             server.execute("FLUSH BINARY LOGS; FLUSH BINARY LOGS").await;
@@ -162,7 +157,6 @@ async fn a_binlog_that_was_purged_after_it_was_captured_is_gone_on_behind_by_gti
             server.execute(&format!("INSERT INTO shop.t VALUES ({id})")).await;
         }
         pair.deployment.start_all().await;
-        order(&pair, "resume");
         wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
         assert_eq!(pair.bj.text("SELECT COUNT(*) FROM shop.t").await, ["4"]);
         // The next start finds its place in the files again.
