@@ -12,7 +12,7 @@ use crate::catalog::{ADDRESSES, Column};
 use crate::charset;
 use crate::charset::character_bytes_max;
 use crate::ddl::column_history::ColumnHistory;
-use crate::sink::literal::{LiteralError, write_literal};
+use crate::sink::literal::{LiteralError, hex, write_literal};
 use crate::sink::{printed, spelling};
 
 /// Why a value cannot go into the target's column.
@@ -69,6 +69,8 @@ pub struct ColumnFit {
     takes_null: bool,
     /// No character of it is a single byte.
     is_wide: bool,
+    /// A TEXT or a BLOB.
+    is_long: bool,
     /// Its type, where it may be about to get the source's.
     old_type: Option<String>,
 }
@@ -81,6 +83,7 @@ impl ColumnFit {
                 keeps: Keeps::All,
                 takes_null: target.nullable,
                 is_wide: false,
+                is_long: false,
                 old_type: None,
             };
         }
@@ -108,7 +111,8 @@ impl ColumnFit {
         let old_type = ColumnHistory::told(source).1.is_retyped.then(|| told.to_owned());
         let is_wide =
             matches!(charset::of_collation(target.collation), Some("ucs2" | "utf16" | "utf16le" | "utf32"));
-        ColumnFit { keeps, takes_null: target.nullable, is_wide, old_type }
+        let is_long = kind.name.ends_with("text") || kind.name.ends_with("blob");
+        ColumnFit { keeps, takes_null: target.nullable, is_wide, is_long, old_type }
     }
 
     /// Whether [`ColumnFit::write_key`] may give a value another literal than its own.
@@ -116,7 +120,7 @@ impl ColumnFit {
         match self.keeps {
             Keeps::Date | Keeps::Time { .. } => true,
             Keeps::Text(_) | Keeps::Bytes => source.text_collation().is_none(),
-            _ => self.keeps.is_number() && !source.labels.is_empty(),
+            _ => self.keeps.is_number() && (!source.labels.is_empty() || source.collation == charset::BINARY),
         }
     }
 
@@ -156,6 +160,20 @@ impl ColumnFit {
             // As an ALTER has it, which sees no label there.
             (Value::Enum(number), _) if numeric => out.push_str(&number.to_string()),
             (Value::Set(bits), _) if numeric => out.push_str(&bits.to_string()),
+            // An ALTER gives these the bytes, and shorter strings the digits.
+            (Value::Bit(bits), _) if self.is_long => hex(out, "", bits, 0),
+            // MySQL would take bare bytes for the number that they are, and not for the one that they spell.
+            (
+                Value::Bytes(_),
+                Keeps::Decimals(_)
+                | Keeps::Real { .. }
+                | Keeps::Year
+                | Keeps::Date
+                | Keeps::Time { zoned: false, .. },
+            ) if is_raw(value, source) => {
+                out.push_str("_binary ");
+                write_literal(out, value, source)?;
+            }
             // A moment without a zone is one in the server's.
             (
                 Value::Timestamp { seconds: 1.., .. },
@@ -228,6 +246,8 @@ impl ColumnFit {
             (Value::Bytes(bytes), _) => (!spelling::is_kept(bytes, source, old_type))
                 .then_some("a string in it that would be spelled otherwise"),
             (Value::Enum(_) | Value::Set(_), keeps) if keeps.is_number() => Some("a label in it"),
+            // MySQL reads digits out of these, having put bytes in.
+            (Value::Bit(_), _) if self.is_long => Some("bits in it"),
             // Whether it is midnight is up to the server's zone.
             (Value::Timestamp { .. }, Keeps::Date) => Some("a date with a time of day in it"),
             (_, Keeps::Date | Keeps::Time { .. }) if is_number(value) => Some("a number in it"),
@@ -280,9 +300,12 @@ fn in_zone(
     Ok(())
 }
 
-/// The text of a character column's value, where it can be read.
+/// The text of a string, where it can be read. Servers read numbers and moments out of bytes too.
 fn text(value: &Value<'_>, source: &Column) -> Option<String> {
     match value {
+        Value::Bytes(bytes) if is_raw(value, source) => {
+            bytes.is_ascii().then(|| String::from_utf8_lossy(bytes).into_owned())
+        }
         Value::Bytes(bytes) => source.text_collation().and_then(|collation| charset::text(collation, bytes)),
         _ => None,
     }

@@ -28,6 +28,27 @@ const DECIMAL: Value<'static> =
     Value::Decimal { packed: &[0x80, 0, 0, 1, 0x09, 0x29], precision: 12, scale: 4 };
 
 #[test]
+fn bytes_and_bits_become_what_an_alter_makes_of_them() {
+    let bytes = source("varbinary(40)", VARCHAR, charset::BINARY);
+    assert_eq!(
+        write(&Value::Bytes(b"007"), &bytes, "int(11)"),
+        Ok("_binary X'303037'".into()),
+        "not 3158071"
+    );
+    assert_eq!(
+        write(&Value::Bytes(b"7.5"), &bytes, "int(11)"),
+        Err("a number with 1 decimal places in it".into())
+    );
+    assert!(write(&Value::Bytes(b"2020-01-02 03:04:05"), &bytes, "date").is_err());
+    let (bits, of) = (Value::Bit(&[0, 55]), source("bit(16)", 16, 0));
+    for (target, literal) in
+        [("blob", "X'0037'"), ("tinytext", "X'0037'"), ("varbinary(9)", "55"), ("int(11)", "55")]
+    {
+        assert_eq!(write(&bits, &of, target), Ok(literal.into()), "{target}");
+    }
+}
+
+#[test]
 fn a_number_with_more_decimals_waits_for_a_column_that_keeps_them() {
     let finer = source("decimal(12,4)", NEWDECIMAL, 0);
     for target in ["decimal(10,2)", "int(11)", "bigint(20) unsigned", "double(8,2)"] {

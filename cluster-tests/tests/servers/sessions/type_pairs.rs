@@ -25,9 +25,13 @@ const TEXTS: &str = "''|'7'|'007'|'+7'|' 7'|'7.50'|'7.5'|'1e1'|'-0'|'2020'|'a'|'
                      '123E4567-E89B-12D3-A456-426614174000'|'123e4567-e89b-12d3-a456-426614174000'";
 
 /// With their values.
-const TYPES: [(&str, &str); 31] = [
+const TYPES: [(&str, &str); 39] = [
     ("INT", "NULL|0|1|-7|70|2020|200102|20200102"),
     ("BIGINT UNSIGNED", "1|20200102030405|18446744073709551615"),
+    ("TINYINT", "0|1|-7|70"),
+    ("SMALLINT UNSIGNED", "1|2020|65535"),
+    ("MEDIUMINT", "-7|200102"),
+    ("BIGINT", "-7|20200102030405|-9223372036854775808"),
     ("INT(5) ZEROFILL", "7"),
     ("DECIMAL(10,2)", "0|1|7.5|2020"),
     ("FLOAT", "1|0.1|7.5|1e20|16777216"),
@@ -40,22 +44,26 @@ const TYPES: [(&str, &str); 31] = [
     ("BIT(16)", "0|1|55|2020"),
     ("YEAR", "0|2020"),
     ("DATE", "'2020-01-02'"),
+    ("TIME", "'03:04:05'|'-100:00:00'"),
     ("TIME(3)", "'03:04:05'|'-100:00:00.5'"),
     ("DATETIME", "'2020-01-02'|'2020-01-02 03:04:05'"),
     ("DATETIME(3)", "'2020-01-02 03:04:05.678'"),
     ("TIMESTAMP NULL", "NULL|'2020-01-02'|'2020-01-02 08:00:00'"),
+    ("TIMESTAMP(3) NULL", "'2020-01-02 03:04:05.678'"),
     ("TIMESTAMP NOT NULL DEFAULT '2020-01-02'", "'2020-01-02 03:04:05'"),
     ("CHAR(40)", "'7'|'007'|'a'"),
     ("VARCHAR(40)", TEXTS),
     ("VARCHAR(40) CHARSET latin1", "'a '|'é'|'Ã©'"),
     ("TEXT", "'007'|'a '|'[1,2]'|'😀'|RPAD('a', 300, ' ')"),
     ("BINARY(3)", "'a'|'007'"),
-    ("VARBINARY(40)", "''|'a'|'a '|'007'|'é'|X'FF'"),
+    ("VARBINARY(40)", "''|'a'|'a '|'007'|'7.5'|'2020'|'2020-01-02'|'2020-01-02 03:04:05.5'|'é'|X'FF'"),
+    ("BLOB", "'a '|'007'|X'FF'"),
     ("ENUM('a','7','1','2020')", "'a'|'7'|'1'|'2020'"),
     ("SET('a','b','1')", "''|'a'|'a,b'|'1'"),
     ("SET('B','a')", "'B,a'"),
     ("JSON", r#"'7'|'7.5'|'"a"'|'[1,2]'"#),
     ("UUID", "'123e4567-e89b-12d3-a456-426614174000'"),
+    ("INET4", "'1.2.3.4'"),
     ("INET6", "'::1'"),
 ];
 
@@ -76,10 +84,25 @@ fn insert((id, value): (usize, &str)) -> String {
     format!("INSERT INTO t VALUES ({id}, {value})")
 }
 
-/// None: the server refuses it, so that nothing differs without a word.
-async fn altered(conn: &mut Conn, kind: &str) -> Option<Rows> {
-    conn.query_drop(format!("ALTER TABLE t MODIFY c {kind}")).await.ok()?;
-    Some(take_rows(conn).await)
+/// What becomes of the rows. One that the server refuses is left out, as it differs nowhere without a word; the others go one by
+/// one then, so that it hides none of them.
+async fn altered(conn: &mut Conn, kind: &str) -> Rows {
+    execute(conn, "DROP TABLE IF EXISTS kept; CREATE TABLE kept LIKE t; INSERT INTO kept SELECT * FROM t")
+        .await;
+    let alter = format!("ALTER TABLE t MODIFY c {kind}");
+    if conn.query_drop(&alter).await.is_ok() {
+        return take_rows(conn).await;
+    }
+    let (mut rows, mut is_altered) = (Rows::new(), false);
+    for id in take_rows(conn).await.keys() {
+        let anew = if is_altered { "DROP TABLE t; CREATE TABLE t LIKE kept" } else { "DELETE FROM t" };
+        execute(conn, &format!("{anew}; INSERT INTO t SELECT * FROM kept WHERE id = {id}")).await;
+        is_altered = conn.query_drop(&alter).await.is_ok();
+        if is_altered {
+            rows.extend(take_rows(conn).await);
+        }
+    }
+    rows
 }
 
 async fn write(session: &mut Box<dyn Session>, deliveries: &[Arc<Delivery>], wrong: &mut Vec<String>) {
@@ -106,8 +129,13 @@ async fn a_value_waits_or_ends_alike_whichever_site_alters_its_column_later(flav
     let mut session = pair.session(Way::Replay).await;
     let conn = &mut Conn::new(pair.target.opts()).await.expect("it runs");
     execute(conn, "USE s; SET sql_mode = 'STRICT_ALL_TABLES'").await;
-    let has_addresses = conn.query_drop(create("UUID")).await.is_ok();
-    let types = TYPES.into_iter().filter(|(kind, _)| has_addresses || !["UUID", "INET6"].contains(kind));
+    let mut unknown = Vec::new();
+    for kind in ["UUID", "INET4", "INET6"] {
+        if conn.query_drop(create(kind)).await.is_err() {
+            unknown.push(kind);
+        }
+    }
+    let types = TYPES.into_iter().filter(|(kind, _)| !unknown.contains(kind));
     let (mut wrong, mut compared) = (Vec::new(), 0);
     for (from, values) in types.clone() {
         let values: Vec<&str> = values.split('|').collect();
@@ -125,11 +153,12 @@ async fn a_value_waits_or_ends_alike_whichever_site_alters_its_column_later(flav
             let arrived = take_rows(conn).await;
             assert!(from != to || arrived == written, "{from} arrives as {arrived:?}");
             write(&mut session, &deliveries.iter().map(retyped).collect::<Vec<_>>(), &mut wrong).await;
-            let target_later = altered(conn, from).await.map(|rows| ("target", written.clone(), rows));
+            let target_later = ("target", written.clone(), altered(conn, from).await);
             let again = arrived.keys().map(|id| inserts[*id].clone());
             execute(conn, &[create(from)].into_iter().chain(again).collect::<Vec<_>>().join("; ")).await;
-            let source_later = altered(conn, to).await.map(|rows| ("source", rows, arrived));
-            for (later, source, target) in target_later.into_iter().chain(source_later) {
+            let source_later = ("source", altered(conn, to).await, arrived);
+            for (later, source, mut target) in [target_later, source_later] {
+                target.retain(|id, _| source.contains_key(id));
                 compared += target.len();
                 for (id, there) in target.iter().filter(|(id, there)| source[*id] != **there) {
                     let [here, there] =
