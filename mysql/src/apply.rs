@@ -72,7 +72,7 @@ use weft_core::tables::TableFilter;
 
 use super::ask::Ask;
 use super::conn::Conn;
-use super::connect::{ConnectError, Endpoint};
+use super::connect::{ConnectError, Endpoint, SessionRole, connect};
 use super::replicas::ReplicaWatch;
 use super::servers::{Primary, Servers};
 use errors::{StepFailure, classify};
@@ -134,6 +134,29 @@ impl TargetOptions {
             replicates: false,
             line: None,
         }
+    }
+
+    /// A session that may write marks.
+    async fn connect_marking(&self) -> Result<Conn, TargetError> {
+        let mut conn = connect(&self.endpoint, SessionRole::Apply).await?;
+        if self.history.is_captured() {
+            self.refuse_partial_rows(&mut conn).await?;
+        }
+        Ok(conn)
+    }
+
+    /// A mark that is logged without all its columns stays in the binlog, and no capture gets past it.
+    async fn refuse_partial_rows(&self, conn: &mut Conn) -> Result<(), TargetError> {
+        let said = conn.variables(["binlog_row_image"]).await;
+        let [image] = said.map_err(|error| self.failure(&error, "asking how rows are logged"))?;
+        if image == "FULL" {
+            return Ok(());
+        }
+        Err(TargetError::Refused(format!(
+            "{}: sessions there log rows without some columns (binlog_row_image = {image}); SET GLOBAL binlog_row_image = \
+             FULL there, it goes on by itself",
+            self.place()
+        )))
     }
 
     /// The same for another line of the direction.
@@ -307,9 +330,9 @@ impl From<ConnectError> for TargetError {
             ConnectError::Unreachable { .. } | ConnectError::Busy { .. } => {
                 TargetError::Unreachable(error.to_string())
             }
-            ConnectError::AccessDenied { .. } | ConnectError::Refused { .. } => {
-                TargetError::Refused(error.to_string())
-            }
+            ConnectError::AccessDenied { .. }
+            | ConnectError::ShutOut { .. }
+            | ConnectError::Refused { .. } => TargetError::Refused(error.to_string()),
         }
     }
 }

@@ -11,6 +11,7 @@ use super::ask::Ask;
 use super::conn::Conn;
 use super::dialect::Dialect;
 pub use super::endpoint::{Endpoint, SessionRole};
+use super::schema::account;
 use super::wire::WireSession;
 
 /// Name resolution, handshake and the session's settings, all together.
@@ -33,6 +34,9 @@ pub enum ConnectError {
     /// A person must see to it.
     #[error("{address} refuses user '{user}': {cause}; correct the user or the password of the instance")]
     AccessDenied { address: String, user: String, cause: String },
+    /// The same, though user and password may be right.
+    #[error("{address} refuses user '{user}': {cause}; {relief}, it is tried again by itself")]
+    ShutOut { address: String, user: String, cause: String, relief: String },
     /// The server answers but gives no session as Weft needs it: a person must see to it.
     #[error("no session at {address}: {cause}; set the server up as docs/quick-start.md says")]
     Refused { address: String, cause: String },
@@ -44,9 +48,9 @@ impl From<ConnectError> for SourceError {
             ConnectError::Unreachable { .. } | ConnectError::Busy { .. } => {
                 SourceError::Unreachable(error.to_string())
             }
-            ConnectError::AccessDenied { .. } | ConnectError::Refused { .. } => {
-                SourceError::Refused(error.to_string())
-            }
+            ConnectError::AccessDenied { .. }
+            | ConnectError::ShutOut { .. }
+            | ConnectError::Refused { .. } => SourceError::Refused(error.to_string()),
         }
     }
 }
@@ -121,6 +125,9 @@ fn classify(endpoint: &Endpoint, error: &Error) -> ConnectError {
         Error::Server(server) if ACCESS_DENIED.contains(&server.code) => {
             ConnectError::AccessDenied { address, user: endpoint.user.clone(), cause }
         }
+        Error::Server(server) if let Some(relief) = way_in(server.code, &endpoint.user) => {
+            ConnectError::ShutOut { address, user: endpoint.user.clone(), cause, relief }
+        }
         Error::Server(server) if let Some(relief) = relief(server.code) => {
             ConnectError::Busy { address, cause, relief }
         }
@@ -129,11 +136,26 @@ fn classify(endpoint: &Endpoint, error: &Error) -> ConnectError {
     }
 }
 
-/// Wrong password, no right to the default schema, host blocked or not allowed, no password given, password expired,
-/// account locked or blocked.
+/// Wrong password, no right to the default schema, no account for this host, no password given.
 /// Source of all numbers here: <https://mariadb.com/kb/en/mariadb-error-code-reference/> and
 /// <https://dev.mysql.com/doc/mysql-errors/9.7/en/server-error-reference.html>.
-const ACCESS_DENIED: [u16; 10] = [1044, 1045, 1129, 1130, 1698, 1862, 3118, 3955, 4150, 4151];
+const ACCESS_DENIED: [u16; 4] = [1044, 1045, 1130, 1698];
+
+/// What lets an account in again that the server has shut out.
+fn way_in(code: u16, user: &str) -> Option<String> {
+    let account = account(user);
+    Some(match code {
+        // By an administrator, or on MySQL for wrong passwords.
+        3118 | 3955 | 4151 => format!("ALTER USER {account} ACCOUNT UNLOCK there"),
+        // MariaDB's max_password_errors.
+        4150 => "FLUSH PRIVILEGES there".to_owned(),
+        // Its password has expired: it is told so at its first statement, or at once.
+        1820 | 1862 => format!("ALTER USER {account} IDENTIFIED BY '…' there, with the instance's password"),
+        // max_connect_errors.
+        1129 => "flush its hosts as it says".to_owned(),
+        _ => return None,
+    })
+}
 
 /// What would help where a server that works has no session to give.
 fn relief(code: u16) -> Option<&'static str> {

@@ -73,10 +73,17 @@ impl Lane {
         let dialect = conn.dialect();
         match call(&mut conn).await {
             Ok(answer) => {
-                *kept = Some((primary, conn));
+                *kept = logs_whole_rows(&mut conn).await.then_some((primary, conn));
                 Ok(answer)
             }
             Err(error) => Err(failed(endpoint, dialect, what, &error)),
         }
     }
+}
+
+/// A session keeps the settings that it began with: heartbeats that nobody can read would outlast the `SET GLOBAL` that mends them.
+async fn logs_whole_rows(conn: &mut Conn) -> bool {
+    let said = conn.variables(["binlog_format", "binlog_row_image"]).await;
+    // Where it has no format to choose, it logs rows.
+    said.is_ok_and(|[format, image]| matches!(format.as_str(), "ROW" | "") && image == "FULL")
 }

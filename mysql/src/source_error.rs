@@ -27,9 +27,10 @@ fn fix(dialect: Dialect, user: &str, error: &Error) -> String {
         // No right to a schema, a command, a column; a missing global privilege.
         1044 | 1142 | 1143 | 1227 => format!("; as an administrator run: {}", source_grants(dialect, user)),
         // Unknown database, table, column: Weft's own schema, as no other table is written here.
-        1049 | 1054 | 1146 => {
-            String::from("; Weft's schema is missing or altered there: restart the node, which creates it")
-        }
+        1049 | 1146 => String::from("; Weft's schema is missing there: restart the node, which creates it"),
+        1054 => String::from(
+            "; Weft's schema is altered there: give its tables the columns that weft check --print-schema prints",
+        ),
         // --read-only.
         1290 | 1836 => {
             String::from("; Weft writes to its own schema: connect to the primary, or set read_only = OFF")

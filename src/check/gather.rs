@@ -58,6 +58,10 @@ pub(super) async fn gather(
         Err(ConnectError::AccessDenied { cause, .. }) => {
             return Err(access_denied(instance, server, &cause));
         }
+        Err(ConnectError::ShutOut { address, user, cause, relief }) => {
+            let what = format!("{address} refuses user {user}: {cause}");
+            return Err(Finding::error("access-denied", instance, what, relief));
+        }
         Err(ConnectError::Refused { address, cause }) => {
             let what = format!("{address} gives no session: {cause}");
             let fix = "set the server up as docs/quick-start.md says, or correct the instance's url and tls";

@@ -2,7 +2,9 @@
 
 mod binlogs;
 mod cases;
+mod own_tables;
 mod servers;
+mod tables;
 
 use cluster_tests::nodes::PATIENCE;
 use cluster_tests::on_both_flavours;
@@ -12,7 +14,7 @@ use weft_actors::status::ChannelState;
 
 use crate::pair::{BJ, Pair};
 use crate::statements::command;
-use cases::Typed::{self, Command, Create, Everywhere, Run, Skip, Statement, Unlogged, With, Words};
+use cases::Typed::{self, Command, Create, Everywhere, Run, SkipAndCopy, Statement, Unlogged, With, Words};
 use cases::{CASES, Case};
 
 on_both_flavours! {
@@ -90,7 +92,10 @@ async fn follow(pair: &Pair, name: &str, reason: &str, typed: Typed) {
             command(pair, &between("; then: weft ", ";"));
         }
         Command => command(pair, &between("; then: weft ", ";")),
-        Skip => command(pair, &format!("channel skip {name} --to bj.main")),
+        SkipAndCopy => {
+            command(pair, &format!("channel skip {name} --to bj.main"));
+            command(pair, &format!("copy start {name} --to bj.main --table {name}.t --right sh.main"));
+        }
     }
 }
 

@@ -124,6 +124,7 @@ async fn a_batch_that_waits_for_a_lock_is_tried_again_and_nothing_is_skipped() {
     assert_eq!(held, [0], "the rows are locked");
     let now = pair.deployment.direction(1, "orders", "sh.main").await.expect("it answers");
     assert_eq!(now.state, ChannelState::Running, "{now:?}");
+    wait_stopped(&pair, "locks that other sessions hold").await;
     holder.query_drop("COMMIT").await.expect("the server answers");
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t", "shop.log"]).await;
     let last = pair.bj.text("SELECT v FROM shop.t ORDER BY id").await;

@@ -138,6 +138,11 @@ pub enum AssembleError {
     },
     #[error("the source lost changes (an incident event); {BEGIN_ANEW}")]
     Incident,
+    #[error(
+        "a row of weft.mark is logged without all its columns, so that nobody knows whose the changes behind it are; SET GLOBAL \
+         binlog_row_image = FULL there, then {BEGIN_ANEW}"
+    )]
+    PartialMark,
     #[error("a {kind:?} event came before any format description event")]
     NoFormat { kind: EventType },
     #[error("a {kind:?} event came outside of a transaction: the dump did not begin between transactions")]

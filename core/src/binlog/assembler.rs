@@ -362,9 +362,13 @@ impl Assembler {
         let maps = open.maps_of_statement().filter_map(|map| Some((map, TableMap::parse(map, format).ok()?)));
         let found = { maps }.find(|(_, map)| map.table_id == table_id);
         let (bytes, map) = found.ok_or(AssembleError::NoTableMap { table_id })?;
-        // Weft's sessions have what the server gives to all.
+        // Weft's sessions have what the server gives to all. Of its rows only marks cannot be done without.
         if map.name().schema == WEFT_SCHEMA {
-            return Err(RowsError::NotFull.into());
+            if map.name().table == "mark" {
+                return Err(AssembleError::PartialMark);
+            }
+            open.rows_passed(ends_statement);
+            return Ok(());
         }
         // Differences of documents could not be told from columns that are not there.
         if kind == EventType::PartialUpdateRows {

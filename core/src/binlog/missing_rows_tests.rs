@@ -1,7 +1,7 @@
 use super::super::assembler::{AssembleError, Assembled, Assembler, AssemblerConfig, RawTransaction};
 use super::super::classify::{Statement, classify};
 use super::super::format::tests::mariadb_fde;
-use super::super::rows::{RowsError, STATEMENT_END};
+use super::super::rows::STATEMENT_END;
 use super::super::testing::{event, gtid, image, query, rows, table_map};
 use super::*;
 
@@ -147,14 +147,19 @@ fn rows_without_columns_that_only_the_source_knows_concern_those_who_replicate_t
     assert!(lacks_columns(&transaction.missing.into_statement(BTreeSet::new())));
 }
 
-/// Weft's sessions have the setting that the server gives to all: a mark would be missed.
+/// One heartbeat under a wrong global setting stopped the capture for good.
 #[test]
-fn marks_without_all_columns_stop_the_stream() {
-    let mut map = table_map(380, 9);
-    map.splice(19 + 8..19 + 8 + 6, *b"\x04weft\0\x01t\0");
-    crate::binlog::event::set_event_size(&mut map);
-    let events = [gtid(300, 1, 0), map, write_without_all_columns(), xid()];
-    assert_eq!(assemble(&events), Err(AssembleError::Rows(RowsError::NotFull)));
+fn of_wefts_own_rows_without_all_columns_only_marks_stop_the_stream() {
+    let written_to = |table: &str| {
+        let mut map = table_map(380, 9);
+        map.splice(19 + 8..19 + 8 + 6, format!("\x04weft\0{}{table}\0", table.len() as u8 as char).bytes());
+        crate::binlog::event::set_event_size(&mut map);
+        assemble(&[gtid(300, 1, 0), map, write_without_all_columns(), xid()])
+    };
+    assert_eq!(written_to("mark"), Err(AssembleError::PartialMark));
+    for table in ["heartbeat", "conflict"] {
+        assert_eq!(written_to(table).map(|transaction| transaction.missing), Ok(MissingRows::default()));
+    }
 }
 
 #[test]

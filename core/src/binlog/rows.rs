@@ -33,7 +33,7 @@ const UNPACKED_BYTES_MAX: u64 = 1 << 30;
 pub enum RowsError {
     #[error(transparent)]
     Malformed(#[from] Malformed),
-    #[error("a row image is not FULL: columns are missing; SET GLOBAL binlog_row_image = FULL on the source")]
+    #[error("a row image is not FULL: columns are missing")]
     NotFull,
     #[error("a rows event has {event} columns where its table has {table}")]
     ColumnCount { event: usize, table: usize },

@@ -28,7 +28,9 @@ pub enum EngineError {
          transactions, or was set back to an older state; {BEGIN_ANEW}"
     )]
     FileReplaced { file: String },
-    #[error("more than {most} XA transactions are prepared; commit or roll back those that XA RECOVER lists")]
+    #[error(
+        "more than {most} XA transactions are prepared; commit or roll back those that XA RECOVER lists, then {BEGIN_ANEW}"
+    )]
     TooManyPrepared { most: usize },
     #[error(
         "XA COMMIT {xid} at {file}:{position} is about rows that no binlog file of the server has any more, so that they \

@@ -6,6 +6,7 @@ use crate::cursor::Malformed;
 use crate::flavour::Flavour;
 use crate::mark::Epoch;
 use crate::mark::codec::MarkError;
+use crate::stop::BEGIN_ANEW;
 use crate::tables::TableName;
 
 /// Whose mark came by.
@@ -37,7 +38,10 @@ pub enum ScanError {
     Rows(#[from] RowsError),
     #[error("a row of weft.mark cannot be read: {0}")]
     Mark(#[from] MarkError),
-    #[error("weft.{table} has another shape than this release gives it; run weft uninstall and start again")]
+    #[error(
+        "weft.{table} has another shape than this release gives it; alter it to what weft check --print-schema prints, then \
+         {BEGIN_ANEW}"
+    )]
     OwnTable { table: &'static str },
     #[error("a rows event refers to table id {0}, which no table map before it names")]
     NoTableMap(u64),

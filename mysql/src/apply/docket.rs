@@ -81,6 +81,7 @@ impl ServerDocket {
         }
         let failed = |error| failed(options, &error);
         let mut conn = connect(&primary.endpoint, SessionRole::Apply).await?;
+        options.refuse_partial_rows(&mut conn).await?;
         let settings = "SET SESSION innodb_lock_wait_timeout = 5, lock_wait_timeout = 5; USE weft";
         conn.query_drop(settings).await.map_err(failed)?;
         let server_id: u32 =

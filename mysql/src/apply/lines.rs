@@ -29,7 +29,7 @@ fn failed(options: &TargetOptions) -> impl Fn(mysql_async::Error) -> TargetError
 
 /// See [`weft_actors::ports::holding::HoldingTarget::regroup`]; gives the epoch of the main line's marks, if it is new.
 pub(super) async fn regroup(options: &TargetOptions, regroup: Regroup) -> Result<Option<Epoch>, TargetError> {
-    let mut conn = connect(&options.endpoint, SessionRole::Apply).await?;
+    let mut conn = options.connect_marking().await?;
     recover::refuse_read_only(&mut conn, options).await?;
     let epoch = match regroup {
         Regroup::Part { main, tables, held_at, why, orders } => {
@@ -148,7 +148,7 @@ pub(super) async fn add_order(
     (line, order): (LineId, &LineOrder),
     skips: Option<(Scn, &str)>,
 ) -> Result<(), TargetError> {
-    let mut conn = connect(&options.endpoint, SessionRole::Apply).await?;
+    let mut conn = options.connect_marking().await?;
     recover::refuse_read_only(&mut conn, options).await?;
     conn.query_drop("START TRANSACTION").await.map_err(failed(options))?;
     let update = format!("UPDATE weft.line SET orders = CONCAT(orders, ?) WHERE {OF_LINE}");

@@ -10,7 +10,6 @@ use weft_core::time::Micros;
 use super::{TargetOptions, lock, marks, notes, working};
 use crate::ask::Ask;
 use crate::conn::Conn;
-use crate::connect::{SessionRole, connect};
 use crate::identify::{binlog_position, no_binlog};
 use crate::install;
 use crate::schema::{CREDIT, DDL};
@@ -22,7 +21,7 @@ pub(super) async fn recover(
     start: Option<Scn>,
 ) -> Result<Recovered, TargetError> {
     // Marks are written under the same settings as rows.
-    let conn = connect(&options.endpoint, SessionRole::Apply).await?;
+    let conn = options.connect_marking().await?;
     let id = u64::from(conn.id());
     working::answered(options, id, take_over(conn, options, shards, start)).await
 }
@@ -105,12 +104,14 @@ pub(super) fn refuse_without_rows(
     format: &str,
 ) -> Result<(), TargetError> {
     // Where it has no format to choose, it logs rows.
-    if matches!(format, "ROW" | "") && sql_log_bin == "ON" {
-        return Ok(());
-    }
+    let mend = match (format, sql_log_bin) {
+        ("ROW" | "", "ON") => return Ok(()),
+        (_, "ON") => "SET GLOBAL binlog_format = ROW",
+        _ => "take sql_log_bin out of init_connect",
+    };
     Err(TargetError::Refused(format!(
-        "{}: sessions there do not log rows (binlog_format = {format}, sql_log_bin = {sql_log_bin}); SET GLOBAL \
-         binlog_format = ROW there, it goes on by itself",
+        "{}: sessions there do not log rows (binlog_format = {format}, sql_log_bin = {sql_log_bin}); {mend} there, it goes \
+         on by itself",
         options.place()
     )))
 }

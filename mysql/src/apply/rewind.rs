@@ -75,7 +75,7 @@ struct HeldMarks {
 
 impl HeldMarks {
     async fn take(options: &TargetOptions) -> Result<HeldMarks, TargetError> {
-        let mut conn = connect(&options.endpoint, SessionRole::Apply).await?;
+        let mut conn = options.connect_marking().await?;
         refuse_read_only(&mut conn, options).await?;
         let known = marks::read(&mut conn, options, "").await?;
         // What is in flight is committed or gone once its session is.

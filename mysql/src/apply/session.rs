@@ -44,7 +44,6 @@ use super::sql::{bytes_literal, text_literal};
 use super::{OurConnections, StatementResult, TargetOptions, lock, recover, working};
 use crate::ask::Ask;
 use crate::conn::Conn;
-use crate::connect::{SessionRole, connect};
 use crate::dialect::{Dialect, TAKES_WRITES};
 use crate::identify::no_binlog;
 use kept::Unsettled;
@@ -106,7 +105,7 @@ pub(super) async fn open(
     owner: Owner,
 ) -> Result<TargetSession, TargetError> {
     let Owner { shard, epoch, server_id } = owner;
-    let mut conn = connect(&options.endpoint, SessionRole::Apply).await?;
+    let mut conn = options.connect_marking().await?;
     let id = u64::from(conn.id());
     // Ours before it holds the lock, so that we never take it for another owner's.
     lock::lock_ids(&ours).insert(id);

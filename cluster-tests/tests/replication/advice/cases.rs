@@ -21,11 +21,11 @@ pub enum Typed {
     Run,
     /// The command of the reason.
     Command,
-    /// The command that skips the change.
-    Skip,
+    /// The commands that skip the change, and copy the table.
+    SkipAndCopy,
 }
 
-use Typed::{Command, Create, Everywhere, Run, Skip, Statement, Unlogged, With, Words};
+use Typed::{Command, Create, Everywhere, Run, SkipAndCopy, Statement, Unlogged, With, Words};
 
 /// A table `t` in a database, and a channel, of its own.
 pub struct Case {
@@ -284,10 +284,16 @@ pub const CASES: &[Case] = &[
                     "ALTER TABLE t DROP KEY k, MODIFY v VARCHAR(20) COLLATE utf8mb4_bin, ADD UNIQUE k (v)",
                 ),
             ),
-            ("copy the table again", Words("SET sql_log_bin = 0; INSERT INTO t VALUES (1, 1000)")),
-            ("skip this change", Skip),
+            ("skip this change, then copy the table again", SkipAndCopy),
         ],
         after: "INSERT INTO t VALUES (2, 2000)",
+        ..ONE_WAY
+    },
+    Case {
+        name: "key_in_capitals",
+        source: "CREATE TABLE t (Id INT PRIMARY KEY, v INT)",
+        target: "CREATE TABLE t (id INT PRIMARY KEY, V INT)",
+        after: "UPDATE t SET v = 7; INSERT INTO t VALUES (2, 2); DELETE FROM t WHERE id = 2",
         ..ONE_WAY
     },
     Case {

@@ -6,6 +6,7 @@ use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
 
 use super::stopped;
+use crate::copy::ended;
 use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_metric, wait_rows};
 use crate::statements::command;
 
@@ -18,6 +19,20 @@ struct Setting {
     /// What the words stand for, typed at that server; None: the words themselves.
     typed: Option<&'static str>,
 }
+
+const LOCKED: Setting = Setting {
+    at_source: false,
+    breaks: "ALTER USER weft@'%' ACCOUNT LOCK",
+    words: "ALTER USER 'weft'@'%' ACCOUNT UNLOCK",
+    typed: None,
+};
+
+const EXPIRED: Setting = Setting {
+    at_source: true,
+    breaks: "ALTER USER weft@'%' PASSWORD EXPIRE",
+    words: "ALTER USER 'weft'@'%' IDENTIFIED BY '…'",
+    typed: Some("ALTER USER 'weft'@'%' IDENTIFIED BY 'p'"),
+};
 
 const SETTINGS: &[Setting] = &[
     Setting {
@@ -32,6 +47,14 @@ const SETTINGS: &[Setting] = &[
         words: "SET GLOBAL binlog_format = ROW",
         typed: None,
     },
+    Setting {
+        at_source: false,
+        breaks: "SET GLOBAL init_connect = 'SET sql_log_bin = 0'",
+        words: "take sql_log_bin out of init_connect",
+        typed: Some("SET GLOBAL init_connect = ''"),
+    },
+    LOCKED,
+    EXPIRED,
     Setting {
         at_source: false,
         breaks: "SET GLOBAL max_allowed_packet = 1048576",
@@ -66,7 +89,7 @@ const SETTINGS: &[Setting] = &[
 ];
 
 /// The guide's account.
-const ACCOUNT: &str = "CREATE USER weft@'%' IDENTIFIED BY 'p'; GRANT REPLICATION SLAVE, BINLOG MONITOR, BINLOG REPLAY, BINLOG \
+pub const ACCOUNT: &str = "CREATE USER weft@'%' IDENTIFIED BY 'p'; GRANT REPLICATION SLAVE, BINLOG MONITOR, BINLOG REPLAY, BINLOG \
     ADMIN, SLAVE MONITOR ON *.* TO weft@'%'; GRANT ALL ON weft.* TO weft@'%'; GRANT SELECT, INSERT, UPDATE, DELETE ON \
     shop.* TO weft@'%'; GRANT SELECT, INSERT, UPDATE, DELETE ON crm.* TO weft@'%'";
 const WRONG_TRANSFORM: &str = "[channels.people]\nfrom = \"sh.main\"\nto = \"bj.main\"\nconflict = \"none\"\ntables = \
@@ -99,7 +122,8 @@ async fn what_is_advised_about_servers_and_the_configuration_ends_the_stop() {
     let reason = stopped(&pair, "notes", "skip this change, then copy the table again").await;
     assert!(reason.contains("table crm.notes"), "{reason}");
     command(&pair, "channel skip notes --to bj.main");
-    pair.bj.execute("SET sql_log_bin = 0; INSERT INTO crm.notes VALUES (1, 1)").await;
+    command(&pair, "copy start notes --to bj.main --table crm.notes --right sh.main");
+    ended(&pair.deployment).await;
     pair.sh.execute("INSERT INTO crm.notes VALUES (2, 2)").await;
     wait_rows(&pair.bj, "SELECT id FROM crm.notes ORDER BY id", &["1", "2"]).await;
 
@@ -160,6 +184,8 @@ async fn break_and_mend(pair: &Pair, settings: &[Setting]) {
 }
 
 const OF_MYSQL: &[Setting] = &[
+    LOCKED,
+    EXPIRED,
     Setting {
         at_source: false,
         breaks: "SET GLOBAL offline_mode = ON",

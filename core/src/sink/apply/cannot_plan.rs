@@ -9,14 +9,14 @@ use crate::tables::TableName;
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub(super) enum CannotPlan {
     #[error(
-        "the change of table {1} at SCN {0} is older than the target's conflict window, so that it cannot be decided; skip \
-         this change, then copy the table again"
+        "the change of table {1} at SCN {0} is older than the target's conflict window, so that it cannot be decided; {past}",
+        past = past_old_rows(.1)
     )]
     TooOld(Scn, TableName),
     #[error(
         "a row of {1} at SCN {0} has no primary key to tell it from others by: it would be lost or written twice; give \
-         the table a PRIMARY KEY, copy it again and skip this change, or take the table out of the channel with \
-         \"!{1}\""
+         the table a PRIMARY KEY at all sites, {past}",
+        past = past_old_rows(.1)
     )]
     NoKey(Scn, TableName),
     #[error("the row at SCN {0} cannot be read: {1}; skip this change, then copy its table again")]
@@ -24,19 +24,21 @@ pub(super) enum CannotPlan {
     #[error(
         "table {table} at SCN {scn} has column {column} in its key {key}, whose collation (number {collation} in \
          information_schema) Weft cannot compare as the server does: two ways the sites could end different; ALTER the \
-         column at all sites to one that weft check names, copy the table again and skip this change, or take the table \
-         out of the channel with \"!{table}\""
+         column at all sites to one that weft check names, {past}",
+        past = past_old_rows(.table)
     )]
     Unweighed { scn: Scn, table: TableName, key: String, column: String, collation: u16 },
     #[error(
         "table {table} at SCN {scn} has unique key {key} over the beginning of a column or an expression, which Weft \
          cannot compare as the server does: two ways the sites could end different; make the key over whole columns at \
-         all sites, copy the table again and skip this change, or take the table out of the channel with \"!{table}\""
+         all sites, {past}",
+        past = past_old_rows(.table)
     )]
     Unseen { scn: Scn, table: TableName, key: String },
     #[error(
         "the change of table {table} at SCN {scn} was captured by an earlier release of Weft, which could not compare the \
-         table's keys as the server does; upgrade the nodes of the source's site, copy the table again and skip this change"
+         table's keys as the server does; upgrade the nodes of the source's site, {past}",
+        past = past_old_rows(.table)
     )]
     OfEarlier { scn: Scn, table: TableName },
     /// The shard then takes transactions one at a time, each of which has one version of a table.
@@ -44,6 +46,15 @@ pub(super) enum CannotPlan {
     AlteredMeanwhile(TableName),
     #[error("at SCN {0}: {1}")]
     Refused(Scn, String),
+}
+
+/// Mending the table does nothing for rows that were logged before, and each of their transactions stops the direction. The copy
+/// comes last, as it waits for a direction that runs.
+fn past_old_rows(table: &TableName) -> String {
+    format!(
+        "skip this change, then copy the table again; where many follow, take the table out of the channel with \"!{table}\" in \
+         place of the skip, for good or until the direction has caught up"
+    )
 }
 
 impl CannotPlan {

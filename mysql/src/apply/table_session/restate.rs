@@ -59,6 +59,7 @@ impl TableSession {
         keys: &[RowKey],
     ) -> Result<Option<Vec<KeyedRow>>, TargetError> {
         recover::refuse_read_only(&mut self.conn, &self.options).await?;
+        self.options.refuse_partial_rows(&mut self.conn).await?;
         self.read(table, keys, true).await
     }
 

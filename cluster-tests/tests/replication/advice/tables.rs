@@ -1,0 +1,94 @@
+//! One table holds up others, or is held itself.
+
+use cluster_tests::nodes::wait_equal;
+
+use super::stopped;
+use crate::copy::{edit, ended, weft};
+use crate::ddl::support::{TABLES, assert_goes_on, pass, take, wait_alike, wait_held, wait_settled};
+use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, wait_rows};
+use crate::repair::assert_says;
+use crate::statements::command;
+
+/// The copy was advised first, and waited for a direction that one skip did not get past the next row.
+#[tokio::test]
+async fn many_rows_that_were_written_without_a_key_are_got_past_and_copied() {
+    let pair = Pair::start(&format!("{TABLES}; CREATE TABLE keyless (a INT)"), BOTH_WAYS).await;
+    let inserts = (1..=20).map(|a| format!("INSERT INTO shop.keyless VALUES ({a});"));
+    pair.sh.execute(&format!("{} INSERT INTO shop.t VALUES (1, 1)", String::from_iter(inserts))).await;
+    let reason = stopped(&pair, "orders", "give the table a PRIMARY KEY at all sites").await;
+    assert_says(&reason, &["where many follow, take the table out of the channel with \"!shop.keyless\""]);
+    for server in [&pair.sh, &pair.bj] {
+        server.execute("ALTER TABLE shop.keyless ADD PRIMARY KEY (a)").await;
+    }
+    let (with, without) = ("[\"shop.*\"]", "[\"shop.*\", \"!shop.keyless\"]");
+    edit(&pair.deployment, with, without);
+    weft(&pair.deployment, "apply", 0).await;
+    assert_goes_on(&pair.sh, &pair.bj).await;
+    edit(&pair.deployment, without, with);
+    weft(&pair.deployment, "apply", 0).await;
+    copy_again(&pair, "shop.keyless").await;
+    pair.bj.execute("INSERT INTO shop.keyless VALUES (21)").await;
+    for server in [&pair.sh, &pair.bj] {
+        wait_rows(server, "SELECT COUNT(*) FROM shop.keyless", &["21"]).await;
+    }
+    wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
+}
+
+async fn copy_again(pair: &Pair, table: &str) {
+    pair.untroubled(BJ, "sh.main").await;
+    command(pair, &format!("copy start orders --to bj.main --table {table} --right sh.main"));
+    ended(&pair.deployment).await;
+}
+
+#[tokio::test]
+async fn with_another_ddl_the_other_tables_go_on_and_what_does_not_fit_can_be_skipped() {
+    let pair = Pair::start(TABLES, ONE_WAY).await;
+    let Pair { sh, bj, deployment } = &pair;
+    bj.execute("ALTER TABLE shop.t MODIFY v TINYINT").await;
+    sh.execute(
+        "USE shop; INSERT INTO t VALUES (1, 1000); INSERT INTO t VALUES (2, 2); CREATE TABLE new LIKE free; \
+         INSERT INTO new VALUES (1, 1); INSERT INTO new VALUES (2, 2); INSERT INTO free VALUES (1, 1)",
+    )
+    .await;
+    stopped(&pair, "orders", "with ddl = \"replicate\" or \"ignore\" in the channel they would go on").await;
+    edit(deployment, "[channels.orders]\n", "[channels.orders]\nddl = \"ignore\"\n");
+    weft(deployment, "apply", 0).await;
+    wait_rows(bj, "SELECT id FROM shop.free", &["1"]).await;
+
+    for (table, skips) in
+        [("shop.t", "goes on without this change"), ("shop.new", "without the rows of shop.new")]
+    {
+        let held = wait_held(deployment, "bj.main", table).await;
+        assert_says(held.skip.as_deref().unwrap_or_default(), &[skips]);
+        take(deployment, "skip", &held).await;
+    }
+    wait_rows(bj, "SELECT id FROM shop.t WHERE id > 0", &["2"]).await;
+    wait_rows(bj, "SELECT COUNT(*) FROM weft.line", &["0"]).await;
+    bj.execute("ALTER TABLE shop.t MODIFY v INT; CREATE TABLE shop.new LIKE shop.free").await;
+    weft(deployment, "repair orders --apply", 0).await;
+    wait_alike(deployment, &[sh, bj]).await;
+}
+
+#[tokio::test]
+async fn what_is_advised_of_a_statement_that_the_target_refuses_has_it_run() {
+    let channel = format!("{BOTH_WAYS}ddl = \"replicate\"\n");
+    let mut pair =
+        Pair::servers(&format!("{TABLES}; CREATE TABLE notes (id INT PRIMARY KEY, v TEXT)"), "", &channel)
+            .await;
+    let grant = "GRANT CREATE, ALTER, DROP, INDEX, REFERENCES";
+    for server in [&pair.sh, &pair.bj] {
+        server.execute(&format!("{}; {grant} ON shop.* TO weft@'%'", super::servers::ACCOUNT)).await;
+    }
+    edit(&pair.deployment, "//root@", "//weft:p@");
+    pair.deployment.start_all().await;
+    let Pair { sh, bj, deployment } = &pair;
+    bj.execute("REVOKE ALTER ON shop.* FROM weft@'%'").await;
+    sh.execute("ALTER TABLE shop.t ADD w INT").await;
+    wait_held(deployment, "bj.main", &format!("{grant} on the channel's schemas")).await;
+    bj.execute(&format!("{grant} ON shop.* TO weft@'%'")).await;
+    wait_settled(bj, "ADD w", "ran").await;
+
+    sh.execute("ALTER TABLE shop.notes ADD FULLTEXT (v)").await;
+    pass(deployment, "it would stop applications from writing the table").await;
+    wait_alike(deployment, &[sh, bj]).await;
+}
