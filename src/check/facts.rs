@@ -1,12 +1,15 @@
 //! What the probes look at: the facts of one instance, read once.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Deref, DerefMut};
+use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
 use weft_core::tables::{NameCase, TableFilter, TableName};
 use weft_mysql::binlog_filter::BinlogFilters;
 
 use super::grants::Grants;
+use super::name_index::NameIndex;
 use weft_mysql::cascades::Cascade;
 use weft_mysql::dialect::Dialect;
 use weft_mysql::foreign::NoCommonKey;
@@ -36,7 +39,7 @@ pub struct InstanceFacts {
     /// Channels out of the instance that have begun, with what their `start` said then; empty: now.
     pub begun: BTreeMap<String, String>,
     /// Tables that some channel of the instance chooses.
-    pub tables: Vec<TableFacts>,
+    pub tables: IndexedTables,
     /// What new tables get, by schema.
     #[serde(default)]
     pub schema_collations: BTreeMap<String, String>,
@@ -45,6 +48,42 @@ pub struct InstanceFacts {
     /// Of `tables`, those that have rows and those that have none. One that was not looked into is in neither.
     pub filled: BTreeSet<TableName>,
     pub empty: BTreeSet<TableName>,
+}
+
+/// A list of tables that knows their order by name.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct IndexedTables {
+    all: Vec<TableFacts>,
+    #[serde(skip)]
+    index: OnceLock<NameIndex>,
+}
+
+impl IndexedTables {
+    fn index(&self) -> &NameIndex {
+        self.index.get_or_init(|| NameIndex::of(self.all.iter().map(|table| &table.name)))
+    }
+}
+
+impl From<Vec<TableFacts>> for IndexedTables {
+    fn from(all: Vec<TableFacts>) -> IndexedTables {
+        IndexedTables { all, index: OnceLock::new() }
+    }
+}
+
+impl Deref for IndexedTables {
+    type Target = Vec<TableFacts>;
+
+    fn deref(&self) -> &Vec<TableFacts> {
+        &self.all
+    }
+}
+
+impl DerefMut for IndexedTables {
+    fn deref_mut(&mut self) -> &mut Vec<TableFacts> {
+        self.index.take();
+        &mut self.all
+    }
 }
 
 /// A server that this one replicates from natively.
@@ -151,7 +190,8 @@ impl InstanceFacts {
     pub fn chosen(&self, tables: &TableFilter) -> impl Iterator<Item = &TableFacts> + use<'_> {
         let case = self.name_case();
         let tables = case.filter(tables.clone());
-        self.tables.iter().filter(move |table| tables.chooses(&case.name(table.name.clone())))
+        let candidates = self.tables.index().candidates(&tables).into_iter().map(|at| &self.tables[at]);
+        candidates.filter(move |table| tables.chooses(&case.name(table.name.clone())))
     }
 
     pub fn name_case(&self) -> NameCase {
@@ -160,7 +200,8 @@ impl InstanceFacts {
 
     /// The table with this name.
     pub fn table(&self, name: &TableName) -> Option<&TableFacts> {
-        self.tables.iter().find(|table| table.name == *name)
+        let alike = self.tables.index().spelled(&name.to_string());
+        alike.into_iter().map(|at| &self.tables[at]).find(|table| table.name == *name)
     }
 }
 

@@ -131,7 +131,7 @@ async fn read(
     let schemas = "SELECT schema_name, default_collation_name FROM information_schema.schemata";
     facts.schema_collations = conn.query::<(String, String), _>(schemas).await?.into_iter().collect();
     facts.begun = begun(conn, instance).await?;
-    facts.tables = tables::read(conn, filters).await?;
+    facts.tables = tables::read(conn, filters).await?.into();
     facts.sequences = tables::sequences(conn, filters).await?;
     Ok(facts)
 }

@@ -9,6 +9,7 @@ pub mod facts;
 mod finding;
 mod gather;
 pub mod grants;
+mod name_index;
 pub mod probes;
 mod sites;
 mod starts;
@@ -18,6 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
+use tokio::task::spawn_blocking;
 use weft_core::flavour::Flavour;
 use weft_core::tables::TableFilter;
 
@@ -107,23 +109,33 @@ pub async fn judge(
     facts: &BTreeMap<String, InstanceFacts>,
     sites: &dyn CheckedSites,
 ) -> Vec<Finding> {
-    let of_each = |(name, read)| of_instance(deployment, &deployment.instances[name], read);
-    let mut findings: Vec<Finding> = facts.iter().flat_map(of_each).collect();
-    findings.extend(probes::equal_server_ids(facts));
-    findings.extend(probes::auto_increment(deployment, facts));
-    for (channel, direction) in deployment.directions() {
-        findings.extend(link(deployment, channel, direction, facts).iter().flat_map(probes::link));
-    }
-    // One statement mends it for all channels into the instance.
-    let mut small = BTreeSet::new();
-    let is_of_packets = |one: &Finding| one.code == "max-allowed-packet" && one.channel.is_some();
-    findings.retain(|one| !is_of_packets(one) || small.insert(one.instance.clone()));
+    // Thousands of channels take their time, and a node's thread has others to answer.
+    let known = (deployment.clone(), facts.clone());
+    let probed = spawn_blocking(move || probe(&known.0, &known.1)).await;
+    let mut findings = probed.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
     findings
         .extend(copies::look(deployment, sites, &findings, |instance| facts.contains_key(instance)).await);
     findings.extend(starts::too_late(deployment, facts));
     let sites: BTreeSet<&str> = deployment.nodes.values().map(|node| node.site.as_str()).collect();
     let sites = sites.into_iter().filter(|name| site.is_none_or(|site| site == *name));
     findings.extend(sites.filter_map(|site| sites::even(site, deployment.nodes_of_site(site).count())));
+    findings
+}
+
+/// What the facts alone show, of each instance and each direction.
+fn probe(deployment: &Deployment, facts: &BTreeMap<String, InstanceFacts>) -> Vec<Finding> {
+    let of_each = |(name, read)| of_instance(deployment, &deployment.instances[name], read);
+    let mut findings: Vec<Finding> = facts.iter().flat_map(of_each).collect();
+    findings.extend(probes::equal_server_ids(facts));
+    findings.extend(probes::auto_increment(deployment, facts));
+    let ways = BTreeSet::from_iter(deployment.directions().map(|(_, way)| (&way.from, &way.to)));
+    for (channel, direction) in deployment.directions() {
+        findings.extend(link(&ways, channel, direction, facts).iter().flat_map(probes::link));
+    }
+    // One statement mends it for all channels into the instance.
+    let mut small = BTreeSet::new();
+    let is_of_packets = |one: &Finding| one.code == "max-allowed-packet" && one.channel.is_some();
+    findings.retain(|one| !is_of_packets(one) || small.insert(one.instance.clone()));
     findings
 }
 
@@ -205,17 +217,17 @@ fn of_instance(deployment: &Deployment, instance: &Instance, facts: &InstanceFac
     })
 }
 
-/// None: an end was not looked at.
+/// `ways`: from which instance to which any channel leads. None: an end was not looked at.
 fn link<'a>(
-    deployment: &Deployment,
+    ways: &BTreeSet<(&String, &String)>,
     channel: &'a Channel,
     direction: &Direction,
     facts: &'a BTreeMap<String, InstanceFacts>,
 ) -> Option<CheckedDirection<'a>> {
     let mut upstream = BTreeSet::from([&direction.from]);
-    let ways = || deployment.directions().map(|(_, way)| way).filter(|way| way.from != direction.to);
-    while let Some(way) = ways().find(|way| upstream.contains(&way.to) && !upstream.contains(&way.from)) {
-        upstream.insert(&way.from);
+    let ways = || ways.iter().filter(|(from, _)| **from != direction.to);
+    while let Some((from, _)) = ways().find(|(from, to)| upstream.contains(to) && !upstream.contains(from)) {
+        upstream.insert(from);
     }
     Some(CheckedDirection {
         channel,

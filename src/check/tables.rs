@@ -17,6 +17,7 @@ use weft_mysql::foreign::{as_parent, parent_key};
 use weft_mysql::names::name_case;
 
 use super::facts::{Collation, ColumnFacts, KeyColumnFacts, TableFacts, Unordered};
+use super::name_index::NameIndex;
 
 /// Schemas that are never replicated, as a list for `NOT IN`.
 const INTERNAL: &str = "('mysql', 'information_schema', 'performance_schema', 'sys', 'weft')";
@@ -73,10 +74,11 @@ async fn chosen(
 ) -> Result<BTreeMap<TableName, TableStorage>, Error> {
     let all = Definitions::read(conn, Scope::All, &[Aspect::Storage]).await?;
     let case = name_case(conn).await?;
-    let filters: Vec<TableFilter> = filters.iter().map(|filter| case.filter(filter.clone())).collect();
-    let chosen = all.base_tables().filter(|&(name, _)| {
-        let compared = case.name(name.clone());
-        filters.iter().any(|filter| filter.chooses(&compared))
+    let tables = Vec::from_iter(all.base_tables());
+    let index = NameIndex::of(tables.iter().map(|(name, _)| *name));
+    let chosen = filters.iter().map(|filter| case.filter(filter.clone())).flat_map(|filter| {
+        let candidates = index.candidates(&filter).into_iter().map(|at| tables[at]);
+        candidates.filter(move |(name, _)| filter.chooses(&case.name((*name).clone())))
     });
     Ok(chosen.map(|(name, storage)| (name.clone(), storage.clone())).collect())
 }

@@ -38,7 +38,7 @@ pub(super) fn more_than_stay_open(subject: &Subject<'_>) -> Vec<Finding> {
     };
     let writes_here = |channel: &&&Channel| channel.directions.iter().any(|one| one.to == facts.instance);
     let found = subject.channels.iter().filter(writes_here).filter_map(|channel| {
-        let count = chosen(subject).filter(|(of, _)| of.name == channel.name).count() as u64;
+        let count = facts.chosen(&channel.tables_at(&facts.instance)).count() as u64;
         let what = format!(
             "a session keeps {} tables open, and the channel writes {count}: the others are opened anew each time",
             room / instances

@@ -55,7 +55,7 @@ fn good(instance: &str, server_id: u32) -> InstanceFacts {
         native_sources: Some(Vec::new()),
         grants: Grants::parse("root@%", ["GRANT ALL PRIVILEGES ON *.* TO `root`@`%`"]),
         has_weft_schema: true,
-        tables: vec![table("orders")],
+        tables: vec![table("orders")].into(),
         ..InstanceFacts::default()
     }
 }
@@ -139,6 +139,26 @@ fn good_servers_have_no_findings() {
     assert_eq!(equal_server_ids(&BTreeMap::from(facts)), []);
 }
 
+/// Each channel was held against each table of each channel: it took hours.
+#[test]
+fn thousands_of_channels_with_their_tables_are_probed_within_seconds() {
+    let (head, _) = CONFIG.split_once("[channels.orders]").expect("it is the last section");
+    let channel = |n| format!("[channels.c{n}]\nbetween = ['sh.main', 'bj.main']\ntables = ['shop.t{n}']\n");
+    let text = head.to_owned() + &String::from_iter((0..3_000).map(channel));
+    let deployment = Deployment::parse(Path::new("weft.toml"), &text).expect("each has a table of its own");
+    let with = |mut facts: InstanceFacts, count| {
+        *facts.tables = (0..count).map(|n| table(&format!("t{n}"))).collect();
+        set("table_open_cache", "4000")(&mut facts);
+        (facts.instance.clone(), facts)
+    };
+    let facts = BTreeMap::from([with(good("sh.main", 1), 3_000), with(good("bj.main", 2), 2_999)]);
+    let began = std::time::Instant::now();
+    let found = crate::check::probe(&deployment, &facts);
+    assert!(began.elapsed().as_secs() < 20, "{:?}", began.elapsed());
+    let found = Vec::from_iter(found.iter().map(|one| (one.code, one.channel.as_deref())));
+    assert_eq!(found, [("no-match", Some("c2999")), ("no-table", Some("c2999"))]);
+}
+
 #[test]
 fn each_bad_setting_is_found_by_its_probe() {
     use Level::{Error, Warning};
@@ -150,6 +170,7 @@ fn each_bad_setting_is_found_by_its_probe() {
         ("binlog_row_image", "NOBLOB", (Error, "row-image")),
         ("binlog_row_metadata", "NO_LOG", (Warning, "row-metadata")),
         ("binlog_expire_logs_seconds", "3600", (Warning, "retention")),
+        ("binlog_storage_engine", "innodb", (Error, "binlog-engine")),
         ("read_only", "ON", (Error, "read-only")),
         ("read_only", "NO_LOCK_NO_ADMIN", (Error, "read-only")),
         ("innodb_read_only", "ON", (Error, "read-only")),
@@ -171,7 +192,7 @@ fn a_session_of_mysql_has_one_instance_s_share_of_the_open_tables() {
     let with = |version: &'static str, room: &'static str| {
         found(move |facts| {
             facts.version = version.to_owned();
-            facts.tables = (0..3).map(|n| table(&format!("t{n}"))).collect();
+            *facts.tables = (0..3).map(|n| table(&format!("t{n}"))).collect();
             set("table_open_cache", room)(facts);
             set("table_open_cache_instances", "16")(facts);
         })

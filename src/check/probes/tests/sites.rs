@@ -49,9 +49,8 @@ fn auto_increment_is_mended_at_all_sites_in_one_round_and_offsets_stay() {
 fn packets_must_fit_wherever_a_row_is_passed_on_to() {
     let deployment = chain("shop.*");
     let facts = three(|at, facts| set("max_allowed_packet", ["16777216", "16777216", "67108864"][at])(facts));
-    let links = deployment
-        .directions()
-        .filter_map(|(channel, way)| crate::check::link(&deployment, channel, way, &facts));
-    let found = Vec::from_iter(links.flat_map(|one| link(&one)).filter_map(|finding| finding.instance));
+    let of_packets =
+        crate::check::probe(&deployment, &facts).into_iter().filter(|one| one.code == "max-allowed-packet");
+    let found = Vec::from_iter(of_packets.filter_map(|finding| finding.instance));
     assert_eq!(found, ["bj.main", "sh.main"]);
 }
