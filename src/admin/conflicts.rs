@@ -73,8 +73,8 @@ pub struct Conflict {
     /// What the channel's rule or an operator made of it: `open`, `upheld`, `overturned`, `superseded`, `abandoned`.
     pub ruling: Option<String>,
     pub ruled_by: Option<String>,
-    /// `inserts`: both sites inserted a row under this key, and one of the two is lost. `loss`: a merge did not keep
-    /// every write.
+    /// `inserts`: both sites inserted a row under this key, or a new row met another in a unique key, and one of the two is
+    /// lost. `loss`: a merge did not keep every write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
     /// The row that lost is kept, so that it can be written again as long as the other one stands.

@@ -176,7 +176,11 @@ fn render_one(one: &Conflict) -> Lines {
         tell_merged(&mut text, merged);
     }
     if one.kind.as_deref() == Some("inserts") {
-        text.add("both sites inserted a row under this key: docs/conflicts.md says how to keep both");
+        text.add(if one.verdict.ends_with("evicted") {
+            "a new row met another in a unique key; to keep both, insert the one that lost once more, with another value there"
+        } else {
+            "both sites inserted a row under this key; to keep both, insert the one that lost once more, under a key of its own"
+        });
     }
     if one.changed_since {
         text.add("the row was changed since: neither of the two stands now");

@@ -23,6 +23,7 @@ mod feeds;
 mod flavours;
 mod hidden;
 mod hostile;
+mod inserts;
 mod large;
 mod limits;
 mod lines;

@@ -105,15 +105,16 @@ function card(conflict) {
   if (conflict.note !== undefined) return noted(conflict);
   const hasIncomingWon = ["incoming-won", "local-evicted"].includes(conflict.verdict);
   const [won, lost] = hasIncomingWon ? [conflict.incoming, conflict.local] : [conflict.local, conflict.incoming];
+  const isEviction = conflict.verdict.endsWith("evicted");
   const { ruling, ruled_by: by } = conflict;
   const key = Object.entries(conflict.key).map(([name, value]) => `${name} ${value}`).join(", ");
   return h(
     "li",
     { class: "card conflict", key: `${shown.about.instance} ${conflict.id}` },
     h("header", null, h("h2", null, conflict.table, key && h("span", null, key)), h("small", null, h("time", { datetime: new Date(conflict.time_ms).toISOString() }, moment(conflict.time_ms)), ` \u00b7 ${conflict.channel}`)),
-    conflict.verdict.endsWith("evicted") && h("p", null, "A newer row has the same value in a unique key, so this one was removed."),
+    isEviction && h("p", null, "A newer row has the same value in a unique key, so this one was removed."),
     conflict.verdict === "repaired" && h("p", null, `A repair replaced what ${conflict.source} had.`),
-    conflict.kind === "inserts" && h("p", null, "Both sites inserted a row under this key. To keep both, insert the one that lost once more, under a key of its own."),
+    conflict.kind === "inserts" && h("p", null, isEviction ? "To keep both, insert it once more, with another value in that key." : "Both sites inserted a row under this key. To keep both, insert the one that lost once more, under a key of its own."),
     conflict.merged ? merged(conflict, shown.about.instance, cell) : rows(won, lost, ruling === "overturned", conflict.changed_since),
     conflict.changed_since && h("p", null, "The row was changed since: neither of the two stands now."),
     ruling && h("p", { class: "quiet" }, RULINGS[ruling] ?? `${ruling}: `, ruling !== "open" && by),
