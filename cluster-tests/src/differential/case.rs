@@ -54,6 +54,17 @@ pub enum Path {
     Sql,
 }
 
+/// Which rows the sides write: that says what is known of the end, beyond that both are equal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CaseRows {
+    /// Any.
+    Shared,
+    /// No row is written by both sides: each ends as its side's statements alone make it.
+    Own,
+    /// The same ones, and none goes or moves. `n` is a sum that only upserts add to: it ends as what both sides added.
+    Counted,
+}
+
 /// A transaction, or statements that commit one by one.
 #[derive(Debug, Clone)]
 pub struct Transaction {
@@ -96,8 +107,7 @@ pub struct Case {
     pub seed: u64,
     pub channel: Channel,
     pub path: Path,
-    /// No row is written by both sides.
-    pub own_rows: bool,
+    pub rows: CaseRows,
     pub tables: Vec<Table>,
     pub phases: Vec<CasePhase>,
     /// How many parts there are.

@@ -1,6 +1,6 @@
 //! A case and its difference in words.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use super::case::{Case, CaseWays, LeftOut, Path, Side};
@@ -15,6 +15,8 @@ pub enum Difference {
     Rows { table: String, sh: Vec<String>, bj: Vec<String> },
     /// Rows that only one side wrote are others than it wrote.
     OwnRows { table: String, wrote: Vec<String>, has: Vec<String> },
+    /// Both sides have other sums than they added. By the rows' ids.
+    Sums { table: String, added: BTreeMap<i64, i64>, has: BTreeMap<i64, i64> },
     /// No row was written by both sides, and there are conflicts.
     Conflicts(Vec<String>),
     /// The same rows by `SELECT`, but not by `CHECKSUM TABLE`. By [`Side`].
@@ -37,6 +39,7 @@ impl Difference {
         match self {
             Difference::Rows { .. } => "rows".to_owned(),
             Difference::OwnRows { .. } => "own rows".to_owned(),
+            Difference::Sums { .. } => "sums".to_owned(),
             Difference::Conflicts(_) => "conflicts".to_owned(),
             Difference::Checksums { .. } => "checksums".to_owned(),
             Difference::Verify(_) => "verify".to_owned(),
@@ -75,6 +78,9 @@ impl fmt::Display for Difference {
                 writeln!(f, "{table} was changed by nobody's statement:")?;
                 only(f, "written", wrote, has)?;
                 only(f, "there", has, wrote)
+            }
+            Difference::Sums { table, added, has } => {
+                writeln!(f, "{table} has other sums than were added:\n  added {added:?}\n  there {has:?}")
             }
             Difference::Conflicts(conflicts) => {
                 writeln!(f, "conflicts of rows that one side alone wrote:")?;

@@ -1,5 +1,6 @@
 //! What both sides have, compared in several ways.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use mysql_async::Row;
@@ -76,6 +77,20 @@ impl Bench {
     /// Each side's own rows are what its statements make of tables that nothing replicates. Sides that lose the same write
     /// are equal: only this shows it.
     pub(super) async fn as_if_alone(&mut self, run: &Run<'_>) -> Result<(), Difference> {
+        let mut wrote = self.rows_alone(run).await;
+        wrote.iter_mut().for_each(|rows| rows.sort());
+        self.unchanged(run, Side::Sh, wrote).await
+    }
+
+    /// Each sum of the first table is what both sides' statements add to it in tables that nothing replicates.
+    pub(super) async fn added_up(&mut self, run: &Run<'_>) -> Result<(), Difference> {
+        let added = sums(&self.rows_alone(run).await[0]);
+        let has = sums(&self.rows(Side::Sh, run, run.case.phases.len()).await[0]);
+        if added == has { Ok(()) } else { Err(Difference::Sums { table: run.names[0].clone(), added, has }) }
+    }
+
+    /// The rows of each table that sh's statements make where nothing replicates, and those that bj's do.
+    async fn rows_alone(&mut self, run: &Run<'_>) -> Vec<Vec<String>> {
         let mut wrote = vec![Vec::new(); run.names.len()];
         for side in Side::BOTH {
             let conn = &mut self.conns[side as usize];
@@ -83,12 +98,11 @@ impl Bench {
             self.journals[side as usize].repeat(conn).await;
             for (all, rows) in wrote.iter_mut().zip(self.rows(side, run, run.case.phases.len()).await) {
                 all.extend(rows);
-                all.sort();
             }
             let back = format!("USE {}; SET sql_log_bin = 1", run.case.channel.name);
             must(&mut self.conns[side as usize], &back).await;
         }
-        self.unchanged(run, Side::Sh, wrote).await
+        wrote
     }
 
     /// Compares by `CHECKSUM TABLE` where servers and tables are alike: it sees what no `SELECT` shows. A
@@ -160,4 +174,17 @@ impl Bench {
         }
         all
     }
+}
+
+/// By `id`, all that these rows have in `n`.
+fn sums(rows: &[String]) -> BTreeMap<i64, i64> {
+    let mut sums = BTreeMap::new();
+    for row in rows {
+        let mut values = row.split('|');
+        let mut number =
+            || values.next().and_then(|text| text.parse().ok()).expect("rows begin with id and n");
+        let (id, n): (i64, i64) = (number(), number());
+        *sums.entry(id).or_default() += n;
+    }
+    sums
 }

@@ -12,7 +12,7 @@ use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
 
 use self::journal::Journal;
-use super::case::{Case, Channel, LeftOut, Side};
+use super::case::{Case, CaseRows, Channel, LeftOut, Side};
 use super::report::Difference;
 use crate::nodes::{Deployment, PATIENCE};
 use crate::servers::{Flavour, Server, ServerOptions};
@@ -178,13 +178,15 @@ impl Bench {
         };
         ran.rows = self.settle(run, phases).await?;
         self.checksums(run).await?;
-        if case.own_rows {
-            self.as_if_alone(run).await?;
+        match case.rows {
+            CaseRows::Shared => {}
+            CaseRows::Own => self.as_if_alone(run).await?,
+            CaseRows::Counted => self.added_up(run).await?,
         }
         if let Some((side, wrote)) = own {
             self.unchanged(run, side, wrote).await?;
         }
-        if case.own_rows || case.writer().is_some() {
+        if case.rows == CaseRows::Own || case.writer().is_some() {
             let conflicts = self.conflicts(run).await;
             if !conflicts.is_empty() {
                 return Err(Difference::Conflicts(conflicts));

@@ -35,18 +35,29 @@ pub struct Channel {
 
 impl Channel {
     /// Where a rule decides, sh does.
-    pub const ALL: [Channel; 7] = [
+    pub const ALL: [Channel; 8] = [
         Channel::new("one", CaseWays::One, "consistency = 'transaction'"),
         Channel::new("two", CaseWays::Two, "consistency = 'transaction'"),
         Channel::new("one_by_row", CaseWays::One, "consistency = 'row'"),
         Channel::new("two_by_row", CaseWays::Two, "consistency = 'row'"),
         Channel::new("merged", CaseWays::Two, "conflict = 'merge'"),
+        Channel::new("summed", CaseWays::Two, "conflict = 'merge'\nsums = ['summed.*.n']"),
         Channel::new("sh_first", CaseWays::Two, "conflict = 'site-priority'\nsite_priority = ['sh', 'bj']"),
         Channel::new("bj_first", CaseWays::Two, "conflict = 'site-priority'\nsite_priority = ['bj', 'sh']"),
     ];
 
     const fn new(name: &'static str, ways: CaseWays, settings: &'static str) -> Channel {
         Channel { name, ways, settings }
+    }
+
+    /// Whether the column `n` of its tables adds up.
+    pub fn has_sums(self) -> bool {
+        self.settings.contains("sums")
+    }
+
+    /// The definition of that column: a sum is never NULL.
+    pub fn definition_of_n(self) -> &'static str {
+        if self.has_sums() { "INT NOT NULL" } else { "INT" }
     }
 
     /// Its part of the configuration.

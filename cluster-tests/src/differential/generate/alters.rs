@@ -8,7 +8,9 @@ use rand::seq::SliceRandom;
 use super::tables::integer;
 use super::{Dice, writes};
 use crate::differential::case::schema::{CaseColumn, Ddl, Table, TableChange};
-use crate::differential::case::{Case, CasePhase, CaseWays, Channel, LeftOut, Path, Side};
+use crate::differential::case::{
+    Case, CasePhase, CaseRows, CaseWays, Channel, LeftOut, Path, Side, Transaction,
+};
 use crate::servers::Flavour;
 
 const PHASES: usize = 3;
@@ -118,14 +120,21 @@ fn column(dice: &mut Dice, name: String, flavours: [Flavour; 2]) -> CaseColumn {
 pub fn altered(seed: u64, flavours: [Flavour; 2]) -> Case {
     let mut dice = Dice::new(seed);
     let channel = *dice.one(&Channel::ALL);
-    let own_rows = channel.ways == CaseWays::One || dice.chance(50);
+    let rows = match channel.ways {
+        CaseWays::Two if channel.has_sums() && dice.chance(70) => CaseRows::Counted,
+        CaseWays::Two if dice.chance(50) => CaseRows::Shared,
+        _ => CaseRows::Own,
+    };
     let path = *dice.one(&[Path::Replay, Path::Sql]);
-    let mut columns = vec![integer(&mut dice, "id", "INT NOT NULL", 6), integer(&mut dice, "n", "INT", 5)];
+    let mut columns = vec![
+        integer(&mut dice, "id", "INT NOT NULL", 6),
+        integer(&mut dice, "n", channel.definition_of_n(), 5),
+    ];
     for at in 0..dice.up_to(COLUMNS_MAX) {
         columns.push(column(&mut dice, format!("c{at}"), flavours));
     }
     let mut primary_key = vec![0];
-    if own_rows {
+    if rows == CaseRows::Own {
         primary_key.insert(0, columns.len());
         columns.push(integer(&mut dice, "owner", "INT NOT NULL", 1));
     }
@@ -153,21 +162,34 @@ pub fn altered(seed: u64, flavours: [Flavour; 2]) -> Case {
         let mut writes = [Vec::new(), Vec::new()];
         for side in channel.ways.sources() {
             let phase = phase - usize::from(apart && *side != first);
-            let own = &mut writes[*side as usize];
-            own.extend(
-                (0..dice.up_to(TRANSACTIONS_MAX)).map(|_| writes::transaction(&mut dice, &tables, phase)),
-            );
-            if own_rows {
-                own.extend((0..dice.up_to(COUNTS_MAX)).map(|_| writes::count_up(&mut dice, phase)));
-                own[1..].shuffle(&mut dice.random);
-                writes::keep_to_own_rows(own, &tables[0], *side);
-            }
+            writes[*side as usize] = transactions(&mut dice, &tables, rows, *side, phase);
         }
         let pause = Duration::from_millis(*dice.one(&PAUSES_MS));
         CasePhase { ddl, first, quiet: false, apart, unread: dice.chance(15), pause, writes }
     });
     let phases = phases.collect();
-    Case { seed, channel, path, own_rows, tables, phases, parts: dice.parts }
+    Case { seed, channel, path, rows, tables, phases, parts: dice.parts }
+}
+
+/// What a side writes while its table is that of a phase.
+fn transactions(
+    dice: &mut Dice,
+    tables: &[Table],
+    rows: CaseRows,
+    side: Side,
+    phase: usize,
+) -> Vec<Transaction> {
+    if rows == CaseRows::Counted {
+        return (0..dice.up_to(COUNTS_MAX)).map(|_| writes::upserts(dice, &tables[0], phase)).collect();
+    }
+    let mut all: Vec<Transaction> =
+        (0..dice.up_to(TRANSACTIONS_MAX)).map(|_| writes::transaction(dice, tables, phase)).collect();
+    if rows == CaseRows::Own {
+        all.extend((0..dice.up_to(COUNTS_MAX)).map(|_| writes::count_up(dice, phase)));
+        all[1..].shuffle(&mut dice.random);
+        writes::keep_to_own_rows(&mut all, &tables[0], side);
+    }
+    all
 }
 
 fn ddl(dice: &mut Dice, table: &mut Table, phase: usize, flavours: [Flavour; 2]) -> Option<Ddl> {
@@ -253,6 +275,9 @@ mod tests {
     fn sides_alter_apart_and_while_no_node_runs_and_columns_go_between_all_kinds_of_types() {
         let cases: Vec<Case> = (0..2000).map(|seed| altered(seed, [Flavour::MariaDb; 2])).collect();
         assert!(cases.iter().any(|case| case.phases.iter().any(|phase| phase.apart && phase.unread)));
+        for rows in [CaseRows::Shared, CaseRows::Own, CaseRows::Counted] {
+            assert!(cases.iter().any(|case| case.channel.has_sums() && case.rows == rows), "{rows:?}");
+        }
         let mut pairs = std::collections::BTreeSet::new();
         for case in &cases {
             let table = &case.tables[0];

@@ -12,7 +12,7 @@ use rand::{Rng, SeedableRng};
 
 pub use alters::altered;
 
-use super::case::{Case, CasePart, CasePhase, CaseWays, Channel, Path, Side};
+use super::case::{Case, CasePart, CasePhase, CaseRows, CaseWays, Channel, Path, Side};
 use crate::servers::Flavour;
 
 /// How many tables, phases and transactions a case has at most. Small: a case is to take a fraction of
@@ -57,7 +57,7 @@ pub fn case(seed: u64, flavours: [Flavour; 2]) -> Case {
     let ways = channel.ways;
     let path = *dice.one(&[Path::Replay, Path::Sql]);
     let mut tables: Vec<_> =
-        (0..dice.up_to(TABLES_MAX)).map(|_| tables::table(&mut dice, ways, flavours)).collect();
+        (0..dice.up_to(TABLES_MAX)).map(|_| tables::table(&mut dice, channel, flavours)).collect();
     let phases = dice.up_to(PHASES_MAX);
     let mut altered: Vec<_> =
         (1..phases).map(|phase| tables::ddl(&mut dice, &mut tables, phase, flavours)).collect();
@@ -80,7 +80,7 @@ pub fn case(seed: u64, flavours: [Flavour; 2]) -> Case {
         CasePhase { ddl, first, quiet, apart: false, unread: false, pause: Duration::ZERO, writes }
     });
     let phases = phases.collect();
-    Case { seed, channel, path, own_rows: false, tables, phases, parts: dice.parts }
+    Case { seed, channel, path, rows: CaseRows::Shared, tables, phases, parts: dice.parts }
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use rand::Rng;
 
 use super::Dice;
 use crate::differential::case::schema::{CaseColumn, CaseKey, Ddl, Table, TableChange};
-use crate::differential::case::{CaseWays, LeftOut};
+use crate::differential::case::{CaseWays, Channel, LeftOut};
 use crate::servers::Flavour;
 use crate::types;
 
@@ -76,9 +76,10 @@ pub(super) fn integer(dice: &mut Dice, name: &str, definition: &str, most: i32) 
 }
 
 /// Draws a table.
-pub(super) fn table(dice: &mut Dice, ways: CaseWays, flavours: [Flavour; 2]) -> Table {
+pub(super) fn table(dice: &mut Dice, channel: Channel, flavours: [Flavour; 2]) -> Table {
     let part = dice.part();
-    let mut columns = vec![integer(dice, "id", "INT NOT NULL", IDS), integer(dice, "n", "INT", 5)];
+    let mut columns =
+        vec![integer(dice, "id", "INT NOT NULL", IDS), integer(dice, "n", channel.definition_of_n(), 5)];
     let primary_key = primary_key(dice, &mut columns, flavours);
     for _ in 0..dice.up_to(COLUMNS_MAX) {
         let of = *dice.one(&pool(flavours, false));
@@ -100,7 +101,7 @@ pub(super) fn table(dice: &mut Dice, ways: CaseWays, flavours: [Flavour; 2]) -> 
         keys.push(index(dice, &columns));
     }
     // Two ways such a table is refused.
-    if ways == CaseWays::One && dice.chance(15) {
+    if channel.ways == CaseWays::One && dice.chance(15) {
         columns.push(text(dice, "start"));
         keys.push(CaseKey { part: dice.part(), unique: true, columns: vec![(columns.len() - 1, Some(3))] });
     }

@@ -45,6 +45,28 @@ pub(super) fn count_up(dice: &mut Dice, phase: usize) -> Transaction {
     Transaction { part: dice.part(), end: TransactionEnd::Each, statements }
 }
 
+/// Adds to `n` in some rows of the first table, whether they are there or not, and sets other columns beside it or alone.
+pub(super) fn upserts(dice: &mut Dice, of: &Table, phase: usize) -> Transaction {
+    let statement = |dice: &mut Dice| {
+        let mut columns = writable(of, phase);
+        columns.retain(|column| *column < 2 || dice.chance(40));
+        let rows = rows(dice, of, &columns, phase, 1);
+        let values = &rows[0].1;
+        let mut set: Vec<Given> =
+            (2..columns.len()).map(|at| Given { column: columns[at], value: values[at].clone() }).collect();
+        let action = if dice.chance(25) {
+            Action::Update { verb: "UPDATE", table: 0, set, condition: format!("id = {}", values[0]) }
+        } else {
+            set.push(Given { column: 1, value: format!("n + {}", values[1]) });
+            Action::Insert { verb: "INSERT", table: 0, columns, rows, on_duplicate: set }
+        };
+        CaseStatement { part: dice.part(), phase, action }
+    };
+    let statements = (0..dice.up_to(3)).map(|_| statement(dice)).collect();
+    let end = *dice.one(&[TransactionEnd::Each, TransactionEnd::Commit]);
+    Transaction { part: dice.part(), end, statements }
+}
+
 /// Has the transactions touch only the rows that have the side's number in the first column of the table's primary key.
 pub(super) fn keep_to_own_rows(transactions: &mut [Transaction], table: &Table, side: Side) {
     let (owner, number) = (table.primary_key[0], (side as usize).to_string());
