@@ -1,7 +1,7 @@
 //! Child processes that never outlive the test process, and that do what a test asks or fail it.
 
 use std::env::consts::ARCH;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -144,4 +144,23 @@ pub(crate) fn on_small_disk(plain: &Command, at: &Path, mib: u32) -> Command {
     let mut command = Command::new("unshare");
     command.args(["--mount", "sh", "-c", &mount]).arg(at).arg(plain.get_program()).args(plain.get_args());
     command
+}
+
+/// The clock of a process, by a file that says how wrong it is.
+#[derive(Debug, Clone)]
+pub struct MovableClock(pub PathBuf);
+
+impl MovableClock {
+    /// Within a second it is by so much, for example `+5h`, from what is right. To be said before the process starts, too.
+    pub fn move_by(&self, by: &str) {
+        let next = self.0.with_extension("next");
+        std::fs::write(&next, by).and_then(|()| std::fs::rename(next, &self.0)).expect("writable");
+    }
+
+    /// What gives it to a process.
+    pub(crate) fn environment(&self) -> [(&'static str, String); 4] {
+        let [library, _, monotonic] = an_hour_behind();
+        let file = ("FAKETIME_TIMESTAMP_FILE", self.0.display().to_string());
+        [library, file, ("FAKETIME_CACHE_DURATION", "1".to_owned()), monotonic]
+    }
 }

@@ -92,8 +92,8 @@ fn sites_that_meet_by_way_of_others_end_equal() {
 
 #[test]
 fn sites_end_equal_though_all_want_the_same_rows_and_unique_values() {
-    let shapes = [Shape::Pair, Shape::Mesh, Shape::Chain, Shape::LongChain];
-    holds(Scene::Conflicts, &shapes, 12, &[Carried, Evicted, LargeTransaction]);
+    holds(Scene::Conflicts, &[Shape::Pair, Shape::Mesh], 6, &[Evicted, LargeTransaction]);
+    holds(Scene::Conflicts, &[Shape::Chain, Shape::LongChain], 6, &[Carried, Evicted, LargeTransaction]);
 }
 
 #[test]

@@ -110,6 +110,8 @@ mod tests {
     #[test]
     fn a_scrape_brings_the_clock_and_the_room_on_the_disk() {
         let directory = tempfile::tempdir().expect("a temporary directory");
+        // The disk may hold nothing else.
+        std::fs::write(directory.path().join("used"), [7; 4096]).expect("writable");
         let text =
             recorded(|| Vitals::new(directory.path(), Micros::from_secs(5)).measure(Micros::from_secs(7)));
         let value = |name: &str| {

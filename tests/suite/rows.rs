@@ -16,10 +16,20 @@ fn sources(folder: &Path, found: &mut Vec<PathBuf>) {
 /// column name, and a variable becomes a word in the next release.
 #[test]
 fn rows_of_a_server_are_read_in_one_place_which_does_not_panic() {
-    const PANICKING: [&str; 6] =
-        ["Queryable", "FromRow", "from_row(", "from_value(", "row.get(", "row.take("];
+    const PANICKING: [&str; 10] = [
+        "Queryable",
+        "FromRow",
+        "from_row(",
+        "from_row::<",
+        "from_value(",
+        "from_value::<",
+        "row.get(",
+        "row.get::<",
+        "row.take(",
+        "row.take::<",
+    ];
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut found = Vec::new();
+    let mut found = vec![root.join("src/uninstall.rs")];
     for folder in ["mysql/src", "src/check", "src/verify", "demo/src", "src/node"] {
         sources(&root.join(folder), &mut found);
     }

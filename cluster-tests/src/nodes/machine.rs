@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use super::Deployment;
-use crate::process::{an_hour_behind, on_small_disk};
+use crate::process::{MovableClock, on_small_disk};
 
 /// A file that takes all the room there was on a disk, until it is dropped.
 pub struct Filled(PathBuf);
@@ -60,25 +60,17 @@ impl Deployment {
 
     /// Starts a node whose clock can be moved.
     pub fn start_with_clock(&mut self, index: usize) {
-        self.move_clock(index, "+0");
-        let file = self.clock_file(index).display().to_string();
-        let [library, _, monotonic] = an_hour_behind();
-        let clock = [
-            library,
-            ("FAKETIME_TIMESTAMP_FILE", file),
-            ("FAKETIME_CACHE_DURATION", "1".to_owned()),
-            monotonic,
-        ];
-        self.start_by(index, Command::new(&self.sites[index].program), &clock);
+        let clock = self.clock(index);
+        clock.move_by("+0");
+        self.start_by(index, Command::new(&self.sites[index].program), &clock.environment());
     }
 
     /// Moves the clock of such a node by so much, for example `+5h`, from what is right.
     pub fn move_clock(&self, index: usize, by: &str) {
-        let (file, next) = (self.clock_file(index), self.clock_file(index).with_extension("next"));
-        fs::write(&next, by).and_then(|()| fs::rename(next, file)).expect("writable");
+        self.clock(index).move_by(by);
     }
 
-    fn clock_file(&self, index: usize) -> PathBuf {
-        self.directory.path().join(format!("{}.clock", self.sites[index].node))
+    fn clock(&self, index: usize) -> MovableClock {
+        MovableClock(self.directory.path().join(format!("{}.clock", self.sites[index].node)))
     }
 }

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use super::flavour::Flavour;
 use crate::network::NetworkHost;
-use crate::process::{an_hour_behind, on_small_disk};
+use crate::process::{MovableClock, an_hour_behind, on_small_disk};
 
 /// In a server's directory.
 pub(super) const SMALL_DISK: &str = "small";
@@ -27,6 +27,7 @@ pub struct ServerOptions {
     pub(super) host: Option<NetworkHost>,
     durable: bool,
     late: bool,
+    clock: Option<MovableClock>,
     small_disk_mib: Option<u32>,
     extra: Vec<String>,
 }
@@ -46,6 +47,7 @@ impl ServerOptions {
             host: None,
             durable: false,
             late: false,
+            clock: None,
             small_disk_mib: None,
             extra: Vec::new(),
         }
@@ -71,6 +73,12 @@ impl ServerOptions {
     /// With a clock that is an hour behind; not where the server comes with a loader of its own.
     pub fn an_hour_behind(mut self) -> ServerOptions {
         self.late = true;
+        self
+    }
+
+    /// With this clock; likewise.
+    pub fn with_clock(mut self, clock: &MovableClock) -> ServerOptions {
+        self.clock = Some(clock.clone());
         self
     }
 
@@ -152,6 +160,7 @@ impl ServerOptions {
         if self.late {
             command.envs(an_hour_behind());
         }
+        command.envs(self.clock.iter().flat_map(MovableClock::environment));
         command
     }
 }

@@ -256,3 +256,13 @@ async fn a_primary_key_that_the_server_made_and_does_not_show_is_one() {
     .await;
     assert_eq!(pair.sh.text("SELECT v FROM shop.n").await, ["11"]);
 }
+
+#[tokio::test]
+async fn a_table_that_is_versioned_by_transactions_is_refused_by_name() {
+    let create = "CREATE TABLE v (id INT PRIMARY KEY, s BIGINT UNSIGNED AS ROW START, e BIGINT UNSIGNED AS ROW END, \
+                  PERIOD FOR SYSTEM_TIME (s, e)) WITH SYSTEM VERSIONING";
+    let said = check(&Pair::servers(create, "", BOTH_WAYS).await);
+    let names_it =
+        |line: &str| line.starts_with("error") && line.contains("shop.v") && line.contains("transactions");
+    assert!(said.lines().any(names_it), "{said}");
+}

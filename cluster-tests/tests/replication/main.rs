@@ -40,6 +40,7 @@ mod owners;
 mod pair;
 mod parents;
 mod paths;
+mod reasons;
 mod refill;
 mod relay;
 mod repair;

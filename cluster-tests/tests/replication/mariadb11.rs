@@ -114,6 +114,9 @@ async fn null_arrives_in_a_column_that_the_source_has_dropped_since() {
         return;
     }
     let mut pair = Pair::of([Flavour::MariaDb11; 2], TABLE, ONE_WAY).await;
+    // The source's node learns the table as it is now.
+    pair.sh.execute("INSERT INTO shop.t VALUES (0, 'x')").await;
+    wait_rows(&pair.bj, "SELECT id FROM shop.t", &["0"]).await;
     pair.deployment.terminate(BJ);
     pair.bj
         .execute(
@@ -133,8 +136,12 @@ async fn null_arrives_in_a_column_that_the_source_has_dropped_since() {
     };
     wait_until(PATIENCE, "the source's node knows that the column is gone", has_read).await;
     pair.deployment.start(BJ);
-    wait_rows(&pair.bj, "SELECT id, IFNULL(v, '-') FROM shop.t ORDER BY id", &["1|-", "2|-", "3|b", "4|-"])
-        .await;
+    wait_rows(
+        &pair.bj,
+        "SELECT id, IFNULL(v, '-') FROM shop.t ORDER BY id",
+        &["0|x", "1|-", "2|-", "3|b", "4|-"],
+    )
+    .await;
     assert_eq!(pair.bj.text("SELECT id FROM own.fired").await, ["4"], "only the last row has other columns");
 }
 

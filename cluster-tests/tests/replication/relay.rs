@@ -204,3 +204,28 @@ async fn both_ends_agree_on_who_keeps_a_unique_value() {
     wait_equal(&servers.each_ref(), &["shop.t"]).await;
     wait_quiet(&servers.each_ref()).await;
 }
+
+/// The first row was evicted for a value that it had given up long since.
+#[tokio::test]
+async fn a_unique_value_that_a_row_had_between_two_transactions_costs_no_row_along_a_chain() {
+    let create = "CREATE SCHEMA shop; CREATE TABLE shop.t (id INT PRIMARY KEY, w INT, UNIQUE (w))";
+    for flavour in [Flavour::MariaDb, Flavour::MySql] {
+        if !flavour.is_there("a unique value between two transactions, along a chain") {
+            continue;
+        }
+        let servers = servers([flavour; 3], create).await;
+        let [sh, bj, gz] = &servers;
+        let mut deployment = Deployment::new(&SITES, &servers.each_ref(), "", &chain());
+        deployment.start_all().await;
+        (0..3).for_each(|node| deployment.kill9(node));
+        sh.execute("INSERT INTO shop.t VALUES (1, 10), (3, 30); UPDATE shop.t SET w = w + 3").await;
+        // Whole seconds decide.
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        bj.execute("INSERT INTO shop.t VALUES (2, 10)").await;
+        gz.execute("INSERT INTO shop.t VALUES (4, 30)").await;
+        deployment.start_all().await;
+        for server in &servers {
+            wait_rows(server, "SELECT * FROM shop.t ORDER BY id", &["1|13", "2|10", "3|33", "4|30"]).await;
+        }
+    }
+}

@@ -73,6 +73,11 @@ async fn a_session_that_logs_no_rows_stops_only_who_replicates_its_tables() {
         let skipped =
             bj.text("SELECT incoming FROM weft.conflict WHERE verdict = 'skipped' ORDER BY id").await;
         assert!(skipped.len() == 4 && skipped[0].contains("INSERT INTO shop.t"), "{skipped:?}");
+
+        sh.execute("SET SESSION binlog_format = 'STATEMENT'; DELETE FROM shop.t").await;
+        sh.execute("INSERT INTO crm.people (id) VALUES (9)").await;
+        assert!(pair.stopped().await.contains("DELETE FROM shop.t"));
+        wait_rows(bj, "SELECT id FROM crm.people", &["9"]).await;
     }
 }
 

@@ -2,7 +2,8 @@
 
 use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
 use cluster_tests::on_both_flavours;
-use cluster_tests::servers::{Flavour, Server, has_mysql};
+use cluster_tests::process::MovableClock;
+use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};
 use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
 
@@ -84,6 +85,48 @@ async fn a_site_that_hears_of_the_eviction_with_the_newer_row_keeps_it_in_its_lo
         .await;
     }
     wait_rows(&pair.sh, "SELECT id FROM shop.u ORDER BY id", &["1", "20"]).await;
+}
+
+/// Evictions stayed as young as that clock had been, and beat every later change of their row.
+#[tokio::test]
+async fn a_clock_that_was_days_ahead_for_some_seconds_costs_no_row_later() {
+    let mut pair = Pair::servers(TABLE, "", BOTH_WAYS).await;
+    let clock = MovableClock(pair.deployment.directory.path().join("bj.clock"));
+    clock.move_by("+0");
+    pair.bj.stop().await;
+    pair.bj.restart_with(ServerOptions::new(pair.bj.server_id()).with_clock(&clock)).await;
+    pair.deployment.start_all().await;
+    pair.sh.execute("INSERT INTO shop.u VALUES (1, 'one', 0), (2, 'two', 0)").await;
+    wait_equal(&[&pair.sh, &pair.bj], &["shop.u"]).await;
+    let is_ahead =
+        format!("SELECT UNIX_TIMESTAMP() > {} + 86400", pair.sh.text("SELECT UNIX_TIMESTAMP()").await[0]);
+    for (by, ahead) in [("+12d", "1"), ("+0", "0")] {
+        clock.move_by(by);
+        wait_rows(&pair.bj, &is_ahead, &[ahead]).await;
+        tokio::time::sleep(std::time::Duration::from_secs(4)).await;
+    }
+    // bj hears of the first change alone, and evicts the row: the second is later than that.
+    let admin = pair.deployment.admin_url(SH);
+    let say = |verb: &str, to: &str| {
+        let (status, out, err) = run_program(&["channel", verb, "orders", "--to", to, "--admin", &admin]);
+        assert_eq!(status, Some(0), "{out}{err}");
+    };
+    for (node, to, from) in [(SH, "sh.main", "bj.main"), (BJ, "bj.main", "sh.main")] {
+        say("pause", to);
+        pair.deployment.wait_state(node, "orders", from, ChannelState::Paused).await;
+    }
+    pair.sh.execute("UPDATE shop.u SET mail = 'five' WHERE id = 1").await;
+    // Whole seconds decide.
+    tokio::time::sleep(std::time::Duration::from_millis(1_100)).await;
+    pair.bj.execute("UPDATE shop.u SET mail = 'five' WHERE id = 2").await;
+    say("resume", "bj.main");
+    wait_rows(&pair.bj, "SELECT id FROM shop.u", &["2"]).await;
+    tokio::time::sleep(std::time::Duration::from_millis(2_100)).await;
+    pair.sh.execute("UPDATE shop.u SET mail = 'six' WHERE id = 1").await;
+    say("resume", "sh.main");
+    for site in [&pair.sh, &pair.bj] {
+        wait_rows(site, "SELECT id, mail FROM shop.u ORDER BY id", &["1|six", "2|five"]).await;
+    }
 }
 
 /// No two committed states want one value in the end. Rows 10 and 20 were gone at both sites.

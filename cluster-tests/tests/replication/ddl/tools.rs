@@ -12,6 +12,7 @@ use crate::pair::{ONE_WAY, Pair, insert_many};
 use crate::repair::assert_says;
 
 on_both_flavours! {
+    pt_online_schema_change_loses_no_row_that_arrives_meanwhile_and_arrives_as_one_alter
     pt_online_schema_change_at_a_site_that_only_receives_loses_no_row
     the_statements_of_gh_ost_arrive_as_one_alter_and_a_users_table_of_such_a_name_as_it_is
 }
@@ -92,9 +93,10 @@ async fn assert_loses_no_row(Pair { sh, bj, .. }: &Pair, options: &[&str]) {
     wait_equal(&[sh, bj], &["shop.t"]).await;
 }
 
-#[tokio::test]
-async fn pt_online_schema_change_loses_no_row_that_arrives_meanwhile_and_arrives_as_one_alter() {
-    let Pair { sh, bj, deployment } = &Pair::start(&filled(Flavour::MariaDb), TWO_WAYS).await;
+async fn pt_online_schema_change_loses_no_row_that_arrives_meanwhile_and_arrives_as_one_alter(
+    flavour: Flavour,
+) {
+    let Pair { sh, bj, deployment } = &Pair::of([flavour; 2], &filled(flavour), TWO_WAYS).await;
     let applications = [sh, bj].map(|server| Application::start(server, &["t"]));
     pt_online_schema_change(sh, "ADD w INT NOT NULL DEFAULT 3, ADD INDEX (v)").await;
     wait_settled(bj, "ADD w", "ran").await;

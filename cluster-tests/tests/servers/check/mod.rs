@@ -295,6 +295,15 @@ async fn the_statements_for_auto_increment_interleave_the_sites() {
     }
     let findings = pair.check().await;
     assert_eq!(findings.iter().map(|f| f.code).collect::<Vec<_>>(), ["auto-increment"]);
+    // A restart forgets SET GLOBAL.
+    assert!(findings[0].fix.contains("and the same in the option files"), "{}", findings[0].fix);
+    let guide = include_str!("../../../../docs/quick-start.md");
+    for setting in ["auto_increment_increment", "auto_increment_offset"] {
+        assert!(
+            guide.lines().any(|line| line.trim_start().starts_with(setting)),
+            "{setting} in the option file"
+        );
+    }
     let fixes: Vec<&str> = findings[0].fix.split("; ").collect();
     for (server, instance) in [(&pair.sh, "sh.main"), (&pair.bj, "bj.main")] {
         let place = format!("at {instance}: ");

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use cluster_tests::servers::ServerOptions;
+use cluster_tests::on_both_flavours;
+use cluster_tests::servers::{Flavour, ServerOptions};
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use weft_actors::ports::{Session, Target, TargetError};
@@ -14,6 +15,10 @@ use weft_mysql::apply::{ServerTarget, TargetOptions};
 use crate::sessions::support::{
     Pair, TARGET, Way, apply, begin, installed, mark, ok, options, requests, writes,
 };
+
+on_both_flavours! {
+    a_statement_that_the_server_still_runs_is_waited_for
+}
 
 #[tokio::test]
 async fn first_recovery_needs_a_start_and_creates_the_marks_with_it() {
@@ -184,9 +189,8 @@ async fn a_lock_that_is_not_had_in_time_costs_the_statement_and_not_the_transact
 }
 
 /// A transaction that the target needed more than a minute for was dropped and begun again, for ever.
-#[tokio::test]
-async fn a_statement_that_the_server_still_runs_is_waited_for() {
-    let pair = Pair::start("CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1)").await;
+async fn a_statement_that_the_server_still_runs_is_waited_for(flavour: Flavour) {
+    let pair = Pair::start_on(flavour, "CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1)").await;
     let delivery = pair.capture("DELETE FROM t").await;
     let options = TargetOptions { silence_max: Duration::from_secs(1), ..options(&pair.target) };
     let target = ServerTarget::new(options);
