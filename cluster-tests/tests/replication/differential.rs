@@ -45,3 +45,22 @@ async fn altered_mariadb_and_mysql_end_alike() {
         .await;
     }
 }
+
+#[tokio::test]
+async fn mariadb11_and_mariadb11_end_alike() {
+    if Flavour::MariaDb11.is_there("mariadb11_and_mariadb11_end_alike") {
+        run([Flavour::MariaDb11; 2], CaseRounds::from_environment(20), "mariadb11_and_mariadb11").await;
+    }
+}
+
+#[tokio::test]
+async fn altered_mariadb11_and_mariadb11_end_alike() {
+    if Flavour::MariaDb11.is_there("altered_mariadb11_and_mariadb11_end_alike") {
+        run_altered(
+            [Flavour::MariaDb11; 2],
+            CaseRounds::from_environment(8),
+            "altered_mariadb11_and_mariadb11",
+        )
+        .await;
+    }
+}

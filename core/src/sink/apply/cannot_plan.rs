@@ -29,9 +29,9 @@ pub(super) enum CannotPlan {
     )]
     Unweighed { scn: Scn, table: TableName, key: String, column: String, collation: u16 },
     #[error(
-        "table {table} at SCN {scn} has unique key {key} over the beginning of a column or an expression, which Weft \
-         cannot compare as the server does: two ways the sites could end different; make the key over whole columns at \
-         all sites, {past}",
+        "table {table} at SCN {scn} has unique key {key} over the beginning of a column, an expression or a generated \
+         column that its server does not log, which Weft cannot compare as the server does: two ways the sites could end \
+         different; make the key over whole columns at all sites, and plain ones, {past}",
         past = past_old_rows(.table)
     )]
     Unseen { scn: Scn, table: TableName, key: String },
