@@ -3,8 +3,24 @@
 //! tokio compiles its machinery of tasks four times over for each type of future that it is given. Boxed, all futures
 //! with one output are one type, at the price of an allocation a task.
 
+use std::sync::LazyLock;
+
 use futures::FutureExt;
+use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinHandle, JoinSet};
+
+use crate::caught::{Panicked, caught};
+
+/// The first [`vital`] work of the process that has panicked.
+static BROKEN: LazyLock<watch::Sender<Option<BrokenTask>>> = LazyLock::new(watch::Sender::default);
+
+/// Why a node cannot go on.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{what} broke: {cause}; the node ends so that others take over: start it again, and report this")]
+pub struct BrokenTask {
+    what: &'static str,
+    cause: Panicked,
+}
 
 /// As [`tokio::spawn`].
 pub fn spawn<T: Send + 'static>(task: impl Future<Output = T> + Send + 'static) -> JoinHandle<T> {
@@ -17,4 +33,33 @@ pub fn spawn_in<T: Send + 'static>(
     task: impl Future<Output = T> + Send + 'static,
 ) -> AbortHandle {
     set.spawn(task.boxed())
+}
+
+/// Work that nobody waits for, and without which a node would go on showing what was true when it ended.
+pub async fn vital(what: &'static str, work: impl Future<Output = ()>) {
+    if let Err(cause) = caught(work).await {
+        BROKEN.send_modify(|first| _ = first.get_or_insert(BrokenTask { what, cause }));
+    }
+}
+
+/// Waits until any [`vital`] work has panicked.
+pub async fn broken() -> BrokenTask {
+    let first = BROKEN.subscribe().wait_for(Option::is_some).await.ok().and_then(|first| first.clone());
+    first.expect("the sender is never dropped, and has one")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn vital_work_is_missed_only_if_it_panics() {
+        spawn(vital("ending", async {})).await.expect("it ends");
+        let given_up = spawn(vital("waiting", std::future::pending()));
+        given_up.abort();
+        assert!(given_up.await.is_err() && broken().now_or_never().is_none());
+        spawn(vital("steering", async { panic!("an invariant is broken") }));
+        let said = broken().await.to_string();
+        assert!(said.starts_with("steering broke: it panicked: an invariant is broken;"), "{said}");
+    }
 }

@@ -108,7 +108,7 @@ impl Gossip {
             conflicts,
             stopping: stopping.clone(),
         };
-        let task = task::spawn(speaker.run());
+        let task = task::spawn(task::vital("gossip", speaker.run()));
         Gossip { address, members: members_seen, conflicts: conflicts_seen, said, left_out, stopping, task }
     }
 

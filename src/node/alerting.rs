@@ -51,7 +51,7 @@ pub fn start(state: Arc<NodeState>, metrics: PrometheusHandle, data: &Path) -> J
     let teller = Mutex::new(Teller::new(&state.node.id, &state.node.site, load(&file).unwrap_or_default()));
     let (symptoms, courier) = (Board::default(), Board::default());
     let alerting = Alerting { state, began: Instant::now(), teller, symptoms, courier };
-    task::spawn(async move {
+    task::spawn(task::vital("looking for alerts", async move {
         tokio::join!(
             alerting.keep_judging(file),
             alerting.keep_measuring(metrics),
@@ -59,7 +59,7 @@ pub fn start(state: Arc<NodeState>, metrics: PrometheusHandle, data: &Path) -> J
             alerting.keep_telling(AlertReceiver::Email),
             alerting.keep_beating(),
         );
-    })
+    }))
 }
 
 impl Alerting {

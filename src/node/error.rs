@@ -33,6 +33,8 @@ pub enum NodeError {
     /// Another node lives under this one's id.
     #[error("{0}")]
     Twin(Box<Conflict>),
+    #[error(transparent)]
+    Broken(#[from] weft_actors::task::BrokenTask),
     #[error("{0}")]
     NotReady(String),
     #[error("signals cannot be heard: {0}")]

@@ -284,7 +284,7 @@ struct Site {
 }
 
 impl Site {
-    /// Does what the site agrees on until the node is told to end, or another one of its name is there.
+    /// Does what the site agrees on until the node is told to end, breaks, or another one of its name is there.
     async fn serve(
         &self,
         file: &Deployment,
@@ -306,12 +306,13 @@ impl Site {
             let at_work = if is_open { Some(self.take_seat()) } else { None };
             let ended = tokio::select! {
                 () = end.told() => Some(None),
-                Ok(twin) = twins.wait_for(Option::is_some) => Some(twin.clone()),
+                broken = task::broken() => Some(Some(broken.into())),
+                Ok(twin) = twins.wait_for(Option::is_some) => Some(twin.clone().map(Box::new).map(NodeError::Twin)),
                 agreed = settings::other_than(group, &text, over) => { text = agreed; None }
                 () = tokio::time::sleep(OPEN_AGAIN_AFTER), if !is_open => None,
                 never = settings::give_way(group, &node.id), if !is_open => match never {},
             };
-            let Some(twin) = ended else {
+            let Some(error) = ended else {
                 if let Some((looking, seat)) = at_work {
                     looking.end().await;
                     seat.rest(DRAIN_MAX).await;
@@ -324,7 +325,7 @@ impl Site {
                 seat.leave(DRAIN_MAX).await;
                 looking.end().await;
             }
-            return twin.map_or(Ok(()), |twin| Err(NodeError::Twin(Box::new(twin))));
+            return error.map_or(Ok(()), Err);
         }
     }
 

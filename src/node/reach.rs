@@ -41,7 +41,7 @@ impl Looking {
 
 /// Begins to look, and to see to copies, feeds, archives and comparisons.
 pub fn look_out(state: Arc<NodeState>, runtime: Arc<Runtime>) -> Looking {
-    Looking(task::spawn(async move {
+    Looking(task::spawn(task::vital("looking after databases, copies and feeds", async move {
         let lookouts = runtime.posts.iter().map(|post| {
             let servers = runtime.servers[&post.instance].clone();
             let answered = Board::default();
@@ -59,7 +59,7 @@ pub fn look_out(state: Arc<NodeState>, runtime: Arc<Runtime>) -> Looking {
             state.archives.attend(&runtime),
             watch::attend(&runtime, &*state.repairs.sites)
         );
-    }))
+    })))
 }
 
 /// Notes when the database answered last.

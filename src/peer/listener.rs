@@ -72,7 +72,10 @@ impl PeerListener {
         })?;
         let (stopping, hangs_up) = (CancellationToken::new(), watch::Sender::new(()));
         let ends = Ends { stopping: stopping.clone(), hung_up: hangs_up.subscribe() };
-        let task = task::spawn(accept_until(listener, server, security, ends));
+        let task = task::spawn(task::vital(
+            "listening for other nodes",
+            accept_until(listener, server, security, ends),
+        ));
         tracing::info!(address = %local, "listening for other nodes");
         Ok(PeerListener { address: local, stopping, hangs_up, task })
     }

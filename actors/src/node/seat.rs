@@ -39,7 +39,9 @@ pub struct Seat {
 impl Seat {
     /// Begins to do what the group agrees for `node`, which is this one.
     pub fn take(group: Group, node: &str, where_is: WhereIs, posts: &[Arc<Post>]) -> Seat {
-        let keep = |post: &Arc<Post>| (post.clone(), task::spawn(post.clone().keep()));
+        let keep = |post: &Arc<Post>| {
+            (post.clone(), task::spawn(task::vital("keeping a post", post.clone().keep())))
+        };
         let kept = posts.iter().map(keep).collect();
         let (leaving, is_leaving) = watch::channel(false);
         let node = node.to_owned();
@@ -47,7 +49,8 @@ impl Seat {
         let claims = empty.map(|post| (post.instance.clone(), SeatClaim::Open)).collect();
         let steering =
             Steering { group: group.clone(), node: node.clone(), where_is, posts: posts.to_vec(), claims };
-        Seat { group, node, kept, steering: task::spawn(steering.steer(is_leaving)), leaving }
+        let steering = task::spawn(task::vital("following the site's plan", steering.steer(is_leaving)));
+        Seat { group, node, kept, steering, leaving }
     }
 
     /// Gives everything up: to the other nodes if there are any that can take it, else after what is in
@@ -84,11 +87,7 @@ impl Seat {
         for (post, _) in &self.kept {
             post.role.send_replace(Role::Leave);
         }
-        for (post, kept) in self.kept {
-            if kept.await.is_err() {
-                tracing::error!(instance = post.instance, "its keeper broke");
-            }
-        }
+        join_all(self.kept.into_iter().map(|(_, kept)| kept)).await;
     }
 
     /// Serves on until others do: the instances stand still only while they take over.

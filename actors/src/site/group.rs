@@ -198,6 +198,7 @@ impl Group {
     }
 
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let task = task::vital("taking part in the site's group", task);
         task::spawn_in(&mut self.0.tasks.lock().unwrap_or_else(PoisonError::into_inner), task);
     }
 

@@ -8,6 +8,7 @@ use futures::FutureExt;
 use tokio::sync::mpsc;
 use weft_actors::archive::pieces::FilePieces;
 use weft_actors::archive::reader::{ArchiveReadError, ArchiveReader, ReadProgress};
+use weft_actors::caught::caught;
 use weft_actors::ports::archive::Archive;
 use weft_core::archive::listing::{ListedFile, ReaderBound};
 use weft_core::binlog::begin::FIRST_EVENT;
@@ -51,14 +52,20 @@ pub(super) fn read(
     };
     let (found, (out, bytes)) = (found.ok_or_else(missing)?, mpsc::channel(2));
     let reading = async move {
-        let read = match until {
-            Some(until) => up_to(archive, found, until, &out).await,
-            None => as_it_was(&*archive, &found, &out).await,
+        let read = caught(async {
+            match until {
+                Some(until) => up_to(archive, found, until, &out).await,
+                None => as_it_was(&*archive, &found, &out).await,
+            }
+        });
+        // Bytes that end without an error are taken for the whole.
+        let error = match read.await {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => error.to_string(),
+            Err(panicked) => panicked.to_string(),
         };
-        if let Err(error) = read {
-            tracing::error!(instance, %error, "a binlog is not given whole");
-            let _ = out.send(Err(error.to_string())).await;
-        }
+        tracing::error!(instance, %error, "a binlog is not given whole");
+        let _ = out.send(Err(error)).await;
     };
     threads::handle().spawn(reading.boxed());
     Ok(bytes)

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::task::{block_in_place, spawn_blocking};
 use tokio::time::sleep;
+use weft_actors::caught::caught;
 use weft_mysql::serve::{BinlogServer, GrantedRights, ServerOptions};
 use weft_storage::data::write_atomically;
 
@@ -18,9 +19,18 @@ use crate::node::rpc::Rpc;
 const TIDY_EVERY: Duration = Duration::from_secs(1);
 const SHARE_EVERY: Duration = Duration::from_millis(250);
 const AGAIN_AFTER: Duration = Duration::from_secs(1);
+const BROKEN_FOR: Duration = Duration::from_secs(10);
 
 /// For ever.
 pub(super) async fn keep(kept: Arc<KeptArchive>, rpc: Rpc) {
+    // What an event breaks it breaks again after a restart: replication need not end for that.
+    while let Err(panicked) = caught(keep_loaded(&kept, &rpc)).await {
+        kept.complain(ArchiveTask::Filling, Some(format!("keeping it broke: {panicked}; report this")));
+        sleep(BROKEN_FOR).await;
+    }
+}
+
+async fn keep_loaded(kept: &Arc<KeptArchive>, rpc: &Rpc) {
     while let Err(error) = block_in_place(|| kept.archive().load()) {
         kept.complain(ArchiveTask::Filling, Some(error.to_string()));
         sleep(AGAIN_AFTER).await;
@@ -28,16 +38,16 @@ pub(super) async fn keep(kept: Arc<KeptArchive>, rpc: Rpc) {
     kept.complain(ArchiveTask::Filling, None);
     let sharing = async {
         loop {
-            copier::share(&kept);
+            copier::share(kept);
             sleep(SHARE_EVERY).await;
         }
     };
     let listening = async {
         if let Some(listener) = &kept.plan.listener {
-            listen(&kept, listener).await;
+            listen(kept, listener).await;
         }
     };
-    tokio::join!(fill(&kept, &rpc), tidy(&kept), sharing, listening);
+    tokio::join!(fill(kept, rpc), tidy(kept), sharing, listening);
 }
 
 async fn fill(kept: &KeptArchive, rpc: &Rpc) {

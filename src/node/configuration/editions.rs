@@ -29,7 +29,7 @@ impl NodeRequest for KnownEdition {
 
 /// Has the leader of the site ask the others for as long as the node runs; abort the handle to end it.
 pub fn keep_asking(settings: Arc<ClusterSettings>) -> JoinHandle<()> {
-    task::spawn(async move {
+    task::spawn(task::vital("asking other sites for their configuration", async move {
         for turn in 0.. {
             tokio::time::sleep(ASK_EVERY).await;
             if settings.group.view().borrow().is_leader {
@@ -37,7 +37,7 @@ pub fn keep_asking(settings: Arc<ClusterSettings>) -> JoinHandle<()> {
                 join_all(others.into_iter().map(|other| ask(&settings, other))).await;
             }
         }
-    })
+    }))
 }
 
 /// A living node of each other site, another one each turn: one of them may not know yet what its site agreed on.

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::task::AbortHandle;
+use weft_actors::caught::caught;
 use weft_actors::ports::Clock;
 use weft_actors::task;
 use weft_core::tables::TableName;
@@ -103,7 +104,13 @@ impl Verifications for Comparisons {
 }
 
 async fn work(deployment: Arc<Deployment>, pairs: Vec<PairToCompare>, mut progress: RunProgress) {
-    let report = compare_for(pairs, Patience::default(), &mut progress).await;
+    let report = match caught(compare_for(pairs, Patience::default(), &mut progress)).await {
+        Ok(report) => report,
+        Err(panicked) => {
+            return progress
+                .end(RunState::Incomplete, Some(format!("comparing broke: {panicked}; report this")));
+        }
+    };
     let found: Vec<Compared> = report.channels.iter().filter_map(compared).collect();
     if let Err(error) = show_compared(&deployment, &found, WallClock.now()) {
         tracing::warn!(%error, "what a comparison found is not in the metrics");

@@ -23,7 +23,7 @@ pub fn tell(
     current: CurrentRuntime,
     site: watch::Receiver<Arc<SiteState>>,
 ) -> JoinHandle<()> {
-    task::spawn(async move {
+    task::spawn(task::vital("telling other nodes of this one", async move {
         let (mut looked, mut used, mut load_percent) = (Instant::now(), cpu_time(), 0);
         loop {
             if looked.elapsed() >= Duration::from_secs(5) {
@@ -41,7 +41,7 @@ pub fn tell(
             });
             tokio::time::sleep(SAY_EVERY).await;
         }
-    })
+    }))
 }
 
 /// CPU time that this process used.

@@ -22,7 +22,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(3);
 
 /// Starts asking; abort the handle to end it. Nodes that join are asked as soon as they are heard of.
 pub fn start(state: Arc<NodeState>, peers: Arc<dyn Peers>) -> JoinHandle<()> {
-    task::spawn(async move {
+    task::spawn(task::vital("asking other nodes for their status", async move {
         let mut asked: BTreeMap<String, (String, AbortHandle)> = BTreeMap::new();
         let mut asking = JoinSet::new();
         loop {
@@ -45,7 +45,7 @@ pub fn start(state: Arc<NodeState>, peers: Arc<dyn Peers>) -> JoinHandle<()> {
             }
             tokio::time::sleep(INTERVAL).await;
         }
-    })
+    }))
 }
 
 async fn ask_for_ever(state: Arc<NodeState>, peers: Arc<dyn Peers>, id: String, address: String) {
