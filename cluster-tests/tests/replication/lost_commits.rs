@@ -10,6 +10,7 @@ use cluster_tests::servers::Server;
 use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
 
+use crate::copy::{ended, weft};
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 
 const TABLES: &str = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20)); CREATE DATABASE other; CREATE TABLE other.t (id INT PRIMARY KEY)";
@@ -35,6 +36,14 @@ async fn put_back(server: &mut Server, place: &tempfile::TempDir) {
     std::fs::remove_dir_all(server.data_directory()).expect("the data can go");
     copy(&place.path().join("data"), &server.data_directory());
     server.restart().await;
+}
+
+/// As the reason says, with sh as the right one.
+async fn begin_anew(pair: &Pair) {
+    weft(&pair.deployment, "copy start orders --to bj.main --right sh.main", 0).await;
+    ended(&pair.deployment).await;
+    insert(&pair.sh, 200..=200).await;
+    wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
 }
 
 async fn insert(server: &Server, ids: std::ops::RangeInclusive<u32>) {
@@ -183,6 +192,7 @@ async fn a_source_that_lost_commits_and_made_up_for_them_before_its_node_looked_
     })
     .await;
     wait_rows(&pair.bj, "SELECT COUNT(*) FROM shop.t", &["20"]).await;
+    begin_anew(&pair).await;
 }
 
 /// Once the file is purged, nothing but the node's memory tells the new transactions from those that had their GTIDs.
@@ -220,6 +230,7 @@ async fn a_source_whose_crash_cut_its_binlog_short_stays_stopped_when_that_file_
     pair.deployment.start(SH);
     says(&pair, "lacked transactions that were captured").await;
     wait_rows(&pair.bj, "SELECT COUNT(*) FROM shop.t", &["20"]).await;
+    begin_anew(&pair).await;
 }
 
 /// Two ways the target is a source as well: what it lost of its own may be at the other site already,

@@ -5,9 +5,13 @@ use std::path::PathBuf;
 
 use cluster_tests::nodes::{run_program, wait_equal};
 use cluster_tests::servers::Flavour;
-use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, ExtendedKeyUsagePurpose, IsCa, KeyPair,
+    date_time_ymd,
+};
 use weft_actors::status::ChannelState;
 
+use crate::advice::stopped;
 use crate::pair::{BJ, BOTH_WAYS, Pair, SH, insert_many};
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, text VARCHAR(100))";
@@ -21,6 +25,10 @@ pub fn authority() -> Authority {
     CertifiedIssuer::self_signed(params, KeyPair::generate().expect("a key")).expect("a certificate")
 }
 
+fn for_address(address: &str) -> CertificateParams {
+    CertificateParams::new([address.to_owned()]).expect("an address")
+}
+
 /// Two sites whose nodes have files of their own.
 struct Secured {
     pair: Pair,
@@ -31,13 +39,9 @@ impl Secured {
         let secured = Secured { pair: Pair::servers(TABLE, "", BOTH_WAYS).await };
         for site in [SH, BJ] {
             let node = &secured.pair.deployment.sites[site].node;
-            let params = CertificateParams::new(["127.0.0.1".to_owned()]).expect("an address");
-            let key = KeyPair::generate().expect("a key");
-            let certificate = params.signed_by(&key, authority).expect("signed");
             secured.put(site, "token", TOKEN);
             secured.put(site, "ca", &authority.pem());
-            secured.put(site, "cert", &certificate.pem());
-            secured.put(site, "key", &key.serialize_pem());
+            secured.certify(site, &for_address("127.0.0.1"), authority);
             let shared = fs::read_to_string(secured.pair.deployment.config()).expect("readable");
             let own = format!(
                 "token_file = \"{node}.token\"\n{shared}\n[tls]\nca = \"{node}.ca\"\ncert = \"{node}.cert\"\n\
@@ -46,6 +50,12 @@ impl Secured {
             secured.put(site, "toml", &own);
         }
         secured
+    }
+
+    fn certify(&self, site: usize, params: &CertificateParams, authority: &Authority) {
+        let key = KeyPair::generate().expect("a key");
+        self.put(site, "cert", &params.signed_by(&key, authority).expect("signed").pem());
+        self.put(site, "key", &key.serialize_pem());
     }
 
     /// Writes a file of the site's node.
@@ -114,4 +124,28 @@ async fn a_site_that_trusts_another_authority_says_so_and_goes_on_once_it_does_n
         .await;
     secured.put(BJ, "ca", &right.pem());
     secured.assert_mended().await;
+}
+
+#[tokio::test]
+async fn a_certificate_that_does_not_do_is_replaced_as_the_reason_says_without_a_restart() {
+    let authority = authority();
+    let mut secured = Secured::new(&authority).await;
+    secured.pair.deployment.start_all().await;
+    let (mut expired, mut for_clients) = (for_address("127.0.0.1"), for_address("127.0.0.1"));
+    expired.not_after = date_time_ymd(2001, 1, 1);
+    for_clients.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+    for (id, (wrong, advice)) in (1..).zip([
+        (expired, "renew the file of tls.cert there, no restart is needed"),
+        (for_address("other.example"), "sign one that is"),
+        (for_clients, "sign one with both extended key usages"),
+    ]) {
+        // Connections that stand are not looked at again.
+        assert_eq!(secured.pair.deployment.terminate(SH), Some(0));
+        secured.certify(SH, &wrong, &authority);
+        secured.pair.deployment.start(SH);
+        secured.pair.sh.execute(&format!("INSERT INTO shop.t VALUES ({id}, 'from sh')")).await;
+        stopped(&secured.pair, "orders", advice).await;
+        secured.certify(SH, &for_address("127.0.0.1"), &authority);
+        wait_equal(&[&secured.pair.sh, &secured.pair.bj], &["shop.t"]).await;
+    }
 }

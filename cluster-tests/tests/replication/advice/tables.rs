@@ -4,7 +4,9 @@ use cluster_tests::nodes::wait_equal;
 
 use super::stopped;
 use crate::copy::{edit, ended, weft};
-use crate::ddl::support::{TABLES, assert_goes_on, pass, take, wait_alike, wait_held, wait_settled};
+use crate::ddl::support::{
+    TABLES, assert_goes_on, pass, take, wait_alike, wait_held, wait_settled, wide_table,
+};
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, wait_rows};
 use crate::repair::assert_says;
 use crate::statements::command;
@@ -90,5 +92,22 @@ async fn what_is_advised_of_a_statement_that_the_target_refuses_has_it_run() {
 
     sh.execute("ALTER TABLE shop.notes ADD FULLTEXT (v)").await;
     pass(deployment, "it would stop applications from writing the table").await;
+    wait_alike(deployment, &[sh, bj]).await;
+}
+
+/// Without `ddl` only the fuse holds tables, and a statement behind it stops no other.
+#[tokio::test]
+async fn a_statement_about_a_table_that_the_fuse_holds_is_run_by_hand_and_skipped() {
+    let channel = format!("{BOTH_WAYS}fuse = {{ share = '20%', rows = 100 }}\n");
+    let Pair { sh, bj, deployment } =
+        &Pair::start(&format!("{TABLES}; {}", wide_table("big", 500)), &channel).await;
+    sh.execute("USE shop; DELETE FROM big WHERE id > 100").await;
+    let deletes = wait_held(deployment, "bj.main", "than the fuse allows").await;
+    sh.execute("USE shop; TRUNCATE big; INSERT INTO big VALUES (1, 1, 'new')").await;
+    take(deployment, "pass", &deletes).await;
+    let statement = wait_held(deployment, "bj.main", "behind SET sql_log_bin = 0, then skip it").await;
+    assert_goes_on(sh, bj).await;
+    bj.execute("SET sql_log_bin = 0; TRUNCATE shop.big; SET sql_log_bin = 1").await;
+    take(deployment, "skip", &statement).await;
     wait_alike(deployment, &[sh, bj]).await;
 }

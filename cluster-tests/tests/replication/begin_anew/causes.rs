@@ -27,6 +27,7 @@ on_both_flavours! {
     a_database_is_gone_for_good_and_the_new_one_has_its_server_id
     a_site_is_gone_for_good_with_its_database_and_its_node
     a_replica_is_promoted_that_lacks_changes
+    a_primary_comes_back_without_its_last_commits_and_a_replica_that_has_them_is_promoted
     the_target_of_a_one_way_channel_is_gone_for_good
 }
 
@@ -188,6 +189,65 @@ async fn a_server_of_the_other_flavour_takes_the_place_of_a_database() {
     begin_anew(pair, "sh.main", "1,2").await;
 }
 
+#[tokio::test]
+async fn the_instance_is_given_back_to_its_server_from_one_of_the_other_flavour() {
+    if !has_mysql("an instance that is given back") {
+        return;
+    }
+    let mut pair = running(Flavour::MariaDb).await;
+    let own = pair.deployment.directory.path().join("own");
+    pair.sh.leave_to(&own).await;
+    pair.sh.replace(None, ServerOptions::of(Flavour::MySql, 11)).await;
+    stopped(&pair, "orders", "give the instance back to its server").await;
+    pair.sh.replace(Some(&own), ServerOptions::new(11)).await;
+    exchange(&pair, 3).await;
+    both_have(&pair, "1,2,3,4").await;
+}
+
+#[tokio::test]
+async fn a_mysql_server_without_gtids_is_replaced() {
+    if !has_mysql("a MySQL server without GTIDs is replaced") {
+        return;
+    }
+    let mut pair = Pair::with_of([Flavour::MySql; 2], &["--gtid-mode=OFF"], "", BOTH_WAYS).await;
+    for server in [&pair.sh, &pair.bj] {
+        server.execute(EMPTY).await;
+    }
+    pair.deployment.start_all().await;
+    exchange(&pair, 1).await;
+    pair.sh.replace(None, ServerOptions::of(Flavour::MySql, 13)).await;
+    stopped(&pair, "orders", "set gtid_mode = ON and begin anew").await;
+    begin_anew(pair, "sh.main", "1,2").await;
+}
+
+#[tokio::test]
+async fn a_crash_has_cut_the_binlog_short() {
+    let mut pair = running(Flavour::MariaDb).await;
+    let (file, cut) = pair.sh.binlog_position().await;
+    exchange(&pair, 3).await;
+    assert_eq!(pair.deployment.terminate(SH), Some(0));
+    pair.sh.kill9();
+    let binlog = File::options().write(true).open(pair.sh.data_directory().join(&file));
+    binlog.and_then(|binlog| binlog.set_len(cut)).expect("the server's own");
+    pair.sh.restart().await;
+    insert(&pair.sh, 5).await;
+    pair.deployment.start(SH);
+    begin_anew(pair, "bj.main", "1,2,3,4,5").await;
+}
+
+#[tokio::test]
+async fn the_numbers_of_a_domain_have_fallen() {
+    let mut pair = running(Flavour::MariaDb).await;
+    pair.sh.execute("SET gtid_seq_no = 1000000; INSERT INTO shop.t VALUES (3, 'high')").await;
+    both_have(&pair, "1,2,3").await;
+    assert_eq!(pair.deployment.terminate(SH), Some(0));
+    pair.sh.stop().await;
+    pair.sh.restart_with(ServerOptions::new(11).arg("--gtid-strict-mode=OFF")).await;
+    pair.sh.execute("SET gtid_seq_no = 5; INSERT INTO shop.t VALUES (4, 'low')").await;
+    pair.deployment.start(SH);
+    begin_anew(pair, "bj.main", "1,2,3,4").await;
+}
+
 /// Its history begins again in the first epoch, while the other site is in the second. That one waited for the new binlog to get
 /// there, and was "running".
 async fn a_site_is_gone_for_good_with_its_database_and_its_node(flavour: Flavour) {
@@ -202,7 +262,8 @@ async fn a_site_is_gone_for_good_with_its_database_and_its_node(flavour: Flavour
     begin_anew(pair, "sh.main", "1,2").await;
 }
 
-async fn a_replica_is_promoted_that_lacks_changes(flavour: Flavour) {
+/// With the rows 1 and 2, also at a replica of sh that is among its `urls`.
+async fn with_replica(flavour: Flavour) -> (Pair, Server) {
     let mut pair = Pair::servers_of([flavour; 2], TABLE, "", BOTH_WAYS).await;
     let replica = Server::start(ServerOptions::of(flavour, 13).gtid_domain(11).arg("--read-only=ON")).await;
     replicate(&replica, &pair.sh).await;
@@ -213,6 +274,37 @@ async fn a_replica_is_promoted_that_lacks_changes(flavour: Flavour) {
     wait_rows(&replica, "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'shop'", &["1"])
         .await;
     wait_rows(&replica, IDS, &["1,2"]).await;
+    (pair, replica)
+}
+
+/// The other way out that the reason names: nothing is lost then.
+async fn a_primary_comes_back_without_its_last_commits_and_a_replica_that_has_them_is_promoted(
+    flavour: Flavour,
+) {
+    let (mut pair, replica) = with_replica(flavour).await;
+    let backup = pair.deployment.directory.path().join("backup");
+    pair.sh.leave_to(&backup).await;
+    pair.sh.restart().await;
+    replica.execute(&format!("STOP {0}; START {0}", word(&replica))).await;
+    exchange(&pair, 3).await;
+    assert_eq!(pair.deployment.terminate(SH), Some(0));
+    // The replica has all that was captured once it has what came behind that.
+    pair.sh.execute("CREATE DATABASE last").await;
+    wait_rows(&replica, "SHOW DATABASES LIKE 'last'", &["last"]).await;
+    replica.execute(&format!("STOP {}", word(&replica))).await;
+    pair.sh.replace(Some(&backup), ServerOptions::of(flavour, 11)).await;
+    pair.deployment.start(SH);
+    stopped(&pair, "orders", "lost its last transactions").await;
+
+    let mut gone = std::mem::replace(&mut pair.sh, replica);
+    gone.kill9();
+    promote(&pair.sh).await;
+    exchange(&pair, 5).await;
+    both_have(&pair, "1,2,3,4,5,6").await;
+}
+
+async fn a_replica_is_promoted_that_lacks_changes(flavour: Flavour) {
+    let (mut pair, replica) = with_replica(flavour).await;
     replica.execute(&format!("STOP {}", word(&replica))).await;
     exchange(&pair, 3).await;
     let mut gone = std::mem::replace(&mut pair.sh, replica);
