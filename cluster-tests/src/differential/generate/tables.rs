@@ -34,10 +34,16 @@ fn pool(flavours: [Flavour; 2], keyed: bool) -> Vec<&'static types::TypeColumn> 
     let across = flavours[0] != flavours[1];
     let own_form =
         |of: &types::TypeColumn| across && (of.definition == "JSON" || of.values.contains(&"-0e0"));
+    // Two ways such a table is refused there.
+    let unlogged_key = |of: &types::TypeColumn| {
+        flavours.contains(&Flavour::MariaDb11)
+            && of.definition.contains(" AS (")
+            && of.definition.contains("UNIQUE")
+    };
     types::columns(flavours)
         .map(|(_, column)| column)
         .filter(|column| !column.definition.contains("CHECK") && !column.definition.contains("(4000)"))
-        .filter(|column| !own_form(column))
+        .filter(|column| !own_form(column) && !unlogged_key(column))
         .filter(|column| !keyed || column.key == types::KeyUse::Whole)
         .collect()
 }
