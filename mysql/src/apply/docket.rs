@@ -81,7 +81,6 @@ impl ServerDocket {
         }
         let failed = |error| failed(options, &error);
         let mut conn = connect(&primary.endpoint, SessionRole::Apply).await?;
-        options.refuse_partial_rows(&mut conn).await?;
         let settings = "SET SESSION innodb_lock_wait_timeout = 5, lock_wait_timeout = 5; USE weft";
         conn.query_drop(settings).await.map_err(failed)?;
         let server_id: u32 =
@@ -155,6 +154,7 @@ impl ServerDocket {
     /// REPEATABLE READ: its gap lock holds the place of a row that is not there.
     async fn begin(&self, options: &Arc<TargetOptions>, case: &OpenCase) -> Result<HeldRow, TargetError> {
         let mut seat = self.session(options).await?;
+        options.refuse_partial_rows(&mut seat.conn).await?;
         let begin = format!(
             "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; START TRANSACTION; SELECT {TAKES_WRITES}"
         );

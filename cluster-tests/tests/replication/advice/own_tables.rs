@@ -35,6 +35,8 @@ async fn a_server_that_logged_minimal_rows_for_a_while_is_captured_on(flavour: F
     let advice = "SET GLOBAL binlog_row_image = FULL";
     stopped(&pair, "orders", &format!("{advice} there, it goes on by itself")).await;
     wait_heartbeat(&pair.bj).await;
+    // It writes no mark, and so need not wait.
+    command(&pair, "conflicts list bj.main");
     operator.query_drop(advice).await.expect("it may");
     operator.query_drop("INSERT INTO shop.t VALUES (2, 2)").await.expect("it may");
     for server in [&pair.sh, &pair.bj] {
