@@ -6,7 +6,7 @@ use cluster_tests::servers::{Flavour, Server};
 use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
 
-use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, metrics, wait_rows};
+use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_metric, wait_rows};
 
 on_both_flavours! {
     what_one_site_says_of_a_column_that_the_other_adds_later_ends_alike_at_both
@@ -281,9 +281,7 @@ async fn a_value_for_a_column_that_the_target_has_dropped_is_passed_over_and_cou
     sh.execute("ALTER TABLE shop.t DROP COLUMN old, CHANGE was becomes INT").await;
     bj.execute("INSERT INTO shop.t VALUES (2, 2, 2, 2)").await;
     wait_rows(sh, "SELECT * FROM shop.t ORDER BY id", &["1|1|1", "2|2|2"]).await;
-    let counted = metrics(&pair.deployment, SH).await;
-    let line = counted.lines().find(|line| line.starts_with("weft_shard_dropped_values_total{"));
-    assert!(line.is_some_and(|line| line.ends_with(" 1")), "{line:?}");
+    wait_metric(&pair.deployment, SH, "weft_shard_dropped_values_total{", |count| count == 1.0).await;
     bj.execute("ALTER TABLE shop.t DROP COLUMN old, CHANGE was becomes INT; UPDATE shop.t SET v = 3").await;
     wait_both(&pair, "SELECT * FROM shop.t ORDER BY id", &["1|3|1", "2|3|2"]).await;
 }

@@ -177,6 +177,6 @@ async fn one_table_is_copied_again_and_its_rows_do_not_travel_on(flavour: Flavou
     for server in [&pair.sh, &pair.bj] {
         wait_rows(server, "SELECT * FROM shop.users ORDER BY id", &["1|sh|1", "2|bj|2", "9|d|9"]).await;
     }
-    let after = pair.deployment.direction(SH, "orders", "bj.main").await.expect("it runs");
-    assert_eq!(after.rows_applied - before.rows_applied, 2, "what was copied stayed there: {after:?}");
+    // What was copied stayed there.
+    pair.counted(SH, "orders", |after| after.rows_applied == before.rows_applied + 2).await;
 }

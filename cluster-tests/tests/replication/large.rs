@@ -58,8 +58,7 @@ async fn passes_through_a_kill(flavour: Flavour, channels: &str) {
     let rows: Vec<u64> = pair.bj.query("SELECT COUNT(*) FROM shop.big").await;
     assert_eq!(rows, [ROWS]);
     assert_bounded(&watches);
-    let direction = pair.deployment.direction(BJ, "orders", "sh.main").await.expect("it runs");
-    assert_eq!((direction.transactions_applied, direction.conflicts), (3, 0), "{direction:?}");
+    pair.counted(BJ, "orders", |now| (now.transactions_applied, now.conflicts) == (3, 0)).await;
 }
 
 #[tokio::test]

@@ -52,8 +52,7 @@ async fn every_row_of_mariadb11_arrives_once_though_the_dump_is_cut_amid_transac
     }
     wait_rows(&pair.bj, "SELECT COUNT(*) FROM shop.t", &["48000"]).await;
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
-    let direction = pair.deployment.direction(BJ, "orders", "sh.main").await.expect("it runs");
-    assert_eq!((direction.transactions_applied, direction.conflicts), (ROUNDS + 2, 0), "{direction:?}");
+    pair.counted(BJ, "orders", |now| (now.transactions_applied, now.conflicts) == (ROUNDS + 2, 0)).await;
 }
 
 /// Its GTID event is filled up with zeros, so that the rows lie where the file had them already.

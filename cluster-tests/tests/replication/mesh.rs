@@ -85,8 +85,7 @@ async fn two_channels_between_the_same_instances_each_take_their_own_tables() {
     pair.sh.execute("UPDATE shop.journal SET v = 3").await;
     wait_rows(&pair.bj, "SELECT * FROM shop.journal", &["1|3"]).await;
     for channel in ["orders", "journal"] {
-        let direction = pair.deployment.direction(BJ, channel, "sh.main").await.expect("it runs");
-        assert!(direction.transactions_applied > 0, "{direction:?}");
+        pair.counted(BJ, channel, |now| now.transactions_applied > 0).await;
     }
 }
 

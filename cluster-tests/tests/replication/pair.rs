@@ -81,6 +81,16 @@ impl Pair {
         .await
     }
 
+    /// Waits until the numbers of a direction are so: it counts behind the commit that shows the rows.
+    pub async fn counted(&self, at: usize, channel: &str, are: impl Fn(&ChannelStatus) -> bool) {
+        let from = if at == BJ { "sh.main" } else { "bj.main" };
+        wait_until(PATIENCE, "the direction's numbers", async || {
+            let now = self.deployment.direction(at, channel, from).await?;
+            if are(&now) { Ok(()) } else { Err(format!("{now:?}")) }
+        })
+        .await;
+    }
+
     /// Waits until the direction from sh to bj stands still, and gives the reason.
     pub async fn stopped(&self) -> String {
         self.state(ChannelState::Stopped).await.reason.expect("a stopped direction has a reason")

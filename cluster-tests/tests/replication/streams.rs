@@ -117,8 +117,7 @@ async fn sessions_of_several_domains_arrive_once_each_though_the_node_and_the_se
     let rows = format!("{}", id + 1);
     wait_rows(&pair.bj, "SELECT COUNT(*) FROM shop.t", &[&rows]).await;
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
-    let direction = pair.deployment.direction(BJ, "orders", "sh.main").await.expect("it runs");
-    assert_eq!((direction.transactions_applied, direction.conflicts), (id + 1, 0), "{direction:?}");
+    pair.counted(BJ, "orders", |now| (now.transactions_applied, now.conflicts) == (id + 1, 0)).await;
 }
 
 /// Without `gtid_strict_mode` the numbers of a domain may fall. Nobody can tell such a server from one that was
@@ -180,8 +179,7 @@ async fn tagged_and_chosen_gtids_of_mysql_arrive_once_each_though_the_node_and_t
     }
     wait_rows(&pair.bj, "SELECT COUNT(*) FROM shop.t", &[&format!("{}", id + 1)]).await;
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
-    let direction = pair.deployment.direction(BJ, "orders", "sh.main").await.expect("it runs");
-    assert_eq!((direction.transactions_applied, direction.conflicts), (id + 1, 0), "{direction:?}");
+    pair.counted(BJ, "orders", |now| (now.transactions_applied, now.conflicts) == (id + 1, 0)).await;
 }
 
 /// MariaDB's own compression, of events.

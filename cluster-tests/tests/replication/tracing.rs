@@ -19,7 +19,7 @@ use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::PrivatePkcs8KeyDer;
 use weft_actors::status::ChannelState;
 
-use crate::pair::{BJ, BOTH_WAYS, Pair, SH, metrics, wait_metric, wait_rows};
+use crate::pair::{BJ, BOTH_WAYS, Pair, SH, wait_metric, wait_rows};
 use crate::secured::{Authority, authority};
 
 const CREATE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v INT)";
@@ -185,7 +185,7 @@ async fn traces_are_switched_on_while_all_run_and_a_collector_that_is_away_holds
     assert!(collector.heads().iter().all(|head| {
         head.starts_with("post /v1/traces ") && head.contains("\r\nauthorization: bearer hunter2")
     }));
-    assert!(metrics(&pair.deployment, SH).await.contains("weft_trace_sent_spans_total"));
+    wait_metric(&pair.deployment, SH, "weft_trace_sent_spans_total", |spans| spans > 0.0).await;
     // What was traced last is sent before a node ends.
     insert(&pair, 100_001..=100_040).await;
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;

@@ -118,8 +118,7 @@ async fn what_was_prepared_before_the_node_died_commits_after_it_or_while_it_is_
     pair.sh.execute("XA ROLLBACK 'void'; XA COMMIT 'early'").await;
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
     assert_eq!(rows(&pair.bj).await[..2], ["1|early", "2|late"]);
-    let direction = pair.deployment.direction(BJ, "orders", "sh.main").await.expect("it runs");
-    assert_eq!((direction.transactions_applied, direction.conflicts), (6, 0), "{direction:?}");
+    pair.counted(BJ, "orders", |now| (now.transactions_applied, now.conflicts) == (6, 0)).await;
 }
 
 async fn what_was_prepared_before_the_server_died_commits_after_it(flavour: Flavour) {

@@ -89,10 +89,8 @@ async fn a_program_is_asked_with_both_rows_until_it_answers_and_its_answer_holds
         );
         assert_eq!(metric(&pair, &name).await, count, "{reason}");
     }
-    assert_eq!(
-        metric(&pair, "weft_referee_rulings_total{database=\"sh.main\",ruling=\"overturned\"}").await,
-        10.0
-    );
+    let overturned = "weft_referee_rulings_total{database=\"sh.main\",ruling=\"overturned\"}";
+    wait_metric(&pair, overturned, |count| count == 10.0).await;
     assert_eq!(metric(&pair, "weft_referee_fallbacks_total").await, 0.0);
     assert!(!pair.deployment.log(SH).contains("secret"), "a password is in the log");
 }
@@ -114,7 +112,7 @@ async fn where_no_program_answers_the_stated_fallback_decides() {
     pair.together().await;
     assert_eq!(rows(&pair.sh).await, ["1 bj"]);
     assert_eq!(pair.rulings().await, ["local-won | overturned | webhook failed: fallback"]);
-    assert_eq!(metric(&pair, "weft_referee_fallbacks_total").await, 1.0);
+    wait_metric(&pair, "weft_referee_fallbacks_total", |count| count == 1.0).await;
     assert_eq!(metric(&pair, "weft_referee_webhook_failures_total").await, 2.0);
     assert!(!pair.deployment.log(SH).contains("secret"), "a password is in the log");
 }
