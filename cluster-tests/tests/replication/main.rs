@@ -46,6 +46,7 @@ mod relay;
 mod repair;
 mod rewind;
 mod rules;
+mod savepoints;
 mod schema;
 mod secured;
 mod server_ids;

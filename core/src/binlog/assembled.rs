@@ -7,6 +7,7 @@ use super::format::EventError;
 use super::missing_rows::MissingRows;
 use super::payload::PayloadError;
 use super::rows::RowsError;
+use super::savepoints::RolledBack;
 use super::table_map::TableMapError;
 use super::xa::Xid;
 use crate::cursor::Malformed;
@@ -77,6 +78,8 @@ pub struct RawTransaction {
     pub events: Bytes,
     /// How many chunks went before.
     pub chunks: u32,
+    /// What does not count of them.
+    pub rolled_back: RolledBack,
     /// DDL inside of the transaction (CREATE TABLE … SELECT).
     pub statements: Vec<Ddl>,
     /// Changes that are not among `events` though they are the transaction's.
@@ -153,7 +156,7 @@ pub enum AssembleError {
     InPayload { kind: EventType },
     #[error("the binlog file's name '{0}' does not end in a number")]
     FileName(String),
-    #[error("a transaction is rolled back to savepoint '{0}', the rows behind which were handed on already")]
+    #[error("a transaction is rolled back to savepoint '{0}', and none of its last million is spelt so")]
     Savepoint(String),
     #[error("a rows event names table {table_id}, which no table map before it does")]
     NoTableMap { table_id: u64 },

@@ -22,6 +22,7 @@ use super::open::Open;
 use super::partial;
 use super::payload::Payload;
 use super::rows::{RowsError, RowsEvent, StatementPart, unpack};
+use super::savepoints::RolledBack;
 use super::table_map::TableMap;
 use crate::cursor::Malformed;
 use crate::scn::Scn;
@@ -311,7 +312,7 @@ impl Assembler {
         TableMap::parse(event, format)?;
         let open = self.open.as_mut().ok_or(AssembleError::OutsideTransaction { kind: header.kind })?;
         let chunk = open.table_map(event, self.config.spill_bytes);
-        out.extend(chunk.map_err(|_| AssembleError::TooManyTables)?.map(Assembled::Chunk));
+        out.extend(chunk?.map(Assembled::Chunk));
         Ok(())
     }
 
@@ -431,12 +432,14 @@ impl Assembler {
             commit_time: open.time,
             events: Bytes::new(),
             chunks: 0,
+            rolled_back: RolledBack::default(),
             statements: Vec::new(),
             missing: MissingRows::default(),
             ends,
         };
         if !rolled_back {
             transaction.chunks = open.chunks;
+            transaction.rolled_back = std::mem::take(&mut open.rolled_back);
             transaction.statements = std::mem::take(&mut open.statements);
             transaction.missing = std::mem::take(&mut open.missing);
             (transaction.events, self.memory) = open.into_events();

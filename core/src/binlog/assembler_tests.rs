@@ -117,8 +117,8 @@ fn rows_behind_a_savepoint_that_is_rolled_back_to_are_dropped() {
     ];
     let out = all(&mut assembler(1 << 20), &events).expect("understood");
     assert_eq!(transaction(&out).events, [map.clone(), first, map, last].concat());
-    let refused = all(&mut assembler(10), &events);
-    assert_eq!(refused, Err(AssembleError::Savepoint("a".into())));
+    let unknown = all(&mut assembler(1 << 20), &[&events[..3], &events[4..]].concat());
+    assert_eq!(unknown, Err(AssembleError::Savepoint("a".into())));
 }
 
 #[test]

@@ -34,6 +34,7 @@ pub mod query;
 pub mod readers;
 pub mod resume;
 pub mod rows;
+pub mod savepoints;
 pub mod search_back;
 pub mod settings;
 mod shape;

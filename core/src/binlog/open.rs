@@ -4,29 +4,20 @@ use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
 
-use super::assembled::TxChunk;
+use super::assembled::{AssembleError, TxChunk};
 use super::event::EventHeader;
 use super::fragments::Fragments;
 use super::missing_rows::MissingRows;
+use super::savepoints::{ChunkOffset, RolledBack, Savepoints};
 use crate::gtid::Gtid;
 use crate::time::Micros;
 use crate::transaction::{Ddl, DdlKind};
 
-/// Most savepoints that are remembered; older ones cannot be rolled back to.
-const SAVEPOINTS_MAX: usize = 4096;
 /// Most tables that one statement can lock.
 const TABLE_MAPS_MAX: usize = 4096;
 
 /// Most memory for events that is kept between transactions.
 const MEMORY_KEPT_BYTES: usize = 1 << 20;
-
-/// The transaction cannot be held: see the errors of the assembler.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum OpenError {
-    TooManyTables,
-    /// The savepoint is unknown, or rows behind it were already handed out.
-    NoSavepoint,
-}
 
 /// A transaction whose end has not come yet.
 #[derive(Debug, Default)]
@@ -47,16 +38,10 @@ pub(super) struct Open {
     /// Where in `events` the table maps are of the statement that is being read: its rows in the next chunk
     /// need them again.
     pub(super) maps: Vec<Range<usize>>,
-    pub(super) savepoints: Vec<Savepoint>,
+    pub(super) savepoints: Savepoints,
+    pub(super) rolled_back: RolledBack,
     /// Of a rows event that comes in parts.
     pub(super) fragments: Fragments,
-}
-
-#[derive(Debug)]
-pub(super) struct Savepoint {
-    name: String,
-    chunks: u32,
-    len: usize,
 }
 
 impl Open {
@@ -75,9 +60,9 @@ impl Open {
         &mut self,
         event: &[u8],
         spill_bytes: usize,
-    ) -> Result<Option<TxChunk>, OpenError> {
+    ) -> Result<Option<TxChunk>, AssembleError> {
         if self.maps.len() >= TABLE_MAPS_MAX {
-            return Err(OpenError::TooManyTables);
+            return Err(AssembleError::TooManyTables);
         }
         let chunk = self.make_room(event.len(), spill_bytes);
         let at = self.events.len();
@@ -133,27 +118,21 @@ impl Open {
         self.maps.iter().rev().map(|map| &self.events[map.clone()])
     }
 
-    pub(super) fn savepoint(&mut self, name: String) {
-        self.savepoints.retain(|savepoint| !savepoint.name.eq_ignore_ascii_case(&name));
-        if self.savepoints.len() >= SAVEPOINTS_MAX {
-            self.savepoints.remove(0);
-        }
-        self.savepoints.push(Savepoint { name, chunks: self.chunks, len: self.events.len() });
+    pub(super) fn savepoint(&mut self, name: &str) {
+        self.savepoints.set(name, ChunkOffset { chunk: self.chunks, bytes: self.events.len() });
     }
 
-    /// Drops the rows behind the savepoint: the server logs them, and the way back, when the
-    /// transaction also did what cannot be rolled back.
-    pub(super) fn roll_back_to(&mut self, name: &str) -> Result<(), OpenError> {
-        let found = self.savepoints.iter().position(|savepoint| savepoint.name.eq_ignore_ascii_case(name));
-        let index = found.ok_or(OpenError::NoSavepoint)?;
-        let savepoint = &self.savepoints[index];
-        if savepoint.chunks != self.chunks {
-            return Err(OpenError::NoSavepoint);
+    /// Drops the rows behind the savepoint.
+    pub(super) fn roll_back_to(&mut self, name: String) -> Result<(), AssembleError> {
+        let savepoint = self.savepoints.roll_back_to(&name).ok_or(AssembleError::Savepoint(name))?;
+        if savepoint.chunk == self.chunks {
+            self.events.truncate(savepoint.bytes);
+        } else {
+            self.rolled_back.add(savepoint, self.chunks);
+            self.events.clear();
         }
-        self.events.truncate(savepoint.len);
         self.has_rows = !self.events.is_empty();
         self.maps.clear();
-        self.savepoints.truncate(index + 1);
         Ok(())
     }
 

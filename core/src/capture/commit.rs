@@ -12,6 +12,7 @@ use super::large::{FirstPass, SecondPass};
 use super::schema::StreamSchema;
 use super::stamper::{FrameHead, Stamper};
 use crate::binlog::missing_rows::{LeftOut, MissingRows, tables_with_rows};
+use crate::binlog::savepoints::RolledBack;
 use crate::binlog::table_map::TableMap;
 use crate::stamp::Resolved;
 use crate::tables::TableName;
@@ -33,7 +34,8 @@ pub(super) struct Committing {
     pub head: FrameHead,
     pub spilled: Option<Spilled>,
     /// Those of the whole transaction, or of the chunk at `index`. None: that is yet to be read.
-    pub events: Option<Bytes>,
+    events: Option<Bytes>,
+    rolled_back: RolledBack,
     index: u32,
     missing: MissingRows,
     stage: CommitStage,
@@ -43,7 +45,7 @@ impl Committing {
     /// `events` are those behind the spilled ones.
     pub fn new(
         head: FrameHead,
-        (mut spilled, events): (Option<Spilled>, Bytes),
+        (mut spilled, rolled_back, events): (Option<Spilled>, RolledBack, Bytes),
         mut missing: MissingRows,
         schema: &mut StreamSchema,
         effects: &mut EffectQueue,
@@ -58,13 +60,34 @@ impl Committing {
                 None
             }
         };
-        Ok(Committing { head, spilled, events, index: 0, missing, stage: CommitStage::Begun(left_out) })
+        Ok(Committing {
+            head,
+            spilled,
+            events,
+            rolled_back,
+            index: 0,
+            missing,
+            stage: CommitStage::Begun(left_out),
+        })
     }
 
     /// Of which nothing more is to be stored.
     pub fn done(head: FrameHead) -> Committing {
-        let missing = MissingRows::default();
-        Committing { head, spilled: None, events: None, index: 0, missing, stage: CommitStage::Done }
+        let (missing, rolled_back) = (MissingRows::default(), RolledBack::default());
+        Committing {
+            head,
+            spilled: None,
+            events: None,
+            rolled_back,
+            index: 0,
+            missing,
+            stage: CommitStage::Done,
+        }
+    }
+
+    /// Takes the chunk that it asked for.
+    pub fn chunk(&mut self, events: Bytes) {
+        self.events = Some(self.rolled_back.rest_of(self.index, events));
     }
 
     #[inline]

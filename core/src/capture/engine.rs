@@ -185,7 +185,7 @@ impl CaptureEngine {
 
     /// Answers [`CaptureEffect::ReadChunk`].
     pub fn chunk(&mut self, events: Bytes) {
-        self.committing.as_mut().expect("only a commit asks for chunks").events = Some(events);
+        self.committing.as_mut().expect("only a commit asks for chunks").chunk(events);
     }
 
     /// Answers [`CaptureEffect::OpenSearch`], where the server does not have the file.
@@ -263,7 +263,7 @@ impl CaptureEngine {
             self.committing = Some(Committing::done(head));
             return Ok(());
         }
-        let events = (self.spilled.take(), raw.events);
+        let events = (self.spilled.take(), raw.rolled_back, raw.events);
         self.committing =
             Some(Committing::new(head, events, raw.missing, &mut self.schema, &mut self.effects)?);
         Ok(())
@@ -276,8 +276,9 @@ impl CaptureEngine {
         commit: RawTransaction,
         memory: &impl CaptureMemory,
     ) -> Result<(), EngineError> {
-        let RawTransaction { events, statements, missing, .. } = prepared.raw;
-        self.assembled.push(Assembled::Transaction(RawTransaction { events, statements, missing, ..commit }));
+        let RawTransaction { events, rolled_back, statements, missing, .. } = prepared.raw;
+        let whole = RawTransaction { events, rolled_back, statements, missing, ..commit };
+        self.assembled.push(Assembled::Transaction(whole));
         self.effects.drop_spill(std::mem::replace(&mut self.spilled, prepared.spilled));
         self.dump_format = self.schema.format.take();
         self.take_format(&prepared.format, memory)

@@ -111,11 +111,16 @@ fn rows_events(assembled: &[Assembled]) -> Vec<(u32, u64, Vec<&[u8]>)> {
     let rows = |events| split(events).filter(|event| event[4] != EventType::TableMap.code());
     for item in assembled {
         match item {
-            Assembled::Chunk(chunk) => open.extend(rows(&chunk.events)),
-            Assembled::Abandoned { .. } => open.clear(),
+            Assembled::Chunk(chunk) => open.push(chunk),
+            Assembled::Abandoned { .. } | Assembled::Prepared { .. } => open.clear(),
             Assembled::Transaction(transaction) => {
-                open.extend(rows(&transaction.events));
-                transactions.push((transaction.log_index, transaction.log_pos, std::mem::take(&mut open)));
+                let mut all = Vec::new();
+                for chunk in open.drain(..) {
+                    let kept = transaction.rolled_back.rest_of(chunk.index, chunk.events.clone()).len();
+                    all.extend(rows(&chunk.events[..kept]));
+                }
+                all.extend(rows(&transaction.events));
+                transactions.push((transaction.log_index, transaction.log_pos, all));
             }
             _ => {}
         }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{AssembleError, Assembled, Assembler, Ending, RawDdl};
 use crate::binlog::classify::{Statement, classify};
 use crate::binlog::event::{EventHeader, EventType};
-use crate::binlog::open::{Open, OpenError};
+use crate::binlog::open::Open;
 use crate::binlog::query::{Query, is_plain_begin};
 use crate::transaction::DdlKind;
 
@@ -55,13 +55,8 @@ impl Assembler {
         match statement {
             Statement::Commit => return self.close(header, Ending::Commit, out),
             Statement::Rollback => return self.close(header, Ending::Rollback, out),
-            Statement::Savepoint(name) => open.savepoint(name),
-            Statement::RollbackTo(name) => match open.roll_back_to(&name) {
-                Ok(()) => {}
-                Err(OpenError::NoSavepoint | OpenError::TooManyTables) => {
-                    return Err(AssembleError::Savepoint(name));
-                }
-            },
+            Statement::Savepoint(name) => open.savepoint(&name),
+            Statement::RollbackTo(name) => open.roll_back_to(name)?,
             Statement::DataChange(change) => open.missing.add_statement(&change),
             // Temporary tables have no recognised name and concern nobody else.
             Statement::Ddl(ddl) if ddl.kind == DdlKind::Destructive || !ddl.tables.is_empty() => {

@@ -3,7 +3,7 @@ mod runner;
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
-use runner::{Act, Runner};
+use runner::{Act, NestedStep, Runner};
 
 use super::*;
 use crate::key_hash::KeyHash;
@@ -58,7 +58,48 @@ fn histories() -> impl Strategy<Value = (Vec<Act>, usize)> {
     })
 }
 
+/// Steps that a server would have taken, and the rows that are left of them.
+fn nested() -> impl Strategy<Value = (Vec<NestedStep>, Vec<u32>)> {
+    proptest::collection::vec((0..5, 0..3_u8), 0..60).prop_map(|drawn| {
+        let (mut steps, mut left, mut set) = (Vec::new(), Vec::new(), Vec::<(u8, usize)>::new());
+        for ((kind, name), id) in drawn.into_iter().zip(0..) {
+            steps.push(match (kind, set.iter().position(|(known, _)| *known == name)) {
+                (0, Some(index)) => {
+                    set.truncate(index + 1);
+                    left.truncate(set[index].1);
+                    NestedStep::RollBackTo(name)
+                }
+                (0 | 1, _) => {
+                    set.retain(|(known, _)| *known != name);
+                    set.push((name, left.len()));
+                    NestedStep::Savepoint(name)
+                }
+                _ => {
+                    left.push(id);
+                    NestedStep::Write(id)
+                }
+            });
+        }
+        (steps, left)
+    })
+}
+
 proptest! {
+    /// A rollback over rows that were spilled ended the capture for good.
+    #[test]
+    fn rows_that_are_rolled_back_to_a_savepoint_are_as_if_never_written((steps, left) in nested(), spill_bytes in 1..900_usize) {
+        let rows = |runner: Runner| Vec::from_iter(stamped(&runner.frames).into_iter().map(|(_, row, key, _)| (row, key)));
+        let expected = rows(captured(&[Act::Write(left)], NEVER_SPILLS));
+        prop_assert_eq!(&rows(captured(&[Act::Nested(None, steps.clone())], spill_bytes)), &expected);
+        // Held until its commit, and searched for then.
+        for first_file in [0, 1] {
+            let mut runner = Runner::new(&[Act::Nested(Some(1), steps.clone()), Act::Rotate, Act::Commit(1)], spill_bytes);
+            runner.read(first_file..2, Reading::First)?;
+            prop_assert!(runner.spills.is_empty(), "a spill was kept");
+            prop_assert_eq!(&rows(runner), &expected);
+        }
+    }
+
     #[test]
     fn rows_get_the_same_stamps_in_parts_as_whole((acts, committed) in histories(), spill_bytes in 1..400_usize) {
         let (whole, parts) = (captured(&acts, NEVER_SPILLS), captured(&acts, spill_bytes));

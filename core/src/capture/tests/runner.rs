@@ -36,6 +36,16 @@ pub enum Act {
     Rollback(u8),
     Alter,
     Rotate,
+    /// A transaction with savepoints; with a name, it is prepared.
+    Nested(Option<u8>, Vec<NestedStep>),
+}
+
+/// Bytes name savepoints.
+#[derive(Debug, Clone, Copy)]
+pub enum NestedStep {
+    Write(u32),
+    Savepoint(u8),
+    RollBackTo(u8),
 }
 
 /// The events of each file; the first is number 1.
@@ -53,17 +63,27 @@ pub fn binlog(acts: &[Act]) -> Vec<Vec<Vec<u8>>> {
         ids.iter().flat_map(|id| [map(), write(*id)]).collect()
     };
     let xa = |what: &str, name: &u8| query(0, "d", &format!("XA {what} X'{name:02x}',X'',1"));
+    let nested = |step: &NestedStep| match step {
+        NestedStep::Write(id) => writes(&[*id]),
+        NestedStep::Savepoint(name) => vec![query(0, "d", &format!("SAVEPOINT `s{name}`"))],
+        NestedStep::RollBackTo(name) => vec![query(0, "d", &format!("ROLLBACK TO `s{name}`"))],
+    };
+    let transaction = |number, prepared_as: Option<u8>, events| match prepared_as {
+        None => [vec![gtid(0, number, 0)], events, vec![xid(0)]].concat(),
+        Some(name) => {
+            let end = vec![xa("END", &name), xa_prepare(0, false, &[name])];
+            [vec![xa_gtid(0, number, PREPARED)], events, end].concat()
+        }
+    };
     let mut files = vec![begin(1)];
     for (act, number) in acts.iter().zip(1..) {
         let events = match act {
-            Act::Write(ids) => [vec![gtid(0, number, 0)], writes(ids), vec![xid(0)]].concat(),
+            Act::Write(ids) => transaction(number, None, writes(ids)),
             Act::WriteAndStatement(ids) => {
                 [vec![gtid(0, number, 0)], writes(ids), vec![query(0, "d", "DELETE FROM u"), xid(0)]].concat()
             }
-            Act::Prepare(name, ids) => {
-                let end = vec![xa("END", name), xa_prepare(0, false, &[*name])];
-                [vec![xa_gtid(0, number, PREPARED)], writes(ids), end].concat()
-            }
+            Act::Prepare(name, ids) => transaction(number, Some(*name), writes(ids)),
+            Act::Nested(name, steps) => transaction(number, *name, steps.iter().flat_map(nested).collect()),
             Act::Commit(name) => vec![xa_gtid(0, number, COMPLETED), xa("COMMIT", name)],
             Act::Rollback(name) => vec![xa_gtid(0, number, COMPLETED), xa("ROLLBACK", name)],
             Act::Alter => {
