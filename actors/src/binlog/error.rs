@@ -13,7 +13,7 @@ pub enum CaptureError {
     Buffer(#[from] BufferError),
     #[error(transparent)]
     Store(#[from] StoreError),
-    #[error(transparent)]
+    #[error("{}", .0.reason())]
     Engine(#[from] EngineError),
     #[error("server {0} is not the instance's primary any more: capture goes on where that is now")]
     Moved(u32),

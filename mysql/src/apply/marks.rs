@@ -52,9 +52,13 @@ pub(super) fn decoded(
 fn decode(options: &TargetOptions, shard: u16, body: &[u8]) -> Result<Mark, TargetError> {
     let mark = Mark::decode(body).map_err(|error| {
         TargetError::Refused(format!(
-            "{}: the mark of shard {shard} of channel {} cannot be read: {error}",
+            "{}: the mark of shard {shard} of channel {} cannot be read: {error}; if it is damaged, DELETE FROM weft.mark WHERE \
+             channel = '{}' AND source = '{}' AND shard = {shard} there, then weft repair the channel, as changes may \
+             come a second time",
             options.place(),
-            options.channel
+            options.channel,
+            options.marks(),
+            options.source
         ))
     })?;
     Ok(Mark { named: Vec::new(), evictions: Vec::new(), carried: Vec::new(), ..mark })

@@ -1,4 +1,4 @@
-//! Weft's own tables are altered, or their rows are not logged whole.
+//! Weft's own tables are altered or damaged, or their rows are not logged whole.
 
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ use mysql_async::prelude::Queryable;
 use weft_core::stop::BEGIN_ANEW;
 
 use super::stopped;
-use crate::copy::ended;
+use crate::copy::{ended, waits_for, weft};
+use crate::ddl::support::wait_held;
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 use crate::statements::command;
 
@@ -83,6 +84,82 @@ async fn what_is_advised_of_own_tables_that_were_altered_ends_the_stop() {
     command(&pair, "copy start orders --to bj.main");
     ended(&pair.deployment).await;
     pair.sh.execute("INSERT INTO shop.t VALUES (3, 3)").await;
+    wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
+    pair.untroubled(BJ, "sh.main").await;
+}
+
+/// Only where a reason says so can a capture be told to give up: at the first of these nothing got it on.
+#[tokio::test]
+async fn a_capture_begins_anew_behind_a_mark_that_it_cannot_read() {
+    let pair = Pair::start(TABLE, ONE_WAY).await;
+    for (id, (breaks, words)) in (1..).zip([
+        ("INSERT INTO weft.mark VALUES ('c', 'gz.main', 0, 1, X'04')", "a row of weft.mark cannot be read"),
+        ("SET binlog_row_image = MINIMAL; UPDATE weft.mark SET epoch = 2", "without all its columns"),
+    ]) {
+        pair.sh.execute(&format!("{breaks}; INSERT INTO shop.t VALUES ({id}, 1)")).await;
+        let reason = stopped(&pair, "orders", words).await;
+        assert!(reason.contains(BEGIN_ANEW), "{reason}");
+        command(&pair, "copy start orders --to bj.main");
+        ended(&pair.deployment).await;
+        wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
+        pair.untroubled(BJ, "sh.main").await;
+    }
+}
+
+/// Nodes read these rows when they start. The damage is in no binlog, as that of a disk.
+async fn damage(pair: &mut Pair, site: usize, statement: &str) {
+    assert_eq!(pair.deployment.terminate(site), Some(0));
+    let server = if site == SH { &pair.sh } else { &pair.bj };
+    server.execute(&format!("SET sql_log_bin = 0; {statement}")).await;
+    pair.deployment.start(site);
+}
+
+/// Runs the statement of the reason at the target.
+async fn delete_as_advised(pair: &Pair, table: &str) {
+    let delete = format!("DELETE FROM {table} ");
+    let reason = stopped(pair, "orders", &delete).await;
+    let condition = reason.split_once(&delete).and_then(|(_, rest)| rest.split_once(" there"));
+    pair.bj.execute(&format!("{delete}{}", condition.expect("it says where").0)).await;
+}
+
+#[tokio::test]
+async fn a_damaged_mark_is_deleted_as_the_reason_says() {
+    for channel in [BOTH_WAYS.to_owned(), format!("{ONE_WAY}shards = 1\n")] {
+        let mut pair = Pair::start(TABLE, &channel).await;
+        pair.sh.execute("INSERT INTO shop.t VALUES (1, 1); UPDATE shop.t SET v = 2").await;
+        wait_rows(&pair.bj, "SELECT * FROM shop.t", &["1|2"]).await;
+        damage(&mut pair, BJ, "UPDATE weft.mark SET body = LEFT(body, 3) WHERE shard = 0").await;
+        pair.sh.execute("INSERT INTO shop.t VALUES (2, 2)").await;
+        delete_as_advised(&pair, "weft.mark").await;
+        pair.untroubled(BJ, "sh.main").await;
+        weft(&pair.deployment, "repair orders --apply", 0).await;
+        wait_rows(&pair.bj, "SELECT * FROM shop.t ORDER BY id", &["1|2", "2|2"]).await;
+    }
+}
+
+#[tokio::test]
+async fn what_is_advised_of_a_damaged_start_line_or_copy_ends_the_stop() {
+    let mut pair = Pair::start(TABLE, &format!("{ONE_WAY}ddl = 'ignore'\n")).await;
+    damage(&mut pair, SH, "UPDATE weft.start SET after_scn = CONCAT('x', after_scn)").await;
+    stopped(&pair, "orders", "correct after_scn there").await;
+    pair.sh.execute("UPDATE weft.start SET after_scn = MID(after_scn, 2)").await;
+    pair.untroubled(BJ, "sh.main").await;
+
+    pair.bj.execute("ALTER TABLE shop.t MODIFY v TINYINT").await;
+    pair.sh.execute("INSERT INTO shop.t VALUES (1, 1000)").await;
+    wait_held(&pair.deployment, "bj.main", "shop.t").await;
+    damage(&mut pair, BJ, "UPDATE weft.line SET tables = 'x'; ALTER TABLE shop.t MODIFY v INT").await;
+    stopped(&pair, "orders", "delete the channel's rows there and the one of shard 65535 in weft.mark").await;
+    pair.bj.execute("DELETE FROM weft.line; DELETE FROM weft.mark WHERE shard = 65535").await;
+    pair.untroubled(BJ, "sh.main").await;
+    command(&pair, "copy start orders --to bj.main");
+    ended(&pair.deployment).await;
+    wait_rows(&pair.bj, "SELECT * FROM shop.t", &["1|1000"]).await;
+
+    damage(&mut pair, BJ, "UPDATE weft.copy SET body = 'x' WHERE table_name = 't'").await;
+    pair.sh.execute("INSERT INTO shop.t VALUES (2, 2)").await;
+    waits_for(&pair.deployment, "a row of weft.copy at bj.main cannot be read").await;
+    pair.bj.execute("DELETE FROM weft.copy WHERE table_name = 't'").await;
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
     pair.untroubled(BJ, "sh.main").await;
 }
