@@ -55,7 +55,7 @@ test("a database that is down is one finding, and is shown so at its site", asyn
   await world("down/bj");
   await expect(page.locator(".headline .notice strong")).toHaveText(["Database bj.main is unavailable"]);
   await expect(page.locator(".instance", { hasText: "bj.main" }).locator(".badge")).toHaveText("unavailable");
-  await expect(page.locator(".directions li", { hasText: "bj.main\u2192sh.main" }).locator(".badge")).toHaveText("waiting");
+  await expect(page.locator(".directions li", { hasText: "bj.main\u2192sh.main" }).locator(".badge")).toHaveText(/^(waiting|stopped)$/);
   await picture(page, "database-down");
   await world("up/bj");
   await expect(page.getByRole("heading", { name: "Everything runs" })).toBeVisible();
@@ -67,7 +67,8 @@ test("a site that is away is named, and so is a node that no longer answers", as
   await world("kill/bj");
   await expect(page.locator(".headline .notice strong")).toHaveText(["Site bj is not reachable"]);
   await expect(page.locator(".directions li", { hasText: "sh.main\u2192bj.main" }).locator(".badge")).toHaveText("not heard of");
-  await expect(page.locator(".directions li", { hasText: "bj.main\u2192sh.main" }).locator(".badge")).toHaveText("waiting");
+  await expect(page.locator(".directions li", { hasText: "bj.main\u2192sh.main" }).locator(".badge")).toHaveText("stopped");
+  await expect(page.locator(".headline .notice strong")).toHaveText(["Site bj is not reachable"]);
   await picture(page, "site-away");
   await page.goto("/#/node/bj-1");
   await expect(page.getByRole("region", { name: "Machine" })).toContainText("node bj-1 does not answer");

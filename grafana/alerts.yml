@@ -151,7 +151,7 @@ groups:
   - name: weft-channels
     rules:
       - alert: WeftChannelStopped
-        expr: weft_channel_state{state="stopped"} == 1
+        expr: weft_channel_state{state="stopped"} == 1 unless ignoring (state) weft_channel_stalled == 1
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -172,7 +172,7 @@ groups:
             go on. `weft held list` says what each waits at, and what passing and skipping it would do.
 
       - alert: WeftChannelLagging
-        expr: weft_channel_lag_seconds > 60 unless on (instance, channel, source, target) (weft_channel_state{state=~"stopped|paused"} == 1 or weft_channel_held_tables > 0)
+        expr: weft_channel_lag_seconds > 60 unless on (instance, channel, source, target) ((weft_channel_state{state=~"stopped|paused"} == 1 unless ignoring (state) weft_channel_stalled == 1) or weft_channel_held_tables > 0)
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -193,7 +193,7 @@ groups:
             can go on from where it stands as long as the source's event buffer or binlog reaches back.
 
       - alert: WeftLinkDown
-        expr: weft_link_connected == 0 and on (instance, channel, source) weft_channel_state{state=~"running|copying"} == 1
+        expr: weft_link_connected == 0 and on (instance, channel, source) (weft_channel_state{state=~"running|copying"} == 1 or weft_channel_stalled == 1)
         for: 1m
         labels: { severity: warning }
         annotations:

@@ -238,6 +238,24 @@ tests:
           - labels: 'ALERTS{alertname="WeftChannelPaused", alertstate="firing", severity="warning", channel="users", source="sh.main", target="bj.main", instance="bj-1", state="paused"}'
             value: 1
 
+  - name: a direction that is stopped for a cut line alone is told as that, and wakes nobody
+    interval: 1m
+    input_series:
+      - series: 'weft_link_connected{channel="orders", source="sh.main", instance="bj-1"}'
+        values: "0x10"
+      - series: 'weft_channel_state{channel="orders", source="sh.main", target="bj.main", instance="bj-1", state="stopped"}'
+        values: "1x10"
+      - series: 'weft_channel_stalled{channel="orders", source="sh.main", target="bj.main", instance="bj-1"}'
+        values: "1x10"
+      - series: 'weft_channel_lag_seconds{channel="orders", source="sh.main", target="bj.main", instance="bj-1"}'
+        values: "0+60x10"
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="WeftLinkDown"}', value: 1 }
+          - { labels: '{alertname="WeftChannelLagging"}', value: 1 }
+
   - name: a held table is told once, although its direction lags for it
     interval: 15s
     input_series:

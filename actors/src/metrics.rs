@@ -204,6 +204,8 @@ declare! {
         "End to end: now less the source time up to which everything is applied. True when idle and when stopped; NaN at a node that does not apply the direction.";
     CHANNEL_STATE = Gauge "weft_channel_state" ["channel", "source", "target", "state"]
         "1 for the state that the channel is in (starting, copying, running, paused, stopped), else 0; all 0 at a node that does not apply the direction.";
+    CHANNEL_STALLED = Gauge "weft_channel_stalled" ["channel", "source", "target"]
+        "1 while it is stopped only because its source is not read or not reached, or its target does not answer.";
     CHANNEL_WATERMARK_AGE = Gauge "weft_channel_watermark_age_seconds" ["channel", "source", "target"]
         "Time since the watermark last moved; NaN at a node that does not apply the direction.";
     CHANNEL_HELD = Gauge "weft_channel_held_tables" ["channel", "source", "target"]

@@ -1,6 +1,6 @@
 //! What one node finds in its own metrics: each rule's expression, as far as one node can tell.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -12,6 +12,9 @@ const NOT_READ_AFTER: Duration = Duration::from_secs(60);
 /// Of a disk.
 const FREE_SHARE_MIN: f64 = 0.05;
 const QUARTER_HOUR: Duration = Duration::from_secs(900);
+const CHANNEL_STOPPED: &str = "WeftChannelStopped";
+/// Such a direction is stopped, and its cause has an alert of its own.
+const STALLED: &str = "weft_channel_stalled";
 
 /// What a node says of an alert. Of most that are well it says nothing.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -63,7 +66,7 @@ const SERIES_RULES: [SeriesRule; 10] = {
             of_node: true,
             ..series("WeftBufferNotWritable", "weft_buffer_write_failures_total", Rose(minute))
         },
-        SeriesRule { only: stopped, ..series("WeftChannelStopped", "weft_channel_state", AboveZero) },
+        SeriesRule { only: stopped, ..series(CHANNEL_STOPPED, "weft_channel_state", AboveZero) },
         series("WeftTablesHeld", "weft_channel_held_tables", AboveZero),
         series("WeftInsertsMeet", "weft_shard_inserts_met_total", Rose(QUARTER_HOUR)),
         series("WeftWriteLost", "weft_shard_losses_total", Rose(QUARTER_HOUR)),
@@ -103,6 +106,7 @@ impl SymptomFinder {
     ) -> Vec<Symptom> {
         let mut found = self.of_databases(lags, now);
         let (mut free, mut size) = (f64::NAN, f64::NAN);
+        let mut stalled = BTreeSet::new();
         for line in metrics.lines() {
             let Some((series, value)) = line.rsplit_once(' ') else { continue };
             let Ok(value) = value.parse::<f64>() else { continue };
@@ -110,12 +114,18 @@ impl SymptomFinder {
             match metric {
                 "weft_node_disk_free_bytes" => free = value,
                 "weft_node_disk_size_bytes" => size = value,
+                STALLED if value > 0.0 => {
+                    stalled.insert(labels_of(&format!("state=\"stopped\",{labels}")));
+                }
                 _ => {
                     let rule = SERIES_RULES.iter().find(|rule| rule.metric == metric);
                     found.extend(rule.and_then(|rule| self.of_series(rule, labels, value, now)));
                 }
             }
         }
+        found.retain(|Symptom { alert, .. }| {
+            alert.rule != CHANNEL_STOPPED || !stalled.contains(&alert.labels)
+        });
         if free < FREE_SHARE_MIN * size {
             let alert = Alert::new(DISK_FULL, &self.site, [("instance", &*self.node)]);
             found.push(Symptom { alert, health: Health::Wrong, value: free });
@@ -211,6 +221,9 @@ mod tests {
         for SeriesRule { rule, metric, only, test, .. } in SERIES_RULES {
             let asked = match (test, only) {
                 _ if rule == SITES_DIFFER => format!("{metric}[1d] > 0"),
+                _ if rule == CHANNEL_STOPPED => {
+                    format!("{metric}{{state=\"stopped\"}} == 1 unless ignoring (state) {STALLED} == 1")
+                }
                 (SeriesTest::AboveZero, None) => format!("{metric} > 0"),
                 (SeriesTest::AboveZero, Some((name, of))) => format!("{metric}{{{name}=\"{}\"}} == 1", of[0]),
                 (SeriesTest::Rose(within), only) => {
@@ -261,6 +274,15 @@ mod tests {
             "Table shop.a, \"b\" c of channel orders differs between sites in 4 keys",
         ] {
             assert!(summaries.iter().any(|summary| summary == said), "{said}: {summaries:#?}");
+        }
+    }
+
+    #[test]
+    fn a_direction_that_is_stopped_for_a_link_or_a_database_is_no_second_alert() {
+        for (stalled, alerts) in [(0, 1), (1, 0)] {
+            let metrics =
+                format!("weft_channel_state{{{OF},state=\"stopped\"}} 1\n{STALLED}{{{OF}}} {stalled}");
+            assert_eq!(find(&mut SymptomFinder::new("bj-1", "bj"), &metrics, 0).len(), alerts);
         }
     }
 

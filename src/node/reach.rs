@@ -18,6 +18,7 @@ use weft_core::time::Micros;
 use crate::node::hazards;
 use crate::node::operators::{conflicts, watch};
 use crate::node::runtime::Runtime;
+use crate::node::view::stalls;
 use crate::node::view::status::NodeState;
 use weft_mysql::probe::PrimaryProbe;
 use weft_mysql::servers::Servers;
@@ -54,6 +55,7 @@ pub fn look_out(state: Arc<NodeState>, runtime: Arc<Runtime>) -> Looking {
         });
         tokio::join!(
             join_all(lookouts),
+            stalls::keep_looking(&state, &runtime),
             state.copies.attend(&runtime),
             state.feeds.attend(&runtime),
             state.archives.attend(&runtime),

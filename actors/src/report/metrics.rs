@@ -25,6 +25,7 @@ pub struct DirectionMetrics {
     fence_wait: Histogram,
     lag: Gauge,
     held: Gauge,
+    stalled: Gauge,
     queued: Gauge,
     behind: Gauge,
     watermark_age: Gauge,
@@ -44,6 +45,7 @@ impl DirectionMetrics {
             fence_wait: metrics::SHARD_FENCE_WAIT.histogram(&of),
             lag: metrics::CHANNEL_LAG.gauge(&of),
             held: metrics::CHANNEL_HELD.gauge(&of),
+            stalled: metrics::CHANNEL_STALLED.gauge(&of),
             queued: metrics::CHANNEL_QUEUED.gauge(&of),
             behind: metrics::CHANNEL_BEHIND.gauge(&of),
             watermark_age: metrics::CHANNEL_WATERMARK_AGE.gauge(&of),
@@ -59,6 +61,7 @@ impl DirectionMetrics {
         self.lag.set(f64::NAN);
         self.watermark_age.set(f64::NAN);
         self.held.set(0.0);
+        self.stalled.set(0.0);
         self.queued.set(0.0);
         self.behind.set(0.0);
         self.show_phase(None);
@@ -120,7 +123,8 @@ impl DirectionMetrics {
         self.queued.set(status.lag_bytes.saturating_sub(status.behind_bytes) as f64);
         self.behind.set(status.behind_bytes as f64);
         self.watermark_age.set(now.since(status.watermark_moved) as f64 / 1e6);
-        self.show_phase(Some(status.phase));
+        self.stalled.set(u8::from(status.stall().is_some()));
+        self.show_phase(Some(status.shown_phase()));
     }
 
     fn show_phase(&self, now: Option<Phase>) {

@@ -1,4 +1,4 @@
-//! What a direction shows of itself. Written by its actor, read by the admin API.
+//! What a direction shows of itself. Written by its actor, but for a stall; read by the admin API.
 
 use weft_core::hold::line::SideLines;
 use weft_core::scn::Scn;
@@ -26,6 +26,15 @@ impl Phase {
     }
 }
 
+/// Trouble of an instance, or of the way to it, that keeps a direction's changes away.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Outage {
+    /// Full name.
+    pub instance: String,
+    /// What it is, and what to do.
+    pub reason: String,
+}
+
 /// One direction now.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DirectionStatus {
@@ -39,6 +48,8 @@ pub struct DirectionStatus {
     pub is_refused: bool,
     /// No node of the source answers.
     pub is_cut_off: bool,
+    /// It has waited too long for this. Written by the node, which hears what other nodes say of their databases.
+    pub stalled_by: Option<Outage>,
     /// Of the main line, as the lag is.
     pub watermark: Option<Scn>,
     /// Time up to which the changes of all origins that the direction brings are applied: the source time
@@ -59,6 +70,16 @@ pub struct DirectionStatus {
 }
 
 impl DirectionStatus {
+    /// What it stands still for, unless it has a cause of its own.
+    pub fn stall(&self) -> Option<&Outage> {
+        self.stalled_by.as_ref().filter(|_| !matches!(self.phase, Phase::Paused | Phase::Stopped))
+    }
+
+    /// As people and their scripts are told. The actor of a stalled direction runs on.
+    pub fn shown_phase(&self) -> Phase {
+        if self.stall().is_some() { Phase::Stopped } else { self.phase }
+    }
+
     /// Of all its lines.
     pub fn lowest_watermark(&self) -> Option<Scn> {
         self.watermark.map(|main| self.held.iter().map(|held| held.watermark).fold(main, Scn::min))
@@ -92,6 +113,7 @@ impl Default for DirectionStatus {
             stop_kind: None,
             is_refused: false,
             is_cut_off: false,
+            stalled_by: None,
             watermark: None,
             passed_time: Micros::ZERO,
             lag_us: 0,

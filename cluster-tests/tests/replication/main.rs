@@ -50,6 +50,7 @@ mod savepoints;
 mod schema;
 mod secured;
 mod server_ids;
+mod stalls;
 mod start_beside_native;
 mod start_over_dump;
 mod start_refused;

@@ -2,6 +2,7 @@
 
 use cluster_tests::nodes::{PATIENCE, has_small_disks, run_program};
 use cluster_tests::wait::wait_until;
+use weft_actors::status::ChannelState;
 
 use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_rows};
 
@@ -62,7 +63,8 @@ async fn the_full_disk_of_a_node_that_reads_is_the_reason_wherever_a_state_is_sh
     for (node, command) in [(SH, "ready"), (SH, "status"), (BJ, "status"), (BJ, "channel show orders")] {
         wait_said(&format!("{command} --admin {}", pair.deployment.admin_url(node)), words).await;
     }
-    let direction = pair.deployment.direction(BJ, "orders", "sh.main").await.expect("it answers");
+    let direction = pair.state(ChannelState::Stopped).await;
+    assert!(direction.reason.as_ref().is_some_and(|reason| reason.contains(words)), "{direction:?}");
     assert_eq!(direction.waits_for.as_deref(), Some("sh.main"), "{direction:?}");
     drop(filled);
     wait_rows(&pair.bj, "SELECT id FROM shop.t", &["1"]).await;

@@ -7,6 +7,7 @@ pub mod rings;
 pub mod routes;
 pub mod runs;
 pub mod schedule;
+pub mod stall;
 pub mod statement;
 pub mod throttle;
 pub mod track;

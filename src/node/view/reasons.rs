@@ -2,10 +2,9 @@
 
 use weft_actors::node::direction::RunningDirection;
 use weft_actors::node::post::{Post, Role};
-use weft_actors::report::status::DirectionStatus;
-use weft_actors::report::status::Phase;
+use weft_actors::report::status::{DirectionStatus, Outage, Phase};
 use weft_actors::site::{Group, removed_line};
-use weft_actors::status::{ChannelState, SourceRole, StatusReport};
+use weft_actors::status::{ChannelState, SourceRole, SourceStatus, StatusReport};
 use weft_core::stop::StopKind;
 
 use crate::node::runtime::Runtime;
@@ -44,6 +43,9 @@ pub fn of_post(post: &Post) -> Option<String> {
 /// What a direction says of itself. At a change that it is stopped at, all its tables wait; one that does not fit, or a
 /// statement, could wait alone.
 pub fn of_direction(status: &DirectionStatus) -> Option<String> {
+    if let Some(outage) = status.stall() {
+        return Some(outage.reason.clone());
+    }
     let Some(reason) = status.reason.clone() else { return of_held(status) };
     let could_be_held = status.stop_kind.is_some_and(|kind| kind.is_of_rows() || kind == StopKind::Ddl);
     if status.phase != Phase::Stopped || status.stopped_at.is_none() || !could_be_held {
@@ -66,7 +68,7 @@ fn of_held(status: &DirectionStatus) -> Option<String> {
     Some(format!("held: {tables}{more}: {}; see weft held list", held.why))
 }
 
-/// Why a direction that this node serves does not run.
+/// Why a direction that this node serves does not run. A stalled one does: the node is ready while another site is away.
 pub fn of_standing(direction: &RunningDirection) -> Option<String> {
     let status = direction.board.get();
     let stands = matches!(status.phase, Phase::Starting | Phase::Stopped);
@@ -74,29 +76,66 @@ pub fn of_standing(direction: &RunningDirection) -> Option<String> {
     stands.then(|| format!("channel {} does not run: {why}", direction.name()))
 }
 
+/// What the node says that reads the instance. What a dead node said is the reason of nothing.
+fn master<'a>(report: &'a StatusReport, instance: &str) -> Option<&'a SourceStatus> {
+    let mut masters = report.sources.iter().filter(|source| source.role == SourceRole::Master);
+    masters.find(|source| source.instance == instance && source.last_heard_ms.is_none())
+}
+
+fn down(report: &StatusReport, instance: &str) -> Option<Outage> {
+    let instance =
+        report.nodes.iter().flat_map(|node| &node.databases_down).find(|down| *down == instance)?;
+    let reason =
+        format!("{instance} does not answer, or takes no writes; bring it back, or promote a replica");
+    Some(Outage { instance: instance.clone(), reason })
+}
+
+fn unread(report: &StatusReport, instance: &str) -> Option<Outage> {
+    let Some(why) = master(report, instance).and_then(|source| source.reason.as_ref()) else {
+        return down(report, instance);
+    };
+    Some(Outage { instance: instance.to_owned(), reason: format!("{instance} is not read: {why}") })
+}
+
+/// What a direction of this node waits for.
+pub fn outage(
+    report: &StatusReport,
+    direction: &RunningDirection,
+    status: &DirectionStatus,
+) -> Option<Outage> {
+    let from = &direction.from;
+    let unreached = || {
+        // One that starts has a reason only while its source's node does not say where.
+        let why = status.reason.as_ref().filter(|_| status.is_cut_off || status.phase == Phase::Starting)?;
+        let mend =
+            "start a node of its site, or open the way to that node's peer address; it goes on by itself";
+        Some(Outage { instance: from.clone(), reason: format!("{from} is not reached: {why}; {mend}") })
+    };
+    down(report, &direction.to).or_else(|| unread(report, from)).or_else(unreached)
+}
+
 /// A direction has nothing to apply, and no trouble of its own, where its source is not read: then that is its reason.
-/// Nor does it know what its source leaves out of the binlog. What a dead node said is the reason of nothing.
+/// Nor does it know what its source leaves out of the binlog.
 pub fn pass_on(report: &mut StatusReport) {
-    let is_down = |instance: &String| report.nodes.iter().any(|node| node.databases_down.contains(instance));
-    for channel in report.channels.iter_mut().filter(|channel| channel.last_heard_ms.is_none()) {
-        let mut masters = report.sources.iter().filter(|source| source.role == SourceRole::Master);
-        let source = masters.find(|source| source.instance == channel.from && source.last_heard_ms.is_none());
-        let unread = source.and_then(|source| source.reason.as_ref());
-        let is_cut_off = channel.waits_for.as_ref() == Some(&channel.from);
-        channel.waits_for = match channel.state {
+    let mut channels = std::mem::take(&mut report.channels);
+    for channel in channels.iter_mut().filter(|channel| channel.last_heard_ms.is_none()) {
+        let (unread, target_down) = (unread(report, &channel.from), down(report, &channel.to));
+        let waited_for = match channel.state {
             ChannelState::Paused => None,
-            _ if is_down(&channel.to) => Some(channel.to.clone()),
-            ChannelState::Stopped => None,
-            _ => (is_cut_off || unread.is_some() || is_down(&channel.from)).then(|| channel.from.clone()),
+            ChannelState::Stopped => target_down.as_ref(),
+            _ => target_down.as_ref().or(unread.as_ref()),
         };
+        if let Some(outage) = waited_for {
+            channel.waits_for = Some(outage.instance.clone());
+        }
         if channel.reason.is_none() {
-            let unread = unread.map(|why| format!("{} is not read: {why}", channel.from));
-            let down =
-                || Some(format!("{} does not answer, or takes no writes", channel.waits_for.as_ref()?));
+            let source = master(report, &channel.from);
             let unlogged = || Some(format!("at {}, {}", channel.from, source?.unlogged.get(&channel.name)?));
-            channel.reason = unread.or_else(down).or_else(unlogged);
+            channel.reason =
+                waited_for.or(unread.as_ref()).map(|outage| outage.reason.clone()).or_else(unlogged);
         }
     }
+    report.channels = channels;
 }
 
 #[cfg(test)]

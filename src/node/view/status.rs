@@ -150,6 +150,8 @@ impl NodeState {
         let recorded = runtime.conflicts_24h.get(&direction.to).and_then(Board::get);
         let mut verify = None;
         watched.into_iter().for_each(|watched| watched.update(|watched| verify = watched.status.clone()));
+        let cut_off = (status.is_cut_off && status.phase.runs()).then_some(&direction.from);
+        let waits_for = status.stall().map(|outage| &outage.instance).or(cut_off).cloned();
         ChannelStatus {
             name: direction.channel.clone(),
             from: direction.from.clone(),
@@ -168,14 +170,14 @@ impl NodeState {
             stopped_at: status.stopped_at.map(|scn| scn.to_string()),
             held: status.held.into_iter().map(|held| held.shown).collect(),
             verify,
-            waits_for: status.is_cut_off.then(|| direction.from.clone()),
+            waits_for,
             last_heard_ms: None,
         }
     }
 }
 
 fn state_of(status: &DirectionStatus) -> ChannelState {
-    match status.phase {
+    match status.shown_phase() {
         Phase::Starting => ChannelState::Starting,
         Phase::Copying => ChannelState::Copying,
         Phase::Running => ChannelState::Running,

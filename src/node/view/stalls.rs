@@ -1,0 +1,33 @@
+//! Shows a direction as stopped that has no trouble of its own, and has long waited for a database or a link.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use weft_core::channel::stall::StallTimer;
+
+use crate::admin::AdminState;
+use crate::node::runtime::Runtime;
+use crate::node::view::reasons;
+use crate::node::view::status::NodeState;
+
+/// As often as other nodes are asked.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// For as long as the configuration runs.
+pub async fn keep_looking(state: &NodeState, runtime: &Runtime) {
+    let all = runtime.posts.iter().flat_map(|post| post.directions.iter().map(move |one| (post, one)));
+    let mut timed: Vec<_> = all.map(|(post, direction)| (post, direction, StallTimer::default())).collect();
+    let began = Instant::now();
+    loop {
+        sleep(LOOK_EVERY).await;
+        let report = state.status();
+        for (post, direction, timer) in &mut timed {
+            let is_served = post.is_served();
+            direction.board.update(|status| {
+                let outage = reasons::outage(&report, direction, status).filter(|_| is_served);
+                let is_stalled = timer.look(outage.is_some(), status.watermark_moved, began.elapsed());
+                status.stalled_by = outage.filter(|_| is_stalled);
+            });
+        }
+    }
+}
