@@ -119,7 +119,7 @@ pub(super) fn classify(error: &mysql_async::Error, place: &str, doing: &str) -> 
             "{what}; alter the table there to the shape that it has at the source, it goes on by itself"
         )),
         1364 => StepFailure::does_not_fit(format!("{what}; give it a default there, it goes on by itself")),
-        1048 | 1264 | 1265 | 1292 | 1366 | 1406 | 1416 | 1690 | 3140 | 3141 | 3144 | 4078 => {
+        1048 | 1264 | 1265 | 1292 | 1366 | 1406 | 1416 | 1690 | 3140 | 3141 | 3144 | 3643 | 4078 | 6136 => {
             StepFailure::does_not_fit(format!(
                 "{what}; alter the column there so that it holds the source's values, it goes on by itself"
             ))

@@ -25,7 +25,7 @@ const TEXTS: &str = "''|'7'|'007'|'+7'|' 7'|'7.50'|'7.5'|'1e1'|'-0'|'2020'|'a'|'
                      '123E4567-E89B-12D3-A456-426614174000'|'123e4567-e89b-12d3-a456-426614174000'";
 
 /// With their values.
-const TYPES: [(&str, &str); 39] = [
+const TYPES: [(&str, &str); 44] = [
     ("INT", "NULL|0|1|-7|70|2020|200102|20200102"),
     ("BIGINT UNSIGNED", "1|20200102030405|18446744073709551615"),
     ("TINYINT", "0|1|-7|70"),
@@ -65,6 +65,11 @@ const TYPES: [(&str, &str); 39] = [
     ("UUID", "'123e4567-e89b-12d3-a456-426614174000'"),
     ("INET4", "'1.2.3.4'"),
     ("INET6", "'::1'"),
+    ("POINT", "POINT(1, 2)"),
+    ("LINESTRING", "LINESTRING(POINT(1, 2), POINT(3, 4))"),
+    ("GEOMETRY", "POINT(1, 2)|ST_GeomFromText('POINT(1 2)', 4326)|LINESTRING(POINT(1, 2), POINT(3, 4))"),
+    ("VECTOR(1)", "X'30303037'"),
+    ("VECTOR(2)", "X'0000803F00000040'"),
 ];
 
 /// By the place of their values in the type's list.
@@ -130,7 +135,7 @@ async fn a_value_waits_or_ends_alike_whichever_site_alters_its_column_later(flav
     let conn = &mut Conn::new(pair.target.opts()).await.expect("it runs");
     execute(conn, "USE s; SET sql_mode = 'STRICT_ALL_TABLES'").await;
     let mut unknown = Vec::new();
-    for kind in ["UUID", "INET4", "INET6"] {
+    for kind in ["UUID", "INET4", "INET6", "VECTOR(1)", "VECTOR(2)"] {
         if conn.query_drop(create(kind)).await.is_err() {
             unknown.push(kind);
         }
