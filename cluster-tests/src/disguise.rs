@@ -30,6 +30,16 @@ pub const MARIADB_12: Disguise = Disguise {
     ],
 };
 
+/// The same, whose `binlog_storage_engine` is what the table `played.variables (name, value)` says.
+pub const MARIADB_12_WITH_ENGINE: Disguise = Disguise {
+    words: &[
+        MARIADB_12.words[0],
+        MARIADB_12.words[1],
+        ("SHOW GLOBAL VARIABLES LIKE 'binlog_storage_engine'", "SELECT * FROM played.variables"),
+    ],
+    ..MARIADB_12
+};
+
 impl Disguise {
     /// A port of 127.0.0.1 that leads to the server and speaks so; ends with the runtime.
     pub async fn before(self, server: &Server) -> u16 {

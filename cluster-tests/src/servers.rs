@@ -11,6 +11,7 @@ mod unpacked;
 
 pub use flavour::{Flavour, has_mysql};
 pub use options::ServerOptions;
+pub use template::initialise;
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};

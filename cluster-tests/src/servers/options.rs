@@ -76,7 +76,7 @@ impl ServerOptions {
         self
     }
 
-    /// With this clock; likewise.
+    /// With this clock.
     pub fn with_clock(mut self, clock: &MovableClock) -> ServerOptions {
         self.clock = Some(clock.clone());
         self

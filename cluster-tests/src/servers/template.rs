@@ -32,7 +32,7 @@ pub fn ready(flavour: Flavour) -> PathBuf {
     if !template.exists() {
         let unfinished = tempfile::tempdir_in(&cache).expect("the lock was written there");
         let [dense, sparse] = ["dense", "sparse"].map(|name| unfinished.path().join(name));
-        initialise(flavour, &dense);
+        initialise(flavour, &dense, &[]);
         copy(flavour, &dense, &sparse);
         fs::rename(&sparse, &template).expect("both are on one disk");
     }
@@ -40,13 +40,13 @@ pub fn ready(flavour: Flavour) -> PathBuf {
 }
 
 /// Makes a data directory whose root has no password.
-fn initialise(flavour: Flavour, data: &Path) {
+pub fn initialise(flavour: Flavour, data: &Path, arguments: &[&str]) {
     let data_argument = format!("--datadir={}", data.display());
     match (flavour, flavour.unpacked()) {
         (Flavour::MySql, _) => {
             let mut command = flavour.server();
             command.arg("--initialize-insecure").args(flavour.layout_args());
-            run(flavour, command.arg(data_argument));
+            run(flavour, command.args(arguments).arg(data_argument));
         }
         (_, None) => {
             let mut command = installed("mariadb-install-db");
@@ -57,14 +57,14 @@ fn initialise(flavour: Flavour, data: &Path) {
                 "--user=root",
                 "--auth-root-authentication-method=normal",
             ]);
-            run(flavour, command.args(flavour.layout_args()).arg(data_argument));
+            run(flavour, command.args(flavour.layout_args()).args(arguments).arg(data_argument));
         }
         (_, Some(unpacked)) => {
             fs::create_dir(data).unwrap_or_else(|error| panic!("cannot create {}: {error}", data.display()));
             let mut command = flavour.server();
             command.args(["--bootstrap", "--log-warnings=0", "--enforce-storage-engine="]);
             command.stdin(temporary(&unpacked.system_tables()));
-            run(flavour, command.args(flavour.layout_args()).arg(data_argument));
+            run(flavour, command.args(flavour.layout_args()).args(arguments).arg(data_argument));
         }
     }
 }

@@ -1,17 +1,21 @@
 //! Transactions that are too large for memory.
 
+use std::time::Instant;
+
 use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::process::MemoryWatch;
 use cluster_tests::servers::{Flavour, Server};
 use cluster_tests::thrift::is_thrifty;
-use cluster_tests::wait::watch_for;
+use cluster_tests::wait::{wait_until, watch_for};
 use mysql_async::prelude::Queryable;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, insert_many, wait_rows};
 
 on_both_flavours! {
     a_large_transaction_two_ways_survives_a_kill_of_the_targets_node_half_way
+    a_large_transaction_arrives_while_the_target_commits_large_ones_of_its_own
+    one_transaction_with_a_row_in_each_of_thousands_of_tables_arrives
 }
 
 const TABLE: &str = "CREATE TABLE big (id INT PRIMARY KEY, v VARCHAR(40), w BIGINT)";
@@ -140,28 +144,42 @@ async fn memory_does_not_grow_with_the_size_of_a_transaction() {
 
 /// Each part waits, with its rows locked, until what the target committed before is known. One wait that took longer than
 /// a small batch may wait had all parts written again from the first one on, for as long as the other site worked.
-#[tokio::test]
-async fn a_large_transaction_arrives_while_the_target_commits_large_ones_of_its_own() {
-    // The other site has to keep up in the end.
-    let updates = if is_thrifty() { 4 } else { 8 };
-    let busy = "CREATE TABLE busy (id INT PRIMARY KEY, v INT, more CHAR(200)); \
-                INSERT INTO busy SELECT seq, 0, REPEAT('.', 200) FROM seq_1_to_60000";
-    let impatient = format!("{BOTH_WAYS}fence_timeout = \"5ms\"\n");
-    let pair = Pair::start(&format!("{TABLE}; {busy}"), &impatient).await;
-    let works = async {
-        for _ in 0..updates {
-            pair.bj.execute("UPDATE shop.busy SET v = v + 1").await;
-        }
-    };
-    let arrives = async {
-        let insert =
-            insert_many(Flavour::MariaDb, "shop.big", "seq, CONCAT('value ', seq), seq * 7", ROWS / 2);
-        pair.sh.execute(&format!("USE shop; {insert}")).await;
-        let count = (ROWS / 2).to_string();
-        wait_rows(&pair.bj, "SELECT COUNT(*) FROM shop.big", &[&count]).await;
-    };
-    futures::join!(works, arrives);
+async fn a_large_transaction_arrives_while_the_target_commits_large_ones_of_its_own(flavour: Flavour) {
+    let rows = insert_many(flavour, "busy", "seq, 0, REPEAT('.', 200)", 60_000);
+    let create = format!("{TABLE}; CREATE TABLE busy (id INT PRIMARY KEY, v INT, more CHAR(200)); {rows}");
+    let pair = Pair::of([flavour; 2], &create, &format!("{BOTH_WAYS}fence_timeout = \"5ms\"\n")).await;
+    pair.sh
+        .execute(&format!(
+            "USE shop; {}",
+            insert_many(flavour, "big", "seq, CONCAT('value ', seq), seq * 7", 120_000)
+        ))
+        .await;
+    wait_until(3 * PATIENCE, "it arrives while the job goes on", async || {
+        let began = Instant::now();
+        pair.bj.execute("UPDATE shop.busy SET v = v + 1").await;
+        // The other site has to keep up in the end, on however busy a machine.
+        tokio::time::sleep(2 * began.elapsed()).await;
+        let arrived = pair.bj.text("SELECT id FROM shop.big WHERE id = 1").await;
+        if arrived.is_empty() { Err("no row".to_owned()) } else { Ok(()) }
+    })
+    .await;
     let log = pair.deployment.log(BJ);
     assert!(!log.contains("pulled again from its start"), "{log}");
     settle(&pair, &["shop.big", "shop.busy"]).await;
+}
+
+/// The target took longer than a statement might, and the transaction was begun again for ever.
+async fn one_transaction_with_a_row_in_each_of_thousands_of_tables_arrives(flavour: Flavour) {
+    let tables = if is_thrifty() { 500 } else { 5_000 };
+    let each = |sql: &str, between: &str| {
+        Vec::from_iter((0..tables).map(|n| sql.replace('#', &n.to_string()))).join(between)
+    };
+    let pair = Pair::of([flavour; 2], &each("CREATE TABLE t# (id INT PRIMARY KEY)", ";"), BOTH_WAYS).await;
+    pair.sh.execute(&format!("BEGIN; {}; COMMIT", each("INSERT INTO shop.t# VALUES (#)", ";"))).await;
+    wait_until(5 * PATIENCE, "it arrives", async || {
+        let now = pair.deployment.direction(BJ, "orders", "sh.main").await?;
+        if now.rows_applied == tables { Ok(()) } else { Err(format!("{now:?}")) }
+    })
+    .await;
+    wait_equal(&[&pair.sh, &pair.bj], &[&each("shop.t#", ",")]).await;
 }

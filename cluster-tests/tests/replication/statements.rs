@@ -1,8 +1,8 @@
 //! Statements that take rows away, or that the source logs in place of rows: who stops, and what ends it.
 
-use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
+use cluster_tests::nodes::{Deployment, PATIENCE, run_program, wait_equal};
 use cluster_tests::on_both_flavours;
-use cluster_tests::servers::Flavour;
+use cluster_tests::servers::{Flavour, Server, ServerOptions, initialise};
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
@@ -12,6 +12,7 @@ use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 on_both_flavours! {
     a_statement_that_takes_nothing_away_at_the_target_is_no_matter
     one_command_passes_over_all_statements_of_a_dump_that_was_loaded
+    patterns_match_as_a_server_compares_names_that_ignores_case
 }
 
 const CREATE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20)); CREATE DATABASE crm; \
@@ -190,12 +191,16 @@ async fn a_name_that_a_latin1_client_wrote_is_the_tables() {
     }
 }
 
-/// MySQL takes the setting only when its data directory is made.
-#[tokio::test]
-async fn patterns_match_as_a_server_compares_names_that_ignores_case() {
+async fn patterns_match_as_a_server_compares_names_that_ignores_case(flavour: Flavour) {
+    const IGNORES_CASE: &str = "--lower-case-table-names=1";
     let channels = ONE_WAY.replace("\"shop.*\"", "\"Shop.*\", \"!shop.Audit\", \"shop.Missing\"");
-    let arguments = ["--lower-case-table-names=1"];
-    let mut pair = Pair::with_of([Flavour::MariaDb; 2], &arguments, "", &channels).await;
+    // MySQL takes the setting only when its data directory is made.
+    let made = tempfile::tempdir().expect("a temporary directory");
+    let data = made.path().join("data");
+    initialise(flavour, &data, &[IGNORES_CASE]);
+    let start = |id| Server::start_from(&data, ServerOptions::of(flavour, id).arg(IGNORES_CASE));
+    let (sh, bj) = tokio::join!(start(11), start(12));
+    let mut pair = Pair { deployment: Deployment::new(&["sh", "bj"], &[&sh, &bj], "", &channels), sh, bj };
     for server in [&pair.sh, &pair.bj] {
         server
             .execute(

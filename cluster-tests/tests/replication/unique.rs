@@ -13,6 +13,7 @@ on_both_flavours! {
     one_unique_value_taken_on_both_sides_goes_to_the_greater_version_and_the_other_row_is_evicted
     a_site_that_hears_of_the_eviction_with_the_newer_row_keeps_it_in_its_log_too
     a_unique_value_that_a_row_had_for_a_moment_costs_no_other_row
+    a_clock_that_was_days_ahead_for_some_seconds_costs_no_row_later
     swaps_moves_and_nulls_of_keys_go_through_both_ways
     unique_values_fought_over_from_both_sides_at_once_end_equal
     a_value_that_goes_from_row_to_row_in_a_unique_key_over_a_prefix_arrives_in_order
@@ -88,13 +89,12 @@ async fn a_site_that_hears_of_the_eviction_with_the_newer_row_keeps_it_in_its_lo
 }
 
 /// Evictions stayed as young as that clock had been, and beat every later change of their row.
-#[tokio::test]
-async fn a_clock_that_was_days_ahead_for_some_seconds_costs_no_row_later() {
-    let mut pair = Pair::servers(TABLE, "", BOTH_WAYS).await;
+async fn a_clock_that_was_days_ahead_for_some_seconds_costs_no_row_later(flavour: Flavour) {
+    let mut pair = Pair::servers_of([flavour; 2], TABLE, "", BOTH_WAYS).await;
     let clock = MovableClock(pair.deployment.directory.path().join("bj.clock"));
     clock.move_by("+0");
     pair.bj.stop().await;
-    pair.bj.restart_with(ServerOptions::new(pair.bj.server_id()).with_clock(&clock)).await;
+    pair.bj.restart_with(ServerOptions::of(flavour, pair.bj.server_id()).with_clock(&clock)).await;
     pair.deployment.start_all().await;
     pair.sh.execute("INSERT INTO shop.u VALUES (1, 'one', 0), (2, 'two', 0)").await;
     wait_equal(&[&pair.sh, &pair.bj], &["shop.u"]).await;

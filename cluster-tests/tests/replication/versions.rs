@@ -1,16 +1,18 @@
 //! Versions that nobody has packages of here, played by others (`cluster_tests::disguise`).
 
-use cluster_tests::disguise::{Disguise, MARIADB_12, MYSQL_26};
+use cluster_tests::disguise::{Disguise, MARIADB_12, MARIADB_12_WITH_ENGINE, MYSQL_26};
 use cluster_tests::nodes::{run_program, wait_equal};
 use cluster_tests::servers::{Flavour, has_mysql};
 use weft_actors::status::ChannelState;
 
+use crate::advice::stopped;
 use crate::pair::{BJ, BOTH_WAYS, Pair, wait_rows};
 
 /// Two sites whose servers say that they are another version. Other threads than that of the test, which waits for
 /// programs, pass on what they say.
 async fn disguised(flavour: Flavour, disguise: Disguise) -> Pair {
-    let create = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(40) UNIQUE)";
+    let create = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(40) UNIQUE); CREATE DATABASE played; \
+                  CREATE TABLE played.variables (name TEXT, value TEXT)";
     let mut pair = Pair::servers_of([flavour; 2], create, "", BOTH_WAYS).await;
     let config = pair.deployment.config();
     let mut text = std::fs::read_to_string(&config).expect("readable");
@@ -62,4 +64,17 @@ async fn mariadb_12_goes_both_ways_and_is_not_written_while_it_is_read_only() {
     assert_eq!((pair.bj.text(written).await, pair.bj.text(marks).await), before);
     pair.bj.execute("SET GLOBAL read_only = OFF").await;
     wait_rows(&pair.bj, "SELECT v FROM shop.t WHERE id = 100", &["while it is read-only"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn mariadb_12_is_not_captured_while_it_keeps_its_binlog_in_innodb() {
+    let mut pair = disguised(Flavour::MariaDb, MARIADB_12_WITH_ENGINE).await;
+    pair.sh.execute("INSERT INTO played.variables VALUES ('binlog_storage_engine', 'innodb')").await;
+    pair.sh.stop().await;
+    pair.sh.restart().await;
+    stopped(&pair, "orders", "remove binlog_storage_engine from the option file").await;
+    pair.sh.execute("DELETE FROM played.variables").await;
+    pair.sh.stop().await;
+    pair.sh.restart().await;
+    goes_both_ways(&pair, "MariaDB 12.3").await;
 }

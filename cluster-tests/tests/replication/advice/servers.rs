@@ -1,7 +1,8 @@
 //! Servers whose settings or accounts are not as Weft needs them, and what else is no matter of one table.
 
-use cluster_tests::nodes::has_small_disks;
+use cluster_tests::nodes::{PATIENCE, has_small_disks, run_program};
 use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};
+use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
 
@@ -178,6 +179,14 @@ async fn break_and_mend(pair: &Pair, settings: &[Setting]) {
         new_sessions(pair, *at_source).await;
         pair.sh.execute(&format!("INSERT INTO shop.t VALUES ({id}, REPEAT('x', 2000000))")).await;
         stopped(pair, "orders", words).await;
+        if breaks.contains("offline_mode") || breaks.contains("MAX_USER_CONNECTIONS") {
+            wait_until(PATIENCE, "weft check says the same", async || {
+                let (_, out, _) =
+                    run_program(&["check", "--config", &pair.deployment.config().display().to_string()]);
+                if out.contains("gives no session now") && out.contains(words) { Ok(()) } else { Err(out) }
+            })
+            .await;
+        }
         operator.query_drop(typed.unwrap_or(words)).await.expect(words);
         wait_rows(&pair.bj, &format!("SELECT id FROM shop.t WHERE id = {id}"), &[&id.to_string()]).await;
     }

@@ -1,18 +1,26 @@
 //! A third site.
 
 use cluster_tests::nodes::{Deployment, wait_equal};
-use cluster_tests::servers::{Server, ServerOptions};
+use cluster_tests::on_both_flavours;
+use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use cluster_tests::workload::{TABLES_SQL, WorkloadWriter};
+use weft_actors::status::ChannelState;
 
 use super::{COPY, Churn, compared_under_load, edit, ended, make_users, waits_for, weft};
 use crate::mesh::{SITES, assert_alike, mesh};
-use crate::pair::wait_rows;
+use crate::pair::{BJ, SH, wait_rows};
 use crate::relay::chain;
 use crate::repair::assert_says;
+use crate::start_over_dump::{dump_table, load};
 use crate::support::finish;
 
-async fn servers() -> [Server; 3] {
-    let start = |id| Server::start(ServerOptions::new(id));
+on_both_flavours! {
+    a_third_site_joins_behind_one_and_is_meshed_while_changes_are_on_their_way
+    a_row_that_was_deleted_before_a_third_site_got_its_dump_does_not_come_back_there
+}
+
+async fn servers(flavour: Flavour) -> [Server; 3] {
+    let start = |id| Server::start(ServerOptions::of(flavour, id));
     tokio::join!(start(11), start(12), start(13)).into()
 }
 
@@ -20,9 +28,8 @@ fn channel(a: &str, b: &str) -> String {
     format!("[channels.{a}-{b}]\nbetween = ['{a}.main', '{b}.main']\ntables = ['shop.*']\n")
 }
 
-#[tokio::test]
-async fn a_third_site_joins_behind_one_and_is_meshed_while_changes_are_on_their_way() {
-    let [sh, bj, gz] = &servers().await;
+async fn a_third_site_joins_behind_one_and_is_meshed_while_changes_are_on_their_way(flavour: Flavour) {
+    let [sh, bj, gz] = &servers(flavour).await;
     for server in [sh, bj] {
         server.execute(TABLES_SQL).await;
         make_users(server, 3_000).await;
@@ -69,9 +76,48 @@ async fn a_third_site_joins_behind_one_and_is_meshed_while_changes_are_on_their_
     assert_alike(deployment, &[sh, bj, gz], &journals).await;
 }
 
+/// An older write of it is still at bj, which has not heard of the delete.
+async fn a_row_that_was_deleted_before_a_third_site_got_its_dump_does_not_come_back_there(flavour: Flavour) {
+    let [sh, bj, gz] = &servers(flavour).await;
+    for server in [sh, bj] {
+        make_users(server, 3).await;
+    }
+    let mut deployment =
+        Deployment::new(&SITES, &[sh, bj, gz], "", &format!("{}# more", channel("sh", "bj")));
+    deployment.start_all().await;
+    let deployment = &deployment;
+    weft(deployment, "channel pause sh-bj", 0).await;
+    for (node, from) in [(SH, "bj.main"), (BJ, "sh.main")] {
+        deployment.wait_state(node, "sh-bj", from, ChannelState::Paused).await;
+    }
+    bj.execute("UPDATE shop.users SET v = 'bj' WHERE id < 3").await;
+    // Whole seconds decide.
+    tokio::time::sleep(std::time::Duration::from_millis(1_100)).await;
+    sh.execute("DELETE FROM shop.users WHERE id = 1").await;
+    let dump = deployment.directory.path().join("dump.sql");
+    std::fs::write(&dump, "CREATE DATABASE shop; USE shop;\n").expect("writable");
+    dump_table(sh, "shop", "users", &dump).await;
+    load(gz, &dump).await;
+
+    edit(
+        deployment,
+        "# more",
+        &[channel("sh", "gz"), channel("bj", "gz")].map(|one| one + "# start\n").concat(),
+    );
+    assert_says(&weft(deployment, "apply", 1).await, &["start = \"copy\""]);
+    edit(deployment, "# start\n", COPY);
+    weft(deployment, "apply", 0).await;
+    waits_for(deployment, "bj-gz").await;
+    weft(deployment, "channel resume sh-bj", 0).await;
+    ended(deployment).await;
+    for server in [sh, bj, gz] {
+        wait_rows(server, "SELECT id, v FROM shop.users ORDER BY id", &["2|bj", "3|old"]).await;
+    }
+}
+
 #[tokio::test]
 async fn a_mesh_becomes_a_chain_while_changes_are_on_their_way() {
-    let servers = servers().await;
+    let servers = servers(Flavour::MariaDb).await;
     let [sh, bj, gz] = &servers;
     for server in &servers {
         make_users(server, 300).await;
@@ -96,7 +142,7 @@ async fn a_mesh_becomes_a_chain_while_changes_are_on_their_way() {
 #[tokio::test]
 async fn two_empty_sites_begin_together_with_a_filled_one() {
     for channels in [chain(), mesh()] {
-        let [sh, bj, gz] = &servers().await;
+        let [sh, bj, gz] = &servers(Flavour::MariaDb).await;
         make_users(sh, 3_000).await;
         let channels = channels.replace("tables =", &format!("{COPY}limit.rows = 2000\ntables ="));
         let mut deployment = Deployment::new(&SITES, &[sh, bj, gz], "", &channels);
