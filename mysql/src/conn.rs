@@ -51,6 +51,12 @@ impl Conn {
         Ok(takes == Some(1))
     }
 
+    /// See [`Dialect::replays_faithfully`].
+    pub(super) async fn replays_faithfully(&mut self) -> Result<bool, Error> {
+        let question = format!("SELECT {}", self.dialect().replays_faithfully());
+        Ok(self.query_first::<u8, _>(question).await? == Some(1))
+    }
+
     /// # Errors
     /// The server is read-only: what it answers itself to accounts that it holds to that. Ours may be one that could
     /// write all the same.

@@ -148,10 +148,23 @@ impl Dialect {
         )
     }
 
-    /// What decides how a session writes: how long a statement may be, whether and how it logs rows, how native replicas
-    /// meet rows in the way, and whether their rows fire triggers.
-    pub(super) fn write_settings(self) -> [&'static str; 5] {
-        ["max_allowed_packet", "sql_log_bin", "binlog_format", self.exec_mode(), "slave_run_triggers_for_rbr"]
+    /// Whether a replay does what its events say or fails, as an expression. The settings of a native replica hold for it too:
+    /// they have it overwrite rows in the way, drop the rest of an event at an error, fire triggers, or write another schema.
+    pub(super) fn replays_faithfully(self) -> String {
+        let skipped =
+            if self.is_mysql_since((8, 0, 26)) { "replica_skip_errors" } else { "slave_skip_errors" };
+        let mut all = format!(
+            "@@GLOBAL.{} = 'STRICT' AND IFNULL(@@GLOBAL.{skipped}, '') IN ('OFF', '')",
+            self.exec_mode()
+        );
+        if self.flavour == Flavour::MariaDb {
+            all += " AND @@GLOBAL.slave_run_triggers_for_rbr = 'NO'";
+        }
+        // Earlier ones have the option, and do not show it.
+        if self.is_mariadb_since((10, 11, 0)) {
+            all += " AND IFNULL(@@GLOBAL.replicate_rewrite_db, '') = ''";
+        }
+        all
     }
 
     /// Whether a column of `information_schema.COLUMNS` is generated, as an expression.

@@ -44,6 +44,7 @@ mod reasons;
 mod refill;
 mod relay;
 mod repair;
+mod replica_settings;
 mod rewind;
 mod rules;
 mod savepoints;

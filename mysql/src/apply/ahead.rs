@@ -42,8 +42,11 @@ enum ExpectedAnswer {
     Nothing,
     /// These definitions, each to the question about its table.
     Defined(DefinitionQuestion, Vec<DefinitionDigest>),
-    /// That it found its row: else another owner has raised the epoch, or the server is read-only by now.
-    Owned,
+    /// That it found its row: else another owner has raised the epoch, or the server is read-only by now, or unfit for a
+    /// session that `replays`.
+    Owned {
+        replays: bool,
+    },
 }
 
 impl Ahead {
@@ -60,8 +63,8 @@ impl Ahead {
     }
 
     /// An update that finds its row only while this session's owner may write.
-    pub(super) fn mark(&mut self, update: String) {
-        self.wait(update, 1, "writing the mark", ExpectedAnswer::Owned);
+    pub(super) fn mark(&mut self, update: String, replays: bool) {
+        self.wait(update, 1, "writing the mark", ExpectedAnswer::Owned { replays });
     }
 
     pub(super) fn savepoint(&mut self) {
@@ -178,7 +181,7 @@ async fn judge(
     wanted: ExpectedAnswer,
     answers: &[StatementResult],
 ) -> Result<(), StepFailure> {
-    match wanted {
+    let replays = match wanted {
         ExpectedAnswer::Nothing => return Ok(()),
         ExpectedAnswer::Defined(question, wanted) => {
             let defined = question.definitions(answers);
@@ -188,13 +191,20 @@ async fn judge(
                 Err(StepFailure::Reshaped)
             };
         }
-        ExpectedAnswer::Owned if answers.iter().any(|(found, _)| *found > 0) => return Ok(()),
-        ExpectedAnswer::Owned => {}
-    }
-    match recover::is_read_only(conn).await.map_err(|error| options.failure(&error, "writing the mark"))? {
-        false => Err(StepFailure::Fenced),
-        true => Err(StepFailure::refused(recover::read_only(options))),
-    }
+        ExpectedAnswer::Owned { .. } if answers.iter().any(|(found, _)| *found > 0) => return Ok(()),
+        ExpectedAnswer::Owned { replays } => replays,
+    };
+    let failed = |error| options.failure(&error, "writing the mark");
+    Err(if recover::is_read_only(conn).await.map_err(failed)? {
+        StepFailure::refused(recover::read_only(options))
+    } else if replays && !conn.replays_faithfully().await.map_err(failed)? {
+        StepFailure::Lost(format!(
+            "{}: its settings for replicas were changed; new sessions write by SQL",
+            options.place()
+        ))
+    } else {
+        StepFailure::Fenced
+    })
 }
 
 #[cfg(test)]

@@ -190,15 +190,12 @@ async fn prepare(
             epoch.0
         )));
     }
-    let settings = conn.dialect().write_settings();
-    let [packet_bytes, sql_log_bin, format, exec_mode, triggers] =
-        conn.variables(settings).await.map_err(failed)?;
+    let [packet_bytes, sql_log_bin, format] =
+        conn.variables(["max_allowed_packet", "sql_log_bin", "binlog_format"]).await.map_err(failed)?;
     // Least that a server can have.
     let packet_bytes = packet_bytes.parse().unwrap_or(1024);
     recover::refuse_without_rows(options, &sql_log_bin, &format)?;
-    // An idempotent server overwrites silently what a replay should stumble over; a replay that
-    // fires triggers does their work twice.
-    if options.sql_only || exec_mode != "STRICT" || triggers == "YES" || triggers == "ENFORCE" {
+    if options.sql_only || !conn.replays_faithfully().await.map_err(failed)? {
         return Ok(ServerLimits { packet_bytes, undoes_all, replayer: Replayer::none() });
     }
     let replayer = Replayer::open(conn, packet_bytes).await.map_err(failed)?;
@@ -368,7 +365,7 @@ impl TargetSession {
 
     /// Has the mark written before the next statement.
     pub(super) fn write_mark(&mut self, mark: &Mark) {
-        self.ahead.mark(self.update_of(mark));
+        self.ahead.mark(self.update_of(mark), self.replayer.may_replay());
     }
 
     fn count_dropped(&self) {
@@ -388,14 +385,17 @@ impl TargetSession {
     }
 
     /// The update that writes the mark. It finds its row only while nobody has raised the epoch, and while the
-    /// server is not read-only: it was demoted then, and the account may be one that could write all the same.
+    /// server is not read-only: it was demoted then, and the account may be one that could write all the same. In a
+    /// session that replays, also only while no `SET GLOBAL` has changed what that does.
     fn update_of(&self, mark: &Mark) -> String {
         let body = bytes_literal(&mark.encode());
         let [channel, source] = [&self.options.marks(), &self.options.source].map(|name| text_literal(name));
         let (epoch, shard) = (self.epoch.0, self.shard);
+        let as_opened =
+            if self.replayer.may_replay() { &self.conn.dialect().replays_faithfully() } else { "TRUE" };
         format!(
             "UPDATE weft.mark SET epoch = {epoch}, body = {body} WHERE channel = {channel} AND source = {source} \
-             AND shard = {shard} AND epoch <= {epoch} AND {TAKES_WRITES}"
+             AND shard = {shard} AND epoch <= {epoch} AND {TAKES_WRITES} AND {as_opened}"
         )
     }
 

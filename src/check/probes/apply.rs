@@ -16,8 +16,8 @@ pub(super) fn read_only(subject: &Subject<'_>) -> Vec<Finding> {
     vec![Finding::error("read-only", &facts.instance, what, fix)]
 }
 
-/// Settings under which a replayed row does more than it says.
-pub(super) fn idempotent_or_firing_triggers(subject: &Subject<'_>) -> Vec<Finding> {
+/// Settings under which a replayed row does not do what it says.
+pub(super) fn unfaithful_replay(subject: &Subject<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let mut findings = Vec::new();
     if !subject.is_target {
@@ -35,6 +35,21 @@ pub(super) fn idempotent_or_firing_triggers(subject: &Subject<'_>) -> Vec<Findin
         );
         let fix = "SET GLOBAL slave_run_triggers_for_rbr = NO, and the same in the option file";
         findings.push(Finding::error("slave-triggers", &facts.instance, what, fix));
+    }
+    let skipped = if facts.variable("replica_skip_errors").is_empty() {
+        "slave_skip_errors"
+    } else {
+        "replica_skip_errors"
+    };
+    for name in [skipped, "replicate_rewrite_db"] {
+        let value = facts.variable(name);
+        if !["", "OFF"].contains(&value) {
+            let what = format!(
+                "{name} is {value}, which would lose replayed rows: they are written as SQL, which is slower and fires triggers"
+            );
+            let fix = format!("take {name} out of the option file, and restart the server");
+            findings.push(Finding::warning("no-replay", &facts.instance, what, fix));
+        }
     }
     findings
 }

@@ -71,7 +71,7 @@ const PROBES: [Probe; 24] = [
     binlog::short_retention,
     binlog::no_gtids,
     apply::read_only,
-    apply::idempotent_or_firing_triggers,
+    apply::unfaithful_replay,
     apply::small_packets,
     grants::missing,
     tables::keys_and_engines,

@@ -83,12 +83,16 @@ impl Replayer {
         Ok(Replayer::new(may.then_some(limit_bytes), flavour))
     }
 
+    pub(super) fn may_replay(&self) -> bool {
+        self.limit_bytes.is_some()
+    }
+
     /// Whether rows that were logged under this format may be replayed here: rows events have the layout of their
     /// server's flavour. `keeps_generated`: the table keeps what it is given for columns that are generated at
     /// the source.
     pub(super) fn takes(&mut self, format: &Arc<[u8]>, keeps_generated: bool) -> bool {
         let Some(source) = self.source(format) else { return false };
-        self.limit_bytes.is_some()
+        self.may_replay()
             && source.flavour() == self.flavour
             && !(keeps_generated && source.leaves_generated_out())
     }
