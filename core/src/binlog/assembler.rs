@@ -28,6 +28,7 @@ use crate::cursor::Malformed;
 use crate::scn::Scn;
 use crate::tables::WEFT_SCHEMA;
 use crate::time::Micros;
+use crate::transaction::DdlKind;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AssemblerConfig {
@@ -437,7 +438,12 @@ impl Assembler {
             missing: MissingRows::default(),
             ends,
         };
-        if !rolled_back {
+        if rolled_back {
+            // No rollback brings a table back: MariaDB logs so what a `CREATE OR REPLACE … SELECT` dropped before it failed.
+            open.statements.retain(|ddl| ddl.kind == DdlKind::Destructive);
+            open.statements.iter().for_each(|ddl| transaction.missing.add_statement(ddl));
+            transaction.statements = open.statements;
+        } else {
             transaction.chunks = open.chunks;
             transaction.rolled_back = std::mem::take(&mut open.rolled_back);
             transaction.statements = std::mem::take(&mut open.statements);

@@ -4,6 +4,7 @@
 //! Names and keywords are recognised, not parsed in full: whatever is not recognised is recorded as
 //! an ordinary DDL and stops nothing.
 
+use super::query::Query;
 use super::sql::{SqlToken, SqlTokens};
 use super::text::UNREADABLE;
 use super::xa::XaStatement;
@@ -32,8 +33,16 @@ pub enum Statement {
 
 /// Says what a statement is; `schema` is the session's default schema.
 pub fn classify(schema: &str, statement: &str) -> Statement {
-    let mut tokens = SqlTokens::new(statement);
-    skip_set_statement(&mut tokens, statement);
+    by_tokens(schema, statement, SqlTokens::new(statement))
+}
+
+/// The same where the settings of its session are known, which say where its texts and comments end.
+pub(super) fn classify_logged(query: &Query<'_>) -> Statement {
+    by_tokens(&query.schema, &query.statement, SqlTokens::of_session(&query.statement, &query.settings))
+}
+
+fn by_tokens(schema: &str, statement: &str, mut tokens: SqlTokens<'_>) -> Statement {
+    skip_prefixes(&mut tokens);
     let Some(SqlToken::Word(verb)) = tokens.next() else { return ddl(schema, statement, None) };
     let data_change =
         |tables| Statement::DataChange(recorded(schema, statement, DdlKind::Destructive, tables));
@@ -76,14 +85,18 @@ fn recorded(schema: &str, statement: &str, kind: DdlKind, mut tables: Vec<TableN
     Ddl { kind, schema: schema.to_owned(), statement: statement.to_owned(), tables }
 }
 
-/// `SET STATEMENT variable = value, … FOR statement` is the statement behind FOR.
-fn skip_set_statement<'a>(tokens: &mut SqlTokens<'a>, statement: &'a str) {
-    if tokens.accept("SET") {
-        if tokens.accept("STATEMENT") {
-            tokens.find(|token| token.is("FOR"));
-        } else {
-            *tokens = SqlTokens::new(statement);
+/// MariaDB runs and logs what stands behind `SET STATEMENT variable = value, … FOR` and `ANALYZE [FORMAT = JSON]`.
+fn skip_prefixes(tokens: &mut SqlTokens<'_>) {
+    while tokens.accept("SET") {
+        let has_statement = tokens.accept("STATEMENT");
+        while let Some(token) = tokens.next().filter(|token| !(has_statement && token.is("FOR"))) {
+            if token == SqlToken::Mark('(') {
+                tokens.skip_group();
+            }
         }
+    }
+    if tokens.accept("ANALYZE") && tokens.accept("FORMAT") {
+        tokens.nth(1);
     }
 }
 
@@ -121,6 +134,9 @@ fn referenced(tokens: &mut SqlTokens<'_>, schema: &str, end: &str) -> Vec<TableN
             }
         } else if tokens.accept_mark(',') || BEFORE_A_TABLE.iter().any(|word| tokens.accept(word)) {
             comes_next = true;
+        } else if tokens.accept_mark('{') {
+            // ODBC's `{ OJ tables }`.
+            tokens.next();
         } else if tokens.accept("USING") {
             // Columns in parentheses, or what DELETE joins.
             comes_next = tokens.peek() != Some(&SqlToken::Mark('('));
@@ -156,7 +172,7 @@ fn if_exists(tokens: &mut SqlTokens<'_>) {
 
 fn truncate(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
     tokens.accept("TABLE");
-    Some((DdlKind::Destructive, vec![tokens.table(schema)?]))
+    Some((DdlKind::Destructive, Vec::from_iter(tokens.table(schema))))
 }
 
 fn drop_database(tokens: &mut SqlTokens<'_>) -> Recognised {
@@ -244,7 +260,11 @@ fn alter_database(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
 /// Whether the rest of a CREATE TABLE brings rows of other tables.
 fn selects(tokens: &mut SqlTokens<'_>) -> bool {
     while let Some(token) = tokens.next() {
-        if token.is("SELECT") || (token.is("AS") && (tokens.accept("TABLE") || tokens.accept("VALUES"))) {
+        // Partitions have `VALUES IN` and `VALUES LESS THAN`.
+        let lists_rows = token.is("VALUES") && (tokens.accept("ROW") || tokens.accept_mark('('));
+        if token == SqlToken::Mark('.') {
+            tokens.name();
+        } else if token.is("SELECT") || token.is("TABLE") || lists_rows {
             return true;
         }
     }
@@ -255,13 +275,15 @@ fn alter(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
     if tokens.accept("DATABASE") || tokens.accept("SCHEMA") {
         return alter_database(tokens, schema);
     }
-    tokens.skip_any(&["ONLINE", "OFFLINE", "IGNORE"]);
+    tokens.skip_any(&["ONLINE", "OFFLINE"]);
+    // It deletes the rows that do not fit.
+    let mut kind = if tokens.accept("IGNORE") { DdlKind::Destructive } else { DdlKind::Other };
+    tokens.accept("ONLINE");
     if !tokens.accept("TABLE") {
         return None;
     }
     if_exists(tokens);
     let mut tables = vec![tokens.table(schema)?];
-    let mut kind = DdlKind::Other;
     let mut depth = 0u32;
     // Only at the start of a clause is a word a verb: elsewhere it may be a column's name.
     let mut clause_starts = true;
@@ -290,16 +312,16 @@ fn alter(tokens: &mut SqlTokens<'_>, schema: &str) -> Recognised {
             _ => {}
         }
         clause_starts = false;
-        // Partition clauses follow the others without a comma.
-        if depth == 0 && tokens.peek().is_some_and(partition_verb) {
+        // Options and partition clauses follow the others without a comma.
+        if depth == 0 && tokens.peek().is_some_and(needs_no_comma) {
             clause_starts = true;
         }
     }
     Some((kind, tables))
 }
 
-fn partition_verb(token: &SqlToken) -> bool {
-    ["EXCHANGE", "TRUNCATE", "CONVERT"].iter().any(|verb| token.is(verb))
+fn needs_no_comma(token: &SqlToken) -> bool {
+    ["EXCHANGE", "TRUNCATE", "CONVERT", "ENGINE"].iter().any(|verb| token.is(verb))
 }
 
 /// The other table of a clause that takes rows or the name away; the outer None: it does not.
@@ -315,6 +337,10 @@ fn destructive_clause(verb: &str, tokens: &mut SqlTokens<'_>, schema: &str) -> O
             Some(tokens.table(schema))
         }
         "DROP" | "TRUNCATE" => tokens.accept("PARTITION").then_some(None),
+        "ENGINE" => {
+            tokens.accept_mark('=');
+            tokens.name().is_some_and(|engine| engine.eq_ignore_ascii_case("BLACKHOLE")).then_some(None)
+        }
         "DISCARD" | "IMPORT" => Some(None),
         "EXCHANGE" => Some(table_behind(tokens, "WITH", schema)),
         "CONVERT" if tokens.accept("TABLE") => Some(tokens.table(schema)),

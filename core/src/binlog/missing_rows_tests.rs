@@ -61,6 +61,9 @@ fn a_change_logged_as_a_statement_concerns_those_who_replicate_its_tables() {
         ("UPDATE (t JOIN u ON f(t.a, u.b)) SET a = 1", &["d.t", "d.u"]),
         ("UPDATE t JOIN (SELECT a, b FROM c) AS q USING (a) SET t.b = q.b", &["d.t"]),
         ("DELETE FROM t", &["d.t"]),
+        ("ANALYZE FORMAT = JSON DELETE FROM t", &["d.t"]),
+        ("analyze update t set a = 1", &["d.t"]),
+        ("UPDATE { OJ t LEFT JOIN u ON 1 } SET a = 1", &["d.t", "d.u"]),
         ("DELETE t.* FROM t LEFT JOIN u ON t.a = u.a WHERE u.a IS NULL", &["d.t", "d.u"]),
         ("WITH q AS (SELECT 1 FROM c), r AS (SELECT 2) DELETE FROM t WHERE a = 1", &["d.t"]),
         ("LOAD DATA LOCAL INFILE 'INTO TABLE x' IGNORE INTO TABLE `t` FIELDS TERMINATED BY ','", &["d.t"]),
@@ -174,4 +177,12 @@ fn no_more_of_many_statements_is_kept_than_they_are_known_by() {
     let statement = missing.into_statement(BTreeSet::new());
     assert_eq!(statement.tables.len(), 200);
     assert!(statement.statement.chars().count() <= TEXT_CHARS_MAX + 2, "{}", statement.statement);
+}
+
+#[test]
+fn a_rollback_undoes_changes_and_no_drop() {
+    for (statement, counts) in [("DROP TABLE IF EXISTS `d`.`t`", true), ("DELETE FROM t", false)] {
+        let events = [gtid(300, 1, 0), query(350, "d", statement), query(400, "d", "ROLLBACK")];
+        assert_eq!(stands_in(assemble(&events).expect("understood"), "d.t").is_some(), counts, "{statement}");
+    }
 }

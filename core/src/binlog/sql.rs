@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use super::settings::SessionSettings;
+use crate::flavour::Flavour;
 use crate::tables::TableName;
 
 /// A token of a statement.
@@ -37,6 +39,10 @@ pub(crate) struct SqlTokens<'a> {
     peeked: Option<SqlToken>,
     /// Bytes that were unread where the last token began.
     left_at_token: usize,
+    /// A backslash in a text escapes what follows.
+    escapes: bool,
+    /// MySQL takes `/*M! */` for a comment like others.
+    flavour: Flavour,
 }
 
 /// A token, and where it stands in its statement, in bytes.
@@ -81,7 +87,18 @@ impl Iterator for Unread<'_> {
 
 impl<'a> SqlTokens<'a> {
     pub(crate) fn new(statement: &'a str) -> SqlTokens<'a> {
-        SqlTokens { chars: Unread(statement), peeked: None, left_at_token: 0 }
+        SqlTokens {
+            chars: Unread(statement),
+            peeked: None,
+            left_at_token: 0,
+            escapes: true,
+            flavour: Flavour::MariaDb,
+        }
+    }
+
+    /// As the session read it that ran it.
+    pub(crate) fn of_session(statement: &'a str, settings: &SessionSettings) -> SqlTokens<'a> {
+        SqlTokens { escapes: settings.escapes(), flavour: settings.flavour, ..SqlTokens::new(statement) }
     }
 
     pub(crate) fn peek(&mut self) -> Option<&SqlToken> {
@@ -135,6 +152,8 @@ impl<'a> SqlTokens<'a> {
 
     /// A table name, `schema` where it does not say its own.
     pub(crate) fn table(&mut self, schema: &str) -> Option<TableName> {
+        // MariaDB takes `.t` for `t`, as ODBC writes it.
+        self.accept_mark('.');
         let first = self.name()?;
         if self.accept_mark('.') {
             return Some(TableName::new(first, self.name()?));
@@ -174,7 +193,7 @@ impl<'a> SqlTokens<'a> {
 
     /// Skips a comment, or over the head of one whose content is run: `/*!50003`, `/*M!100100`.
     fn comment(&mut self) {
-        let maria = self.chars.next_if_eq('M').is_some();
+        let maria = self.flavour == Flavour::MariaDb && self.chars.next_if_eq('M').is_some();
         if self.chars.next_if_eq('!').is_some() {
             while self.chars.next_if(char::is_ascii_digit).is_some() {}
             return;
@@ -195,7 +214,7 @@ impl<'a> SqlTokens<'a> {
                 break;
             }
             name.push(c);
-            if c == '\\' && quote != '`' {
+            if c == '\\' && quote != '`' && self.escapes {
                 name.extend(self.chars.next());
             }
         }

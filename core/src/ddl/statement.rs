@@ -81,7 +81,10 @@ impl SchemaChange {
             return self.index(all);
         } else if all.begins(&["DROP"]) {
             Verb::Drop
-        } else if words.has(&["SELECT"]) || words.behind("AS").is_some() {
+        } else if words.has(&["SELECT"])
+            || words.behind("AS").is_some()
+            || is_destructive && !words.begins(&["OR"])
+        {
             Verb::MissingRows
         } else if is_destructive {
             Verb::Grave("it replaces a table")
@@ -122,10 +125,10 @@ impl SchemaChange {
         self.unlock(words.list());
         let said = || words.list().filter(|clause| !is_hint(*clause));
         self.wording = format!("alter {}", wording(said()));
-        if self.ddl.kind == DdlKind::Destructive {
-            return Verb::Grave("it renames a table, or takes rows or partitions away");
-        } else if ignores {
+        if ignores {
             return Verb::Grave("it deletes the rows that do not fit, which may be others at each site");
+        } else if self.ddl.kind == DdlKind::Destructive {
+            return Verb::Grave("it renames a table, or takes rows or partitions away");
         }
         let text = said().map(Words::text).collect::<Vec<_>>().join(", ");
         Verb::Alter { clauses: said().flat_map(clause::read).collect(), text }

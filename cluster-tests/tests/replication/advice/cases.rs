@@ -331,6 +331,22 @@ pub const CASES: &[Case] = &[
         ..ONE_WAY
     },
     Case {
+        name: "deduplicated",
+        only: Some(Flavour::MariaDb),
+        write: "INSERT INTO t VALUES (1, 1), (2, 1); ALTER IGNORE TABLE t ADD UNIQUE (v)",
+        advice: &[("the source ran 'ALTER IGNORE TABLE", Run)],
+        ..ONE_WAY
+    },
+    Case {
+        name: "not_replaced",
+        only: Some(Flavour::MariaDb),
+        write: "INSERT INTO t VALUES (1, 1); BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1062 DO 0; CREATE OR REPLACE \
+                TABLE t (id INT PRIMARY KEY) SELECT 1 AS id UNION ALL SELECT 1; END; \
+                CREATE TABLE t (id INT PRIMARY KEY, v INT); INSERT INTO t VALUES (2, 2)",
+        advice: &[("the source ran 'DROP TABLE", Run), ("create the table there", Create)],
+        ..ONE_WAY
+    },
+    Case {
         name: "exchanged",
         source: PARTS,
         target: PARTS,

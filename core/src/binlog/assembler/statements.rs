@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::{AssembleError, Assembled, Assembler, Ending, RawDdl};
-use crate::binlog::classify::{Statement, classify};
+use crate::binlog::classify::{Statement, classify_logged};
 use crate::binlog::event::{EventHeader, EventType};
 use crate::binlog::open::Open;
 use crate::binlog::query::{Query, is_plain_begin};
@@ -25,7 +25,7 @@ impl Assembler {
             return Ok(());
         }
         let query = Query::parse(event, format)?;
-        let statement = classify(&query.schema, &query.statement);
+        let statement = classify_logged(&query);
         if let Statement::Xa(xa) = statement {
             let unclear = || AssembleError::Xa { statement: query.statement.chars().take(80).collect() };
             let xa = xa.ok_or_else(unclear)?;
