@@ -12,6 +12,7 @@ use futures::future::BoxFuture;
 use weft_core::binlog::begin::{BinlogPlace, StartAt};
 use weft_core::binlog::events::Events;
 use weft_core::binlog::primary::{Candidate, LastCaptured};
+use weft_core::binlog::programs::{ProgramEntry, StoredProgram};
 use weft_core::buffer::history::HistoryDigest;
 use weft_core::catalog::{CatalogEntry, CatalogId, ForeignKey, UniqueKey};
 use weft_core::channel::recovery::StoredWatermark;
@@ -59,6 +60,10 @@ pub trait Source: Send + Sync {
     /// What the server says of a table now; None if it is not there (any more).
     fn describe<'a>(&'a self, table: &'a TableName)
     -> BoxFuture<'a, Result<Option<TableFacts>, SourceError>>;
+    /// The views, triggers or routines that are there now, as far as the account sees them.
+    fn programs<'a>(&'a self, _: &'a ProgramEntry) -> BoxFuture<'a, Result<Vec<StoredProgram>, SourceError>> {
+        Box::pin(std::future::ready(Ok(Vec::new())))
+    }
     /// Where the instance's captured history begins; None: nothing was captured ever, and nothing is
     /// written now: places in the binlog are looked for first. Creates what is missing of Weft's schema
     /// otherwise.

@@ -22,6 +22,7 @@ mod locate;
 pub mod look;
 pub mod names;
 pub mod probe;
+mod programs;
 pub mod replicas;
 pub mod schema;
 pub mod serve;

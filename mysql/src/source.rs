@@ -13,6 +13,7 @@ use weft_actors::ports::{
 };
 use weft_core::binlog::begin::{BinlogPlace, StartAt};
 use weft_core::binlog::primary::LastCaptured;
+use weft_core::binlog::programs::{ProgramEntry, StoredProgram};
 use weft_core::stamp::ClockQuestion;
 use weft_core::tables::{NameCase, TableName};
 use weft_core::time::Micros;
@@ -25,7 +26,7 @@ use super::dialect::TAKES_WRITES;
 use super::lane::Lane;
 use super::servers::Servers;
 use super::stream::{self, EventForm, ReplicaIds};
-use super::{describe, heartbeat, install, locate, names};
+use super::{describe, heartbeat, install, locate, names, programs};
 
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Short: a heartbeat that comes late says nothing.
@@ -135,6 +136,13 @@ impl Source for ServerSource {
         table: &'a TableName,
     ) -> BoxFuture<'a, Result<Option<TableFacts>, SourceError>> {
         describe::describe(&self.control, &self.described, table).boxed()
+    }
+
+    fn programs<'a>(
+        &'a self,
+        entry: &'a ProgramEntry,
+    ) -> BoxFuture<'a, Result<Vec<StoredProgram>, SourceError>> {
+        programs::at(&self.control, entry).boxed()
     }
 
     fn history(&self) -> BoxFuture<'_, Result<Option<CaptureStart>, SourceError>> {

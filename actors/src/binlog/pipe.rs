@@ -136,6 +136,10 @@ impl Pipe {
                 let facts = self.args.source.describe(&table).await?;
                 self.engine.described(facts.map(shape_of), &self.memory)?;
             }
+            CaptureEffect::AskPrograms(entry) => {
+                let programs = self.args.source.programs(&entry).await?;
+                self.engine.programs_are(entry, programs);
+            }
             CaptureEffect::AskClock(question) => {
                 self.engine.clock_was(self.args.source.clock(question).await?)
             }

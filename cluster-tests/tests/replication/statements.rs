@@ -7,12 +7,15 @@ use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
 
+use crate::advice::stopped;
+use crate::copy::edit;
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 
 on_both_flavours! {
     a_statement_that_takes_nothing_away_at_the_target_is_no_matter
     one_command_passes_over_all_statements_of_a_dump_that_was_loaded
     patterns_match_as_a_server_compares_names_that_ignores_case
+    a_statement_stops_who_replicates_what_it_writes_through_a_view_a_trigger_or_a_routine
 }
 
 const CREATE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20)); CREATE DATABASE crm; \
@@ -80,6 +83,49 @@ async fn a_session_that_logs_no_rows_stops_only_who_replicates_its_tables() {
         assert!(pair.stopped().await.contains("DELETE FROM shop.t"));
         wait_rows(bj, "SELECT id FROM crm.people", &["9"]).await;
     }
+}
+
+const PROGRAMS: &str = "USE ops; CREATE VIEW v AS SELECT * FROM shop.t; CREATE TABLE fires (id INT PRIMARY KEY); \
+    CREATE PROCEDURE p(n INT) INSERT INTO shop.t VALUES (n, 'called'); \
+    CREATE TRIGGER g AFTER INSERT ON fires FOR EACH ROW CALL p(NEW.id); \
+    CREATE FUNCTION f(n INT) RETURNS INT DETERMINISTIC BEGIN CALL p(n); RETURN n; END; \
+    CREATE TRIGGER only_reads BEFORE INSERT ON checksums FOR EACH ROW SET @people = (SELECT COUNT(*) FROM crm.people); \
+    CREATE DATABASE unread; CREATE VIEW unread.v AS SELECT * FROM shop.t; \
+    CREATE DATABASE unseen; CREATE TABLE unseen.t (id INT PRIMARY KEY); \
+    CREATE USER weft@'%' IDENTIFIED BY 'p'; GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO weft@'%'; \
+    GRANT ALL ON weft.* TO weft@'%'; GRANT ALL ON shop.* TO weft@'%'; GRANT ALL ON crm.* TO weft@'%'; \
+    GRANT SELECT, SHOW VIEW, TRIGGER ON ops.* TO weft@'%'; GRANT SELECT ON unread.* TO weft@'%'";
+
+/// It named no table of a channel, and was passed over with all that it had written.
+async fn a_statement_stops_who_replicates_what_it_writes_through_a_view_a_trigger_or_a_routine(
+    flavour: Flavour,
+) {
+    let routines = if flavour.is_mariadb() { "SELECT ON mysql.proc" } else { "SHOW_ROUTINE ON *.*" };
+    let create = format!("{CREATE}; {PROGRAMS}; GRANT {routines} TO weft@'%'");
+    let mut pair = Pair::servers_of([flavour; 2], &create, "", &format!("{BOTH_WAYS}{CRM}")).await;
+    edit(&pair.deployment, "//root@", "//weft:p@");
+    pair.deployment.start_all().await;
+    let run = async |change: &str| {
+        pair.sh.execute(&format!("USE ops; SET binlog_format = STATEMENT; {change}")).await
+    };
+    run("INSERT INTO checksums SELECT COUNT(*) FROM shop.t; INSERT INTO unseen.t VALUES (1)").await;
+    for change in [
+        "INSERT INTO v (id) VALUES (1)",
+        "INSERT INTO fires VALUES (2)",
+        "INSERT INTO checksums VALUES (F(3))",
+    ] {
+        run(change).await;
+        let reason = stopped(&pair, "orders", change).await;
+        assert!(reason.contains("make shop.t equal at bj.main"), "{reason}");
+        pair.channel("skip");
+    }
+    // The other channel has gone on until here.
+    run("DELETE FROM unread.v").await;
+    for channel in ["orders", "crm"] {
+        stopped(&pair, channel, "DELETE FROM unread.v").await;
+    }
+    let log = pair.deployment.log(SH);
+    assert!(log.lines().any(|line| line.contains("run weft verify") && line.contains("unseen.t")), "{log}");
 }
 
 /// The operator types what the reason says, and the other direction does not stop at what was typed.

@@ -109,7 +109,7 @@ fn rollback(tokens: &mut SqlTokens<'_>) -> Statement {
     Statement::RollbackTo(tokens.name().unwrap_or_default())
 }
 
-fn inserted(tokens: &mut SqlTokens<'_>, schema: &str) -> Vec<TableName> {
+pub(super) fn inserted(tokens: &mut SqlTokens<'_>, schema: &str) -> Vec<TableName> {
     tokens.skip_any(&["LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED", "IGNORE", "INTO"]);
     tokens.table(schema).into_iter().collect()
 }
@@ -120,11 +120,11 @@ fn loaded(tokens: &mut SqlTokens<'_>, schema: &str) -> Vec<TableName> {
 }
 
 /// The tables of UPDATE and DELETE, which may join several, up to the word that ends them.
-fn referenced(tokens: &mut SqlTokens<'_>, schema: &str, end: &str) -> Vec<TableName> {
+pub(super) fn referenced(tokens: &mut SqlTokens<'_>, schema: &str, end: &str) -> Vec<TableName> {
     const BEFORE_A_TABLE: [&str; 6] = ["LOW_PRIORITY", "QUICK", "IGNORE", "FROM", "JOIN", "STRAIGHT_JOIN"];
     let mut tables = Vec::new();
     let mut comes_next = true;
-    while tokens.peek().is_some_and(|token| !token.is(end)) {
+    while tokens.peek().is_some_and(|token| !token.is(end) && *token != SqlToken::Mark(';')) {
         if tokens.accept_mark('(') {
             // Tables may be in parentheses; a query in them only reads its own.
             let is_query = tokens.peek().is_some_and(|token| token.is("SELECT") || token.is("WITH"));

@@ -4,12 +4,17 @@
 //! happened. What a transaction has of them goes on as one statement in its place, rows and all: half of a
 //! transaction is none.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
+
+use hashbrown::HashMap;
 
 use super::event::{EventHeader, EventType, HEADER_BYTES};
 use super::format::Format;
+use super::programs::{ProgramEntry, StoredProgram, calls};
 use super::query::leading;
 use super::rows::StatementPart;
+use super::settings::SessionSettings;
+use super::sql::SqlTokens;
 use super::table_map::TableMap;
 use crate::catalog::TableVersion;
 use crate::cursor::Malformed;
@@ -40,6 +45,9 @@ pub struct MissingRows {
     any_table: bool,
     /// Columns that rows came without, one entry for each table map. Whether they are missing hangs on the table.
     left_out: Vec<LeftOut>,
+    /// By which its statements may have written more; and those of them whose programs were not looked at yet.
+    entries: BTreeSet<ProgramEntry>,
+    unfollowed: Vec<ProgramEntry>,
 }
 
 /// Columns of a table that rows came without.
@@ -60,6 +68,38 @@ impl MissingRows {
         self.any_table |= statement.tables.is_empty();
         self.schema.clone_from(&statement.schema);
         self.add(&statement.statement, statement.tables.iter().cloned());
+    }
+
+    /// The same for one that fires triggers and calls functions.
+    pub(super) fn add_change(&mut self, change: &Ddl, settings: &SessionSettings) {
+        self.add_statement(change);
+        if change.tables.iter().any(|table| !table.is_internal()) {
+            self.enter(change.tables.iter().cloned().map(ProgramEntry::Written));
+            self.enter(calls(SqlTokens::of_session(&change.statement, settings), &change.schema));
+        }
+    }
+
+    fn enter(&mut self, entries: impl IntoIterator<Item = ProgramEntry>) {
+        self.unfollowed.extend(entries.into_iter().filter(|entry| self.entries.insert(entry.clone())));
+    }
+
+    /// Adds the tables that stored programs write for its statements. Gives an entry whose programs have to be `known`
+    /// first; None: all are followed to their ends.
+    pub fn follow(&mut self, known: &HashMap<ProgramEntry, Vec<StoredProgram>>) -> Option<ProgramEntry> {
+        while let Some(entry) = self.unfollowed.last().filter(|_| !self.any_table).cloned() {
+            let Some(programs) = known.get(&entry) else { return Some(entry) };
+            self.unfollowed.pop();
+            for program in programs {
+                match program.entries(&entry.name().schema) {
+                    Some(further) => self.enter(further),
+                    None => self.any_table = true,
+                }
+            }
+            if let ProgramEntry::Written(table) = entry {
+                self.tables.insert(table);
+            }
+        }
+        None
     }
 
     /// Rows came without these columns, and have NULL in them now.

@@ -30,6 +30,7 @@ pub mod pack;
 mod partial;
 pub mod payload;
 pub mod primary;
+pub mod programs;
 pub mod query;
 pub mod readers;
 pub mod resume;

@@ -111,6 +111,10 @@ impl Committing {
         let is_last = self.spilled.as_ref().is_none_or(|spilled| index + 1 == spilled.chunks);
         let next = match &mut self.stage {
             CommitStage::Begun(left_out) => {
+                if let Some(entry) = self.missing.follow(&schema.programs) {
+                    effects.push(CaptureEffect::AskPrograms(entry));
+                    return Ok(());
+                }
                 let left_out = mem::take(left_out);
                 self.stage = self.way(&left_out, schema)?;
                 return Ok(());

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::binlog::log_file::LogFiles;
+use crate::binlog::programs::ProgramEntry;
 use crate::binlog::xa::Xid;
 use crate::catalog::{CatalogEntry, CatalogItem};
 use crate::ledger::Ledger;
@@ -50,6 +51,8 @@ pub enum CaptureEffect {
     },
     /// Ask the server what the table is now: `described`.
     Describe(TableName),
+    /// Ask the server what runs there: `programs_are`.
+    AskPrograms(ProgramEntry),
     /// Ask the instance: `clock_was`.
     AskClock(ClockQuestion),
     /// Append the chunk to a spill, which begins with its first.

@@ -14,6 +14,7 @@ use crate::binlog::event::{EventHeader, EventType};
 use crate::binlog::events::Events;
 use crate::binlog::log_file::{LogFile, LogFiles, Replaced};
 use crate::binlog::missing_rows::MissingRows;
+use crate::binlog::programs::{ProgramEntry, StoredProgram};
 use crate::binlog::query::leading;
 use crate::binlog::resume::{log_name, split_log_name};
 use crate::binlog::table_map::TableShape;
@@ -176,6 +177,11 @@ impl CaptureEngine {
         memory: &impl CaptureMemory,
     ) -> Result<(), EngineError> {
         self.schema.described(shape, &memory.catalog(), &mut self.effects)
+    }
+
+    /// Answers [`CaptureEffect::AskPrograms`].
+    pub fn programs_are(&mut self, entry: ProgramEntry, programs: Vec<StoredProgram>) {
+        self.schema.programs.insert(entry, programs);
     }
 
     /// Answers [`CaptureEffect::AskClock`].

@@ -11,6 +11,7 @@ use super::effect::{CaptureEffect, EffectQueue};
 use super::error::EngineError;
 use crate::binlog::event::{EventHeader, EventType};
 use crate::binlog::format::Format;
+use crate::binlog::programs::{ProgramEntry, StoredProgram};
 use crate::binlog::table_map::{TableMap, TableShape};
 use crate::catalog::{CatalogEntry, CatalogId, CatalogItem, TableVersion};
 use crate::ddl::lineage::is_handed_over;
@@ -45,6 +46,8 @@ pub(super) struct StreamSchema {
     pub wanted: Vec<TableFilter>,
     pub names: NameCase,
     pub format: Option<CatalogedFormat>,
+    /// As the server said since the last DDL.
+    pub programs: HashMap<ProgramEntry, Vec<StoredProgram>>,
     scanner: Scanner,
     /// By fingerprint.
     known: HashMap<u64, Resolved>,
@@ -64,6 +67,7 @@ impl StreamSchema {
             names,
             format: None,
             scanner: Scanner::new(instance).merging(merges).feeding(fed, replicated),
+            programs: HashMap::new(),
             known: HashMap::new(),
             unknown: VecDeque::new(),
             uncataloged: None,
@@ -109,6 +113,7 @@ impl StreamSchema {
         effects: &mut EffectQueue,
     ) -> Ddl {
         self.known.clear();
+        self.programs.clear();
         let mut record = |ddl: &Ddl| {
             let what = CatalogItem::Ddl { schema: ddl.schema.clone(), statement: ddl.statement.clone() };
             // Read again, it would stand behind the versions that it led to, and seem to have altered them.

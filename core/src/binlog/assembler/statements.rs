@@ -31,6 +31,9 @@ impl Assembler {
             let xa = xa.ok_or_else(unclear)?;
             return self.xa_statement(xa, header, out);
         }
+        if let Statement::DataChange(change) = &statement {
+            self.open.get_or_insert_with(|| Open::at(header)).missing.add_change(change, &query.settings);
+        }
         if self.open.as_ref().is_some_and(|open| open.begun) {
             return self.statement_inside((statement, event), header, out);
         }
@@ -57,12 +60,15 @@ impl Assembler {
             Statement::Rollback => return self.close(header, Ending::Rollback, out),
             Statement::Savepoint(name) => open.savepoint(&name),
             Statement::RollbackTo(name) => open.roll_back_to(name)?,
-            Statement::DataChange(change) => open.missing.add_statement(&change),
             // Temporary tables have no recognised name and concern nobody else.
             Statement::Ddl(ddl) if ddl.kind == DdlKind::Destructive || !ddl.tables.is_empty() => {
                 open.ddl(ddl, event)
             }
-            Statement::Ddl(_) | Statement::Begin | Statement::ReleaseSavepoint | Statement::Xa(_) => {}
+            Statement::Ddl(_)
+            | Statement::DataChange(_)
+            | Statement::Begin
+            | Statement::ReleaseSavepoint
+            | Statement::Xa(_) => {}
         }
         Ok(())
     }
@@ -89,11 +95,6 @@ impl Assembler {
                     event: Bytes::copy_from_slice(event),
                 }));
                 Ok(())
-            }
-            Statement::DataChange(change) => {
-                let open = self.open.as_mut().ok_or(AssembleError::NotEnded)?;
-                open.missing.add_statement(&change);
-                self.close(header, Ending::Statement, out)
             }
             _ => self.close(header, Ending::Statement, out),
         }

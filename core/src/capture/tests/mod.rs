@@ -6,6 +6,8 @@ use proptest::prelude::*;
 use runner::{Act, NestedStep, Runner};
 
 use super::*;
+use crate::binlog::programs::ProgramEntry::{Called, Written};
+use crate::binlog::programs::StoredProgram;
 use crate::key_hash::KeyHash;
 use crate::scn::Scn;
 use crate::tables::TableName;
@@ -150,6 +152,25 @@ fn one_statement_stands_for_a_transaction_whose_rows_are_not_all_logged() {
         let Body::Ddl(statement) = &frame.header.body else { panic!("{frame:?}") };
         assert_eq!(statement.tables, [TableName::new("d", "t"), TableName::new("d", "u")]);
         assert!(runner.spills.is_empty());
+    }
+}
+
+#[test]
+fn a_statement_is_followed_through_programs_that_call_each_other_and_which_are_asked_for_anew_behind_a_ddl() {
+    let (name, body) =
+        (|name| TableName::new("o", name), |text: &str| vec![StoredProgram::Body(text.into())]);
+    let statement = || Act::Statement("DELETE FROM o.v");
+    let mut runner = Runner::new(&[statement(), statement(), Act::Alter, statement()], NEVER_SPILLS);
+    runner.programs.extend([
+        (Written(name("v")), vec![StoredProgram::View("select a from u".into())]),
+        (Written(name("u")), body("CALL p")),
+        (Called(name("p")), body("BEGIN CALL p; DELETE FROM d.t; END")),
+    ]);
+    runner.read(0..1, Reading::First).expect("it is understood");
+    let [first, second, _alter] = &runner.frames[..] else { panic!("{:?}", runner.frames) };
+    for frame in [first, second] {
+        let Body::Ddl(statement) = &frame.header.body else { panic!("{frame:?}") };
+        assert_eq!(statement.tables, [TableName::new("d", "t"), name("u"), name("v")]);
     }
 }
 

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use crate::binlog::event::EventType;
 use crate::binlog::events::Events;
 use crate::binlog::format::tests::mariadb_fde;
+use crate::binlog::programs::{ProgramEntry, StoredProgram};
 use crate::binlog::resume::{log_name, split_log_name};
 use crate::binlog::rows::STATEMENT_END;
 use crate::binlog::testing::*;
@@ -31,6 +32,8 @@ pub enum Act {
     Write(Vec<u32>),
     /// The same, and behind it a change that is logged as its statement.
     WriteAndStatement(Vec<u32>),
+    /// A change that is logged so.
+    Statement(&'static str),
     Prepare(u8, Vec<u32>),
     Commit(u8),
     Rollback(u8),
@@ -82,6 +85,7 @@ pub fn binlog(acts: &[Act]) -> Vec<Vec<Vec<u8>>> {
             Act::WriteAndStatement(ids) => {
                 [vec![gtid(0, number, 0)], writes(ids), vec![query(0, "d", "DELETE FROM u"), xid(0)]].concat()
             }
+            Act::Statement(text) => transaction(number, None, vec![query(0, "d", text)]),
             Act::Prepare(name, ids) => transaction(number, Some(*name), writes(ids)),
             Act::Nested(name, steps) => transaction(number, *name, steps.iter().flat_map(nested).collect()),
             Act::Commit(name) => vec![xa_gtid(0, number, COMPLETED), xa("COMMIT", name)],
@@ -117,6 +121,8 @@ pub struct Runner {
     pub frames: Vec<Transaction>,
     pub stamps: HashMap<Scn, Micros>,
     pub spills: HashMap<SpillId, Vec<Bytes>>,
+    /// Each is told once.
+    pub programs: HashMap<ProgramEntry, Vec<StoredProgram>>,
     pub described: usize,
     pub searches: usize,
     search: Option<VecDeque<Vec<u8>>>,
@@ -185,6 +191,10 @@ impl Runner {
             CaptureEffect::Describe(_) => {
                 self.described += 1;
                 engine.described(None, self)?;
+            }
+            CaptureEffect::AskPrograms(entry) => {
+                let programs = self.programs.remove(&entry).unwrap_or_default();
+                engine.programs_are(entry, programs);
             }
             CaptureEffect::Spill { spill, chunk } => self.spills.entry(spill).or_default().push(chunk),
             CaptureEffect::ReadChunk { spill, index } => {
