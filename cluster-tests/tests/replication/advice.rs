@@ -2,6 +2,7 @@
 
 mod binlogs;
 mod cases;
+mod configuration;
 mod own_tables;
 mod servers;
 mod tables;

@@ -149,3 +149,16 @@ async fn a_certificate_that_does_not_do_is_replaced_as_the_reason_says_without_a
         wait_equal(&[&secured.pair.sh, &secured.pair.bj], &["shop.t"]).await;
     }
 }
+
+#[tokio::test]
+async fn a_node_without_tls_is_given_it_as_the_reasons_say() {
+    let mut secured = Secured::new(&authority()).await;
+    let right =
+        fs::read_to_string(secured.pair.deployment.directory.path().join("bj-1.toml")).expect("written");
+    secured.put(BJ, "toml", right.split("[tls]").next().expect("it comes last"));
+    secured.wait_refused("set [tls] on both nodes", "set [tls] on both nodes").await;
+    assert_eq!(secured.pair.deployment.terminate(BJ), Some(0));
+    secured.put(BJ, "toml", &right);
+    secured.pair.deployment.start(BJ);
+    secured.assert_mended().await;
+}

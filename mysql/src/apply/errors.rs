@@ -102,6 +102,12 @@ pub(super) fn classify(error: &mysql_async::Error, place: &str, doing: &str) -> 
         )),
         1021 | 1114 => StepFailure::refused(format!("{what}; free space there, it goes on by itself")),
         1153 => StepFailure::refused(format!("{what}; raise max_allowed_packet there")),
+        1197 => {
+            StepFailure::refused(format!("{what}; raise max_binlog_cache_size there, it goes on by itself"))
+        }
+        1461 => {
+            StepFailure::refused(format!("{what}; raise max_prepared_stmt_count there, it goes on by itself"))
+        }
         // Who made them by hand would say that the channel never ran.
         1049 | 1146 if message.contains("'weft.") || message.contains("'weft'") => {
             StepFailure::refused(format!(

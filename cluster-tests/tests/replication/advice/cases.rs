@@ -137,6 +137,15 @@ pub const CASES: &[Case] = &[
         ..ONE_WAY
     },
     Case {
+        name: "no_literal",
+        source: "CREATE TABLE t (id INT PRIMARY KEY, e ENUM('', 'a'))",
+        target: "CREATE TABLE t (e ENUM('', 'a'), id INT PRIMARY KEY)",
+        write: "SET sql_mode = ''; INSERT INTO t VALUES (1, 'none of them')",
+        advice: &[("give the table the same shape", Words("ALTER TABLE t MODIFY id INT FIRST"))],
+        columns: "id, e + 0",
+        ..ONE_WAY
+    },
+    Case {
         name: "evicts_uuid",
         only: Some(Flavour::MariaDb),
         two_ways: true,

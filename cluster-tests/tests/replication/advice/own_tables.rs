@@ -163,3 +163,37 @@ async fn what_is_advised_of_a_damaged_start_line_or_copy_ends_the_stop() {
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
     pair.untroubled(BJ, "sh.main").await;
 }
+
+#[tokio::test]
+async fn a_damaged_credit_is_deleted_as_the_reason_says() {
+    let channel = "[channels.orders]\nbetween = ['bj.main', 'sh.main']\ntables = ['shop.*']\nconflict = 'merge'\n\
+                   sums = ['shop.t.n']\n";
+    let mut pair = Pair::start("CREATE TABLE t (id INT PRIMARY KEY, n INT NOT NULL)", channel).await;
+    for is_damaged in [false, true] {
+        [SH, BJ].into_iter().for_each(|node| pair.deployment.kill9(node));
+        for server in [&pair.sh, &pair.bj] {
+            server.execute("DELETE FROM shop.t; INSERT INTO shop.t VALUES (1, 1)").await;
+        }
+        if is_damaged {
+            // The first conflict has told the key's hash.
+            pair.bj.execute("SET sql_mode = ''; REPLACE INTO weft.credit (key_hash, body) SELECT key_hash, 'x' FROM weft.conflict").await;
+        }
+        [SH, BJ].into_iter().for_each(|node| pair.deployment.start(node));
+        if is_damaged {
+            delete_as_advised(&pair, "weft.credit").await;
+        } else {
+            wait_rows(&pair.sh, "SELECT n FROM shop.t", &["2"]).await;
+        }
+        pair.untroubled(BJ, "sh.main").await;
+        wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
+    }
+}
+
+#[tokio::test]
+async fn a_source_that_has_lost_the_schema_weft_gets_it_again() {
+    let mut pair = Pair::start(TABLE, ONE_WAY).await;
+    damage(&mut pair, SH, "DROP DATABASE weft").await;
+    pair.sh.execute("INSERT INTO shop.t VALUES (1, 1)").await;
+    wait_rows(&pair.bj, "SELECT id FROM shop.t", &["1"]).await;
+    pair.untroubled(BJ, "sh.main").await;
+}

@@ -4,10 +4,11 @@ use cluster_tests::nodes::{PATIENCE, has_small_disks, run_program};
 use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, OptsBuilder};
 use weft_actors::status::ChannelState;
 
 use super::stopped;
-use crate::copy::ended;
+use crate::copy::{edit, ended};
 use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_metric, wait_rows};
 use crate::statements::command;
 
@@ -56,6 +57,18 @@ const SETTINGS: &[Setting] = &[
     },
     LOCKED,
     EXPIRED,
+    Setting {
+        at_source: false,
+        breaks: "SET GLOBAL max_prepared_stmt_count = 0",
+        words: "raise max_prepared_stmt_count there",
+        typed: Some("SET GLOBAL max_prepared_stmt_count = DEFAULT"),
+    },
+    Setting {
+        at_source: false,
+        breaks: "SET GLOBAL max_binlog_cache_size = 65536",
+        words: "raise max_binlog_cache_size there",
+        typed: Some("SET GLOBAL max_binlog_cache_size = DEFAULT"),
+    },
     Setting {
         at_source: false,
         breaks: "SET GLOBAL max_allowed_packet = 1048576",
@@ -177,7 +190,11 @@ async fn break_and_mend(pair: &Pair, settings: &[Setting]) {
         let mut operator = server.conn().await;
         operator.query_drop(*breaks).await.expect(breaks);
         new_sessions(pair, *at_source).await;
-        pair.sh.execute(&format!("INSERT INTO shop.t VALUES ({id}, REPEAT('x', 2000000))")).await;
+        pair.sh
+            .execute(&format!(
+                "INSERT INTO shop.t VALUES ({id}, REPEAT('x', 2000000)), (-1 - {id}, REPEAT('x', 50000))"
+            ))
+            .await;
         stopped(pair, "orders", words).await;
         if breaks.contains("offline_mode") || breaks.contains("MAX_USER_CONNECTIONS") {
             wait_until(PATIENCE, "weft check says the same", async || {
@@ -257,6 +274,27 @@ async fn rows_arrive_once_space_is_freed_at_a_target_that_was_full() {
     stopped(&pair, "orders", "free space there, it goes on by itself").await;
     pair.bj.execute("DROP TABLE shop.filler").await;
     wait_rows(&pair.bj, "SELECT COUNT(*) FROM shop.t", &["12000"]).await;
+}
+
+#[tokio::test]
+async fn an_account_that_is_blocked_for_mistyped_passwords_is_let_in_as_the_reason_says() {
+    let mut pair =
+        Pair::servers(&format!("CREATE TABLE t (id INT PRIMARY KEY); {ACCOUNT}"), "", ONE_WAY).await;
+    edit(&pair.deployment, "//root@", "//weft:p@");
+    pair.deployment.start_all().await;
+    pair.bj.execute("SET GLOBAL max_password_errors = 1").await;
+    let mistyped = OptsBuilder::from_opts(pair.bj.opts()).user(Some("weft")).pass(Some("q"));
+    // A session of the node that begins at the same moment sets the count back.
+    wait_until(PATIENCE, "the account is blocked", async || match Conn::new(mistyped.clone()).await {
+        Err(mysql_async::Error::Server(error)) if error.code == 4150 => Ok(()),
+        other => Err(format!("{:?}", other.err())),
+    })
+    .await;
+    new_sessions(&pair, false).await;
+    pair.sh.execute("INSERT INTO shop.t VALUES (1)").await;
+    stopped(&pair, "orders", "FLUSH PRIVILEGES there").await;
+    pair.bj.execute("FLUSH PRIVILEGES").await;
+    wait_rows(&pair.bj, "SELECT id FROM shop.t", &["1"]).await;
 }
 
 /// Both may have changes that the other lacks: Weft does not choose.

@@ -90,6 +90,12 @@ async fn what_is_advised_of_a_statement_that_the_target_refuses_has_it_run() {
     bj.execute(&format!("{grant} ON shop.* TO weft@'%'")).await;
     wait_settled(bj, "ADD w", "ran").await;
 
+    bj.execute("SET sql_log_bin = 0; INSERT INTO shop.t (id, w) VALUES (1, 7), (2, 7)").await;
+    sh.execute("ALTER TABLE shop.t ADD UNIQUE (w)").await;
+    wait_held(deployment, "bj.main", "it runs by itself once no two rows there have one value").await;
+    bj.execute("SET sql_log_bin = 0; DELETE FROM shop.t WHERE w = 7").await;
+    wait_settled(bj, "ADD UNIQUE", "ran").await;
+
     sh.execute("ALTER TABLE shop.notes ADD FULLTEXT (v)").await;
     pass(deployment, "it would stop applications from writing the table").await;
     wait_alike(deployment, &[sh, bj]).await;

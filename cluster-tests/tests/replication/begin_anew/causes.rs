@@ -248,6 +248,20 @@ async fn the_numbers_of_a_domain_have_fallen() {
     begin_anew(pair, "bj.main", "1,2,3,4").await;
 }
 
+/// Nothing is lost, and the server's GTIDs are those of one that has lost the domain's transactions.
+#[tokio::test]
+async fn a_domain_that_was_captured_is_deleted() {
+    let mut pair = running(Flavour::MariaDb).await;
+    pair.sh.execute("SET gtid_domain_id = 44; INSERT INTO shop.t VALUES (3, 'other')").await;
+    both_have(&pair, "1,2,3").await;
+    assert_eq!(pair.deployment.terminate(SH), Some(0));
+    pair.sh.execute("FLUSH BINARY LOGS").await;
+    purge(&pair.sh).await;
+    pair.sh.execute("FLUSH BINARY LOGS DELETE_DOMAIN_ID = (44)").await;
+    pair.deployment.start(SH);
+    begin_anew(pair, "bj.main", "1,2,3").await;
+}
+
 /// Its history begins again in the first epoch, while the other site is in the second. That one waited for the new binlog to get
 /// there, and was "running".
 async fn a_site_is_gone_for_good_with_its_database_and_its_node(flavour: Flavour) {
