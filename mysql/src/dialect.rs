@@ -134,17 +134,21 @@ impl Dialect {
             Flavour::MariaDb => "max_statement_time",
             Flavour::MySql => "max_execution_time",
         };
-        // A primary key that the server made is one like any other, also where it is not shown to applications.
-        let made_keys = match self.is_mysql_since((8, 0, 30)) {
-            true => ", show_gipk_in_create_table_and_information_schema = ON",
-            false => "",
+        let what_is_seen = match self.flavour {
+            // The present of versioned tables; DEFAULT is not the global value here.
+            Flavour::MariaDb => ", system_versioning_asof = DEFAULT",
+            // A primary key that the server made is one like any other, also where it is not shown to applications.
+            Flavour::MySql if self.is_mysql_since((8, 0, 30)) => {
+                ", show_gipk_in_create_table_and_information_schema = ON"
+            }
+            Flavour::MySql => "",
         };
         format!(
             "SET SESSION sql_mode = '{sql_mode}', time_zone = '+00:00', autocommit = 1, \
              completion_type = NO_CHAIN, foreign_key_checks = {foreign_key_checks}, unique_checks = 1, \
              sql_auto_is_null = 0, sql_safe_updates = 0, sql_big_selects = 1, sql_quote_show_create = 1, \
              sql_select_limit = 18446744073709551615, wait_timeout = 28800, net_read_timeout = 60, \
-             net_write_timeout = {net_write_timeout_s}, group_concat_max_len = 1048576, {statement_time} = 0{made_keys}"
+             net_write_timeout = {net_write_timeout_s}, group_concat_max_len = 1048576, {statement_time} = 0{what_is_seen}"
         )
     }
 

@@ -266,3 +266,13 @@ async fn a_table_that_is_versioned_by_transactions_is_refused_by_name() {
         |line: &str| line.starts_with("error") && line.contains("shop.v") && line.contains("transactions");
     assert!(said.lines().any(names_it), "{said}");
 }
+
+/// Both were empty then, and so "identical".
+#[tokio::test]
+async fn versioned_tables_are_compared_as_they_are_at_servers_that_show_their_past() {
+    let create = "CREATE TABLE v (id INT PRIMARY KEY) WITH SYSTEM VERSIONING; SET GLOBAL system_versioning_asof = '2020-01-01'";
+    let pair = Pair::servers(create, "", BOTH_WAYS).await;
+    pair.sh.execute("INSERT INTO shop.v VALUES (4711)").await;
+    let said = crate::copy::weft(&pair.deployment, "verify", 1).await;
+    assert!(said.contains("4711"), "{said}");
+}
