@@ -11,7 +11,7 @@ use weft_core::flavour::Flavour;
 use weft_core::serve::terms::{ClientGtids, DumpError, DumpTerms};
 
 use super::answers::AHEAD_MAX;
-use super::clients::ClientEntry;
+use super::clients::{ClientEntry, SessionEnd};
 use super::context::ServerOptions;
 use super::promotion::PromotionGuard;
 use super::replies::{self, AUTOCOMMIT, ClientPackets, Refused};
@@ -94,8 +94,10 @@ async fn stream(
             spoke = Instant::now();
         }
         entry.has_sent(reader.dump().place(), reader.dump().time_s());
-        if entry.end.borrow_and_update().is_some() {
-            client.queue(&replaced(reader.dump().file().server.flavour).packet());
+        if let Some(end) = *entry.end.borrow_and_update() {
+            if end == SessionEnd::Replaced {
+                client.queue(&replaced(reader.dump().file().server.flavour).packet());
+            }
             return Ok(());
         }
         match progress? {
