@@ -10,7 +10,7 @@ use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until, timeout};
-use weft_core::catalog::{CatalogEntry, CatalogId};
+use weft_core::catalog::CatalogId;
 use weft_core::ddl::column_history::with_histories;
 use weft_core::instance::InstanceId;
 use weft_core::link::message::{FromClient, FromServer, Pull};
@@ -31,6 +31,8 @@ use crate::ports::{BufferError, Clock, FrameReader, SourceError};
 const FOLLOWER_LATE: Duration = Duration::from_secs(1);
 /// A pull gives the other tasks of its thread a turn after so many frames, sent or not.
 const FRAMES_PER_TURN: u32 = 128;
+/// The same for entries of the schema history, for each of which all of that is read.
+const ENTRIES_PER_TURN: usize = 8;
 
 /// Serves the pull until the connection ends.
 pub(super) async fn serve_pull<R, W>(
@@ -367,8 +369,7 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
             return Ok(());
         };
         if !catalog.is_empty() {
-            let entries = catalog.into_iter().map(|id| self.entry(id, before)).collect::<Result<_, _>>()?;
-            self.writer.queue(&FromServer::Catalog(entries)).await?;
+            self.send_entries(&catalog, before).await?;
         }
         self.credit.take(frame.len());
         self.counters.frames.increment(1);
@@ -385,16 +386,25 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
         Ok(())
     }
 
-    /// For the rows behind `after`.
-    fn entry(&self, id: CatalogId, after: Scn) -> Result<CatalogEntry, LinkError> {
-        match self.source.buffer.catalog_entry(id) {
-            Some(entry) => {
-                let catalog = self.source.buffer.catalog();
-                let lingers_until = |scn| name_lingers_until(&*self.source.buffer, scn);
-                Ok(with_histories(&catalog, entry_for_target(&catalog, &entry), after, &lingers_until))
+    /// For the rows behind `after`. Those of thousands of tables take longer than a client bears silence, so they go out as they
+    /// are ready. Progress cannot assure it meanwhile: that would say that their frame was sent.
+    async fn send_entries(&mut self, ids: &[CatalogId], after: Scn) -> Result<(), LinkError> {
+        let buffer = &*self.source.buffer;
+        let catalog = buffer.catalog();
+        let entry = |id: &CatalogId| {
+            let missing = || LinkError::CannotServe(format!("the schema history has no entry {}", id.0));
+            let entry = entry_for_target(&catalog, &*buffer.catalog_entry(*id).ok_or_else(missing)?);
+            Ok(with_histories(&catalog, entry, after, &|scn| name_lingers_until(buffer, scn)))
+        };
+        for some in ids.chunks(ENTRIES_PER_TURN) {
+            let entries = some.iter().map(entry).collect::<Result<_, LinkError>>()?;
+            self.writer.queue(&FromServer::Catalog(entries)).await?;
+            if some.len() == ENTRIES_PER_TURN {
+                self.writer.flush().await?;
+                tokio::task::yield_now().await;
             }
-            None => Err(LinkError::CannotServe(format!("the schema history has no entry {}", id.0))),
         }
+        Ok(())
     }
 
     async fn progress(&mut self) -> Result<(), LinkError> {

@@ -176,3 +176,22 @@ async fn a_refill_that_fails_is_refused_with_the_cause_and_may_be_tried_again() 
     let Some(FromServer::Refused { reason, retry: true }) = messages.last() else { panic!("{messages:?}") };
     assert!(reason.contains("binlog purged") && reason.contains("older"), "{reason}");
 }
+
+/// All were worked out first. The client gave the silent node up meanwhile, and each new connection began with them again.
+#[tokio::test(start_paused = true)]
+async fn the_tables_of_one_transaction_are_told_a_few_at_a_time_and_nothing_comes_between() {
+    let fixture = Fixture::new();
+    let rows = Vec::from_iter((4..104).map(|id| (id, TableName::new("shop", format!("t{id}")), LOCAL)));
+    for (id, name, _) in &rows {
+        fixture.buffer.add_catalog(table_entry(*id, "shop", &name.table)).expect("memory takes it");
+    }
+    fixture.buffer.append(&inserts(scn(1), &rows, 8)).expect("rising");
+    let messages = quiet(&mut connect(&fixture, Some(Scn::ZERO), 1 << 20).await).await;
+    let told = Vec::from_iter(messages[1..].iter().map_while(|message| match message {
+        FromServer::Catalog(entries) => Some(entries.len()),
+        _ => None,
+    }));
+    assert_eq!(told.iter().sum::<usize>(), rows.len() + 1, "with the format");
+    assert!(told.len() >= 10, "{told:?}");
+    assert_eq!(frames_of(&messages[1 + told.len()]).len(), 1);
+}
