@@ -55,7 +55,8 @@ test("a database that is down is one finding, and is shown so at its site", asyn
   await world("down/bj");
   await expect(page.locator(".headline .notice strong")).toHaveText(["Database bj.main is unavailable"]);
   await expect(page.locator(".instance", { hasText: "bj.main" }).locator(".badge")).toHaveText("unavailable");
-  await expect(page.locator(".directions li", { hasText: "bj.main\u2192sh.main" }).locator(".badge")).toHaveText(/^(waiting|stopped)$/);
+  await expect(page.locator(".directions li", { hasText: "bj.main\u2192sh.main" }).locator(".badge")).toHaveText("stopped");
+  await expect(page.locator(".headline .notice strong")).toHaveText(["Database bj.main is unavailable"]);
   await picture(page, "database-down");
   await world("up/bj");
   await expect(page.getByRole("heading", { name: "Everything runs" })).toBeVisible();

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cluster_tests::proxy::Proxy;
 use cluster_tests::wait::wait_until;
+use weft_actors::status::ChannelState;
 
 use crate::support::{BOTH_WAYS, Pair, finish};
 
@@ -35,6 +36,7 @@ async fn a_site_whose_node_is_away_keeps_its_writes_until_it_is_back() {
     pair.deployment.kill9(1);
     pair.wait_ms(3_000, 5_000).await;
     let away = pair.deployment.direction(0, "orders", "bj.main").await.expect("it answers");
+    assert_eq!(away.state, ChannelState::Running, "a short absence is no stop: {away:?}");
     assert_eq!(away.waits_for.as_deref(), Some("bj.main"), "the other site is waited for: {away:?}");
     assert!(away.reason.is_some(), "and it says that: {away:?}");
     assert!(away.lag_ms.is_some_and(|lag| lag > 2_000), "{away:?}");
