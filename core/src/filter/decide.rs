@@ -23,7 +23,8 @@
 //! sends it to every site. But every site that applies it sends it on too, and may apply it late: the
 //! link from there was cut for longer than the conflict window. A horizon has risen over an eviction
 //! only where it has come by on the direct way before.
-//! A whole transaction that comes again ends in the same state, so going on with it is harmless.
+//! A whole transaction that comes again ends in the same state, so going on with it is harmless; the
+//! plan leaves it out where it is large, or capture had a gap.
 
 use crate::filter::verdict::Verdict;
 use crate::ledger::LedgerView;

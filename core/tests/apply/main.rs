@@ -2,6 +2,7 @@
 
 mod answers;
 mod converge;
+mod gaps;
 mod handouts;
 mod keys;
 mod paths;

@@ -7,7 +7,6 @@ use weft_core::delivery::Delivery;
 use weft_core::filter::decide::ConflictRule;
 use weft_core::filter::verdict::Verdict;
 use weft_core::key_hash::KeyHash;
-use weft_core::ledger::GAP_END;
 use weft_core::mark::ScnRange;
 use weft_core::scn::LogPosition;
 use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase};
@@ -15,7 +14,7 @@ use weft_core::sink::merge::Merging;
 use weft_core::sink::step::{Found, Outcome, RetryCause, Step};
 use weft_core::stop::Stop;
 use weft_core::stop::StopKind;
-use weft_core::time::{JUMP_MAX_US, Micros};
+use weft_core::time::Micros;
 use weft_core::transaction::Part;
 use weft_core::version::Version;
 
@@ -51,7 +50,7 @@ fn batch_of(rule: ConflictRule, passes_on: bool, deliveries: &[Arc<Delivery>]) -
 }
 
 /// At a target that passes rows on.
-fn relaying(deliveries: &[Arc<Delivery>]) -> Apply {
+pub fn relaying(deliveries: &[Arc<Delivery>]) -> Apply {
     batch_of(ConflictRule::LastWriteWins, true, deliveries)
 }
 
@@ -63,7 +62,7 @@ pub fn update(n: u64, id: u64, time: u64, base: Option<Version>) -> Arc<Delivery
     Builder::new(n).change(Change::of(Some(row(id, 0)), Some(row(id, n)), version(time), base)).build()
 }
 
-fn delete(n: u64, id: u64, time: u64, base: Option<Version>) -> Arc<Delivery> {
+pub fn delete(n: u64, id: u64, time: u64, base: Option<Version>) -> Arc<Delivery> {
     Builder::new(n).change(Change::of(Some(row(id, 0)), None, version(time), base)).build()
 }
 
@@ -107,60 +106,6 @@ fn a_change_without_a_base_has_met_nobody_where_the_row_is_as_it_found_it() {
         script.run(lww(&[update(10, 1, 8, base)]));
         assert_eq!(script.verdicts, verdicts, "{here:?} {base:?} {alike}");
         assert_eq!(script.report().conflicts.len(), verdicts.len());
-    }
-}
-
-/// The target's binlog was purged before it was read. An older change that had waited replaced what was written there
-/// meanwhile, and nothing said so.
-#[test]
-fn a_row_that_may_have_been_written_in_a_gap_is_compared_before_it_is_replaced() {
-    let (base, late) = (Some(version(5)), 20 + JUMP_MAX_US);
-    let insert = || Builder::new(10).change(Change::of(None, Some(row(1, 3)), version(8), None)).build();
-    for (case, there, here, changes, reads) in [
-        ("an update", &[1][..], base, vec![update(10, 1, 8, base)], true),
-        ("of a row without a version", &[1], None, vec![update(10, 1, 8, None)], true),
-        ("twice", &[1], base, vec![update(10, 1, 8, base), update(11, 1, 9, Some(version(8)))], true),
-        ("a delete", &[1], base, vec![delete(10, 1, 8, base)], true),
-        ("an insert over a row", &[1], None, vec![insert()], true),
-        ("by a clock that is ahead", &[1], base, vec![update(10, 1, late - 1, base)], true),
-        ("lost, and upon itself", &[1], Some(version(8)), vec![update(10, 1, 8, Some(version(8)))], true),
-        ("an insert", &[], None, vec![insert()], false),
-        ("a repeat", &[1], Some(version(8)), vec![update(10, 1, 8, base)], false),
-        ("seen since", &[1], Some(local(20)), vec![update(10, 1, 30, Some(local(20)))], false),
-        ("clearly later", &[1], base, vec![update(10, 1, late, base)], false),
-    ] {
-        for alike in [false, true] {
-            let mut script = Script::new(there, here.map(|here| (1, here)).as_slice());
-            script.ledger.0.insert(GAP_END, local(20));
-            script.alike = alike;
-            assert_eq!(script.run(lww(&changes)).contains(&"ReadRows"), reads, "{case}");
-            assert_eq!(
-                script.verdicts,
-                Vec::from_iter((reads && !alike).then_some(Verdict::IncomingWon)),
-                "{case}"
-            );
-        }
-    }
-}
-
-/// A server lost a write that others had, and its application made it again. That left no event at the relay, and went no further.
-#[test]
-fn an_update_upon_a_version_from_before_a_gap_is_carried() {
-    let late = 21 + JUMP_MAX_US;
-    for (epoch, gap_here, base, carried) in
-        [(1, false, 5, 0), (2, false, 5, 1), (1, true, 5, 1), (2, true, late, 0)]
-    {
-        let mut builder = Builder::new(10);
-        builder.scn.epoch = epoch;
-        let change = Change::of(Some(row(1, 0)), Some(row(1, 7)), version(late + 1), Some(version(base)));
-        let mut script = Script::new(&[1], &[(1, version(base))]);
-        script.ledger.0.extend(gap_here.then(|| (GAP_END, local(20))));
-        script.run(relaying(&[builder.change(change).build()]));
-        assert_eq!(
-            script.marks.iter().flat_map(|mark| &mark.carried).count(),
-            carried,
-            "{epoch} {gap_here} {base}"
-        );
     }
 }
 

@@ -75,7 +75,7 @@ pub(super) struct Plan {
     pub inserted: Vec<(KeyHash, Option<Version>)>,
     /// Last changes of rows that the rest of their transaction decides about: neither written nor named.
     pub postponed: Vec<Change>,
-    /// Keys of which the first change in a large transaction was a repeat, with its version.
+    /// Keys of which the first change in a transaction was a repeat, with its version.
     pub came_again: KeyMap<Version>,
     pub applied: u64,
     pub skipped: u64,
@@ -218,10 +218,12 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
         }
     }
 
-    /// Of a change whose key has its version already: whether it is of a large transaction that has come before. Its parts
-    /// cannot be folded, and each state on the way to the last would leave an event that others take for news.
+    /// Of a change whose key has its version already: whether its transaction has come before, where it would do harm to write
+    /// that again. The parts of a large one cannot be folded, and each state on the way to the last would leave an event that
+    /// others take for news. And the row may have been written since in a gap, which left it that version.
     fn comes_again(&mut self, change: &Change) -> bool {
-        if change.delivery.transaction.rows().is_none_or(|rows| rows.part.is_none()) {
+        let is_large = change.delivery.transaction.rows().is_some_and(|rows| rows.part.is_some());
+        if !is_large && self.ledger.gap_end().is_none() {
             return false;
         }
         if change.base() != Some(change.version()) && !self.versions.contains_key(&change.key) {
