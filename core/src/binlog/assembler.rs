@@ -21,7 +21,7 @@ use super::mysql_gtid::MySqlGtidEvent;
 use super::open::Open;
 use super::partial;
 use super::payload::Payload;
-use super::rows::{RowsError, RowsEvent, StatementPart, unpack};
+use super::rows::{RowsError, RowsEvent, StatementPart, deletes, unpack};
 use super::savepoints::RolledBack;
 use super::table_map::TableMap;
 use crate::cursor::Malformed;
@@ -364,9 +364,9 @@ impl Assembler {
         let maps = open.maps_of_statement().filter_map(|map| Some((map, TableMap::parse(map, format).ok()?)));
         let found = { maps }.find(|(_, map)| map.table_id == table_id);
         let (bytes, map) = found.ok_or(AssembleError::NoTableMap { table_id })?;
-        // Weft's sessions have what the server gives to all. Of its rows only marks cannot be done without.
+        // Weft's sessions have what the server gives to all. Of its rows only marks that are written cannot be done without.
         if map.name().schema == WEFT_SCHEMA {
-            if map.name().table == "mark" {
+            if map.name().table == "mark" && !deletes(kind) {
                 return Err(AssembleError::PartialMark);
             }
             open.rows_passed(ends_statement);

@@ -153,15 +153,18 @@ fn rows_without_columns_that_only_the_source_knows_concern_those_who_replicate_t
 /// One heartbeat under a wrong global setting stopped the capture for good.
 #[test]
 fn of_wefts_own_rows_without_all_columns_only_marks_stop_the_stream() {
-    let written_to = |table: &str| {
+    let changed = |table: &str, kind: EventType| {
         let mut map = table_map(380, 9);
         map.splice(19 + 8..19 + 8 + 6, format!("\x04weft\0{}{table}\0", table.len() as u8 as char).bytes());
         crate::binlog::event::set_event_size(&mut map);
-        assemble(&[gtid(300, 1, 0), map, write_without_all_columns(), xid()])
+        let rows = event(kind, 400, &write_without_all_columns()[19..]);
+        assemble(&[gtid(300, 1, 0), map, rows, xid()]).map(|transaction| transaction.missing)
     };
+    let written_to = |table: &str| changed(table, EventType::WriteRowsV1);
+    assert_eq!(changed("mark", EventType::DeleteRowsV1), Ok(MissingRows::default()));
     assert_eq!(written_to("mark"), Err(AssembleError::PartialMark));
     for table in ["heartbeat", "conflict"] {
-        assert_eq!(written_to(table).map(|transaction| transaction.missing), Ok(MissingRows::default()));
+        assert_eq!(written_to(table), Ok(MissingRows::default()));
     }
 }
 

@@ -96,6 +96,11 @@ fn layout(kind: EventType) -> Option<(RowsKind, bool)> {
     })
 }
 
+/// Whether events of this type delete rows.
+pub(super) fn deletes(kind: EventType) -> bool {
+    matches!(layout(kind), Some((RowsKind::Delete, _)))
+}
+
 /// The uncompressed type of a compressed event; None for other events.
 pub const fn unpacked_type(kind: EventType) -> Option<EventType> {
     Some(match kind {
