@@ -3,6 +3,7 @@
 mod binlogs;
 mod cases;
 mod configuration;
+mod nodes;
 mod own_tables;
 mod servers;
 mod tables;

@@ -22,6 +22,8 @@ pub struct MmapReader {
     at: Option<(Arc<Segment>, u64)>,
     /// The first frame after its start is not found yet.
     seeking: bool,
+    /// The end of the buffer when it was made.
+    backlog_to: Option<Scn>,
 }
 
 impl MmapReader {
@@ -36,7 +38,8 @@ impl MmapReader {
         after: Scn,
     ) -> Result<MmapReader, BufferError> {
         let at = ring.start(after)?;
-        Ok(MmapReader { ring, appender, after, at, seeking: true })
+        let backlog_to = ring.newest();
+        Ok(MmapReader { ring, appender, after, at, seeking: true, backlog_to })
     }
 
     /// Has the appender write what waits; whether there was something. One that is busy appends, and will tell of it.
@@ -51,7 +54,8 @@ impl MmapReader {
         scn < self.after.transaction() || (scn == self.after.transaction() && self.after.row == 0)
     }
 
-    /// The frame here. Frames that nobody in this process has seen yet are checked whole.
+    /// The frame here. Frames that nobody in this process has seen yet are checked whole. So is the reader's backlog: it may
+    /// come from the disk by now, and whoever was sent a damaged frame asks for it again by a new reader.
     fn check(&self, segment: &Segment, at: u64, end: u64) -> Result<FramePrefix, FrameError> {
         let bytes = segment.published(at, end);
         let prefix = frame::peek(bytes)?;
@@ -61,6 +65,8 @@ impl MmapReader {
         if at >= segment.verified() {
             frame::verify(bytes)?;
             segment.extend_verified(at, at + prefix.frame_bytes as u64);
+        } else if !self.has(&prefix) && Some(prefix.scn.transaction()) <= self.backlog_to {
+            frame::verify(bytes)?;
         }
         Ok(prefix)
     }

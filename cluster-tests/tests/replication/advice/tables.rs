@@ -1,6 +1,8 @@
 //! One table holds up others, or is held itself.
 
-use cluster_tests::nodes::wait_equal;
+use cluster_tests::nodes::{PATIENCE, wait_equal};
+use cluster_tests::wait::wait_until;
+use mysql_async::prelude::Queryable;
 
 use super::stopped;
 use crate::copy::{edit, ended, weft};
@@ -36,7 +38,7 @@ async fn many_rows_that_were_written_without_a_key_are_got_past_and_copied() {
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
 }
 
-async fn copy_again(pair: &Pair, table: &str) {
+pub async fn copy_again(pair: &Pair, table: &str) {
     pair.untroubled(BJ, "sh.main").await;
     command(pair, &format!("copy start orders --to bj.main --table {table} --right sh.main"));
     ended(&pair.deployment).await;
@@ -116,4 +118,34 @@ async fn a_statement_about_a_table_that_the_fuse_holds_is_run_by_hand_and_skippe
     bj.execute("SET sql_log_bin = 0; TRUNCATE shop.big; SET sql_log_bin = 1").await;
     take(deployment, "skip", &statement).await;
     wait_alike(deployment, &[sh, bj]).await;
+}
+
+#[tokio::test]
+async fn an_interrupted_swap_of_like_tables_is_run_by_hand_and_skipped() {
+    let tables = format!("{TABLES}; CREATE TABLE u LIKE t; INSERT INTO u VALUES (1, 1)");
+    let mut pair = Pair::start(&tables, &format!("{ONE_WAY}ddl = 'replicate'\n")).await;
+    let mut reader = pair.bj.conn().await;
+    reader.query_drop("BEGIN; SELECT * FROM shop.t").await.expect("it answers");
+    let swap = "USE shop; RENAME TABLE t TO x, u TO t, x TO u";
+    pair.sh.execute(&format!("{swap}; INSERT INTO t VALUES (2, 2)")).await;
+    pass(&pair.deployment, "it renames a table").await;
+    let running = "SELECT ID FROM information_schema.PROCESSLIST WHERE STATE LIKE '%metadata lock' AND INFO LIKE '%RENAME%'";
+    wait_until(PATIENCE, "the node is frozen amid the statement", async || {
+        pair.deployment.process(BJ).freeze();
+        if pair.bj.text(running).await.is_empty() {
+            pair.deployment.process(BJ).thaw();
+            return Err("it does not run".to_owned());
+        }
+        Ok(())
+    })
+    .await;
+    pair.deployment.kill9(BJ);
+    wait_rows(&pair.bj, running, &[]).await;
+    reader.query_drop("COMMIT").await.expect("it answers");
+    pair.deployment.start(BJ);
+    let held = wait_held(&pair.deployment, "bj.main", "the tables do not show whether it ran").await;
+    assert_says(&held.why, &["behind SET sql_log_bin = 0, then skip it"]);
+    pair.bj.execute(&format!("SET sql_log_bin = 0; {swap}")).await;
+    take(&pair.deployment, "skip", &held).await;
+    wait_alike(&pair.deployment, &[&pair.sh, &pair.bj]).await;
 }

@@ -101,6 +101,22 @@ fn a_damaged_frame_of_a_synced_segment_is_found_by_its_reader_who_is_sent_to_the
     assert_eq!(segment_files(directory.path()).len(), files.len() - 3);
 }
 
+/// It was sent again and again, and its receiver blamed the link.
+#[test]
+fn a_frame_that_is_damaged_while_the_buffer_is_open_is_found_by_the_next_reader() {
+    let directory = tempfile::tempdir().unwrap();
+    let (buffer, _) = open(directory.path(), roomy());
+    buffer.begin(scn(0)).unwrap();
+    (1..=20).for_each(|pos| buffer.append(&sized(pos, 3000)).unwrap());
+    assert_eq!(read_after(&buffer, scn(0)).unwrap().len(), 20);
+    overwrite(&segment_files(directory.path())[2], DATA_AT + 1000, b"damage");
+    assert_eq!(
+        buffer.reader(scn(4)).unwrap().next(),
+        Err(BufferError::TooOld { after: scn(4), oldest: scn(6) })
+    );
+    assert_eq!(read_after(&buffer, scn(6)).unwrap().len(), 14);
+}
+
 #[test]
 fn a_lost_segment_costs_the_older_ones_if_later_ones_are_on_disk() {
     let directory = tempfile::tempdir().unwrap();
