@@ -1,5 +1,8 @@
 //! Where the server keeps its binlog. From MariaDB 12.3 on that may be InnoDB, which has no positions that another
-//! server could be read from: dumps of it begin at GTIDs alone.
+//! server could be read from: dumps of it begin at GTIDs alone. And where MySQL's `log_bin` has two dots or more, it is a single
+//! file, which each rotation and each start empties.
+
+use weft_core::binlog::resume::{log_name, split_log_name};
 
 use super::ask::Ask;
 use super::conn::Conn;
@@ -22,6 +25,16 @@ pub(super) async fn refusal(conn: &mut Conn, place: &str) -> Result<Option<Strin
     Ok(objection(&engine).map(|what| format!("{place}: {what}; {FIX}")))
 }
 
+/// What mends a binlog that is [`unnumbered`].
+pub const FIX_NAME: &str = "start the server with a log_bin whose name has no dots, such as log_bin = binlog";
+
+/// Why the binlog cannot be read that is being written to this file; None: it can.
+pub fn unnumbered(file: &str) -> Option<String> {
+    let is_numbered = split_log_name(file).is_some_and(|(base, index)| log_name(base, index) == file);
+    (!is_numbered)
+        .then(|| format!("the binlog is the one file {file}, which the server empties whenever it rotates"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -33,5 +46,14 @@ mod tests {
             Some("the binlog is kept in innodb, where Weft cannot read it")
         );
         assert_eq!((objection(""), objection("FILE")), (None, None));
+    }
+
+    #[test]
+    fn a_file_is_numbered_where_it_ends_in_six_digits_or_more() {
+        for (file, is_read) in
+            [("binlog.000001", true), ("a.b.1000000", true), ("bin.db1.example", false), ("db.10", false)]
+        {
+            assert_eq!(unnumbered(file).is_none(), is_read, "{file}");
+        }
     }
 }

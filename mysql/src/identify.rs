@@ -41,6 +41,9 @@ pub(super) async fn identify(conn: &mut Conn, endpoint: &Endpoint) -> Result<Sou
     let Some((file, position)) = answer.binlog else {
         return Err(SourceError::Refused(no_binlog(&address)));
     };
+    if let Some(what) = binlog_store::unnumbered(&file) {
+        return Err(SourceError::Refused(format!("{address}: {what}; {}", binlog_store::FIX_NAME)));
+    }
     let server = Candidate {
         server_id: answer.server_id,
         flavour: dialect.flavour(),
@@ -93,7 +96,7 @@ async fn replicates_from(conn: &mut Conn, dialect: Dialect) -> Result<Vec<u32>, 
 const ER_SPECIFIC_ACCESS_DENIED: u16 = 1227;
 
 /// The file being written and the position in it; None while the binlog is off.
-pub(super) async fn binlog_position(conn: &mut Conn) -> Result<Option<(String, u64)>, Error> {
+pub async fn binlog_position(conn: &mut Conn) -> Result<Option<(String, u64)>, Error> {
     let position = conn.dialect().position();
     let row: Option<Row> = conn.query_first(position).await?;
     Ok(row.and_then(|row| Some((row.get_opt(0)?.ok()?, row.get_opt(1)?.ok()?))))

@@ -28,6 +28,8 @@ pub struct InstanceFacts {
     pub variables: BTreeMap<String, String>,
     /// None: the user may not see it, or the binlog is off.
     pub binlog_filters: Option<BinlogFilters>,
+    /// The one that is being written. None: likewise.
+    pub binlog_file: Option<String>,
     /// Native replication into this server. None: the user may not see it.
     pub native_sources: Option<Vec<NativeSource>>,
     pub grants: Grants,

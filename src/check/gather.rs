@@ -17,6 +17,7 @@ use crate::config::ServerAccess;
 use weft_mysql::ask::Ask;
 use weft_mysql::conn::Conn;
 use weft_mysql::connect::{ConnectError, SessionRole, connect};
+use weft_mysql::identify::binlog_position;
 use weft_mysql::schema;
 use weft_mysql::serve::is_binlog_server;
 
@@ -124,6 +125,7 @@ async fn read(
     };
     facts.grants = grants(conn).await?;
     facts.binlog_filters = unless_denied(BinlogFilters::read(conn).await)?.flatten();
+    facts.binlog_file = unless_denied(binlog_position(conn).await)?.flatten().map(|(file, _)| file);
     facts.native_sources = native_sources(conn).await?;
     (facts.clock_ahead_us, facts.clock_unsure_us) = clock(conn).await?;
     let weft = "SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name = 'weft'";

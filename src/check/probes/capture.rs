@@ -17,6 +17,14 @@ pub(super) fn binlog_in_engine(subject: &Subject<'_>) -> Vec<Finding> {
         .collect()
 }
 
+pub(super) fn binlog_in_one_file(subject: &Subject<'_>) -> Vec<Finding> {
+    let facts = subject.facts;
+    let found = facts.binlog_file.as_deref().and_then(binlog_store::unnumbered);
+    Vec::from_iter(
+        found.map(|what| Finding::error("binlog-name", &facts.instance, what, binlog_store::FIX_NAME)),
+    )
+}
+
 /// A pattern that is misspelt chooses nothing, and nothing else shows it.
 pub(super) fn patterns_without_tables(subject: &Subject<'_>) -> Vec<Finding> {
     let facts = subject.facts;

@@ -60,12 +60,13 @@ impl CheckedDirection<'_> {
 type Probe = fn(&Subject<'_>) -> Vec<Finding>;
 type DirectionProbe = fn(&CheckedDirection<'_>) -> Vec<Finding>;
 
-const PROBES: [Probe; 24] = [
+const PROBES: [Probe; 25] = [
     binlog::off_or_not_rows,
     binlog::row_image_not_full,
     binlog::native_changes_not_logged,
     binlog::filters,
     capture::binlog_in_engine,
+    capture::binlog_in_one_file,
     capture::patterns_without_tables,
     binlog::metadata_not_full,
     binlog::short_retention,

@@ -3,12 +3,14 @@
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 
-use cluster_tests::nodes::run_program;
+use cluster_tests::nodes::{PATIENCE, run_program};
 use cluster_tests::on_both_flavours;
-use cluster_tests::servers::{Flavour, Server, ServerOptions};
+use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};
+use cluster_tests::wait::wait_until;
 
 use super::stopped;
-use crate::pair::{BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
+use crate::copy::weft;
+use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 
 on_both_flavours! {
     a_server_that_comes_back_with_a_binlog_filter_stops_its_directions_until_that_is_gone
@@ -18,8 +20,8 @@ on_both_flavours! {
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20))";
 const IDS: &str = "SELECT id FROM shop.t ORDER BY id";
 
-async fn restart(server: &mut Server, filter: &str) {
-    let options = ServerOptions::of(server.flavour(), server.server_id()).arg(filter);
+async fn restart(server: &mut Server, argument: &str) {
+    let options = ServerOptions::of(server.flavour(), server.server_id()).arg(argument);
     server.stop().await;
     server.restart_with(options).await;
 }
@@ -60,4 +62,25 @@ async fn a_damaged_binlog_file_is_read_once_a_sound_copy_is_in_its_place(flavour
     stopped(&pair, "orders", "put a sound copy of a damaged file in its place").await;
     file.write_all_at(&sound, 0).expect("writable");
     wait_rows(&pair.bj, "SELECT * FROM shop.t", &["1|precious"]).await;
+}
+
+/// As when the binlog is named after a host. `weft check` had nothing to say, and the node kept that name for its beginning.
+#[tokio::test]
+async fn a_mysql_server_whose_binlog_has_no_numbers_is_given_another_name_for_it() {
+    if !has_mysql("a_mysql_server_whose_binlog_has_no_numbers_is_given_another_name_for_it") {
+        return;
+    }
+    let advised = "start the server with a log_bin whose name has no dots";
+    let mut pair = Pair::servers_of([Flavour::MySql; 2], TABLE, "", ONE_WAY).await;
+    // A node that finds it so at its own start does not run at all.
+    pair.sh.stop().await;
+    [SH, BJ].into_iter().for_each(|node| pair.deployment.start(node));
+    wait_until(PATIENCE, "the node has checked", async || pair.deployment.status(SH).await).await;
+    pair.sh.restart_with(ServerOptions::of(Flavour::MySql, 11).arg("--log-bin=db1.example.org")).await;
+    stopped(&pair, "orders", advised).await;
+    assert!(weft(&pair.deployment, "check", 1).await.contains(advised));
+    restart(&mut pair.sh, "--log-bin=db1").await;
+    pair.deployment.wait_ready(SH).await;
+    pair.sh.execute("INSERT INTO shop.t (id) VALUES (1)").await;
+    wait_rows(&pair.bj, IDS, &["1"]).await;
 }
