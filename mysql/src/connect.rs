@@ -165,6 +165,7 @@ fn relief(code: u16) -> Option<&'static str> {
         // Of this account: sessions at a time, or sessions and statements an hour.
         1203 | 1226 => "raise the account's limit there",
         3032 => "SET GLOBAL offline_mode = OFF ends the maintenance there",
+        1184 => "correct init_connect there, or grant the account what that needs",
         // Memory, threads.
         1037 | 1041 | 1135 => "see what uses up the machine's memory there",
         _ => return None,
@@ -175,7 +176,7 @@ fn relief(code: u16) -> Option<&'static str> {
 fn is_gone(code: u16) -> bool {
     match code {
         // Shutdown; connection killed, aborted or silent for too long; query killed by shutdown.
-        1053 | 1077 | 1079 | 1080 | 1152 | 1158..=1161 | 1184 | 1317 | 1927 | 3169 | 4031 => true,
+        1053 | 1077 | 1079 | 1080 | 1152 | 1158..=1161 | 1317 | 1927 | 3169 | 4031 => true,
         // Not available yet.
         3168 => true,
         // From a proxy, which has lost the server or does not reach it; the last is ProxySQL's.

@@ -29,6 +29,13 @@ const LOCKED: Setting = Setting {
     typed: None,
 };
 
+const AUDITED: Setting = Setting {
+    at_source: false,
+    breaks: "SET GLOBAL init_connect = 'INSERT INTO audit.logins VALUES (USER())'",
+    words: "correct init_connect there",
+    typed: Some("SET GLOBAL init_connect = ''"),
+};
+
 const EXPIRED: Setting = Setting {
     at_source: true,
     breaks: "ALTER USER weft@'%' PASSWORD EXPIRE",
@@ -57,6 +64,7 @@ const SETTINGS: &[Setting] = &[
     },
     LOCKED,
     EXPIRED,
+    AUDITED,
     Setting {
         at_source: false,
         breaks: "SET GLOBAL max_prepared_stmt_count = 0",
@@ -212,6 +220,7 @@ async fn break_and_mend(pair: &Pair, settings: &[Setting]) {
 const OF_MYSQL: &[Setting] = &[
     LOCKED,
     EXPIRED,
+    AUDITED,
     Setting {
         at_source: false,
         breaks: "SET GLOBAL offline_mode = ON",
@@ -223,6 +232,12 @@ const OF_MYSQL: &[Setting] = &[
         breaks: "SET GLOBAL max_connections = 1",
         words: "raise max_connections there",
         typed: Some("SET GLOBAL max_connections = 151"),
+    },
+    Setting {
+        at_source: false,
+        breaks: "SET GLOBAL require_secure_transport = ON",
+        words: "set the server up as docs/quick-start.md says",
+        typed: Some("SET GLOBAL require_secure_transport = OFF"),
     },
 ];
 
