@@ -188,12 +188,12 @@ type CaseRow = (String, String, String, String, Option<String>);
 
 fn case_of(
     options: &TargetOptions,
-    (key, channel, schema, table, row_key): CaseRow,
+    (key_hash, channel, schema, table, row_key): CaseRow,
 ) -> Result<OpenCase, TargetError> {
-    let key = u128::from_str_radix(&key, 16).ok().map(KeyHash);
+    let key = u128::from_str_radix(&key_hash, 16).ok().map(KeyHash);
     let row_key = row_key.and_then(|text| serde_json::from_str(&text).ok());
     let (Some(key), Some(row_key)) = (key, row_key) else {
-        return Err(unreadable(options, &format!("the key of a row of {schema}.{table}")));
+        return Err(unreadable(options, &key_hash, &format!("the key of a row of {schema}.{table}")));
     };
     Ok(OpenCase { key, channel, table: TableName::new(schema, table), row_key })
 }
@@ -290,9 +290,12 @@ async fn position(options: &TargetOptions, conn: &mut Conn) -> Result<LogPositio
     position.ok_or_else(|| TargetError::Refused(no_binlog(&options.place())))
 }
 
-fn unreadable(options: &TargetOptions, what: &str) -> TargetError {
+/// All records of a key are read for as long as one of them is open.
+fn unreadable(options: &TargetOptions, key_hash: &str, what: &str) -> TargetError {
     TargetError::Refused(format!(
-        "{}: {what} in weft.conflict cannot be read; UPDATE its ruling to 'abandoned' there",
-        options.place()
+        "{}: {what} in weft.conflict cannot be read; UPDATE weft.conflict SET ruling = 'abandoned' WHERE ruling = 'open' \
+         AND key_hash = '{}' there",
+        options.place(),
+        key_hash.escape_default()
     ))
 }

@@ -1,9 +1,11 @@
 //! `column` and `site-priority` at two sites.
 
+use cluster_tests::nodes::{PATIENCE, tail};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
+use cluster_tests::wait::wait_until;
 
-use crate::rules::support::Pair;
+use crate::rules::support::{Pair, SH};
 
 on_both_flavours! {
     the_greater_value_of_a_column_wins_at_both_sites_and_comes_back_exactly
@@ -160,4 +162,26 @@ async fn an_older_conflict_log_gets_its_new_columns_and_keeps_its_rows() {
         )
         .await;
     assert_eq!(missing.len(), 9, "{missing:?}");
+}
+
+#[tokio::test]
+async fn conflicts_are_decided_again_once_a_damaged_record_is_abandoned_as_the_log_says() {
+    let create = "CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 0), (2, 0)";
+    let mut pair = Pair::start(create, &["shop.t"], "conflict = 'column'\ncolumn = 'n'").await;
+    pair.apart(&[(50, "UPDATE t SET n = 1 WHERE id = 1")], &[(10, "UPDATE t SET n = 9 WHERE id = 1")]).await;
+    pair.together().await;
+    pair.apart(&[(50, "UPDATE t SET n = 1 WHERE id = 2")], &[(10, "UPDATE t SET n = 9 WHERE id = 2")]).await;
+    pair.sh
+        .execute("UPDATE weft.conflict SET ruling = 'open', key_hash = 'damaged' ORDER BY id LIMIT 1")
+        .await;
+    pair.deployment.start_all().await;
+    let advised = wait_until(PATIENCE, "the log says what to do", async || {
+        let log = pair.deployment.log(SH);
+        let advised = log.split_once("cannot be read; ").and_then(|(_, rest)| rest.split_once(" there"));
+        advised.map(|(statement, _)| statement.to_owned()).ok_or_else(|| tail(&log))
+    })
+    .await;
+    pair.sh.execute(&advised).await;
+    pair.settled().await;
+    assert_eq!(pair.bj.text("SELECT n FROM shop.t").await, ["9", "9"]);
 }

@@ -71,7 +71,7 @@ impl HeldRow {
             .map_err(|error| self.failed(&error))?;
         let mut entries = Vec::with_capacity(rows.len());
         for row in rows.iter().rev() {
-            let entry = entry(row).ok_or_else(|| unreadable(&self.options, "a record"))?;
+            let entry = entry(row).ok_or_else(|| self.unreadable("a record"))?;
             self.rulings.insert(entry.id, entry.ruling);
             entries.push(entry);
         }
@@ -106,6 +106,10 @@ impl HeldRow {
         Ok(Ok(()))
     }
 
+    fn unreadable(&self, what: &str) -> TargetError {
+        unreadable(&self.options, &format!("{:?}", self.case.key), what)
+    }
+
     /// Writes the losing row of an entry; None: the table is as it should be.
     async fn statement(&mut self, entry: u64) -> Result<Option<String>, TargetError> {
         let kept = "SELECT loser FROM weft.conflict WHERE id = ?";
@@ -119,7 +123,7 @@ impl HeldRow {
             return Ok(self.row.is_some().then(delete));
         };
         let literals: Literals =
-            serde_json::from_str(&loser).map_err(|_| unreadable(&self.options, "the row that lost"))?;
+            serde_json::from_str(&loser).map_err(|_| self.unreadable("the row that lost"))?;
         // Columns that went meanwhile went with their values; those that came keep what they have.
         let stored = |name: &String| {
             found.shape.table.column(name).is_some_and(|at| !found.shape.table.columns[at].generated)
