@@ -106,6 +106,13 @@ impl AdminClient {
                     self.base
                 ));
             }
+            if !error.is_connect() {
+                return Failure::Failed(format!(
+                    "{} ended the connection without an answer: {cause}; look at its log, and whether that is a node's admin \
+                     address",
+                    self.base
+                ));
+            }
             Failure::Failed(format!(
                 "no node answers at {}: {cause}; start it, or name its admin address with --admin or WEFT_ADMIN",
                 self.base

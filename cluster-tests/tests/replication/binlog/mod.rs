@@ -1,5 +1,6 @@
 //! Replicas and tools attach to Weft as to a database.
 
+mod advice;
 mod clients;
 mod dumps;
 mod failover;
