@@ -146,6 +146,14 @@ pub(crate) fn on_small_disk(plain: &Command, at: &Path, mib: u32) -> Command {
     command
 }
 
+/// The command, for which `/etc/hosts` has all names that there are. It writes `file`.
+pub(crate) fn without_name_server(command: &Command, file: &Path) -> Command {
+    let script = r#"echo 'hosts: files' > "$0" && mount --bind "$0" /etc/nsswitch.conf && exec "$@""#;
+    let mut apart = Command::new("unshare");
+    apart.args(["--mount", "sh", "-c", script]).arg(file).arg(command.get_program()).args(command.get_args());
+    apart
+}
+
 /// The clock of a process, by a file that says how wrong it is.
 #[derive(Debug, Clone)]
 pub struct MovableClock(pub PathBuf);

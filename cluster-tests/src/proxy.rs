@@ -2,8 +2,8 @@
 
 use std::net::Ipv4Addr;
 
-use tokio::io::copy_bidirectional;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::watch;
 
 /// Passes connections on to a port of 127.0.0.1 until it is cut; ends with the runtime.
@@ -12,10 +12,12 @@ pub struct Proxy {
     leads_to: watch::Sender<ProxyRoute>,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 struct ProxyRoute {
     target: u16,
     whole: bool,
+    source: Ipv4Addr,
+    opening: Vec<u8>,
 }
 
 impl Proxy {
@@ -23,7 +25,12 @@ impl Proxy {
     pub async fn to(target: u16) -> Proxy {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
         let port = listener.local_addr().expect("it listens").port();
-        let (leads_to, way) = watch::channel(ProxyRoute { target, whole: true });
+        let (leads_to, way) = watch::channel(ProxyRoute {
+            target,
+            whole: true,
+            source: Ipv4Addr::LOCALHOST,
+            opening: Vec::new(),
+        });
         tokio::spawn(async move {
             while let Ok((from, _)) = listener.accept().await {
                 tokio::spawn(pass(from, way.clone()));
@@ -49,17 +56,32 @@ impl Proxy {
     pub fn lead_to(&self, target: u16) {
         self.leads_to.send_modify(|way| way.target = target);
     }
+
+    /// Breaks the connections; new ones come from another loopback address.
+    pub fn come_from(&self, source: Ipv4Addr) {
+        self.leads_to.send_modify(|way| way.source = source);
+    }
+
+    /// Breaks the connections; new ones have these bytes in the place of their caller's first.
+    pub fn open_with(&self, opening: &[u8]) {
+        self.leads_to.send_modify(|way| way.opening = opening.to_vec());
+    }
 }
 
-async fn pass(mut from: TcpStream, mut way: watch::Receiver<ProxyRoute>) {
-    let ProxyRoute { target, whole } = *way.borrow_and_update();
+async fn pass(mut from: TcpStream, mut way: watch::Receiver<ProxyRoute>) -> std::io::Result<()> {
+    let ProxyRoute { target, whole, source, opening } = way.borrow_and_update().clone();
     if !whole {
-        return;
+        return Ok(());
     }
-    let Ok(mut to) = TcpStream::connect((Ipv4Addr::LOCALHOST, target)).await else { return };
+    let socket = TcpSocket::new_v4()?;
+    socket.bind((source, 0).into())?;
+    let mut to = socket.connect((Ipv4Addr::LOCALHOST, target).into()).await?;
+    from.read_exact(&mut vec![0; opening.len()]).await?;
+    to.write_all(&opening).await?;
     tokio::select! {
         // However it ended, both sides are closed.
         _ = copy_bidirectional(&mut from, &mut to) => {}
         _ = way.changed() => {}
     }
+    Ok(())
 }

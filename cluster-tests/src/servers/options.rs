@@ -5,7 +5,7 @@ use std::process::Command;
 
 use super::flavour::Flavour;
 use crate::network::NetworkHost;
-use crate::process::{MovableClock, an_hour_behind, on_small_disk};
+use crate::process::{MovableClock, an_hour_behind, on_small_disk, without_name_server};
 
 /// In a server's directory.
 pub(super) const SMALL_DISK: &str = "small";
@@ -29,6 +29,7 @@ pub struct ServerOptions {
     late: bool,
     clock: Option<MovableClock>,
     small_disk_mib: Option<u32>,
+    caches_hosts: bool,
     extra: Vec<String>,
 }
 
@@ -49,6 +50,7 @@ impl ServerOptions {
             late: false,
             clock: None,
             small_disk_mib: None,
+            caches_hosts: false,
             extra: Vec::new(),
         }
     }
@@ -88,6 +90,12 @@ impl ServerOptions {
         self
     }
 
+    /// With a cache of its clients' names, by which it blocks them. It asks no name server.
+    pub fn with_host_cache(mut self) -> ServerOptions {
+        self.caches_hosts = true;
+        self.arg("--skip-name-resolve=OFF")
+    }
+
     /// One more argument of the server; comes after the default ones and so replaces them.
     pub fn arg(mut self, arg: impl Into<String>) -> ServerOptions {
         self.extra.push(arg.into());
@@ -99,6 +107,9 @@ impl ServerOptions {
         let mut command = self.flavour.server();
         if let Some(mib) = self.small_disk_mib {
             command = on_small_disk(&command, &directory.join(SMALL_DISK), mib);
+        }
+        if self.caches_hosts {
+            command = without_name_server(&command, &directory.join("nsswitch.conf"));
         }
         for (key, file) in [
             ("datadir", "data"),

@@ -3,6 +3,8 @@
 mod binlogs;
 mod cases;
 mod configuration;
+mod connections;
+mod copies;
 mod nodes;
 mod own_tables;
 mod servers;

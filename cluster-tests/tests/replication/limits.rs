@@ -7,7 +7,8 @@ use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use weft_actors::status::ChannelState;
 
-use crate::pair::{ONE_WAY, Pair, SH, wait_rows};
+use crate::copy::weft;
+use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_rows};
 use crate::switch::replicate;
 
 on_both_flavours! {
@@ -52,13 +53,11 @@ async fn a_replica_that_stands_stops_the_direction_until_it_goes_on_or_is_gone(f
     let mut replica =
         Server::start(ServerOptions::of(flavour, 13).gtid_domain(12).arg("--read-only=ON")).await;
     replicate(&replica, &pair.bj).await;
-    edit_config(
-        &pair,
-        &format!("url = \"{}\"", pair.bj.url()),
-        &format!("urls = {:?}", [replica.url(), pair.bj.url()]),
-    );
+    let without = format!("url = \"{}\"", pair.bj.url());
+    let with = format!("urls = {:?}", [replica.url(), pair.bj.url()]);
+    edit_config(&pair, &without, &with);
     pair.deployment.start_all().await;
-    for (held, all) in [("1", "2"), ("3", "4")] {
+    for (held, all) in [("1", "2"), ("3", "4"), ("5", "6")] {
         replica.execute("STOP REPLICA").await;
         pair.sh.execute("INSERT INTO shop.t VALUES ()").await;
         wait_rows(&pair.bj, COUNT, &[held]).await;
@@ -69,10 +68,16 @@ async fn a_replica_that_stands_stops_the_direction_until_it_goes_on_or_is_gone(f
         assert_eq!(pair.bj.text(COUNT).await, [held]);
         match held {
             "1" => replica.execute("START REPLICA").await,
+            "3" => apply(&pair, &with, &without).await,
             _ => replica.kill9(),
         }
         wait_rows(&pair.bj, COUNT, &[all]).await;
-        if held == "1" {
+        if held == "3" {
+            replica.execute("START REPLICA").await;
+            apply(&pair, &without, &with).await;
+            pair.untroubled(BJ, "sh.main").await;
+        }
+        if held != "5" {
             wait_rows(&replica, COUNT, &[all]).await;
         }
     }
@@ -80,4 +85,9 @@ async fn a_replica_that_stands_stops_the_direction_until_it_goes_on_or_is_gone(f
     let (status, out, err) =
         run_program(&["verify", "start", "orders", "--wait", "--admin", &pair.deployment.admin_url(SH)]);
     assert_eq!(status, Some(0), "{out}{err}");
+}
+
+async fn apply(pair: &Pair, old: &str, new: &str) {
+    edit_config(pair, old, new);
+    weft(&pair.deployment, "apply", 0).await;
 }

@@ -4,12 +4,15 @@ use cluster_tests::nodes::wait_equal;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server};
 
-use super::pair::{ONE_WAY, Pair, SH, wait_rows};
-use super::start_over_dump::{begin_at, check};
+use super::pair::{BJ, ONE_WAY, Pair, SH, wait_rows};
+use super::start_over_dump::{begin_at, check, dump, load, place};
+use crate::advice::stopped;
+use crate::copy::weft;
 
 on_both_flavours! {
     places_that_are_not_there_are_told_by_check_and_node_alike_until_they_are_corrected
     a_channel_that_has_begun_passes_over_another_start_and_says_so
+    a_dump_whose_place_is_purged_gives_way_to_a_new_one
 }
 
 const TABLE: &str = "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY)";
@@ -78,7 +81,7 @@ async fn places_that_are_not_there_are_told_by_check_and_node_alike_until_they_a
     // The node says the same, and goes on once the file is corrected and it is started again.
     begin_at(&pair, &start(&format!("gtid:{beyond}")));
     pair.deployment.start(SH);
-    pair.deployment.start(super::pair::BJ);
+    pair.deployment.start(BJ);
     let reason = pair.stopped().await;
     assert!(
         reason.contains("channels.orders.start") && reason.contains("are not in the server's"),
@@ -113,4 +116,41 @@ async fn a_channel_that_has_begun_passes_over_another_start_and_says_so(flavour:
     pair.sh.execute("INSERT INTO shop.t VALUES (3)").await;
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
     assert!(pair.deployment.log(SH).contains("has begun already"));
+}
+
+async fn a_dump_whose_place_is_purged_gives_way_to_a_new_one(flavour: Flavour) {
+    let mut pair = Pair::bare([flavour; 2], ONE_WAY).await;
+    pair.sh.execute(TABLE).await;
+    let begin_over_dump = async |pair: &Pair| {
+        let file = pair.deployment.directory.path().join("dump.sql");
+        dump(&pair.sh, &file).await;
+        load(&pair.bj, &file).await;
+        begin_at(pair, &start(&place(flavour, &std::fs::read_to_string(file).expect("written"), false)));
+    };
+    begin_over_dump(&pair).await;
+    pair.sh.execute("INSERT INTO shop.t VALUES (1); FLUSH BINARY LOGS").await;
+    super::refill::purge(&pair.sh).await;
+    [SH, BJ].into_iter().for_each(|node| pair.deployment.start(node));
+    stopped(&pair, "orders", "take a new dump and begin at its position").await;
+    begin_over_dump(&pair).await;
+    pair.sh.execute("INSERT INTO shop.t VALUES (2)").await;
+    weft(&pair.deployment, "apply", 0).await;
+    wait_rows(&pair.bj, "SELECT id FROM shop.t ORDER BY id", &["1", "2"]).await;
+}
+
+/// As a replica has them that applies domains side by side.
+#[tokio::test]
+async fn gtids_with_a_gap_give_way_to_later_ones() {
+    let mut pair = Pair::servers("CREATE TABLE t (id INT PRIMARY KEY)", "", ONE_WAY).await;
+    let scattered = format!("gtid:{},44-11-1", gtids(&pair.sh).await);
+    pair.sh
+        .execute("INSERT INTO shop.t VALUES (1); SET gtid_domain_id = 44; INSERT INTO shop.t VALUES (2)")
+        .await;
+    begin_at(&pair, &start(&scattered));
+    [SH, BJ].into_iter().for_each(|node| pair.deployment.start(node));
+    stopped(&pair, "orders", "let the replica that they are of go on until it has no gaps").await;
+    begin_at(&pair, &start(&format!("gtid:{}", gtids(&pair.sh).await)));
+    pair.sh.execute("INSERT INTO shop.t VALUES (3)").await;
+    weft(&pair.deployment, "apply", 0).await;
+    wait_rows(&pair.bj, "SELECT id FROM shop.t", &["3"]).await;
 }

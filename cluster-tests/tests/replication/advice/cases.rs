@@ -167,6 +167,16 @@ pub const CASES: &[Case] = &[
         ..ONE_WAY
     },
     Case {
+        name: "another_srid",
+        only: Some(Flavour::MySql),
+        source: "CREATE TABLE t (id INT PRIMARY KEY, g POINT)",
+        target: "CREATE TABLE t (g POINT SRID 4326, id INT PRIMARY KEY)",
+        write: "INSERT INTO t VALUES (1, POINT(1, 2))",
+        advice: &[("(3643); alter the column there", Words("ALTER TABLE t MODIFY g POINT"))],
+        columns: "id, HEX(g)",
+        ..ONE_WAY
+    },
+    Case {
         name: "is_a_view",
         target: "CREATE VIEW t AS SELECT 1 AS id",
         advice: &[("drop that and create the table", Words("DROP VIEW t")), ("create the table", Create)],

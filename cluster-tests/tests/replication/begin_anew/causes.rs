@@ -361,3 +361,32 @@ async fn the_target_of_a_one_way_channel_is_gone_for_good(flavour: Flavour) {
     insert(&pair.sh, 4).await;
     both_have(&pair, "1,2,3,4").await;
 }
+
+/// Most are logged without rows and ended behind the binlog's back, so that neither node nor server holds much.
+#[tokio::test]
+async fn more_xa_transactions_are_prepared_than_a_node_holds() {
+    let pair = running(Flavour::MariaDb).await;
+    pair.sh.execute("CREATE DATABASE other; CREATE TABLE other.t (id INT)").await;
+    let prepare =
+        |xid: u32, sql: &str| format!("XA START '{xid}'; {sql} XA END '{xid}'; XA PREPARE '{xid}';");
+    let unseen = |xid| {
+        format!(
+            "{} SET sql_log_bin = 0; XA ROLLBACK '{xid}'; SET sql_log_bin = 1;",
+            prepare(xid, "INSERT INTO other.t VALUES (1);")
+        )
+    };
+    for id in [3, 4] {
+        pair.sh.execute(&prepare(id, &format!("INSERT INTO shop.t (id) VALUES ({id});"))).await;
+    }
+    for thousand in 1..=100 {
+        let statements: String = (thousand * 1_000..).take(1_000).map(unseen).collect();
+        // In this mode a session lets go of what it has prepared.
+        pair.sh.execute(&format!("SET pseudo_slave_mode = 1, binlog_format = STATEMENT; {statements}")).await;
+    }
+    // The capture gets past them by beginning again; the search for the rows of this one does not.
+    pair.sh.execute("XA COMMIT '3'").await;
+    stopped(&pair, "orders", "commit or roll back those that XA RECOVER lists").await;
+    assert_eq!(pair.sh.text("XA RECOVER").await, ["1|1|0|4"]);
+    pair.sh.execute("XA COMMIT '4'").await;
+    begin_anew(pair, "bj.main", "1,2,3,4").await;
+}

@@ -112,6 +112,20 @@ async fn pt_online_schema_change_loses_no_row_that_arrives_meanwhile_and_arrives
     assert_eq!([logged(bj, "ADD w").await, logged(bj, "MODIFY v").await, logged(bj, "_t_").await], [1, 1, 0]);
 }
 
+#[tokio::test]
+async fn a_statement_that_is_held_is_over_once_the_tool_has_run_as_its_reason_says() {
+    let Pair { sh, bj, deployment } = &Pair::start(TABLES, TWO_WAYS).await;
+    pt_online_schema_change(sh, "MODIFY v BIGINT").await;
+    sh.execute("INSERT INTO shop.t VALUES (1, 1 << 40)").await;
+    let why = wait_held(deployment, "bj.main", "MODIFY v").await.why;
+    let (_, advised) = why.split_once("as it was there: ").expect("it names the tool");
+    let mut shell = Command::new("sh");
+    let here = format!("h=127.0.0.1,P={},u=root --no-version-check --recursion-method=none", bj.port());
+    shell.arg("-c").arg(format!("{advised},{here}"));
+    run(shell).await;
+    wait_alike(deployment, &[sh, bj]).await;
+}
+
 /// What gh-ost 1.1 has a server run: no registry has the program.
 async fn gh_ost(server: &Server, alter: &str, columns: &str) {
     server.execute(&format!(
