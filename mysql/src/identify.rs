@@ -41,9 +41,6 @@ pub(super) async fn identify(conn: &mut Conn, endpoint: &Endpoint) -> Result<Sou
     let Some((file, position)) = answer.binlog else {
         return Err(SourceError::Refused(no_binlog(&address)));
     };
-    if let Some(what) = binlog_store::unnumbered(&file) {
-        return Err(SourceError::Refused(format!("{address}: {what}; {}", binlog_store::FIX_NAME)));
-    }
     let server = Candidate {
         server_id: answer.server_id,
         flavour: dialect.flavour(),

@@ -26,7 +26,7 @@ use super::dialect::TAKES_WRITES;
 use super::lane::Lane;
 use super::servers::Servers;
 use super::stream::{self, EventForm, ReplicaIds};
-use super::{describe, heartbeat, install, locate, names, programs};
+use super::{binlog_store, describe, heartbeat, install, locate, names, programs};
 
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(30);
 /// Short: a heartbeat that comes late says nothing.
@@ -89,7 +89,12 @@ impl ServerSource {
 
 impl Source for ServerSource {
     fn identify(&self, last: Option<LastCaptured>) -> BoxFuture<'_, Result<SourceIdentity, SourceError>> {
-        async move { self.servers.find(last.as_ref()).await }.boxed()
+        async move {
+            let found = self.servers.find(last.as_ref()).await?;
+            let Some(what) = binlog_store::unnumbered(&found.file) else { return Ok(found) };
+            Err(SourceError::Refused(format!("{}: {what}; {}", found.server.address, binlog_store::FIX_NAME)))
+        }
+        .boxed()
     }
 
     fn moved(&self, last: Arc<dyn Fn() -> LastCaptured + Send + Sync>) -> BoxFuture<'_, ()> {

@@ -1,5 +1,6 @@
 //! What capture would never see.
 
+use weft_core::binlog::resume::split_log_name;
 use weft_core::tables::TableFilter;
 
 use super::Subject;
@@ -17,9 +18,14 @@ pub(super) fn binlog_in_engine(subject: &Subject<'_>) -> Vec<Finding> {
         .collect()
 }
 
+/// A mere target is only asked for its position, for which any number at the end of the name does.
 pub(super) fn binlog_in_one_file(subject: &Subject<'_>) -> Vec<Finding> {
     let facts = subject.facts;
-    let found = facts.binlog_file.as_deref().and_then(binlog_store::unnumbered);
+    let file = facts
+        .binlog_file
+        .as_deref()
+        .filter(|file| subject.is_source || subject.is_target && split_log_name(file).is_none());
+    let found = file.and_then(binlog_store::unnumbered);
     Vec::from_iter(
         found.map(|what| Finding::error("binlog-name", &facts.instance, what, binlog_store::FIX_NAME)),
     )

@@ -189,6 +189,15 @@ fn each_bad_setting_is_found_by_its_probe() {
     }
 }
 
+#[test]
+fn a_binlog_in_one_file_is_an_error_where_it_is_read_or_has_no_position() {
+    for (file, is_source, is_error) in [("db.10", true, true), ("db.10", false, false), ("db.a", false, true)]
+    {
+        let found = found_at(is_source, |facts| facts.binlog_file = Some(file.to_owned()));
+        assert_eq!(found.contains(&(Level::Error, "binlog-name")), is_error, "{file} {is_source}");
+    }
+}
+
 /// Of the 4,000 tables that MySQL keeps open by default, a session has a sixteenth.
 #[test]
 fn a_session_of_mysql_has_one_instance_s_share_of_the_open_tables() {
