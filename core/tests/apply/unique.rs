@@ -281,3 +281,15 @@ fn one_way_a_holder_is_evicted_on_record_but_only_in_a_table_that_is_to_be_compa
     assert_eq!(stale.report().conflicts, [(Verdict::LocalEvicted, 1)]);
     assert_eq!(run("other").stop().kind, StopKind::DoesNotFit);
 }
+
+/// Each met only the one before it. Where the second went, the first and the third were both written, and the direction stopped.
+#[test]
+fn of_three_rows_of_a_batch_that_want_one_value_the_newest_alone_is_written() {
+    for (times, stays) in [([9, 7, 8], 1), ([9, 8, 7], 1), ([7, 9, 8], 2), ([8, 7, 9], 3), ([7, 8, 9], 3)] {
+        let rows = (1..).zip(times).map(|(id, time)| with_unique(10 + id, &[(None, Some(5), id)], time));
+        let mut script = Script::new(&[], &[]).answering("Write", Outcome::DuplicateKey);
+        script.run(lww(&Vec::from_iter(rows)));
+        assert_eq!(script.writes[3..], [format!("insert {stays}={}", 10 + stays)], "{times:?}");
+        assert_eq!(script.verdicts, [Verdict::IncomingEvicted; 2], "{times:?}");
+    }
+}

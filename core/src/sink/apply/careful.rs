@@ -186,10 +186,13 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
         let mut claimants: Vec<Claimant> =
             self.states.iter().map(|state| (state.change.key, Some(state.change.version()))).collect();
         let (mut rivals, mut outside) = (Vec::new(), KeyMap::default());
-        let mut wanted: KeyMap<usize> = KeyMap::default();
+        // Merged rows are as no site had them: any number of them may want one value.
+        let mut wanted: KeyMap<Vec<usize>> = KeyMap::default();
         for (index, state) in self.states.iter().enumerate() {
             for value in state.change.unique_after() {
-                rivals.extend(wanted.insert(value, index).map(|other| (other, index)));
+                let others = wanted.entry(value).or_default();
+                rivals.extend(others.iter().map(|other| (*other, index)));
+                others.push(index);
             }
             // What a row of the batch held before says nothing any more.
             for holder in state.holders.iter().filter(|holder| !self.of_key.contains_key(&holder.key)) {
