@@ -78,9 +78,16 @@ impl<'a> Cell<'a> {
         self.literal().is_some_and(|own| Some(own) == other.literal())
     }
 
+    /// Times have all six digits, however many their column has.
     fn literal(&self) -> Option<String> {
-        let mut literal = String::new();
-        write_literal(&mut literal, &self.value()?, self.column).ok()?;
+        let (mut literal, mut value) = (String::new(), self.value()?);
+        if let Value::Time { decimals, .. }
+        | Value::DateTime { decimals, .. }
+        | Value::Timestamp { decimals, .. } = &mut value
+        {
+            *decimals = 6;
+        }
+        write_literal(&mut literal, &value, self.column).ok()?;
         Some(literal)
     }
 }
@@ -107,4 +114,27 @@ pub(in crate::sink) fn compose(source: &TableVersion, cells: &[Cell<'_>]) -> (Op
         }
     }
     (layout, image)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::binlog::image::{DATETIME2, TIME2, TIMESTAMP2};
+    use crate::binlog::testing::column;
+
+    /// While one site had widened the column, rows that nobody else wrote were on record as merged.
+    #[test]
+    fn a_time_is_the_same_with_more_digits_that_are_zero() {
+        for (type_code, seconds) in [
+            (TIMESTAMP2, &[0x65, 0, 0, 1][..]),
+            (DATETIME2, &[0x99, 0xb2, 0x86, 0, 1]),
+            (TIME2, &[0x80, 0, 1]),
+        ] {
+            let [narrow, wide] = [0, 3].map(|digits| column("at", type_code, digits, 0));
+            let cell =
+                |column, fraction: &[u8]| Cell { column, bytes: Some([seconds, fraction].concat().into()) };
+            assert!(cell(&narrow, &[]).is(&cell(&wide, &[0, 0])), "{type_code}");
+            assert!(!cell(&narrow, &[]).is(&cell(&wide, &[0, 10])), "{type_code}");
+        }
+    }
 }
