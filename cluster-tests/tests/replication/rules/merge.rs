@@ -2,7 +2,7 @@
 
 use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
 use cluster_tests::on_both_flavours;
-use cluster_tests::servers::{Flavour, has_mysql};
+use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};
 use cluster_tests::types::columns;
 use cluster_tests::wait::wait_until;
 
@@ -14,6 +14,8 @@ use crate::types::{run_all, unknown_types};
 on_both_flavours! {
     both_writes_count_and_what_is_lost_is_on_record
     tables_that_are_altered_at_one_site_first_are_merged_by_name_and_value
+    a_value_that_has_another_type_at_the_other_site_is_no_conflict
+    a_time_is_not_taken_for_one_that_reads_the_same_in_another_zone
     values_of_every_type_are_taken_and_kept_exactly
 }
 
@@ -166,6 +168,69 @@ async fn tables_that_are_altered_at_one_site_first_are_merged_by_name_and_value(
     pair.deployment.start_all().await;
     for server in [&pair.sh, &pair.bj] {
         wait_rows(server, "SELECT * FROM shop.t", &["1|50005|glad|kept|1", "2|20005|sad|taken|1"]).await;
+    }
+}
+
+/// The rows are old: without versions, only their values tell that nobody else wrote them.
+async fn a_value_that_has_another_type_at_the_other_site_is_no_conflict(flavour: Flavour) {
+    let mut types = vec![
+        ("SET('a', 'b')", "SET('b', 'c', 'a')", "'a,b'"),
+        ("INT", "DOUBLE", "5"),
+        ("INT", "VARCHAR(20)", "-5"),
+        ("VARCHAR(20)", "DECIMAL(10, 2)", "100"),
+        ("DECIMAL(10, 2)", "VARCHAR(20)", "1.5"),
+        ("DECIMAL(10, 2)", "FLOAT", "1.5"),
+        ("FLOAT", "DOUBLE", "0.1"),
+        ("VARCHAR(9) CHARSET latin1", "TEXT CHARSET utf8mb4", "'é'"),
+        ("ENUM('a', 'é')", "CHAR(3) CHARSET latin1", "'é'"),
+        ("VARBINARY(9)", "VARCHAR(9)", "'abc'"),
+        ("DATE", "DATETIME(3)", "'2020-10-10'"),
+        ("DATETIME", "VARCHAR(30)", "'2020-10-10 10:00:00'"),
+    ];
+    if flavour.is_mariadb() {
+        types.extend([
+            ("UUID", "CHAR(36)", "'123e4567-e89b-12d3-a456-426655440000'"),
+            ("CHAR(36)", "UUID", "'123e4567-e89b-12d3-a456-426655440000'"),
+            ("INET6", "VARCHAR(40)", "'2001:db8::'"),
+            ("VARCHAR(40)", "INET4", "'192.0.2.0'"),
+            ("TEXT COMPRESSED CHARSET latin1", "TEXT", "REPEAT('é', 500)"),
+        ]);
+        let unknown = unknown_types(&Server::start(ServerOptions::of(flavour, 1)).await).await;
+        types.retain(|(old, new, _)| !unknown.contains(old) && !unknown.contains(new));
+    }
+    let columns = types.iter().enumerate();
+    let made: String =
+        columns.clone().map(|(at, (old, _, value))| format!(", c{at} {old} DEFAULT {value}")).collect();
+    let altered: String = columns.clone().map(|(at, (_, new, _))| format!(", MODIFY c{at} {new}")).collect();
+    let emptied: String = columns.map(|(at, _)| format!(", c{at} = NULL")).collect();
+    let create = format!(
+        "CREATE TABLE t (id INT PRIMARY KEY, n INT DEFAULT 0{made}) CHARSET utf8mb4; INSERT INTO t (id) VALUES (1), (2), (3), (4)"
+    );
+    let mut pair = Pair::of(flavour, &create, &["shop.t"], "conflict = 'merge'\nddl = 'ignore'").await;
+    let alter = format!("ALTER TABLE t FORCE{altered}");
+    let writes = format!(
+        "UPDATE t SET n = 1 WHERE id IN (1, 4); UPDATE t SET n = 2{emptied} WHERE id = 2; DELETE FROM t WHERE id = 3"
+    );
+    pair.apart(&[(1, &alter), (1, "UPDATE t SET c1 = 5.5 WHERE id = 4")], &[(3, &writes), (4, &alter)]).await;
+    pair.deployment.start_all().await;
+    wait_rows(&pair.sh, "SELECT id, n, c1 FROM shop.t", &["1|1|5", "2|2|NULL", "4|1|5.5"]).await;
+    wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
+    let recorded = "SELECT JSON_UNQUOTE(JSON_EXTRACT(local, '$.id')), verdict, kind FROM weft.conflict";
+    let accounts = pair.sh.text("SELECT merged FROM weft.conflict").await;
+    assert_eq!(pair.sh.text(recorded).await, ["4|merged|NULL"], "{accounts:?}");
+}
+
+/// Whoever makes a DATETIME of a TIMESTAMP may well move its values to UTC next, which is how the binlog has the TIMESTAMP.
+async fn a_time_is_not_taken_for_one_that_reads_the_same_in_another_zone(flavour: Flavour) {
+    let create = "SET GLOBAL time_zone = '+08:00'; SET time_zone = '+08:00'; \
+                  CREATE TABLE t (id INT PRIMARY KEY, n INT, at TIMESTAMP NULL); INSERT INTO t VALUES (1, 0, '2020-10-10 10:00:00')";
+    let mut pair = Pair::of(flavour, create, &["shop.t"], "conflict = 'merge'\nddl = 'ignore'").await;
+    let alter = "SET time_zone = '+08:00'; ALTER TABLE t MODIFY at DATETIME";
+    let at_sh = [(1, alter), (1, "UPDATE t SET at = at - INTERVAL 8 HOUR")];
+    pair.apart(&at_sh, &[(3, "UPDATE t SET n = 1"), (4, alter)]).await;
+    pair.deployment.start_all().await;
+    for server in [&pair.sh, &pair.bj] {
+        wait_rows(server, "SELECT * FROM shop.t", &["1|1|2020-10-10 02:00:00"]).await;
     }
 }
 

@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 
 use super::amount::Amount;
+use super::readings::readings;
 use crate::binlog::image::{self, BLOB_COMPRESSED, JSON, Places, STRING, VARCHAR_COMPRESSED};
 use crate::binlog::pack;
 use crate::binlog::value::Value;
@@ -75,7 +76,16 @@ impl<'a> Cell<'a> {
         if let (Some(own), Some(other)) = (self.amount(), other.amount()) {
             return own == other;
         }
-        self.literal().is_some_and(|own| Some(own) == other.literal())
+        // Such a one's literal is in UTC, and another's in the server's zone.
+        let is_zoned = |cell: &Cell<'_>| matches!(cell.value(), Some(Value::Timestamp { .. }));
+        is_zoned(self) == is_zoned(other) && self.literal().is_some_and(|own| Some(own) == other.literal())
+    }
+
+    /// Whether it is the same value, or what an `ALTER` makes of it. For the conflict log alone: see [`readings`].
+    pub(super) fn reads_as(&self, other: &Cell<'_>) -> bool {
+        let all =
+            |cell: &Cell<'_>| cell.value().map(|value| readings(&value, cell.column)).unwrap_or_default();
+        self.is(other) || !self.is_typed_as(other) && all(self).iter().any(|own| all(other).contains(own))
     }
 
     /// Times have all six digits, however many their column has.

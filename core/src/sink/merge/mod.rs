@@ -9,6 +9,7 @@
 //! | `row` | the rules: one row, and the changes that come for it one after the other |
 //! | `table` | which columns are sums, and which are one value |
 //! | `cell` | a column's value in an image |
+//! | `readings` | what a value reads as in a column of another type |
 //! | `amount` | exact numbers of any size |
 //! | `account` | what each side gave, for the conflict log |
 //!
@@ -17,6 +18,7 @@
 mod account;
 mod amount;
 mod cell;
+mod readings;
 mod row;
 mod table;
 

@@ -220,7 +220,7 @@ impl<'a> MergingRow<'a> {
                 self.version.is_some() && !change.base.is_some_and(|base| self.is_yet_to_come(base))
             }
             (Some(before), None, Some(cells)) => {
-                let is_loss = !self.is_same_row(before, cells);
+                let is_loss = !self.reads_as_same_row(before, cells);
                 self.note_deleted(version);
                 is_loss
             }
@@ -273,6 +273,11 @@ impl<'a> MergingRow<'a> {
     fn is_same_row(&self, a: &[Cell<'_>], b: &[Cell<'_>]) -> bool {
         let mut stored = (0..a.len()).filter(|at| self.is_stored(*at));
         stored.all(|at| a[at].is(&b[at]))
+    }
+
+    fn reads_as_same_row(&self, a: &[Cell<'_>], b: &[Cell<'_>]) -> bool {
+        let mut stored = (0..a.len()).filter(|at| self.is_stored(*at));
+        stored.all(|at| a[at].reads_as(&b[at]))
     }
 
     fn is_stored(&self, at: usize) -> bool {

@@ -140,9 +140,11 @@ impl<'a> MergingRow<'a> {
         let is_later = Some(version) >= latest;
         let is_left_out = matches!(self.restraint, Some(Restraint::Values | Restraint::All));
         for &at in group {
-            let differs = self.is_stored(at) && !merged[at].is(&after[at]);
+            let differs = self.is_stored(at) && !merged[at].reads_as(&after[at]);
             let (was_seen, is_written) = match started {
-                Started::From(before) => (merged[at].is(&before[at]), after[at].was_written(&before[at])),
+                Started::From(before) => {
+                    (merged[at].reads_as(&before[at]), after[at].was_written(&before[at]))
+                }
                 Started::Zero => (false, true),
                 // The two are changes of one history.
                 Started::Owed(_) | Started::Anew => (true, false),
@@ -175,12 +177,12 @@ impl<'a> MergingRow<'a> {
         let mut account = std::mem::take(&mut self.account);
         let last = Cell::all(&self.table.source.columns, last).ok()?;
         let cells = self.cells.as_deref().unwrap_or_default();
-        if account.changes == 0 || account.lost.is_empty() && self.is_same_row(cells, &last) {
+        if account.changes == 0 || account.lost.is_empty() && self.reads_as_same_row(cells, &last) {
             return None;
         }
         for (at, cell) in cells.iter().enumerate().filter(|(at, _)| self.is_stored(*at)) {
             let added = Some(&self.added[at]).filter(|added| !added.is_zero());
-            let from = match (added.is_some() || self.given[at], cell.is(&last[at])) {
+            let from = match (added.is_some() || self.given[at], cell.reads_as(&last[at])) {
                 (true, false) if added.is_some() => MergeSide::Both,
                 (true, _) => MergeSide::Incoming,
                 (false, false) => MergeSide::Local,

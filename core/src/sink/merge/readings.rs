@@ -1,0 +1,99 @@
+//! The texts that a value may read as once an `ALTER` has given its column another type.
+//!
+//! Two values that share one are most likely one value before and after it. That is enough to keep a row out of the conflict
+//! log, and never enough to leave out a write.
+
+use std::net::{Ipv4Addr, Ipv6Addr};
+
+use crate::binlog::image::{BLOB_COMPRESSED, JSON, VARCHAR_COMPRESSED};
+use crate::binlog::json;
+use crate::binlog::value::Value;
+use crate::catalog::{ADDRESSES, Column};
+use crate::charset;
+use crate::sink::literal::unpack_column;
+use crate::sink::printed;
+
+/// A text has one at most, as `'1.0'` is not `'1'`.
+pub(super) fn readings(value: &Value<'_>, column: &Column) -> Vec<String> {
+    if let Value::Bytes(bytes) = value {
+        let may_be = |kind: &&str| column.may_be_address() || column.column_type.as_deref() == Some(kind);
+        let addresses = ADDRESSES.into_iter().filter(may_be).map(|kind| of_address(bytes, kind));
+        return addresses.chain(of_string(bytes, column)).collect();
+    }
+    let Some(printed) = printed::text(value, column) else { return Vec::new() };
+    let short =
+        if printed.contains('.') { printed.trim_end_matches('0').trim_end_matches('.') } else { &printed };
+    let mut all = match value {
+        Value::Float(number) => vec![f64::from(*number).to_string()],
+        Value::Decimal { .. } | Value::Time { .. } => vec![short.to_owned()],
+        Value::DateTime { .. } | Value::Timestamp { .. } => {
+            vec![short.to_owned(), short.trim_end_matches(" 00:00:00").to_owned()]
+        }
+        Value::Set(_) => {
+            let mut labels: Vec<&str> = printed.split(',').collect();
+            labels.sort_unstable();
+            vec![labels.join(",")]
+        }
+        _ => Vec::new(),
+    };
+    all.push(printed);
+    all
+}
+
+fn of_string(bytes: &[u8], column: &Column) -> Option<String> {
+    let bytes = match column.type_code {
+        JSON => return json::text(bytes).ok(),
+        BLOB_COMPRESSED | VARCHAR_COMPRESSED => unpack_column(bytes)?,
+        _ => bytes.to_vec(),
+    };
+    match column.text_collation() {
+        Some(collation) => charset::text(collation, &bytes),
+        None => String::from_utf8(bytes).ok(),
+    }
+}
+
+fn of_address(bytes: &[u8], kind: &str) -> String {
+    match kind {
+        "inet4" => Ipv4Addr::from(padded::<4>(bytes)).to_string(),
+        "inet6" => Ipv6Addr::from(padded::<16>(bytes)).to_string(),
+        _ => {
+            let digits = format!("{:032x}", u128::from_be_bytes(padded(bytes)));
+            [0..8, 8..12, 12..16, 16..20, 20..32].map(|group| &digits[group]).join("-")
+        }
+    }
+}
+
+/// Images leave out the zero bytes at the end.
+fn padded<const BYTES: usize>(bytes: &[u8]) -> [u8; BYTES] {
+    std::array::from_fn(|at| bytes.get(at).copied().unwrap_or(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::binlog::image::{DATETIME2, DOUBLE, VARCHAR};
+    use crate::binlog::testing::column;
+
+    #[test]
+    fn only_zeros_that_say_nothing_are_left_out() {
+        let time = |hour, micros| {
+            let value = Value::DateTime {
+                year: 2020,
+                month: 10,
+                day: 10,
+                hour,
+                minute: 0,
+                second: 0,
+                micros,
+                decimals: 3,
+            };
+            readings(&value, &column("c", DATETIME2, 3, 0)).into_iter().min_by_key(String::len)
+        };
+        assert_eq!(time(0, 0).as_deref(), Some("2020-10-10"));
+        assert_eq!(time(10, 0).as_deref(), Some("2020-10-10 10:00:00"));
+        assert_eq!(time(0, 100_000).as_deref(), Some("2020-10-10 00:00:00.1"));
+        assert_eq!(readings(&Value::Double(100.0), &column("c", DOUBLE, 8, 0)), ["100"]);
+        assert_eq!(readings(&Value::Bytes(b"1.0"), &column("c", VARCHAR, 9, 45)), ["1.0"]);
+        assert_eq!(readings(&Value::Null, &column("c", VARCHAR, 9, 45)), [""; 0]);
+    }
+}
