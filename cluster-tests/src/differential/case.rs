@@ -109,6 +109,9 @@ pub struct Case {
     pub path: Path,
     pub rows: CaseRows,
     pub tables: Vec<Table>,
+    /// Inserts that both sides run first, unlogged: like most rows of a real table, theirs have no version. By the [`Side`]
+    /// whose own they count as.
+    pub old_rows: [Vec<CaseStatement>; 2],
     pub phases: Vec<CasePhase>,
     /// How many parts there are.
     pub parts: u32,
@@ -123,6 +126,12 @@ impl Case {
             [_, false] => Some(Side::Sh),
             [false, true] => Some(Side::Bj),
         }
+    }
+
+    /// The inserts of a side's old rows as SQL.
+    pub fn old_rows(&self, side: Side, out: &LeftOut, tables: &[String]) -> Vec<String> {
+        let kept = self.old_rows[side as usize].iter().filter(|insert| !out.contains(&insert.part));
+        kept.flat_map(|insert| insert.sql(self, out, tables)).collect()
     }
 
     /// The transactions of a phase at a side as SQL, `tables` being the names of its tables.
@@ -146,7 +155,11 @@ impl Case {
     /// or renamed later goes with the statement that does so.
     pub fn parts_from_large_to_small(&self) -> Vec<Vec<CasePart>> {
         let transactions = || self.phases.iter().flat_map(|phase| phase.writes.iter().flatten());
-        let statements = || transactions().flat_map(|transaction| &transaction.statements);
+        let statements = || {
+            transactions()
+                .flat_map(|transaction| &transaction.statements)
+                .chain(self.old_rows.iter().flatten())
+        };
         let ddl = || self.phases.iter().flat_map(|phase| &phase.ddl);
         vec![
             self.tables.iter().map(|table| table.part).collect(),

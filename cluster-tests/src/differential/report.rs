@@ -118,6 +118,9 @@ pub fn script(case: &Case, out: &LeftOut, names: &[String]) -> String {
             text += &format!("-- at bj:\n{bj};\n");
         }
     }
+    for sql in Side::BOTH.map(|side| case.old_rows(side, out, names)).concat() {
+        text += &format!("-- at both, unlogged:\n{sql};\n");
+    }
     for (number, phase) in case.phases.iter().enumerate() {
         for ddl in &phase.ddl {
             let Some(sql) = ddl.sql(&case.tables, number, names, Side::Sh, case.path, out) else { continue };

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::bench::{Bench, Ran};
-use super::case::{Case, LeftOut};
+use super::case::{Case, Channel, LeftOut};
 use super::generate;
 use super::report::{Difference, script};
 use super::shrink::{Limits, shrink};
@@ -16,12 +16,14 @@ const SHRINKING: Limits = Limits { tries_max: 300, time_max: Duration::from_secs
 const RUNS_A_TRY: u32 = 2;
 
 /// Which cases.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct CaseRounds {
     first_seed: u64,
     until: Until,
     /// How often each runs: what hangs on who comes first does not appear each time.
     times: u64,
+    /// Cases in others are passed over.
+    channels: Vec<Channel>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -33,7 +35,7 @@ enum Until {
 impl CaseRounds {
     /// `WEFT_SEED` alone is one case. `WEFT_ROUNDS` is so many, `WEFT_SECONDS` as many as begin within
     /// that time, from `WEFT_SEED` or 1 on. Without any of them it is `count` from 1 on. `WEFT_TIMES` says
-    /// how often each of them runs.
+    /// how often each of them runs, `WEFT_CHANNELS` of which channels they are to be.
     pub fn from_environment(count: u64) -> CaseRounds {
         let number = |name: &str| {
             std::env::var(name).ok().map(|text| match text.parse() {
@@ -47,10 +49,23 @@ impl CaseRounds {
             (None, Some(rounds)) => Until::Count(rounds),
             (None, None) => Until::Count(if seed.is_some() { 1 } else { count }),
         };
-        CaseRounds { first_seed: seed.unwrap_or(1), until, times: number("WEFT_TIMES").unwrap_or(1) }
+        let named = |name: &str| {
+            let channel = Channel::ALL.into_iter().find(|channel| channel.name == name);
+            channel.unwrap_or_else(|| {
+                panic!("WEFT_CHANNELS: {name:?} is none of {:?}", Channel::ALL.map(|one| one.name))
+            })
+        };
+        let channels = std::env::var("WEFT_CHANNELS")
+            .map_or(Channel::ALL.to_vec(), |names| names.split(',').map(named).collect());
+        CaseRounds {
+            first_seed: seed.unwrap_or(1),
+            until,
+            channels,
+            times: number("WEFT_TIMES").unwrap_or(1),
+        }
     }
 
-    fn seeds(self, began: Instant) -> impl Iterator<Item = u64> {
+    fn seeds(&self, began: Instant) -> impl Iterator<Item = u64> {
         let seeds = (self.first_seed..).take_while(move |seed| match self.until {
             Until::Count(count) => seed - self.first_seed < count,
             Until::Passed(time) => began.elapsed() < time,
@@ -84,12 +99,12 @@ async fn run_cases(
     let mut bench = Bench::start(flavours).await;
     let began = Instant::now();
     let mut total = Ran::default();
-    for seed in rounds.seeds(began) {
+    let cases = rounds.seeds(began).map(|seed| draw(seed, flavours));
+    for case in cases.filter(|case| rounds.channels.contains(&case.channel)) {
         if bench.runs() >= CASES_A_BENCH {
             verify(&bench);
             bench = Bench::start(flavours).await;
         }
-        let case = draw(seed, flavours);
         match bench.run(&case, &LeftOut::new()).await {
             Ok(ran) => total += ran,
             Err(difference) => fail(bench, flavours, &case, difference, test).await,

@@ -154,6 +154,7 @@ impl Bench {
                     .unwrap_or_else(|error| panic!("{sql}: {error}"));
             }
         }
+        self.load_old_rows(run).await;
         let mut ran = Ran { cases: 1, ..Ran::default() };
         for (number, phase) in case.phases.iter().enumerate() {
             let sides = [phase.first, phase.first.other()];
@@ -193,6 +194,28 @@ impl Bench {
             }
         }
         Ok(ran)
+    }
+
+    async fn load_old_rows(&mut self, run: &Run<'_>) {
+        for side in Side::BOTH {
+            let conn = &mut self.conns[side as usize];
+            must(conn, "SET sql_log_bin = 0, timestamp = 1600000000").await;
+            for owner in Side::BOTH {
+                let inserts = vec![run.case.old_rows(owner, run.out, &run.names)];
+                let journal =
+                    if owner == side { &mut self.journals[side as usize] } else { &mut Journal::default() };
+                journal.write(conn, inserts, Duration::ZERO).await;
+            }
+        }
+        // Two flavours make different values of some literals, such as a point's axes. Such a table begins empty.
+        let are_mixed = self.servers[0].flavour() != self.servers[1].flavour();
+        let (sh, bj) = (self.rows(Side::Sh, run, 1).await, self.rows(Side::Bj, run, 1).await);
+        for conn in &mut self.conns {
+            for at in (0..run.names.len()).filter(|at| are_mixed && sh[*at] != bj[*at]) {
+                must(conn, &format!("DELETE FROM {}", run.names[at])).await;
+            }
+            must(conn, "SET sql_log_bin = 1, timestamp = DEFAULT").await;
+        }
     }
 
     /// Has the nodes run, or not.

@@ -167,8 +167,13 @@ pub fn altered(seed: u64, flavours: [Flavour; 2]) -> Case {
         let pause = Duration::from_millis(*dice.one(&PAUSES_MS));
         CasePhase { ddl, first, quiet: false, apart, unread: dice.chance(15), pause, writes }
     });
-    let phases = phases.collect();
-    Case { seed, channel, path, rows, tables, phases, parts: dice.parts }
+    let mut phases: Vec<CasePhase> = phases.collect();
+    let old_rows = writes::old_rows(&mut dice, &tables, rows);
+    // So that they are still without a version when the table is altered.
+    if !old_rows[0].is_empty() && dice.chance(60) {
+        phases[0].writes = Default::default();
+    }
+    Case { seed, channel, path, rows, tables, old_rows, phases, parts: dice.parts }
 }
 
 /// What a side writes while its table is that of a phase.
@@ -187,7 +192,7 @@ fn transactions(
     if rows == CaseRows::Own {
         all.extend((0..dice.up_to(COUNTS_MAX)).map(|_| writes::count_up(dice, phase)));
         all[1..].shuffle(&mut dice.random);
-        writes::keep_to_own_rows(&mut all, &tables[0], side);
+        writes::keep_to_own_rows(all.iter_mut().flat_map(|one| &mut one.statements), &tables[0], side);
     }
     all
 }

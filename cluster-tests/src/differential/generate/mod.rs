@@ -80,7 +80,8 @@ pub fn case(seed: u64, flavours: [Flavour; 2]) -> Case {
         CasePhase { ddl, first, quiet, apart: false, unread: false, pause: Duration::ZERO, writes }
     });
     let phases = phases.collect();
-    Case { seed, channel, path, rows: CaseRows::Shared, tables, phases, parts: dice.parts }
+    let old_rows = writes::old_rows(&mut dice, &tables, CaseRows::Shared);
+    Case { seed, channel, path, rows: CaseRows::Shared, tables, old_rows, phases, parts: dice.parts }
 }
 
 #[cfg(test)]

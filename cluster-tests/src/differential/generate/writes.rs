@@ -6,10 +6,11 @@ use super::Dice;
 use super::tables::{CODE, IDS, LARGE};
 use crate::differential::case::schema::Table;
 use crate::differential::case::statement::{Action, CaseStatement, Given};
-use crate::differential::case::{CasePart, Side, Transaction, TransactionEnd};
+use crate::differential::case::{CasePart, CaseRows, Side, Transaction, TransactionEnd};
 
 const STATEMENTS_MAX: usize = 5;
 const BULK_ROWS: usize = 60;
+const OLD_ROWS_MAX: usize = 12;
 
 /// Draws a transaction of a phase.
 pub(super) fn transaction(dice: &mut Dice, tables: &[Table], phase: usize) -> Transaction {
@@ -34,6 +35,28 @@ pub(super) fn transaction(dice: &mut Dice, tables: &[Table], phase: usize) -> Tr
     let statements =
         actions.into_iter().map(|action| CaseStatement { part: dice.part(), phase, action }).collect();
     Transaction { part, end, statements }
+}
+
+/// Draws the rows that the tables have before anything is logged.
+pub(super) fn old_rows(dice: &mut Dice, tables: &[Table], whose: CaseRows) -> [Vec<CaseStatement>; 2] {
+    let are_any = dice.chance(60);
+    Side::BOTH.map(|side| {
+        if !are_any || side == Side::Bj && whose != CaseRows::Own {
+            return Vec::new();
+        }
+        let insert = |(table, of)| {
+            let (columns, count) = (writable(of, 0), dice.up_to(OLD_ROWS_MAX));
+            let rows = rows(dice, of, &columns, 0, count);
+            let action =
+                Action::Insert { verb: "INSERT IGNORE", table, columns, rows, on_duplicate: Vec::new() };
+            CaseStatement { part: dice.part(), phase: 0, action }
+        };
+        let mut inserts: Vec<CaseStatement> = tables.iter().enumerate().map(insert).collect();
+        if whose == CaseRows::Own {
+            keep_to_own_rows(&mut inserts, &tables[0], side);
+        }
+        inserts
+    })
 }
 
 /// Counts up in some rows of the first table: a count that is lost stays so, where another write would be overwritten.
@@ -67,11 +90,15 @@ pub(super) fn upserts(dice: &mut Dice, of: &Table, phase: usize) -> Transaction 
     Transaction { part: dice.part(), end, statements }
 }
 
-/// Has the transactions touch only the rows that have the side's number in the first column of the table's primary key.
-pub(super) fn keep_to_own_rows(transactions: &mut [Transaction], table: &Table, side: Side) {
+/// Has the statements touch only the rows that have the side's number in the first column of the table's primary key.
+pub(super) fn keep_to_own_rows<'a>(
+    statements: impl IntoIterator<Item = &'a mut CaseStatement>,
+    table: &Table,
+    side: Side,
+) {
     let (owner, number) = (table.primary_key[0], (side as usize).to_string());
     let own = format!("{} = {number} AND ", table.columns[owner].name);
-    for statement in transactions.iter_mut().flat_map(|transaction| &mut transaction.statements) {
+    for statement in statements {
         match &mut statement.action {
             Action::Insert { columns, rows, on_duplicate, .. } => {
                 let at = columns.iter().position(|column| *column == owner).expect("an insert gives the key");
