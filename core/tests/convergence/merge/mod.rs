@@ -20,6 +20,8 @@ enum Also {
     Deletes,
     UniqueValues,
     KeyChanges,
+    /// Longer histories of more rows, in larger batches: three rows of one may want one unique value.
+    Crowds,
     /// Sums come near zero, and columns near their CHECK.
     Bounds,
     /// Lines are cut for longer than ledgers remember.
@@ -28,6 +30,10 @@ enum Also {
 
 const FIRST: Row = Row { id: 0, p: 0, q: 0, a: 1, b: 15, n: 1_000 };
 
+fn ids(also: &[Also]) -> std::ops::Range<i64> {
+    0..if also.contains(&Also::Crowds) { 4 } else { 2 }
+}
+
 fn pick<T: Copy>(rng: &mut StdRng, values: &[T]) -> T {
     *values.choose(rng).expect("some")
 }
@@ -35,7 +41,7 @@ fn pick<T: Copy>(rng: &mut StdRng, values: &[T]) -> T {
 /// A transaction that the site's table takes; none where it would refuse it.
 fn transaction(rng: &mut StdRng, world: &World, site: usize, also: &[Also]) -> Vec<Event> {
     let has = |what| also.contains(&what);
-    let id = if has(Also::Inserts) { rng.random_range(0..2) } else { 0 };
+    let id = if has(Also::Inserts) { rng.random_range(ids(also)) } else { 0 };
     let b =
         |rng: &mut StdRng| if has(Also::Bounds) { rng.random_range(0..6) } else { rng.random_range(10..16) };
     let new = |rng: &mut StdRng| {
@@ -62,9 +68,9 @@ fn transaction(rng: &mut StdRng, world: &World, site: usize, also: &[Also]) -> V
             None => break,
             Some(_) if has(Also::Deletes) && rng.random_bool(0.15) => None,
             Some(row)
-                if has(Also::KeyChanges) && rng.random_bool(0.1) && world.row(site, 1 - id).is_none() =>
+                if has(Also::KeyChanges) && rng.random_bool(0.1) && world.row(site, id ^ 1).is_none() =>
             {
-                return [events, vec![(Some(row), Some(Row { id: 1 - id, ..row }))]].concat();
+                return [events, vec![(Some(row), Some(Row { id: id ^ 1, ..row }))]].concat();
             }
             Some(row) => Some(update(rng, row)),
         };
@@ -84,8 +90,9 @@ fn run(seed: u64, sites: usize, also: &[Also]) -> usize {
         World::new(sites, &[Row { b: if also.contains(&Also::Bounds) { 5 } else { 15 }, ..FIRST }]);
     world::tell(|| format!("--- {sites} sites"));
     world.skew_s = (0..sites).map(|_| pick(rng, &[0, 1, 2])).collect();
-    let (lines, writes) = (world.lines(), pick(rng, &[0.1, 0.35]));
-    let mut left = rng.random_range(3..26);
+    let (shares, scale) = if also.contains(&Also::Crowds) { ([0.7, 0.95], 5) } else { ([0.1, 0.35], 1) };
+    let (lines, writes) = (world.lines(), pick(rng, &shares));
+    let mut left = scale * rng.random_range(3..26);
     while left > 0 {
         if rng.random_bool(writes) {
             let site = rng.random_range(0..sites);
@@ -96,7 +103,7 @@ fn run(seed: u64, sites: usize, also: &[Also]) -> usize {
             world.pass_ms(pick(rng, &[0, 0, 20, 20, 400, 1_200]));
             left -= 1;
         } else {
-            world.take(pick(rng, &lines), pick(rng, &[1, 1, 2, 5]));
+            world.take(pick(rng, &lines), pick(rng, &[1, 1, 2, 5]) * scale as usize);
         }
         if rng.random_bool(0.02) {
             world.sites[0].fail_over();
@@ -113,18 +120,24 @@ fn run(seed: u64, sites: usize, also: &[Also]) -> usize {
         written.chain([FIRST]).any(|other| (other.id, other.p, other.q) == (row.id, row.p, row.q))
     };
     assert!(rows.iter().all(|row| row.passes_check() && wanted(row)), "nobody wrote that: {rows:?}");
-    (0..2).filter(|id| promise::holds(&world, *id)).count()
+    ids(also).filter(|id| promise::holds(&world, *id)).count()
 }
 
-fn holds(sites: &[usize], also: &[Also]) {
-    let seeds = crate::seeds_of(300);
+/// [`run`] of each seed with each number of sites.
+fn run_all(seeds: &[u64], sites: &[usize], also: &[Also]) -> usize {
     let mut promised = 0;
     for &sites in sites {
-        for &seed in &seeds {
+        for &seed in seeds {
             let ran = std::panic::catch_unwind(|| run(seed, sites, also));
             promised += ran.unwrap_or_else(|_| panic!("WEFT_SEED={seed}, {sites} sites, {also:?}"));
         }
     }
+    promised
+}
+
+fn holds(sites: &[usize], also: &[Also]) {
+    let seeds = crate::seeds_of(300);
+    let promised = run_all(&seeds, sites, also);
     assert!(
         seeds.len() == 1 || promised > seeds.len() * sites.len() / 2,
         "of too few rows something was promised"
@@ -150,4 +163,11 @@ fn what_does_not_fit_is_on_record_to_the_last_increment() {
 fn sites_end_equal_whatever_was_merged() {
     use Also::*;
     holds(&[2, 3], &[Inserts, Deletes, UniqueValues, KeyChanges, Bounds, LongCuts]);
+}
+
+#[test]
+fn sites_end_equal_where_many_rows_want_few_unique_values() {
+    use Also::*;
+    // Nearly every row meets an eviction, so that little is promised of its values.
+    run_all(&crate::seeds_of(1_500), &[2, 3], &[Inserts, Deletes, UniqueValues, KeyChanges, Crowds]);
 }
