@@ -8,8 +8,8 @@ use weft_core::filter::decide::ConflictRule;
 use weft_core::filter::verdict::Verdict;
 use weft_core::key_hash::KeyHash;
 use weft_core::mark::ScnRange;
-use weft_core::scn::LogPosition;
-use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase};
+use weft_core::scn::{LogPosition, Scn};
+use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase, row_events};
 use weft_core::sink::merge::Merging;
 use weft_core::sink::step::{Found, Outcome, RetryCause, Step};
 use weft_core::stop::Stop;
@@ -30,11 +30,11 @@ pub fn local(time: u64) -> Version {
 }
 
 pub fn batch(rule: ConflictRule, deliveries: &[Arc<Delivery>]) -> Apply {
-    batch_of(rule, false, deliveries)
+    batch_of(config(rule, false), deliveries)
 }
 
-fn batch_of(rule: ConflictRule, passes_on: bool, deliveries: &[Arc<Delivery>]) -> Apply {
-    let config = ApplyConfig {
+fn config(rule: ConflictRule, passes_on: bool) -> ApplyConfig {
+    ApplyConfig {
         rule,
         names_versions: false,
         source: SOURCE,
@@ -42,7 +42,10 @@ fn batch_of(rule: ConflictRule, passes_on: bool, deliveries: &[Arc<Delivery>]) -
         merging: Merging::No,
         passes_on,
         row_events: |delivery, _, image, _| Ok(delivery.transaction.bytes(image).to_vec()),
-    };
+    }
+}
+
+fn batch_of(config: ApplyConfig, deliveries: &[Arc<Delivery>]) -> Apply {
     let base = MarkBase { watermark: scn(1), watermark_time: Micros(1), runs: ShardRuns::default() };
     let units: Vec<_> =
         deliveries.iter().zip(0..).map(|(delivery, sequence)| unit(delivery, sequence)).collect();
@@ -51,7 +54,7 @@ fn batch_of(rule: ConflictRule, passes_on: bool, deliveries: &[Arc<Delivery>]) -
 
 /// At a target that passes rows on.
 pub fn relaying(deliveries: &[Arc<Delivery>]) -> Apply {
-    batch_of(ConflictRule::LastWriteWins, true, deliveries)
+    batch_of(config(ConflictRule::LastWriteWins, true), deliveries)
 }
 
 pub fn lww(deliveries: &[Arc<Delivery>]) -> Apply {
@@ -203,6 +206,22 @@ fn where_values_are_converted_any_update_may_leave_no_event_and_the_mark_carries
         script.marks.iter().map(|mark| mark.carried.len()).sum::<usize>()
     };
     assert_eq!((carried(Found::Yes), carried(Found::Converted)), (0, 1));
+}
+
+/// No server's row gets this far, as its capture has read it. Those of these tests are no events.
+#[test]
+fn a_row_that_cannot_be_read_stops_as_one_that_can_be_skipped() {
+    let config = ApplyConfig { row_events, ..config(ConflictRule::LastWriteWins, true) };
+    let mut script = Script::new(&[], &[]);
+    script.run(batch_of(config, &[delete(10, 1, 8, None)]));
+    let stop = script.stop();
+    assert_eq!((stop.scn, stop.kind), (Some(Scn { row: 1, ..scn(10) }), StopKind::DoesNotFit));
+    assert!(
+        stop.reason.contains("cannot be read") && stop.reason.contains("skip this change"),
+        "{}",
+        stop.reason
+    );
+    assert!(script.marks.is_empty() && script.writes.is_empty());
 }
 
 /// The row was evicted by two sites at once, each of which got the other's: named once more, it would go

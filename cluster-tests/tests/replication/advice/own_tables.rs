@@ -95,6 +95,8 @@ async fn a_capture_begins_anew_behind_a_mark_that_it_cannot_read() {
     for (id, (breaks, words)) in (1..).zip([
         ("INSERT INTO weft.mark VALUES ('c', 'gz.main', 0, 1, X'04')", "a row of weft.mark cannot be read"),
         ("SET binlog_row_image = MINIMAL; UPDATE weft.mark SET epoch = 2", "without all its columns"),
+        // Damage may look like a later release's work, and then there is none to upgrade to.
+        ("INSERT INTO weft.mark VALUES ('c', 'gz.main', 1, 1, X'63')", "upgrade this node"),
     ]) {
         pair.sh.execute(&format!("{breaks}; INSERT INTO shop.t VALUES ({id}, 1)")).await;
         let reason = stopped(&pair, "orders", words).await;
@@ -124,11 +126,13 @@ async fn delete_as_advised(pair: &Pair, table: &str) {
 
 #[tokio::test]
 async fn a_damaged_mark_is_deleted_as_the_reason_says() {
-    for channel in [BOTH_WAYS.to_owned(), format!("{ONE_WAY}shards = 1\n")] {
-        let mut pair = Pair::start(TABLE, &channel).await;
+    let one_shard = format!("{ONE_WAY}shards = 1\n");
+    let (cut, of_no_release) = ("LEFT(body, 3)", "X'63'");
+    for (channel, body) in [(BOTH_WAYS, cut), (&one_shard, cut), (BOTH_WAYS, of_no_release)] {
+        let mut pair = Pair::start(TABLE, channel).await;
         pair.sh.execute("INSERT INTO shop.t VALUES (1, 1); UPDATE shop.t SET v = 2").await;
         wait_rows(&pair.bj, "SELECT * FROM shop.t", &["1|2"]).await;
-        damage(&mut pair, BJ, "UPDATE weft.mark SET body = LEFT(body, 3) WHERE shard = 0").await;
+        damage(&mut pair, BJ, &format!("UPDATE weft.mark SET body = {body} WHERE shard = 0")).await;
         pair.sh.execute("INSERT INTO shop.t VALUES (2, 2)").await;
         delete_as_advised(&pair, "weft.mark").await;
         pair.untroubled(BJ, "sh.main").await;
