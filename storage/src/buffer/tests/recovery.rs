@@ -117,6 +117,28 @@ fn a_frame_that_is_damaged_while_the_buffer_is_open_is_found_by_the_next_reader(
     assert_eq!(read_after(&buffer, scn(6)).unwrap().len(), 14);
 }
 
+/// The segment that is being written cannot go while the buffer is open.
+#[test]
+fn the_restart_that_is_advised_drops_a_damaged_frame_of_the_newest_segment() {
+    let directory = tempfile::tempdir().unwrap();
+    let (buffer, _) = open(directory.path(), roomy());
+    buffer.begin(scn(0)).unwrap();
+    (1..=3).for_each(|pos| buffer.append(&sized(pos, 3000)).unwrap());
+    buffer.sync().unwrap();
+    overwrite(&segment_files(directory.path())[1], DATA_AT + 1000, b"damage");
+    assert!(
+        matches!(read_after(&buffer, scn(0)), Err(BufferError::TooOld { .. })),
+        "the older one goes first"
+    );
+    let said = read_after(&buffer, scn(2)).unwrap_err().to_string();
+    assert!(said.contains("restart the node, which drops it"), "{said}");
+    drop(buffer);
+    let (buffer, report) = open(directory.path(), roomy());
+    assert_eq!(report.newest, Some(scn(2)));
+    buffer.append(&sized(3, 3000)).unwrap();
+    assert_eq!(read_after(&buffer, scn(2)).unwrap(), [sized(3, 3000)]);
+}
+
 #[test]
 fn a_lost_segment_costs_the_older_ones_if_later_ones_are_on_disk() {
     let directory = tempfile::tempdir().unwrap();
