@@ -207,11 +207,10 @@ impl Bench {
                 journal.write(conn, inserts, Duration::ZERO).await;
             }
         }
-        // Two flavours make different values of some literals, such as a point's axes. Such a table begins empty.
-        let are_mixed = self.servers[0].flavour() != self.servers[1].flavour();
+        // One insert may give two results: by `UUID()`, or by how a flavour orders a point's axes. Such a table begins empty.
         let (sh, bj) = (self.rows(Side::Sh, run, 1).await, self.rows(Side::Bj, run, 1).await);
         for conn in &mut self.conns {
-            for at in (0..run.names.len()).filter(|at| are_mixed && sh[*at] != bj[*at]) {
+            for at in (0..run.names.len()).filter(|at| sh[*at] != bj[*at]) {
                 must(conn, &format!("DELETE FROM {}", run.names[at])).await;
             }
             must(conn, "SET sql_log_bin = 1, timestamp = DEFAULT").await;
