@@ -16,6 +16,7 @@ on_both_flavours! {
     tables_that_are_altered_at_one_site_first_are_merged_by_name_and_value
     a_value_that_has_another_type_at_the_other_site_is_no_conflict
     a_time_is_not_taken_for_one_that_reads_the_same_in_another_zone
+    a_key_that_is_computed_from_a_sum_is_warned_of_and_its_stop_ends_as_advised
     values_of_every_type_are_taken_and_kept_exactly
 }
 
@@ -232,6 +233,33 @@ async fn a_time_is_not_taken_for_one_that_reads_the_same_in_another_zone(flavour
     for server in [&pair.sh, &pair.bj] {
         wait_rows(server, "SELECT * FROM shop.t", &["1|1|2020-10-10 02:00:00"]).await;
     }
+}
+
+/// Only the server knows what the merged row's value is, so that its holder is not found and evicted.
+async fn a_key_that_is_computed_from_a_sum_is_warned_of_and_its_stop_ends_as_advised(flavour: Flavour) {
+    let create = "CREATE TABLE t (id INT PRIMARY KEY, n INT NOT NULL, twice INT AS (2 * n) VIRTUAL UNIQUE); \
+                  INSERT INTO t (id, n) VALUES (1, 0), (2, 3)";
+    let mut pair = Pair::of(flavour, create, &["shop.t"], "conflict = 'merge'\nsums = ['shop.t.n']").await;
+    let config = pair.deployment.config().display().to_string();
+    let warns =
+        || run_program(&["check", "--config", &config]).1.contains("generated column twice in key twice");
+    assert!(warns());
+    pair.apart(&[(1, "UPDATE t SET n = n + 1 WHERE id = 1")], &[(3, "UPDATE t SET n = n + 2 WHERE id = 1")])
+        .await;
+    [SH, BJ].into_iter().for_each(|site| pair.deployment.start(site));
+    wait_until(PATIENCE, "the merge stops", async || {
+        let reason = pair.deployment.direction(SH, "orders", "bj.main").await?.reason.unwrap_or_default();
+        if reason.contains("give it another value") { Ok(()) } else { Err(reason) }
+    })
+    .await;
+    pair.sh.execute("UPDATE shop.t SET n = 9 WHERE id = 2").await;
+    for server in [&pair.sh, &pair.bj] {
+        wait_rows(server, "SELECT * FROM shop.t ORDER BY id", &["1|3|6", "2|9|18"]).await;
+    }
+    for server in [&pair.sh, &pair.bj] {
+        server.execute("SET sql_log_bin = 0; ALTER TABLE shop.t DROP KEY twice, ADD KEY (twice)").await;
+    }
+    assert!(!warns());
 }
 
 /// Both are large transactions, and the second meets its rows in other parts again.
