@@ -3,6 +3,7 @@
 //! Bytes come from a server, a peer or a file, so every parser here refuses what it cannot read with
 //! a typed error: it neither panics nor allocates more than it was given bytes for.
 
+pub mod address;
 pub mod altered;
 mod assembled;
 pub mod assembler;

@@ -49,7 +49,7 @@ fn of_column(column: &Column) -> Json {
                 ]);
                 point
             }
-            BytesForm::Text(_) | BytesForm::Uuid | BytesForm::Inet4 | BytesForm::Inet6 => plain("string"),
+            BytesForm::Text(_) | BytesForm::Address(_) => plain("string"),
         },
     };
     (field["field"], field["optional"]) = (json!(column.name), json!(column.nullable || column.generated));

@@ -5,6 +5,7 @@ use std::io::Write as _;
 use base64::engine::general_purpose::STANDARD;
 use base64::write::EncoderWriter;
 
+use crate::binlog::address;
 use crate::binlog::image::{self, real_type, string_max_bytes};
 use crate::binlog::value::Value;
 use crate::binlog::{characters, decimal, json};
@@ -28,9 +29,8 @@ pub(super) enum BytesForm {
     /// Has its coordinates too.
     Point,
     Vector,
-    Uuid,
-    Inet4,
-    Inet6,
+    /// With the name of its type.
+    Address(&'static str),
 }
 
 impl BytesForm {
@@ -41,9 +41,9 @@ impl BytesForm {
             (image::GEOMETRY, "point", _) => BytesForm::Point,
             (image::GEOMETRY, ..) => BytesForm::Geometry,
             (image::VECTOR, ..) | (_, "vector", _) => BytesForm::Vector,
-            (_, "uuid", _) => BytesForm::Uuid,
-            (_, "inet4", _) => BytesForm::Inet4,
-            (_, "inet6", _) => BytesForm::Inet6,
+            (_, "uuid", _) => BytesForm::Address("uuid"),
+            (_, "inet4", _) => BytesForm::Address("inet4"),
+            (_, "inet6", _) => BytesForm::Address("inet6"),
             (.., Some(collation)) => BytesForm::Text(collation),
             (image::STRING, ..) => BytesForm::Binary(string_max_bytes(column.meta)),
             _ => BytesForm::Binary(0),
@@ -132,9 +132,10 @@ fn bytes(out: &mut Vec<u8>, bytes: &[u8], form: BytesForm) -> Result<(), Malform
                 &bytes.as_chunks().0.iter().map(|float| f32::from_le_bytes(*float)).collect::<Vec<_>>(),
             );
         }
-        BytesForm::Uuid => json(out, &crate::gtid::Uuid(filled(bytes)).to_string()),
-        BytesForm::Inet4 => json(out, &std::net::Ipv4Addr::from(filled::<4>(bytes))),
-        BytesForm::Inet6 => json(out, &std::net::Ipv6Addr::from(filled::<16>(bytes))),
+        BytesForm::Address(kind) => {
+            let too_long = Malformed::Invalid { what: "the length of an address", found: bytes.len() as u64 };
+            json(out, &address::text(kind, bytes).ok_or(too_long)?);
+        }
     }
     Ok(())
 }
@@ -149,11 +150,6 @@ fn string(out: &mut Vec<u8>, text: &str) {
     out.push(b'"');
 }
 
-/// With the zero bytes that the binlog leaves off its end.
-fn filled<const N: usize>(bytes: &[u8]) -> [u8; N] {
-    std::array::from_fn(|at| bytes.get(at).copied().unwrap_or(0))
-}
-
 fn base64(out: &mut Vec<u8>, bytes: &[u8], zeros: usize) {
     out.push(b'"');
     let mut encoder = EncoderWriter::new(&mut *out, &STANDARD);
@@ -163,7 +159,7 @@ fn base64(out: &mut Vec<u8>, bytes: &[u8], zeros: usize) {
 
 /// Servers keep the SRID in front of the well-known binary.
 fn geometry(out: &mut Vec<u8>, bytes: &[u8], is_point: bool) {
-    let (srid, wkb) = bytes.split_at_checked(4).unwrap_or_default();
+    let (srid, wkb) = bytes.split_first_chunk().unwrap_or((&[0; 4], &[]));
     out.push(b'{');
     // Behind the order of bytes, which servers keep as little-endian, and the type.
     if let Some(([x, y], [])) = wkb.get(5..).filter(|_| is_point).map(<[u8]>::as_chunks) {
@@ -176,7 +172,7 @@ fn geometry(out: &mut Vec<u8>, bytes: &[u8], is_point: bool) {
     out.extend_from_slice(b"\"wkb\":");
     base64(out, wkb, 0);
     out.extend_from_slice(b",\"srid\":");
-    json(out, &Some(u32::from_le_bytes(filled(srid))).filter(|srid| *srid != 0));
+    json(out, &Some(u32::from_le_bytes(*srid)).filter(|srid| *srid != 0));
     out.push(b'}');
 }
 

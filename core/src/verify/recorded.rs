@@ -1,10 +1,8 @@
 //! Keys as the conflict log has them, which is not always as a comparison shows them.
 
-use std::net::{Ipv4Addr, Ipv6Addr};
-
 use super::from_hex;
+use crate::binlog::address;
 use crate::catalog::sql_type::SqlType;
-use crate::gtid::Uuid;
 
 /// The recorded value of a key column of this type, as a comparison shows it; None: the column holds no such value.
 pub fn as_shown(recorded: &str, column_type: &str) -> Option<String> {
@@ -18,16 +16,10 @@ pub fn as_shown(recorded: &str, column_type: &str) -> Option<String> {
         }
         // Values of a fixed length come from the binlog without the zero bytes at their end.
         ("binary", Some(digits)) => format!("{digits:0<width$}", width = 2 * kind.number(0)?),
-        ("uuid", Some(digits)) => Uuid(filled(digits)?).to_string(),
-        ("inet4", Some(digits)) => Ipv4Addr::from(filled::<4>(digits)?).to_string(),
-        ("inet6", Some(digits)) => Ipv6Addr::from(filled::<16>(digits)?).to_string(),
+        ("uuid" | "inet4" | "inet6", Some(digits)) => address::text(kind.name, &from_hex(digits)?)?,
         ("varbinary" | "tinyblob" | "blob" | "mediumblob" | "longblob", Some(digits)) => digits.to_owned(),
         _ => recorded.to_owned(),
     })
-}
-
-fn filled<const N: usize>(digits: &str) -> Option<[u8; N]> {
-    from_hex(&format!("{digits:0<width$}", width = 2 * N))?.try_into().ok()
 }
 
 #[cfg(test)]

@@ -3,8 +3,7 @@
 //! Two values that share one are most likely one value before and after it. That is enough to keep a row out of the conflict
 //! log, and never enough to leave out a write.
 
-use std::net::{Ipv4Addr, Ipv6Addr};
-
+use crate::binlog::address;
 use crate::binlog::image::{BLOB_COMPRESSED, JSON, VARCHAR_COMPRESSED};
 use crate::binlog::json;
 use crate::binlog::value::Value;
@@ -17,7 +16,7 @@ use crate::sink::printed;
 pub(super) fn readings(value: &Value<'_>, column: &Column) -> Vec<String> {
     if let Value::Bytes(bytes) = value {
         let may_be = |kind: &&str| column.may_be_address() || column.column_type.as_deref() == Some(kind);
-        let addresses = ADDRESSES.into_iter().filter(may_be).map(|kind| of_address(bytes, kind));
+        let addresses = ADDRESSES.into_iter().filter(may_be).filter_map(|kind| address::text(kind, bytes));
         return addresses.chain(of_string(bytes, column)).collect();
     }
     let Some(printed) = printed::text(value, column) else { return Vec::new() };
@@ -50,22 +49,6 @@ fn of_string(bytes: &[u8], column: &Column) -> Option<String> {
         Some(collation) => charset::text(collation, &bytes),
         None => String::from_utf8(bytes).ok(),
     }
-}
-
-fn of_address(bytes: &[u8], kind: &str) -> String {
-    match kind {
-        "inet4" => Ipv4Addr::from(padded::<4>(bytes)).to_string(),
-        "inet6" => Ipv6Addr::from(padded::<16>(bytes)).to_string(),
-        _ => {
-            let digits = format!("{:032x}", u128::from_be_bytes(padded(bytes)));
-            [0..8, 8..12, 12..16, 16..20, 20..32].map(|group| &digits[group]).join("-")
-        }
-    }
-}
-
-/// Images leave out the zero bytes at the end.
-fn padded<const BYTES: usize>(bytes: &[u8]) -> [u8; BYTES] {
-    std::array::from_fn(|at| bytes.get(at).copied().unwrap_or(0))
 }
 
 #[cfg(test)]
