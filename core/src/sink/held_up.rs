@@ -42,6 +42,7 @@ impl Doing {
             Step::AwaitLedger(_) => Some(Doing::AwaitingLedger),
             Step::Begin(_) | Step::Lock(_) => Some(Doing::Locking),
             Step::WriteMark(_)
+            | Step::Rehearse(_)
             | Step::Savepoint
             | Step::Write(_)
             | Step::WriteCredits(..)

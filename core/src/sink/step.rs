@@ -33,6 +33,9 @@ pub enum Step {
     ReadCredits(Vec<KeyHash>),
     /// Keep these credits; None: it is settled. Those before the time, the ledger's horizon, may go.
     WriteCredits(Vec<(KeyHash, Option<Credit>)>, Micros),
+    /// Try these merged rows, each as if no other row had its unique values, and leave nothing of it. Those that are asked
+    /// for by [`LockBy::Reading`] come back as the server would store them.
+    Rehearse(Vec<LockRow>),
     /// Write the mark. Always before the rows that it names.
     WriteMark(Box<Mark>),
     /// Set the savepoint that `RollBackToSavepoint` goes to.
@@ -105,7 +108,9 @@ impl Step {
     /// Visits the delivery of each row that the step is about, with the index of the row's table in it.
     pub fn each_row(&mut self, mut visit: impl FnMut(&mut Arc<Delivery>, u16)) {
         match self {
-            Step::Lock(rows) => rows.iter_mut().for_each(|row| visit(&mut row.delivery, row.table)),
+            Step::Lock(rows) | Step::Rehearse(rows) => {
+                rows.iter_mut().for_each(|row| visit(&mut row.delivery, row.table))
+            }
             Step::ReadRows(rows) => {
                 rows.iter_mut().for_each(|read| visit(&mut read.row.delivery, read.row.table))
             }
@@ -205,7 +210,7 @@ impl ConflictRecord {
 pub enum Outcome {
     /// The step was carried out.
     Ok,
-    /// Answer to `Lock`: parallel to its rows.
+    /// Answer to `Lock` and `Rehearse`: parallel to its rows.
     Locked(Vec<Found>),
     /// Answer to `ReadPosition`.
     Position(LogPosition),
@@ -215,7 +220,8 @@ pub enum Outcome {
     RowsRead(Vec<RowSeen>),
     /// Answer to `ReadCredits`, parallel to it.
     Credits(Vec<Option<Credit>>),
-    /// Answer to `Write`: the merged rows of these keys break a CHECK, and more may. With what a stop would say.
+    /// Answer to `Write` and `Rehearse`: the merged rows of these keys break a CHECK, or the range of a generated column, and
+    /// more may. With what a stop would say.
     BreaksCheck(Vec<KeyHash>, Stop),
     /// The mark's update matched no row: another owner has raised the epoch.
     Fenced,

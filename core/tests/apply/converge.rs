@@ -279,7 +279,9 @@ impl World {
                 self.server.roll_back(session);
                 Some(Outcome::Ok)
             }
-            Step::ReadCredits(_) | Step::WriteCredits(..) => unreachable!("nothing is merged"),
+            Step::ReadCredits(_) | Step::WriteCredits(..) | Step::Rehearse(_) => {
+                unreachable!("nothing is merged")
+            }
             Step::NeedPart | Step::Done(_) | Step::Retry(_) | Step::Stop(_) => unreachable!("handled before"),
         };
         self.answer(index, step, outcome);

@@ -190,7 +190,9 @@ fn name_of(step: &Step) -> &'static str {
         Step::ReadPosition => "ReadPosition",
         Step::AwaitLedger(_) => "AwaitLedger",
         Step::ReadRows(_) => "ReadRows",
-        Step::ReadCredits(_) | Step::WriteCredits(..) => unreachable!("nothing is merged"),
+        Step::ReadCredits(_) | Step::WriteCredits(..) | Step::Rehearse(_) => {
+            unreachable!("nothing is merged")
+        }
         Step::WriteMark(_) => "WriteMark",
         Step::Savepoint => "Savepoint",
         Step::RollBackToSavepoint => "RollBackToSavepoint",

@@ -7,6 +7,7 @@
 //! missing row, 1146 for a missing table, 1347 for a view, and 1105 ("Unknown error") or 1677 for a
 //! column whose type cannot be converted.
 
+use weft_core::catalog::TableVersion;
 use weft_core::key_hash::KeyHash;
 use weft_core::sink::step::Outcome;
 use weft_core::stop::Stop;
@@ -48,6 +49,23 @@ impl StepFailure {
 
     pub(super) fn refused(reason: String) -> StepFailure {
         StepFailure::Refused { kind: StopKind::Refused, reason }
+    }
+
+    /// A generated column that does not hold what a merged row gives it is as good as a CHECK. Servers quote its name in
+    /// every language.
+    pub(super) fn of_merged_row(self, table: &TableVersion) -> StepFailure {
+        let names_generated = |reason: &str| {
+            table
+                .columns
+                .iter()
+                .any(|column| column.generated && reason.contains(&format!("'{}'", column.name)))
+        };
+        match self {
+            StepFailure::Refused { kind: StopKind::DoesNotFit, reason } if names_generated(&reason) => {
+                StepFailure::BreaksCheck { merged: Vec::new(), reason }
+            }
+            other => other,
+        }
     }
 
     pub(super) fn into_outcome(self) -> Outcome {
@@ -126,9 +144,14 @@ pub(super) fn classify(error: &mysql_async::Error, place: &str, doing: &str) -> 
         )),
         1364 => StepFailure::does_not_fit(format!("{what}; give it a default there, it goes on by itself")),
         1048 | 1264 | 1265 | 1292 | 1366 | 1406 | 1416 | 1690 | 3140 | 3141 | 3144 | 3643 | 4078 | 6136 => {
-            StepFailure::does_not_fit(format!(
+            let reason = format!(
                 "{what}; alter the column there so that it holds the source's values, it goes on by itself"
-            ))
+            );
+            match server.code {
+                // No value but an expression is out of range, as `stock - reserved` of unsigned numbers.
+                1690 => StepFailure::BreaksCheck { merged: Vec::new(), reason },
+                _ => StepFailure::does_not_fit(reason),
+            }
         }
         3819 | 4025 => StepFailure::BreaksCheck {
             merged: Vec::new(),

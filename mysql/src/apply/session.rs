@@ -6,6 +6,7 @@
 //! | `find` | locks and reads rows by the keys of images |
 //! | `holder` | the row that holds a unique key, as the event that deletes it |
 //! | `held`, `credits` | rows that are read whole to be merged, and what they hold on credit |
+//! | `rehearsal` | tries merged rows, and takes them back |
 //! | `row_events` | writes rows by `BINLOG` |
 //! | `write` | writes rows by SQL, where replay cannot |
 //! | `kept` | values in columns that the source does not have yet |
@@ -22,6 +23,7 @@ mod holder;
 mod kept;
 mod losses;
 mod names;
+mod rehearsal;
 mod row_events;
 mod row_group;
 mod write;
@@ -285,6 +287,7 @@ impl TargetSession {
                 Ok(Outcome::Ok)
             }
             Step::Lock(rows) => Ok(Outcome::Locked(find::lock(self, &rows).await?)),
+            Step::Rehearse(rows) => Ok(Outcome::Locked(rehearsal::rehearse(self, &rows).await?)),
             Step::ReadPosition => self.position().await,
             Step::ReadRows(rows) => {
                 self.rows_read = find::read(self, &rows).await?;

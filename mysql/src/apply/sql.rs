@@ -122,8 +122,17 @@ pub(super) fn delete(
 
 /// Inserts rows of these columns.
 pub(super) fn insert(table: &TableName, columns: &[String], rows: LiteralRows<'_>) -> String {
+    put("INSERT", table, columns, rows)
+}
+
+/// The same in the place of all rows that have one of their keys.
+pub(super) fn replace(table: &TableName, columns: &[String], rows: LiteralRows<'_>) -> String {
+    put("REPLACE", table, columns, rows)
+}
+
+fn put(verb: &str, table: &TableName, columns: &[String], rows: LiteralRows<'_>) -> String {
     let names: Vec<String> = columns.iter().map(|name| quote(name)).collect();
-    let mut text = format!("INSERT INTO {} ({}) VALUES ", table.quoted(), names.join(","));
+    let mut text = format!("{verb} INTO {} ({}) VALUES ", table.quoted(), names.join(","));
     for (number, row) in rows.iter().enumerate() {
         let _ = write!(text, "{}({})", if number == 0 { "" } else { "," }, row.join(","));
     }

@@ -78,34 +78,6 @@ fn unfit(table: &TableFacts, column: &ColumnFacts) -> Option<(&'static str, Stri
     }
 }
 
-/// A sum may stand in a unique key by way of a generated column. What that is computed from is not known here.
-pub(super) fn computed_keys(subject: &Subject<'_>) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    for (channel, globs, tables) in merging(subject) {
-        let sums = Sums::new(globs);
-        for table in tables {
-            let Some(sum) = table.columns.iter().find(|column| sums.names(&table.name, &column.name)) else {
-                continue;
-            };
-            let is_generated = |name: &str| {
-                table.columns.iter().any(|column| column.generated && is_same_column(&column.name, name))
-            };
-            for key in table.keys.iter().filter(|key| is_generated(&key.column)) {
-                let what = format!(
-                    "table {} has the generated column {} in key {}: if that is computed from a sum such as {}, a merge may \
-                     give two rows one value, which stops the table's changes",
-                    table.name, key.column, key.key, sum.name
-                );
-                let fix = "if it is, take that column out of sums, or make the key one that is not unique";
-                let finding = Finding::warning("sum-computed-key", &subject.facts.instance, what, fix)
-                    .of_channel(&channel.name);
-                findings.push(Finding { table: Some(table.name.to_string()), ..finding });
-            }
-        }
-    }
-    findings
-}
-
 /// Merged rows are written by statements.
 pub(super) fn triggers(subject: &Subject<'_>) -> Vec<Finding> {
     let instance = &subject.facts.instance;

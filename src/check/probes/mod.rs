@@ -60,7 +60,7 @@ impl CheckedDirection<'_> {
 type Probe = fn(&Subject<'_>) -> Vec<Finding>;
 type DirectionProbe = fn(&CheckedDirection<'_>) -> Vec<Finding>;
 
-const PROBES: [Probe; 26] = [
+const PROBES: [Probe; 25] = [
     binlog::off_or_not_rows,
     binlog::row_image_not_full,
     binlog::native_changes_not_logged,
@@ -83,7 +83,6 @@ const PROBES: [Probe; 26] = [
     tables::triggers,
     feed::tables,
     merge::sums,
-    merge::computed_keys,
     merge::triggers,
     tables::more_than_stay_open,
     server::settings_to_know,

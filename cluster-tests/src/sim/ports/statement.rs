@@ -32,6 +32,8 @@ pub fn run(
     match step {
         Step::Begin(isolation) => database.begin(session, *isolation, now)?,
         Step::Lock(rows) => return Ok(Outcome::Locked(lock(database, session, rows)?)),
+        // These tables check and compute nothing.
+        Step::Rehearse(rows) => return Ok(Outcome::Locked(vec![Found::Yes; rows.len()])),
         Step::ReadPosition => return Ok(Outcome::Position(database.position())),
         Step::ReadRows(rows) => return Ok(Outcome::RowsRead(vec![RowSeen::There; rows.len()])),
         Step::Savepoint => database.savepoint(session)?,

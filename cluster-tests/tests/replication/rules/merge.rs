@@ -5,6 +5,7 @@ use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};
 use cluster_tests::types::columns;
 use cluster_tests::wait::wait_until;
+use weft_mysql::dialect::Dialect;
 
 use crate::pair::{self, insert_many, wait_metric, wait_rows};
 use crate::repair::assert_says;
@@ -16,7 +17,9 @@ on_both_flavours! {
     tables_that_are_altered_at_one_site_first_are_merged_by_name_and_value
     a_value_that_has_another_type_at_the_other_site_is_no_conflict
     a_time_is_not_taken_for_one_that_reads_the_same_in_another_zone
-    a_key_that_is_computed_from_a_sum_is_warned_of_and_its_stop_ends_as_advised
+    a_key_that_is_computed_from_a_sum_is_contested_by_its_merged_value
+    what_a_generated_column_would_not_hold_is_left_out_and_on_record
+    a_large_transaction_evicts_a_row_though_another_breaks_a_check
     values_of_every_type_are_taken_and_kept_exactly
 }
 
@@ -235,31 +238,83 @@ async fn a_time_is_not_taken_for_one_that_reads_the_same_in_another_zone(flavour
     }
 }
 
-/// Only the server knows what the merged row's value is, so that its holder is not found and evicted.
-async fn a_key_that_is_computed_from_a_sum_is_warned_of_and_its_stop_ends_as_advised(flavour: Flavour) {
-    let create = "CREATE TABLE t (id INT PRIMARY KEY, n INT NOT NULL, twice INT AS (2 * n) VIRTUAL UNIQUE); \
-                  INSERT INTO t (id, n) VALUES (1, 0), (2, 3)";
-    let mut pair = Pair::of(flavour, create, &["shop.t"], "conflict = 'merge'\nsums = ['shop.t.n']").await;
-    let config = pair.deployment.config().display().to_string();
-    let warns =
-        || run_program(&["check", "--config", &config]).1.contains("generated column twice in key twice");
-    assert!(warns());
-    pair.apart(&[(1, "UPDATE t SET n = n + 1 WHERE id = 1")], &[(3, "UPDATE t SET n = n + 2 WHERE id = 1")])
-        .await;
-    [SH, BJ].into_iter().for_each(|site| pair.deployment.start(site));
-    wait_until(PATIENCE, "the merge stops", async || {
-        let reason = pair.deployment.direction(SH, "orders", "bj.main").await?.reason.unwrap_or_default();
-        if reason.contains("give it another value") { Ok(()) } else { Err(reason) }
-    })
-    .await;
-    pair.sh.execute("UPDATE shop.t SET n = 9 WHERE id = 2").await;
-    for server in [&pair.sh, &pair.bj] {
-        wait_rows(server, "SELECT * FROM shop.t ORDER BY id", &["1|3|6", "2|9|18"]).await;
+/// Row 1 is merged to the value of row 2, which is older. Row 3 is merged to one that is free.
+async fn a_key_that_is_computed_from_a_sum_is_contested_by_its_merged_value(flavour: Flavour) {
+    // It logs no such values, so that these tables go one way only.
+    let version = Server::start(ServerOptions::of(flavour, 1)).await.text("SELECT VERSION()").await;
+    if Dialect::from(version[0].as_str()).leaves_generated_out() {
+        return;
     }
+    let tables =
+        [("t", "INT AS (2 * n) VIRTUAL"), ("u", "VARCHAR(9) CHARSET latin1 AS (CONCAT(2 * n)) STORED")];
+    let create = tables.map(|(name, twice)| {
+        format!(
+            "CREATE TABLE {name} (id INT PRIMARY KEY, n INT NOT NULL, twice {twice} UNIQUE); \
+         INSERT INTO {name} (id, n) VALUES (1, 0), (2, 3), (3, 10), (4, 20)"
+        )
+    });
+    let mut pair =
+        Pair::of(flavour, &create.join(";"), &["shop.*"], "conflict = 'merge'\nsums = ['shop.*.n']").await;
+    let add = |amount| {
+        tables.map(|(name, _)| format!("UPDATE {name} SET n = n + {amount} WHERE id IN (1, 3)")).join(";")
+    };
+    pair.apart(&[(1, &add(1))], &[(3, &add(2))]).await;
+    pair.deployment.start_all().await;
     for server in [&pair.sh, &pair.bj] {
-        server.execute("SET sql_log_bin = 0; ALTER TABLE shop.t DROP KEY twice, ADD KEY (twice)").await;
+        for (name, _) in tables {
+            wait_rows(
+                server,
+                &format!("SELECT * FROM shop.{name} ORDER BY id"),
+                &["1|3|6", "3|13|26", "4|20|40"],
+            )
+            .await;
+        }
     }
-    assert!(!warns());
+    let evicted =
+        "SELECT JSON_UNQUOTE(JSON_EXTRACT(local, '$.id')) FROM weft.conflict WHERE verdict = 'local-evicted'";
+    assert_eq!(pair.sh.text(evicted).await, ["2", "2"]);
+}
+
+/// An expression that leaves its range, a number and a text that leave their columns.
+async fn what_a_generated_column_would_not_hold_is_left_out_and_on_record(flavour: Flavour) {
+    let create = "CREATE TABLE t (id INT PRIMARY KEY, stock INT UNSIGNED NOT NULL DEFAULT 10, \
+                  reserved INT UNSIGNED NOT NULL DEFAULT 0, free TINYINT AS (CAST(stock - reserved AS UNSIGNED)) STORED, \
+                  a VARCHAR(9) DEFAULT '', b VARCHAR(9) DEFAULT '', ab VARCHAR(5) AS (CONCAT(a, b)) STORED); \
+                  INSERT INTO t (id) VALUES (1), (2), (3)";
+    let rule = "conflict = 'merge'\nsums = ['shop.t.stock', 'shop.t.reserved']";
+    let mut pair = Pair::of(flavour, create, &["shop.t"], rule).await;
+    let writes = |column| {
+        format!(
+            "UPDATE t SET reserved = 6 WHERE id = 1; UPDATE t SET stock = 110 WHERE id = 2; \
+         UPDATE t SET {column} = '{column}bc', reserved = 1 WHERE id = 3"
+        )
+    };
+    pair.apart(&[(1, &writes("a"))], &[(3, &writes("b"))]).await;
+    pair.deployment.start_all().await;
+    for server in [&pair.sh, &pair.bj] {
+        wait_rows(server, "SELECT id, free, ab FROM shop.t", &["1|4|", "2|110|", "3|8|abc"]).await;
+    }
+    let lost =
+        "SELECT JSON_UNQUOTE(JSON_EXTRACT(merged, '$.lost[0].value')) FROM weft.conflict WHERE kind = 'loss'";
+    let mut lost = pair.sh.text(lost).await;
+    lost.sort();
+    assert_eq!(lost, ["100", "6", "bbc"]);
+}
+
+async fn a_large_transaction_evicts_a_row_though_another_breaks_a_check(flavour: Flavour) {
+    let rows = insert_many(flavour, "t", "seq, seq, 1, 9, REPEAT('x', 900)", 4_000);
+    let create = format!(
+        "CREATE TABLE t (id INT PRIMARY KEY, code INT UNIQUE, low INT, high INT, pad TEXT, CHECK (low <= high)); {rows}"
+    );
+    let mut pair = Pair::of(flavour, &create, &["shop.t"], "conflict = 'merge'").await;
+    let at_sh = "UPDATE t SET code = 0 WHERE id = 2; UPDATE t SET high = 4 WHERE id = 3";
+    pair.apart(&[(3, at_sh)], &[(1, "UPDATE t SET code = IF(id = 1, 0, code), low = 5 WHERE id <> 2")]).await;
+    pair.deployment.start_all().await;
+    for server in [&pair.sh, &pair.bj] {
+        let sql = "SELECT id, code, low, high FROM shop.t WHERE id < 5";
+        wait_rows(server, sql, &["2|0|1|9", "3|3|1|4", "4|4|5|9"]).await;
+    }
+    wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
 }
 
 /// Both are large transactions, and the second meets its rows in other parts again.

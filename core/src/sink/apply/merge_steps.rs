@@ -1,7 +1,7 @@
 //! The steps that a batch makes for [`merging`](super::merging), between the ledger's fence and the plan.
 
-use super::change::Changes;
-use super::merging::{MergeFacts, Merged, may_be_contested};
+use super::change::{Change, Changes};
+use super::merging::{MergeFacts, Merged, as_computed, has_computed_key, may_be_contested};
 use super::steps::WithUncommitted;
 use super::{Apply, Awaits, Care, Then, is_chunk};
 use crate::key_hash::{KeyHash, KeyMap};
@@ -128,11 +128,33 @@ impl Apply {
         };
         self.merge.merged = Some(merged);
         self.merge.came = Some(std::mem::replace(&mut self.changes, instead?));
+        (self.care == Care::Careful).then(|| self.rehearse())
+    }
+
+    /// Before anybody is evicted, asks what only the server knows of merged rows.
+    fn rehearse(&mut self) -> Step {
+        let request = |change| rehearsal_of(change, self.is_in_parts());
+        let rows: Vec<LockRow> = self.changes.all.iter().filter_map(request).collect();
+        if rows.is_empty() {
+            return self.rehearsed(&[]);
+        }
+        self.awaits = Awaits::Rehearsal;
+        Step::Rehearse(rows)
+    }
+
+    pub(super) fn rehearsed(&mut self, found: &[Found]) -> Step {
+        let is_in_parts = self.is_in_parts();
+        let asked = self.changes.all.iter_mut().filter(|change| rehearsal_of(change, is_in_parts).is_some());
+        for (change, found) in asked.zip(found) {
+            let Found::Row(stored) = found else { continue };
+            match as_computed(change, stored) {
+                Ok(computed) => *change = computed,
+                Err(cause) => return self.roll_back(Then::Stop(cause.stop())),
+            }
+        }
         // Merged rows may want other unique values than those that came.
-        (self.care == Care::Careful).then(|| {
-            let (rows, keys) = self.changes.lock_rows();
-            self.lock(rows, keys)
-        })
+        let (rows, keys) = self.changes.lock_rows();
+        self.lock(rows, keys)
     }
 
     pub(super) fn complete_plan(&mut self, ledger: &dyn LedgerView) {
@@ -158,8 +180,13 @@ impl Apply {
         }
     }
 
-    /// The merged rows of these keys break a CHECK: leaves more of their changes out, and writes again.
-    pub(super) fn restrain(&mut self, keys: &[KeyHash], stop: Stop) -> Step {
+    /// The merged rows of these keys break a CHECK: leaves more of their changes out, and tries again.
+    pub(super) fn restrain(&mut self, awaited: &Awaits, keys: &[KeyHash], stop: Stop) -> Step {
+        let has_written = *awaited != Awaits::Rehearsal;
+        // The rehearsal did not show it, as a trigger has a hand in it. The mark cannot be taken back.
+        if has_written && self.care == Care::Careful && self.is_in_parts() {
+            return self.refused(stop);
+        }
         let of_several = self.merge.merged.as_ref().map_or(&[][..], |merged| &merged.of_several);
         // Only the transaction that breaks it is to lose something: the shard takes them one at a time.
         if keys.is_empty() || self.units.len() > 1 && keys.iter().any(|key| of_several.contains(key)) {
@@ -172,6 +199,18 @@ impl Apply {
             };
             restraints.insert(*key, more);
         }
-        self.look_again()
+        if has_written { self.look_again() } else { self.look() }
+    }
+}
+
+/// Rivals are found by the values that the server computes. And a part must break no CHECK once its mark names evictions:
+/// that stays when the rows are taken back.
+fn rehearsal_of(change: &Change, is_in_parts: bool) -> Option<LockRow> {
+    if !(change.delivery.merged && change.present) {
+        return None;
+    }
+    match has_computed_key(change.table()) {
+        true => Some(LockRow { by: LockBy::Reading, ..change.row_by_primary_key() }),
+        false => is_in_parts.then(|| change.row_by_primary_key()),
     }
 }

@@ -254,6 +254,23 @@ fn incoming(change: &Change) -> IncomingChange<'_> {
     }
 }
 
+/// Whether a unique key has a generated column: in the image of a merged row that has the value of one side.
+pub(super) fn has_computed_key(table: &TableVersion) -> bool {
+    let keyed = table.unique_keys.iter().flat_map(|key| &key.columns);
+    keyed.map(|at| &table.columns[usize::from(*at)]).any(|column| column.generated && !column.is_system())
+}
+
+/// A merged change with the generated values that the server has `stored` for it.
+pub(super) fn as_computed(merged: &Change, stored: &HeldRow) -> Result<Change, CannotPlan> {
+    let unreadable = |cause| CannotPlan::Unreadable(merged.scn(), cause);
+    let table = MergingTable::new(merged.table(), Some(&stored.table), &Sums::default());
+    let cells = table
+        .cells_computed(merged.delivery.transaction.bytes(merged.image), &stored.image)
+        .map_err(unreadable)?;
+    let row = compose(merged.table(), &cells);
+    of_merged(merged, Some(row), merged.expected, (merged.version(), merged.base())).map_err(unreadable)
+}
+
 /// A merged row as a change in the place of `last`. `row`: its image, and its layout if that is not the source's; None: it
 /// is deleted.
 fn of_merged(

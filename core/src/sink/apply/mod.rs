@@ -26,7 +26,7 @@
 //! - A chunk of a copy inserts what is missing: see `fill`.
 //! - A row that may have been written without the ledger's knowledge is read before it is replaced: see `unseen`.
 //! - Where the target merges, rows whose changes met others are read, and their changes replaced by one, before the batch is
-//!   planned: see `merging`.
+//!   planned: see `merging`. With care, merged rows may be rehearsed first.
 
 mod answered;
 mod batch;
@@ -177,6 +177,7 @@ enum Awaits {
     LedgerAfter,
     HeldRows,
     Credits,
+    Rehearsal,
     Rows,
     Mark,
     Savepoint,
@@ -301,9 +302,9 @@ impl Apply {
             Outcome::FenceTimedOut => self.roll_back(Then::Retry(RetryCause::FenceTimedOut)),
             Outcome::Fenced => self.roll_back(Then::Stop(steps::fenced())),
             Outcome::Refused(stop) => self.refused(stop),
-            Outcome::BreaksCheck(keys, stop) => self.restrain(&keys, stop),
+            Outcome::BreaksCheck(keys, stop) => self.restrain(&awaited, &keys, stop),
             Outcome::DuplicateKey | Outcome::MissingRow => {
-                assert_eq!(awaited, Awaits::Write, "only a write meets rows");
+                assert!(matches!(awaited, Awaits::Write | Awaits::Rehearsal), "only a write meets rows");
                 self.write_failed(matches!(outcome, Outcome::DuplicateKey))
             }
             Outcome::Ok

@@ -82,6 +82,7 @@ impl Apply {
             (Awaits::Begin, Outcome::Ok) => self.look_knowing(Some(ledger)),
             (Awaits::Lock, Outcome::Locked(found)) => self.locked(found),
             (Awaits::HeldRows, Outcome::Locked(found)) => self.rows_held(found, ledger),
+            (Awaits::Rehearsal, Outcome::Locked(found)) => self.rehearsed(&found),
             (Awaits::Credits, Outcome::Credits(credits)) => {
                 self.merge
                     .facts

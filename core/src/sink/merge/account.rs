@@ -46,7 +46,7 @@ pub struct Loss {
 pub enum LossCause {
     /// The other side wrote the column later.
     LaterWrite,
-    /// The merged row would have broken a CHECK.
+    /// The merged row would have broken a CHECK, or the range of a generated column.
     Check,
     /// The sum would have left the range of its column.
     Range,

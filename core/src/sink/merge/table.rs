@@ -115,6 +115,16 @@ impl<'a> MergingTable<'a> {
             (Cell::all(&held.version.columns, image)?, Cell::all(&self.source.columns, other)?);
         Ok(held.places.iter().zip(other).map(|(at, other)| at.map_or(other, |at| own[at].clone())).collect())
     }
+
+    /// The cells of an image of the source, with the generated ones of a row of the target.
+    pub fn cells_computed(&self, image: &'a [u8], stored: &'a [u8]) -> Result<Vec<Cell<'a>>, Malformed> {
+        let both = Cell::all(&self.source.columns, image)?.into_iter().zip(self.cells_held(stored, image)?);
+        let roles = self.columns.iter().map(|column| column.role);
+        Ok(both
+            .zip(roles)
+            .map(|((own, stored), role)| if role == ColumnRole::Generated { stored } else { own })
+            .collect())
+    }
 }
 
 impl HeldTable {

@@ -10,7 +10,8 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 
-use table::{Event, Row};
+use site::Stored;
+use table::{Event, Row, TABLE};
 use world::World;
 
 /// What happens beside updates, batches and nodes that fail over.
@@ -26,6 +27,10 @@ enum Also {
     Bounds,
     /// Lines are cut for longer than ledgers remember.
     LongCuts,
+    /// The unique value is computed from the sum.
+    ComputedKey,
+    /// Transactions change several rows, and come in parts.
+    Parts,
 }
 
 const FIRST: Row = Row { id: 0, p: 0, q: 0, a: 1, b: 15, n: 1_000 };
@@ -39,7 +44,17 @@ fn pick<T: Copy>(rng: &mut StdRng, values: &[T]) -> T {
 }
 
 /// A transaction that the site's table takes; none where it would refuse it.
-fn transaction(rng: &mut StdRng, world: &World, site: usize, also: &[Also]) -> Vec<Event> {
+fn transaction(rng: &mut StdRng, mut stored: Stored, also: &[Also]) -> Vec<Event> {
+    let mut all = Vec::new();
+    for _ in 0..if also.contains(&Also::Parts) { rng.random_range(1..5) } else { 1 } {
+        let events = changes_of_a_row(rng, &stored, also);
+        events.iter().for_each(|event| stored.put(*event));
+        all.extend(events);
+    }
+    all
+}
+
+fn changes_of_a_row(rng: &mut StdRng, stored: &Stored, also: &[Also]) -> Vec<Event> {
     let has = |what| also.contains(&what);
     let id = if has(Also::Inserts) { rng.random_range(ids(also)) } else { 0 };
     let b =
@@ -61,20 +76,20 @@ fn transaction(rng: &mut StdRng, world: &World, site: usize, also: &[Also]) -> V
         row
     };
     let mut events: Vec<Event> = Vec::new();
-    let mut row = world.row(site, id);
+    let mut row = stored.rows.get(&id).copied();
     for _ in 0..pick(rng, &[1, 1, 2, 3]) {
         let after = match row {
             None if has(Also::Inserts) => Some(new(rng)),
             None => break,
             Some(_) if has(Also::Deletes) && rng.random_bool(0.15) => None,
             Some(row)
-                if has(Also::KeyChanges) && rng.random_bool(0.1) && world.row(site, id ^ 1).is_none() =>
+                if has(Also::KeyChanges) && rng.random_bool(0.1) && !stored.rows.contains_key(&(id ^ 1)) =>
             {
                 return [events, vec![(Some(row), Some(Row { id: id ^ 1, ..row }))]].concat();
             }
             Some(row) => Some(update(rng, row)),
         };
-        let is_free = |row: Row| world.sites[site].stored.holder(row).is_none_or(|holder| holder.id == id);
+        let is_free = |row: Row| stored.holder(&row.values()).is_none_or(|holder| holder.id == id);
         if after != row && after.is_none_or(|after| after.passes_check() && after.n >= 0 && is_free(after)) {
             events.push((row, after));
             row = after;
@@ -86,8 +101,13 @@ fn transaction(rng: &mut StdRng, world: &World, site: usize, also: &[Also]) -> V
 /// Gives of how many keys something was promised.
 fn run(seed: u64, sites: usize, also: &[Also]) -> usize {
     let rng = &mut StdRng::seed_from_u64(seed);
+    let table =
+        if also.contains(&Also::ComputedKey) { table::with_computed_key() } else { TABLE.version.clone() };
     let mut world =
-        World::new(sites, &[Row { b: if also.contains(&Also::Bounds) { 5 } else { 15 }, ..FIRST }]);
+        World::of(&table, sites, &[Row { b: if also.contains(&Also::Bounds) { 5 } else { 15 }, ..FIRST }]);
+    if also.contains(&Also::Parts) {
+        world.part_rows = rng.random_range(1..5);
+    }
     world::tell(|| format!("--- {sites} sites"));
     world.skew_s = (0..sites).map(|_| pick(rng, &[0, 1, 2])).collect();
     let (shares, scale) = if also.contains(&Also::Crowds) { ([0.7, 0.95], 5) } else { ([0.1, 0.35], 1) };
@@ -96,7 +116,7 @@ fn run(seed: u64, sites: usize, also: &[Also]) -> usize {
     while left > 0 {
         if rng.random_bool(writes) {
             let site = rng.random_range(0..sites);
-            let events = transaction(rng, &world, site, also);
+            let events = transaction(rng, world.sites[site].stored.clone(), also);
             if !events.is_empty() {
                 world.write(site, &events);
             }
@@ -170,4 +190,31 @@ fn sites_end_equal_where_many_rows_want_few_unique_values() {
     use Also::*;
     // Nearly every row meets an eviction, so that little is promised of its values.
     run_all(&crate::seeds_of(1_500), &[2, 3], &[Inserts, Deletes, UniqueValues, KeyChanges, Crowds]);
+}
+
+#[test]
+fn sites_end_equal_where_the_unique_value_is_computed_from_a_sum() {
+    use Also::*;
+    run_all(
+        &crate::seeds_of(300),
+        &[2, 3],
+        &[Inserts, Deletes, KeyChanges, ComputedKey, Bounds, Crowds, Parts],
+    );
+}
+
+#[test]
+fn large_transactions_keep_the_same_promises() {
+    use Also::*;
+    holds(&[2, 3], &[Inserts, Deletes, Parts]);
+    holds(&[2, 3], &[Inserts, Bounds, Parts]);
+}
+
+#[test]
+fn sites_end_equal_where_a_large_transaction_meets_unique_values_and_checks() {
+    use Also::*;
+    run_all(
+        &crate::seeds_of(600),
+        &[2, 3],
+        &[Inserts, Deletes, UniqueValues, KeyChanges, Bounds, Crowds, Parts],
+    );
 }

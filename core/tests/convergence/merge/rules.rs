@@ -4,7 +4,7 @@ use weft_core::filter::verdict::Verdict;
 use weft_core::sink::merge::{LossCause, MergeSide};
 
 use super::FIRST;
-use super::table::Row;
+use super::table::{Row, with_computed_key};
 use super::world::World;
 
 const D: usize = 0;
@@ -266,4 +266,38 @@ fn a_sum_goes_as_far_as_its_range() {
     [D, X].into_iter().for_each(|site| world.update(site, |row| row.n -= 600));
     assert_eq!(world.settle()[0].n, 0);
     assert_eq!(world.losses(), [("n", "-200", MergeSide::Incoming, LossCause::Range)]);
+}
+
+/// The first mark of a part stays when its rows are taken back: it must not name an eviction that is then left undone.
+#[test]
+fn a_row_is_evicted_though_another_of_its_part_breaks_a_check() {
+    let [loser, winner, checked, last] = [0, 1, 2, 3].map(|id| Row { id, p: id, ..FIRST });
+    let mut world = World::new(2, &[loser, winner, checked, last]);
+    world.part_rows = 2;
+    let update = |before, after| (Some(before), Some(after));
+    let (won, kept) = (Row { p: 9, ..winner }, Row { b: 5, ..checked });
+    world.write(
+        X,
+        &[
+            update(loser, Row { p: 9, ..loser }),
+            update(checked, Row { a: 10, ..checked }),
+            (Some(last), None),
+        ],
+    );
+    world.pass_ms(2_000);
+    world.write(D, &[update(winner, won), update(checked, kept)]);
+    world.bring(X, D);
+    assert_eq!(world.settle(), [won, kept]);
+}
+
+#[test]
+fn a_computed_value_that_a_merged_row_gives_up_is_free() {
+    let other = Row { id: 1, n: 1_004, ..FIRST };
+    let mut world = World::of(&with_computed_key(), 2, &[FIRST, other]);
+    world.update(D, |row| row.n += 1);
+    let taker = Row { n: 1_001, ..other };
+    world.write(X, &[(Some(other), Some(taker))]);
+    world.update(X, |row| row.n += 2);
+    world.bring(X, D);
+    assert_eq!([0, 1].map(|id| world.row(D, id)), [Some(Row { n: 1_003, ..FIRST }), Some(taker)]);
 }

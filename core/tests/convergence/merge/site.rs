@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use weft_core::catalog::CatalogId;
+use weft_core::catalog::{CatalogId, TableVersion};
 use weft_core::channel::runs::ShardRuns;
 use weft_core::delivery::Unit;
 use weft_core::filter::decide::ConflictRule;
@@ -39,8 +39,9 @@ pub struct Site {
 }
 
 /// What a rollback takes back.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub struct Stored {
+    pub table: Arc<TableVersion>,
     pub rows: BTreeMap<i64, Row>,
     credits: BTreeMap<KeyHash, Credit>,
     pub conflicts: Vec<ConflictRecord>,
@@ -49,13 +50,19 @@ pub struct Stored {
 }
 
 impl Site {
-    pub fn new(id: InstanceId, decides: bool, rows: &[Row]) -> Site {
+    pub fn new(id: InstanceId, decides: bool, table: &Arc<TableVersion>, rows: &[Row]) -> Site {
         let merging = match decides {
             true => Merging::Here(id, Arc::new(Sums::new(["shop.t.n"]))),
             false => Merging::Elsewhere,
         };
         let merges = Vec::from_iter(decides.then(|| TableFilter::new(["shop.*"])));
-        let stored = Stored { rows: rows.iter().map(|row| (row.id, *row)).collect(), ..Stored::default() };
+        let stored = Stored {
+            rows: rows.iter().map(|row| (row.id, *row)).collect(),
+            table: table.clone(),
+            credits: BTreeMap::new(),
+            conflicts: Vec::new(),
+            events: Vec::new(),
+        };
         let mut ledger = Ledger::default();
         ledger.set_window(WINDOW_US);
         Site {
@@ -72,7 +79,7 @@ impl Site {
     pub fn commit(&mut self, time: Micros) -> Version {
         let events = Bytes::from(std::mem::take(&mut self.stored.events));
         let mut resolve = |_: &weft_core::binlog::table_map::TableMap<'_>| {
-            Resolved::Wanted(CatalogId(1), TABLE.version.clone())
+            Resolved::Wanted(CatalogId(1), self.stored.table.clone())
         };
         let Scanned { mut rows, raw, marks, merged, .. } =
             self.scanner.scan(&events, &FORMAT, 0, &mut resolve).expect("sound events");
@@ -108,7 +115,7 @@ impl Site {
         self.ledger = ledger;
     }
 
-    /// As a shard does: a batch that does not fit is taken apart.
+    /// As a shard does: a batch that does not fit is taken apart. The parts of a large transaction come by themselves.
     pub fn apply(&mut self, source: InstanceId, units: Vec<Unit>, time: Micros) {
         match self.run(source, units.clone(), time) {
             Ok(()) => {}
@@ -119,7 +126,7 @@ impl Site {
         }
     }
 
-    fn run(&mut self, source: InstanceId, units: Vec<Unit>, time: Micros) -> Result<(), Stop> {
+    fn run(&mut self, source: InstanceId, mut units: Vec<Unit>, time: Micros) -> Result<(), Stop> {
         let config = ApplyConfig {
             rule: ConflictRule::LastWriteWins,
             names_versions: true,
@@ -131,6 +138,8 @@ impl Site {
         };
         let base =
             MarkBase { watermark: Scn::ZERO, watermark_time: Micros::ZERO, runs: ShardRuns::default() };
+        let mut parts = units.split_off(if units[0].part().is_some() { 1 } else { units.len() }).into_iter();
+        let mut saved = None;
         let mut apply = Apply::new(Batcher::new(config).batch(units), base);
         let (mut step, began) = (apply.start(), self.stored.clone());
         loop {
@@ -145,6 +154,19 @@ impl Site {
                     self.stored = began.clone();
                     Outcome::Ok
                 }
+                Step::Savepoint => {
+                    saved = Some(self.stored.clone());
+                    Outcome::Ok
+                }
+                Step::RollBackToSavepoint => {
+                    self.stored = saved.take().expect("a savepoint of this try");
+                    Outcome::Ok
+                }
+                Step::NeedPart => {
+                    saved = None;
+                    step = apply.part(parts.next().expect("it was not the last"));
+                    continue;
+                }
                 step => self.stored.carry_out(step),
             };
             step = apply.next(outcome, &self.ledger);
@@ -157,6 +179,19 @@ impl Stored {
         match step {
             Step::Begin(_) | Step::AwaitLedger(_) => {}
             Step::Lock(rows) => return Outcome::Locked(rows.iter().map(|row| self.find(row)).collect()),
+            Step::Rehearse(rows) => {
+                let rehearse = |row: &LockRow| {
+                    check(Row::read(row.delivery.transaction.bytes(row.image))).map(|checked| match row.by {
+                        LockBy::Reading => Found::Row(self.held(checked)),
+                        _ => Found::Yes,
+                    })
+                };
+                return rows
+                    .iter()
+                    .map(rehearse)
+                    .collect::<Result<_, _>>()
+                    .map_or_else(|broken| broken, Outcome::Locked);
+            }
             Step::ReadPosition => return Outcome::Position(LogPosition::default()),
             Step::ReadRows(rows) => return Outcome::RowsRead(vec![RowSeen::There; rows.len()]),
             Step::ReadCredits(keys) => {
@@ -173,31 +208,34 @@ impl Stored {
                 return writes.iter().find_map(|write| self.write(write).err()).unwrap_or(Outcome::Ok);
             }
             Step::RecordConflicts(records) => self.conflicts.extend(records),
-            other => panic!("nothing races and nothing is large here: {other:?}"),
+            other => panic!("nothing races here: {other:?}"),
         }
         Outcome::Ok
     }
 
     fn find(&self, wanted: &LockRow) -> Found {
-        let row = Row::read(wanted.delivery.transaction.bytes(wanted.image));
+        let values = table::values(wanted.delivery.transaction.bytes(wanted.image));
         let found = match wanted.by {
-            LockBy::PrimaryKey => self.rows.get(&row.id).map(|_| Found::Yes),
-            LockBy::Reading => self.rows.get(&row.id).map(|row| {
-                let (version, map) = ((*TABLE.version).clone(), TABLE.map.clone());
-                let places = (0..version.columns.len()).map(Some).collect();
-                let table = Arc::new(HeldTable { version, map, flavour: FLAVOUR, places, converts: false });
-                Found::Row(HeldRow { table, image: row.image() })
-            }),
-            LockBy::UniqueKey(_) => {
-                self.holder(row).map(|holder| Found::Holder { key: holder.key(), delete_events: Vec::new() })
-            }
+            LockBy::PrimaryKey => self.rows.get(&values[0]).map(|_| Found::Yes),
+            LockBy::Reading => self.rows.get(&values[0]).map(|row| Found::Row(self.held(*row))),
+            LockBy::UniqueKey(_) => self
+                .holder(&values)
+                .map(|holder| Found::Holder { key: holder.key(), delete_events: Vec::new() }),
         };
         found.unwrap_or(Found::No)
     }
 
+    fn held(&self, row: Row) -> HeldRow {
+        let (version, map) = ((*self.table).clone(), TABLE.map.clone());
+        let places = (0..version.columns.len()).map(Some).collect();
+        let table = Arc::new(HeldTable { version, map, flavour: FLAVOUR, places, converts: false });
+        HeldRow { table, image: row.image() }
+    }
+
     /// The row that has the same unique value.
-    pub fn holder(&self, row: Row) -> Option<Row> {
-        self.rows.values().find(|other| (other.p, other.q) == (row.p, row.q)).copied()
+    pub fn holder(&self, values: &[i64]) -> Option<Row> {
+        let key = || self.table.unique_keys[0].columns.iter().map(|at| usize::from(*at));
+        self.rows.values().find(|other| key().all(|at| other.values()[at] == values[at])).copied()
     }
 
     fn write(&mut self, write: &RowWrite) -> Result<(), Outcome> {
@@ -211,16 +249,13 @@ impl Stored {
             }
             WriteOp::Delete { before } => (Some(there(before).ok_or(Outcome::MissingRow)?), None),
             WriteOp::DeleteHolder { image, .. } => {
-                (Some(self.holder(read(image)).ok_or(Outcome::MissingRow)?), None)
+                let values = table::values(write.delivery.transaction.bytes(image));
+                (Some(self.holder(&values).ok_or(Outcome::MissingRow)?), None)
             }
         };
         // A replay checks nothing.
-        if let Some(row) = after.filter(|row| write.delivery.merged && !row.passes_check()) {
-            let stop =
-                Stop { scn: None, reason: format!("{row:?} breaks its CHECK"), kind: StopKind::DoesNotFit };
-            return Err(Outcome::BreaksCheck(vec![row.key()], stop));
-        }
-        if after.is_some_and(|row| self.holder(row).is_some_and(|holder| holder.id != row.id)) {
+        after.filter(|_| write.delivery.merged).map(check).transpose()?;
+        if after.is_some_and(|row| self.holder(&row.values()).is_some_and(|holder| holder.id != row.id)) {
             return Err(Outcome::DuplicateKey);
         }
         self.put((before, after));
@@ -235,4 +270,9 @@ impl Stored {
             self.events.extend(table::event((before, after)));
         }
     }
+}
+
+fn check(row: Row) -> Result<Row, Outcome> {
+    let stop = || Stop { scn: None, reason: format!("{row:?} breaks its CHECK"), kind: StopKind::DoesNotFit };
+    if row.passes_check() { Ok(row) } else { Err(Outcome::BreaksCheck(vec![row.key()], stop())) }
 }

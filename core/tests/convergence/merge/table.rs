@@ -1,4 +1,5 @@
-//! The one table of the model, as events and images: `UNIQUE (p, q)`, `CHECK (a <= b)`, and `n` an unsigned sum.
+//! The one table of the model, as events and images: `UNIQUE (p, q)`, `CHECK (a <= b)`, `n` an unsigned sum, and
+//! `g AS (n % 5)`.
 
 use std::sync::{Arc, LazyLock};
 
@@ -40,12 +41,19 @@ pub struct Described {
 
 pub static TABLE: LazyLock<Described> = LazyLock::new(|| {
     let columns = ["id", "p", "q", "a", "b"].map(|name| (name, "int"));
-    let mut table =
-        describe(TableName::new("shop", "t"), &[&columns[..], &[("n", "int unsigned")]].concat(), 1);
-    Arc::make_mut(&mut table.version).unique_keys =
-        vec![UniqueKey { name: "pq".into(), columns: vec![1, 2] }];
+    let columns = [&columns[..], &[("n", "int unsigned"), ("g", "int")]].concat();
+    let mut table = describe(TableName::new("shop", "t"), &columns, 1);
+    let version = Arc::make_mut(&mut table.version);
+    version.unique_keys = vec![UniqueKey { name: "pq".into(), columns: vec![1, 2] }];
+    version.columns[6].generated = true;
     table
 });
+
+/// The table with `UNIQUE (g)` in place of its other key.
+pub fn with_computed_key() -> Arc<TableVersion> {
+    let unique_keys = vec![UniqueKey { name: "g".into(), columns: vec![6] }];
+    Arc::new(TableVersion { unique_keys, ..(*TABLE.version).clone() })
+}
 
 static MARKS: LazyLock<Described> = LazyLock::new(|| {
     let columns = [
@@ -85,21 +93,29 @@ fn describe(name: TableName, columns: &[(&str, &str)], table_id: u8) -> Describe
     Described { version: Arc::new(version), map }
 }
 
+/// The values of an image. That of `g` is what it says, which need not be what a server would compute.
+pub fn values(image: &[u8]) -> Vec<i64> {
+    let number = |value| match value {
+        Ok(Value::Int(number)) => number,
+        Ok(Value::UInt(number)) => number as i64,
+        other => panic!("{other:?} is no number"),
+    };
+    Values::new(&TABLE.version.columns, image).map(number).collect()
+}
+
 impl Row {
-    pub fn image(self) -> Vec<u8> {
+    pub fn values(self) -> [i64; 7] {
         let Row { id, p, q, a, b, n } = self;
-        let values = [id, p, q, a, b, n].map(|value| Some(value.to_string().into_bytes()));
+        [id, p, q, a, b, n, n % 5]
+    }
+
+    pub fn image(self) -> Vec<u8> {
+        let values = self.values().map(|value| Some(value.to_string().into_bytes()));
         pack::image(&TABLE.version.columns, &values, |_| false).expect("numbers")
     }
 
     pub fn read(image: &[u8]) -> Row {
-        let number = |value| match value {
-            Ok(Value::Int(number)) => number,
-            Ok(Value::UInt(number)) => number as i64,
-            other => panic!("{other:?} is no number"),
-        };
-        let values: Vec<i64> = Values::new(&TABLE.version.columns, image).map(number).collect();
-        let [id, p, q, a, b, n] = values[..] else { panic!("{values:?} is no row") };
+        let [id, p, q, a, b, n, _] = values(image)[..] else { panic!("{image:?} is no row") };
         Row { id, p, q, a, b, n }
     }
 
@@ -114,13 +130,13 @@ impl Row {
 
 pub fn event((before, after): Event) -> Vec<u8> {
     let (kind, bitmaps): (_, &[u8]) = match (before, after) {
-        (None, _) => (EventType::WriteRowsV2, &[63]),
-        (Some(_), Some(_)) => (EventType::UpdateRowsV2, &[63, 63]),
-        (Some(_), None) => (EventType::DeleteRowsV2, &[63]),
+        (None, _) => (EventType::WriteRowsV2, &[127]),
+        (Some(_), Some(_)) => (EventType::UpdateRowsV2, &[127, 127]),
+        (Some(_), None) => (EventType::DeleteRowsV2, &[127]),
     };
     let images: Vec<u8> = [before, after].into_iter().flatten().flat_map(Row::image).collect();
-    // Table id, flags, no extra data, six columns.
-    let body = [&[1, 0, 0, 0, 0, 0, 1, 0, 2, 0, 6], bitmaps, &images].concat();
+    // Table id, flags, no extra data, seven columns.
+    let body = [&[1, 0, 0, 0, 0, 0, 1, 0, 2, 0, 7], bitmaps, &images].concat();
     let event_size = (HEADER_BYTES + body.len()) as u32;
     let header = EventHeader { timestamp: 0, kind, server_id: 1, event_size, log_pos: 0, flags: 0 };
     [&TABLE.map[..], &header.to_bytes(), &body].concat()

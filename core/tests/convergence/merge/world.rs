@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use weft_core::buffer::row_filter::RowFilter;
-use weft_core::buffer::select::{Selection, select};
+use weft_core::buffer::select::{Selection, select_unless};
+use weft_core::catalog::TableVersion;
 use weft_core::delivery::{Delivery, Unit};
 use weft_core::instance::InstanceId;
 use weft_core::sink::step::ConflictRecord;
 use weft_core::tables::TableFilter;
 use weft_core::time::Micros;
-use weft_core::transaction::Transaction;
+use weft_core::transaction::{Body, Part, RowStamp, Transaction};
 
 use super::promise::Written;
 use super::site::{Site, WINDOW_US};
@@ -27,20 +28,29 @@ pub struct World {
     /// Frames that each line has brought.
     taken: BTreeMap<Line, usize>,
     pub cut: BTreeSet<Line>,
+    /// A transaction of more rows is large.
+    pub part_rows: usize,
     /// What applications did.
     pub written: Vec<Written>,
 }
 
 impl World {
     pub fn new(sites: usize, first: &[Row]) -> World {
+        World::of(&TABLE.version, sites, first)
+    }
+
+    pub fn of(table: &Arc<TableVersion>, sites: usize, first: &[Row]) -> World {
         let lines = (0..sites).flat_map(|from| (0..sites).map(move |to| (from, to)));
         let mut world = World {
-            sites: (0..sites).map(|site| Site::new(InstanceId(site as u32 + 1), site == 0, first)).collect(),
+            sites: (0..sites)
+                .map(|site| Site::new(InstanceId(site as u32 + 1), site == 0, table, first))
+                .collect(),
             first: first.to_vec(),
             now_ms: 1_700_000_000_000,
             skew_s: vec![0; sites],
             taken: lines.filter(|(from, to)| from != to).map(|line| (line, 0)).collect(),
             cut: BTreeSet::new(),
+            part_rows: usize::MAX,
             written: Vec::new(),
         };
         world.beat();
@@ -87,7 +97,7 @@ impl World {
         });
     }
 
-    /// The next frames of a line arrive, as one batch.
+    /// The next frames of a line arrive, as one batch where none is large.
     pub fn take(&mut self, line @ (from, to): Line, count: usize) {
         if self.cut.contains(&line) {
             return;
@@ -99,18 +109,18 @@ impl World {
         let frames = &self.sites[from].frames[self.taken[&line]..];
         let frames = &frames[..count.min(frames.len())];
         self.taken.insert(line, self.taken[&line] + frames.len());
-        let wanted = frames.iter().filter(|frame| frame.rows().is_some()).filter_map(|frame| {
-            match select(frame, &filter) {
-                Selection::All => Some(frame.clone()),
-                Selection::Some(some) => Some(*some),
-                Selection::None => None,
-            }
-        });
-        let units: Vec<Unit> = wanted.zip(0..).map(|(frame, sequence)| unit(frame, sequence)).collect();
-        if !units.is_empty() {
+        let table = &self.sites[from].stored.table;
+        let mut units: Vec<Unit> = Vec::new();
+        for frame in frames {
+            let sequence = units.last().map_or(0, |unit| unit.sequence + 1);
+            units.extend(
+                parts(frame, &filter, self.part_rows).into_iter().map(|part| unit(part, table, sequence)),
+            );
+        }
+        for units in units.chunk_by(|a, b| a.sequence == b.sequence || a.part().or(b.part()).is_none()) {
             let (source, clock) = (self.sites[from].id, self.clock(to));
             let count = units.len();
-            self.sites[to].apply(source, units, clock);
+            self.sites[to].apply(source, units.to_vec(), clock);
             tell(|| format!("  {count} from {from} to {to}: {:?}", self.sites[to].stored.rows.values()));
         }
     }
@@ -176,9 +186,27 @@ pub fn tell(line: impl FnOnce() -> String) {
     }
 }
 
-fn unit(transaction: Transaction, sequence: u64) -> Unit {
+/// What the filter wants of a frame, in parts of so many rows at most.
+fn parts(frame: &Transaction, filter: &RowFilter, rows_max: usize) -> Vec<Transaction> {
+    let select = |rows: &[RowStamp]| match select_unless(frame, filter, |row| !rows.contains(row)) {
+        Selection::All => Some(frame.clone()),
+        Selection::Some(some) => Some(*some),
+        Selection::None => None,
+    };
+    let mut parts: Vec<Transaction> =
+        frame.rows().iter().flat_map(|rows| rows.rows.chunks(rows_max)).filter_map(select).collect();
+    let count = parts.len() as u32;
+    for (part, index) in parts.iter_mut().zip(0..).filter(|_| count > 1) {
+        if let Body::Rows(rows) = &mut part.header.body {
+            rows.part = Some(Part { index, last: index + 1 == count });
+        }
+    }
+    parts
+}
+
+fn unit(transaction: Transaction, table: &Arc<TableVersion>, sequence: u64) -> Unit {
     let (scn, rows) = (transaction.header.scn, transaction.rows().map_or(0, |rows| rows.rows.len() as u32));
-    let (tables, format) = ([TABLE.version.clone()].into(), FORMAT.canonical().into());
+    let (tables, format) = ([table.clone()].into(), FORMAT.canonical().into());
     Unit::new(
         Arc::new(Delivery { transaction, tables, format, refused: None, merged: false }),
         0..rows,

@@ -181,7 +181,10 @@ async fn run_literals(
     };
     let doing = format!("writing {table}");
     session.fits_packet(&text, &doing)?;
-    let answers = session.ask(&text, &doing).await?;
+    let answers = session.ask(&text, &doing).await.map_err(|failure| match run.rows[0].delivery.merged {
+        true => failure.of_merged_row(&session.shapes.proved(table).table),
+        false => failure,
+    })?;
     // An update counts the rows it found, changed or not.
     if answers.iter().any(|(found, _)| *found != each) {
         return Err(StepFailure::MissingRow);

@@ -1,0 +1,57 @@
+//! Merged rows are written behind a savepoint and taken back: only the server knows what its CHECKs say of them, and what
+//! it computes from them.
+
+use std::slice::from_ref;
+use std::sync::Arc;
+
+use weft_core::sink::step::{Found, LockBy, LockRow};
+
+use super::{TargetSession, find};
+use crate::apply::errors::StepFailure;
+use crate::apply::mapping::Mapping;
+use crate::apply::{sql, values};
+
+/// The answer is parallel to the rows. After any failure but a broken CHECK the transaction must be rolled back.
+pub(super) async fn rehearse(
+    session: &mut TargetSession,
+    rows: &[LockRow],
+) -> Result<Vec<Found>, StepFailure> {
+    session.ask("SAVEPOINT rehearsal", "setting a savepoint").await?;
+    let (mut found, mut merged, mut broken) = (Vec::with_capacity(rows.len()), Vec::new(), None);
+    for row in rows {
+        match write(session, row).await {
+            Ok(()) if row.by == LockBy::Reading => found.extend(find::lock(session, from_ref(row)).await?),
+            Ok(()) => found.push(Found::Yes),
+            Err(StepFailure::BreaksCheck { reason, .. }) => {
+                merged.extend(row.delivery.transaction.rows().map(|rows| rows.rows[0].key));
+                broken = Some(reason);
+            }
+            Err(other) => return Err(other),
+        }
+        session.ask("ROLLBACK TO SAVEPOINT rehearsal", "rolling back to the savepoint").await?;
+    }
+    broken.map_or(Ok(found), |reason| Err(StepFailure::BreaksCheck { merged, reason }))
+}
+
+/// By an update where that tells enough, which leaves other rows and the triggers of other statements alone.
+async fn write(session: &mut TargetSession, row: &LockRow) -> Result<(), StepFailure> {
+    let (options, table) = (Arc::clone(&session.options), &row.delivery.tables[usize::from(row.table)]);
+    let shape = session.shape(&table.name).await?;
+    let mapping = Mapping::new(&options, table, &shape, row.delivery.transaction.header.commit_time)?;
+    let values = values::decode(&options, table, row.delivery.transaction.bytes(row.image))?;
+    let (key, (mut literals, _)) = (mapping.key_literals(&values)?, mapping.row(&values)?);
+    let doing = format!("writing {}", table.name);
+    let update = sql::update(&table.name, &mapping.key, &key, &mapping.columns, &literals);
+    session.fits_packet(&update, &doing)?;
+    match session.ask(&update, &doing).await {
+        Ok(answers) if answers.iter().all(|(found, _)| *found == 1) => return Ok(()),
+        // Keys are looked at last.
+        Err(StepFailure::DuplicateKey) if row.by != LockBy::Reading => return Ok(()),
+        Ok(_) | Err(StepFailure::DuplicateKey) => {}
+        Err(other) => return Err(other.of_merged_row(&shape.table)),
+    }
+    literals.extend(mapping.filled.iter().map(|(_, literal)| literal.clone()));
+    let replace = sql::replace(&table.name, &mapping.all_columns(), &[literals]);
+    session.fits_packet(&replace, &doing)?;
+    session.ask(&replace, &doing).await.map(drop).map_err(|failure| failure.of_merged_row(&shape.table))
+}
