@@ -118,6 +118,12 @@ pub struct Case {
 }
 
 impl Case {
+    /// Gives servers and sessions the case's time zone.
+    pub fn set_zone(&self) -> String {
+        let zone = ["+00:00", "+08:00", "-03:30"][(self.seed % 3) as usize];
+        format!("SET GLOBAL time_zone = '{zone}', SESSION time_zone = '{zone}'")
+    }
+
     /// The only side that writes; None: both do.
     pub fn writer(&self) -> Option<Side> {
         let writes = |side: Side| self.phases.iter().any(|phase| !phase.writes[side as usize].is_empty());

@@ -110,7 +110,7 @@ pub fn script(case: &Case, out: &LeftOut, names: &[String]) -> String {
         CaseWays::Two => "two ways",
     };
     let path = if case.path == Path::Replay { "by replay" } else { "by SQL" };
-    let mut text = format!("-- {ways}, {path}, channel {}\n", case.channel.name);
+    let mut text = format!("-- {ways}, {path}, channel {}\n{};\n", case.channel.name, case.set_zone());
     for (table, name) in case.tables.iter().zip(names).filter(|(table, _)| !out.contains(&table.part)) {
         let [sh, bj] = Side::BOTH.map(|side| table.create(name, side, case.path, out));
         text += &format!("{sh};\n");

@@ -18,8 +18,7 @@ use crate::nodes::{Deployment, PATIENCE};
 use crate::servers::{Flavour, Server, ServerOptions};
 use crate::wait::wait_until;
 
-const SESSION: &str = "SET NAMES utf8mb4; SET sql_mode = 'ALLOW_INVALID_DATES', time_zone = '+00:00', \
-                       innodb_lock_wait_timeout = 2";
+const SESSION: &str = "SET NAMES utf8mb4; SET sql_mode = 'ALLOW_INVALID_DATES', innodb_lock_wait_timeout = 2";
 
 /// Servers and nodes.
 pub struct Bench {
@@ -145,6 +144,7 @@ impl Bench {
         for side in Side::BOTH {
             let conn = &mut self.conns[side as usize];
             must(conn, &format!("USE {}", case.channel.name)).await;
+            must(conn, &case.set_zone()).await;
             for (table, name) in case.tables.iter().zip(names).filter(|(table, _)| !out.contains(&table.part))
             {
                 let sql = table.create(name, side, case.path, out);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use weft_core::binlog::rows::RowsKind;
 use weft_core::binlog::write::row_event;
 use weft_core::flavour::Flavour;
-use weft_core::sink::merge::{HeldRow, HeldTable};
+use weft_core::sink::merge::{Derivations, HeldRow, HeldTable};
 use weft_core::sink::step::{Found, LockBy, LockRow, Outcome, RowSeen, RowWrite, Step, WriteOp};
 use weft_core::time::Micros;
 use weft_core::transaction::Span;
@@ -102,7 +102,14 @@ fn held_table(want: &LockRow) -> Arc<HeldTable> {
     let version = (*want.delivery.tables[usize::from(want.table)]).clone();
     let map = want.delivery.table_map(want.table).expect("capture has read it").into_owned();
     let places = (0..version.columns.len()).map(Some).collect();
-    Arc::new(HeldTable { version, map, flavour: Flavour::MariaDb, places, converts: false })
+    Arc::new(HeldTable {
+        version,
+        map,
+        flavour: Flavour::MariaDb,
+        places,
+        converts: false,
+        derivations: Derivations::default(),
+    })
 }
 
 fn put(database: &mut Database, session: SessionId, write: &RowWrite) -> Result<(), Denied> {

@@ -18,6 +18,7 @@ on_both_flavours! {
     a_value_that_has_another_type_at_the_other_site_is_no_conflict
     a_time_is_not_taken_for_one_that_reads_the_same_in_another_zone
     a_key_that_is_computed_from_a_sum_is_contested_by_its_merged_value
+    only_the_columns_that_a_key_is_computed_from_are_one_value
     what_a_generated_column_would_not_hold_is_left_out_and_on_record
     a_large_transaction_evicts_a_row_though_another_breaks_a_check
     values_of_every_type_are_taken_and_kept_exactly
@@ -227,22 +228,48 @@ async fn a_value_that_has_another_type_at_the_other_site_is_no_conflict(flavour:
 /// Whoever makes a DATETIME of a TIMESTAMP may well move its values to UTC next, which is how the binlog has the TIMESTAMP.
 async fn a_time_is_not_taken_for_one_that_reads_the_same_in_another_zone(flavour: Flavour) {
     let create = "SET GLOBAL time_zone = '+08:00'; SET time_zone = '+08:00'; \
-                  CREATE TABLE t (id INT PRIMARY KEY, n INT, at TIMESTAMP NULL); INSERT INTO t VALUES (1, 0, '2020-10-10 10:00:00')";
+                  CREATE TABLE t (id INT PRIMARY KEY, n INT, at TIMESTAMP NULL); INSERT INTO t VALUES \
+                  (1, 0, '2020-10-10 10:00:00'), (2, 0, '2020-10-10 10:00:00')";
     let mut pair = Pair::of(flavour, create, &["shop.t"], "conflict = 'merge'\nddl = 'ignore'").await;
     let alter = "SET time_zone = '+08:00'; ALTER TABLE t MODIFY at DATETIME";
-    let at_sh = [(1, alter), (1, "UPDATE t SET at = at - INTERVAL 8 HOUR")];
+    let at_sh = [(1, alter), (1, "UPDATE t SET at = at - INTERVAL 8 HOUR WHERE id = 1")];
     pair.apart(&at_sh, &[(3, "UPDATE t SET n = 1"), (4, alter)]).await;
     pair.deployment.start_all().await;
     for server in [&pair.sh, &pair.bj] {
-        wait_rows(server, "SELECT * FROM shop.t", &["1|1|2020-10-10 02:00:00"]).await;
+        wait_rows(server, "SELECT * FROM shop.t", &["1|1|2020-10-10 02:00:00", "2|1|2020-10-10 10:00:00"])
+            .await;
+    }
+    let recorded = "SELECT JSON_UNQUOTE(JSON_EXTRACT(local, '$.id')) FROM weft.conflict";
+    assert_eq!(pair.sh.text(recorded).await, ["1"], "one site alone wrote the other row");
+}
+
+/// Else tables with a key over a generated column go one way only.
+async fn logs_generated(flavour: Flavour) -> bool {
+    let version = Server::start(ServerOptions::of(flavour, 1)).await.text("SELECT VERSION()").await;
+    !Dialect::from(version[0].as_str()).leaves_generated_out()
+}
+
+/// Merged apart, the names of row 1 would be those of row 2.
+async fn only_the_columns_that_a_key_is_computed_from_are_one_value(flavour: Flavour) {
+    if !logs_generated(flavour).await {
+        return;
+    }
+    let create = "CREATE TABLE t (id INT PRIMARY KEY, given VARCHAR(9), family VARCHAR(9), phone INT, room INT, \
+                  whole VARCHAR(20) AS (CONCAT(given, family)) VIRTUAL, login VARCHAR(20) AS (LOWER(whole)) STORED UNIQUE); \
+                  INSERT INTO t (id, given, family) VALUES (1, 'A', 'A'), (2, 'B', 'B')";
+    let mut pair = Pair::of(flavour, create, &["shop.t"], "conflict = 'merge'").await;
+    let at_sh = [(1, "UPDATE t SET given = 'B', phone = 110 WHERE id = 1")];
+    pair.apart(&at_sh, &[(3, "UPDATE t SET family = 'B', room = 7 WHERE id = 1")]).await;
+    pair.deployment.start_all().await;
+    for server in [&pair.sh, &pair.bj] {
+        wait_rows(server, "SELECT login, phone, room FROM shop.t ORDER BY id", &["ab|110|7", "bb|NULL|NULL"])
+            .await;
     }
 }
 
 /// Row 1 is merged to the value of row 2, which is older. Row 3 is merged to one that is free.
 async fn a_key_that_is_computed_from_a_sum_is_contested_by_its_merged_value(flavour: Flavour) {
-    // It logs no such values, so that these tables go one way only.
-    let version = Server::start(ServerOptions::of(flavour, 1)).await.text("SELECT VERSION()").await;
-    if Dialect::from(version[0].as_str()).leaves_generated_out() {
+    if !logs_generated(flavour).await {
         return;
     }
     let tables =
@@ -278,9 +305,10 @@ async fn a_key_that_is_computed_from_a_sum_is_contested_by_its_merged_value(flav
 /// An expression that leaves its range, a number and a text that leave their columns.
 async fn what_a_generated_column_would_not_hold_is_left_out_and_on_record(flavour: Flavour) {
     let create = "CREATE TABLE t (id INT PRIMARY KEY, stock INT UNSIGNED NOT NULL DEFAULT 10, \
-                  reserved INT UNSIGNED NOT NULL DEFAULT 0, free TINYINT AS (CAST(stock - reserved AS UNSIGNED)) STORED, \
-                  a VARCHAR(9) DEFAULT '', b VARCHAR(9) DEFAULT '', ab VARCHAR(5) AS (CONCAT(a, b)) STORED); \
-                  INSERT INTO t (id) VALUES (1), (2), (3)";
+                  reserved INT UNSIGNED NOT NULL DEFAULT 0, \
+                  free TINYINT AS (CAST(stock AS SIGNED) - CAST(reserved AS SIGNED)) STORED, \
+                  a VARCHAR(9) DEFAULT '', b VARCHAR(9) DEFAULT '', ab VARCHAR(5) AS (CONCAT(a, b)) STORED, \
+                  CHECK (stock - reserved >= 0)); INSERT INTO t (id) VALUES (1), (2), (3)";
     let rule = "conflict = 'merge'\nsums = ['shop.t.stock', 'shop.t.reserved']";
     let mut pair = Pair::of(flavour, create, &["shop.t"], rule).await;
     let writes = |column| {

@@ -76,16 +76,31 @@ impl<'a> Cell<'a> {
         if let (Some(own), Some(other)) = (self.amount(), other.amount()) {
             return own == other;
         }
-        // Such a one's literal is in UTC, and another's in the server's zone.
-        let is_zoned = |cell: &Cell<'_>| matches!(cell.value(), Some(Value::Timestamp { .. }));
-        is_zoned(self) == is_zoned(other) && self.literal().is_some_and(|own| Some(own) == other.literal())
+        // A zoned one's literal is in UTC, and another's in the server's zone.
+        self.is_zoned() == other.is_zoned() && self.literal().is_some_and(|own| Some(own) == other.literal())
     }
 
-    /// Whether it is the same value, or what an `ALTER` makes of it. For the conflict log alone: see [`readings`].
-    pub(super) fn reads_as(&self, other: &Cell<'_>) -> bool {
-        let all =
-            |cell: &Cell<'_>| cell.value().map(|value| readings(&value, cell.column)).unwrap_or_default();
-        self.is(other) || !self.is_typed_as(other) && all(self).iter().any(|own| all(other).contains(own))
+    fn is_zoned(&self) -> bool {
+        matches!(self.value(), Some(Value::Timestamp { .. }))
+    }
+
+    /// Whether it is the same value, or what an `ALTER` makes of it at one of these offsets from UTC. For the conflict log
+    /// alone: see [`readings`].
+    pub(super) fn reads_as(&self, other: &Cell<'_>, utc_offsets_s: [i32; 2]) -> bool {
+        let share_one = |offset_s| {
+            let [own, other] = [self.readings(offset_s), other.readings(offset_s)];
+            own.iter().any(|own| other.contains(own))
+        };
+        self.is(other) || !self.is_typed_as(other) && utc_offsets_s.into_iter().any(share_one)
+    }
+
+    fn readings(&self, utc_offset_s: i32) -> Vec<String> {
+        let Some(mut value) = self.value() else { return Vec::new() };
+        // Zero is no time, in any zone.
+        if let Value::Timestamp { seconds: seconds @ 1.., .. } = &mut value {
+            *seconds = seconds.saturating_add_signed(utc_offset_s);
+        }
+        readings(&value, self.column)
     }
 
     /// Times have all six digits, however many their column has.

@@ -10,6 +10,7 @@
 //! | `table` | which columns are sums, and which are one value |
 //! | `cell` | a column's value in an image |
 //! | `readings` | what a value reads as in a column of another type |
+//! | `derivations` | what the server makes values from: expressions, and its zone |
 //! | `amount` | exact numbers of any size |
 //! | `account` | what each side gave, for the conflict log |
 //!
@@ -18,6 +19,7 @@
 mod account;
 mod amount;
 mod cell;
+mod derivations;
 mod readings;
 mod row;
 mod table;
@@ -26,6 +28,7 @@ use std::sync::Arc;
 
 pub use account::{ColumnGiven, Loss, LossCause, MergeAccount, MergeSide};
 pub(super) use cell::compose;
+pub use derivations::Derivations;
 pub(super) use row::{IncomingChange, MergeError, MergingRow, Restraint, RowStands};
 pub(super) use table::MergingTable;
 pub use table::{Sums, is_exact_number};
@@ -66,6 +69,7 @@ pub struct HeldTable {
     pub places: Vec<Option<usize>>,
     /// The source's images are not written as they are: see [`Found::Converted`](super::step::Found::Converted).
     pub converts: bool,
+    pub derivations: Derivations,
 }
 
 /// What the sums of a row hold that its next insert brings once more. Kept at the target, with the row.

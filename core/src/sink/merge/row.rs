@@ -277,7 +277,7 @@ impl<'a> MergingRow<'a> {
 
     fn reads_as_same_row(&self, a: &[Cell<'_>], b: &[Cell<'_>]) -> bool {
         let mut stored = (0..a.len()).filter(|at| self.is_stored(*at));
-        stored.all(|at| a[at].reads_as(&b[at]))
+        stored.all(|at| self.table.read_alike(&a[at], &b[at]))
     }
 
     fn is_stored(&self, at: usize) -> bool {

@@ -83,16 +83,31 @@ impl<'a> MergingTable<'a> {
         let mut table =
             MergingTable { source, held, columns: source.columns.iter().enumerate().map(merging).collect() };
         for key in &source.unique_keys {
-            let mut members: Vec<usize> = key.columns.iter().map(|at| usize::from(*at)).collect();
-            // What a generated column is computed from is not known: it may be any other.
-            if members.iter().any(|at| table.columns[*at].role == ColumnRole::Generated) {
-                members = (0..table.columns.len())
-                    .filter(|at| table.columns[*at].role != ColumnRole::Sum)
-                    .collect();
-            }
+            let members = table.with_inputs(key.columns.iter().map(|at| usize::from(*at)).collect());
             table.join(&members);
         }
         table
+    }
+
+    /// These columns and all that they may be computed from, but for sums: those add up all the same.
+    fn with_inputs(&self, mut members: Vec<usize>) -> Vec<usize> {
+        let mut open = members.clone();
+        while let Some(at) = open.pop() {
+            let MergingColumn { name, role: ColumnRole::Generated, .. } = self.columns[at] else { continue };
+            for (input, column) in self.columns.iter().enumerate() {
+                let is_named = self.held.is_none_or(|held| held.derivations.may_name(name, column.name));
+                if is_named && column.role != ColumnRole::Sum && !members.contains(&input) {
+                    members.push(input);
+                    open.push(input);
+                }
+            }
+        }
+        members
+    }
+
+    /// See [`Cell::reads_as`].
+    pub(super) fn read_alike(&self, a: &Cell<'_>, b: &Cell<'_>) -> bool {
+        a.reads_as(b, self.held.map_or([0; 2], |held| held.derivations.utc_offsets_s))
     }
 
     fn join(&mut self, members: &[usize]) {

@@ -13,7 +13,7 @@ use weft_core::key_hash::KeyHash;
 use weft_core::ledger::{Ledger, LedgerView};
 use weft_core::scn::{LogPosition, Scn};
 use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase, row_events};
-use weft_core::sink::merge::{Credit, HeldRow, HeldTable, Merging, Sums};
+use weft_core::sink::merge::{Credit, Derivations, HeldRow, HeldTable, Merging, Sums};
 use weft_core::sink::step::{
     ConflictRecord, Found, LockBy, LockRow, Outcome, RowSeen, RowWrite, Step, WriteOp,
 };
@@ -228,7 +228,10 @@ impl Stored {
     fn held(&self, row: Row) -> HeldRow {
         let (version, map) = ((*self.table).clone(), TABLE.map.clone());
         let places = (0..version.columns.len()).map(Some).collect();
-        let table = Arc::new(HeldTable { version, map, flavour: FLAVOUR, places, converts: false });
+        let derivations =
+            Derivations { expressions: vec![("g".into(), "`n` MOD 5".into())], utc_offsets_s: [0; 2] };
+        let table =
+            Arc::new(HeldTable { version, map, flavour: FLAVOUR, places, converts: false, derivations });
         HeldRow { table, image: row.image() }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use weft_core::binlog::pack::MapHead;
 use weft_core::catalog::TableVersion;
-use weft_core::sink::merge::{HeldRow, HeldTable};
+use weft_core::sink::merge::{Derivations, HeldRow, HeldTable};
 use weft_core::sink::step::{LockBy, LockRow};
 use weft_core::tables::TableName;
 
@@ -15,11 +15,15 @@ use crate::apply::packed::PackedTable;
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KeyColumn};
 use crate::apply::values::{printed_values, row_number};
+use crate::ask::Ask;
+use crate::conn::Conn;
 
 /// The tables whose rows a session has read.
 #[derive(Default)]
 pub(super) struct HeldTables {
     packed: HashMap<TableName, Arc<PackedTable>>,
+    /// Read with each of those.
+    derivations: HashMap<TableName, Derivations>,
     /// With the version of the source's table that it was made for last.
     described: HashMap<TableName, (Arc<TableVersion>, Arc<HeldTable>)>,
 }
@@ -86,9 +90,29 @@ async fn packed(
         has_hidden_key: false,
     };
     let packed = Arc::new(PackedTable::new(&mut session.conn, &session.options, shape.clone(), head).await?);
+    let derivations = derivations(&mut session.conn, &shape.table).await;
+    let failed = |error| session.options.failure(&error, &format!("describing {name}"));
+    session.held.derivations.insert(name.clone(), derivations.map_err(failed)?);
     session.held.described.remove(name);
     session.held.packed.insert(name.clone(), packed.clone());
     Ok(packed)
+}
+
+async fn derivations(conn: &mut Conn, table: &TableVersion) -> Result<Derivations, mysql_async::Error> {
+    let [winter, summer] = [15, 196].map(|day| {
+        let day = format!("MAKEDATE(YEAR(NOW()), {day})");
+        format!("IFNULL(TIMESTAMPDIFF(SECOND, {day}, CONVERT_TZ({day}, '+00:00', @@global.time_zone)), 0)")
+    });
+    let offsets: Option<(i32, i32)> = conn.query_first(format!("SELECT {winter}, {summer}")).await?;
+    let mut expressions = Vec::new();
+    if table.columns.iter().any(|column| column.generated) {
+        let sql = "SELECT COLUMN_NAME, GENERATION_EXPRESSION FROM information_schema.COLUMNS \
+                   WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND GENERATION_EXPRESSION <> ''";
+        let read: Vec<(String, Vec<u8>)> = conn.exec(sql, (&*table.name.schema, &*table.name.table)).await?;
+        expressions
+            .extend(read.into_iter().map(|(name, text)| (name, String::from_utf8_lossy(&text).into_owned())));
+    }
+    Ok(Derivations { expressions, utc_offsets_s: offsets.unwrap_or_default().into() })
 }
 
 /// The table as the engine is told of it, with the answer to `request`.
@@ -105,6 +129,7 @@ fn described(session: &mut TargetSession, request: &LockRow, packed: &PackedTabl
         flavour: session.dialect.flavour(),
         places: places.collect(),
         converts: !session.takes_images(&request.delivery.format, source, shape),
+        derivations: session.held.derivations[&shape.table.name].clone(),
     });
     session.held.described.insert(shape.table.name.clone(), (source.clone(), held.clone()));
     held

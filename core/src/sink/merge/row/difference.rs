@@ -140,10 +140,10 @@ impl<'a> MergingRow<'a> {
         let is_later = Some(version) >= latest;
         let is_left_out = matches!(self.restraint, Some(Restraint::Values | Restraint::All));
         for &at in group {
-            let differs = self.is_stored(at) && !merged[at].reads_as(&after[at]);
+            let differs = self.is_stored(at) && !self.table.read_alike(&merged[at], &after[at]);
             let (was_seen, is_written) = match started {
                 Started::From(before) => {
-                    (merged[at].reads_as(&before[at]), after[at].was_written(&before[at]))
+                    (self.table.read_alike(&merged[at], &before[at]), after[at].was_written(&before[at]))
                 }
                 Started::Zero => (false, true),
                 // The two are changes of one history.
@@ -182,7 +182,7 @@ impl<'a> MergingRow<'a> {
         }
         for (at, cell) in cells.iter().enumerate().filter(|(at, _)| self.is_stored(*at)) {
             let added = Some(&self.added[at]).filter(|added| !added.is_zero());
-            let from = match (added.is_some() || self.given[at], cell.reads_as(&last[at])) {
+            let from = match (added.is_some() || self.given[at], self.table.read_alike(cell, &last[at])) {
                 (true, false) if added.is_some() => MergeSide::Both,
                 (true, _) => MergeSide::Incoming,
                 (false, false) => MergeSide::Local,

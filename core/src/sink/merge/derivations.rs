@@ -1,0 +1,47 @@
+//! How the merging server makes values from others, which no table map says.
+
+use crate::catalog::is_same_column;
+
+/// Of one table at that server.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Derivations {
+    /// Names of generated columns, and their expressions as the server prints them.
+    pub expressions: Vec<(String, String)>,
+    /// How far its zone is ahead of UTC, in winter and in summer: an `ALTER` between TIMESTAMP and others goes by that.
+    pub utc_offsets_s: [i32; 2],
+}
+
+impl Derivations {
+    /// Whether the expression of a generated column may name the other column. In doubt it does.
+    pub(super) fn may_name(&self, generated: &str, other: &str) -> bool {
+        let is_letter = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
+        let known = self.expressions.iter().find(|(name, _)| is_same_column(name, generated));
+        // Servers escape other names, or print them in another character set.
+        !other.chars().all(is_letter)
+            || known.is_none_or(|(_, expression)| {
+                expression.split(|letter| !is_letter(letter)).any(|word| word.eq_ignore_ascii_case(other))
+            })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_expression_names_whole_words_and_in_doubt_all() {
+        let expressions = vec![("Live".to_owned(), "if(`deleted_at`,NULL,Email)".to_owned())];
+        let table = Derivations { expressions, ..Derivations::default() };
+        for (other, is_named) in [
+            ("email", true),
+            ("deleted_at", true),
+            ("deleted", false),
+            ("mail", false),
+            ("名", true),
+            ("a b", true),
+        ] {
+            assert_eq!(table.may_name("live", other), is_named, "{other}");
+        }
+        assert!(table.may_name("unknown", "mail"));
+    }
+}
