@@ -14,12 +14,15 @@ use crate::sink::apply::carry::Carrier;
 use crate::sink::apply::change::{Change, Changes};
 use crate::sink::apply::plan::{Plan, Planner};
 use crate::sink::step::{Found, LockBy, LockRow, WriteOp};
+use crate::version::Version;
 
 /// What the careful plan is given, besides the changes and the ledger.
 #[derive(Debug)]
 pub(super) struct Given<'a> {
     pub there: KeyMap<bool>,
     pub holders: &'a Holders,
+    /// Versions that earlier parts gave to holders, and that no ledger has yet.
+    pub written: &'a KeyMap<Version>,
     pub carrier: Carrier,
     /// The rest of the transaction is still to come, and may give up the values that these rows want: rows that
     /// meet others are postponed.
@@ -122,7 +125,7 @@ pub(super) fn plan<L: LedgerView + ?Sized>(
     given: Given<'_>,
     ledger: &L,
 ) -> Result<Plan, CannotPlan> {
-    let Given { there, holders, carrier, more_comes } = given;
+    let Given { there, holders, written, carrier, more_comes } = given;
     let mut planner = Planner::new(ConflictRule::LastWriteWins, ledger, there, carrier);
     let mut winners: Vec<usize> = Vec::with_capacity(changes.all.len());
     for (index, change) in changes.all.iter().enumerate() {
@@ -132,7 +135,7 @@ pub(super) fn plan<L: LedgerView + ?Sized>(
     }
     let (states, of_key) = last_states(changes, &winners, holders);
     let mut careful = Careful { planner, states, of_key };
-    let (claimants, rivals) = careful.rivals();
+    let (claimants, rivals) = careful.rivals(written);
     if more_comes {
         careful.postpone(&rivals);
     } else {
@@ -182,7 +185,7 @@ fn last_states<'a>(
 impl<L: LedgerView + ?Sized> Careful<'_, L> {
     /// The states, then the rows of the target that hold a value which one of them wants and that the batch does
     /// not touch; and which of all these want one value.
-    fn rivals(&self) -> (Vec<Claimant>, Vec<(usize, usize)>) {
+    fn rivals(&self, written: &KeyMap<Version>) -> (Vec<Claimant>, Vec<(usize, usize)>) {
         let mut claimants: Vec<Claimant> =
             self.states.iter().map(|state| (state.change.key, Some(state.change.version()))).collect();
         let (mut rivals, mut outside) = (Vec::new(), KeyMap::default());
@@ -197,7 +200,8 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
             // What a row of the batch held before says nothing any more.
             for holder in state.holders.iter().filter(|holder| !self.of_key.contains_key(&holder.key)) {
                 let place = *outside.entry(holder.key).or_insert_with(|| {
-                    claimants.push((holder.key, self.planner.version_of(holder.key)));
+                    let version = self.planner.version_of(holder.key).max(written.get(&holder.key).copied());
+                    claimants.push((holder.key, version));
                     claimants.len() - 1
                 });
                 rivals.push((place, index));

@@ -10,6 +10,7 @@ use crate::sink::merge::{Merging, Restraint};
 use crate::sink::step::{Found, Isolation, LockBy, LockRow, RetryCause, Step};
 use crate::stop::Stop;
 use crate::time::Micros;
+use crate::version::Version;
 
 /// How far the batch, or its present part, is with merging.
 #[derive(Debug, Default)]
@@ -21,6 +22,8 @@ pub(super) struct MergeStage {
     came: Option<Changes>,
     /// Of the ledger that it was planned by.
     pub horizon: Micros,
+    /// Rows with unique values that earlier parts wrote. No row of their own site wants these values, but a merged one may.
+    pub written: KeyMap<Version>,
 }
 
 impl MergeStage {
@@ -173,6 +176,13 @@ impl Apply {
         self.merge.facts.restraints.clear();
         if let Some(merged) = self.merge.merged.take().filter(|_| self.is_partial()) {
             self.merge.facts.taken.extend(merged.taken);
+            let postponed: KeyMap<()> = self.postponed.iter().map(|change| (change.key, ())).collect();
+            let holds = |change: &&Change| {
+                change.unique_after().next().is_some() && !postponed.contains_key(&change.key)
+            };
+            self.merge
+                .written
+                .extend(self.changes.all.iter().filter(holds).map(|change| (change.key, change.version())));
             for (key, version) in merged.versions {
                 let known = self.uncommitted.entry(key).or_insert(version);
                 *known = version.max(*known);

@@ -27,6 +27,7 @@ impl Apply {
         self.uncommitted.clear();
         self.came_again.clear();
         self.merge.facts.taken.clear();
+        self.merge.written.clear();
         self.postponed.clear();
         Step::Begin(self.isolation)
     }
@@ -189,6 +190,7 @@ impl Apply {
                 let given = careful::Given {
                     there,
                     holders: &self.holders,
+                    written: &self.merge.written,
                     carrier: self.carrier,
                     // What a later part merges into is read from the table.
                     more_comes: self.is_partial() && self.may_postpone() && !self.merge.has_contested(),

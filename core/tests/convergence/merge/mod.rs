@@ -195,6 +195,7 @@ fn sites_end_equal_where_many_rows_want_few_unique_values() {
 #[test]
 fn sites_end_equal_where_the_unique_value_is_computed_from_a_sum() {
     use Also::*;
+    holds(&[2, 3], &[Inserts, Deletes, ComputedKey]);
     run_all(
         &crate::seeds_of(300),
         &[2, 3],
@@ -217,4 +218,20 @@ fn sites_end_equal_where_a_large_transaction_meets_unique_values_and_checks() {
         &[2, 3],
         &[Inserts, Deletes, UniqueValues, KeyChanges, Bounds, Crowds, Parts],
     );
+}
+
+/// Faults hide where things come together that nobody has listed together.
+#[test]
+fn promises_hold_whatever_comes_together() {
+    use Also::*;
+    let all = [Deletes, UniqueValues, KeyChanges, Crowds, Bounds, LongCuts, ComputedKey, Parts];
+    for seed in crate::seeds_of(512) {
+        let chosen = all.into_iter().zip(0..).filter(|(_, bit)| seed >> bit & 1 == 1);
+        let mut also: Vec<Also> = chosen.map(|(what, _)| what).chain([Inserts]).collect();
+        // It stands in place of the other key.
+        if also.contains(&ComputedKey) {
+            also.retain(|what| *what != UniqueValues);
+        }
+        run_all(&[seed], &[2, 3], &also);
+    }
 }

@@ -301,3 +301,19 @@ fn a_computed_value_that_a_merged_row_gives_up_is_free() {
     world.bring(X, D);
     assert_eq!([0, 1].map(|id| world.row(D, id)), [Some(Row { n: 1_003, ..FIRST }), Some(taker)]);
 }
+
+#[test]
+fn a_row_that_an_earlier_part_wrote_is_evicted_by_its_new_version() {
+    let other = Row { id: 1, n: 1_004, ..FIRST };
+    let mut world = World::of(&with_computed_key(), 2, &[FIRST, other]);
+    world.part_rows = 1;
+    world.update(D, |row| row.n += 1);
+    world.write(
+        X,
+        &[(Some(other), Some(Row { n: 1_003, ..other })), (Some(FIRST), Some(Row { n: 1_002, ..FIRST }))],
+    );
+    world.bring(X, D);
+    // So the merged row never shows there, and only the eviction tells.
+    world.delete(X);
+    assert_eq!(world.settle(), []);
+}
