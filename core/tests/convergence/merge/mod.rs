@@ -27,10 +27,12 @@ enum Also {
     Bounds,
     /// Lines are cut for longer than ledgers remember.
     LongCuts,
-    /// The unique value is computed from the sum.
+    /// A second unique value is computed from the sum.
     ComputedKey,
     /// Transactions change several rows, and come in parts.
     Parts,
+    /// No site merges: they end equal, and no more is promised.
+    NoMerge,
 }
 
 const FIRST: Row = Row { id: 0, p: 0, q: 0, a: 1, b: 15, n: 1_000 };
@@ -89,8 +91,9 @@ fn changes_of_a_row(rng: &mut StdRng, stored: &Stored, also: &[Also]) -> Vec<Eve
             }
             Some(row) => Some(update(rng, row)),
         };
-        let is_free = |row: Row| stored.holder(&row.values()).is_none_or(|holder| holder.id == id);
-        if after != row && after.is_none_or(|after| after.passes_check() && after.n >= 0 && is_free(after)) {
+        if after != row
+            && after.is_none_or(|after| after.passes_check() && after.n >= 0 && stored.is_free(after))
+        {
             events.push((row, after));
             row = after;
         }
@@ -107,6 +110,9 @@ fn run(seed: u64, sites: usize, also: &[Also]) -> usize {
         World::of(&table, sites, &[Row { b: if also.contains(&Also::Bounds) { 5 } else { 15 }, ..FIRST }]);
     if also.contains(&Also::Parts) {
         world.part_rows = rng.random_range(1..5);
+    }
+    if also.contains(&Also::NoMerge) {
+        world.sites[0].merge_nothing();
     }
     world::tell(|| format!("--- {sites} sites"));
     world.skew_s = (0..sites).map(|_| pick(rng, &[0, 1, 2])).collect();
@@ -140,7 +146,7 @@ fn run(seed: u64, sites: usize, also: &[Also]) -> usize {
         written.chain([FIRST]).any(|other| (other.id, other.p, other.q) == (row.id, row.p, row.q))
     };
     assert!(rows.iter().all(|row| row.passes_check() && wanted(row)), "nobody wrote that: {rows:?}");
-    ids(also).filter(|id| promise::holds(&world, *id)).count()
+    ids(also).filter(|id| !also.contains(&Also::NoMerge) && promise::holds(&world, *id)).count()
 }
 
 /// [`run`] of each seed with each number of sites.
@@ -224,14 +230,10 @@ fn sites_end_equal_where_a_large_transaction_meets_unique_values_and_checks() {
 #[test]
 fn promises_hold_whatever_comes_together() {
     use Also::*;
-    let all = [Deletes, UniqueValues, KeyChanges, Crowds, Bounds, LongCuts, ComputedKey, Parts];
+    let all = [Deletes, UniqueValues, KeyChanges, Crowds, Bounds, LongCuts, ComputedKey, Parts, NoMerge];
     for seed in crate::seeds_of(512) {
         let chosen = all.into_iter().zip(0..).filter(|(_, bit)| seed >> bit & 1 == 1);
-        let mut also: Vec<Also> = chosen.map(|(what, _)| what).chain([Inserts]).collect();
-        // It stands in place of the other key.
-        if also.contains(&ComputedKey) {
-            also.retain(|what| *what != UniqueValues);
-        }
+        let also: Vec<Also> = chosen.map(|(what, _)| what).chain([Inserts]).collect();
         run_all(&[seed], &[2, 3], &also);
     }
 }

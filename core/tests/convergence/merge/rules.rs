@@ -292,7 +292,7 @@ fn a_row_is_evicted_though_another_of_its_part_breaks_a_check() {
 
 #[test]
 fn a_computed_value_that_a_merged_row_gives_up_is_free() {
-    let other = Row { id: 1, n: 1_004, ..FIRST };
+    let other = Row { id: 1, p: 1, n: 1_004, ..FIRST };
     let mut world = World::of(&with_computed_key(), 2, &[FIRST, other]);
     world.update(D, |row| row.n += 1);
     let taker = Row { n: 1_001, ..other };
@@ -304,7 +304,7 @@ fn a_computed_value_that_a_merged_row_gives_up_is_free() {
 
 #[test]
 fn a_row_that_an_earlier_part_wrote_is_evicted_by_its_new_version() {
-    let other = Row { id: 1, n: 1_004, ..FIRST };
+    let other = Row { id: 1, p: 1, n: 1_004, ..FIRST };
     let mut world = World::of(&with_computed_key(), 2, &[FIRST, other]);
     world.part_rows = 1;
     world.update(D, |row| row.n += 1);

@@ -75,6 +75,11 @@ impl Site {
         }
     }
 
+    /// Has it go by last-write-wins, as the other sites do.
+    pub fn merge_nothing(&mut self) {
+        (self.merging, self.scanner) = (Merging::Elsewhere, Scanner::new("site"));
+    }
+
     /// Commits what was written, and captures it. Gives the version of its local rows.
     pub fn commit(&mut self, time: Micros) -> Version {
         let events = Bytes::from(std::mem::take(&mut self.stored.events));
@@ -218,8 +223,8 @@ impl Stored {
         let found = match wanted.by {
             LockBy::PrimaryKey => self.rows.get(&values[0]).map(|_| Found::Yes),
             LockBy::Reading => self.rows.get(&values[0]).map(|row| Found::Row(self.held(*row))),
-            LockBy::UniqueKey(_) => self
-                .holder(&values)
+            LockBy::UniqueKey(unique) => self
+                .holder(&values, unique)
                 .map(|holder| Found::Holder { key: holder.key(), delete_events: Vec::new() }),
         };
         found.unwrap_or(Found::No)
@@ -235,9 +240,15 @@ impl Stored {
         HeldRow { table, image: row.image() }
     }
 
+    /// Whether no other row has one of its unique values.
+    pub fn is_free(&self, row: Row) -> bool {
+        let keys = 0..self.table.unique_keys.len() as u16;
+        keys.filter_map(|unique| self.holder(&row.values(), unique)).all(|holder| holder.id == row.id)
+    }
+
     /// The row that has the same unique value.
-    pub fn holder(&self, values: &[i64]) -> Option<Row> {
-        let key = || self.table.unique_keys[0].columns.iter().map(|at| usize::from(*at));
+    fn holder(&self, values: &[i64], unique: u16) -> Option<Row> {
+        let key = || self.table.unique_keys[usize::from(unique)].columns.iter().map(|at| usize::from(*at));
         self.rows.values().find(|other| key().all(|at| other.values()[at] == values[at])).copied()
     }
 
@@ -251,14 +262,14 @@ impl Stored {
                 (Some(there(before).ok_or(Outcome::MissingRow)?), Some(read(after)))
             }
             WriteOp::Delete { before } => (Some(there(before).ok_or(Outcome::MissingRow)?), None),
-            WriteOp::DeleteHolder { image, .. } => {
+            WriteOp::DeleteHolder { image, unique } => {
                 let values = table::values(write.delivery.transaction.bytes(image));
-                (Some(self.holder(&values).ok_or(Outcome::MissingRow)?), None)
+                (Some(self.holder(&values, unique).ok_or(Outcome::MissingRow)?), None)
             }
         };
         // A replay checks nothing.
         after.filter(|_| write.delivery.merged).map(check).transpose()?;
-        if after.is_some_and(|row| self.holder(&row.values()).is_some_and(|holder| holder.id != row.id)) {
+        if after.is_some_and(|row| !self.is_free(row)) {
             return Err(Outcome::DuplicateKey);
         }
         self.put((before, after));

@@ -49,10 +49,11 @@ pub static TABLE: LazyLock<Described> = LazyLock::new(|| {
     table
 });
 
-/// The table with `UNIQUE (g)` in place of its other key.
+/// The table with `UNIQUE (g)` too.
 pub fn with_computed_key() -> Arc<TableVersion> {
-    let unique_keys = vec![UniqueKey { name: "g".into(), columns: vec![6] }];
-    Arc::new(TableVersion { unique_keys, ..(*TABLE.version).clone() })
+    let mut table = (*TABLE.version).clone();
+    table.unique_keys.push(UniqueKey { name: "g".into(), columns: vec![6] });
+    Arc::new(table)
 }
 
 static MARKS: LazyLock<Described> = LazyLock::new(|| {
