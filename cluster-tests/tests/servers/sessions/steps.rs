@@ -391,7 +391,15 @@ async fn a_row_is_told_from_the_one_that_a_change_was_made_upon() {
         let long_rows = pair.capture("UPDATE t SET x = 'changed again'").await;
         assert_eq!(seen_of(&long_rows).await, [RowSeen::AsBefore; 3], "{flavour:?}");
         pair.target.execute("SET GLOBAL max_allowed_packet = 16777216; UPDATE s.t SET x = IF(id = 1, 'long', IF(id = 2, '', NULL)), y = IF(id = 1, X'00010203', IF(id = 2, '', NULL))").await;
+        let zone = "SET GLOBAL time_zone = '-08:00', SESSION time_zone = '-08:00', sql_mode = ''";
+        pair.target.execute(&format!("{zone}; ALTER TABLE s.t MODIFY ts DATETIME(6)")).await;
+        assert_eq!(
+            seen().await[0],
+            RowSeen::AsBefore,
+            "{flavour:?}: a TIMESTAMP as the DATETIME of its zone"
+        );
         for (other, back) in [
+            ("ts = ts + INTERVAL 8 HOUR", "ts = ts - INTERVAL 8 HOUR"),
             ("c = 'aB'", "c = 'Ab'"),
             ("med = NULL", "med = -8388608"),
             ("l = 'e'", "l = 'é'"),

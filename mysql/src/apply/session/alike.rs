@@ -3,7 +3,7 @@
 
 use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion};
-use weft_core::sink::literal::write_literal;
+use weft_core::sink::fit::ColumnFit;
 use weft_core::sink::step::ReadRow;
 use weft_core::tables::quote;
 use weft_core::transaction::Span;
@@ -63,7 +63,7 @@ fn expressions(
     Ok(cases.into_iter().map(|cases| format!("CASE k.i{cases} ELSE 0 END")).collect())
 }
 
-/// None: a value has no literal, or they are too long.
+/// None: the table would not hold a value, or they are too long.
 fn is_alike(shape: &Shape, table: &TableVersion, values: &[Value<'_>], bytes_max: usize) -> Option<String> {
     let mut condition = String::from("1");
     for (column, value) in table.columns.iter().zip(values) {
@@ -71,7 +71,7 @@ fn is_alike(shape: &Shape, table: &TableVersion, values: &[Value<'_>], bytes_max
         // What the server computes follows from the rest, and may be missing in images.
         let Some(here) = here.filter(|here| !here.generated && !here.is_system()) else { continue };
         let mut literal = String::new();
-        write_literal(&mut literal, value, column).ok()?;
+        ColumnFit::new(column, here).write(&mut literal, value, column).ok()?;
         condition.push_str(" AND ");
         condition.push_str(&equals(here, &literal));
         if condition.len() > bytes_max {
