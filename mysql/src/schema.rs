@@ -248,9 +248,22 @@ CREATE TABLE IF NOT EXISTS `weft`.`credit` (
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
 };
 
+/// Always empty: see `apply::ahead`, which has a row refused by it before each savepoint. Made at a MariaDB that is a target.
+pub const FULLTEXT_GUARD: WeftTable = WeftTable {
+    name: "fulltext_guard",
+    create: "\
+CREATE TABLE IF NOT EXISTS `weft`.`fulltext_guard` (
+  `session` BIGINT UNSIGNED NOT NULL,
+  `word` CHAR(1) NULL,
+  PRIMARY KEY (`session`),
+  FULLTEXT KEY `word` (`word`)
+) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
+};
+
 /// The statements that create the schema and everything in it, for a DBA to run.
 pub fn statements() -> impl Iterator<Item = &'static str> {
-    let tables = TABLES.into_iter().chain([LINE, DDL, VERIFY, CREDIT]).map(|table| table.create);
+    let tables =
+        TABLES.into_iter().chain([LINE, DDL, VERIFY, CREDIT, FULLTEXT_GUARD]).map(|table| table.create);
     [CREATE_SCHEMA].into_iter().chain(tables).chain([COPY])
 }
 

@@ -1,6 +1,7 @@
 //! Statements that go to the server together with the next one: a round trip costs as much as many rows, and a small
 //! batch would make one for each of its steps.
 
+use weft_core::flavour::Flavour;
 use weft_core::sink::step::Isolation;
 use weft_core::tables::TableName;
 
@@ -67,8 +68,17 @@ impl Ahead {
         self.wait(update, 1, "writing the mark", ExpectedAnswer::Owned { replays });
     }
 
-    pub(super) fn savepoint(&mut self) {
-        self.wait("SAVEPOINT weft".to_owned(), 1, "setting a savepoint", ExpectedAnswer::Nothing);
+    /// MariaDB takes changes of FULLTEXT indexes back only to savepoints that follow the transaction's first such change. Else a
+    /// row that is deleted again aborts the server, and one that stays is no longer found; seen on 10.11 and 11.8. An insert
+    /// whose second row is refused counts as that first change, and leaves no row, lock on one or event. Triggers may write such
+    /// tables, so it is always made.
+    pub(super) fn savepoint(&mut self, name: &str, flavour: Flavour) {
+        const GUARD: &str = "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1048 DO 0; \
+                             INSERT INTO weft.fulltext_guard (session) VALUES (CONNECTION_ID()), (NULL); END";
+        let guard = (flavour == Flavour::MariaDb).then(|| GUARD.to_owned());
+        for sql in guard.into_iter().chain([format!("SAVEPOINT {name}")]) {
+            self.wait(sql, 1, "setting a savepoint", ExpectedAnswer::Nothing);
+        }
     }
 
     /// Locks tables whose shapes are known, and looks whether they still have them.

@@ -2,6 +2,7 @@
 //! marks are read.
 
 use weft_actors::ports::{Recovered, TargetError};
+use weft_core::flavour::Flavour;
 use weft_core::hold::regroup::LineMarks;
 use weft_core::mark::{Epoch, Mark};
 use weft_core::scn::{LogPosition, Scn};
@@ -12,7 +13,7 @@ use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::identify::{binlog_position, no_binlog};
 use crate::install;
-use crate::schema::{CREDIT, DDL};
+use crate::schema::{CREDIT, DDL, FULLTEXT_GUARD};
 
 /// See [`weft_actors::ports::Target::recover`].
 pub(super) async fn recover(
@@ -41,6 +42,11 @@ async fn take_over(
     install::create_missing(&mut conn).await.map_err(|error| failed(options, &error))?;
     if options.replicates {
         install::create_if_missing(&mut conn, DDL).await.map_err(|error| failed(options, &error))?;
+    }
+    if conn.dialect().flavour() == Flavour::MariaDb {
+        install::create_if_missing(&mut conn, FULLTEXT_GUARD)
+            .await
+            .map_err(|error| failed(options, &error))?;
     }
     if options.merges {
         install::create_if_missing(&mut conn, CREDIT).await.map_err(|error| failed(options, &error))?;

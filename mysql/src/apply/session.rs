@@ -308,7 +308,7 @@ impl TargetSession {
                 Ok(Outcome::Ok)
             }
             Step::Savepoint => {
-                self.ahead.savepoint();
+                self.ahead.savepoint("weft", self.dialect.flavour());
                 Ok(Outcome::Ok)
             }
             Step::RollBackToSavepoint => {

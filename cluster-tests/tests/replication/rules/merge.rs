@@ -244,7 +244,7 @@ async fn a_time_is_not_taken_for_one_that_reads_the_same_in_another_zone(flavour
 }
 
 /// Else tables with a key over a generated column go one way only.
-async fn logs_generated(flavour: Flavour) -> bool {
+pub async fn logs_generated(flavour: Flavour) -> bool {
     let version = Server::start(ServerOptions::of(flavour, 1)).await.text("SELECT VERSION()").await;
     !Dialect::from(version[0].as_str()).leaves_generated_out()
 }

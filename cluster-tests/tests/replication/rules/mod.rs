@@ -2,6 +2,7 @@
 //! server for the webhook.
 
 mod column;
+mod fulltext;
 mod merge;
 mod mesh;
 mod operator;

@@ -16,7 +16,7 @@ pub(super) async fn rehearse(
     session: &mut TargetSession,
     rows: &[LockRow],
 ) -> Result<Vec<Found>, StepFailure> {
-    session.ask("SAVEPOINT rehearsal", "setting a savepoint").await?;
+    session.ahead.savepoint("rehearsal", session.dialect.flavour());
     let (mut found, mut merged, mut broken) = (Vec::with_capacity(rows.len()), Vec::new(), None);
     for row in rows {
         match write(session, row).await {
