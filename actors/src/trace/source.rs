@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use weft_core::instance::InstanceId;
 use weft_core::scn::Scn;
+use weft_core::tables::WEFT_SCHEMA;
 use weft_core::time::Micros;
 use weft_core::trace::id::{Draw, TraceId};
 use weft_core::trace::times::committed;
@@ -98,7 +99,10 @@ impl SourceTracer {
                 let mut sent = rows.rows.iter().filter(|row| !row.is_for_feeds_only());
                 self.args.passes_on || sent.any(|row| row.version.origin == self.args.id)
             }
-            Body::Ddl(_) => true,
+            // Weft makes its own tables as it needs them, and they go nowhere.
+            Body::Ddl(ddl) => {
+                ddl.tables.is_empty() || ddl.tables.iter().any(|name| name.schema != WEFT_SCHEMA)
+            }
             Body::Heartbeat { .. } => false,
         }
     }

@@ -13,14 +13,14 @@ use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_core::trace::id::Draw;
 use weft_core::trace::times::Apart;
-use weft_core::transaction::{Part, Transaction};
+use weft_core::transaction::{Body, Part, Transaction};
 
 use super::direction::{BatchTrace, DirectionTrace, DirectionTraceArgs};
 use super::source::{SourceTrace, SourceTraceArgs};
 use super::{Fact, Span, Spans};
 use crate::pulled::Pulled;
 use crate::testing::clock::ModelClock;
-use crate::testing::transactions::{inserts, inserts_part, scn};
+use crate::testing::transactions::{inserts, inserts_part, scn, truncate};
 
 const SH: InstanceId = InstanceId(1);
 const BJ: InstanceId = InstanceId(2);
@@ -253,4 +253,16 @@ fn a_change_that_a_direction_stops_at_is_told_of_even_if_it_was_not_drawn() {
     assert_eq!(Some(told[0].trace), ends.direction.id(scn(1)));
     DirectionTrace::default().stopped(&stop);
     assert_eq!(DirectionTrace::default().id(scn(1)), None);
+}
+
+#[test]
+fn a_statement_about_wefts_own_tables_alone_is_no_change() {
+    let ends = Ends::drawing_one_in(1);
+    for (schemas, is_told) in [(&["weft"][..], false), (&["shop", "weft"], true), (&[], true)] {
+        let mut statement = truncate(1).transaction.clone();
+        let Body::Ddl(ddl) = &mut statement.header.body else { unreachable!("it is a statement") };
+        ddl.tables = schemas.iter().map(|schema| TableName::new(*schema, "t")).collect();
+        ends.source.stored(&statement, || 0);
+        assert_eq!(!ends.told().is_empty(), is_told, "{schemas:?}");
+    }
 }
