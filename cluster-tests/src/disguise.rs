@@ -40,6 +40,12 @@ pub const MARIADB_12_WITH_ENGINE: Disguise = Disguise {
     ..MARIADB_12
 };
 
+/// A MariaDB that takes four seconds over the questions of a check, as one with very many tables does.
+pub const SLOW_TO_CHECK: Disguise = Disguise {
+    greeting: "10.11.0-MariaDB-log",
+    words: &[("SELECT CURRENT_USER()", "SELECT IF(SLEEP(4), '', CURRENT_USER())")],
+};
+
 impl Disguise {
     /// A port of 127.0.0.1 that leads to the server and speaks so; ends with the runtime.
     pub async fn before(self, server: &Server) -> u16 {

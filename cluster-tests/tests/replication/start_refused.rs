@@ -1,5 +1,6 @@
 //! Places at which a channel cannot begin.
 
+use cluster_tests::disguise::SLOW_TO_CHECK;
 use cluster_tests::nodes::wait_equal;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server};
@@ -7,7 +8,8 @@ use cluster_tests::servers::{Flavour, Server};
 use super::pair::{BJ, ONE_WAY, Pair, SH, wait_rows};
 use super::start_over_dump::{begin_at, check, dump, load, place};
 use crate::advice::stopped;
-use crate::copy::weft;
+use crate::copy::{edit, weft};
+use crate::repair::assert_says;
 
 on_both_flavours! {
     places_that_are_not_there_are_told_by_check_and_node_alike_until_they_are_corrected
@@ -153,4 +155,19 @@ async fn gtids_with_a_gap_give_way_to_later_ones() {
     pair.sh.execute("INSERT INTO shop.t VALUES (3)").await;
     weft(&pair.deployment, "apply", 0).await;
     wait_rows(&pair.bj, "SELECT id FROM shop.t", &["3"]).await;
+}
+
+#[tokio::test]
+async fn a_place_that_is_passed_is_refused_where_the_other_checks_outlast_their_time() {
+    let mut pair =
+        Pair::servers("CREATE TABLE t (id INT PRIMARY KEY)", "", &format!("{ONE_WAY}# more")).await;
+    let port = SLOW_TO_CHECK.before(&pair.sh).await;
+    edit(&pair.deployment, &pair.sh.url(), &format!("mysql://root@127.0.0.1:{port}"));
+    pair.deployment.start_all().await;
+    let (file, position) = pair.sh.binlog_position().await;
+    let start = start(&format!("file:{file}:{position}"));
+    let people =
+        format!("[channels.people]\nfrom = 'sh.main'\nto = 'bj.main'\ntables = ['crm.*']\nstart = {start}");
+    edit(&pair.deployment, "# more", &people);
+    assert_says(&weft(&pair.deployment, "apply", 1).await, &["a node reads sh.main already"]);
 }

@@ -100,19 +100,21 @@ impl Trial {
                 self.node.id
             ));
         }
-        let looking = async {
-            check::refuse_ran_before(&present, &new, &self.node.site).await?;
-            refuse_what_cannot_work(&new, &self.node).await?;
-            // Last, as it may wait for a heartbeat until the time is up.
-            let reads = |instance: &str| self.reads(instance);
-            check::refuse_captured_start(&present, &new, &self.node.site, reads)
-                .await
-                .map_err(NodeError::from)
-        };
-        match timeout(LOOK_MAX, looking).await {
-            Ok(Err(NodeError::Config(ConfigError { problem, .. }))) => Some(problem.to_string()),
-            Ok(Err(error)) => Some(error.to_string()),
-            Ok(Ok(())) | Err(_) => None,
-        }
+        // Side by side: one that takes all the time, over many tables or waiting for a heartbeat, must not silence another.
+        let (site, reads) = (&self.node.site, |instance: &str| self.reads(instance));
+        let (ran_before, cannot_work, captured) = tokio::join!(
+            refusal(check::refuse_ran_before(&present, &new, site)),
+            refusal(refuse_what_cannot_work(&new, &self.node)),
+            refusal(check::refuse_captured_start(&present, &new, site, reads)),
+        );
+        ran_before.or(cannot_work).or(captured)
     }
+}
+
+/// What a look finds in its time.
+async fn refusal(looking: impl Future<Output = Result<(), impl Into<NodeError>>>) -> Option<String> {
+    Some(match timeout(LOOK_MAX, looking).await.ok()?.err()?.into() {
+        NodeError::Config(ConfigError { problem, .. }) => problem.to_string(),
+        error => error.to_string(),
+    })
 }
