@@ -119,18 +119,38 @@ pub(super) async fn create_if_missing(conn: &mut Conn, table: WeftTable) -> Resu
 /// whoever comes second finds the column there.
 async fn add_missing(conn: &mut Conn) -> Result<(), mysql_async::Error> {
     const DUPLICATE_COLUMN: u16 = 1060;
-    let columns =
-        "SELECT TABLE_NAME, COLUMN_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = 'weft'";
-    let there: BTreeSet<(String, String)> = conn.query(columns).await?.into_iter().collect();
-    let has = |added: &Added| there.contains(&(added.table.to_owned(), added.column.to_owned()));
-    for added in ADDED.iter().filter(|added| !has(added)) {
-        conn.require_writable().await?;
-        match conn.query_drop(added.alter).await {
+    /// The account may not alter, or the server is read-only.
+    const DENIED: [u16; 2] = [1142, 1290];
+    for added in lacking(conn).await? {
+        let adding = async {
+            conn.require_writable().await?;
+            conn.query_drop(added.alter).await
+        };
+        match adding.await {
             Err(mysql_async::Error::Server(error)) if error.code == DUPLICATE_COLUMN => {}
+            Err(mysql_async::Error::Server(error)) if !added.is_needed && DENIED.contains(&error.code) => {
+                let Added { table, column, .. } = added;
+                tracing::warn!(%error, "weft.{table} goes on without its column {column}; see weft check");
+            }
             result => result?,
         }
     }
     Ok(())
+}
+
+/// The later columns that tables of an earlier release have not got yet.
+///
+/// # Errors
+/// The server does not answer.
+pub async fn lacking(conn: &mut Conn) -> Result<Vec<Added>, mysql_async::Error> {
+    let columns =
+        "SELECT TABLE_NAME, COLUMN_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = 'weft'";
+    let there: Vec<(String, String)> = conn.query(columns).await?;
+    let lacks = |added: &Added| {
+        let mut of_table = there.iter().filter(|(table, _)| table == added.table).peekable();
+        of_table.peek().is_some() && of_table.all(|(_, column)| column != added.column)
+    };
+    Ok(ADDED.into_iter().filter(lacks).collect())
 }
 
 /// The position is read before the row is written, so that everything that commits once the row is

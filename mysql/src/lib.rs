@@ -16,7 +16,7 @@ mod endpoint;
 pub mod foreign;
 mod heartbeat;
 pub mod identify;
-mod install;
+pub mod install;
 mod lane;
 mod locate;
 pub mod look;

@@ -16,7 +16,12 @@ pub struct Added {
     /// The column by which one sees that a table has it.
     pub column: &'static str,
     pub alter: &'static str,
+    /// Else replication goes on without it where the account may not alter: no release has asked for that right.
+    pub is_needed: bool,
 }
+
+/// What a server answers where one of [`ADDED`] is not there yet.
+pub(crate) const UNKNOWN_COLUMN: u16 = 1054;
 
 /// The later columns. All have a default, so that a node of the release before goes on writing.
 pub const ADDED: [Added; 5] = [CONFLICT_ADDED, CAPTURE_ADDED, START_ADDED, KIND_ADDED, MERGED_ADDED];
@@ -24,6 +29,7 @@ pub const ADDED: [Added; 5] = [CONFLICT_ADDED, CAPTURE_ADDED, START_ADDED, KIND_
 const CAPTURE_ADDED: Added = Added {
     table: "capture",
     column: "versions_to",
+    is_needed: true,
     alter: "\
 ALTER TABLE `weft`.`capture`
   ADD COLUMN `versions_to` BIGINT UNSIGNED NOT NULL DEFAULT 0 COMMENT 'newest version of earlier epochs, microseconds since 1970 UTC'",
@@ -32,6 +38,7 @@ ALTER TABLE `weft`.`capture`
 const START_ADDED: Added = Added {
     table: "start",
     column: "instance",
+    is_needed: true,
     alter: "\
 ALTER TABLE `weft`.`start`
   ADD COLUMN `instance` VARCHAR(130) NOT NULL DEFAULT '' COMMENT 'whose binlog the SCN is a place in; empty: this one',
@@ -41,6 +48,7 @@ ALTER TABLE `weft`.`start`
 const CONFLICT_ADDED: Added = Added {
     table: "conflict",
     column: "ruling",
+    is_needed: true,
     alter: "\
 ALTER TABLE `weft`.`conflict`
   ADD COLUMN `ruling` VARCHAR(16) NULL COMMENT 'what the channel''s rule made of it; NULL: it has none; open: not decided yet',
@@ -59,6 +67,7 @@ ALTER TABLE `weft`.`conflict`
 const KIND_ADDED: Added = Added {
     table: "conflict",
     column: "kind",
+    is_needed: false,
     alter: "\
 ALTER TABLE `weft`.`conflict`
   ADD COLUMN `kind` VARCHAR(16) NULL COMMENT 'inserts: both sites inserted a row under this key'",
@@ -67,6 +76,7 @@ ALTER TABLE `weft`.`conflict`
 const MERGED_ADDED: Added = Added {
     table: "conflict",
     column: "merged",
+    is_needed: false,
     alter:
         "\
 ALTER TABLE `weft`.`conflict`

@@ -38,6 +38,8 @@ pub struct InstanceFacts {
     pub clock_unsure_us: i64,
     /// The schema `weft` is there.
     pub has_weft_schema: bool,
+    /// Columns that its tables, made by an earlier release, have not got yet.
+    pub lacks_own_columns: Vec<String>,
     /// Channels out of the instance that have begun, with what their `start` said then; empty: now.
     pub begun: BTreeMap<String, String>,
     /// Tables that some channel of the instance chooses.

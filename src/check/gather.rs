@@ -18,8 +18,8 @@ use weft_mysql::ask::Ask;
 use weft_mysql::conn::Conn;
 use weft_mysql::connect::{ConnectError, SessionRole, connect};
 use weft_mysql::identify::binlog_position;
-use weft_mysql::schema;
 use weft_mysql::serve::is_binlog_server;
+use weft_mysql::{install, schema};
 
 /// Longest wait for all queries together.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -130,6 +130,8 @@ async fn read(
     (facts.clock_ahead_us, facts.clock_unsure_us) = clock(conn).await?;
     let weft = "SELECT COUNT(*) FROM information_schema.schemata WHERE schema_name = 'weft'";
     facts.has_weft_schema = conn.query_first::<u64, _>(weft).await?.unwrap_or(0) > 0;
+    let lacking = install::lacking(conn).await?.into_iter();
+    facts.lacks_own_columns = lacking.map(|added| format!("weft.{}.{}", added.table, added.column)).collect();
     let schemas = "SELECT schema_name, default_collation_name FROM information_schema.schemata";
     facts.schema_collations = conn.query::<(String, String), _>(schemas).await?.into_iter().collect();
     facts.begun = begun(conn, instance).await?;

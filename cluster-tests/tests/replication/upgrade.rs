@@ -1,5 +1,6 @@
 //! An installation of the released build goes over to this one.
 
+mod rights;
 mod stored;
 
 use std::path::Path;

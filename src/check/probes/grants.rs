@@ -24,6 +24,7 @@ pub(super) fn missing(subject: &Subject<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     findings.extend(reading(subject));
     findings.extend(own_schema(subject.facts));
+    findings.extend(upgrading(subject.facts));
     findings.extend(replaying(subject));
     findings.extend(tables(subject));
     findings.extend(altering(subject));
@@ -70,6 +71,19 @@ fn own_schema(facts: &InstanceFacts) -> Option<Finding> {
         fix.push_str("; or, without CREATE, run what weft check --print-schema prints");
     }
     Some(Finding::error("grant-schema", &facts.instance, what, fix))
+}
+
+fn upgrading(facts: &InstanceFacts) -> Option<Finding> {
+    if facts.lacks_own_columns.is_empty() || facts.grants.on_schema("ALTER", WEFT_SCHEMA) {
+        return None;
+    }
+    let what = format!(
+        "{} lacks ALTER to add {}: the conflict log does not say which rows both sites inserted, nor what a merge lost",
+        facts.grants.account,
+        facts.lacks_own_columns.join(" and ")
+    );
+    let fix = grant(&["ALTER"], "`weft`.*", facts) + "; then restart the node";
+    Some(Finding::warning("grant-upgrade", &facts.instance, what, fix))
 }
 
 fn replaying(subject: &Subject<'_>) -> Option<Finding> {

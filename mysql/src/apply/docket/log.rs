@@ -17,11 +17,10 @@ use weft_core::version::Version;
 use super::{ServerDocket, failed, find, keep, limited};
 use crate::apply::{TargetOptions, sql};
 use crate::ask::Ask;
+use crate::schema::UNKNOWN_COLUMN;
 
 /// A row that is longer as JSON, in bytes, is not shown.
 const SHOWN_BYTES_MAX: u64 = 64 << 10;
-
-const UNKNOWN_COLUMN: u16 = 1054;
 
 /// Which conflicts are read.
 #[derive(Debug, Clone, Default)]
@@ -148,7 +147,7 @@ impl ServerDocket {
         };
         let mut found: Result<Vec<SqlRow>, Error> =
             seat.conn.exec(query("kind, merged"), Params::Positional(values.clone())).await;
-        // A node of the release before made the table, and still serves the instance.
+        // A node of the release before made the table, and nobody has altered it yet.
         for earlier in ["kind", "NULL kind"] {
             if matches!(&found, Err(Error::Server(error)) if error.code == UNKNOWN_COLUMN) {
                 found = seat.conn.exec(query(earlier), Params::Positional(values.clone())).await;

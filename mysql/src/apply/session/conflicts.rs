@@ -1,7 +1,7 @@
 //! The conflict log, `weft.conflict`: written in the transaction that decides, so that it says what
 //! happened and nothing else.
 
-use mysql_async::Value as Sql;
+use mysql_async::{Error, Value as Sql};
 use weft_core::binlog::value::Value;
 use weft_core::catalog::TableVersion;
 use weft_core::filter::referee::{Ruling, opens};
@@ -16,13 +16,39 @@ use crate::apply::errors::StepFailure;
 use crate::apply::notes::{REWOUND, SKIPPED};
 use crate::apply::{exact, json, values};
 use crate::ask::Ask;
+use crate::conn::Conn;
+use crate::schema::UNKNOWN_COLUMN;
 
 /// Kind of a conflict of two rows that were both inserted.
 const OF_INSERTS: &str = "inserts";
 /// Kind of a merge that did not keep every write.
 const WITH_LOSS: &str = "loss";
 /// Columns of an inserted conflict.
+const COLUMNS: [&str; WIDTH] = [
+    "channel",
+    "source",
+    "scn",
+    "table_schema",
+    "table_name",
+    "key_hash",
+    "incoming",
+    "local",
+    "incoming_time",
+    "incoming_origin",
+    "local_time",
+    "local_origin",
+    "verdict",
+    "base_time",
+    "base_origin",
+    "ruling",
+    "row_key",
+    "loser",
+    "kind",
+    "merged",
+];
 const WIDTH: usize = 20;
+/// So many of them are there also where the account could not add the later ones.
+const NEEDED: usize = 18;
 /// Conflicts of one statement: four texts of a row each, well below any packet limit.
 const RECORDS_MAX: usize = 100;
 /// The log is trimmed after so many new rows of a session, so many rows at a time.
@@ -39,25 +65,27 @@ pub(super) async fn record(
     records: &[ConflictRecord],
 ) -> Result<(), StepFailure> {
     for chunk in records.chunks(RECORDS_MAX) {
-        let mut params: Vec<Sql> = Vec::with_capacity(chunk.len() * WIDTH);
-        for record in chunk {
-            params.extend(fields(session, record)?);
+        let rows = chunk.iter().map(|record| fields(session, record)).collect::<Result<Vec<_>, _>>()?;
+        let mut result = insert(&mut session.conn, &COLUMNS, &rows).await;
+        if matches!(&result, Err(Error::Server(error)) if error.code == UNKNOWN_COLUMN) {
+            result = insert(&mut session.conn, &COLUMNS[..NEEDED], &rows).await;
         }
-        let row = format!("({})", vec!["?"; WIDTH].join(","));
-        let statement = format!(
-            "INSERT INTO weft.conflict (channel, source, scn, table_schema, table_name, key_hash, incoming, \
-             local, incoming_time, incoming_origin, local_time, local_origin, verdict, base_time, base_origin, \
-             ruling, row_key, loser, kind, merged) VALUES {}",
-            vec![row; chunk.len()].join(",")
-        );
-        session
-            .conn
-            .exec_drop(statement, params)
-            .await
-            .map_err(|error| session.options.failure(&error, "recording conflicts"))?;
+        result.map_err(|error| session.options.failure(&error, "recording conflicts"))?;
     }
     session.conflicts_written += records.len() as u64;
     Ok(())
+}
+
+/// `columns`: the first of [`COLUMNS`].
+async fn insert(conn: &mut Conn, columns: &[&str], rows: &[[Sql; WIDTH]]) -> Result<(), Error> {
+    let row = format!("({})", vec!["?"; columns.len()].join(","));
+    let statement = format!(
+        "INSERT INTO weft.conflict ({}) VALUES {}",
+        columns.join(", "),
+        vec![row; rows.len()].join(",")
+    );
+    let params: Vec<Sql> = rows.iter().flat_map(|row| &row[..columns.len()]).cloned().collect();
+    conn.exec_drop(statement, params).await
 }
 
 fn fields(session: &mut TargetSession, record: &ConflictRecord) -> Result<[Sql; WIDTH], StepFailure> {
