@@ -11,6 +11,7 @@
 //! | `session` | a shard's session: one step, one answer |
 //! | `ahead` | saves round trips |
 //! | `shape` | the tables as they are there now, checked in every transaction |
+//! | `dictionary` | where they are asked for, so that the answer is of the present |
 //! | `mapping` | which column of the source's goes into which of the target's, and whether it holds the value |
 //! | `absent` | a column that the target does not have |
 //! | `history`, `filling` | columns that the target had before, and those that it has got since |
@@ -28,6 +29,7 @@
 
 mod absent;
 mod ahead;
+mod dictionary;
 pub mod docket;
 mod errors;
 mod exact;

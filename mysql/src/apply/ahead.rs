@@ -25,6 +25,7 @@ pub(super) struct Ahead {
     replayed: bool,
     /// The session takes each byte of a text for a character.
     by_bytes: bool,
+    keeps_snapshot: bool,
 }
 
 #[derive(Debug)]
@@ -61,6 +62,12 @@ impl Ahead {
             }
         };
         self.wait(sql, statements, "beginning", ExpectedAnswer::Nothing);
+        self.keeps_snapshot = isolation == Isolation::RepeatableRead;
+    }
+
+    /// The transaction that was begun here reads all without a lock as it was at its first such read.
+    pub(super) fn keeps_snapshot(&self) -> bool {
+        self.keeps_snapshot
     }
 
     /// An update that finds its row only while this session's owner may write.

@@ -24,6 +24,7 @@ use weft_core::tables::TableName;
 
 use super::TargetOptions;
 use super::ahead::Ahead;
+use super::dictionary::Dictionary;
 use super::errors::StepFailure;
 use super::metadata_lock::{DefinitionQuestion, lock};
 use super::sql::KeyColumn;
@@ -292,7 +293,7 @@ impl Shapes {
                 })?;
                 defined.push((*table, definition));
             }
-            let shapes = self.known.of(conn, &defined).await.map_err(failed)?;
+            let shapes = self.known.of(Dictionary::of(conn, ahead, options), &defined, failed).await?;
             self.proved.extend(some.iter().map(|table| (*table).clone()).zip(shapes));
         }
         Ok(())

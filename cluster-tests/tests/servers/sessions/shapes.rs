@@ -1,8 +1,14 @@
 //! Tables that are not the same on both sides, and those that change while rows flow.
 
-use weft_core::sink::step::Outcome;
+use cluster_tests::on_both_flavours;
+use cluster_tests::servers::Flavour;
+use weft_core::sink::step::{Isolation, Outcome, Step};
 
-use crate::sessions::support::{Pair, Way, apply, apply_altered, assert_noticed};
+use crate::sessions::support::{Pair, Way, apply, apply_altered, assert_noticed, ok, writes};
+
+on_both_flavours! {
+    a_table_that_is_altered_during_a_large_transaction_is_read_as_it_is_now
+}
 
 /// The target's table, what happens to `(1, 'a')` there, and what the reason must name.
 const SHAPES: [(&str, Result<&str, &str>); 8] = [
@@ -63,4 +69,20 @@ async fn column_of_the_source_flows_while_it_says_nothing() {
         "it goes on once the target fits"
     );
     assert_eq!(pair.target.text("SELECT * FROM s.t").await, ["1|2|it's|5"]);
+}
+
+async fn a_table_that_is_altered_during_a_large_transaction_is_read_as_it_is_now(flavour: Flavour) {
+    let tables = "CREATE TABLE early (id INT PRIMARY KEY); CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT)";
+    let pair = Pair::start_on(flavour, tables).await;
+    let early = pair.capture("INSERT INTO early VALUES (1)").await;
+    let late = pair.capture("INSERT INTO t VALUES (1, 10, 20)").await;
+    let mut session = pair.session(Way::Replay).await;
+    ok(&mut session, Step::Begin(Isolation::RepeatableRead)).await;
+    ok(&mut session, Step::Write(writes(&early))).await;
+    pair.target.execute("ALTER TABLE s.t MODIFY b INT AFTER id").await;
+    // A server may refuse the rebuilt table to this transaction. The next one goes by what was read here.
+    session.run(Step::Write(writes(&late))).await;
+    ok(&mut session, Step::RollBack).await;
+    assert_noticed(&pair, &mut session, &late, ("b before a", "s.t", "SELECT a, b FROM s.t"), Ok("10|20"))
+        .await;
 }

@@ -10,6 +10,7 @@ use weft_core::sink::step::{LockBy, LockRow};
 use weft_core::tables::TableName;
 
 use super::TargetSession;
+use crate::apply::dictionary::Dictionary;
 use crate::apply::errors::StepFailure;
 use crate::apply::packed::PackedTable;
 use crate::apply::shape::Shape;
@@ -89,8 +90,10 @@ async fn packed(
         timestamp: (first.delivery.transaction.header.commit_time.0 / 1_000_000) as u32,
         has_hidden_key: false,
     };
-    let packed = Arc::new(PackedTable::new(&mut session.conn, &session.options, shape.clone(), head).await?);
-    let derivations = derivations(&mut session.conn, &shape.table).await;
+    let mut dictionary = Dictionary::of(&mut session.conn, &session.ahead, &session.options);
+    let conn = dictionary.conn().await?;
+    let packed = Arc::new(PackedTable::new(conn, &session.options, shape.clone(), head).await?);
+    let derivations = derivations(conn, &shape.table).await;
     let failed = |error| session.options.failure(&error, &format!("describing {name}"));
     session.held.derivations.insert(name.clone(), derivations.map_err(failed)?);
     session.held.described.remove(name);

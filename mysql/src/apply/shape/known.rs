@@ -8,8 +8,9 @@ use weft_core::tables::TableName;
 
 use super::opened::Opened;
 use super::{Shape, read};
+use crate::apply::dictionary::Dictionary;
+use crate::apply::errors::StepFailure;
 use crate::collation::KnownCollations;
-use crate::conn::Conn;
 use crate::definition::create_table::DefinitionDigest;
 
 /// Shapes by table, shared by all sessions of a target. Their definitions make a stale one harmless.
@@ -31,9 +32,10 @@ impl KnownShapes {
     /// one reads, and of tables with one definition one is read.
     pub(super) async fn of(
         &self,
-        conn: &mut Conn,
+        mut dictionary: Dictionary<'_>,
         tables: &[(&TableName, DefinitionDigest)],
-    ) -> Result<Vec<Arc<Shape>>, mysql_async::Error> {
+        failed: impl FnOnce(mysql_async::Error) -> StepFailure,
+    ) -> Result<Vec<Arc<Shape>>, StepFailure> {
         let mut known = self.shapes.lock().await;
         let is_known = |(table, definition): &(&TableName, DefinitionDigest)| {
             known.get(*table).is_some_and(|known| known.shape.definition == *definition)
@@ -48,8 +50,11 @@ impl KnownShapes {
                 .filter(|(_, definition)| !alike.contains_key(definition))
                 .map(|(table, definition)| (*definition, *table))
                 .collect();
-            let read = read::read(conn, &self.collations, &unread).await?;
-            alike.extend(read.into_iter().map(|shape| (shape.definition, Arc::new(shape))));
+            if !unread.is_empty() {
+                let read =
+                    read::read(dictionary.conn().await?, &self.collations, &unread).await.map_err(failed)?;
+                alike.extend(read.into_iter().map(|shape| (shape.definition, Arc::new(shape))));
+            }
             for (table, definition) in new {
                 let shape = Arc::new(alike[&definition].of_table(table));
                 known.insert(table.clone(), Known { shape, compared: None });

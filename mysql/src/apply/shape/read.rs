@@ -24,7 +24,7 @@ pub(super) async fn read(
         schemas.entry(&table.schema).or_default().push((table, *definition));
     }
     let mut shapes = Vec::with_capacity(tables.len());
-    let engines = if tables.is_empty() { Vec::new() } else { transactional_engines(conn).await? };
+    let engines = transactional_engines(conn).await?;
     for (schema, tables) in schemas {
         let names: Vec<&str> = tables.iter().map(|(table, _)| table.table.as_str()).collect();
         let read = logged::read(conn, collations, schema, &names).await?;

@@ -1,0 +1,51 @@
+//! Where a transaction asks `information_schema` about a table that it has locked.
+//!
+//! MySQL answers from the transaction's snapshot, while locks and `SHOW CREATE TABLE` are about the present. At REPEATABLE READ
+//! it would so give the old columns of a table that was altered since the first question, and a replay would go by their order.
+
+use weft_actors::ports::TargetError;
+use weft_core::flavour::Flavour;
+
+use super::TargetOptions;
+use super::ahead::Ahead;
+use super::errors::StepFailure;
+use super::recover::server_id;
+use crate::conn::Conn;
+use crate::connect::{SessionRole, connect};
+
+/// A transaction's session, and another one once that is needed.
+pub(super) struct Dictionary<'a> {
+    own: &'a mut Conn,
+    options: &'a TargetOptions,
+    is_behind: bool,
+    beside: Option<Conn>,
+}
+
+impl<'a> Dictionary<'a> {
+    pub(super) fn of(own: &'a mut Conn, ahead: &Ahead, options: &'a TargetOptions) -> Dictionary<'a> {
+        let is_behind = ahead.keeps_snapshot() && own.dialect().flavour() == Flavour::MySql;
+        Dictionary { own, options, is_behind, beside: None }
+    }
+
+    /// A session that sees tables as they are now. It must lock none: an `ALTER` may be waiting for the transaction.
+    pub(super) async fn conn(&mut self) -> Result<&mut Conn, StepFailure> {
+        if self.is_behind && self.beside.is_none() {
+            self.beside = Some(self.open().await?);
+        }
+        Ok(self.beside.as_mut().unwrap_or(self.own))
+    }
+
+    async fn open(&mut self) -> Result<Conn, StepFailure> {
+        let options = self.options;
+        let mut conn =
+            connect(&options.endpoint, SessionRole::Apply).await.map_err(|error| match error.into() {
+                TargetError::Refused(reason) => StepFailure::refused(reason),
+                TargetError::Unreachable(reason) | TargetError::Fenced(reason) => StepFailure::Lost(reason),
+            })?;
+        let failed = |error| options.failure(&error, "asking which server answers");
+        if server_id(&mut conn).await.map_err(failed)? != server_id(self.own).await.map_err(failed)? {
+            return Err(StepFailure::Lost(format!("{}: another server answers there now", options.place())));
+        }
+        Ok(conn)
+    }
+}
