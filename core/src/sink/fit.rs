@@ -129,6 +129,21 @@ impl ColumnFit {
     /// # Errors
     /// The target's column would hold another value, or there is no literal.
     pub fn write(&self, out: &mut String, value: &Value<'_>, source: &Column) -> Result<(), Unfit> {
+        let from = out.len();
+        self.write_compared(out, value, source)?;
+        if let (Value::Timestamp { seconds: 1.., .. }, Keeps::Date) = (value, &self.keeps) {
+            // Only the server knows its midnight. It would cut a time of day off, but refuses words, and quotes them.
+            let local = out.split_off(from);
+            out.push_str(&format!("IF({local}=DATE({local}),{local},'a date with a time of day')"));
+        }
+        Ok(())
+    }
+
+    /// Appends the literal that the target's column equals if it holds the value.
+    ///
+    /// # Errors
+    /// As [`ColumnFit::write`].
+    pub fn write_compared(&self, out: &mut String, value: &Value<'_>, source: &Column) -> Result<(), Unfit> {
         if let Some(cause) = self.bends(value, source)? {
             return Err(Unfit::Bent(cause));
         }
@@ -222,6 +237,7 @@ impl ColumnFit {
                 let whole = text == "0" || text.len() == 4;
                 (!whole).then(|| "a value that is no year of four digits in it".to_owned())
             }
+            Keeps::Date if matches!(value, Value::Timestamp { seconds: 1.., .. }) => None,
             Keeps::Date => match clock(value, source)? {
                 TimeOfDay::Alone => Some("a time without a date in it".to_owned()),
                 TimeOfDay::Of { midnight: false, .. } => Some("a date with a time of day in it".to_owned()),
@@ -248,8 +264,6 @@ impl ColumnFit {
             (Value::Enum(_) | Value::Set(_), keeps) if keeps.is_number() => Some("a label in it"),
             // MySQL reads digits out of these, having put bytes in.
             (Value::Bit(_), _) if self.is_long => Some("bits in it"),
-            // Whether it is midnight is up to the server's zone.
-            (Value::Timestamp { .. }, Keeps::Date) => Some("a date with a time of day in it"),
             (_, Keeps::Date | Keeps::Time { .. }) if is_number(value) => Some("a number in it"),
             _ => None,
         }

@@ -8,6 +8,7 @@ use crate::sessions::support::{Pair, Way, apply, apply_altered, assert_noticed, 
 
 on_both_flavours! {
     a_table_that_is_altered_during_a_large_transaction_is_read_as_it_is_now
+    a_timestamp_fits_a_date_at_the_midnight_of_the_server
 }
 
 /// The target's table, what happens to `(1, 'a')` there, and what the reason must name.
@@ -85,4 +86,19 @@ async fn a_table_that_is_altered_during_a_large_transaction_is_read_as_it_is_now
     ok(&mut session, Step::RollBack).await;
     assert_noticed(&pair, &mut session, &late, ("b before a", "s.t", "SELECT a, b FROM s.t"), Ok("10|20"))
         .await;
+}
+
+async fn a_timestamp_fits_a_date_at_the_midnight_of_the_server(flavour: Flavour) {
+    let table = "SET GLOBAL time_zone = '+08:00'; CREATE TABLE t (id INT PRIMARY KEY, day TIMESTAMP(1) NULL)";
+    let pair = Pair::start_on(flavour, table).await;
+    pair.target.execute("ALTER TABLE s.t MODIFY day DATE").await;
+    let mut session = pair.session(Way::Replay).await;
+    let waits = Err("a date with a time of day");
+    for (id, (time, expected)) in
+        (1..).zip([("08:00:00", waits), ("00:00:00.5", waits), ("00:00:00", Ok("2020-01-02"))])
+    {
+        let insert = format!("SET time_zone = '+08:00'; INSERT INTO t VALUES ({id}, '2020-01-02 {time}')");
+        let delivery = pair.capture(&insert).await;
+        assert_noticed(&pair, &mut session, &delivery, (time, "s.t", "SELECT day FROM s.t"), expected).await;
+    }
 }

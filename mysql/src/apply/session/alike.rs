@@ -71,7 +71,7 @@ fn is_alike(shape: &Shape, table: &TableVersion, values: &[Value<'_>], bytes_max
         // What the server computes follows from the rest, and may be missing in images.
         let Some(here) = here.filter(|here| !here.generated && !here.is_system()) else { continue };
         let mut literal = String::new();
-        ColumnFit::new(column, here).write(&mut literal, value, column).ok()?;
+        ColumnFit::new(column, here).write_compared(&mut literal, value, column).ok()?;
         condition.push_str(" AND ");
         condition.push_str(&equals(here, &literal));
         if condition.len() > bytes_max {
