@@ -16,6 +16,9 @@ use statement::CaseStatement;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CasePart(pub u32);
 
+/// Begins a transaction that ends by [`TransactionEnd::Xa`].
+pub const XA_START: &str = "XA START 'x'";
+
 /// What is left out.
 pub type LeftOut = BTreeSet<CasePart>;
 
@@ -78,6 +81,8 @@ pub struct Transaction {
 pub enum TransactionEnd {
     Commit,
     Rollback,
+    /// It is prepared, and then committed.
+    Xa,
     /// There is none: each statement commits by itself.
     Each,
 }
@@ -95,6 +100,8 @@ pub struct CasePhase {
     pub apart: bool,
     /// No node runs while the phase is written, nor until the tables are altered for the next one.
     pub unread: bool,
+    /// Its node is killed behind the writes, which are on their way then.
+    pub killed: Option<Side>,
     /// Before each transaction, so that what the other side makes of the last one may be on its way.
     pub pause: Duration,
     /// What the sides write then, at the same time. By [`Side`].
@@ -105,6 +112,8 @@ pub struct CasePhase {
 #[derive(Debug, Clone)]
 pub struct Case {
     pub seed: u64,
+    /// Of servers and sessions.
+    pub zone: &'static str,
     pub channel: Channel,
     pub path: Path,
     pub rows: CaseRows,
@@ -120,7 +129,7 @@ pub struct Case {
 impl Case {
     /// Gives servers and sessions the case's time zone.
     pub fn set_zone(&self) -> String {
-        let zone = ["+00:00", "+08:00", "-03:30"][(self.seed % 3) as usize];
+        let zone = self.zone;
         format!("SET GLOBAL time_zone = '{zone}', SESSION time_zone = '{zone}'")
     }
 
@@ -150,8 +159,11 @@ impl Case {
             match transaction.end {
                 TransactionEnd::Each => body,
                 _ if body.is_empty() => body,
-                TransactionEnd::Commit => wrapped(body, "COMMIT"),
-                TransactionEnd::Rollback => wrapped(body, "ROLLBACK"),
+                TransactionEnd::Commit => wrapped("START TRANSACTION", body, &["COMMIT"]),
+                TransactionEnd::Rollback => wrapped("START TRANSACTION", body, &["ROLLBACK"]),
+                TransactionEnd::Xa => {
+                    wrapped(XA_START, body, &["XA END 'x'", "XA PREPARE 'x'", "XA COMMIT 'x'"])
+                }
             }
         });
         texts.filter(|transaction| !transaction.is_empty()).collect()
@@ -182,8 +194,8 @@ impl Case {
     }
 }
 
-fn wrapped(mut body: Vec<String>, end: &str) -> Vec<String> {
-    body.insert(0, "START TRANSACTION".to_owned());
-    body.push(end.to_owned());
+fn wrapped(begin: &str, mut body: Vec<String>, end: &[&str]) -> Vec<String> {
+    body.insert(0, begin.to_owned());
+    body.extend(end.iter().map(ToString::to_string));
     body
 }

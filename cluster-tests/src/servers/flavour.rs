@@ -16,6 +16,16 @@ pub enum Flavour {
 }
 
 impl Flavour {
+    /// What Weft's account needs on `*.*`.
+    pub fn global_rights(self) -> &'static str {
+        match self {
+            Flavour::MySql => "REPLICATION SLAVE, REPLICATION CLIENT, BINLOG_ADMIN, SESSION_VARIABLES_ADMIN",
+            Flavour::MariaDb | Flavour::MariaDb11 => {
+                "REPLICATION SLAVE, BINLOG MONITOR, BINLOG REPLAY, BINLOG ADMIN"
+            }
+        }
+    }
+
     /// Whether it speaks MariaDB's words and formats, whatever its version.
     pub fn is_mariadb(self) -> bool {
         self != Flavour::MySql

@@ -5,7 +5,8 @@ use std::time::Duration;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
-use super::Ran;
+use super::{Ran, must};
+use crate::differential::case::XA_START;
 
 const DUPLICATE_ENTRY: u16 = 1062;
 const DEADLOCK: u16 = 1213;
@@ -42,13 +43,20 @@ impl Journal {
             if !pause.is_zero() {
                 tokio::time::sleep(pause).await;
             }
+            let (began, is_xa) = (self.0.len(), transaction.first().is_some_and(|sql| sql == XA_START));
             for sql in transaction {
                 ran.statements += 1;
                 match conn.query_drop(&sql).await {
                     Ok(()) => self.0.push(sql),
                     Err(mysql_async::Error::Server(error)) => {
                         ran.refused += 1;
-                        if error.code == DEADLOCK {
+                        if error.code == DEADLOCK && is_xa {
+                            // MySQL wants it, and both answer that it is rolled back already.
+                            let _ = conn.query_drop("XA END 'x'").await;
+                            must(conn, "XA ROLLBACK 'x'").await;
+                            self.0.truncate(began);
+                            break;
+                        } else if error.code == DEADLOCK {
                             self.0.push("ROLLBACK".to_owned());
                         }
                     }

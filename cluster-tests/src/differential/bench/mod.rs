@@ -4,6 +4,7 @@ mod compare;
 mod exchange;
 mod journal;
 
+use std::fs;
 use std::ops::AddAssign;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
 
 use self::journal::Journal;
+use super::case::statement::BALLAST;
 use super::case::{Case, CaseRows, Channel, LeftOut, Side};
 use super::report::Difference;
 use crate::nodes::{Deployment, PATIENCE};
@@ -83,18 +85,13 @@ impl Bench {
         );
         let servers = [servers.0, servers.1];
         let mut conns = [servers[0].conn().await, servers[1].conn().await];
-        for conn in &mut conns {
-            for channel in Channel::ALL {
-                let schema = channel.name;
-                must(conn, &format!("CREATE DATABASE {schema}")).await;
-                must(conn, &format!("USE {schema}")).await;
-                must(conn, exchange::FENCE).await;
-            }
-            must(conn, &format!("CREATE DATABASE {}", compare::ALONE)).await;
-            must(conn, SESSION).await;
+        for (conn, flavour) in conns.iter_mut().zip(flavours) {
+            set_up(conn, flavour).await;
         }
         let channels = Channel::ALL.map(Channel::toml).concat();
         let mut deployment = Deployment::new(&["sh", "bj"], &[&servers[0], &servers[1]], "", &channels);
+        let config = fs::read_to_string(deployment.config()).expect("written");
+        fs::write(deployment.config(), config.replace("//root@", "//weft@")).expect("writable");
         deployment.start_all().await;
         let waits = Waits { arrival: PATIENCE, stop: Duration::from_secs(8) };
         Bench {
@@ -167,6 +164,10 @@ impl Bench {
             );
             ran += sh;
             ran += bj;
+            if let Some(side) = phase.killed {
+                self.deployment.kill9(side as usize);
+                self.start_again(&[side]).await;
+            }
             if phase.apart {
                 self.alter(run, number, &sides[1..]).await?;
             }
@@ -225,7 +226,7 @@ impl Bench {
                     self.deployment.terminate(index);
                 }
             }
-            (false, true) => self.start_again().await,
+            (false, true) => self.start_again(&Side::BOTH).await,
             _ => {}
         }
         self.nodes_run = run;
@@ -233,8 +234,8 @@ impl Bench {
 
     /// The nodes need not get ready: a direction may wait for an `ALTER` that one side has yet to run. A stop that
     /// outlasts that fails the case when it settles.
-    async fn start_again(&mut self) {
-        (0..2).for_each(|index| self.deployment.start(index));
+    async fn start_again(&mut self, sides: &[Side]) {
+        sides.iter().for_each(|side| self.deployment.start(*side as usize));
         for channel in Channel::ALL {
             for side in channel.ways.sources() {
                 let (target, from) = (side.other() as usize, format!("{}.main", side.name()));
@@ -272,6 +273,18 @@ impl Bench {
         }
         Ok(())
     }
+}
+
+/// The schemas, and an account with the fewest rights that `weft check` takes: servers hide from it what root sees.
+async fn set_up(conn: &mut Conn, flavour: Flavour) {
+    let global = flavour.global_rights();
+    must(conn, &format!("CREATE USER weft; GRANT {global} ON *.* TO weft")).await;
+    must(conn, "GRANT CREATE, DROP, SELECT, INSERT, UPDATE, DELETE ON weft.* TO weft").await;
+    for schema in Channel::ALL.map(|channel| channel.name).into_iter().chain([compare::ALONE]) {
+        must(conn, &format!("CREATE DATABASE {schema}; USE {schema}; {}; {BALLAST}", exchange::FENCE)).await;
+        must(conn, &format!("GRANT SELECT, INSERT, UPDATE, DELETE ON {schema}.* TO weft")).await;
+    }
+    must(conn, SESSION).await;
 }
 
 async fn must(conn: &mut Conn, sql: &str) {

@@ -34,13 +34,22 @@ pub struct CaseColumn {
     pub shown: String,
 }
 
-/// A key beside the primary key.
+/// A key beside the primary key, or a CHECK.
 #[derive(Debug, Clone)]
 pub struct CaseKey {
     pub part: CasePart,
-    pub unique: bool,
+    pub kind: KeyKind,
     /// Indexes of columns, and of how many characters, or all.
     pub columns: Vec<(usize, Option<u32>)>,
+}
+
+/// What it does with its columns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyKind {
+    Plain,
+    Unique,
+    /// The first is not above the second.
+    Check,
 }
 
 /// A statement that alters a table, at both sides.
@@ -121,8 +130,11 @@ impl CaseKey {
                 prefix.map_or_else(|| name.clone(), |characters| format!("{name}({characters})"))
             })
             .collect();
-        let kind = if self.unique { "UNIQUE KEY" } else { "KEY" };
-        Some(format!("{kind} {} ({})", self.name(), columns.join(", ")))
+        Some(match self.kind {
+            KeyKind::Plain => format!("KEY {} ({})", self.name(), columns.join(", ")),
+            KeyKind::Unique => format!("UNIQUE KEY {} ({})", self.name(), columns.join(", ")),
+            KeyKind::Check => format!("CHECK ({})", columns.join(" <= ")),
+        })
     }
 }
 
@@ -140,6 +152,12 @@ impl Table {
         let keys = self.keys.iter().filter(|key| !out.contains(&key.part));
         columns.extend(keys.filter_map(|key| key.sql(self, out)));
         format!("CREATE TABLE {name} ({}) DEFAULT CHARSET utf8mb4 COLLATE utf8mb4_bin", columns.join(", "))
+    }
+
+    /// Servers damage such an index by themselves: at a rollback to a savepoint, and where a statement of several rows meets a
+    /// duplicate. So its case has no savepoints, and its inserts and updates write one row.
+    pub fn has_fulltext(&self) -> bool {
+        self.columns.iter().any(|column| column.definition.contains("FULLTEXT"))
     }
 
     /// All columns that nothing else needs.

@@ -2,6 +2,10 @@
 
 use super::{Case, CasePart, LeftOut};
 
+/// Makes the table of [`Action::Ballast`], with a row for each server.
+pub const BALLAST: &str = "CREATE TABLE ballast (server INT PRIMARY KEY, turn INT, pad LONGBLOB); \
+                           INSERT INTO ballast VALUES (11, 0, REPEAT('x', 1100000)), (12, 0, REPEAT('x', 1100000))";
+
 /// A statement of a case.
 #[derive(Debug, Clone)]
 pub struct CaseStatement {
@@ -48,6 +52,8 @@ pub enum Action {
         column: usize,
         ids: (i32, i32),
     },
+    /// Logs more than a part of a large transaction holds: what follows is in the next one.
+    Ballast,
     Savepoint(u32),
     RollbackTo(u32),
 }
@@ -65,12 +71,16 @@ impl CaseStatement {
     /// As SQL; nothing if all that it writes is left out.
     pub fn sql(&self, case: &Case, out: &LeftOut, names: &[String]) -> Vec<String> {
         match &self.action {
-            Action::Insert { .. } => self.insert(case, out, names).into_iter().collect(),
+            Action::Insert { .. } => self.inserts(case, out, names),
             Action::Update { verb, table, set, condition } => {
                 let set = self.assignments(case, out, *table, set);
                 if set.is_empty() || out.contains(&case.tables[*table].part) {
                     return Vec::new();
                 }
+                let condition = match condition.split(" LIMIT ").next() {
+                    Some(all) if case.tables[*table].has_fulltext() => &format!("{all} LIMIT 1"),
+                    _ => condition,
+                };
                 vec![format!("{verb} {} SET {set} WHERE {condition}", names[*table])]
             }
             Action::Delete { table, condition } => {
@@ -92,6 +102,9 @@ impl CaseStatement {
                     format!("UPDATE {table} SET {column} = @b WHERE id = {a}"),
                 ]
             }
+            Action::Ballast => {
+                vec!["UPDATE ballast SET turn = turn + 1 WHERE server = @@server_id".to_owned()]
+            }
             Action::Savepoint(number) => vec![format!("SAVEPOINT s{number}")],
             Action::RollbackTo(number) => vec![format!("ROLLBACK TO SAVEPOINT s{number}")],
         }
@@ -102,8 +115,10 @@ impl CaseStatement {
         !out.contains(&table.part) && table.columns[column].in_phase(self.phase, out)
     }
 
-    fn insert(&self, case: &Case, out: &LeftOut, names: &[String]) -> Option<String> {
-        let Action::Insert { verb, table, columns, rows, on_duplicate } = &self.action else { return None };
+    fn inserts(&self, case: &Case, out: &LeftOut, names: &[String]) -> Vec<String> {
+        let Action::Insert { verb, table, columns, rows, on_duplicate } = &self.action else {
+            return Vec::new();
+        };
         let kept: Vec<usize> =
             (0..columns.len()).filter(|at| self.has(case, out, *table, columns[*at])).collect();
         let rows: Vec<String> = rows
@@ -115,18 +130,15 @@ impl CaseStatement {
             })
             .collect();
         if kept.is_empty() || rows.is_empty() {
-            return None;
+            return Vec::new();
         }
         let named: Vec<&str> =
             kept.iter().map(|at| case.tables[*table].columns[columns[*at]].name_in(self.phase)).collect();
-        let mut sql =
-            format!("{verb} INTO {} ({}) VALUES {}", names[*table], named.join(", "), rows.join(", "));
+        let head = format!("{verb} INTO {} ({}) VALUES", names[*table], named.join(", "));
         let set = self.assignments(case, out, *table, on_duplicate);
-        if !set.is_empty() {
-            sql.push_str(" ON DUPLICATE KEY UPDATE ");
-            sql.push_str(&set);
-        }
-        Some(sql)
+        let tail = if set.is_empty() { set } else { format!(" ON DUPLICATE KEY UPDATE {set}") };
+        let together = if case.tables[*table].has_fulltext() { 1 } else { rows.len() };
+        rows.chunks(together).map(|rows| format!("{head} {}{tail}", rows.join(", "))).collect()
     }
 
     fn assignments(&self, case: &Case, out: &LeftOut, table: usize, given: &[Given]) -> String {

@@ -6,7 +6,7 @@ use rand::Rng;
 use rand::seq::SliceRandom;
 
 use super::tables::integer;
-use super::{Dice, writes};
+use super::{Dice, strains, writes, zone};
 use crate::differential::case::schema::{CaseColumn, Ddl, Table, TableChange};
 use crate::differential::case::{
     Case, CasePhase, CaseRows, CaseWays, Channel, LeftOut, Path, Side, Transaction,
@@ -165,7 +165,7 @@ pub fn altered(seed: u64, flavours: [Flavour; 2]) -> Case {
             writes[*side as usize] = transactions(&mut dice, &tables, rows, *side, phase);
         }
         let pause = Duration::from_millis(*dice.one(&PAUSES_MS));
-        CasePhase { ddl, first, quiet: false, apart, unread: dice.chance(15), pause, writes }
+        CasePhase { ddl, first, quiet: false, apart, unread: dice.chance(15), killed: None, pause, writes }
     });
     let mut phases: Vec<CasePhase> = phases.collect();
     let old_rows = writes::old_rows(&mut dice, &tables, rows);
@@ -173,7 +173,8 @@ pub fn altered(seed: u64, flavours: [Flavour; 2]) -> Case {
     if !old_rows[0].is_empty() && dice.chance(60) {
         phases[0].writes = Default::default();
     }
-    Case { seed, channel, path, rows, tables, old_rows, phases, parts: dice.parts }
+    strains::strain(&mut dice, &mut phases);
+    Case { seed, zone: zone(seed), channel, path, rows, tables, old_rows, phases, parts: dice.parts }
 }
 
 /// What a side writes while its table is that of a phase.

@@ -1,6 +1,7 @@
 //! Draws a case from a seed.
 
 mod alters;
+mod strains;
 mod tables;
 mod writes;
 
@@ -50,6 +51,10 @@ impl Dice {
     }
 }
 
+fn zone(seed: u64) -> &'static str {
+    ["+00:00", "+08:00", "-03:30"][(seed % 3) as usize]
+}
+
 /// The case of this seed, for a pair of these flavours. The same seed gives the same case.
 pub fn case(seed: u64, flavours: [Flavour; 2]) -> Case {
     let mut dice = Dice::new(seed);
@@ -77,11 +82,23 @@ pub fn case(seed: u64, flavours: [Flavour; 2]) -> Case {
             writes[*side as usize] =
                 (0..count).map(|_| writes::transaction(&mut dice, &tables, phase)).collect();
         }
-        CasePhase { ddl, first, quiet, apart: false, unread: false, pause: Duration::ZERO, writes }
+        CasePhase {
+            ddl,
+            first,
+            quiet,
+            apart: false,
+            unread: false,
+            killed: None,
+            pause: Duration::ZERO,
+            writes,
+        }
     });
-    let phases = phases.collect();
+    let mut phases: Vec<CasePhase> = phases.collect();
     let old_rows = writes::old_rows(&mut dice, &tables, CaseRows::Shared);
-    Case { seed, channel, path, rows: CaseRows::Shared, tables, old_rows, phases, parts: dice.parts }
+    strains::strain(&mut dice, &mut phases);
+    // Elsewhere the ends of a TIMESTAMP are out of range, and MariaDB keeps their fraction: a time that no MySQL holds.
+    let zone = if flavours[0] == flavours[1] { zone(seed) } else { zone(0) };
+    Case { seed, zone, channel, path, rows: CaseRows::Shared, tables, old_rows, phases, parts: dice.parts }
 }
 
 #[cfg(test)]
@@ -133,6 +150,10 @@ mod tests {
             "SET @a",
             "id = id + ",
             "LIMIT",
+            "ballast",
+            "XA PREPARE",
+            "most",
+            tables::WORDS,
         ] {
             assert!(all.contains(word), "{word}");
         }
@@ -141,6 +162,7 @@ mod tests {
                 assert!(cases.iter().any(|case| (case.channel, case.path) == (channel, path)));
             }
         }
+        assert!(cases.iter().any(|case| case.phases[0].killed.is_some()));
         let large = |table: &Table| table.columns.iter().any(|column| column.name == tables::LARGE);
         assert!(cases.iter().any(|case| case.tables.iter().any(large)));
         assert!(cases.iter().any(|case| case.writer() == Some(Side::Bj)));

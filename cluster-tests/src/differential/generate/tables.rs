@@ -3,7 +3,7 @@
 use rand::Rng;
 
 use super::Dice;
-use crate::differential::case::schema::{CaseColumn, CaseKey, Ddl, Table, TableChange};
+use crate::differential::case::schema::{CaseColumn, CaseKey, Ddl, KeyKind, Table, TableChange};
 use crate::differential::case::{CaseWays, Channel, LeftOut};
 use crate::servers::Flavour;
 use crate::types;
@@ -16,6 +16,9 @@ pub(super) const CODE: &str = "code";
 
 /// A column of values of more than a mebibyte.
 pub(super) const LARGE: &str = "large";
+
+/// A column with a FULLTEXT index.
+pub(super) const WORDS: &str = "words";
 
 /// Changes of type that keep every value.
 const WIDER: [(&str, &str); 7] = [
@@ -98,7 +101,11 @@ pub(super) fn table(dice: &mut Dice, channel: Channel, flavours: [Flavour; 2]) -
     let mut keys = Vec::new();
     if dice.chance(50) {
         columns.push(integer(dice, CODE, "INT", 8));
-        keys.push(CaseKey { part: dice.part(), unique: true, columns: vec![(columns.len() - 1, None)] });
+        keys.push(CaseKey {
+            part: dice.part(),
+            kind: KeyKind::Unique,
+            columns: vec![(columns.len() - 1, None)],
+        });
     }
     if dice.chance(40) {
         keys.push(unique_key(dice, &mut columns, flavours));
@@ -106,10 +113,20 @@ pub(super) fn table(dice: &mut Dice, channel: Channel, flavours: [Flavour; 2]) -
     if dice.chance(30) {
         keys.push(index(dice, &columns));
     }
+    if dice.chance(25) {
+        keys.push(check(dice, &mut columns));
+    }
+    if dice.chance(12) {
+        columns.push(words(dice));
+    }
     // Two ways such a table is refused.
     if channel.ways == CaseWays::One && dice.chance(15) {
         columns.push(text(dice, "start"));
-        keys.push(CaseKey { part: dice.part(), unique: true, columns: vec![(columns.len() - 1, Some(3))] });
+        keys.push(CaseKey {
+            part: dice.part(),
+            kind: KeyKind::Unique,
+            columns: vec![(columns.len() - 1, Some(3))],
+        });
     }
     Table { part, columns, primary_key, keys, dropped: LeftOut::new() }
 }
@@ -128,6 +145,26 @@ fn large(dice: &mut Dice) -> CaseColumn {
         renamed: None,
         shown: format!("CONCAT(LENGTH({LARGE}), ' ', SHA2({LARGE}, 256))"),
     }
+}
+
+/// It is shown with what the index finds.
+fn words(dice: &mut Dice) -> CaseColumn {
+    CaseColumn {
+        definition: format!("VARCHAR(20), FULLTEXT ({WORDS})"),
+        values: ["'apple'", "'pear'", "'apple pear'", "''"].map(str::to_owned).to_vec(),
+        shown: format!("{WORDS}, MATCH ({WORDS}) AGAINST ('apple' IN BOOLEAN MODE) > 0"),
+        ..text(dice, WORDS)
+    }
+}
+
+/// A limit of `n` or of the code: each side's change may keep it, and both together break it.
+fn check(dice: &mut Dice, columns: &mut Vec<CaseColumn>) -> CaseKey {
+    let limited = columns.iter().position(|column| column.name == CODE).filter(|_| dice.chance(50));
+    let mut most = integer(dice, "most", "INT", 9);
+    most.values.drain(..3);
+    columns.push(most);
+    let columns = vec![(limited.unwrap_or(1), None), (columns.len() - 1, None)];
+    CaseKey { part: dice.part(), kind: KeyKind::Check, columns }
 }
 
 fn text(dice: &mut Dice, name: &str) -> CaseColumn {
@@ -166,7 +203,7 @@ fn unique_key(dice: &mut Dice, columns: &mut Vec<CaseColumn>, flavours: [Flavour
     if dice.chance(40) {
         of.insert(dice.random.random_range(0..=1), (1, None));
     }
-    CaseKey { part: dice.part(), unique: true, columns: of }
+    CaseKey { part: dice.part(), kind: KeyKind::Unique, columns: of }
 }
 
 /// An index that is no rule, over a beginning of a text or over numbers.
@@ -177,7 +214,7 @@ fn index(dice: &mut Dice, columns: &[CaseColumn]) -> CaseKey {
         Some(at) => vec![(*at, Some(4)), (1, None)],
         None => vec![(1, None), (0, None)],
     };
-    CaseKey { part: dice.part(), unique: false, columns }
+    CaseKey { part: dice.part(), kind: KeyKind::Plain, columns }
 }
 
 /// Draws how a table is altered at the beginning of a phase.
@@ -243,7 +280,11 @@ fn drop_column(dice: &mut Dice, table: &mut Table, phase: usize) -> Option<Table
 }
 
 fn drop_key(dice: &mut Dice, table: &mut Table) -> Option<TableChange> {
-    let free: Vec<&CaseKey> = table.keys.iter().filter(|key| !table.dropped.contains(&key.part)).collect();
+    let free: Vec<&CaseKey> = table
+        .keys
+        .iter()
+        .filter(|key| key.kind != KeyKind::Check && !table.dropped.contains(&key.part))
+        .collect();
     if free.is_empty() {
         return None;
     }

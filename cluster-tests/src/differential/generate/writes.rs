@@ -21,10 +21,11 @@ pub(super) fn transaction(dice: &mut Dice, tables: &[Table], phase: usize) -> Tr
         _ => TransactionEnd::Rollback,
     };
     let count = dice.up_to(STATEMENTS_MAX);
+    let saves = end != TransactionEnd::Each && !tables.iter().any(Table::has_fulltext);
     let mut actions: Vec<Action> = Vec::new();
     for number in 0..count {
         actions.push(action(dice, tables, phase, end));
-        if end != TransactionEnd::Each && dice.chance(15) {
+        if saves && dice.chance(15) {
             actions.push(Action::Savepoint(number as u32));
             actions.push(action(dice, tables, phase, end));
             if dice.chance(70) {
@@ -111,7 +112,7 @@ pub(super) fn keep_to_own_rows<'a>(
             }
             Action::Delete { condition, .. } => condition.insert_str(0, &own),
             Action::Swap { .. } => unreachable!("a unique value is nobody's own"),
-            Action::Savepoint(_) | Action::RollbackTo(_) => {}
+            Action::Ballast | Action::Savepoint(_) | Action::RollbackTo(_) => {}
         }
     }
 }
@@ -213,7 +214,7 @@ fn update(dice: &mut Dice, of: &Table, table: usize, phase: usize) -> Action {
     // At least `n`, where no key has it.
     let columns = if columns.is_empty() { vec![1] } else { columns };
     let set = set(dice, of, &columns, phase);
-    let verb = *dice.one(&["UPDATE", "UPDATE", "UPDATE IGNORE"]);
+    let verb = if dice.chance(33) { "UPDATE IGNORE" } else { "UPDATE" };
     Action::Update { verb, table, set, condition: limited(dice) }
 }
 
@@ -228,7 +229,11 @@ fn move_ids(dice: &mut Dice, table: usize) -> Action {
 fn swap(dice: &mut Dice, of: &Table, table: usize, end: TransactionEnd) -> Option<Action> {
     let column = of.columns.iter().position(|column| column.name == CODE)?;
     let (a, b) = (dice.random.random_range(0..IDS), dice.random.random_range(0..IDS));
-    (end != TransactionEnd::Each && a != b).then_some(Action::Swap { table, column, ids: (a, b) })
+    (end != TransactionEnd::Each && a != b && !of.has_fulltext()).then_some(Action::Swap {
+        table,
+        column,
+        ids: (a, b),
+    })
 }
 
 fn condition(dice: &mut Dice) -> String {

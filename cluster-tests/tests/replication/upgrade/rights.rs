@@ -14,12 +14,9 @@ on_both_flavours! {
 
 async fn the_rights_that_the_released_build_asks_for_are_enough(flavour: Flavour) {
     let Some(released) = released("the_rights_that_the_released_build_asks_for") else { return };
-    let global = match flavour {
-        Flavour::MySql => "REPLICATION CLIENT, BINLOG_ADMIN, SESSION_VARIABLES_ADMIN",
-        _ => "BINLOG MONITOR, BINLOG REPLAY, BINLOG ADMIN",
-    };
+    let global = flavour.global_rights();
     let create = format!(
-        "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(2000)); CREATE USER weft; GRANT REPLICATION SLAVE, {global} ON *.* TO weft; \
+        "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(2000)); CREATE USER weft; GRANT {global} ON *.* TO weft; \
          GRANT CREATE, DROP, SELECT, INSERT, UPDATE, DELETE ON weft.* TO weft; GRANT SELECT, INSERT, UPDATE, DELETE ON shop.* TO weft"
     );
     let mut pair = Pair::servers_of([flavour; 2], &create, "", BOTH_WAYS).await;
