@@ -100,12 +100,21 @@ pub struct CasePhase {
     pub apart: bool,
     /// No node runs while the phase is written, nor until the tables are altered for the next one.
     pub unread: bool,
-    /// Its node is killed behind the writes, which are on their way then.
-    pub killed: Option<Side>,
+    /// Behind the writes, which are on their way then.
+    pub killed: Option<(Side, Victim)>,
     /// Before each transaction, so that what the other side makes of the last one may be on its way.
     pub pause: Duration,
     /// What the sides write then, at the same time. By [`Side`].
     pub writes: [Vec<Transaction>; 2],
+}
+
+/// What is killed at a side.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Victim {
+    /// It is started again.
+    Node,
+    /// All that the node has at its server.
+    Sessions,
 }
 
 /// A case.

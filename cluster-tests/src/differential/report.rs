@@ -140,8 +140,8 @@ pub fn script(case: &Case, out: &LeftOut, names: &[String]) -> String {
                 text += &format!("-- {} writes:\n{};\n", side.name(), writes.concat().join(";\n"));
             }
         }
-        if let Some(side) = phase.killed {
-            text += &format!("-- the node of {} is killed, and started again\n", side.name());
+        if let Some((side, victim)) = phase.killed {
+            text += &format!("-- killed at {}: {victim:?}\n", side.name());
         }
     }
     text

@@ -51,7 +51,8 @@ impl Bench {
                     }
                 }
                 if began.elapsed() > self.waits.arrival {
-                    return Err(Difference::NotArriving(*side));
+                    let waits = self.side_line(side.other()).await;
+                    return Err(waits.map_or(Difference::NotArriving(*side), Difference::Stopped));
                 }
                 tokio::time::sleep(POLL).await;
             }
@@ -64,7 +65,16 @@ impl Bench {
         let number = self.fences;
         let arrived = format!("SELECT 1 FROM fence WHERE number = {number} AND side = '{}'", side.name());
         let found: Result<Option<u8>, _> = self.conns[side.other() as usize].query_first(&arrived).await;
-        found.expect("the fence is there").is_some()
+        found.expect("the fence is there").is_some() && self.side_line(side.other()).await.is_none()
+    }
+
+    /// Why a table waits at this side, while the fence passes it.
+    async fn side_line(&mut self, side: Side) -> Option<String> {
+        const NO_SUCH_TABLE: u16 = 1146;
+        match self.conns[side as usize].query_first("SELECT why FROM weft.line").await {
+            Err(mysql_async::Error::Server(error)) if error.code == NO_SUCH_TABLE => None,
+            why => why.expect("the server answers"),
+        }
     }
 
     /// A direction that stands still.

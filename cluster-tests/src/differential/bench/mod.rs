@@ -14,7 +14,7 @@ use weft_actors::status::ChannelState;
 
 use self::journal::Journal;
 use super::case::statement::BALLAST;
-use super::case::{Case, CaseRows, Channel, LeftOut, Side};
+use super::case::{Case, CaseRows, Channel, LeftOut, Side, Victim};
 use super::report::Difference;
 use crate::nodes::{Deployment, PATIENCE};
 use crate::servers::{Flavour, Server, ServerOptions};
@@ -164,9 +164,8 @@ impl Bench {
             );
             ran += sh;
             ran += bj;
-            if let Some(side) = phase.killed {
-                self.deployment.kill9(side as usize);
-                self.start_again(&[side]).await;
+            if let Some((side, victim)) = phase.killed {
+                self.kill(side, victim).await;
             }
             if phase.apart {
                 self.alter(run, number, &sides[1..]).await?;
@@ -215,6 +214,19 @@ impl Bench {
                 must(conn, &format!("DELETE FROM {}", run.names[at])).await;
             }
             must(conn, "SET sql_log_bin = 1, timestamp = DEFAULT").await;
+        }
+    }
+
+    async fn kill(&mut self, side: Side, victim: Victim) {
+        if victim == Victim::Node {
+            self.deployment.kill9(side as usize);
+            return self.start_again(&[side]).await;
+        }
+        let conn = &mut self.conns[side as usize];
+        let sessions = "SELECT ID FROM information_schema.PROCESSLIST WHERE USER = 'weft'";
+        for id in conn.query::<u64, _>(sessions).await.expect("it answers") {
+            // It may have ended by itself.
+            let _ = conn.query_drop(format!("KILL {id}")).await;
         }
     }
 

@@ -35,11 +35,13 @@ pub struct Channel {
 
 impl Channel {
     /// Where a rule decides, sh does.
-    pub const ALL: [Channel; 8] = [
+    pub const ALL: [Channel; 10] = [
         Channel::new("one", CaseWays::One, "consistency = 'transaction'"),
         Channel::new("two", CaseWays::Two, "consistency = 'transaction'"),
         Channel::new("one_by_row", CaseWays::One, "consistency = 'row'"),
         Channel::new("two_by_row", CaseWays::Two, "consistency = 'row'"),
+        Channel::new("one_in_lines", CaseWays::One, "ddl = 'ignore'"),
+        Channel::new("two_in_lines", CaseWays::Two, "ddl = 'ignore'"),
         Channel::new("merged", CaseWays::Two, "conflict = 'merge'"),
         Channel::new("summed", CaseWays::Two, "conflict = 'merge'\nsums = ['summed.*.n']"),
         Channel::new("sh_first", CaseWays::Two, "conflict = 'site-priority'\nsite_priority = ['sh', 'bj']"),

@@ -1,10 +1,10 @@
-//! What may befall any case: large transactions, XA, and nodes that are killed.
+//! What may befall any case: large transactions, XA, and nodes or sessions that are killed.
 
 use rand::Rng;
 
 use super::Dice;
 use crate::differential::case::statement::{Action, CaseStatement};
-use crate::differential::case::{CasePhase, Side, TransactionEnd};
+use crate::differential::case::{CasePhase, Side, TransactionEnd, Victim};
 
 /// Megabytes take their time.
 const BALLASTS_MAX: usize = 4;
@@ -13,7 +13,8 @@ const BALLASTS_MAX: usize = 4;
 pub(super) fn strain(dice: &mut Dice, phases: &mut [CasePhase]) {
     let (is_large, is_xa, is_killed) = (dice.chance(20), dice.chance(15), dice.chance(10));
     for phase in phases {
-        phase.killed = (is_killed && !phase.unread).then(|| *dice.one(&Side::BOTH));
+        phase.killed = (is_killed && !phase.unread)
+            .then(|| (*dice.one(&Side::BOTH), *dice.one(&[Victim::Node, Victim::Sessions])));
         let all = phase.writes.iter_mut().flatten();
         let mut whole: Vec<_> = all.filter(|one| one.end == TransactionEnd::Commit).collect();
         for transaction in whole.iter_mut().filter(|_| is_xa && dice.chance(50)) {
