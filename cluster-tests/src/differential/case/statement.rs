@@ -134,10 +134,12 @@ impl CaseStatement {
         }
         let named: Vec<&str> =
             kept.iter().map(|at| case.tables[*table].columns[columns[*at]].name_in(self.phase)).collect();
+        let has_fulltext = case.tables[*table].has_fulltext();
+        let verb = if has_fulltext && *verb == "REPLACE" { "INSERT IGNORE" } else { verb };
         let head = format!("{verb} INTO {} ({}) VALUES", names[*table], named.join(", "));
         let set = self.assignments(case, out, *table, on_duplicate);
         let tail = if set.is_empty() { set } else { format!(" ON DUPLICATE KEY UPDATE {set}") };
-        let together = if case.tables[*table].has_fulltext() { 1 } else { rows.len() };
+        let together = if has_fulltext { 1 } else { rows.len() };
         rows.chunks(together).map(|rows| format!("{head} {}{tail}", rows.join(", "))).collect()
     }
 
