@@ -11,7 +11,7 @@ use crate::differential::case::schema::CaseColumn;
 use crate::differential::case::{CaseWays, Path, Side};
 use crate::differential::report::Difference;
 use crate::nodes::run_program;
-use crate::servers::row_text;
+use crate::servers::{Flavour, row_text};
 
 /// A change may answer a change of the other side, and that one another one.
 const EXCHANGES_MAX: u32 = 4;
@@ -106,14 +106,17 @@ impl Bench {
     }
 
     /// Compares by `CHECKSUM TABLE` where servers and tables are alike: it sees what no `SELECT` shows. A
-    /// column that is not stored has no bytes of its own for it.
+    /// column that is not stored has no bytes of its own for it, and with a stored generated one MariaDB gives one
+    /// unchanged table several sums.
     pub(super) async fn checksums(&mut self, run: &Run<'_>) -> Result<(), Difference> {
         let alike = self.servers[0].flavour() == self.servers[1].flavour();
         if !alike || run.case.path != Path::Replay {
             return Ok(());
         }
+        let is_mysql = self.servers[0].flavour() == Flavour::MySql;
+        let unsettles = if is_mysql { CaseColumn::is_virtual } else { CaseColumn::is_generated };
         for (table, name) in run.case.tables.iter().zip(&run.names) {
-            if run.out.contains(&table.part) || table.columns.iter().any(CaseColumn::is_virtual) {
+            if run.out.contains(&table.part) || table.columns.iter().any(unsettles) {
                 continue;
             }
             let mut sums = [const { None }; 2];

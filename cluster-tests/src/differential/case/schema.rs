@@ -154,8 +154,9 @@ impl Table {
         format!("CREATE TABLE {name} ({}) DEFAULT CHARSET utf8mb4 COLLATE utf8mb4_bin", columns.join(", "))
     }
 
-    /// Servers damage such an index by themselves: at a rollback to a savepoint, and where a `REPLACE` or a statement of several
-    /// rows meets a duplicate. So its case has no savepoints, and it is written row by row, without `REPLACE`.
+    /// Servers damage such an index by themselves: at a rollback to a savepoint, where a statement of several rows meets a
+    /// duplicate, and where a new row gets a lower key in its transaction. So its case has no savepoints, it is written row by
+    /// row, and no `REPLACE` or assignment changes a key.
     pub fn has_fulltext(&self) -> bool {
         self.columns.iter().any(|column| column.definition.contains("FULLTEXT"))
     }

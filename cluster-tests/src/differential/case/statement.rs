@@ -144,10 +144,12 @@ impl CaseStatement {
     }
 
     fn assignments(&self, case: &Case, out: &LeftOut, table: usize, given: &[Given]) -> String {
-        let kept = given.iter().filter(|given| self.has(case, out, table, given.column));
-        let texts = kept.map(|given| {
-            format!("{} = {}", case.tables[table].columns[given.column].name_in(self.phase), given.value)
-        });
+        let of = &case.tables[table];
+        let is_fixed = |column| of.has_fulltext() && of.primary_key.contains(&column);
+        let kept =
+            given.iter().filter(|given| self.has(case, out, table, given.column) && !is_fixed(given.column));
+        let texts =
+            kept.map(|given| format!("{} = {}", of.columns[given.column].name_in(self.phase), given.value));
         texts.collect::<Vec<String>>().join(", ")
     }
 }
