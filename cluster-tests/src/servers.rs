@@ -319,3 +319,14 @@ fn log_tail(path: &Path) -> String {
     let tail = &lines[lines.len().saturating_sub(LINES)..];
     format!("end of {}:\n{}", path.display(), tail.join("\n"))
 }
+
+/// Ends all sessions of the account but this one.
+pub async fn kill_sessions(conn: &mut Conn, user: &str) {
+    let others = format!(
+        "SELECT ID FROM information_schema.PROCESSLIST WHERE USER = '{user}' AND ID <> CONNECTION_ID()"
+    );
+    for id in conn.query::<u64, _>(others).await.expect("it answers") {
+        // It may have ended by itself.
+        let _ = conn.query_drop(format!("KILL {id}")).await;
+    }
+}

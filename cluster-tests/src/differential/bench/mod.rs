@@ -17,7 +17,7 @@ use super::case::statement::BALLAST;
 use super::case::{Case, CaseRows, Channel, LeftOut, Side, Victim};
 use super::report::Difference;
 use crate::nodes::{Deployment, PATIENCE};
-use crate::servers::{Flavour, Server, ServerOptions};
+use crate::servers::{Flavour, Server, ServerOptions, kill_sessions};
 use crate::wait::wait_until;
 
 const SESSION: &str = "SET NAMES utf8mb4; SET sql_mode = 'ALLOW_INVALID_DATES', innodb_lock_wait_timeout = 2";
@@ -218,15 +218,12 @@ impl Bench {
     }
 
     async fn kill(&mut self, side: Side, victim: Victim) {
-        if victim == Victim::Node {
-            self.deployment.kill9(side as usize);
-            return self.start_again(&[side]).await;
-        }
-        let conn = &mut self.conns[side as usize];
-        let sessions = "SELECT ID FROM information_schema.PROCESSLIST WHERE USER = 'weft'";
-        for id in conn.query::<u64, _>(sessions).await.expect("it answers") {
-            // It may have ended by itself.
-            let _ = conn.query_drop(format!("KILL {id}")).await;
+        match victim {
+            Victim::Node => {
+                self.deployment.kill9(side as usize);
+                self.start_again(&[side]).await;
+            }
+            Victim::Sessions => kill_sessions(&mut self.conns[side as usize], "weft").await,
         }
     }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cluster_tests::nodes::{PATIENCE, wait_equal};
 use cluster_tests::on_both_flavours;
-use cluster_tests::servers::{Flavour, Server};
+use cluster_tests::servers::{Flavour, Server, kill_sessions};
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use weft_core::stop::BEGIN_ANEW;
@@ -26,12 +26,7 @@ async fn a_server_that_logged_minimal_rows_for_a_while_is_captured_on(flavour: F
     let pair = Pair::of([flavour; 2], TABLE, BOTH_WAYS).await;
     let mut operator = pair.bj.conn().await;
     operator.query_drop("SET GLOBAL binlog_row_image = MINIMAL").await.expect("it may");
-    let others =
-        "SELECT ID FROM information_schema.PROCESSLIST WHERE USER = 'root' AND ID <> CONNECTION_ID()";
-    for id in operator.query::<u64, _>(others).await.expect("it answers") {
-        // It may have ended by itself.
-        let _ = operator.query_drop(format!("KILL {id}")).await;
-    }
+    kill_sessions(&mut operator, "root").await;
     pair.sh.execute("INSERT INTO shop.t VALUES (1, 1)").await;
     let advice = "SET GLOBAL binlog_row_image = FULL";
     stopped(&pair, "orders", &format!("{advice} there, it goes on by itself")).await;
