@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use openraft::storage::RaftLogStorage;
 use openraft::{Config, ServerState, SnapshotPolicy};
 use tokio::sync::{Mutex as AsyncMutex, watch};
 use tokio::task::JoinSet;
@@ -25,7 +26,7 @@ use super::network::Network;
 use super::ports::{BEGIN_LOG_ANEW, RaftDisk};
 use super::shared::Shared;
 use super::timing::Timing;
-use super::{Raft, RaftMetrics};
+use super::{LogId, Raft, RaftMetrics};
 use crate::ports::{Answers, Calls, StoreError};
 use crate::task;
 use coordinator::GatherFacts;
@@ -93,6 +94,8 @@ pub(super) struct Inner {
     pub(super) changes: AsyncMutex<()>,
     /// What the leader plans with, once it may.
     pub(super) gather: OnceLock<GatherFacts>,
+    /// The last entry that the node found in its log when it started.
+    inherited: Option<LogId>,
     tasks: Mutex<JoinSet<()>>,
 }
 
@@ -110,7 +113,9 @@ impl Group {
         let shared = Arc::new(Shared::new(site, node, members, calls, timing, state.clone()));
         let unusable = |cause: &dyn std::fmt::Display| GroupError::Log(cause.to_string());
         let network = Network(shared.clone());
-        let raft = Raft::new(shared.own.id(), config, network, Log::new(disk.clone()), machine)
+        let mut log = Log::new(disk.clone());
+        let inherited = log.get_log_state().await.map_err(|cause| unusable(&cause))?.last_log_id;
+        let raft = Raft::new(shared.own.id(), config, network, log, machine)
             .await
             .map_err(|cause| unusable(&cause))?;
         let has_past = raft.is_initialized().await.map_err(|cause| unusable(&cause))?;
@@ -125,6 +130,7 @@ impl Group {
             lease,
             changes,
             gather: OnceLock::new(),
+            inherited,
             tasks,
         }));
         match group {
@@ -132,8 +138,13 @@ impl Group {
             None if has_past => return Err(unusable(&"it does not say which group it is of")),
             Some(_) | None => started.spawn(join::find_group(started.clone(), heard_of)),
         }
+        // One that leads alone needs nobody to learn what was agreed, and chooses its configuration by that.
+        let leads_alone =
+            |seen: &RaftMetrics| is_leader(seen) && seen.membership_config.voter_ids().eq([seen.id]);
+        let mut metrics = started.0.raft.metrics();
+        let recalled = metrics.wait_for(|seen| !leads_alone(seen) || started.knows_its_past(seen));
+        let seen = recalled.await.map_err(|cause| unusable(&cause))?.clone();
         // Who looks right away is not to take a member of a group for a node alone.
-        let seen = started.0.raft.metrics().borrow().clone();
         watching::publish(&started, &seen, started.refresh(&seen));
         started.spawn(watching::watch(started.clone()));
         started.spawn(watching::stand(started.clone()));
@@ -202,14 +213,19 @@ impl Group {
         task::spawn_in(&mut self.0.tasks.lock().unwrap_or_else(PoisonError::into_inner), task);
     }
 
+    /// A leader that is restarted leads on in its term, and has yet to find out that its last entries were agreed.
+    fn knows_its_past(&self, metrics: &RaftMetrics) -> bool {
+        metrics.last_applied >= self.0.inherited
+    }
+
     /// Notes whether this node leads, and says whether it has a lease now.
     pub(super) fn refresh(&self, metrics: &RaftMetrics) -> bool {
         let now = self.0.shared.now();
         let mut contacts = self.0.shared.contacts();
         if is_leader(metrics) {
             // The first entry of its own term is applied, and so is all that was agreed before.
-            let caught_up =
-                metrics.last_applied.is_some_and(|applied| applied.leader_id == metrics.vote.leader_id);
+            let caught_up = self.knows_its_past(metrics)
+                && metrics.last_applied.is_some_and(|applied| applied.leader_id == metrics.vote.leader_id);
             let voters = metrics.membership_config.membership().get_joint_config().clone();
             contacts.lead(metrics.current_term, voters, caught_up, now);
         } else {

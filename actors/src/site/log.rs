@@ -58,6 +58,14 @@ pub(super) async fn persist(disk: &Arc<dyn RaftDisk>, change: DiskChange) {
     }
 }
 
+/// Makes a change that nothing hangs on: a disk that refuses holds nobody up.
+pub(super) async fn attempt(disk: &Arc<dyn RaftDisk>, change: DiskChange) {
+    let disk = disk.clone();
+    if let Ok(Err(cause)) = offload(move || disk.write(&change)).await {
+        tracing::debug!(%cause, "a note in the group's log is left out");
+    }
+}
+
 /// Reads a value that was stored as JSON.
 pub(super) fn value<T: DeserializeOwned>(disk: &dyn RaftDisk, name: &str) -> Result<Option<T>, StoreError> {
     let Some(bytes) = disk.value(name)? else { return Ok(None) };
@@ -125,7 +133,7 @@ impl RaftLogStorage<Types> for Log {
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
         // Only so that a restarted node knows sooner what was agreed. The group waits for this at every entry.
         let values = vec![(COMMITTED, json(&committed))];
-        persist(&self.disk, DiskChange { values, may_be_lost: true, ..DiskChange::default() }).await;
+        attempt(&self.disk, DiskChange { values, may_be_lost: true, ..DiskChange::default() }).await;
         Ok(())
     }
 

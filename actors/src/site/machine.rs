@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use weft_core::site::{CommandVerdict, Member, NodeId, SiteState};
 
-use super::log::{json, persist, value};
+use super::log::{attempt, json, persist, value};
 use super::ports::{DiskChange, RaftDisk};
 use super::{LogId, StorageError, Types};
 use crate::ports::StoreError;
@@ -91,6 +91,10 @@ impl RaftStateMachine<Types> for Machine {
                     CommandVerdict::Changed
                 }
             });
+        }
+        // Makes it durable that this was agreed: restarted without its founding, the node would follow another group.
+        if state.founding != self.state.borrow().founding {
+            attempt(&self.disk, DiskChange::default()).await;
         }
         self.state.send_if_modified(|present| {
             let changed = **present != state;

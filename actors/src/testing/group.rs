@@ -22,6 +22,8 @@ pub struct ModelRaftDisk(Arc<Mutex<GroupDisk>>);
 #[derive(Debug, Default)]
 struct GroupDisk {
     values: HashMap<&'static str, Vec<u8>>,
+    /// `values` as they were after the last change that may not be lost.
+    durable: HashMap<&'static str, Vec<u8>>,
     entries: BTreeMap<u64, Vec<u8>>,
     is_full: bool,
 }
@@ -30,6 +32,13 @@ impl ModelRaftDisk {
     /// It takes nothing more.
     pub fn fill(&self) {
         self.held().is_full = true;
+    }
+
+    /// What the next process finds: all that may be lost is.
+    pub fn reopened(self) -> ModelRaftDisk {
+        let durable = self.held().durable.clone();
+        self.held().values = durable;
+        self
     }
 
     fn held(&self) -> MutexGuard<'_, GroupDisk> {
@@ -58,6 +67,9 @@ impl RaftDisk for ModelRaftDisk {
         held.values.extend(change.values.iter().cloned());
         held.entries.retain(|index, _| !change.remove.contains(index));
         held.entries.extend(change.entries.iter().cloned());
+        if !change.may_be_lost {
+            held.durable = held.values.clone();
+        }
         Ok(())
     }
 }

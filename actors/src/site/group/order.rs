@@ -157,6 +157,11 @@ impl Group {
     }
 
     async fn read_here(&self) -> Result<Answer, Declined> {
+        if !self.knows_its_past(&self.0.raft.metrics().borrow()) {
+            return Err(Declined::Busy(
+                "it has just started, and no majority has answered it yet".to_owned(),
+            ));
+        }
         match self.0.raft.ensure_linearizable().await {
             Ok(_) => Ok(Answer::State(SiteState::clone(&self.0.state.borrow()))),
             Err(cause) => Err(Declined::Busy(cause.to_string())),

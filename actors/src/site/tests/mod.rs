@@ -4,6 +4,7 @@ mod cuts;
 mod leases;
 mod membership;
 mod removal;
+mod restarts;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -64,7 +65,7 @@ impl TestSite {
             node: member.clone(),
             members: self.listed.clone(),
             heard_of: None,
-            disk: Arc::new(disk.clone()),
+            disk: Arc::new(disk.clone().reopened()),
             calls,
             timing: Timing::default(),
         };
@@ -209,6 +210,8 @@ async fn a_site_that_is_restarted_knows_what_was_agreed_before_anyone_speaks() {
         assert_eq!(site.group("a").propose(command).await, Ok(CommandVerdict::Changed), "{n}");
     }
     assert_eq!(site.group("a").propose(drain("c")).await, Ok(CommandVerdict::Changed));
+    // That an entry was agreed is durable with the next one.
+    assert_eq!(site.group("a").propose(drain("c")).await, Ok(CommandVerdict::Unchanged));
     let leader = site.leader_of(&["a", "b", "c"]).await;
     let mut disks = Vec::new();
     for name in ["a", "b", "c"] {

@@ -132,7 +132,7 @@ impl NodeLife {
                 .map(|other| member(other))
                 .collect(),
             heard_of: None,
-            disk: Arc::new(disk.raft),
+            disk: Arc::new(disk.raft.reopened()),
             calls: Arc::new(PeerCalls::new(peers.clone(), own.clone())),
             timing: timing(&setup),
         };
