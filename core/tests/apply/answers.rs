@@ -41,6 +41,11 @@ fn an_answer_is_in_conflict_only_where_the_change_that_it_answers_is() {
         ("over a write with its version", write(8, version(5)), local(5), None, Some(IncomingWon)),
         ("over a write since", write(8, version(5)), local(6), Some(version(5)), Some(IncomingWon)),
         ("upon another answer", write(8, third(5)), local(5), Some(version(5)), None),
+        ("behind its own answer", write(5, version(1)), third(5), Some(version(5)), None),
+        ("behind the answer to the next", write(4, version(1)), third(5), Some(version(5)), None),
+        ("behind another's answer", write(4, version(1)), third(5), Some(local(5)), Some(LocalWon)),
+        ("ahead of the answer that it is upon", write(8, third(5)), version(5), None, None),
+        ("over what its site has lost", write(8, third(2)), version(5), None, Some(IncomingWon)),
         ("beside what was answered", write(8, version(1)), local(3), Some(third(2)), Some(IncomingWon)),
     ] {
         let mut script = Script::new(&[1], &[(1, here)]);

@@ -32,7 +32,13 @@ pub(super) fn see_through(plan: &mut Plan, changes: &Changes, source: InstanceId
         let answered = |version| answers.get(&(key, version)).copied();
         let local = answered(found).unwrap_or_else(|| stands_for(key, found, ledger));
         conflict.local_version = Some(local);
-        match (conflict.verdict, answered(conflict.incoming_version)) {
+        // A site has seen its own changes. In a mesh one may overtake what a third site made of them, or be overtaken by that.
+        let incoming = conflict.incoming_version;
+        let is_of_one_site = local.origin == incoming.origin && !local.removed && !incoming.removed;
+        let has_overtaken = conflict.base.is_some_and(|base| base.origin != local.origin && base > local);
+        match (conflict.verdict, answered(incoming)) {
+            (Verdict::LocalWon, None) if is_of_one_site && local != found => false,
+            (Verdict::IncomingWon, None) if is_of_one_site && has_overtaken => false,
             (Verdict::LocalWon, Some(_)) => false,
             (Verdict::IncomingWon, Some(change)) => change.origin != local.origin,
             (Verdict::IncomingWon, None) if local != found => {
