@@ -184,7 +184,7 @@ fn stop_label(kind: StopKind) -> &'static str {
 }
 
 /// As metrics and reasons spell it.
-pub fn cause_label(cause: RetryCause) -> &'static str {
+fn cause_label(cause: RetryCause) -> &'static str {
     match cause {
         RetryCause::Raced => "raced",
         RetryCause::FenceTimedOut => "fence-timed-out",

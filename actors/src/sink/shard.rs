@@ -28,7 +28,6 @@ use super::message::ShardMessage;
 use crate::board::Board;
 use crate::caught::{Panicked, caught};
 use crate::ports::{Clock, Session, Target, TargetError};
-use crate::report::metrics::cause_label;
 use crate::task;
 
 /// Longest wait between two tries of a batch.
@@ -481,9 +480,14 @@ pub(crate) fn stop_of(error: TargetError) -> Stop {
 }
 
 fn large_again(units: &[Unit], cause: RetryCause) -> Stop {
+    let met = match cause {
+        RetryCause::Deadlock => "other sessions' locks or an ALTER",
+        RetryCause::Raced | RetryCause::Contested => "other writes of its rows",
+        RetryCause::FenceTimedOut => "commits whose binlog is not read yet",
+    };
     Stop {
         scn: units.first().map(|unit| unit.scn),
-        reason: format!("a large transaction met {} and is pulled again from its start", cause_label(cause)),
+        reason: format!("a large transaction met {met} at the target, and is pulled again from its start"),
         kind: StopKind::ConnectionLost,
     }
 }
