@@ -11,6 +11,9 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
+use mysql_async::Row;
+use mysql_async::prelude::Queryable;
 use weft_actors::status::{ChannelState, ChannelStatus, StatusReport};
 
 use crate::network::NetworkHost;
@@ -412,11 +415,36 @@ pub async fn wait_equal(servers: &[&Server], tables: &[&str]) {
         for server in servers {
             seen.push(server.query::<(String, Option<i64>)>(&sql).await);
         }
-        if seen.iter().all(|one| *one == seen[0]) { Ok(()) } else { Err(format!("{seen:?}")) }
+        for (at, (table, _)) in seen[0].iter().enumerate() {
+            if seen.iter().any(|one| one[at] != seen[0][at]) && !has_equal_rows(servers, table).await {
+                return Err(format!("{seen:?}"));
+            }
+        }
+        Ok(())
     };
     wait_until(PATIENCE, "all sites are equal", equal).await;
     tokio::time::sleep(Duration::from_millis(500)).await;
     wait_until(PATIENCE, "all sites stay equal", equal).await;
+}
+
+/// Of a table with a stored generated column, which MariaDB gives several sums while it stays as it is. False of others.
+async fn has_equal_rows(servers: &[&Server], table: &str) -> bool {
+    let rows = async |server: &Server| {
+        let mut conn = server.conn().await;
+        let shown: Option<(String, Vec<u8>)> =
+            conn.query_first(format!("SHOW CREATE TABLE {table}")).await.ok()?;
+        shown.filter(|(_, definition)| String::from_utf8_lossy(definition).contains(") STORED"))?;
+        let rows: Vec<Row> = conn.query(format!("SELECT * FROM {table}")).await.ok()?;
+        let literals = |row: Row| Vec::from_iter(Row::unwrap(row).iter().map(|value| value.as_sql(true)));
+        let mut rows = Vec::from_iter(rows.into_iter().map(literals));
+        rows.sort();
+        Some(rows)
+    };
+    let Some(first) = rows(servers[0]).await else { return false };
+    join_all(servers[1..].iter().map(|server| rows(server)))
+        .await
+        .iter()
+        .all(|other| other.as_ref() == Some(&first))
 }
 
 #[cfg(test)]
