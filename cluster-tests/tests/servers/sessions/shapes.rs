@@ -1,7 +1,8 @@
 //! Tables that are not the same on both sides, and those that change while rows flow.
 
 use cluster_tests::on_both_flavours;
-use cluster_tests::servers::Flavour;
+use cluster_tests::servers::{Flavour, has_mysql};
+use mysql_async::prelude::Queryable;
 use weft_core::sink::step::{Isolation, Outcome, Step};
 
 use crate::sessions::support::{Pair, Way, apply, apply_altered, assert_noticed, ok, writes};
@@ -101,4 +102,29 @@ async fn a_timestamp_fits_a_date_at_the_midnight_of_the_server(flavour: Flavour)
         let delivery = pair.capture(&insert).await;
         assert_noticed(&pair, &mut session, &delivery, (time, "s.t", "SELECT day FROM s.t"), expected).await;
     }
+}
+
+#[tokio::test]
+async fn a_large_transaction_that_gets_no_second_session_on_mysql_says_so_and_goes_on_with_one() {
+    if !has_mysql("a_large_transaction_that_gets_no_second_session_on_mysql") {
+        return;
+    }
+    let tables = "CREATE TABLE early (id INT PRIMARY KEY); CREATE TABLE t LIKE early";
+    let pair = Pair::start_on(Flavour::MySql, tables).await;
+    let rows = pair.capture("INSERT INTO early VALUES (1); INSERT INTO t VALUES (1)").await;
+    let limit = |most: u32| format!("SET GLOBAL max_connections = {most}");
+    let (mut operator, mut session) = (pair.target.conn().await, pair.session(Way::Replay).await);
+    operator.query_drop(limit(1)).await.expect("root may");
+    ok(&mut session, Step::Begin(Isolation::RepeatableRead)).await;
+    let outcome = session.run(Step::Write(writes(&rows))).await;
+    assert!(
+        matches!(&outcome, Outcome::Refused(stop) if stop.reason.contains("max_connections")),
+        "{outcome:?}"
+    );
+    ok(&mut session, Step::RollBack).await;
+    operator.query_drop(limit(100)).await.expect("root may");
+    for step in [Step::Begin(Isolation::RepeatableRead), Step::Write(writes(&rows)), Step::Commit] {
+        ok(&mut session, step).await;
+    }
+    assert_eq!(pair.target.text("SELECT * FROM s.t").await, ["1"]);
 }
