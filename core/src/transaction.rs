@@ -7,7 +7,7 @@
 pub mod packed;
 
 use std::cell::LazyCell;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 use rkyv::{Archive, Deserialize, Serialize};
@@ -17,6 +17,7 @@ use thin_vec::ThinVec;
 use crate::catalog::CatalogId;
 use crate::gtid::Gtid;
 use crate::key_hash::KeyHash;
+use crate::ledger::columns::answered;
 use crate::scn::Scn;
 use crate::tables::{TableFilter, TableName, may_be_chosen};
 use crate::time::Micros;
@@ -249,6 +250,17 @@ impl Rows {
         move |row| silent.contains(&row.as_silent())
     }
 
+    /// Tells which change of a row the frame knows its origin to have [answered](crate::sink::answers).
+    pub fn answered(&self) -> impl Fn(&RowStamp) -> Option<SilentKey> {
+        let silent =
+            LazyCell::new(|| self.silent.iter().map(|one| (one.key, *one)).collect::<HashMap<_, _>>());
+        move |row| {
+            row.base
+                .filter(|base| base.origin != row.version.origin && row.version.time <= base.time.plus(1))?;
+            silent.get(&answered(row.key, row.version.origin)).copied()
+        }
+    }
+
     /// The wanted rows with their unique stamps, tables and own silent keys, renumbered; spans still as they were.
     #[must_use]
     pub fn keeping(&self, wanted: impl Fn(&RowStamp) -> bool) -> Rows {
@@ -256,7 +268,7 @@ impl Rows {
         let mut new_table: Vec<Option<u16>> = vec![None; self.tables.len()];
         let mut unique = self.unique.iter().peekable();
         let mut parents = self.parents.iter().peekable();
-        let is_silent = self.also_silent();
+        let (is_silent, answered) = (self.also_silent(), self.answered());
         for (old_row, row) in self.rows.iter().enumerate() {
             let wanted = wanted(row);
             let new_row = kept.rows.len() as u32;
@@ -277,6 +289,7 @@ impl Rows {
                 });
                 kept.rows.push(RowStamp { table, ..row.clone() });
                 kept.silent.extend(is_silent(row).then(|| row.as_silent()));
+                kept.silent.extend(answered(row));
             }
         }
         kept

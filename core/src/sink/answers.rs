@@ -71,8 +71,8 @@ pub fn stands_for(key: KeyHash, version: Version, ledger: &dyn LedgerView) -> Ve
         .unwrap_or(version)
 }
 
-/// Whether the change that lost is an answer that came by way of another site, so that no write is lost with it. It is known by
-/// changing only what the target's table lacks.
+/// Whether the change that lost is an answer that came by way of another site, so that no write is lost with it. Where the frame
+/// does not [say so](Rows::answered), as its transaction was cut there, it is known by changing only what the target's table lacks.
 pub fn is_relayed_answer(record: &ConflictRecord, target: &TableVersion) -> bool {
     if record.verdict != Verdict::LocalWon || !may_answer(Some(record.incoming_version), record.base) {
         return false;

@@ -7,7 +7,7 @@ use weft_core::filter::verdict::Verdict::{IncomingWon, LocalWon};
 use weft_core::instance::InstanceId;
 use weft_core::ledger::columns::answered;
 use weft_core::time::Micros;
-use weft_core::transaction::Body;
+use weft_core::transaction::{Body, SilentKey};
 use weft_core::version::Version;
 
 use crate::paths::{local, lww, update};
@@ -27,12 +27,24 @@ fn answer(change: Version) -> Arc<Delivery> {
     Arc::new(delivery)
 }
 
+/// A third site's row upon that change, which the source passes on; it knows that site to have answered `known`.
+fn passed_on(change: Version, known: Version) -> Arc<Delivery> {
+    let mut delivery = Delivery::clone(&update(10, 1, 6, Some(change)));
+    let Body::Rows(rows) = &mut delivery.transaction.header.body else { panic!("it has rows") };
+    rows.rows[0].version = third(5);
+    rows.silent.push(SilentKey { key: answered(key(1), third(5).origin), version: known });
+    *rows = rows.keeping(|_| true);
+    Arc::new(delivery)
+}
+
 /// Within one second an application's write may have the very version that an answer would have.
 #[test]
 fn an_answer_is_in_conflict_only_where_the_change_that_it_answers_is() {
     let write = |time, base| update(10, 1, time, Some(base));
     for (case, comes, here, answers, verdict) in [
         ("too late", answer(local(5)), local(9), None, None),
+        ("passed on too late", passed_on(local(5), local(5)), local(9), None, None),
+        ("a write that is passed on", passed_on(local(5), local(2)), local(9), None, Some(LocalWon)),
         ("a write with its version", write(6, local(5)), local(9), None, Some(LocalWon)),
         ("ahead of its change", answer(third(5)), third(2), None, None),
         ("over an answer to an earlier one", answer(third(5)), local(3), Some(third(2)), None),
