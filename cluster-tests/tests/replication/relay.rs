@@ -229,3 +229,60 @@ async fn a_unique_value_that_a_row_had_between_two_transactions_costs_no_row_alo
         }
     }
 }
+
+/// The near end's change is of a column that the middle has given up, so that it leaves no event there. The far end once
+/// took its value for one of the column that has the name now.
+async fn a_value_stays_out_of_the_column_that_has_its_name_by_now(flavours: [Flavour; 3]) {
+    let create = "CREATE SCHEMA shop; CREATE TABLE shop.t (id INT PRIMARY KEY, a INT, b INT); \
+                  INSERT INTO shop.t VALUES (1, 1, 1)";
+    let servers = servers(flavours, create).await;
+    let mut deployment = Deployment::new(&SITES, &servers.each_ref(), "", &chain());
+    deployment.start_all().await;
+    let alter = "ALTER TABLE shop.t DROP a, RENAME COLUMN b TO c; ALTER TABLE shop.t ADD a INT DEFAULT 7, ADD b INT DEFAULT 8";
+    for server in &servers[MIDDLE..] {
+        server.execute(alter).await;
+    }
+    servers[0]
+        .execute(&format!("UPDATE shop.t SET a = 2; {alter}; INSERT INTO shop.t (id) VALUES (2)"))
+        .await;
+    for server in &servers {
+        wait_rows(server, "SELECT * FROM shop.t ORDER BY id", &["1|1|7|8", "2|NULL|7|8"]).await;
+    }
+    wait_quiet(&servers.each_ref()).await;
+    assert_eq!(servers[FAR].text("SELECT * FROM shop.t WHERE id = 1").await, ["1|1|7|8"]);
+}
+
+#[tokio::test]
+async fn a_value_that_the_middle_has_no_column_for_goes_no_further() {
+    a_value_stays_out_of_the_column_that_has_its_name_by_now([Flavour::MariaDb; 3]).await;
+}
+
+#[tokio::test]
+async fn a_value_that_the_middle_has_no_column_for_goes_no_further_on_mysql() {
+    if has_mysql("a_value_that_the_middle_has_no_column_for_goes_no_further_on_mysql") {
+        a_value_stays_out_of_the_column_that_has_its_name_by_now([Flavour::MySql; 3]).await;
+    }
+}
+
+/// Both ends keep their value of the column that the middle has dropped, and write it again. The column that the near end alone
+/// has says nothing.
+#[tokio::test]
+async fn ends_with_columns_that_the_middle_lacks_go_on_come_to_rest_and_have_no_conflict() {
+    let create = "CREATE SCHEMA shop; USE shop; CREATE TABLE t (id INT PRIMARY KEY, n INT, a INT); CREATE TABLE u LIKE t; \
+                  INSERT INTO t VALUES (1, 1, 1); INSERT INTO u VALUES (1, 1, 1)";
+    let servers = servers([Flavour::MariaDb; 3], create).await;
+    let [sh, bj, gz] = &servers;
+    let mut deployment = Deployment::new(&SITES, &servers.each_ref(), "", &chain());
+    deployment.start_all().await;
+    bj.execute("ALTER TABLE shop.t DROP a; UPDATE shop.t SET n = 2").await;
+    sh.execute(
+        "USE shop; ALTER TABLE u ADD b INT DEFAULT 7; BEGIN; UPDATE u SET n = 2; UPDATE u SET n = 1; COMMIT",
+    )
+    .await;
+    wait_quiet(&servers.each_ref()).await;
+    sh.execute("UPDATE shop.u SET n = 3").await;
+    for end in [gz, sh] {
+        wait_rows(end, "SELECT t.n, t.a, u.n FROM shop.t, shop.u", &["2|1|3"]).await;
+        assert_eq!(end.text("SELECT verdict FROM weft.conflict").await, [""; 0]);
+    }
+}

@@ -62,7 +62,13 @@ impl Batcher {
         assert!(!is_in_parts(&units) || units.len() == 1, "parts of large transactions stand alone");
         let config = self.config.clone();
         let ApplyConfig { passes_on, row_events, .. } = config;
-        let carrier = Carrier { passes_on, converts: false, gap_end: self.source_gap_end, row_events };
+        let carrier = Carrier {
+            passes_on,
+            converts: false,
+            is_altered: false,
+            gap_end: self.source_gap_end,
+            row_events,
+        };
         let changes = Changes::of(&units);
         let plan = (config.rule == ConflictRule::None && !is_chunk(&units))
             .then(|| config.plan(&changes, KeyMap::default(), &NoLedger, carrier));

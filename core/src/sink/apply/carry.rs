@@ -5,16 +5,22 @@
 //! gets the changes of the source by way of this target must hear of it too. So where the target passes
 //! rows on, the mark brings the events along; who reads the binlog takes them where the transaction has
 //! none of that key.
+//!
+//! Others read them by the history of this target's table. So where its columns are not the source's, the row is read
+//! here once it is written, and carried as that.
 
+use super::{Apply, Awaits, Then};
 use crate::binlog::format::Format;
 use crate::binlog::rows::RowsKind;
 use crate::binlog::write;
 use crate::cursor::Malformed;
 use crate::delivery::Delivery;
 use crate::flavour::Flavour;
-use crate::mark::Carried;
+use crate::mark::{Carried, Mark};
 use crate::sink::apply::cannot_plan::CannotPlan;
 use crate::sink::apply::change::Change;
+use crate::sink::merge::HeldRow;
+use crate::sink::step::{Found, Step};
 use crate::time::{JUMP_MAX_US, Micros};
 use crate::transaction::Span;
 use crate::version::Version;
@@ -44,7 +50,7 @@ pub fn flavour_of(format: &[u8]) -> Flavour {
 
 /// Bytes of carried events in one mark, about: more go into further marks, as a server takes no
 /// statement of any size.
-pub(super) const MARK_EVENTS_BYTES: usize = 1 << 20;
+const MARK_EVENTS_BYTES: usize = 1 << 20;
 
 /// How events are carried.
 #[derive(Debug, Clone, Copy)]
@@ -53,6 +59,8 @@ pub(super) struct Carrier {
     pub passes_on: bool,
     /// Values of the batch's rows are converted at the target.
     pub converts: bool,
+    /// The target's tables have [other columns](Found::Altered).
+    pub is_altered: bool,
     /// Of either site's capture. A row may be another one than its version from before says.
     pub gap_end: Option<Micros>,
     pub row_events: RowEvents,
@@ -87,6 +95,41 @@ impl Carrier {
     pub fn events(&self, change: &Change, kind: RowsKind) -> Result<Vec<u8>, CannotPlan> {
         (self.row_events)(&change.delivery, change.table, change.image, kind)
             .map_err(|cause| CannotPlan::Unreadable(change.scn(), cause))
+    }
+}
+
+impl Apply {
+    /// The mark behind the rows, with the next of what is carried: there the rows are as it says, whatever
+    /// took and gave up unique values before.
+    pub(super) fn carry(&mut self) -> Step {
+        if !self.plan.carried_to_read.is_empty() {
+            self.awaits = Awaits::CarriedRows;
+            return Step::Lock(self.plan.carried_to_read.iter().map(|(_, row)| row.clone()).collect());
+        }
+        let carried = &mut self.plan.carried;
+        let mut bytes = 0;
+        let fits = |one: &&Carried| {
+            bytes += one.events.len();
+            bytes <= MARK_EVENTS_BYTES
+        };
+        let count = carried.iter().take_while(fits).count().max(1);
+        let carried = carried.drain(..count).collect();
+        self.awaits = Awaits::Carried;
+        Step::WriteMark(Box::new(Mark { carried, ..self.bare_mark() }))
+    }
+
+    pub(super) fn carry_as_found(&mut self, found: Vec<Found>) -> Step {
+        for ((at, row), found) in std::mem::take(&mut self.plan.carried_to_read).into_iter().zip(found) {
+            let Found::Row(HeldRow { table, image }) = found else { continue };
+            match write::row_event(RowsKind::Write, &table.map, &image, table.flavour) {
+                Ok(events) => self.plan.carried[at].events = events,
+                Err(cause) => {
+                    let scn = row.delivery.transaction.header.scn;
+                    return self.roll_back(Then::Stop(CannotPlan::Unreadable(scn, cause).stop()));
+                }
+            }
+        }
+        self.carry()
     }
 }
 

@@ -183,6 +183,7 @@ enum Awaits {
     Savepoint,
     Write,
     SavepointRolledBack,
+    CarriedRows,
     Carried,
     CreditsWritten,
     Conflicts,

@@ -17,7 +17,7 @@ use crate::sink::apply::cannot_plan::CannotPlan;
 use crate::sink::apply::carry::{Before, Carrier};
 use crate::sink::apply::change::{Change, Changes};
 use crate::sink::merge::Credit;
-use crate::sink::step::{ConflictRecord, LockRow, ReadRow, RowWrite, WriteOp};
+use crate::sink::step::{ConflictRecord, LockBy, LockRow, ReadRow, RowWrite, WriteOp};
 use crate::version::Version;
 
 /// Every row must have a key: rows without one are all alike to what folds, locks and decides.
@@ -67,6 +67,8 @@ pub(super) struct Plan {
     pub named: Vec<Named>,
     pub evictions: Vec<Eviction>,
     pub carried: Vec<Carried>,
+    /// Those of them, by their index, whose rows are to be read at the target.
+    pub carried_to_read: Vec<(usize, LockRow)>,
     pub credits: Vec<(KeyHash, Option<Credit>)>,
     /// Their `local` is the index into `to_read` until the rows are read.
     pub conflicts: Vec<ConflictRecord>,
@@ -331,7 +333,12 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
                 version: self.ledger.newest(&change.key),
                 changed_again: again.contains_key(&change.key),
             };
-            self.plan.carried.extend(self.carrier.carry(change, before)?);
+            let carried = self.carrier.carry(change, before)?;
+            if carried.is_some() && change.present && self.carrier.is_altered {
+                let row = LockRow { by: LockBy::Reading, ..change.row_by_primary_key() };
+                self.plan.carried_to_read.push((self.plan.carried.len(), row));
+            }
+            self.plan.carried.extend(carried);
         }
         Ok(())
     }

@@ -7,8 +7,7 @@ use crate::filter::decide::ConflictRule;
 use crate::filter::verdict::Verdict;
 use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;
-use crate::mark::{Carried, Mark};
-use crate::sink::apply::carry::MARK_EVENTS_BYTES;
+use crate::mark::Mark;
 use crate::sink::merge::Merging;
 use crate::sink::step::{Found, Isolation, LockRow, Outcome, RetryCause, RowSeen, Step};
 use crate::stop::Stop;
@@ -133,6 +132,7 @@ impl Apply {
                 Step::ReadPosition
             }
             (Awaits::Write, Outcome::Ok) => self.written(),
+            (Awaits::CarriedRows, Outcome::Locked(found)) => self.carry_as_found(found),
             (Awaits::Carried | Awaits::CreditsWritten, Outcome::Ok) => self.written(),
             (Awaits::Conflicts, Outcome::Ok) => self.recorded(),
             (Awaits::Commit, Outcome::Ok) => self.done(),
@@ -151,7 +151,8 @@ impl Apply {
         assert_eq!(found.len(), asked.keys.len() + asked.holders_of.len(), "one answer for each row");
         let holders = found.split_off(asked.keys.len());
         self.there = asked.keys.iter().copied().zip(found.iter().map(|found| *found != Found::No)).collect();
-        self.carrier.converts = found.contains(&Found::Converted);
+        self.carrier.is_altered = found.contains(&Found::Altered);
+        self.carrier.converts = self.carrier.is_altered || found.contains(&Found::Converted);
         self.hold(&asked.keys, found);
         self.holders = careful::holders(&self.changes, &asked.holders_of, &holders);
         if self.config.rule == ConflictRule::None {
@@ -249,7 +250,7 @@ impl Apply {
         Step::WriteMark(Box::new(Mark { named, evictions, ..self.bare_mark() }))
     }
 
-    fn bare_mark(&self) -> Mark {
+    pub(super) fn bare_mark(&self) -> Mark {
         Mark {
             source: self.config.source,
             watermark: self.base.watermark,
@@ -259,21 +260,6 @@ impl Apply {
             evictions: Vec::new(),
             carried: Vec::new(),
         }
-    }
-
-    /// The mark behind the rows, with the next of what is carried: there the rows are as it says, whatever
-    /// took and gave up unique values before.
-    fn carry(&mut self) -> Step {
-        let carried = &mut self.plan.carried;
-        let mut bytes = 0;
-        let fits = |one: &&Carried| {
-            bytes += one.events.len();
-            bytes <= MARK_EVENTS_BYTES
-        };
-        let count = carried.iter().take_while(fits).count().max(1);
-        let carried = carried.drain(..count).collect();
-        self.awaits = Awaits::Carried;
-        Step::WriteMark(Box::new(Mark { carried, ..self.bare_mark() }))
     }
 
     fn write(&mut self) -> Step {

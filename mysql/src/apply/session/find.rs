@@ -47,11 +47,7 @@ pub(super) async fn lock(session: &mut TargetSession, rows: &[LockRow]) -> Resul
             let of_key = keys.values().flatten().map(|request| &rows[*request]);
             hashes_meet(&session.options, of_key, &shape)?;
         }
-        let as_found =
-            match takes_images(session, keys.values().flatten().map(|request| &rows[*request]), &shape) {
-                true => Found::Yes,
-                false => Found::Converted,
-            };
+        let as_found = as_found(session, keys.values().flatten().map(|request| &rows[*request]), &shape);
         for (literals, requests) in chunks(&keys) {
             if asked.by_unique {
                 let wanted: Vec<&LockRow> = requests.iter().map(|requests| &rows[requests[0]]).collect();
@@ -161,12 +157,25 @@ fn hashes_meet<'a>(
     Ok(())
 }
 
-/// Whether all rows have images that the table takes as they are.
-fn takes_images<'a>(
+/// Not where a column was dropped here: sites on either side that still have it would [answer](super::kept) each other's
+/// rows without it for ever.
+fn is_altered(session: &TargetSession, row: &LockRow, shape: &Shape) -> bool {
+    let (source, written) =
+        (&row.delivery.tables[usize::from(row.table)], row.delivery.transaction.header.commit_time);
+    let mut missing =
+        source.columns.iter().filter(|column| shape.table.column(&column.name).is_none()).peekable();
+    let is_behind = missing.peek().is_some()
+        && !missing.any(|column| session.options.history.has_dropped(&source.name, &column.name, written));
+    is_behind || session.names.is_renamed(source)
+}
+
+/// The answer for those of these rows that are there.
+fn as_found<'a>(
     session: &mut TargetSession,
     rows: impl Iterator<Item = &'a LockRow>,
     shape: &Shape,
-) -> bool {
+) -> Found {
+    let mut found = Found::Yes;
     let mut looked_at: Option<(&Arc<[u8]>, &Arc<TableVersion>)> = None;
     for row in rows {
         let of_row = (&row.delivery.format, &row.delivery.tables[usize::from(row.table)]);
@@ -176,10 +185,13 @@ fn takes_images<'a>(
         }
         looked_at = Some(of_row);
         if !session.takes_images(of_row.0, of_row.1, shape) {
-            return false;
+            if is_altered(session, row, shape) {
+                return Found::Altered;
+            }
+            found = Found::Converted;
         }
     }
-    true
+    found
 }
 
 fn key_columns(
