@@ -1,4 +1,4 @@
-//! A case: tables, and what is written into them at either side.
+//! A case: tables, and what is written into them at each side.
 
 mod channel;
 pub mod schema;
@@ -7,7 +7,7 @@ pub mod statement;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-pub use channel::{CaseWays, Channel};
+pub use channel::{CaseDirection, CaseWays, Channel};
 use schema::{Ddl, Table, TableChange};
 use statement::CaseStatement;
 
@@ -22,28 +22,24 @@ pub const XA_START: &str = "XA START 'x'";
 /// What is left out.
 pub type LeftOut = BTreeSet<CasePart>;
 
-/// A side of the pair.
+/// A site.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Side {
     Sh,
     Bj,
+    /// Only some channels have it. Its server is of sh's flavour.
+    Gz,
 }
 
 impl Side {
-    pub const BOTH: [Side; 2] = [Side::Sh, Side::Bj];
-
-    pub const fn other(self) -> Side {
-        match self {
-            Side::Sh => Side::Bj,
-            Side::Bj => Side::Sh,
-        }
-    }
+    pub const ALL: [Side; 3] = [Side::Sh, Side::Bj, Side::Gz];
 
     /// The name of its site.
     pub const fn name(self) -> &'static str {
         match self {
             Side::Sh => "sh",
             Side::Bj => "bj",
+            Side::Gz => "gz",
         }
     }
 }
@@ -57,14 +53,14 @@ pub enum Path {
     Sql,
 }
 
-/// Which rows the sides write: that says what is known of the end, beyond that both are equal.
+/// Which rows the sides write: that says what is known of the end, beyond that all are equal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CaseRows {
     /// Any.
     Shared,
-    /// No row is written by both sides: each ends as its side's statements alone make it.
+    /// No row is written by two sides: each ends as its side's statements alone make it.
     Own,
-    /// The same ones, and none goes or moves. `n` is a sum that only upserts add to: it ends as what both sides added.
+    /// The same ones, and none goes or moves. `n` is a sum that only upserts add to: it ends as what all sides added.
     Counted,
 }
 
@@ -90,14 +86,16 @@ pub enum TransactionEnd {
 /// What happens between two changes of the tables.
 #[derive(Debug, Clone)]
 pub struct CasePhase {
-    /// First of all, at both sides.
+    /// First of all, at all sides.
     pub ddl: Vec<Ddl>,
-    /// The side that alters its tables first.
-    pub first: Side,
+    /// In which the sides alter their tables.
+    pub order: Vec<Side>,
+    /// Only the first of them runs the statements: the others wait for the channel to bring them.
+    pub brought: bool,
     /// Whether everything has arrived before the tables are altered.
     pub quiet: bool,
-    /// The other side alters its tables only after the phase's writes.
-    pub apart: bool,
+    /// So many sides alter their tables before the phase's writes, and the others after them.
+    pub early: usize,
     /// No node runs while the phase is written, nor until the tables are altered for the next one.
     pub unread: bool,
     /// Behind the writes, which are on their way then.
@@ -105,7 +103,7 @@ pub struct CasePhase {
     /// Before each transaction, so that what the other side makes of the last one may be on its way.
     pub pause: Duration,
     /// What the sides write then, at the same time. By [`Side`].
-    pub writes: [Vec<Transaction>; 2],
+    pub writes: [Vec<Transaction>; 3],
 }
 
 /// What is killed at a side.
@@ -127,9 +125,9 @@ pub struct Case {
     pub path: Path,
     pub rows: CaseRows,
     pub tables: Vec<Table>,
-    /// Inserts that both sides run first, unlogged: like most rows of a real table, theirs have no version. By the [`Side`]
+    /// Inserts that all sides run first, unlogged: like most rows of a real table, theirs have no version. By the [`Side`]
     /// whose own they count as.
-    pub old_rows: [Vec<CaseStatement>; 2],
+    pub old_rows: [Vec<CaseStatement>; 3],
     pub phases: Vec<CasePhase>,
     /// How many parts there are.
     pub parts: u32,
@@ -142,14 +140,29 @@ impl Case {
         format!("SET GLOBAL time_zone = '{zone}', SESSION time_zone = '{zone}'")
     }
 
-    /// The only side that writes; None: both do.
+    /// The only side that writes; None: several do.
     pub fn writer(&self) -> Option<Side> {
         let writes = |side: Side| self.phases.iter().any(|phase| !phase.writes[side as usize].is_empty());
-        match Side::BOTH.map(writes) {
-            [true, true] => None,
-            [_, false] => Some(Side::Sh),
-            [false, true] => Some(Side::Bj),
-        }
+        let mut writers = Side::ALL.into_iter().filter(|side| writes(*side));
+        writers.next().filter(|_| writers.next().is_none())
+    }
+
+    /// The statements that make the tables at a side.
+    pub fn creates(&self, side: Side, out: &LeftOut, tables: &[String]) -> Vec<String> {
+        let parent = Some(tables[0].as_str()).filter(|_| !out.contains(&self.tables[0].part));
+        let kept = self.tables.iter().zip(tables).filter(|(table, _)| !out.contains(&table.part));
+        kept.map(|(table, name)| table.create(name, parent, self.is_reversed(side), out)).collect()
+    }
+
+    /// The statements that alter the tables for a phase at a side. Those that a channel replicates are the same at all.
+    pub fn alters(&self, phase: usize, side: Side, out: &LeftOut, tables: &[String]) -> Vec<String> {
+        let CasePhase { ddl, order, .. } = &self.phases[phase];
+        let is_reversed = self.is_reversed(if self.channel.replicates_ddl() { order[0] } else { side });
+        ddl.iter().filter_map(|ddl| ddl.sql(&self.tables, phase, tables, is_reversed, out)).collect()
+    }
+
+    fn is_reversed(&self, side: Side) -> bool {
+        self.path == Path::Sql && side == Side::Bj
     }
 
     /// The inserts of a side's old rows as SQL.

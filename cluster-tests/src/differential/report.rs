@@ -11,8 +11,8 @@ const ROWS_SHOWN: usize = 8;
 /// What went wrong with a case.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Difference {
-    /// Both sides have everything, and other rows.
-    Rows { table: String, sh: Vec<String>, bj: Vec<String> },
+    /// All sides have everything, and one has other rows than sh.
+    Rows { table: String, sh: Vec<String>, side: Side, has: Vec<String> },
     /// Rows that only one side wrote are others than it wrote.
     OwnRows { table: String, wrote: Vec<String>, has: Vec<String> },
     /// Both sides have other sums than they added. By the rows' ids.
@@ -20,7 +20,7 @@ pub enum Difference {
     /// No row was written by both sides, and there are conflicts.
     Conflicts(Vec<String>),
     /// The same rows by `SELECT`, but not by `CHECKSUM TABLE`. By [`Side`].
-    Checksums { table: String, sums: [Option<i64>; 2] },
+    Checksums { table: String, sums: Vec<Option<i64>> },
     /// What `weft verify` says of all tables of the cases so far.
     Verify(String),
     /// A node panicked.
@@ -69,10 +69,10 @@ impl Difference {
 impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Difference::Rows { table, sh, bj } => {
+            Difference::Rows { table, sh, side, has } => {
                 writeln!(f, "{table} differs:")?;
-                only(f, "sh", sh, bj)?;
-                only(f, "bj", bj, sh)
+                only(f, "sh", sh, has)?;
+                only(f, side.name(), has, sh)
             }
             Difference::OwnRows { table, wrote, has } => {
                 writeln!(f, "{table} was changed by nobody's statement:")?;
@@ -108,33 +108,32 @@ pub fn script(case: &Case, out: &LeftOut, names: &[String]) -> String {
     let ways = match case.channel.ways {
         CaseWays::One => "one way, sh to bj",
         CaseWays::Two => "two ways",
+        CaseWays::Chain => "a chain",
+        CaseWays::Mesh => "a mesh",
     };
     let path = if case.path == Path::Replay { "by replay" } else { "by SQL" };
     let mut text = format!("-- {ways}, {path}, channel {}\n{};\n", case.channel.name, case.set_zone());
-    for (table, name) in case.tables.iter().zip(names).filter(|(table, _)| !out.contains(&table.part)) {
-        let [sh, bj] = Side::BOTH.map(|side| table.create(name, side, case.path, out));
+    for (sh, bj) in case.creates(Side::Sh, out, names).into_iter().zip(case.creates(Side::Bj, out, names)) {
         text += &format!("{sh};\n");
         if sh != bj {
             text += &format!("-- at bj:\n{bj};\n");
         }
     }
-    for sql in Side::BOTH.map(|side| case.old_rows(side, out, names)).concat() {
-        text += &format!("-- at both, unlogged:\n{sql};\n");
+    for sql in Side::ALL.map(|side| case.old_rows(side, out, names)).concat() {
+        text += &format!("-- at all, unlogged:\n{sql};\n");
     }
     for (number, phase) in case.phases.iter().enumerate() {
-        for ddl in &phase.ddl {
-            let Some(sql) = ddl.sql(&case.tables, number, names, Side::Sh, case.path, out) else { continue };
-            let when = match (phase.quiet, phase.apart) {
-                (true, _) => "when all has arrived",
-                (false, false) => "at once",
-                (false, true) => "at the other after what is written next",
-            };
-            text += &format!("-- first at {}, {when}:\n{sql};\n", phase.first.name());
+        for sql in case.alters(number, Side::Sh, out, names) {
+            let (early, late) = phase.order.split_at(phase.early);
+            let when = if phase.quiet { "when all has arrived" } else { "now" };
+            let how = if phase.brought { ", brought from the first" } else { "" };
+            text +=
+                &format!("-- {when} at {early:?}, after what is written next at {late:?}{how}:\n{sql};\n");
         }
         if phase.unread {
             text += "-- no node runs until the tables are altered next:\n";
         }
-        for side in Side::BOTH {
+        for side in Side::ALL {
             let writes = case.writes(number, side, out, names);
             if !writes.is_empty() {
                 text += &format!("-- {} writes:\n{};\n", side.name(), writes.concat().join(";\n"));

@@ -49,14 +49,18 @@ impl CaseRounds {
             (None, Some(rounds)) => Until::Count(rounds),
             (None, None) => Until::Count(if seed.is_some() { 1 } else { count }),
         };
+        let all = [Channel::OF_TWO, Channel::OF_THREE].concat();
         let named = |name: &str| {
-            let channel = Channel::ALL.into_iter().find(|channel| channel.name == name);
+            let channel = all.iter().copied().find(|channel| channel.name == name);
             channel.unwrap_or_else(|| {
-                panic!("WEFT_CHANNELS: {name:?} is none of {:?}", Channel::ALL.map(|one| one.name))
+                panic!(
+                    "WEFT_CHANNELS: {name:?} is none of {:?}",
+                    Vec::from_iter(all.iter().map(|one| one.name))
+                )
             })
         };
-        let channels = std::env::var("WEFT_CHANNELS")
-            .map_or(Channel::ALL.to_vec(), |names| names.split(',').map(named).collect());
+        let channels =
+            std::env::var("WEFT_CHANNELS").map_or(all.clone(), |names| names.split(',').map(named).collect());
         CaseRounds {
             first_seed: seed.unwrap_or(1),
             until,
@@ -79,7 +83,7 @@ impl CaseRounds {
 /// # Panics
 /// At the first difference, with the seed and the smallest case found that has it.
 pub async fn run(flavours: [Flavour; 2], rounds: CaseRounds, test: &str) {
-    run_cases(generate::case, flavours, rounds, test).await;
+    run_cases(generate::case, Channel::OF_TWO, flavours, rounds, test).await;
 }
 
 /// The same of cases whose sides alter their tables at different times.
@@ -87,27 +91,45 @@ pub async fn run(flavours: [Flavour; 2], rounds: CaseRounds, test: &str) {
 /// # Panics
 /// As [`run`].
 pub async fn run_altered(flavours: [Flavour; 2], rounds: CaseRounds, test: &str) {
-    run_cases(generate::altered, flavours, rounds, test).await;
+    run_cases(generate::altered, Channel::OF_TWO, flavours, rounds, test).await;
+}
+
+/// The same on three sides, of both kinds of cases.
+///
+/// # Panics
+/// As [`run`].
+pub async fn run_on_three(flavours: [Flavour; 2], rounds: CaseRounds, test: &str) {
+    let draw = |seed: u64, channels: &[Channel], flavours| {
+        let draw = if seed.is_multiple_of(4) { generate::case } else { generate::altered };
+        draw(seed, channels, flavours)
+    };
+    run_cases(draw, Channel::OF_THREE, flavours, rounds, test).await;
 }
 
 async fn run_cases(
-    draw: fn(u64, [Flavour; 2]) -> Case,
+    draw: fn(u64, &[Channel], [Flavour; 2]) -> Case,
+    channels: &[Channel],
     flavours: [Flavour; 2],
     rounds: CaseRounds,
     test: &str,
 ) {
-    let mut bench = Bench::start(flavours).await;
+    let chosen: Vec<Channel> =
+        channels.iter().copied().filter(|channel| rounds.channels.contains(channel)).collect();
+    if chosen.is_empty() {
+        return;
+    }
+    let mut bench = Bench::start(&chosen, flavours).await;
     let began = Instant::now();
     let mut total = Ran::default();
-    let cases = rounds.seeds(began).map(|seed| draw(seed, flavours));
+    let cases = rounds.seeds(began).map(|seed| draw(seed, channels, flavours));
     for case in cases.filter(|case| rounds.channels.contains(&case.channel)) {
         if bench.runs() >= CASES_A_BENCH {
             verify(&bench);
-            bench = Bench::start(flavours).await;
+            bench = bench.another().await;
         }
         match bench.run(&case, &LeftOut::new()).await {
             Ok(ran) => total += ran,
-            Err(difference) => fail(bench, flavours, &case, difference, test).await,
+            Err(difference) => fail(bench, &case, difference, test).await,
         }
     }
     verify(&bench);
@@ -125,10 +147,10 @@ fn verify(bench: &Bench) {
     }
 }
 
-async fn fail(mut bench: Bench, flavours: [Flavour; 2], case: &Case, first: Difference, test: &str) -> ! {
+async fn fail(mut bench: Bench, case: &Case, first: Difference, test: &str) -> ! {
     let names: Vec<String> = (0..case.tables.len()).map(|at| format!("t{at}")).collect();
     let again = format!("again: WEFT_SEED={} make one TEST=differential::{test}", case.seed);
-    if !first.shrinks() {
+    if !first.shrinks() || std::env::var_os("WEFT_WHOLE").is_some() {
         panic!("seed {}: {first}\n{}\n{again}", case.seed, script(case, &LeftOut::new(), &names));
     }
     eprintln!("seed {}: {first}{again}\nnow without what it does not need …", case.seed);
@@ -142,7 +164,7 @@ async fn fail(mut bench: Bench, flavours: [Flavour; 2], case: &Case, first: Diff
         async |out| {
             for _ in 0..RUNS_A_TRY {
                 if stands_still && !bench.go_on().await {
-                    bench = Bench::start(flavours).await;
+                    bench = bench.another().await;
                     bench.hurry();
                 }
                 let ran = bench.run(case, out).await;

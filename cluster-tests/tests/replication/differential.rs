@@ -1,6 +1,6 @@
-//! Random schemas and statements on two sides: nothing may differ in the end.
+//! Random schemas and statements on two or three sides: nothing may differ in the end.
 
-use cluster_tests::differential::run::{CaseRounds, run, run_altered};
+use cluster_tests::differential::run::{CaseRounds, run, run_altered, run_on_three};
 use cluster_tests::servers::{Flavour, has_mysql};
 
 #[tokio::test]
@@ -60,6 +60,42 @@ async fn altered_mariadb11_and_mariadb11_end_alike() {
             [Flavour::MariaDb11; 2],
             CaseRounds::from_environment(8),
             "altered_mariadb11_and_mariadb11",
+        )
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn three_mariadb_and_mariadb_end_alike() {
+    run_on_three([Flavour::MariaDb; 2], CaseRounds::from_environment(10), "three_mariadb_and_mariadb").await;
+}
+
+#[tokio::test]
+async fn three_mysql_and_mysql_end_alike() {
+    if has_mysql("three_mysql_and_mysql_end_alike") {
+        run_on_three([Flavour::MySql; 2], CaseRounds::from_environment(10), "three_mysql_and_mysql").await;
+    }
+}
+
+#[tokio::test]
+async fn three_mariadb_and_mysql_end_alike() {
+    if has_mysql("three_mariadb_and_mysql_end_alike") {
+        run_on_three(
+            [Flavour::MariaDb, Flavour::MySql],
+            CaseRounds::from_environment(10),
+            "three_mariadb_and_mysql",
+        )
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn three_mariadb11_and_mariadb11_end_alike() {
+    if Flavour::MariaDb11.is_there("three_mariadb11_and_mariadb11_end_alike") {
+        run_on_three(
+            [Flavour::MariaDb11; 2],
+            CaseRounds::from_environment(10),
+            "three_mariadb11_and_mariadb11",
         )
         .await;
     }

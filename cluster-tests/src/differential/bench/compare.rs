@@ -1,4 +1,4 @@
-//! What both sides have, compared in several ways.
+//! What all sides have, compared in several ways.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -19,7 +19,7 @@ const EXCHANGES_MAX: u32 = 4;
 pub(super) const ALONE: &str = "alone";
 
 impl Bench {
-    /// Waits until both sides have what the other wrote in so many phases, and compares them. Gives the
+    /// Waits until all sides have what the others wrote in so many phases, and compares them. Gives the
     /// number of rows.
     pub(super) async fn settle(&mut self, run: &Run<'_>, phases: usize) -> Result<u64, Difference> {
         let mut exchanges = 0;
@@ -27,19 +27,25 @@ impl Bench {
             self.exchange(run.case.channel).await?;
             exchanges += 1;
             self.ruled().await?;
-            let sh = self.rows(Side::Sh, run, phases).await;
-            let bj = self.rows(Side::Bj, run, phases).await;
-            // An eviction may be on its way back.
-            let differing = (0..run.names.len()).find(|at| sh[*at] != bj[*at]);
-            match differing {
-                None => return Ok(sh.iter().map(|rows| rows.len() as u64).sum()),
-                Some(_) if run.case.channel.ways == CaseWays::Two && exchanges < EXCHANGES_MAX => {}
-                Some(at) => {
-                    let (sh, bj) = (sh[at].clone(), bj[at].clone());
-                    return Err(Difference::Rows { table: run.names[at].clone(), sh, bj });
-                }
+            match self.alike(run, phases).await {
+                // An eviction may be on its way back.
+                Err(_) if run.case.channel.ways != CaseWays::One && exchanges < EXCHANGES_MAX => {}
+                found => return found,
             }
         }
+    }
+
+    /// The number of rows that all sides have now.
+    async fn alike(&mut self, run: &Run<'_>, phases: usize) -> Result<u64, Difference> {
+        let sh = self.rows(Side::Sh, run, phases).await;
+        for &side in &self.sides()[1..] {
+            let has = self.rows(side, run, phases).await;
+            if let Some(at) = (0..sh.len()).find(|at| sh[*at] != has[*at]) {
+                let (sh, has) = (sh[at].clone(), has[at].clone());
+                return Err(Difference::Rows { table: run.names[at].clone(), sh, side, has });
+            }
+        }
+        Ok(sh.iter().map(|rows| rows.len() as u64).sum())
     }
 
     /// Waits until the deciding side has no open conflict.
@@ -82,17 +88,17 @@ impl Bench {
         self.unchanged(run, Side::Sh, wrote).await
     }
 
-    /// Each sum of the first table is what both sides' statements add to it in tables that nothing replicates.
+    /// Each sum of the first table is what all sides' statements add to it in tables that nothing replicates.
     pub(super) async fn added_up(&mut self, run: &Run<'_>) -> Result<(), Difference> {
         let added = sums(&self.rows_alone(run).await[0]);
         let has = sums(&self.rows(Side::Sh, run, run.case.phases.len()).await[0]);
         if added == has { Ok(()) } else { Err(Difference::Sums { table: run.names[0].clone(), added, has }) }
     }
 
-    /// The rows of each table that sh's statements make where nothing replicates, and those that bj's do.
+    /// The rows of each table that each side's statements make where nothing replicates.
     async fn rows_alone(&mut self, run: &Run<'_>) -> Vec<Vec<String>> {
         let mut wrote = vec![Vec::new(); run.names.len()];
-        for side in Side::BOTH {
+        for &side in self.sides() {
             let conn = &mut self.conns[side as usize];
             must(conn, &format!("USE {ALONE}; SET sql_log_bin = 0")).await;
             self.journals[side as usize].repeat(conn).await;
@@ -119,13 +125,13 @@ impl Bench {
             if run.out.contains(&table.part) || table.columns.iter().any(unsettles) {
                 continue;
             }
-            let mut sums = [const { None }; 2];
-            for side in Side::BOTH {
+            let mut sums = vec![None; self.servers.len()];
+            for &side in self.sides() {
                 let sum: Result<Option<(String, Option<i64>)>, _> =
                     self.conns[side as usize].query_first(format!("CHECKSUM TABLE {name}")).await;
                 sums[side as usize] = sum.expect("the table is there").and_then(|(_, sum)| sum);
             }
-            if sums[0] != sums[1] {
+            if sums.iter().any(|sum| *sum != sums[0]) {
                 return Err(Difference::Checksums { table: name.clone(), sums });
             }
         }
@@ -163,7 +169,7 @@ impl Bench {
         all
     }
 
-    /// The conflicts of its tables that are kept at both sides.
+    /// The conflicts of its tables that are kept at all sides.
     pub(super) async fn conflicts(&mut self, run: &Run<'_>) -> Vec<String> {
         let names: Vec<String> = run.names.iter().map(|name| format!("'{name}'")).collect();
         let sql = format!(

@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant};
 
 use mysql_async::prelude::Queryable;
-use weft_actors::status::{ChannelState, ChannelStatus};
+use weft_actors::status::{ChannelState, ChannelStatus, HeldStatus};
 
 use super::{Bench, must};
-use crate::differential::case::{Channel, Side};
+use crate::differential::case::{CaseDirection, Channel, Side};
 use crate::differential::report::Difference;
 
 /// What is written last. When it has arrived, so has all before it: a statement that alters a table is
@@ -19,8 +19,16 @@ const STATUS_EVERY: Duration = Duration::from_millis(400);
 const SKIPS_MAX: u32 = 12;
 
 impl Bench {
-    /// Writes something last at each source, and waits until it has arrived.
+    /// Waits until each side has what the others wrote.
     pub(super) async fn exchange(&mut self, channel: Channel) -> Result<(), Difference> {
+        for _ in 0..channel.ways.hops() {
+            self.hop(channel).await?;
+        }
+        Ok(())
+    }
+
+    /// Writes something last at each source, and waits until its neighbours have it.
+    async fn hop(&mut self, channel: Channel) -> Result<(), Difference> {
         self.fences += 1;
         let number = self.fences;
         for side in channel.ways.sources() {
@@ -30,10 +38,11 @@ impl Bench {
         }
         let began = Instant::now();
         let (mut looked, mut stopped_since) = (began, None);
-        for side in channel.ways.sources() {
-            while !self.has_arrived(*side).await {
+        for CaseDirection { from, to, .. } in channel.directions() {
+            while !self.has_arrived(from, to).await {
                 if looked.elapsed() > STATUS_EVERY {
                     looked = Instant::now();
+                    self.pass_held(channel).await;
                     match self.stopped().await? {
                         None => stopped_since = None,
                         // It shows so for as long as the transaction takes.
@@ -51,8 +60,8 @@ impl Bench {
                     }
                 }
                 if began.elapsed() > self.waits.arrival {
-                    let waits = self.side_line(side.other()).await;
-                    return Err(waits.map_or(Difference::NotArriving(*side), Difference::Stopped));
+                    let waits = self.side_line(to).await;
+                    return Err(waits.map_or(Difference::NotArriving(from), Difference::Stopped));
                 }
                 tokio::time::sleep(POLL).await;
             }
@@ -60,12 +69,12 @@ impl Bench {
         Ok(())
     }
 
-    /// Whether the other side has what this one wrote last.
-    async fn has_arrived(&mut self, side: Side) -> bool {
+    /// Whether a side has what another one wrote last.
+    async fn has_arrived(&mut self, from: Side, to: Side) -> bool {
         let number = self.fences;
-        let arrived = format!("SELECT 1 FROM fence WHERE number = {number} AND side = '{}'", side.name());
-        let found: Result<Option<u8>, _> = self.conns[side.other() as usize].query_first(&arrived).await;
-        found.expect("the fence is there").is_some() && self.side_line(side.other()).await.is_none()
+        let arrived = format!("SELECT 1 FROM fence WHERE number = {number} AND side = '{}'", from.name());
+        let found: Result<Option<u8>, _> = self.conns[to as usize].query_first(&arrived).await;
+        found.expect("the fence is there").is_some() && self.side_line(to).await.is_none()
     }
 
     /// Why a table waits at this side, while the fence passes it.
@@ -77,9 +86,29 @@ impl Bench {
         }
     }
 
+    /// Passes what is meant to wait for an operator. Whatever else holds a table fails its case.
+    async fn pass_held(&self, channel: Channel) {
+        let is_meant = |statement: &String, why: &str| {
+            let two_ways = statement.contains("MODIFY COLUMN") || why.contains("would stop applications");
+            statement.contains("RENAME COLUMN") || two_ways && !channel.orders_ddl()
+        };
+        for CaseDirection { name, from, to } in channel.directions() {
+            let status =
+                self.deployment.direction(to as usize, &name, &format!("{}.main", from.name())).await;
+            for HeldStatus { number, statement, why, .. } in status.into_iter().flat_map(|status| status.held)
+            {
+                if let Some(number) = number.filter(|_| statement.is_some_and(|sql| is_meant(&sql, &why))) {
+                    let url = format!("{}/v1/held/{number}/pass", self.deployment.admin_url(to as usize));
+                    // It may have gone on by itself meanwhile.
+                    let _ = self.deployment.client.post(url).send().await;
+                }
+            }
+        }
+    }
+
     /// A direction that stands still.
     async fn stopped(&self) -> Result<Option<ChannelStatus>, Difference> {
-        for index in 0..2 {
+        for index in 0..self.servers.len() {
             let report = self.deployment.status(index).await.map_err(|error| {
                 Difference::Stopped(format!("node {index}: {error}\n{}", self.deployment.log(index)))
             })?;
@@ -102,7 +131,7 @@ impl Bench {
                 Ok(None) => {}
             }
             let mut arrived = true;
-            for channel in Channel::ALL {
+            for channel in self.channels.clone() {
                 for conn in &mut self.conns {
                     must(conn, &format!("USE {}", channel.name)).await;
                 }
@@ -116,8 +145,7 @@ impl Bench {
     }
 
     async fn skip(&self, stopped: &ChannelStatus) {
-        let index = if stopped.to.starts_with(Side::Sh.name()) { 0 } else { 1 };
-        let url = format!("{}/v1/channels/{}/skip", self.deployment.admin_url(index), stopped.name);
+        let url = format!("{}/v1/channels/{}/skip", self.deployment.admin_url(0), stopped.name);
         let asked = self.deployment.client.post(url).query(&[("to", &stopped.to)]).send().await;
         if let Err(error) = asked {
             eprintln!("cannot skip: {error}");

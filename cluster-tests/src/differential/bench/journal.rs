@@ -8,7 +8,7 @@ use mysql_async::prelude::Queryable;
 use super::{Ran, must};
 use crate::differential::case::XA_START;
 
-const DUPLICATE_ENTRY: u16 = 1062;
+pub(super) const DUPLICATE_ENTRY: u16 = 1062;
 const DEADLOCK: u16 = 1213;
 
 /// The statements of a case that took effect at a side, in their order.
@@ -16,19 +16,9 @@ const DEADLOCK: u16 = 1213;
 pub(super) struct Journal(Vec<String>);
 
 impl Journal {
-    /// Creates a table, or alters one that others write to. A server that rebuilds it meanwhile may take a value that goes from row to row
-    /// for a duplicate, and refuse; whoever alters tables repeats it then. Source: MySQL's manual, "Online DDL Limitations".
-    pub(super) async fn define(&mut self, conn: &mut Conn, sql: &str) -> mysql_async::Result<()> {
-        self.0.push(sql.to_owned());
-        for _ in 0..50 {
-            match conn.query_drop(sql).await {
-                Err(mysql_async::Error::Server(error)) if error.code == DUPLICATE_ENTRY => {
-                    tokio::time::sleep(Duration::from_millis(100)).await;
-                }
-                done => return done,
-            }
-        }
-        conn.query_drop(sql).await
+    /// A table was made or altered.
+    pub(super) fn note(&mut self, sql: String) {
+        self.0.push(sql);
     }
 
     /// Runs transactions, with a pause before each. What the server refuses is refused.

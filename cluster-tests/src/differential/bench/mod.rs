@@ -1,6 +1,7 @@
-//! Two servers and nodes that stay up for many cases.
+//! Servers and nodes that stay up for many cases.
 
 mod compare;
+mod define;
 mod exchange;
 mod journal;
 
@@ -8,13 +9,14 @@ use std::fs;
 use std::ops::AddAssign;
 use std::time::Duration;
 
+use futures::future::join_all;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
 
 use self::journal::Journal;
 use super::case::statement::BALLAST;
-use super::case::{Case, CaseRows, Channel, LeftOut, Side, Victim};
+use super::case::{Case, CaseDirection, CaseRows, Channel, LeftOut, Side, Victim};
 use super::report::Difference;
 use crate::nodes::{Deployment, PATIENCE};
 use crate::servers::{Flavour, Server, ServerOptions, kill_sessions};
@@ -27,10 +29,11 @@ pub struct Bench {
     /// Before the servers, so that the nodes go first.
     deployment: Deployment,
     /// By [`Side`].
-    conns: [Conn; 2],
+    conns: Vec<Conn>,
     /// Of the case that runs.
-    journals: [Journal; 2],
-    servers: [Server; 2],
+    journals: [Journal; 3],
+    servers: Vec<Server>,
+    channels: Vec<Channel>,
     /// Cases that ran.
     runs: u32,
     fences: u32,
@@ -77,19 +80,14 @@ struct Run<'a> {
 
 impl Bench {
     /// Starts all and waits until it is ready.
-    pub async fn start(flavours: [Flavour; 2]) -> Bench {
-        let [sh, bj] = flavours;
-        let servers = futures::join!(
-            Server::start(ServerOptions::of(sh, 11)),
-            Server::start(ServerOptions::of(bj, 12))
-        );
-        let servers = [servers.0, servers.1];
-        let mut conns = [servers[0].conn().await, servers[1].conn().await];
-        for (conn, flavour) in conns.iter_mut().zip(flavours) {
-            set_up(conn, flavour).await;
-        }
-        let channels = Channel::ALL.map(Channel::toml).concat();
-        let mut deployment = Deployment::new(&["sh", "bj"], &[&servers[0], &servers[1]], "", &channels);
+    pub async fn start(channels: &[Channel], flavours: [Flavour; 2]) -> Bench {
+        let sides = channels[0].ways.sides();
+        let options = |side: &Side| ServerOptions::of(flavours[*side as usize % 2], 11 + *side as u32);
+        let servers = join_all(sides.iter().map(options).map(Server::start)).await;
+        let conns = join_all(servers.iter().map(|server| set_up(server, channels))).await;
+        let names: Vec<&str> = sides.iter().map(|side| side.name()).collect();
+        let toml: String = channels.iter().map(|channel| channel.toml()).collect();
+        let mut deployment = Deployment::new(&names, &Vec::from_iter(&servers), "", &toml);
         let config = fs::read_to_string(deployment.config()).expect("written");
         fs::write(deployment.config(), config.replace("//root@", "//weft@")).expect("writable");
         deployment.start_all().await;
@@ -99,11 +97,21 @@ impl Bench {
             conns,
             journals: Default::default(),
             servers,
+            channels: channels.to_vec(),
             runs: 0,
             fences: 0,
             waits,
             nodes_run: true,
         }
+    }
+
+    /// Starts one like it.
+    pub async fn another(&self) -> Bench {
+        Bench::start(&self.channels, [self.servers[0].flavour(), self.servers[1].flavour()]).await
+    }
+
+    fn sides(&self) -> &'static [Side] {
+        &Side::ALL[..self.servers.len()]
     }
 
     /// Waits less from now on: what is looked for was seen before.
@@ -130,7 +138,7 @@ impl Bench {
         let names = (0..case.tables.len()).map(name).collect();
         let ran = self.run_on(&Run { case, out, names }).await;
         // It says more than what became of it.
-        match (0..2).find_map(|index| self.deployment.panicked(index)) {
+        match (0..self.servers.len()).find_map(|index| self.deployment.panicked(index)) {
             Some(panic) => Err(Difference::Panicked(panic)),
             None => ran,
         }
@@ -138,38 +146,25 @@ impl Bench {
 
     async fn run_on(&mut self, run: &Run<'_>) -> Result<Ran, Difference> {
         let Run { case, out, names } = run;
-        for side in Side::BOTH {
-            let conn = &mut self.conns[side as usize];
-            must(conn, &format!("USE {}", case.channel.name)).await;
-            must(conn, &case.set_zone()).await;
-            for (table, name) in case.tables.iter().zip(names).filter(|(table, _)| !out.contains(&table.part))
-            {
-                let sql = table.create(name, side, case.path, out);
-                self.journals[side as usize]
-                    .define(conn, &sql)
-                    .await
-                    .unwrap_or_else(|error| panic!("{sql}: {error}"));
-            }
+        for conn in &mut self.conns {
+            must(conn, &format!("USE {}; {}", case.channel.name, case.set_zone())).await;
         }
+        self.create(run).await?;
         self.load_old_rows(run).await;
         let mut ran = Ran { cases: 1, ..Ran::default() };
         for (number, phase) in case.phases.iter().enumerate() {
-            let sides = [phase.first, phase.first.other()];
-            self.alter(run, number, if phase.apart { &sides[..1] } else { &sides }).await?;
+            let (early, late) = phase.order.split_at(phase.early);
+            self.alter(run, number, early).await?;
             self.nodes_run(!phase.unread).await;
-            let ([sh, bj], [at_sh, at_bj]) = (&mut self.conns, &mut self.journals);
-            let (sh, bj) = futures::join!(
-                at_sh.write(sh, case.writes(number, Side::Sh, out, names), phase.pause),
-                at_bj.write(bj, case.writes(number, Side::Bj, out, names), phase.pause)
-            );
-            ran += sh;
-            ran += bj;
+            let writers = self.conns.iter_mut().zip(&mut self.journals).zip(Side::ALL);
+            let writing = writers.map(|((conn, journal), side)| {
+                journal.write(conn, case.writes(number, side, out, names), phase.pause)
+            });
+            join_all(writing).await.into_iter().for_each(|more| ran += more);
             if let Some((side, victim)) = phase.killed {
                 self.kill(side, victim).await;
             }
-            if phase.apart {
-                self.alter(run, number, &sides[1..]).await?;
-            }
+            self.alter(run, number, late).await?;
         }
         self.nodes_run(true).await;
         let phases = case.phases.len();
@@ -197,10 +192,10 @@ impl Bench {
     }
 
     async fn load_old_rows(&mut self, run: &Run<'_>) {
-        for side in Side::BOTH {
+        for &side in self.sides() {
             let conn = &mut self.conns[side as usize];
             must(conn, "SET sql_log_bin = 0, timestamp = 1600000000").await;
-            for owner in Side::BOTH {
+            for owner in Side::ALL {
                 let inserts = vec![run.case.old_rows(owner, run.out, &run.names)];
                 let journal =
                     if owner == side { &mut self.journals[side as usize] } else { &mut Journal::default() };
@@ -211,7 +206,14 @@ impl Bench {
         let (sh, bj) = (self.rows(Side::Sh, run, 1).await, self.rows(Side::Bj, run, 1).await);
         for conn in &mut self.conns {
             for at in (0..run.names.len()).filter(|at| sh[*at] != bj[*at]) {
-                must(conn, &format!("DELETE FROM {}", run.names[at])).await;
+                must(
+                    conn,
+                    &format!(
+                        "SET foreign_key_checks = 0; DELETE FROM {}; SET foreign_key_checks = 1",
+                        run.names[at]
+                    ),
+                )
+                .await;
             }
             must(conn, "SET sql_log_bin = 1, timestamp = DEFAULT").await;
         }
@@ -231,11 +233,11 @@ impl Bench {
     async fn nodes_run(&mut self, run: bool) {
         match (self.nodes_run, run) {
             (true, false) => {
-                for index in 0..2 {
+                for index in 0..self.servers.len() {
                     self.deployment.terminate(index);
                 }
             }
-            (false, true) => self.start_again(&Side::BOTH).await,
+            (false, true) => self.start_again(self.sides()).await,
             _ => {}
         }
         self.nodes_run = run;
@@ -245,55 +247,38 @@ impl Bench {
     /// outlasts that fails the case when it settles.
     async fn start_again(&mut self, sides: &[Side]) {
         sides.iter().for_each(|side| self.deployment.start(*side as usize));
-        for channel in Channel::ALL {
-            for side in channel.ways.sources() {
-                let (target, from) = (side.other() as usize, format!("{}.main", side.name()));
-                let has_begun = async || {
-                    let now = self.deployment.direction(target, channel.name, &from).await?;
-                    match now.state {
-                        ChannelState::Running | ChannelState::Stopped => Ok(()),
-                        _ => Err(format!("{now:?}")),
-                    }
-                };
-                wait_until(PATIENCE, "the direction has begun", has_begun).await;
-            }
-        }
-    }
-
-    /// Alters the tables for a phase, at these sides one after the other.
-    async fn alter(&mut self, run: &Run<'_>, number: usize, sides: &[Side]) -> Result<(), Difference> {
-        let Run { case, out, names } = run;
-        let phase = &case.phases[number];
-        let sql = |side| {
-            let texts =
-                phase.ddl.iter().filter_map(|ddl| ddl.sql(&case.tables, number, names, side, case.path, out));
-            texts.collect::<Vec<String>>()
-        };
-        if phase.quiet && !sql(phase.first).is_empty() {
-            self.settle(run, number).await?;
-        }
-        for side in sides {
-            for sql in sql(*side) {
-                let conn = &mut self.conns[*side as usize];
-                if let Err(error) = self.journals[*side as usize].define(conn, &sql).await {
-                    return Err(Difference::Refused(format!("{} refuses {sql}: {error}", side.name())));
+        for CaseDirection { name, from, to } in self.channels.iter().flat_map(|channel| channel.directions())
+        {
+            let has_begun = async || {
+                let now =
+                    self.deployment.direction(to as usize, &name, &format!("{}.main", from.name())).await?;
+                match now.state {
+                    ChannelState::Running | ChannelState::Stopped => Ok(()),
+                    _ => Err(format!("{now:?}")),
                 }
-            }
+            };
+            wait_until(PATIENCE, "the direction has begun", has_begun).await;
         }
-        Ok(())
     }
 }
 
 /// The schemas, and an account with the fewest rights that `weft check` takes: servers hide from it what root sees.
-async fn set_up(conn: &mut Conn, flavour: Flavour) {
-    let global = flavour.global_rights();
-    must(conn, &format!("CREATE USER weft; GRANT {global} ON *.* TO weft")).await;
-    must(conn, "GRANT CREATE, DROP, SELECT, INSERT, UPDATE, DELETE ON weft.* TO weft").await;
-    for schema in Channel::ALL.map(|channel| channel.name).into_iter().chain([compare::ALONE]) {
-        must(conn, &format!("CREATE DATABASE {schema}; USE {schema}; {}; {BALLAST}", exchange::FENCE)).await;
-        must(conn, &format!("GRANT SELECT, INSERT, UPDATE, DELETE ON {schema}.* TO weft")).await;
+async fn set_up(server: &Server, channels: &[Channel]) -> Conn {
+    let mut conn = server.conn().await;
+    let global = server.flavour().global_rights();
+    must(&mut conn, &format!("CREATE USER weft; GRANT {global} ON *.* TO weft")).await;
+    must(&mut conn, "GRANT CREATE, DROP, SELECT, INSERT, UPDATE, DELETE ON weft.* TO weft").await;
+    for schema in channels.iter().map(|channel| channel.name).chain([compare::ALONE]) {
+        must(&mut conn, &format!("CREATE DATABASE {schema}; USE {schema}; {}; {BALLAST}", exchange::FENCE))
+            .await;
     }
-    must(conn, SESSION).await;
+    for channel in channels {
+        let more = if channel.replicates_ddl() { ", CREATE, ALTER, DROP, INDEX, REFERENCES" } else { "" };
+        must(&mut conn, &format!("GRANT SELECT, INSERT, UPDATE, DELETE{more} ON {}.* TO weft", channel.name))
+            .await;
+    }
+    must(&mut conn, SESSION).await;
+    conn
 }
 
 async fn must(conn: &mut Conn, sql: &str) {

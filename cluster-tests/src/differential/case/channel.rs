@@ -9,21 +9,50 @@ pub enum CaseWays {
     One,
     /// Both ways.
     Two,
+    /// Both ways, and gz by way of bj.
+    Chain,
+    /// Both ways between every two of three.
+    Mesh,
 }
 
 impl CaseWays {
-    pub const ALL: [CaseWays; 2] = [CaseWays::One, CaseWays::Two];
+    /// The sides that have the tables.
+    pub fn sides(self) -> &'static [Side] {
+        match self {
+            CaseWays::One | CaseWays::Two => &Side::ALL[..2],
+            CaseWays::Chain | CaseWays::Mesh => &Side::ALL,
+        }
+    }
 
     /// The sides that are sources.
-    pub const fn sources(self) -> &'static [Side] {
+    pub fn sources(self) -> &'static [Side] {
+        if self == CaseWays::One { &[Side::Sh] } else { self.sides() }
+    }
+
+    /// The longest way of a change.
+    pub fn hops(self) -> usize {
+        if self == CaseWays::Chain { 2 } else { 1 }
+    }
+
+    fn neighbours(self) -> &'static [(Side, Side)] {
         match self {
-            CaseWays::One => &[Side::Sh],
-            CaseWays::Two => &Side::BOTH,
+            CaseWays::One | CaseWays::Two => &[(Side::Sh, Side::Bj)],
+            CaseWays::Chain => &[(Side::Sh, Side::Bj), (Side::Bj, Side::Gz)],
+            CaseWays::Mesh => &[(Side::Sh, Side::Bj), (Side::Bj, Side::Gz), (Side::Sh, Side::Gz)],
         }
     }
 }
 
-/// The channel that a case's tables are in.
+/// A direction between two sides.
+#[derive(Debug, Clone)]
+pub struct CaseDirection {
+    /// Its channel in the configuration.
+    pub name: String,
+    pub from: Side,
+    pub to: Side,
+}
+
+/// The channel that a case's tables are in; with three sides, one for each two neighbours.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Channel {
     /// Its name, and that of its tables' schema.
@@ -35,7 +64,7 @@ pub struct Channel {
 
 impl Channel {
     /// Where a rule decides, sh does.
-    pub const ALL: [Channel; 10] = [
+    pub const OF_TWO: &[Channel] = &[
         Channel::new("one", CaseWays::One, "consistency = 'transaction'"),
         Channel::new("two", CaseWays::Two, "consistency = 'transaction'"),
         Channel::new("one_by_row", CaseWays::One, "consistency = 'row'"),
@@ -46,6 +75,25 @@ impl Channel {
         Channel::new("summed", CaseWays::Two, "conflict = 'merge'\nsums = ['summed.*.n']"),
         Channel::new("sh_first", CaseWays::Two, "conflict = 'site-priority'\nsite_priority = ['sh', 'bj']"),
         Channel::new("bj_first", CaseWays::Two, "conflict = 'site-priority'\nsite_priority = ['bj', 'sh']"),
+        Channel::new("one_with_ddl", CaseWays::One, "ddl = 'replicate'"),
+        Channel::new("two_with_ddl", CaseWays::Two, "ddl = 'replicate'"),
+        Channel::new(
+            "summed_with_ddl",
+            CaseWays::Two,
+            "ddl = 'replicate'\nconflict = 'merge'\nsums = ['summed_with_ddl.*.n']",
+        ),
+    ];
+    pub const OF_THREE: &[Channel] = &[
+        Channel::new("chain", CaseWays::Chain, ""),
+        Channel::new("mesh", CaseWays::Mesh, ""),
+        Channel::new("chain_with_ddl", CaseWays::Chain, "ddl = 'replicate'"),
+        Channel::new("mesh_with_ddl", CaseWays::Mesh, "ddl = 'replicate'"),
+        Channel::new("summed_mesh", CaseWays::Mesh, "conflict = 'merge'\nsums = ['summed_mesh.*.n']"),
+        Channel::new(
+            "gz_first",
+            CaseWays::Mesh,
+            "conflict = 'site-priority'\nsite_priority = ['gz', 'sh', 'bj']",
+        ),
     ];
 
     const fn new(name: &'static str, ways: CaseWays, settings: &'static str) -> Channel {
@@ -62,13 +110,38 @@ impl Channel {
         if self.has_sums() { "INT NOT NULL" } else { "INT" }
     }
 
+    /// Whether a table that is altered at one side is altered at all.
+    pub fn replicates_ddl(self) -> bool {
+        self.settings.contains("'replicate'")
+    }
+
+    /// Whether rows and statements come to the target in the order of the only source.
+    pub fn orders_ddl(self) -> bool {
+        self.replicates_ddl() && self.ways == CaseWays::One
+    }
+
+    /// All its directions.
+    pub fn directions(self) -> Vec<CaseDirection> {
+        let back = self.forth().filter(|_| self.ways != CaseWays::One);
+        self.forth().chain(back.map(|one| CaseDirection { from: one.to, to: one.from, ..one })).collect()
+    }
+
+    fn forth(self) -> impl Iterator<Item = CaseDirection> {
+        let numbered = self.ways.neighbours().iter().enumerate();
+        numbered.map(move |(at, &(from, to))| CaseDirection { name: format!("{}_{at}", self.name), from, to })
+    }
+
     /// Its part of the configuration.
     pub fn toml(self) -> String {
-        let Channel { name, settings, .. } = self;
-        let ways = match self.ways {
-            CaseWays::One => "from = 'sh.main'\nto = 'bj.main'\nconflict = 'none'",
-            CaseWays::Two => "between = ['sh.main', 'bj.main']",
+        let section = |CaseDirection { name, from, to }| {
+            let (from, to) = (from.name(), to.name());
+            let ways = if self.ways == CaseWays::One {
+                format!("from = '{from}.main'\nto = '{to}.main'\nconflict = 'none'")
+            } else {
+                format!("between = ['{from}.main', '{to}.main']")
+            };
+            format!("[channels.{name}]\n{ways}\ntables = ['{}.*']\n{}\n", self.name, self.settings)
         };
-        format!("[channels.{name}]\n{ways}\ntables = ['{name}.*']\n{settings}\n")
+        self.forth().map(section).collect()
     }
 }

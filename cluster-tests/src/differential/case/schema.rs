@@ -1,6 +1,6 @@
 //! Tables of a case, and how they are altered.
 
-use super::{CasePart, LeftOut, Path, Side};
+use super::{CasePart, LeftOut};
 
 /// A table. Its columns `id` and `n`, integers, are the first two and always there: the conditions of
 /// statements are about them.
@@ -50,9 +50,11 @@ pub enum KeyKind {
     Unique,
     /// The first is not above the second.
     Check,
+    /// It names an `id` of the case's first table, with these actions.
+    Foreign(&'static str),
 }
 
-/// A statement that alters a table, at both sides.
+/// A statement that alters a table, at all sides.
 #[derive(Debug, Clone)]
 pub struct Ddl {
     pub part: CasePart,
@@ -72,6 +74,7 @@ pub enum TableChange {
     SetDefault(usize, String),
     AddKey(CaseKey),
     DropKey(CaseKey),
+    Truncate,
 }
 
 impl CaseColumn {
@@ -117,8 +120,8 @@ impl CaseKey {
         format!("key{}", self.part.0)
     }
 
-    /// None: a column of it is left out.
-    fn sql(&self, table: &Table, out: &LeftOut) -> Option<String> {
+    /// None: a column of it is left out, or its parent.
+    fn sql(&self, table: &Table, parent: Option<&str>, out: &LeftOut) -> Option<String> {
         if self.columns.iter().any(|(column, _)| out.contains(&table.columns[*column].part)) {
             return None;
         }
@@ -134,23 +137,26 @@ impl CaseKey {
             KeyKind::Plain => format!("KEY {} ({})", self.name(), columns.join(", ")),
             KeyKind::Unique => format!("UNIQUE KEY {} ({})", self.name(), columns.join(", ")),
             KeyKind::Check => format!("CHECK ({})", columns.join(" <= ")),
+            KeyKind::Foreign(actions) => {
+                format!("FOREIGN KEY ({}) REFERENCES {} (id){actions}", columns[0], parent?)
+            }
         })
     }
 }
 
 impl Table {
-    /// The statement that creates it at a side.
-    pub fn create(&self, name: &str, side: Side, path: Path, out: &LeftOut) -> String {
+    /// The statement that creates it, with its columns in their order or the other way round.
+    pub fn create(&self, name: &str, parent: Option<&str>, is_reversed: bool, out: &LeftOut) -> String {
         let mut columns: Vec<String> =
             self.columns.iter().filter(|column| column.in_phase(0, out)).map(CaseColumn::sql).collect();
-        if path == Path::Sql && side == Side::Bj {
+        if is_reversed {
             columns.reverse();
         }
         let key: Vec<&str> =
             self.primary_key.iter().map(|column| self.columns[*column].name.as_str()).collect();
         columns.push(format!("PRIMARY KEY ({})", key.join(", ")));
         let keys = self.keys.iter().filter(|key| !out.contains(&key.part));
-        columns.extend(keys.filter_map(|key| key.sql(self, out)));
+        columns.extend(keys.filter_map(|key| key.sql(self, parent, out)));
         format!("CREATE TABLE {name} ({}) DEFAULT CHARSET utf8mb4 COLLATE utf8mb4_bin", columns.join(", "))
     }
 
@@ -185,8 +191,7 @@ impl Ddl {
         tables: &[Table],
         phase: usize,
         names: &[String],
-        side: Side,
-        path: Path,
+        is_reversed: bool,
         out: &LeftOut,
     ) -> Option<String> {
         let table = &tables[self.table];
@@ -196,7 +201,7 @@ impl Ddl {
         }
         let change = match &self.change {
             TableChange::AddColumn(index) => {
-                let place = if path == Path::Sql && side == Side::Bj { " FIRST" } else { "" };
+                let place = if is_reversed { " FIRST" } else { "" };
                 format!("ADD COLUMN {}{place}", column(*index)?.sql())
             }
             TableChange::DropColumn(index) => format!("DROP COLUMN {}", column(*index)?.name_in(phase)),
@@ -210,8 +215,11 @@ impl Ddl {
             TableChange::SetDefault(index, default) => {
                 format!("ALTER COLUMN {} SET DEFAULT {default}", column(*index)?.name_in(phase))
             }
-            TableChange::AddKey(key) => format!("ADD {}", key.sql(table, out)?),
-            TableChange::DropKey(key) => format!("DROP KEY {}", key.sql(table, out).map(|_| key.name())?),
+            TableChange::Truncate => return Some(format!("TRUNCATE {}", names[self.table])),
+            TableChange::AddKey(key) => format!("ADD {}", key.sql(table, None, out)?),
+            TableChange::DropKey(key) => {
+                format!("DROP KEY {}", key.sql(table, None, out).map(|_| key.name())?)
+            }
         };
         Some(format!("ALTER TABLE {} {change}", names[self.table]))
     }

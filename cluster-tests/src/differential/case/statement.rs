@@ -4,7 +4,7 @@ use super::{Case, CasePart, LeftOut};
 
 /// Makes the table of [`Action::Ballast`], with a row for each server.
 pub const BALLAST: &str = "CREATE TABLE ballast (server INT PRIMARY KEY, turn INT, pad LONGBLOB); \
-                           INSERT INTO ballast VALUES (11, 0, REPEAT('x', 1100000)), (12, 0, REPEAT('x', 1100000))";
+                           INSERT INTO ballast SELECT id, 0, REPEAT('x', 1100000) FROM (SELECT 11 id UNION SELECT 12 UNION SELECT 13) ids";
 
 /// A statement of a case.
 #[derive(Debug, Clone)]

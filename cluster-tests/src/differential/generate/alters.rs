@@ -116,13 +116,14 @@ fn column(dice: &mut Dice, name: String, flavours: [Flavour; 2]) -> CaseColumn {
     }
 }
 
-/// A case of this seed, for a pair of these flavours.
-pub fn altered(seed: u64, flavours: [Flavour; 2]) -> Case {
+/// A case of this seed, in one of these channels over servers of these flavours.
+pub fn altered(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case {
     let mut dice = Dice::new(seed);
-    let channel = *dice.one(&Channel::ALL);
+    let channel = *dice.one(channels);
     let rows = match channel.ways {
-        CaseWays::Two if channel.has_sums() && dice.chance(70) => CaseRows::Counted,
-        CaseWays::Two if dice.chance(50) => CaseRows::Shared,
+        CaseWays::One => CaseRows::Own,
+        _ if channel.has_sums() && dice.chance(70) => CaseRows::Counted,
+        _ if dice.chance(50) => CaseRows::Shared,
         _ => CaseRows::Own,
     };
     let path = *dice.one(&[Path::Replay, Path::Sql]);
@@ -142,39 +143,62 @@ pub fn altered(seed: u64, flavours: [Flavour; 2]) -> Case {
     let table = Table { part, columns, primary_key, keys: Vec::new(), dropped: LeftOut::new() };
     let mut tables = vec![table];
     let mut altered: Vec<Vec<Ddl>> = vec![Vec::new()];
-    for phase in 1..PHASES {
-        let first = ddl(&mut dice, &mut tables[0], phase, flavours);
-        // One way the target knows only a column's present default, and nobody sees it give a name away.
-        let two_ways = first.as_ref().filter(|_| channel.ways == CaseWays::Two);
-        let second = two_ways.and_then(|first| match first.change {
-            TableChange::AddColumn(at) => another_default(&mut dice, &tables[0], at),
-            TableChange::DropColumn(at) | TableChange::Rename(at) if dice.chance(40) => {
-                let name = tables[0].columns[at].name_in(phase - 1).to_owned();
-                Some(add(&mut dice, &mut tables[0], name, phase, flavours))
-            }
-            _ => None,
-        });
-        let second = second.map(|change| Ddl { part: dice.part(), table: 0, change });
-        altered.push(first.into_iter().chain(second).collect());
-    }
+    altered.extend((1..PHASES).map(|phase| migration(&mut dice, &mut tables[0], phase, channel, flavours)));
+    let mut was_unread = false;
     let phases = altered.into_iter().enumerate().map(|(phase, ddl)| {
-        let (first, apart) = (*dice.one(&Side::BOTH), phase > 0 && dice.chance(60));
-        let mut writes = [Vec::new(), Vec::new()];
+        let (order, unread) = (dice.order(channel), dice.chance(15));
+        let was_unread = std::mem::replace(&mut was_unread, unread);
+        // Of several statements the channel may have brought any number: that changes what a side's own rows hold, and to
+        // run them all once more is another migration.
+        let is_script = channel.replicates_ddl() && ddl.len() > 1;
+        let is_unforeseen = is_script && (rows == CaseRows::Own || unread && !was_unread);
+        let apart = phase > 0 && !is_unforeseen && dice.chance(60);
+        let early = match apart {
+            true if channel.replicates_ddl() => 1,
+            true => dice.up_to(order.len() - 1),
+            false => order.len(),
+        };
+        let may_wait = channel.replicates_ddl() && !if apart { unread } else { was_unread };
+        let brought = channel.orders_ddl() || may_wait && (is_script || dice.chance(60));
+        let mut writes = Side::ALL.map(|_| Vec::new());
         for side in channel.ways.sources() {
-            let phase = phase - usize::from(apart && *side != first);
+            let phase = phase - usize::from(order[early..].contains(side));
             writes[*side as usize] = transactions(&mut dice, &tables, rows, *side, phase);
         }
         let pause = Duration::from_millis(*dice.one(&PAUSES_MS));
-        CasePhase { ddl, first, quiet: false, apart, unread: dice.chance(15), killed: None, pause, writes }
+        CasePhase { ddl, order, brought, quiet: false, early, unread, killed: None, pause, writes }
     });
     let mut phases: Vec<CasePhase> = phases.collect();
-    let old_rows = writes::old_rows(&mut dice, &tables, rows);
+    let old_rows = writes::old_rows(&mut dice, &tables, rows, channel.ways);
     // So that they are still without a version when the table is altered.
     if !old_rows[0].is_empty() && dice.chance(60) {
         phases[0].writes = Default::default();
     }
-    strains::strain(&mut dice, &mut phases);
+    strains::strain(&mut dice, &mut phases, channel.ways);
     Case { seed, zone: zone(seed), channel, path, rows, tables, old_rows, phases, parts: dice.parts }
+}
+
+/// The statements that alter the table for a phase.
+fn migration(
+    dice: &mut Dice,
+    table: &mut Table,
+    phase: usize,
+    channel: Channel,
+    flavours: [Flavour; 2],
+) -> Vec<Ddl> {
+    let Some(first) = ddl(dice, table, phase, flavours) else { return Vec::new() };
+    let second = match first.change {
+        // The target knows only a column's present default, and nobody sees it give a name away.
+        _ if channel.ways == CaseWays::One && !channel.orders_ddl() => None,
+        _ if channel.orders_ddl() && dice.chance(15) => Some(TableChange::Truncate),
+        TableChange::AddColumn(at) => another_default(dice, table, at),
+        TableChange::DropColumn(at) | TableChange::Rename(at) if dice.chance(40) => {
+            let name = table.columns[at].name_in(phase - 1).to_owned();
+            Some(add(dice, table, name, phase, flavours))
+        }
+        _ => None,
+    };
+    [first].into_iter().chain(second.map(|change| Ddl { part: dice.part(), table: 0, change })).collect()
 }
 
 /// What a side writes while its table is that of a phase.
@@ -279,8 +303,9 @@ mod tests {
 
     #[test]
     fn sides_alter_apart_and_while_no_node_runs_and_columns_go_between_all_kinds_of_types() {
-        let cases: Vec<Case> = (0..2000).map(|seed| altered(seed, [Flavour::MariaDb; 2])).collect();
-        assert!(cases.iter().any(|case| case.phases.iter().any(|phase| phase.apart && phase.unread)));
+        let cases: Vec<Case> =
+            (0..2000).map(|seed| altered(seed, Channel::OF_TWO, [Flavour::MariaDb; 2])).collect();
+        assert!(cases.iter().any(|case| case.phases.iter().any(|phase| phase.early == 1 && phase.unread)));
         for rows in [CaseRows::Shared, CaseRows::Own, CaseRows::Counted] {
             assert!(cases.iter().any(|case| case.channel.has_sums() && case.rows == rows), "{rows:?}");
         }

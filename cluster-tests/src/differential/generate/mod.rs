@@ -8,7 +8,7 @@ mod writes;
 use std::time::Duration;
 
 use rand::rngs::StdRng;
-use rand::seq::IndexedRandom;
+use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 
 pub use alters::altered;
@@ -49,34 +49,41 @@ impl Dice {
     fn one<'a, T>(&mut self, of: &'a [T]) -> &'a T {
         of.choose(&mut self.random).expect("there is something to choose from")
     }
+
+    /// In which the sides alter their tables. A statement that is to be replicated is run at a source.
+    fn order(&mut self, channel: Channel) -> Vec<Side> {
+        let mut sides = channel.ways.sides().to_vec();
+        if !channel.orders_ddl() {
+            sides.shuffle(&mut self.random);
+        }
+        sides
+    }
 }
 
 fn zone(seed: u64) -> &'static str {
     ["+00:00", "+08:00", "-03:30"][(seed % 3) as usize]
 }
 
-/// The case of this seed, for a pair of these flavours. The same seed gives the same case.
-pub fn case(seed: u64, flavours: [Flavour; 2]) -> Case {
+/// The case of this seed, in one of these channels over servers of these flavours. The same seed gives the same case.
+pub fn case(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case {
     let mut dice = Dice::new(seed);
-    let channel = *dice.one(&Channel::ALL);
+    let channel = *dice.one(channels);
     let ways = channel.ways;
     let path = *dice.one(&[Path::Replay, Path::Sql]);
     let mut tables: Vec<_> =
         (0..dice.up_to(TABLES_MAX)).map(|_| tables::table(&mut dice, channel, flavours)).collect();
+    tables::relate(&mut dice, &mut tables, flavours);
     let phases = dice.up_to(PHASES_MAX);
     let mut altered: Vec<_> =
         (1..phases).map(|phase| tables::ddl(&mut dice, &mut tables, phase, flavours)).collect();
     altered.insert(0, Vec::new());
-    let writers: &[Side] = match ways {
-        CaseWays::One => &[Side::Sh],
-        CaseWays::Two if dice.chance(30) => &[Side::Bj],
-        CaseWays::Two => &Side::BOTH,
-    };
+    let writers =
+        if dice.chance(30) { std::slice::from_ref(dice.one(ways.sources())) } else { ways.sources() };
     let phases = altered.into_iter().enumerate().map(|(phase, ddl)| {
         // A row that is on its way while columns come and go ends alike only where nobody else writes.
-        let quiet = ways == CaseWays::Two || ddl.iter().any(tables::needs_quiet) || dice.chance(50);
-        let first = *dice.one(&Side::BOTH);
-        let mut writes = [Vec::new(), Vec::new()];
+        let quiet = ways != CaseWays::One || ddl.iter().any(tables::needs_quiet) || dice.chance(50);
+        let order = dice.order(channel);
+        let mut writes = Side::ALL.map(|_| Vec::new());
         for side in writers {
             let count = dice.up_to(TRANSACTIONS_MAX);
             writes[*side as usize] =
@@ -84,9 +91,10 @@ pub fn case(seed: u64, flavours: [Flavour; 2]) -> Case {
         }
         CasePhase {
             ddl,
-            first,
-            quiet,
-            apart: false,
+            early: order.len(),
+            order,
+            brought: channel.replicates_ddl(),
+            quiet: quiet && !channel.orders_ddl(),
             unread: false,
             killed: None,
             pause: Duration::ZERO,
@@ -94,8 +102,8 @@ pub fn case(seed: u64, flavours: [Flavour; 2]) -> Case {
         }
     });
     let mut phases: Vec<CasePhase> = phases.collect();
-    let old_rows = writes::old_rows(&mut dice, &tables, CaseRows::Shared);
-    strains::strain(&mut dice, &mut phases);
+    let old_rows = writes::old_rows(&mut dice, &tables, CaseRows::Shared, ways);
+    strains::strain(&mut dice, &mut phases, ways);
     // Elsewhere the ends of a TIMESTAMP are out of range, and MariaDB keeps their fraction: a time that no MySQL holds.
     let zone = if flavours[0] == flavours[1] { zone(seed) } else { zone(0) };
     Case { seed, zone, channel, path, rows: CaseRows::Shared, tables, old_rows, phases, parts: dice.parts }
@@ -113,7 +121,7 @@ mod tests {
         let names: Vec<String> = (0..case.tables.len()).map(|table| format!("t{table}")).collect();
         let phases = 0..case.phases.len();
         phases
-            .flat_map(|phase| Side::BOTH.map(|side| case.writes(phase, side, out, &names)))
+            .flat_map(|phase| Side::ALL.map(|side| case.writes(phase, side, out, &names)))
             .flatten()
             .flatten()
             .collect()
@@ -121,7 +129,7 @@ mod tests {
 
     #[test]
     fn a_seed_gives_the_same_case_again_and_another_one_another() {
-        let of = |seed| text(&case(seed, MARIADB), &LeftOut::new());
+        let of = |seed| text(&case(seed, Channel::OF_TWO, MARIADB), &LeftOut::new());
         assert_eq!(of(1), of(1));
         assert_ne!(of(1), of(2));
     }
@@ -129,7 +137,7 @@ mod tests {
     #[test]
     fn a_case_without_any_of_its_parts_is_empty() {
         for seed in 0..50 {
-            let case = case(seed, MARIADB);
+            let case = case(seed, Channel::OF_TWO, MARIADB);
             let all: LeftOut = case.parts_from_large_to_small().into_iter().flatten().collect();
             assert!(!text(&case, &LeftOut::new()).is_empty());
             assert_eq!(text(&case, &all), Vec::<String>::new());
@@ -138,7 +146,7 @@ mod tests {
 
     #[test]
     fn all_kinds_of_cases_are_drawn() {
-        let cases: Vec<Case> = (0..400).map(|seed| case(seed, MARIADB)).collect();
+        let cases: Vec<Case> = (0..400).map(|seed| case(seed, Channel::OF_TWO, MARIADB)).collect();
         let all: String = cases.iter().flat_map(|case| text(case, &LeftOut::new())).collect();
         for word in [
             "REPLACE",
@@ -153,11 +161,12 @@ mod tests {
             "ballast",
             "XA PREPARE",
             "most",
+            "parent",
             tables::WORDS,
         ] {
             assert!(all.contains(word), "{word}");
         }
-        for channel in Channel::ALL {
+        for &channel in Channel::OF_TWO {
             for path in [Path::Replay, Path::Sql] {
                 assert!(cases.iter().any(|case| (case.channel, case.path) == (channel, path)));
             }

@@ -4,17 +4,17 @@ use rand::Rng;
 
 use super::Dice;
 use crate::differential::case::statement::{Action, CaseStatement};
-use crate::differential::case::{CasePhase, Side, TransactionEnd, Victim};
+use crate::differential::case::{CasePhase, CaseWays, TransactionEnd, Victim};
 
 /// Megabytes take their time.
 const BALLASTS_MAX: usize = 4;
 
 /// Leaves most cases as they are.
-pub(super) fn strain(dice: &mut Dice, phases: &mut [CasePhase]) {
+pub(super) fn strain(dice: &mut Dice, phases: &mut [CasePhase], ways: CaseWays) {
     let (is_large, is_xa, is_killed) = (dice.chance(20), dice.chance(15), dice.chance(10));
     for phase in phases {
         phase.killed = (is_killed && !phase.unread)
-            .then(|| (*dice.one(&Side::BOTH), *dice.one(&[Victim::Node, Victim::Sessions])));
+            .then(|| (*dice.one(ways.sides()), *dice.one(&[Victim::Node, Victim::Sessions])));
         let all = phase.writes.iter_mut().flatten();
         let mut whole: Vec<_> = all.filter(|one| one.end == TransactionEnd::Commit).collect();
         for transaction in whole.iter_mut().filter(|_| is_xa && dice.chance(50)) {

@@ -131,6 +131,26 @@ pub(super) fn table(dice: &mut Dice, channel: Channel, flavours: [Flavour; 2]) -
     Table { part, columns, primary_key, keys, dropped: LeftOut::new() }
 }
 
+/// Has rows of the last table name rows of the first, which may be the same.
+pub(super) fn relate(dice: &mut Dice, tables: &mut [Table], flavours: [Flavour; 2]) {
+    // Older servers do not log what these do, and take them for comments.
+    const ACTIONS: [&str; 3] = [
+        "",
+        " /*!90600 ON DELETE CASCADE ON UPDATE CASCADE */",
+        " /*!90600 ON DELETE SET NULL ON UPDATE SET NULL */",
+    ];
+    if tables[0].primary_key != [0] || tables.iter().any(Table::has_fulltext) || dice.chance(40) {
+        return;
+    }
+    let actions = if flavours == [Flavour::MySql; 2] { dice.one(&ACTIONS) } else { "" };
+    let mut parent = integer(dice, "parent", "INT", IDS / 2);
+    parent.values.resize(IDS as usize, "NULL".to_owned());
+    let child = &mut tables[tables.len() - 1];
+    let columns = vec![(child.columns.len(), None)];
+    child.columns.push(parent);
+    child.keys.push(CaseKey { part: dice.part(), kind: KeyKind::Foreign(actions), columns });
+}
+
 /// Longer than what a server reads or writes at once.
 fn large(dice: &mut Dice) -> CaseColumn {
     let values =
@@ -283,7 +303,9 @@ fn drop_key(dice: &mut Dice, table: &mut Table) -> Option<TableChange> {
     let free: Vec<&CaseKey> = table
         .keys
         .iter()
-        .filter(|key| key.kind != KeyKind::Check && !table.dropped.contains(&key.part))
+        .filter(|key| {
+            matches!(key.kind, KeyKind::Plain | KeyKind::Unique) && !table.dropped.contains(&key.part)
+        })
         .collect();
     if free.is_empty() {
         return None;

@@ -6,7 +6,7 @@ use super::Dice;
 use super::tables::{CODE, IDS, LARGE};
 use crate::differential::case::schema::Table;
 use crate::differential::case::statement::{Action, CaseStatement, Given};
-use crate::differential::case::{CasePart, CaseRows, Side, Transaction, TransactionEnd};
+use crate::differential::case::{CasePart, CaseRows, CaseWays, Side, Transaction, TransactionEnd};
 
 const STATEMENTS_MAX: usize = 5;
 const BULK_ROWS: usize = 60;
@@ -39,10 +39,15 @@ pub(super) fn transaction(dice: &mut Dice, tables: &[Table], phase: usize) -> Tr
 }
 
 /// Draws the rows that the tables have before anything is logged.
-pub(super) fn old_rows(dice: &mut Dice, tables: &[Table], whose: CaseRows) -> [Vec<CaseStatement>; 2] {
+pub(super) fn old_rows(
+    dice: &mut Dice,
+    tables: &[Table],
+    whose: CaseRows,
+    ways: CaseWays,
+) -> [Vec<CaseStatement>; 3] {
     let are_any = dice.chance(60);
-    Side::BOTH.map(|side| {
-        if !are_any || side == Side::Bj && whose != CaseRows::Own {
+    Side::ALL.map(|side| {
+        if !are_any || !ways.sides().contains(&side) || side != Side::Sh && whose != CaseRows::Own {
             return Vec::new();
         }
         let insert = |(table, of)| {

@@ -1,0 +1,94 @@
+//! Makes and alters the tables of a case: at each side, or at one whose channel brings it to the others.
+
+use std::time::Duration;
+
+use mysql_async::prelude::Queryable;
+use mysql_async::{Conn, Error};
+
+use super::journal::DUPLICATE_ENTRY;
+use super::{Bench, Run, must};
+use crate::differential::case::{Path, Side};
+use crate::differential::report::Difference;
+
+/// The column is there already, or is not any more.
+const DONE_ALREADY: [u16; 3] = [1060, 1091, 1054];
+
+impl Bench {
+    pub(super) async fn create(&mut self, run: &Run<'_>) -> Result<(), Difference> {
+        let Run { case, out, names } = run;
+        let is_brought = case.channel.replicates_ddl() && case.path == Path::Replay;
+        // Tables of one name that differ would be held.
+        let logs = u8::from(is_brought || !case.channel.replicates_ddl());
+        for &side in self.sides() {
+            for sql in case.creates(side, out, names) {
+                if side == Side::Sh || !is_brought {
+                    for sql in [&format!("SET sql_log_bin = {logs}"), &sql, "SET sql_log_bin = 1"] {
+                        must(&mut self.conns[side as usize], sql).await;
+                    }
+                }
+                self.journals[side as usize].note(sql);
+            }
+        }
+        if is_brought { self.exchange(case.channel).await } else { Ok(()) }
+    }
+
+    /// Alters the tables for a phase, at these sides one after the other.
+    pub(super) async fn alter(
+        &mut self,
+        run: &Run<'_>,
+        number: usize,
+        sides: &[Side],
+    ) -> Result<(), Difference> {
+        let Run { case, out, names } = run;
+        let phase = &case.phases[number];
+        for &side in sides {
+            let (is_first, statements) = (side == phase.order[0], case.alters(number, side, out, names));
+            if statements.is_empty() {
+                continue;
+            }
+            if is_first && phase.quiet {
+                self.settle(run, number).await?;
+            }
+            if is_first || !phase.brought {
+                self.run_script(side, &statements, !is_first && case.channel.replicates_ddl()).await?;
+            } else if side == phase.order[1] && !case.channel.orders_ddl() {
+                self.exchange(case.channel).await?;
+            }
+            statements.into_iter().for_each(|sql| self.journals[side as usize].note(sql));
+        }
+        Ok(())
+    }
+
+    /// `is_on_its_way`: the channel may be faster.
+    async fn run_script(
+        &mut self,
+        side: Side,
+        statements: &[String],
+        is_on_its_way: bool,
+    ) -> Result<(), Difference> {
+        for sql in statements {
+            match insist(&mut self.conns[side as usize], sql).await {
+                Err(Error::Server(error)) if is_on_its_way && DONE_ALREADY.contains(&error.code) => {}
+                Err(error) => {
+                    return Err(Difference::Refused(format!("{} refuses {sql}: {error}", side.name())));
+                }
+                Ok(()) => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Alters a table that others write to. A server that rebuilds it meanwhile may take a value that goes from row to row for a
+/// duplicate, and refuse; whoever alters tables repeats it then. Source: MySQL's manual, "Online DDL Limitations".
+async fn insist(conn: &mut Conn, sql: &str) -> mysql_async::Result<()> {
+    for _ in 0..50 {
+        match conn.query_drop(sql).await {
+            Err(Error::Server(error)) if error.code == DUPLICATE_ENTRY => {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+            done => return done,
+        }
+    }
+    conn.query_drop(sql).await
+}
