@@ -248,8 +248,8 @@ pub enum Found {
     /// Yes; but its table takes no images of the source, so that its values are converted: a change of
     /// it at the source may change nothing here.
     Converted,
-    /// The same, and a name in the source's rows stands for another column here, or for one that has yet to come.
-    Altered,
+    /// The same, and its columns have [other names](crate::sink::names) here than in the source's rows.
+    Renamed,
     /// Yes; asked by [`LockBy::Reading`].
     Row(HeldRow),
     /// By a unique key: the row that holds the value, as the key hash of its primary key and a

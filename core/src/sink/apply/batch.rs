@@ -65,7 +65,7 @@ impl Batcher {
         let carrier = Carrier {
             passes_on,
             converts: false,
-            is_altered: false,
+            is_renamed: false,
             gap_end: self.source_gap_end,
             row_events,
         };

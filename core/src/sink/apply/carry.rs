@@ -6,8 +6,9 @@
 //! rows on, the mark brings the events along; who reads the binlog takes them where the transaction has
 //! none of that key.
 //!
-//! Others read them by the history of this target's table. So where its columns are not the source's, the row is read
-//! here once it is written, and carried as that.
+//! Others read them by the history of this target's table. So where columns have other names here, the row is read once it
+//! is written, and carried as that. Not where a column was only dropped: sites on either side that still have it would
+//! [answer](crate::sink::answers) each other's rows without it for ever.
 
 use super::{Apply, Awaits, Then};
 use crate::binlog::format::Format;
@@ -59,8 +60,8 @@ pub(super) struct Carrier {
     pub passes_on: bool,
     /// Values of the batch's rows are converted at the target.
     pub converts: bool,
-    /// The target's tables have [other columns](Found::Altered).
-    pub is_altered: bool,
+    /// The target's columns have [other names](Found::Renamed).
+    pub is_renamed: bool,
     /// Of either site's capture. A row may be another one than its version from before says.
     pub gap_end: Option<Micros>,
     pub row_events: RowEvents,

@@ -334,7 +334,7 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
                 changed_again: again.contains_key(&change.key),
             };
             let carried = self.carrier.carry(change, before)?;
-            if carried.is_some() && change.present && self.carrier.is_altered {
+            if carried.is_some() && change.present && self.carrier.is_renamed {
                 let row = LockRow { by: LockBy::Reading, ..change.row_by_primary_key() };
                 self.plan.carried_to_read.push((self.plan.carried.len(), row));
             }

@@ -151,8 +151,8 @@ impl Apply {
         assert_eq!(found.len(), asked.keys.len() + asked.holders_of.len(), "one answer for each row");
         let holders = found.split_off(asked.keys.len());
         self.there = asked.keys.iter().copied().zip(found.iter().map(|found| *found != Found::No)).collect();
-        self.carrier.is_altered = found.contains(&Found::Altered);
-        self.carrier.converts = self.carrier.is_altered || found.contains(&Found::Converted);
+        self.carrier.is_renamed = found.contains(&Found::Renamed);
+        self.carrier.converts = self.carrier.is_renamed || found.contains(&Found::Converted);
         self.hold(&asked.keys, found);
         self.holders = careful::holders(&self.changes, &asked.holders_of, &holders);
         if self.config.rule == ConflictRule::None {

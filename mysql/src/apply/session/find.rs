@@ -157,18 +157,6 @@ fn hashes_meet<'a>(
     Ok(())
 }
 
-/// Not where a column was dropped here: sites on either side that still have it would [answer](super::kept) each other's
-/// rows without it for ever.
-fn is_altered(session: &TargetSession, row: &LockRow, shape: &Shape) -> bool {
-    let (source, written) =
-        (&row.delivery.tables[usize::from(row.table)], row.delivery.transaction.header.commit_time);
-    let mut missing =
-        source.columns.iter().filter(|column| shape.table.column(&column.name).is_none()).peekable();
-    let is_behind = missing.peek().is_some()
-        && !missing.any(|column| session.options.history.has_dropped(&source.name, &column.name, written));
-    is_behind || session.names.is_renamed(source)
-}
-
 /// The answer for those of these rows that are there.
 fn as_found<'a>(
     session: &mut TargetSession,
@@ -185,8 +173,8 @@ fn as_found<'a>(
         }
         looked_at = Some(of_row);
         if !session.takes_images(of_row.0, of_row.1, shape) {
-            if is_altered(session, row, shape) {
-                return Found::Altered;
+            if session.names.is_renamed(of_row.1) {
+                return Found::Renamed;
             }
             found = Found::Converted;
         }
