@@ -4,6 +4,9 @@ use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
 use rkyv::{Archive, Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_128;
+
+use crate::instance::InstanceId;
 
 /// 128-bit hash over a table's name, which of its keys it is, and the key's values in the weights
 /// of their types and collations. Equal keys have equal hashes; unequal ones collide with
@@ -22,6 +25,19 @@ impl std::fmt::Debug for KeyHash {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{:032x}", self.0)
     }
+}
+
+/// The key that has the version of the row's last change which the instance has [answered](crate::sink::answers).
+pub fn answered(row: KeyHash, by: InstanceId) -> KeyHash {
+    KeyHash(about(row, 2 + u64::from(by.0)))
+}
+
+/// For a key that says something of a row, as those of [its columns](crate::ledger::columns) do.
+pub(crate) fn about(row: KeyHash, what: u64) -> u128 {
+    let mut bytes = [0; 24];
+    bytes[..16].copy_from_slice(&row.0.to_be_bytes());
+    bytes[16..].copy_from_slice(&what.to_be_bytes());
+    xxh3_128(&bytes)
 }
 
 /// A map from key hashes. They are hashes already, so no time goes into hashing them again.

@@ -16,8 +16,7 @@ use thin_vec::ThinVec;
 
 use crate::catalog::CatalogId;
 use crate::gtid::Gtid;
-use crate::key_hash::KeyHash;
-use crate::ledger::columns::answered;
+use crate::key_hash::{KeyHash, answered};
 use crate::scn::Scn;
 use crate::tables::{TableFilter, TableName, may_be_chosen};
 use crate::time::Micros;

@@ -16,8 +16,8 @@ use weft_core::filter::referee::{
 };
 use weft_core::filter::verdict::Verdict;
 use weft_core::instance::InstanceId;
-use weft_core::key_hash::KeyHash;
-use weft_core::ledger::{Ledger, columns};
+use weft_core::key_hash::{KeyHash, answered};
+use weft_core::ledger::Ledger;
 use weft_core::scn::LogPosition;
 use weft_core::scn::Scn;
 use weft_core::tables::TableName;
@@ -229,7 +229,7 @@ async fn a_program_is_not_asked_again_when_its_answer_could_not_be_written_at_on
 /// Another site has written the winner's row again: as an application might, and as an answer that keeps a value.
 fn written_and_answered() -> [Arc<SharedLedger>; 2] {
     let (won, again) = (change(20, 1).version, change(20, 3).version);
-    [ledger_of(&[(KEY, again)]), ledger_of(&[(KEY, again), (columns::answered(KEY, again.origin), won)])]
+    [ledger_of(&[(KEY, again)]), ledger_of(&[(KEY, again), (answered(KEY, again.origin), won)])]
 }
 
 #[tokio::test(start_paused = true)]

@@ -6,10 +6,9 @@
 //! When a column was written matters only while an older change may still come. Those keys end in [`BRIEF`], by which
 //! the sweep knows them.
 
-use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
+use xxhash_rust::xxh3::xxh3_64;
 
-use crate::instance::InstanceId;
-use crate::key_hash::KeyHash;
+use crate::key_hash::{KeyHash, about};
 
 /// The low 48 bits of keys that are kept for minutes. One row in 2^48 has them too, and is forgotten early.
 const BRIEF: u128 = 0xc01d_7e57_b10c;
@@ -37,20 +36,8 @@ pub fn deleted(row: KeyHash) -> KeyHash {
     KeyHash(about(row, 1))
 }
 
-/// Has the version of the row's last change that the instance has [answered](crate::sink::answers); also where nothing is merged.
-pub fn answered(row: KeyHash, by: InstanceId) -> KeyHash {
-    KeyHash(about(row, 2 + u64::from(by.0)))
-}
-
 pub(super) fn is_brief(key: KeyHash) -> bool {
     key.0 & BRIEF_BITS == BRIEF
-}
-
-fn about(row: KeyHash, what: u64) -> u128 {
-    let mut bytes = [0; 24];
-    bytes[..16].copy_from_slice(&row.0.to_be_bytes());
-    bytes[16..].copy_from_slice(&what.to_be_bytes());
-    xxh3_128(&bytes)
 }
 
 fn brief(hash: u128) -> KeyHash {

@@ -10,8 +10,8 @@ use crate::binlog::image::Values;
 use crate::catalog::TableVersion;
 use crate::filter::verdict::Verdict;
 use crate::instance::InstanceId;
-use crate::key_hash::{KeyHash, KeyMap};
-use crate::ledger::{LedgerView, columns};
+use crate::key_hash::{KeyHash, KeyMap, answered};
+use crate::ledger::LedgerView;
 use crate::mark::Named;
 use crate::transaction::{RowKind, RowStamp, Rows};
 use crate::version::Version;
@@ -60,13 +60,13 @@ pub(crate) fn answers_among(rows: &Rows) -> impl Fn(&RowStamp) -> bool {
 
 /// What a mark names so that the ledger knows these changes to be answered.
 pub(super) fn as_answered(changes: impl Iterator<Item = (KeyHash, Version)>, by: InstanceId) -> Vec<Named> {
-    by_version(changes.map(|(key, version)| (columns::answered(key, by), version)))
+    by_version(changes.map(|(key, version)| (answered(key, by), version)))
 }
 
 /// The application's change that this version of the row is, or answers.
 pub fn stands_for(key: KeyHash, version: Version, ledger: &dyn LedgerView) -> Version {
     ledger
-        .newest(&columns::answered(key, version.origin))
+        .newest(&answered(key, version.origin))
         .filter(|change| may_answer(Some(version), Some(*change)))
         .unwrap_or(version)
 }

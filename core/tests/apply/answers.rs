@@ -5,7 +5,7 @@ use std::sync::Arc;
 use weft_core::delivery::Delivery;
 use weft_core::filter::verdict::Verdict::{IncomingWon, LocalWon};
 use weft_core::instance::InstanceId;
-use weft_core::ledger::columns::answered;
+use weft_core::key_hash::answered;
 use weft_core::time::Micros;
 use weft_core::transaction::{Body, SilentKey};
 use weft_core::version::Version;
