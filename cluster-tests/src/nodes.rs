@@ -19,7 +19,7 @@ use weft_actors::status::{ChannelState, ChannelStatus, StatusReport};
 use crate::network::NetworkHost;
 use crate::ports::Port;
 use crate::process::{Process, an_hour_behind};
-use crate::servers::Server;
+use crate::servers::{Flavour, Server};
 use crate::wait::wait_until;
 
 pub use machine::{Filled, has_small_disks};
@@ -429,6 +429,9 @@ pub async fn wait_equal(servers: &[&Server], tables: &[&str]) {
 
 /// Of a table with a stored generated column, which MariaDB gives several sums while it stays as it is. False of others.
 async fn has_equal_rows(servers: &[&Server], table: &str) -> bool {
+    if servers.iter().all(|server| server.flavour() == Flavour::MySql) {
+        return false;
+    }
     let rows = async |server: &Server| {
         let mut conn = server.conn().await;
         let shown: Option<(String, Vec<u8>)> =

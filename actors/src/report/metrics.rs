@@ -183,7 +183,6 @@ fn stop_label(kind: StopKind) -> &'static str {
     }
 }
 
-/// As metrics and reasons spell it.
 fn cause_label(cause: RetryCause) -> &'static str {
     match cause {
         RetryCause::Raced => "raced",
