@@ -105,6 +105,11 @@ pub trait StatementSession: Send {
         table: &'a TableName,
         time: Micros,
     ) -> BoxFuture<'a, Result<TableLook, TargetError>>;
+    /// Waits a moment until no other session alters the table, and keeps nobody from reading or writing it meanwhile.
+    fn wait_for_alter<'a>(
+        &'a mut self,
+        table: &'a TableName,
+    ) -> BoxFuture<'a, Result<Option<StatementRefusal>, TargetError>>;
     /// Puts on record that it is about to be run, unless the line has another epoch by now.
     fn begin<'a>(
         &'a mut self,

@@ -93,11 +93,10 @@ impl TableHistory {
         let says_the_same = |other: &SchemaChange| {
             other.wording == change.wording && names(other) == names(change) && other.verb != Verb::Truncate
         };
-        let alters = |change: &SchemaChange| matches!(change.verb, Verb::Alter { .. });
         if let Some((twin, _)) = unknown.iter().find(|(_, other)| says_the_same(other)) {
             return Precedent::Twin(*twin);
         }
-        let rival = unknown.iter().find(|(_, other)| alters(other) && alters(change));
+        let rival = unknown.iter().find(|(_, other)| other.is_alter() && change.is_alter());
         rival.map_or(Precedent::None, |(_, rival)| Precedent::Rival(rival.ddl.statement.clone()))
     }
 }

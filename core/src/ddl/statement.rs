@@ -201,6 +201,11 @@ impl SchemaChange {
         self.ddl.tables.iter().filter(|name| !name.is_internal())
     }
 
+    /// Of a table; `CREATE INDEX` and `DROP INDEX` are too.
+    pub fn is_alter(&self) -> bool {
+        matches!(self.verb, Verb::Alter { .. })
+    }
+
     /// Whether rows are written as well before it as behind it.
     pub fn is_of_indexes(&self) -> bool {
         matches!(&self.verb, Verb::Alter { clauses, .. } if clauses.iter().all(|one| *one == Clause::Index))

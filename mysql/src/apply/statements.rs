@@ -34,6 +34,7 @@ const TIMEOUTS: &str = "SET SESSION wait_timeout = 60, lock_wait_timeout = 2";
 const KEPT_DAYS: u32 = 400;
 const OF_STATEMENT: &str = "channel = ? AND source = ? AND scn = ?";
 const BEGUN: &str = "begun";
+const LOCK_WAIT_TIMEOUT: u16 = 1205;
 
 pub(super) struct DdlSession {
     conn: Conn,
@@ -142,7 +143,7 @@ impl DdlSession {
             1050 | 1054 | 1060 | 1061 | 1068 | 1091 | 1826 => {
                 return StatementRefusal::OtherShape(format!("{said}; it is tried again by itself"));
             }
-            1205 => {
+            LOCK_WAIT_TIMEOUT => {
                 let by = self.oldest_transaction().await;
                 format!("its table is in use at {}{by}; it is tried again by itself", self.options.target)
             }
@@ -221,6 +222,27 @@ impl StatementSession for DdlSession {
         time: Micros,
     ) -> BoxFuture<'a, Result<TableLook, TargetError>> {
         async move { crate::look::read(&mut self.conn, table, time).await.map_err(|error| self.failed(&error)) }.boxed()
+    }
+
+    fn wait_for_alter<'a>(
+        &'a mut self,
+        table: &'a TableName,
+    ) -> BoxFuture<'a, Result<Option<StatementRefusal>, TargetError>> {
+        async move {
+            // Only an ALTER takes the lock that ALTERs alone wait for. This one fails once it has that, and is not
+            // logged: no column's name ends in a space.
+            let futile =
+                format!("ALTER TABLE {} ALTER `weft waits for its turn ` SET DEFAULT 0", table.quoted());
+            match self.conn.query_drop(futile).await {
+                Err(Error::Server(refusal)) if refusal.code == LOCK_WAIT_TIMEOUT => {
+                    Ok(Some(self.explain(&refusal).await))
+                }
+                Err(error) if is_connection_lost(&error) => Err(self.failed(&error)),
+                // Whatever else is in the way, the statement itself meets too.
+                _ => Ok(None),
+            }
+        }
+        .boxed()
     }
 
     fn begin<'a>(

@@ -41,6 +41,14 @@ pub struct StatementCase<'a> {
     pub epoch: Epoch,
 }
 
+/// Whether a statement that was judged to run has the table.
+enum Turn {
+    Now,
+    /// The table was altered since: it is to be judged again.
+    Overtaken,
+    Refused(StatementRefusal),
+}
+
 /// The tables wait at the statement.
 pub fn waits(statement: &ArrivedStatement, kind: HoldKind, why: impl Into<String>) -> Finding {
     Finding::Waits(hold(statement, kind, why.into()), statement.involved.clone())
@@ -83,8 +91,7 @@ impl StatementCase<'_> {
         }
         let Some(first) = statement.involved.first() else { return Ok(Finding::Settled) };
         let Some(mut session) = holding.target.statements(first).await? else {
-            let why = format!("a statement on the table is running at {}", self.args.target_name);
-            return Ok(waits(statement, HoldKind::Running, why));
+            return Ok(self.waits_for_another());
         };
         let record = session.record(statement.scn).await?;
         if record == Some(StatementRecord::Settled) {
@@ -132,16 +139,13 @@ impl StatementCase<'_> {
         session: &mut dyn StatementSession,
         record: Option<StatementRecord>,
     ) -> Result<Result<Settlement, Finding>, TargetError> {
-        let StatementCase { args, holding, statement, .. } = *self;
+        let StatementCase { holding, statement, .. } = *self;
         if statement.is_skipped {
             return Ok(Ok(Settlement::Skipped));
         } else if statement.is_echo {
             return self.echo(session).await;
         }
-        self.fence(session).await?;
-        let history = history_of(args, holding, &statement.tables, statement.time);
-        let accounted = session.accounted(history.ids().collect()).await?;
-        let precedent = history.precedent((statement.id, &statement.change), &accounted);
+        let precedent = self.precedent(session).await?;
         let mut looks = Vec::new();
         for table in statement.tables.iter().filter(|table| !table.is_schema()) {
             looks.push(session.look(table, statement.time).await?);
@@ -167,6 +171,33 @@ impl StatementCase<'_> {
         }
         let look = looks.into_iter().next().unwrap_or_default();
         self.run_or_hold(session, (&look, &definitions), &precedent).await
+    }
+
+    /// By all that the target has committed.
+    async fn precedent(&self, session: &mut dyn StatementSession) -> Result<Precedent, TargetError> {
+        let StatementCase { args, holding, statement, .. } = *self;
+        self.fence(session).await?;
+        let history = history_of(args, holding, &statement.tables, statement.time);
+        let accounted = session.accounted(history.ids().collect()).await?;
+        Ok(history.precedent((statement.id, &statement.change), &accounted))
+    }
+
+    /// An `ALTER` that is running at the target is in no history yet, and the server would run this one right behind it.
+    async fn turn(
+        &self,
+        session: &mut dyn StatementSession,
+        judged_by: &Precedent,
+    ) -> Result<Turn, TargetError> {
+        let StatementCase { holding, statement, .. } = *self;
+        let may_be_overtaken = statement.change.is_alter() && holding.history.is_some();
+        let Some(table) = statement.tables.first().filter(|_| may_be_overtaken) else {
+            return Ok(Turn::Now);
+        };
+        Ok(match session.wait_for_alter(table).await? {
+            Some(in_use) => Turn::Refused(in_use),
+            None if self.precedent(session).await? == *judged_by => Turn::Now,
+            None => Turn::Overtaken,
+        })
     }
 
     /// What follows it in the stream was written behind it, so it must have been run here too.
@@ -212,7 +243,12 @@ impl StatementCase<'_> {
             (StatementFate::Hold(why), _) if !statement.is_passed => (passable, why, false),
             (_, settings) => {
                 let settings = settings.clone().expect("without them it cannot be run");
-                match self.run(session, settings, (look, definitions)).await? {
+                let refusal = match self.turn(session, precedent).await? {
+                    Turn::Now => self.run(session, settings, (look, definitions)).await?,
+                    Turn::Refused(refusal) => Some(refusal),
+                    Turn::Overtaken => return Ok(Err(self.waits_for_another())),
+                };
+                match refusal {
                     None => return Ok(Ok(Settlement::Ran)),
                     Some(StatementRefusal::Duplicates(why)) => {
                         (passable, why, statement.change.is_of_indexes())
@@ -313,6 +349,11 @@ impl StatementCase<'_> {
 
     fn entry<'a>(&self, text: &'a str) -> StatementEntry<'a> {
         StatementEntry { scn: self.statement.scn, id: self.statement.id, text }
+    }
+
+    fn waits_for_another(&self) -> Finding {
+        let why = format!("a statement on the table is running at {}", self.args.target_name);
+        waits(self.statement, HoldKind::Running, why)
     }
 
     fn by_hand(&self) -> String {
