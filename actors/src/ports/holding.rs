@@ -71,6 +71,8 @@ pub enum Settlement {
     Ran,
     /// It changed nothing, or the table was so already.
     Needless,
+    /// The table was so already, by this one of the target, which has other words.
+    DoneBy(StatementId),
     /// The target has run this one, which says the same.
     Twin(StatementId),
     /// It only said that the source has run what came from here, or gets here by another way.

@@ -35,7 +35,7 @@ pub enum Precedent {
     /// One that says the same was.
     Twin(StatementId),
     /// The table was altered in another way at the same time, by this.
-    Rival(String),
+    Rival(StatementId, String),
 }
 
 impl TableHistory {
@@ -97,6 +97,6 @@ impl TableHistory {
             return Precedent::Twin(*twin);
         }
         let rival = unknown.iter().find(|(_, other)| other.is_alter() && change.is_alter());
-        rival.map_or(Precedent::None, |(_, rival)| Precedent::Rival(rival.ddl.statement.clone()))
+        rival.map_or(Precedent::None, |(id, rival)| Precedent::Rival(*id, rival.ddl.statement.clone()))
     }
 }

@@ -50,7 +50,7 @@ pub fn judge(change: &SchemaChange, around: &Circumstances<'_>) -> StatementFate
         return StatementFate::Unrunnable(why.to_owned());
     }
     match (objection(change, around), around.precedent) {
-        (_, Precedent::Rival(other)) if around.two_way => {
+        (_, Precedent::Rival(_, other)) if around.two_way => {
             StatementFate::Hold(format!("the table was altered here at the same time, by: {other}"))
         }
         (Some(why), _) => StatementFate::Hold(why.to_owned()),

@@ -164,7 +164,10 @@ fn a_statement_is_paired_only_with_what_its_source_did_not_know_of() {
     assert_eq!(precedent(&script, &[], add), Precedent::Twin(own(1)));
     assert_eq!(precedent(&script, &[3], add), Precedent::Twin(own(4)));
     assert_eq!(precedent(&script, &[4], add), Precedent::None);
-    assert_eq!(precedent(&script, &[3], "ALTER TABLE t ADD x TEXT"), Precedent::Rival(script[3].to_owned()));
+    assert_eq!(
+        precedent(&script, &[3], "ALTER TABLE t ADD x TEXT"),
+        Precedent::Rival(own(4), script[3].to_owned())
+    );
     assert_eq!(precedent(&[&signed], &[], "ALTER TABLE t ADD z INT"), Precedent::Itself);
     assert_eq!(precedent(&["TRUNCATE t"], &[], "TRUNCATE t"), Precedent::None);
     let by_hand_before = [

@@ -299,6 +299,7 @@ impl StatementSession for DdlSession {
             let (outcome, twin) = match how {
                 Settlement::Ran => ("ran", None),
                 Settlement::Needless => ("needless", None),
+                Settlement::DoneBy(other) => ("needless", Some(other.to_string())),
                 Settlement::Twin(twin) => ("twin", Some(twin.to_string())),
                 Settlement::Echo => ("echo", None),
                 Settlement::Skipped => ("skipped", None),

@@ -14,8 +14,6 @@ use crate::repair::assert_says;
 on_both_flavours! {
     rows_of_the_old_shape_that_were_written_while_the_link_was_cut_end_alike
     a_script_of_twenty_statements_is_run_at_one_site_or_at_both
-    a_statement_that_the_target_is_running_itself_is_not_run_behind_that
-    a_statement_is_held_behind_another_that_the_target_is_running_itself
     a_statement_is_run_as_its_session_had_it
 }
 
@@ -94,40 +92,6 @@ async fn a_script_of_twenty_statements_is_run_at_one_site_or_at_both(flavour: Fl
         application.finish(&[sh, bj]).await;
     }
     wait_alike(deployment, &[sh, bj]).await;
-}
-
-/// The statement of sh.main comes to bj.main while that is still at its own, which then ends.
-async fn alter_at_both(Pair { sh, bj, .. }: &Pair, at_sh: &str, at_bj: &str) {
-    let waiting = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'Waiting for table metadata lock' \
-                   AND INFO LIKE '%ALTER TABLE%'";
-    let mut reader = bj.conn().await;
-    reader.query_drop("BEGIN; SELECT * FROM shop.t").await.expect("it reads");
-    tokio::join!(bj.execute(at_bj), async {
-        wait_rows(bj, waiting, &["1"]).await;
-        sh.execute(at_sh).await;
-        wait_rows(bj, waiting, &["2"]).await;
-        reader.query_drop("COMMIT").await.expect("it ends");
-    });
-}
-
-async fn a_statement_that_the_target_is_running_itself_is_not_run_behind_that(flavour: Flavour) {
-    let pair = Pair::of([flavour; 2], TABLES, TWO_WAYS).await;
-    // A server takes it any number of times.
-    let alter = "ALTER TABLE shop.t ADD INDEX (v)";
-    alter_at_both(&pair, alter, alter).await;
-    for server in [&pair.sh, &pair.bj] {
-        wait_settled(server, "ADD INDEX", "twin").await;
-        assert_eq!(logged(server, "ADD INDEX").await, 1);
-    }
-    wait_alike(&pair.deployment, &[&pair.sh, &pair.bj]).await;
-}
-
-async fn a_statement_is_held_behind_another_that_the_target_is_running_itself(flavour: Flavour) {
-    let pair = Pair::of([flavour; 2], TABLES, TWO_WAYS).await;
-    alter_at_both(&pair, "ALTER TABLE shop.t DROP v", "ALTER TABLE shop.t CHANGE v old INT, ADD v INT").await;
-    let held = wait_held(&pair.deployment, "bj.main", "altered here at the same time").await;
-    assert_says(&held.why, &["CHANGE v old"]);
-    assert_eq!(logged(&pair.bj, "DROP v").await, 0);
 }
 
 async fn a_statement_is_run_as_its_session_had_it(flavour: Flavour) {

@@ -1,5 +1,6 @@
 //! Tables that change at every site, and tables that wait while the others go on.
 
+mod at_both;
 mod crashes;
 mod delay;
 mod frameworks;

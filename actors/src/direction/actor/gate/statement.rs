@@ -145,13 +145,14 @@ impl StatementCase<'_> {
         } else if statement.is_echo {
             return self.echo(session).await;
         }
-        let precedent = self.precedent(session).await?;
         let mut looks = Vec::new();
         for table in statement.tables.iter().filter(|table| !table.is_schema()) {
             looks.push(session.look(table, statement.time).await?);
         }
         let definitions = looks.iter().map(|look| look.definition.as_deref().unwrap_or("-"));
         let definitions = definitions.collect::<Vec<_>>().join(" ");
+        // Behind the looks, so that it has every statement that they show.
+        let precedent = self.precedent(session).await?;
         match (&precedent, record) {
             (Precedent::Itself, _) => return Ok(Ok(Settlement::Ran)),
             (Precedent::Twin(twin), _) => return Ok(Ok(Settlement::Twin(*twin))),
@@ -261,8 +262,13 @@ impl StatementCase<'_> {
                 }
             }
         };
-        if self.is_as_at_the_source(look).await && (has_other_shape || self.is_the_last_word().await) {
-            return Ok(Ok(Settlement::Needless));
+        if self.is_as_at_the_source(look).await {
+            match (self.is_the_last_word().await, precedent) {
+                // The source will not run the rival either, so no echo of it comes.
+                (true, Precedent::Rival(rival, _)) => return Ok(Ok(Settlement::DoneBy(*rival))),
+                (is_last, _) if is_last || has_other_shape => return Ok(Ok(Settlement::Needless)),
+                _ => {}
+            }
         }
         if let Some(command) = tool_command(&statement.change) {
             why = format!("{why}; to alter the table here as it was there: {command}");

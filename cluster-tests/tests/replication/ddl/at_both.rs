@@ -1,0 +1,78 @@
+//! Two sites that alter one table at the same time.
+
+use cluster_tests::on_both_flavours;
+use cluster_tests::servers::{Flavour, has_mysql};
+use mysql_async::prelude::Queryable;
+
+use super::support::{TABLES, TWO_WAYS, both, logged, wait_alike, wait_held, wait_settled};
+use crate::pair::{Pair, wait_rows};
+use crate::repair::assert_says;
+
+on_both_flavours! {
+    a_statement_that_the_target_is_running_itself_is_not_run_behind_that
+    a_statement_is_held_behind_another_that_the_target_is_running_itself
+}
+
+/// The statement of sh.main comes to bj.main while that is still at its own, which waits for a reader of `t`, and then ends.
+async fn alter_at_both(Pair { sh, bj, .. }: &Pair, at_sh: &str, at_bj: &str) {
+    let waiting =
+        "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE = 'Waiting for table metadata lock'";
+    let mut reader = bj.conn().await;
+    reader.query_drop("BEGIN; SELECT * FROM shop.t").await.expect("it reads");
+    tokio::join!(bj.execute(at_bj), async {
+        wait_rows(bj, waiting, &["1"]).await;
+        sh.execute(at_sh).await;
+        wait_rows(bj, waiting, &["2"]).await;
+        reader.query_drop("COMMIT").await.expect("it ends");
+    });
+}
+
+async fn a_statement_that_the_target_is_running_itself_is_not_run_behind_that(flavour: Flavour) {
+    let pair = Pair::of([flavour; 2], TABLES, TWO_WAYS).await;
+    // A server takes it any number of times.
+    let alter = "ALTER TABLE shop.t ADD INDEX (v)";
+    alter_at_both(&pair, alter, alter).await;
+    for server in [&pair.sh, &pair.bj] {
+        wait_settled(server, "ADD INDEX", "twin").await;
+        assert_eq!(logged(server, "ADD INDEX").await, 1);
+    }
+    wait_alike(&pair.deployment, &[&pair.sh, &pair.bj]).await;
+}
+
+async fn a_statement_is_held_behind_another_that_the_target_is_running_itself(flavour: Flavour) {
+    let pair = Pair::of([flavour; 2], TABLES, TWO_WAYS).await;
+    alter_at_both(&pair, "ALTER TABLE shop.t DROP v", "ALTER TABLE shop.t CHANGE v old INT, ADD v INT").await;
+    let held = wait_held(&pair.deployment, "bj.main", "altered here at the same time").await;
+    assert_says(&held.why, &["CHANGE v old"]);
+    assert_eq!(logged(&pair.bj, "DROP v").await, 0);
+}
+
+/// MySQL has the child to itself while it waits for the parent, so that a look at the child waits too.
+#[tokio::test]
+async fn a_statement_that_ends_while_its_table_is_looked_at_is_known_for_the_same() {
+    if !has_mysql("a statement that ends while its table is looked at") {
+        return;
+    }
+    let pair = Pair::of([Flavour::MySql; 2], &format!("{TABLES}; CREATE TABLE child LIKE t"), TWO_WAYS).await;
+    let alter = "ALTER TABLE shop.child MODIFY v BIGINT, ADD FOREIGN KEY (id) REFERENCES shop.t (id)";
+    alter_at_both(&pair, alter, alter).await;
+    wait_settled(&pair.bj, "MODIFY v", "twin").await;
+    pair.sh.execute("ALTER TABLE shop.child ADD w INT").await;
+    wait_settled(&pair.bj, "ADD w", "ran").await;
+}
+
+#[tokio::test]
+async fn the_same_change_in_other_words_holds_no_later_statement() {
+    let pair = Pair::start(TABLES, TWO_WAYS).await;
+    let Pair { sh, bj, deployment } = &pair;
+    both(&pair, "pause").await;
+    sh.execute("ALTER TABLE shop.t ADD w INT").await;
+    bj.execute("ALTER TABLE shop.t ADD w INTEGER NULL").await;
+    both(&pair, "resume").await;
+    for server in [sh, bj] {
+        wait_settled(server, "ADD w", "needless").await;
+    }
+    sh.execute("ALTER TABLE shop.t ADD later INT").await;
+    wait_settled(bj, "ADD later", "ran").await;
+    wait_alike(deployment, &[sh, bj]).await;
+}
