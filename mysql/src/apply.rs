@@ -138,9 +138,13 @@ impl TargetOptions {
         }
     }
 
-    /// A session that may write marks.
+    /// A session that may write marks. It locks no gaps: the marks of other directions go there, and owners of one are kept
+    /// apart by [their locks](lock::shut_out).
     async fn connect_marking(&self) -> Result<Conn, TargetError> {
         let mut conn = connect(&self.endpoint, SessionRole::Apply).await?;
+        conn.query_drop("SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED")
+            .await
+            .map_err(|error| self.failure(&error, "opening a session"))?;
         if self.history.is_captured() {
             self.refuse_partial_rows(&mut conn).await?;
         }
@@ -347,7 +351,9 @@ impl From<StepFailure> for TargetError {
             }
             StepFailure::Lost(reason) => TargetError::Unreachable(reason),
             // Outside of a batch these pass by themselves.
-            other => TargetError::Unreachable(other.to_string()),
+            other => TargetError::Unreachable(format!(
+                "another session at the target was in the way ({other}); it goes on by itself"
+            )),
         }
     }
 }

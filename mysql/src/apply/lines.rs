@@ -129,10 +129,12 @@ async fn join(
     conn.exec_drop(format!("DELETE FROM weft.line WHERE {OF_LINE}"), (channel, source, id.0))
         .await
         .map_err(failed(options))?;
-    let delete = "DELETE FROM weft.mark WHERE channel = ? AND source = ? AND shard >= ?";
-    conn.exec_drop(delete, (of_from.marks(), source, 0)).await.map_err(failed(options))?;
+    let delete = "DELETE FROM weft.mark WHERE channel = ? AND source = ?";
+    conn.exec_drop(delete, (of_from.marks(), source)).await.map_err(failed(options))?;
     if lines.0.len() == 1 {
-        conn.exec_drop(delete, (channel, source, LINES_GUARD)).await.map_err(failed(options))?;
+        conn.exec_drop(format!("{delete} AND shard = ?"), (channel, source, LINES_GUARD))
+            .await
+            .map_err(failed(options))?;
     }
     Ok(into.line.is_none().then_some(epoch))
 }

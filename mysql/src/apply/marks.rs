@@ -23,15 +23,16 @@ pub(super) async fn read(
     options: &TargetOptions,
     locking: &str,
 ) -> Result<Vec<(u16, u64, Vec<u8>)>, TargetError> {
-    conn.exec(
-        format!(
-            "SELECT shard, epoch, body FROM weft.mark WHERE channel = ? AND source = ? AND shard < {LINES_GUARD} \
-             ORDER BY shard {locking}"
-        ),
-        (options.marks(), &options.source),
-    )
-    .await
-    .map_err(|error| failed(options, &error))
+    // No range of shards: MariaDB would wait for the row behind it, which is another direction's.
+    let select = format!(
+        "SELECT shard, epoch, body FROM weft.mark WHERE channel = ? AND source = ? ORDER BY shard {locking}"
+    );
+    let mut rows: Vec<(u16, u64, Vec<u8>)> = conn
+        .exec(select, (options.marks(), &options.source))
+        .await
+        .map_err(|error| failed(options, &error))?;
+    rows.retain(|(shard, ..)| *shard < LINES_GUARD);
+    Ok(rows)
 }
 
 /// Until the transaction ends.

@@ -169,12 +169,9 @@ async fn prepare(
             options.place()
         )));
     };
-    conn.query_drop(
-        "SET SESSION innodb_lock_wait_timeout = 5, lock_wait_timeout = 5; SET SESSION TRANSACTION ISOLATION LEVEL \
-         READ COMMITTED; USE weft",
-    )
-    .await
-    .map_err(failed)?;
+    conn.query_drop("SET SESSION innodb_lock_wait_timeout = 5, lock_wait_timeout = 5; USE weft")
+        .await
+        .map_err(failed)?;
     lock::take(conn, options, shard).await?;
     let stored: Option<u64> = conn
         .exec_first(

@@ -1,6 +1,7 @@
 //! Real servers as target instances.
 
 mod many_tables;
+mod neighbours;
 mod owner;
 mod shapes;
 mod steps;

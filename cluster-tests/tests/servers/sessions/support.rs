@@ -41,7 +41,7 @@ pub async fn installed(id: u32, name: &str) -> Server {
     installed_on(Flavour::MariaDb, id, name).await
 }
 
-async fn installed_on(flavour: Flavour, id: u32, name: &str) -> Server {
+pub async fn installed_on(flavour: Flavour, id: u32, name: &str) -> Server {
     let server = Server::start(ServerOptions::of(flavour, id)).await;
     ServerSource::new(endpoint(&server), name, "test").begin(None).await.expect("root may create the schema");
     server

@@ -1,0 +1,83 @@
+//! Directions into one instance keep their marks in one table, and stay out of each other's way there.
+
+use std::time::Duration;
+
+use cluster_tests::on_both_flavours;
+use cluster_tests::servers::{Flavour, Server};
+use futures::future::join_all;
+use mysql_async::prelude::Queryable;
+use weft_actors::ports::holding::HoldingTarget;
+use weft_actors::ports::{Recovered, Target, TargetError};
+use weft_core::channel::recovery::StoredWatermark;
+use weft_core::hold::regroup::{LineAt, Regroup};
+use weft_core::scn::Scn;
+use weft_core::tables::TableName;
+use weft_core::time::Micros;
+use weft_mysql::apply::ServerTarget;
+
+use crate::sessions::support::{TARGET, installed_on, options};
+
+on_both_flavours! {
+    directions_that_begin_part_and_join_at_once_meet_no_deadlock
+    no_direction_waits_for_the_open_transaction_of_another
+}
+
+const SHARDS: u16 = 2;
+
+fn target(server: &Server, channel: &str) -> ServerTarget {
+    let mut options = options(server);
+    (options.channel, options.source) = (channel.to_owned(), format!("{channel}.main"));
+    ServerTarget::new(options)
+}
+
+/// Takes the direction over, gives a table a side line, and joins that again.
+async fn part_and_join(target: &ServerTarget) -> Result<(), TargetError> {
+    let start = Scn::of_transaction(1, 2, 3);
+    let stored = |at: &Recovered| StoredWatermark {
+        watermark: start,
+        time: Micros::ZERO,
+        epoch: at.epoch,
+        committed: Vec::new(),
+    };
+    let (main, tables) =
+        (stored(&target.recover(SHARDS, Some(start)).await?), vec![TableName::new("shop", "t")]);
+    target
+        .regroup(Regroup::Part { main, tables, held_at: start, why: String::new(), orders: Vec::new() })
+        .await?;
+    let main = target.recover(SHARDS, None).await?;
+    let line = main.lines.0[0].id;
+    let side = target.side(line).recover(SHARDS, None).await?;
+    target
+        .regroup(Regroup::Join {
+            from: (line, stored(&side)),
+            into: LineAt { line: None, stored: stored(&main) },
+        })
+        .await
+}
+
+async fn directions_that_begin_part_and_join_at_once_meet_no_deadlock(flavour: Flavour) {
+    let server = installed_on(flavour, 2, TARGET).await;
+    // The marks of side lines stand between these.
+    let targets = ["a", "b", "c", "x", "y", "z"].map(|channel| target(&server, channel));
+    for _ in 0..10 {
+        for done in join_all(targets.iter().map(part_and_join)).await {
+            done.expect("it goes at the first try");
+        }
+    }
+    assert_eq!(server.text("SELECT COUNT(*) FROM weft.mark").await, ["12"]);
+}
+
+async fn no_direction_waits_for_the_open_transaction_of_another(flavour: Flavour) {
+    let server = installed_on(flavour, 2, TARGET).await;
+    let mut busy = server.conn().await;
+    for channel in ["a", "c", "x"] {
+        part_and_join(&target(&server, channel)).await.expect("it is alone");
+    }
+    busy.query_drop(
+        "SET TRANSACTION ISOLATION LEVEL READ COMMITTED; BEGIN; UPDATE weft.mark SET epoch = epoch + 1",
+    )
+    .await
+    .expect("it has their marks, as their shards would");
+    let done = tokio::time::timeout(Duration::from_secs(40), part_and_join(&target(&server, "b"))).await;
+    done.expect("it does not wait").expect("it goes");
+}
