@@ -141,14 +141,17 @@ impl TargetOptions {
     /// A session that may write marks. It locks no gaps: the marks of other directions go there, and owners of one are kept
     /// apart by [their locks](lock::shut_out).
     async fn connect_marking(&self) -> Result<Conn, TargetError> {
-        let mut conn = connect(&self.endpoint, SessionRole::Apply).await?;
-        conn.query_drop("SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED")
-            .await
-            .map_err(|error| self.failure(&error, "opening a session"))?;
-        if self.history.is_captured() {
-            self.refuse_partial_rows(&mut conn).await?;
-        }
-        Ok(conn)
+        let conn = connect(&self.endpoint, SessionRole::Apply).await?;
+        working::watched(self, conn, |mut conn| async move {
+            conn.query_drop("SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED")
+                .await
+                .map_err(|error| self.failure(&error, "opening a session"))?;
+            if self.history.is_captured() {
+                self.refuse_partial_rows(&mut conn).await?;
+            }
+            Ok(conn)
+        })
+        .await
     }
 
     /// A mark that is logged without all its columns stays in the binlog, and no capture gets past it.

@@ -14,6 +14,7 @@ use weft_core::scn::Scn;
 use weft_core::tables::TableName;
 
 use super::marks::{self, LINES_GUARD};
+use super::working::watched;
 use super::{TargetOptions, lock, notes, recover};
 use crate::ask::Ask;
 use crate::conn::Conn;
@@ -29,18 +30,21 @@ fn failed(options: &TargetOptions) -> impl Fn(mysql_async::Error) -> TargetError
 
 /// See [`weft_actors::ports::holding::HoldingTarget::regroup`]; gives the epoch of the main line's marks, if it is new.
 pub(super) async fn regroup(options: &TargetOptions, regroup: Regroup) -> Result<Option<Epoch>, TargetError> {
-    let mut conn = options.connect_marking().await?;
-    recover::refuse_read_only(&mut conn, options).await?;
-    let epoch = match regroup {
-        Regroup::Part { main, tables, held_at, why, orders } => {
-            let line = SideLine { id: LineId(0), tables, begins: Scn::ZERO, held_at, why, orders };
-            Some(part(&mut conn, options, &main, line).await?)
-        }
-        Regroup::Join { from, into } => join(&mut conn, options, from, &into).await?,
-    };
-    conn.query_drop("COMMIT").await.map_err(failed(options))?;
-    conn.disconnect().await.map_err(failed(options))?;
-    Ok(epoch)
+    let conn = options.connect_marking().await?;
+    watched(options, conn, |mut conn| async move {
+        recover::refuse_read_only(&mut conn, options).await?;
+        let epoch = match regroup {
+            Regroup::Part { main, tables, held_at, why, orders } => {
+                let line = SideLine { id: LineId(0), tables, begins: Scn::ZERO, held_at, why, orders };
+                Some(part(&mut conn, options, &main, line).await?)
+            }
+            Regroup::Join { from, into } => join(&mut conn, options, from, &into).await?,
+        };
+        conn.query_drop("COMMIT").await.map_err(failed(options))?;
+        conn.disconnect().await.map_err(failed(options))?;
+        Ok(epoch)
+    })
+    .await
 }
 
 /// Ends the line's sessions, unless they are another owner's.
@@ -150,23 +154,26 @@ pub(super) async fn add_order(
     (line, order): (LineId, &LineOrder),
     skips: Option<(Scn, &str)>,
 ) -> Result<(), TargetError> {
-    let mut conn = options.connect_marking().await?;
-    recover::refuse_read_only(&mut conn, options).await?;
-    conn.query_drop("START TRANSACTION").await.map_err(failed(options))?;
-    let update = format!("UPDATE weft.line SET orders = CONCAT(orders, ?) WHERE {OF_LINE}");
-    conn.exec_drop(update, (text(order), &options.channel, &options.source, line.0))
-        .await
-        .map_err(failed(options))?;
-    if conn.affected_rows() == 0 {
-        return Err(TargetError::Fenced(
-            "the tables are not held so any more; look at weft held list".to_owned(),
-        ));
-    }
-    if let Some((scn, what)) = skips {
-        notes::note(&mut conn, options, scn, what, notes::SKIPPED).await?;
-    }
-    conn.query_drop("COMMIT").await.map_err(failed(options))?;
-    conn.disconnect().await.map_err(failed(options))
+    let conn = options.connect_marking().await?;
+    watched(options, conn, |mut conn| async move {
+        recover::refuse_read_only(&mut conn, options).await?;
+        conn.query_drop("START TRANSACTION").await.map_err(failed(options))?;
+        let update = format!("UPDATE weft.line SET orders = CONCAT(orders, ?) WHERE {OF_LINE}");
+        conn.exec_drop(update, (text(order), &options.channel, &options.source, line.0))
+            .await
+            .map_err(failed(options))?;
+        if conn.affected_rows() == 0 {
+            return Err(TargetError::Fenced(
+                "the tables are not held so any more; look at weft held list".to_owned(),
+            ));
+        }
+        if let Some((scn, what)) = skips {
+            notes::note(&mut conn, options, scn, what, notes::SKIPPED).await?;
+        }
+        conn.query_drop("COMMIT").await.map_err(failed(options))?;
+        conn.disconnect().await.map_err(failed(options))
+    })
+    .await
 }
 
 /// See [`weft_actors::ports::holding::HoldingTarget::tied_to`].
@@ -176,24 +183,27 @@ pub(super) async fn tied_to(
 ) -> Result<Vec<TableName>, TargetError> {
     const KEYS: &str = "SELECT DISTINCT TABLE_SCHEMA, TABLE_NAME, REFERENCED_TABLE_SCHEMA, REFERENCED_TABLE_NAME FROM \
                         information_schema.KEY_COLUMN_USAGE WHERE TABLE_SCHEMA = ? AND REFERENCED_TABLE_NAME IS NOT NULL";
-    let mut conn = connect(&options.endpoint, SessionRole::Control).await?;
-    let (mut tied, mut asked) = (BTreeSet::new(), BTreeSet::new());
-    let mut neighbours: BTreeMap<TableName, Vec<TableName>> = BTreeMap::new();
-    while let Some(table) = new.pop() {
-        // Schema by schema: for all of them MariaDB would open every table that it has.
-        if asked.insert(table.schema.clone()) {
-            let keys: Vec<(String, String, String, String)> =
-                conn.exec(KEYS, (&*table.schema,)).await.map_err(failed(options))?;
-            for (schema, child, of, parent) in keys {
-                let (child, parent) = (TableName::new(schema, child), TableName::new(of, parent));
-                new.extend(tied.contains(&parent).then(|| child.clone()));
-                neighbours.entry(child.clone()).or_default().push(parent.clone());
-                neighbours.entry(parent).or_default().push(child);
+    let conn = connect(&options.endpoint, SessionRole::Control).await?;
+    watched(options, conn, |mut conn| async move {
+        let (mut tied, mut asked) = (BTreeSet::new(), BTreeSet::new());
+        let mut neighbours: BTreeMap<TableName, Vec<TableName>> = BTreeMap::new();
+        while let Some(table) = new.pop() {
+            // Schema by schema: for all of them MariaDB would open every table that it has.
+            if asked.insert(table.schema.clone()) {
+                let keys: Vec<(String, String, String, String)> =
+                    conn.exec(KEYS, (&*table.schema,)).await.map_err(failed(options))?;
+                for (schema, child, of, parent) in keys {
+                    let (child, parent) = (TableName::new(schema, child), TableName::new(of, parent));
+                    new.extend(tied.contains(&parent).then(|| child.clone()));
+                    neighbours.entry(child.clone()).or_default().push(parent.clone());
+                    neighbours.entry(parent).or_default().push(child);
+                }
             }
+            new.extend(neighbours.remove(&table).unwrap_or_default());
+            tied.insert(table);
         }
-        new.extend(neighbours.remove(&table).unwrap_or_default());
-        tied.insert(table);
-    }
-    conn.disconnect().await.map_err(failed(options))?;
-    Ok(tied.into_iter().collect())
+        conn.disconnect().await.map_err(failed(options))?;
+        Ok(tied.into_iter().collect())
+    })
+    .await
 }

@@ -10,6 +10,7 @@ use tracing::{info, warn};
 use weft_actors::ports::TargetError;
 use weft_core::mark::Epoch;
 
+use super::working::watched;
 use super::{OurConnections, TargetOptions};
 use crate::ask::Ask;
 use crate::conn::Conn;
@@ -102,35 +103,38 @@ pub(super) async fn owned_by_other(
     const LOOKS: u32 = 10;
     const PAUSE: Duration = Duration::from_millis(300);
     let failed = |error| TargetError::from(options.failure(&error, "looking for the channel's owner"));
-    let mut conn = connect(&options.endpoint, SessionRole::Control).await?;
-    let mut other = false;
-    for look in 0..LOOKS {
-        if look > 0 {
-            tokio::time::sleep(PAUSE).await;
+    let conn = connect(&options.endpoint, SessionRole::Control).await?;
+    watched(options, conn, |mut conn| async move {
+        let mut other = false;
+        for look in 0..LOOKS {
+            if look > 0 {
+                tokio::time::sleep(PAUSE).await;
+            }
+            let marks: Vec<(u16, u64)> = conn
+                .exec(
+                    "SELECT shard, epoch FROM weft.mark WHERE channel = ? AND source = ?",
+                    (options.marks(), &options.source),
+                )
+                .await
+                .map_err(failed)?;
+            if marks.iter().all(|(_, epoch)| *epoch <= raised.0) {
+                break;
+            }
+            for (shard, _) in marks {
+                let name = owner_lock(&options.marks(), &options.source, shard);
+                let holder: Option<Option<u64>> =
+                    conn.exec_first("SELECT IS_USED_LOCK(?)", (&name,)).await.map_err(failed)?;
+                other |= holder.flatten().is_some_and(|id| !lock_ids(ours).contains(&id));
+            }
+            if other {
+                break;
+            }
         }
-        let marks: Vec<(u16, u64)> = conn
-            .exec(
-                "SELECT shard, epoch FROM weft.mark WHERE channel = ? AND source = ?",
-                (options.marks(), &options.source),
-            )
-            .await
-            .map_err(failed)?;
-        if marks.iter().all(|(_, epoch)| *epoch <= raised.0) {
-            break;
-        }
-        for (shard, _) in marks {
-            let name = owner_lock(&options.marks(), &options.source, shard);
-            let holder: Option<Option<u64>> =
-                conn.exec_first("SELECT IS_USED_LOCK(?)", (&name,)).await.map_err(failed)?;
-            other |= holder.flatten().is_some_and(|id| !lock_ids(ours).contains(&id));
-        }
-        if other {
-            break;
-        }
-    }
-    // The answer is there; how the connection ends does not change it.
-    let _ = conn.disconnect().await;
-    Ok(other)
+        // The answer is there; how the connection ends does not change it.
+        let _ = conn.disconnect().await;
+        Ok(other)
+    })
+    .await
 }
 
 /// The ids of our connections.

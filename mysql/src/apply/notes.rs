@@ -5,6 +5,7 @@ use weft_core::filter::referee::{Ruling, Why};
 use weft_core::scn::Scn;
 
 use super::TargetOptions;
+use super::working::watched;
 use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
@@ -51,10 +52,13 @@ pub(super) async fn recorded(
 
 /// Puts on record that an operator skipped the change at `scn`.
 pub(super) async fn record_skip(options: &TargetOptions, scn: Scn, what: &str) -> Result<(), TargetError> {
-    let mut conn = connect(&options.endpoint, SessionRole::Control).await?;
-    note(&mut conn, options, scn, what, SKIPPED).await?;
-    let failed = |error| TargetError::from(options.failure(&error, "recording a skipped change"));
-    conn.disconnect().await.map_err(failed)
+    let conn = connect(&options.endpoint, SessionRole::Control).await?;
+    watched(options, conn, |mut conn| async move {
+        note(&mut conn, options, scn, what, SKIPPED).await?;
+        let failed = |error| TargetError::from(options.failure(&error, "recording a skipped change"));
+        conn.disconnect().await.map_err(failed)
+    })
+    .await
 }
 
 /// Puts on record what an operator had done about the change at `scn`.

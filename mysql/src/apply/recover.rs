@@ -23,8 +23,7 @@ pub(super) async fn recover(
 ) -> Result<Recovered, TargetError> {
     // Marks are written under the same settings as rows.
     let conn = options.connect_marking().await?;
-    let id = u64::from(conn.id());
-    working::answered(options, id, take_over(conn, options, shards, start)).await
+    working::watched(options, conn, |conn| take_over(conn, options, shards, start)).await
 }
 
 async fn take_over(

@@ -8,6 +8,7 @@ use weft_core::scn::Scn;
 use weft_core::time::Micros;
 
 use super::recover::{owned_shards, refuse_read_only};
+use super::working::watched;
 use super::{TargetOptions, lock, marks, notes};
 use crate::ask::Ask;
 use crate::conn::Conn;
@@ -15,12 +16,15 @@ use crate::connect::{SessionRole, connect};
 
 /// See [`weft_actors::ports::Target::may_rewind`]. Whoever applies the direction goes on meanwhile.
 pub(super) async fn may_rewind(options: &TargetOptions, to: Scn) -> Result<(), TargetError> {
-    let mut conn = connect(&options.endpoint, SessionRole::Control).await?;
-    refuse_read_only(&mut conn, options).await?;
-    let rows = marks::read(&mut conn, options, "").await?;
-    reached_behind(&mut conn, options, to, &marks::decoded(options, &rows)?.marks).await?;
-    let failed = |error| TargetError::from(options.failure(&error, "looking how far the channel is"));
-    conn.disconnect().await.map_err(failed)
+    let conn = connect(&options.endpoint, SessionRole::Control).await?;
+    watched(options, conn, |mut conn| async move {
+        refuse_read_only(&mut conn, options).await?;
+        let rows = marks::read(&mut conn, options, "").await?;
+        reached_behind(&mut conn, options, to, &marks::decoded(options, &rows)?.marks).await?;
+        let failed = |error| TargetError::from(options.failure(&error, "looking how far the channel is"));
+        conn.disconnect().await.map_err(failed)
+    })
+    .await
 }
 
 /// How far the direction has ever been, which is behind `to`.
@@ -46,24 +50,30 @@ async fn reached_behind(
 
 /// See [`weft_actors::ports::Target::rewind`]; gives the epoch of the marks.
 pub(super) async fn rewind(options: &TargetOptions, to: Scn) -> Result<Epoch, TargetError> {
-    let mut held = HeldMarks::take(options).await?;
-    let reached = reached_behind(&mut held.conn, options, to, &held.marks).await?;
-    for (_, mark) in &mut held.marks {
-        (mark.watermark, mark.watermark_time) = (to, Micros::ZERO);
-        mark.runs.clear();
-    }
-    let what = format!("an operator had the channel begin again behind {to}");
-    notes::note(&mut held.conn, options, reached, &what, notes::REWOUND).await?;
-    held.commit(options).await
+    watched(options, options.connect_marking().await?, |conn| async move {
+        let mut held = HeldMarks::take(conn, options).await?;
+        let reached = reached_behind(&mut held.conn, options, to, &held.marks).await?;
+        for (_, mark) in &mut held.marks {
+            (mark.watermark, mark.watermark_time) = (to, Micros::ZERO);
+            mark.runs.clear();
+        }
+        let what = format!("an operator had the channel begin again behind {to}");
+        notes::note(&mut held.conn, options, reached, &what, notes::REWOUND).await?;
+        held.commit(options).await
+    })
+    .await
 }
 
 /// See [`weft_actors::ports::Target::skip_to`]; gives the epoch of the marks.
 pub(super) async fn skip_to(options: &TargetOptions, to: Scn) -> Result<Epoch, TargetError> {
-    let mut held = HeldMarks::take(options).await?;
-    held.marks.iter_mut().for_each(|(_, mark)| mark.skip_to(to));
-    let what = "skipped: all changes up to here, as some were lost; a copy compares the tables";
-    notes::note(&mut held.conn, options, to, what, notes::SKIPPED).await?;
-    held.commit(options).await
+    watched(options, options.connect_marking().await?, |conn| async move {
+        let mut held = HeldMarks::take(conn, options).await?;
+        held.marks.iter_mut().for_each(|(_, mark)| mark.skip_to(to));
+        let what = "skipped: all changes up to here, as some were lost; a copy compares the tables";
+        notes::note(&mut held.conn, options, to, what, notes::SKIPPED).await?;
+        held.commit(options).await
+    })
+    .await
 }
 
 /// The marks of a direction whose owner is shut out, locked in an open transaction.
@@ -74,8 +84,7 @@ struct HeldMarks {
 }
 
 impl HeldMarks {
-    async fn take(options: &TargetOptions) -> Result<HeldMarks, TargetError> {
-        let mut conn = options.connect_marking().await?;
+    async fn take(mut conn: Conn, options: &TargetOptions) -> Result<HeldMarks, TargetError> {
         refuse_read_only(&mut conn, options).await?;
         let known = marks::read(&mut conn, options, "").await?;
         // What is in flight is committed or gone once its session is.

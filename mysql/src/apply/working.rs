@@ -7,12 +7,14 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use mysql_async::{Conn, Row};
+use mysql_async::Row;
 use tokio::time::{Instant, sleep_until, timeout};
+use weft_actors::ports::TargetError;
 
 use super::TargetOptions;
 use super::errors::StepFailure;
 use crate::ask::Ask;
+use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
 
 /// Looks in the time within which a dead peer is to be noticed.
@@ -49,6 +51,15 @@ pub(super) async fn answered<T, E: From<StepFailure>>(
             seen = looks => worked_at = seen.map_or(worked_at, |seen| seen.max(worked_at)),
         }
     }
+}
+
+/// Does all the work of a session, for as long as it is [`answered`].
+pub(super) async fn watched<T, F: Future<Output = Result<T, TargetError>>>(
+    options: &TargetOptions,
+    conn: Conn,
+    work: impl FnOnce(Conn) -> F,
+) -> Result<T, TargetError> {
+    answered(options, u64::from(conn.id()), work(conn)).await
 }
 
 /// How long the session has waited for our next statement; zero while the server works for it. None: nobody can say.

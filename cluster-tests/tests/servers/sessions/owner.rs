@@ -2,14 +2,21 @@
 
 use std::time::Duration;
 
+use cluster_tests::nodes::PATIENCE;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, ServerOptions};
 use cluster_tests::wait::wait_until;
+use futures::future::join_all;
 use mysql_async::prelude::Queryable;
+use weft_actors::ports::holding::HoldingTarget;
 use weft_actors::ports::{Session, Target, TargetError};
+use weft_core::channel::recovery::StoredWatermark;
+use weft_core::hold::regroup::Regroup;
 use weft_core::mark::Epoch;
 use weft_core::scn::Scn;
 use weft_core::sink::step::{LockBy, Outcome, Step};
+use weft_core::tables::TableName;
+use weft_core::time::Micros;
 use weft_mysql::apply::{ServerTarget, TargetOptions};
 
 use crate::sessions::support::{
@@ -227,6 +234,33 @@ async fn dead_and_frozen_servers_lose_the_session_in_time() {
     pair.target.kill9();
     assert!(matches!(session.run(Step::ReadPosition).await, Outcome::ConnectionLost));
     assert!(matches!(target.recover(1, None).await, Err(TargetError::Unreachable(_))));
+}
+
+#[tokio::test]
+async fn nothing_that_moves_marks_waits_for_ever_for_a_server_that_freezes() {
+    let server = installed(2, TARGET).await;
+    let target = ServerTarget::new(TargetOptions { silence_max: Duration::from_secs(5), ..options(&server) });
+    let epoch = target.recover(1, Some(Scn::ZERO)).await.expect("the target is free").epoch;
+    let main = StoredWatermark { watermark: Scn::ZERO, time: Micros::ZERO, epoch, committed: Vec::new() };
+    let tables = vec![TableName::new("shop", "t")];
+    let part = Regroup::Part { main, tables, held_at: Scn::ZERO, why: String::new(), orders: Vec::new() };
+    let mut holder = server.conn().await;
+    holder.query_drop("LOCK TABLES weft.mark WRITE").await.expect("it is free");
+    let moves = join_all([target.regroup(part), target.rewind(Scn::ZERO), target.skip_to(Scn::ZERO)]);
+    let freezes = async {
+        let waiting = "SELECT ID FROM information_schema.PROCESSLIST WHERE STATE LIKE '%metadata lock'";
+        wait_until(PATIENCE, "three that wait", async || match server.text(waiting).await {
+            ids if ids.len() >= 3 => Ok(()),
+            ids => Err(format!("{ids:?}")),
+        })
+        .await;
+        server.sigstop();
+    };
+    let (ends, ()) = tokio::join!(tokio::time::timeout(PATIENCE, moves), freezes);
+    server.sigcont();
+    for end in ends.expect("they give up") {
+        assert!(matches!(end, Err(TargetError::Unreachable(_))), "{end:?}");
+    }
 }
 
 #[tokio::test]
