@@ -7,6 +7,7 @@
 //! | `marks` | the rows of the marks of one line |
 //! | `holding`, `lines` | side lines: parts them, joins them, keeps their orders |
 //! | `statements` | runs the source's statements, on record |
+//! | `reservation` | keeps other sessions' `ALTER`s from coming before one of them |
 //! | `lock` | the locks by which an owner's sessions are known at the server |
 //! | `session` | a shard's session: one step, one answer |
 //! | `ahead` | saves round trips |
@@ -45,6 +46,7 @@ mod metadata_lock;
 mod notes;
 mod packed;
 mod recover;
+mod reservation;
 mod rewind;
 mod session;
 mod shape;

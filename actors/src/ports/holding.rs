@@ -107,8 +107,9 @@ pub trait StatementSession: Send {
         table: &'a TableName,
         time: Micros,
     ) -> BoxFuture<'a, Result<TableLook, TargetError>>;
-    /// Waits a moment until no other session alters the table, and keeps nobody from reading or writing it meanwhile.
-    fn wait_for_alter<'a>(
+    /// Waits a moment until no other session alters the table, and keeps it so for [`run`](Self::run), which is
+    /// refused if one begins to, or some seconds pass.
+    fn reserve<'a>(
         &'a mut self,
         table: &'a TableName,
     ) -> BoxFuture<'a, Result<Option<StatementRefusal>, TargetError>>;

@@ -19,6 +19,7 @@ use weft_core::tables::{TableName, quote};
 use weft_core::time::Micros;
 
 use super::errors::StepFailure;
+use super::reservation::{LOCK_WAIT_TIMEOUT, RESERVED_S, Reservation};
 use super::sql::text_literal;
 use super::{TargetOptions, recover, working};
 use crate::ask::Ask;
@@ -34,11 +35,11 @@ const TIMEOUTS: &str = "SET SESSION wait_timeout = 60, lock_wait_timeout = 2";
 const KEPT_DAYS: u32 = 400;
 const OF_STATEMENT: &str = "channel = ? AND source = ? AND scn = ?";
 const BEGUN: &str = "begun";
-const LOCK_WAIT_TIMEOUT: u16 = 1205;
 
 pub(super) struct DdlSession {
     conn: Conn,
     options: Arc<TargetOptions>,
+    reservation: Option<Reservation>,
 }
 
 /// See [`weft_actors::ports::holding::HoldingTarget::statements`].
@@ -53,7 +54,7 @@ pub(super) async fn open(
     // The session of the statement before may be closing.
     let taken: Option<Option<u8>> =
         conn.exec_first("SELECT GET_LOCK(?, 1)", (statement_lock(table),)).await.map_err(failed)?;
-    Ok((taken.flatten() == Some(1)).then_some(DdlSession { conn, options }))
+    Ok((taken.flatten() == Some(1)).then_some(DdlSession { conn, options, reservation: None }))
 }
 
 impl DdlSession {
@@ -112,20 +113,30 @@ impl DdlSession {
         text: &str,
         schema: &str,
         settings: &SessionSettings,
-    ) -> Result<Option<ServerError>, Error> {
+    ) -> Result<Option<StatementRefusal>, Error> {
         /// ER_DB_CREATE_EXISTS.
         const SCHEMA_EXISTS: u16 = 1007;
-        let ran = match self.take_on(schema, settings).await {
-            Ok(()) => self.conn.query_drop(text).await,
-            refused => refused,
+        let ran = match (self.take_on(schema, settings).await, self.reservation.take()) {
+            (Ok(()), Some(reservation)) => reservation.run(&mut self.conn, text).await,
+            (Ok(()), None) => self.conn.query_drop(text).await.map(|()| true),
+            (Err(refused), _) => Err(refused),
         };
-        let refusal = match ran {
+        let ran = match ran {
             Err(error) if is_connection_lost(&error) => return Err(error),
-            Err(Error::Server(refusal)) => Some(refusal).filter(|refusal| refusal.code != SCHEMA_EXISTS),
-            other => other.map(|()| None)?,
+            Err(Error::Server(refusal)) if refusal.code == SCHEMA_EXISTS => Ok(true),
+            Err(Error::Server(refusal)) => Err(refusal),
+            other => Ok(other?),
         };
         set_up(&mut self.conn, SessionRole::Control).await?;
         self.conn.query_drop(TIMEOUTS).await?;
+        let refusal = match ran {
+            Ok(true) => None,
+            Ok(false) => Some(StatementRefusal::Other(format!(
+                "{} took over {RESERVED_S} s to tell what was done to the table there; it is tried again by itself",
+                self.options.target
+            ))),
+            Err(refusal) => Some(self.explain(&refusal).await),
+        };
         if settings.time > Micros::ZERO && refusal.is_none() {
             self.conn.query_drop("SET timestamp = DEFAULT").await?;
         }
@@ -224,22 +235,21 @@ impl StatementSession for DdlSession {
         async move { crate::look::read(&mut self.conn, table, time).await.map_err(|error| self.failed(&error)) }.boxed()
     }
 
-    fn wait_for_alter<'a>(
+    fn reserve<'a>(
         &'a mut self,
         table: &'a TableName,
     ) -> BoxFuture<'a, Result<Option<StatementRefusal>, TargetError>> {
         async move {
-            // Only an ALTER takes the lock that ALTERs alone wait for. This one fails once it has that, and is not
-            // logged: no column's name ends in a space.
-            let futile =
-                format!("ALTER TABLE {} ALTER `weft waits for its turn ` SET DEFAULT 0", table.quoted());
-            match self.conn.query_drop(futile).await {
+            let reader = connect(&self.options.endpoint, SessionRole::Control).await?;
+            match Reservation::take(&mut self.conn, reader, table).await {
+                Ok(reservation) => {
+                    self.reservation = Some(reservation);
+                    Ok(None)
+                }
                 Err(Error::Server(refusal)) if refusal.code == LOCK_WAIT_TIMEOUT => {
                     Ok(Some(self.explain(&refusal).await))
                 }
-                Err(error) if is_connection_lost(&error) => Err(self.failed(&error)),
-                // Whatever else is in the way, the statement itself meets too.
-                _ => Ok(None),
+                Err(error) => Err(self.failed(&error)),
             }
         }
         .boxed()
@@ -285,7 +295,7 @@ impl StatementSession for DdlSession {
                 .exec_drop(format!("DELETE FROM weft.ddl WHERE {OF_STATEMENT}"), of)
                 .await
                 .map_err(failed)?;
-            Ok(Some(self.explain(&refusal).await))
+            Ok(Some(refusal))
         }
         .boxed()
     }

@@ -41,14 +41,6 @@ pub struct StatementCase<'a> {
     pub epoch: Epoch,
 }
 
-/// Whether a statement that was judged to run has the table.
-enum Turn {
-    Now,
-    /// The table was altered since: it is to be judged again.
-    Overtaken,
-    Refused(StatementRefusal),
-}
-
 /// The tables wait at the statement.
 pub fn waits(statement: &ArrivedStatement, kind: HoldKind, why: impl Into<String>) -> Finding {
     Finding::Waits(hold(statement, kind, why.into()), statement.involved.clone())
@@ -91,7 +83,8 @@ impl StatementCase<'_> {
         }
         let Some(first) = statement.involved.first() else { return Ok(Finding::Settled) };
         let Some(mut session) = holding.target.statements(first).await? else {
-            return Ok(self.waits_for_another());
+            let why = format!("a statement on the table is running at {}", self.args.target_name);
+            return Ok(waits(statement, HoldKind::Running, why));
         };
         let record = session.record(statement.scn).await?;
         if record == Some(StatementRecord::Settled) {
@@ -184,20 +177,22 @@ impl StatementCase<'_> {
     }
 
     /// An `ALTER` that is running at the target is in no history yet, and the server would run this one right behind it.
-    async fn turn(
+    async fn reserve(
         &self,
         session: &mut dyn StatementSession,
         judged_by: &Precedent,
-    ) -> Result<Turn, TargetError> {
+    ) -> Result<Option<StatementRefusal>, TargetError> {
         let StatementCase { holding, statement, .. } = *self;
         let may_be_overtaken = statement.change.is_alter() && holding.history.is_some();
         let Some(table) = statement.tables.first().filter(|_| may_be_overtaken) else {
-            return Ok(Turn::Now);
+            return Ok(None);
         };
-        Ok(match session.wait_for_alter(table).await? {
-            Some(in_use) => Turn::Refused(in_use),
-            None if self.precedent(session).await? == *judged_by => Turn::Now,
-            None => Turn::Overtaken,
+        Ok(match session.reserve(table).await? {
+            None if self.precedent(session).await? != *judged_by => Some(StatementRefusal::Other(format!(
+                "the table was altered at {} meanwhile; it is tried again by itself",
+                self.args.target_name
+            ))),
+            in_use => in_use,
         })
     }
 
@@ -244,12 +239,7 @@ impl StatementCase<'_> {
             (StatementFate::Hold(why), _) if !statement.is_passed => (passable, why, false),
             (_, settings) => {
                 let settings = settings.clone().expect("without them it cannot be run");
-                let refusal = match self.turn(session, precedent).await? {
-                    Turn::Now => self.run(session, settings, (look, definitions)).await?,
-                    Turn::Refused(refusal) => Some(refusal),
-                    Turn::Overtaken => return Ok(Err(self.waits_for_another())),
-                };
-                match refusal {
+                match self.run(session, settings, (look, definitions), precedent).await? {
                     None => return Ok(Ok(Settlement::Ran)),
                     Some(StatementRefusal::Duplicates(why)) => {
                         (passable, why, statement.change.is_of_indexes())
@@ -295,6 +285,7 @@ impl StatementCase<'_> {
         session: &mut dyn StatementSession,
         mut settings: SessionSettings,
         (look, definitions): (&TableLook, &str),
+        judged_by: &Precedent,
     ) -> Result<Option<StatementRefusal>, TargetError> {
         let StatementCase { holding, statement, epoch, .. } = *self;
         if settings.time_zone.as_deref() == Some("SYSTEM") && look.definition.is_some() {
@@ -314,6 +305,9 @@ impl StatementCase<'_> {
         }
         let text = statement.change.text(statement.id, &statement.tables, online);
         let line = holding.side.as_ref().map(|side| side.id);
+        if let Some(refusal) = self.reserve(session, judged_by).await? {
+            return Ok(Some(refusal));
+        }
         session.begin(self.entry(&text), definitions, (line, epoch)).await?;
         let refusal = session.run(self.entry(&text), &statement.change.ddl.schema, &settings).await?;
         // The rows that follow are written by what the history says of the table.
@@ -355,11 +349,6 @@ impl StatementCase<'_> {
 
     fn entry<'a>(&self, text: &'a str) -> StatementEntry<'a> {
         StatementEntry { scn: self.statement.scn, id: self.statement.id, text }
-    }
-
-    fn waits_for_another(&self) -> Finding {
-        let why = format!("a statement on the table is running at {}", self.args.target_name);
-        waits(self.statement, HoldKind::Running, why)
     }
 
     fn by_hand(&self) -> String {
