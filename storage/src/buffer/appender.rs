@@ -168,7 +168,6 @@ impl Appender {
         self.waiting = waiting;
         written?;
         self.waiting.clear();
-        ring.waits.store(false, Ordering::Release);
         let active = &self.active.as_ref().expect("it is written there").segment;
         let newest = self.whole.last().map(|done| done.scn);
         for done in self.whole.drain(..) {
@@ -177,6 +176,8 @@ impl Appender {
         }
         active.publish(self.at, false);
         newest.into_iter().for_each(|newest| ring.set_newest(newest));
+        // Last: whoever finds that nothing waits takes no lock, and must see all of it.
+        ring.waits.store(false, Ordering::Release);
         Ok(())
     }
 

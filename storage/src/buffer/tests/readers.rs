@@ -1,6 +1,7 @@
 //! Readers beside the appender.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use super::*;
@@ -54,6 +55,29 @@ fn three_readers_see_everything_in_order_while_it_is_appended() {
     for reader in readers {
         assert_eq!(reader.join().unwrap(), expected);
     }
+}
+
+/// Whoever looks first writes what waits. A repair that looked meanwhile got the end before, and waited for too little.
+#[test]
+fn what_was_appended_is_the_newest_also_while_another_writes_it() {
+    const APPENDS: u64 = 100_000;
+    let directory = tempfile::tempdir().unwrap();
+    let (buffer, _) = open(directory.path(), options(256 << 20, 1 << 20));
+    let appended = AtomicU64::new(0);
+    std::thread::scope(|scope| {
+        let appender = scope.spawn(|| {
+            for pos in 1..=APPENDS {
+                buffer.append(&sized(pos, 5)).unwrap();
+                appended.store(pos, Ordering::Release);
+                assert_eq!(buffer.newest(), Some(scn(pos)));
+            }
+        });
+        while !appender.is_finished() {
+            let known = appended.load(Ordering::Acquire);
+            let newest = buffer.newest().map_or(0, |newest| newest.log_pos);
+            assert!(newest >= known, "{known} was appended, and the newest is {newest}");
+        }
+    });
 }
 
 #[test]
