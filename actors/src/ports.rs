@@ -230,11 +230,16 @@ pub struct ColumnFacts {
 /// The event buffer of one instance on this node. Append and read do not wait for disks; they run
 /// inside handlers.
 pub trait EventBuffer: Send + Sync {
-    /// Appends a frame.
+    /// Appends a frame. A small one may be stored only when somebody looks, and nobody sees it while that fails.
     ///
     /// # Errors
     /// An SCN that does not rise is refused; so is a frame that cannot be stored (disk full).
     fn append(&self, transaction: &Transaction) -> Result<(), BufferError>;
+    /// Sees to it that everybody finds every whole transaction that was appended.
+    ///
+    /// # Errors
+    /// One cannot be stored. It is kept, and tried again.
+    fn publish(&self) -> Result<(), BufferError>;
     /// States where the history begins, while nothing was ever appended: readers may then start at
     /// `at` and not only after the first frame. Later it changes nothing.
     fn begin(&self, at: Scn) -> Result<(), BufferError> {

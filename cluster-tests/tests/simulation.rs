@@ -75,6 +75,7 @@ fn sites_end_equal_though_nodes_databases_and_connections_die() {
         DumpCut,
         NodeCrash,
         FramesLost,
+        FrameWaited,
         DatabaseCrash,
         StoredWatermarkUsed,
         LargeTransaction,

@@ -22,7 +22,7 @@ use super::pipe::{Output, Pipe};
 use super::place::Place;
 use super::readers;
 use super::status::clock_skew_us;
-use crate::ports::BufferError;
+use crate::ports::{BufferError, EventBuffer};
 use crate::task;
 
 /// How often a full disk is tried again.
@@ -72,6 +72,8 @@ pub async fn run(
         };
         args.trace.read();
         pipe.take(events, &mut output).await?;
+        // Who is told how far capture came takes that for the end of the buffer.
+        output.store(|buffer| buffer.publish()).await?;
         metrics.read(events.len(), events.bytes());
         if stands && pipe.engine().position() > began_at {
             stands = false;
@@ -120,20 +122,15 @@ struct ToBuffer {
     leaps: LeapGuard,
 }
 
-impl Output for ToBuffer {
-    async fn frame(&mut self, transaction: Transaction) -> Result<(), CaptureError> {
-        if let Body::Heartbeat { written } = transaction.header.body {
-            let read = self.args.clock.now();
-            let skew_us = clock_skew_us(written, transaction.header.commit_time);
-            self.args.board.update(|status| {
-                (status.heartbeat, status.clock_skew_us) = (Some((written, read)), skew_us);
-            });
-            let proven = heartbeat_time(written, transaction.header.commit_time);
-            expire(&self.args, &mut self.leaps, proven);
-        }
+impl ToBuffer {
+    /// Tries until the disk takes it.
+    async fn store(
+        &self,
+        write: impl Fn(&dyn EventBuffer) -> Result<(), BufferError>,
+    ) -> Result<(), CaptureError> {
         let mut tries = 0_u64;
         loop {
-            match self.args.buffer.append(&transaction) {
+            match write(&*self.args.buffer) {
                 Ok(()) => break,
                 Err(error @ BufferError::Write { .. }) => {
                     if tries.is_multiple_of(TOLD_EVERY) {
@@ -153,6 +150,22 @@ impl Output for ToBuffer {
             tracing::info!(instance = self.args.instance, "capture goes on");
             self.args.board.update(|status| (status.reason, status.fails_here) = (None, false));
         }
+        Ok(())
+    }
+}
+
+impl Output for ToBuffer {
+    async fn frame(&mut self, transaction: Transaction) -> Result<(), CaptureError> {
+        if let Body::Heartbeat { written } = transaction.header.body {
+            let read = self.args.clock.now();
+            let skew_us = clock_skew_us(written, transaction.header.commit_time);
+            self.args.board.update(|status| {
+                (status.heartbeat, status.clock_skew_us) = (Some((written, read)), skew_us);
+            });
+            let proven = heartbeat_time(written, transaction.header.commit_time);
+            expire(&self.args, &mut self.leaps, proven);
+        }
+        self.store(|buffer| buffer.append(&transaction)).await?;
         self.metrics.captured(&transaction);
         self.args.trace.stored(&transaction, || self.args.board.get().clock_skew_us);
         Ok(())

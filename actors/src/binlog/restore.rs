@@ -23,6 +23,8 @@ pub(crate) fn restore_ledger(args: &ReplicatorArgs) -> Result<Reached, CaptureEr
         );
         finish_replacing(args)?;
     }
+    // A frame that waits for the disk would come again, and be refused.
+    args.buffer.publish()?;
     // Where a transaction was half stamped and never stored, it comes again, and must get the same stamps.
     let can_go_on = {
         let ledger = args.ledger.read();

@@ -40,6 +40,9 @@ struct BufferContent {
     oldest: Option<Scn>,
     newest: Option<Scn>,
     catalog: Vec<Arc<CatalogEntry>>,
+    is_disk_full: bool,
+    /// What was taken before anybody knew that.
+    waiting: Option<Bytes>,
 }
 
 impl Default for ModelBuffer {
@@ -89,6 +92,26 @@ impl ModelBuffer {
         held.newest = last.or(held.oldest.filter(|oldest| *oldest > Scn::ZERO));
     }
 
+    /// A full disk is found out only when what waits is written: one more transaction is taken, and shown once there is room.
+    pub fn set_disk_full(&self, is_full: bool) {
+        let mut held = self.held();
+        held.is_disk_full = is_full;
+        if let Some(frame) = held.waiting.take_if(|_| !is_full) {
+            drop(held);
+            self.append_frame(&frame).expect("it was checked, and nothing came behind it");
+        }
+    }
+
+    /// The frame that was taken and is not stored.
+    pub fn waiting(&self) -> Option<FrameRef> {
+        self.held().waiting.clone()
+    }
+
+    /// The process ends.
+    pub fn lose_waiting(&self) {
+        self.held().waiting = None;
+    }
+
     fn held(&self) -> MutexGuard<'_, BufferContent> {
         self.shared.lock().expect("no holder of the lock panics")
     }
@@ -110,9 +133,17 @@ impl EventBuffer for ModelBuffer {
             held.digests.truncate(whole);
             held.synced = held.synced.min(whole);
         }
-        let last = held.frames.last().map(|(scn, _)| *scn).max(held.newest);
+        let waiting = held.waiting.as_ref().and_then(|frame| Some(frame::peek(frame).ok()?.scn));
+        let last = held.frames.last().map(|(scn, _)| *scn).max(held.newest).max(waiting);
         if let Some(newest) = last.filter(|newest| prefix.scn <= *newest) {
             return Err(BufferError::NotRising { new: prefix.scn, newest });
+        }
+        if held.is_disk_full {
+            if prefix.part.is_some() || waiting.is_some() {
+                return Err(disk_full());
+            }
+            held.waiting = Some(Bytes::copy_from_slice(frame));
+            return Ok(());
         }
         let digest = held.digests.last().unwrap_or(&held.begins).then(frame);
         held.digests.push(digest);
@@ -132,6 +163,10 @@ impl EventBuffer for ModelBuffer {
         Ok(())
     }
 
+    fn publish(&self) -> Result<(), BufferError> {
+        if self.held().waiting.is_some() { Err(disk_full()) } else { Ok(()) }
+    }
+
     fn digest(&self, at: Scn) -> Option<HistoryDigest> {
         let held = self.held();
         let frames = held.frames[..held.whole].iter().zip(&held.digests);
@@ -142,7 +177,8 @@ impl EventBuffer for ModelBuffer {
 
     fn clear(&self) -> Result<(), BufferError> {
         let mut held = self.held();
-        *held = BufferContent { life: held.life + 1, ..BufferContent::default() };
+        let (life, is_disk_full) = (held.life + 1, held.is_disk_full);
+        *held = BufferContent { life, is_disk_full, ..BufferContent::default() };
         Ok(())
     }
 
@@ -192,6 +228,7 @@ impl EventBuffer for ModelBuffer {
     }
 
     fn sync(&self) -> Result<(), BufferError> {
+        self.publish()?;
         let mut held = self.held();
         held.synced = held.frames.len();
         Ok(())
@@ -200,6 +237,10 @@ impl EventBuffer for ModelBuffer {
 
 fn damaged(cause: impl ToString) -> BufferError {
     BufferError::Damaged { path: "memory".into(), cause: cause.to_string() }
+}
+
+fn disk_full() -> BufferError {
+    BufferError::Write { path: "memory".into(), cause: "No space left on device".into() }
 }
 
 struct ModelReader {

@@ -52,7 +52,7 @@ impl Drop for MmapBuffer {
 }
 
 impl MmapBuffer {
-    /// The ring with everything that was appended. What fails is told to whoever appends or syncs next, and after a panic
+    /// The ring with everything that was appended. What fails is told to whoever appends or publishes next, and after a panic
     /// what waited is read from the source again.
     fn shown(&self) -> &Ring {
         if self.ring.waits.load(Ordering::Acquire)
@@ -119,6 +119,11 @@ impl EventBuffer for MmapBuffer {
     fn append(&self, transaction: &Transaction) -> Result<(), BufferError> {
         let mut appender = self.appender.lock().expect("a panic while appending stops the replicator");
         appender.append(&self.ring, transaction)
+    }
+
+    fn publish(&self) -> Result<(), BufferError> {
+        let mut appender = self.appender.lock().expect("a panic while appending stops the replicator");
+        appender.write_waiting(&self.ring).map_err(|error| self.ring.write_error(&error))
     }
 
     fn begin(&self, at: Scn) -> Result<(), BufferError> {
@@ -199,9 +204,7 @@ impl EventBuffer for MmapBuffer {
 
     fn sync(&self) -> Result<(), BufferError> {
         let mut synced = self.synced.lock().expect("nothing panics while it syncs");
-        let mut appender = self.appender.lock().expect("a panic while appending stops the replicator");
-        let written = appender.write_waiting(&self.ring);
-        drop(appender);
-        written.and_then(|()| self.sync_segments(&mut synced)).map_err(|error| self.ring.write_error(&error))
+        self.publish()?;
+        self.sync_segments(&mut synced).map_err(|error| self.ring.write_error(&error))
     }
 }

@@ -67,6 +67,7 @@ impl History {
 
     /// Brings the ledger to where the buffer ends.
     async fn take_in(&mut self) -> Result<(), CaptureError> {
+        self.args.buffer.publish()?;
         let reader = match &mut self.reader {
             Some(reader) => reader,
             None => self.reader.insert(self.args.buffer.reader(self.args.ledger.read().scn())?),

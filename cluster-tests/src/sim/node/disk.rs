@@ -52,6 +52,11 @@ impl Disk {
         }
     }
 
+    /// For the event buffers alone.
+    pub fn set_full(&self, is_full: bool) {
+        self.instances.iter().for_each(|files| files.buffer.set_disk_full(is_full));
+    }
+
     /// The event buffers drop what they have held for so long.
     pub fn reclaim(&mut self, held_ms: u64) {
         for InstanceFiles { buffer, ends, .. } in &mut self.instances {

@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use weft_actors::binlog::args::ReplicatorArgs;
 use weft_actors::ports::FrameRef;
 use weft_core::buffer::frame;
 use weft_core::gtid::Gtid;
 use weft_core::key_hash::KeyHash;
 use weft_core::scn::{LogPosition, Scn};
-use weft_core::transaction::{RowKind, Transaction};
+use weft_core::transaction::{RowKind, Transaction, TransactionHeader};
 use weft_core::version::Version;
 
 use super::{Broken, Failure};
+use crate::sim::coverage::{Situation, saw};
 use crate::sim::database::Logged;
 use crate::sim::instance::Instance;
 use crate::sim::setup::{Scene, Setup};
@@ -119,6 +121,23 @@ impl FrameOracle {
             Broken::StampsDiffer,
             format!("{scn} of {} is {now:?}, and was {before:?}", instance.name),
         ))
+    }
+}
+
+/// Looks at a node whose event buffer has taken this frame, and cannot store it. Followers and checkpoints take the GTIDs
+/// that it has reached for those of its buffer, and at another server go on behind them.
+///
+/// # Errors
+/// The frame is among them.
+pub fn waits(args: &ReplicatorArgs, frame: FrameRef) -> Result<(), Failure> {
+    saw(Situation::FrameWaited);
+    let TransactionHeader { scn, gtid, .. } = &decode(&[frame])[0].header;
+    let reached = args.reached.get();
+    match gtid.as_ref().is_some_and(|gtid| reached.gtids.has(gtid)) {
+        true => {
+            Err(Failure::new(Broken::ClaimsTooMuch, format!("{scn} of {} waits: {reached:?}", args.instance)))
+        }
+        false => Ok(()),
     }
 }
 

@@ -55,6 +55,8 @@ pub enum Broken {
     StoppedForNothing,
     /// A server lacks what was captured of it, and capture went on.
     LossNotSeen,
+    /// A node says that it has captured what its event buffer does not show.
+    ClaimsTooMuch,
     /// Rows were decided by a ledger that had not read the server's binlog.
     StaleLedger,
 }

@@ -48,6 +48,9 @@ pub enum NodeEvent {
     Thaw,
     /// Its connections to other sites break.
     ResetLinks,
+    /// Its event buffers have no room.
+    FillDisk,
+    FreeDisk,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -71,6 +74,7 @@ enum FaultKind {
     PowerOff,
     Leave,
     Freeze,
+    FillDisk,
     /// Another one serves in its place when it goes on with what it has in hand.
     FreezeServing,
     /// The same, while it reaches its database and the other sites.
@@ -96,6 +100,7 @@ fn kinds(setup: &Setup) -> Vec<FaultKind> {
         PowerOff,
         Leave,
         Freeze,
+        FillDisk,
         ResetLinks,
         SlowLinks,
         Partition,
@@ -226,7 +231,9 @@ impl Faults {
     }
 
     fn draw(&mut self, setup: &Setup, sites: &[ModelSite], rng: &mut StdRng) {
-        use NodeEvent::{Freeze, Kill, Leave, PowerOff, Replace, ResetLinks, Start, Thaw};
+        use NodeEvent::{
+            FillDisk, FreeDisk, Freeze, Kill, Leave, PowerOff, Replace, ResetLinks, Start, Thaw,
+        };
         let running: Vec<usize> = (0..sites.len()).filter(|site| sites[*site].stage.has_nodes()).collect();
         let (site, group) = (one_of(rng, &running), rng.random_range(0..setup.groups));
         let any = rng.random_range(0..setup.nodes);
@@ -254,6 +261,7 @@ impl Faults {
             }
             FaultKind::Leave => self.during(lasts_ms, [Leave, Start].map(node)),
             FaultKind::Freeze => self.during(lasts_ms, [Freeze, Thaw].map(node)),
+            FaultKind::FillDisk => self.during(lasts_ms, [FillDisk, FreeDisk].map(node)),
             FaultKind::FreezeServing => {
                 self.during(seconds_ms, [Freeze, Thaw].map(|event| FaultEvent::Node(site, serving, event)));
             }

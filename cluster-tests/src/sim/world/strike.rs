@@ -43,6 +43,9 @@ impl World {
         let ModelSite { machines, instances, .. } = &mut self.sites[site];
         let machine = &mut machines[node];
         machine.is_on |= event == NodeEvent::Start;
+        if matches!(event, NodeEvent::FillDisk | NodeEvent::FreeDisk) {
+            return machine.disk.set_full(event == NodeEvent::FillDisk);
+        }
         let Some(process) = &mut machine.process else { return };
         match (event, machine.frozen_at) {
             (NodeEvent::Kill | NodeEvent::PowerOff | NodeEvent::Replace, _) => {

@@ -5,7 +5,7 @@ use weft_core::ledger::LedgerView;
 use super::World;
 use super::site::ModelSite;
 use crate::sim::coverage::{Situation, saw_if};
-use crate::sim::oracle::{Broken, Failure};
+use crate::sim::oracle::{Broken, Failure, frames};
 use crate::sim::setup::Scene;
 use crate::sim::time::BEGINNING;
 use crate::sim::topology::InstancePlace;
@@ -64,6 +64,14 @@ impl World {
         for ModelSite { machines, instances, .. } in &mut self.sites {
             for (group, one) in instances.iter_mut().enumerate() {
                 one.binlog.look(&self.setup, &one.instance)?.iter().for_each(|news| self.journal.note(news));
+                for machine in machines.iter() {
+                    if let Some(frame) = machine.disk.instances[group].buffer.waiting()
+                        && let Some(post) = machine.awake().and_then(|process| process.posts().get(group))
+                        && let Some(captured) = &post.captured
+                    {
+                        frames::waits(&captured.args, frame)?;
+                    }
+                }
                 let process = one.serving.node().and_then(|node| machines[node].awake());
                 let Some(post) = process.and_then(|process| process.posts().get(group)) else { continue };
                 one.stops.look(&one.instance, post)?.iter().for_each(|news| self.journal.note(news));

@@ -55,7 +55,11 @@ fn append_to_full_disk(disk: &Path) {
     fill(&filler);
     let full = append(20_000).expect_err("it copies, and there is no room");
     assert!(matches!(&full, BufferError::Write { cause, .. } if cause.contains("free space")), "{full}");
+    let shown = buffer.newest();
+    assert_eq!(buffer.publish(), Err(full), "frames that were taken wait");
     fs::remove_file(filler).unwrap();
+    assert_eq!(buffer.publish(), Ok(()));
+    assert!(buffer.newest() > shown);
     append(100).unwrap();
     assert!(appended >= 200);
     let read = read_after(&buffer, scn(0)).unwrap();
