@@ -135,6 +135,37 @@ pub fn restated_version<R>(group: &[Vec<SeenRow<R>>], times: LedgerTimes, by: In
     Version::new(above.fold(times.recent, Micros::max), by)
 }
 
+/// What two looks at a key, with a barrier between, say of its repair.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyProgress {
+    /// All have the same, or an application wrote it meanwhile: the whole row travels.
+    Over,
+    Open,
+    /// It was restated, that has arrived, and it differs.
+    Unmended,
+}
+
+impl KeyProgress {
+    /// `restated`: with which version it was ordered to be. `before` and `now`: its greatest version at the two looks;
+    /// `before` is None at the first.
+    pub fn of(
+        differs: bool,
+        restated: Option<Version>,
+        before: Option<Option<Version>>,
+        now: Option<Version>,
+    ) -> KeyProgress {
+        let is_ours = restated.is_some() && now == restated;
+        if !differs || !is_ours && before.is_some_and(|before| now > before) {
+            KeyProgress::Over
+        } else if is_ours && before == Some(now) {
+            // Not sooner: an order whose answer was given up may have been committed behind the barrier.
+            KeyProgress::Unmended
+        } else {
+            KeyProgress::Open
+        }
+    }
+}
+
 /// Parts the keys into groups. `rivals` are two keys each that hold one unique value at different sites; the rivals of a
 /// key join its group.
 pub fn groups<K: Ord + Clone>(keys: &[K], rivals: &[(K, K)]) -> Vec<Vec<K>> {
@@ -222,6 +253,27 @@ mod tests {
     fn a_group_is_restated_just_above_what_is_known_of_it() {
         let time = |text| restated_version(&group(text), TIMES, InstanceId(2)).time.0;
         assert_eq!(["a0 b0", "a3 b3", "a4 b4, c8 d0"].map(time), [5, 5, 9]);
+    }
+
+    #[test]
+    fn a_restated_row_is_given_up_only_behind_a_barrier_that_it_was_seen_before() {
+        use KeyProgress::{Open, Over, Unmended};
+        let at = |time| (time > 0).then(|| Version::new(Micros(time), InstanceId(1)));
+        for (differs, restated, before, now, progress) in [
+            (true, 0, None, 4, Open),
+            (true, 0, Some(0), 0, Open),
+            (true, 0, Some(4), 7, Over),
+            // Its row was locked, so that the order was not carried out.
+            (true, 5, Some(4), 4, Open),
+            (true, 5, Some(4), 5, Open),
+            (true, 5, Some(0), 5, Open),
+            (true, 5, Some(5), 5, Unmended),
+            (false, 5, Some(4), 5, Over),
+            (true, 5, Some(5), 7, Over),
+        ] {
+            let found = KeyProgress::of(differs, at(restated), before.map(at), at(now));
+            assert_eq!(found, progress, "{differs} {restated} {before:?} {now}");
+        }
     }
 
     #[test]

@@ -7,7 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use weft_actors::metrics;
 use weft_core::instance::InstanceId;
-use weft_core::repair::{Authority, Ground, LedgerTimes, SeenRow, Undecided, groups, restated_version};
+use weft_core::repair::{
+    Authority, Ground, KeyProgress, LedgerTimes, SeenRow, Undecided, groups, restated_version,
+};
 use weft_core::verify::{RowKey, SurveyCursor};
 use weft_core::version::Version;
 
@@ -223,13 +225,14 @@ impl<'a> TableMender<'a> {
         Ok(keys.iter().cloned().zip(states).collect())
     }
 
-    /// Whether the key still needs a repair. One that an application wrote meanwhile does not: the whole row travels.
+    /// Whether the key still needs a repair. One that was restated is reported once its outcome is known.
     fn is_open(&mut self, key: &RowKey, now: &KeyState, before: Option<&KeyState>) -> bool {
         let newest =
             |state: &KeyState| state.stored[..self.scope.writers].iter().filter_map(|row| row.version).max();
-        let is_ours = self.restated.get(key).is_some_and(|(version, _)| newest(now) == Some(*version));
-        let is_over = !now.differs() || !is_ours && before.is_some_and(|before| newest(now) > newest(before));
-        if (is_over || is_ours)
+        let restated = self.restated.get(key).map(|(version, _)| *version);
+        let progress = KeyProgress::of(now.differs(), restated, before.map(newest), newest(now));
+        let is_over = progress == KeyProgress::Over;
+        if progress != KeyProgress::Open
             && let Some((_, found)) = self.restated.remove(key)
         {
             let stands = "it was written again and still differs: look at the column's type and at triggers";
