@@ -7,6 +7,7 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use weft_core::binlog::settings::SessionSettings;
 use weft_core::ddl::origin::StatementId;
+use weft_core::ddl::settlement::{Settlement, StatementRecord};
 use weft_core::hold::line::{LineId, LineOrder};
 use weft_core::hold::regroup::Regroup;
 use weft_core::instance::InstanceId;
@@ -49,35 +50,12 @@ pub trait HoldingTarget: Send + Sync {
     ) -> BoxFuture<'a, Result<Option<Box<dyn StatementSession>>, TargetError>>;
 }
 
-/// What is on record of a statement of the direction.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum StatementRecord {
-    /// It was about to be run, when its tables had the definitions with this digest.
-    Begun(String),
-    Settled,
-}
-
 /// A statement of the direction, for the record.
 #[derive(Debug, Clone, Copy)]
 pub struct StatementEntry<'a> {
     pub scn: Scn,
     pub id: StatementId,
     pub text: &'a str,
-}
-
-/// What became of a statement.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Settlement {
-    Ran,
-    /// It changed nothing, or the table was so already.
-    Needless,
-    /// The table was so already, by this one of the target, which has other words.
-    DoneBy(StatementId),
-    /// The target has run this one, which says the same.
-    Twin(StatementId),
-    /// It only said that the source has run what came from here, or gets here by another way.
-    Echo,
-    Skipped,
 }
 
 /// Why the server did not run a statement, with what it says.

@@ -8,7 +8,8 @@
 //! | `statement` | what a whole statement does, and its text for another site |
 //! | `origin` | where it was run first: Weft signs what it runs, so that nothing goes round |
 //! | `history` | whether the target has run it already, or another one at the same time |
-//! | `judge` | whether it runs, waits, or is done with |
+//! | `judge` | whether it runs or waits |
+//! | `settlement` | what becomes of it, and when it is done with although it is not run |
 //! | `column_edit` | what it does to columns |
 //! | `lineage` | which column had which name when |
 //! | `filling` | what a new column holds in rows that were written without it |
@@ -25,6 +26,7 @@ pub mod history;
 pub mod judge;
 pub mod lineage;
 pub mod origin;
+pub mod settlement;
 pub mod statement;
 #[cfg(test)]
 mod tests;

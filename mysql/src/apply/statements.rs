@@ -7,11 +7,10 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use mysql_async::{Error, ServerError};
 use weft_actors::ports::TargetError;
-use weft_actors::ports::holding::{
-    Settlement, StatementEntry, StatementRecord, StatementRefusal, StatementSession, TableLook,
-};
+use weft_actors::ports::holding::{StatementEntry, StatementRefusal, StatementSession, TableLook};
 use weft_core::binlog::settings::SessionSettings;
 use weft_core::ddl::origin::StatementId;
+use weft_core::ddl::settlement::{Settlement, StatementRecord};
 use weft_core::hold::line::LineId;
 use weft_core::mark::Epoch;
 use weft_core::scn::{LogPosition, Scn};

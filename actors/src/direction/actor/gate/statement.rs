@@ -11,6 +11,7 @@ use weft_core::channel::statement::Direction;
 use weft_core::ddl::DdlPolicy;
 use weft_core::ddl::history::{PAIRED_WITHIN_US, Precedent, TableHistory};
 use weft_core::ddl::judge::{Circumstances, StatementFate, judge, lacking_rows, tool_command};
+use weft_core::ddl::settlement::{Settlement, StatementRecord};
 use weft_core::hold::intake::ArrivedStatement;
 use weft_core::hold::waiting::{Hold, HoldKind};
 use weft_core::instance::InstanceId;
@@ -24,9 +25,7 @@ use crate::binlog::when::committed_by;
 use crate::direction::args::DirectionArgs;
 use crate::direction::holding::{Finding, Holding};
 use crate::ports::TargetError;
-use crate::ports::holding::{
-    Settlement, StatementEntry, StatementRecord, StatementRefusal, StatementSession, TableLook,
-};
+use crate::ports::holding::{StatementEntry, StatementRefusal, StatementSession, TableLook};
 
 /// For the target's own history to have all that was committed there.
 const FENCE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -146,9 +145,8 @@ impl StatementCase<'_> {
         let definitions = definitions.collect::<Vec<_>>().join(" ");
         // Behind the looks, so that it has every statement that they show.
         let precedent = self.precedent(session).await?;
-        match (&precedent, record) {
-            (Precedent::Itself, _) => return Ok(Ok(Settlement::Ran)),
-            (Precedent::Twin(twin), _) => return Ok(Ok(Settlement::Twin(*twin))),
+        match (Settlement::by_history(&precedent), record) {
+            (Some(how), _) => return Ok(Ok(how)),
             (_, Some(StatementRecord::Begun(before)))
                 if holding.history.is_none() && before != definitions =>
             {
@@ -252,13 +250,11 @@ impl StatementCase<'_> {
                 }
             }
         };
-        if self.is_as_at_the_source(look).await {
-            match (self.is_the_last_word().await, precedent) {
-                // The source will not run the rival either, so no echo of it comes.
-                (true, Precedent::Rival(rival, _)) => return Ok(Ok(Settlement::DoneBy(*rival))),
-                (is_last, _) if is_last || has_other_shape => return Ok(Ok(Settlement::Needless)),
-                _ => {}
-            }
+        if self.is_as_at_the_source(look).await
+            && let Some(how) =
+                Settlement::of_equal_tables(precedent, self.is_the_last_word().await, has_other_shape)
+        {
+            return Ok(Ok(how));
         }
         if let Some(command) = tool_command(&statement.change) {
             why = format!("{why}; to alter the table here as it was there: {command}");
@@ -321,7 +317,6 @@ impl StatementCase<'_> {
             && self.at_the_source().await.is_ok_and(|there| there.definition == look.definition)
     }
 
-    /// A table that was altered and altered back looks as before, and has other rows: a column was narrowed, or dropped.
     /// Asked behind the look at the source, so that nothing which that has seen is missed.
     async fn is_the_last_word(&self) -> bool {
         let StatementCase { args, holding, statement, .. } = *self;
