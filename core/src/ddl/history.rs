@@ -34,7 +34,7 @@ pub enum Precedent {
     Itself,
     /// One that says the same was.
     Twin(StatementId),
-    /// The table was altered in another way at the same time, by this.
+    /// The table was altered in another way by this, which the source had not run: it came later, or was left out there.
     Rival(StatementId, String),
 }
 

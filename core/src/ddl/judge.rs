@@ -50,9 +50,9 @@ pub fn judge(change: &SchemaChange, around: &Circumstances<'_>) -> StatementFate
         return StatementFate::Unrunnable(why.to_owned());
     }
     match (objection(change, around), around.precedent) {
-        (_, Precedent::Rival(_, other)) if around.two_way => {
-            StatementFate::Hold(format!("the table was altered here at the same time, by: {other}"))
-        }
+        (_, Precedent::Rival(_, other)) if around.two_way => StatementFate::Hold(format!(
+            "the table was altered here at the same time, or by what its source has left out: {other}"
+        )),
         (Some(why), _) => StatementFate::Hold(why.to_owned()),
         (None, _) => StatementFate::Run,
     }

@@ -4,7 +4,9 @@ use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, has_mysql};
 use mysql_async::prelude::Queryable;
 
-use super::support::{TABLES, TWO_WAYS, assert_goes_on, both, logged, wait_alike, wait_held, wait_settled};
+use super::support::{
+    TABLES, TWO_WAYS, assert_goes_on, both, logged, take, wait_alike, wait_held, wait_settled,
+};
 use crate::pair::{Pair, wait_rows};
 use crate::repair::assert_says;
 
@@ -117,5 +119,23 @@ async fn the_same_change_in_other_words_holds_no_later_statement() {
     }
     sh.execute("ALTER TABLE shop.t ADD later INT").await;
     wait_settled(bj, "ADD later", "ran").await;
+    wait_alike(deployment, &[sh, bj]).await;
+}
+
+/// Nothing tells sh.main whether bj.main has done by hand what it skipped: its `ALTER` may mean other columns.
+#[tokio::test]
+async fn a_statement_that_was_left_out_holds_the_next_one_from_there_and_no_more() {
+    let Pair { sh, bj, deployment } = &Pair::start(TABLES, TWO_WAYS).await;
+    let widen = "ALTER TABLE shop.t MODIFY v BIGINT";
+    sh.execute(widen).await;
+    take(deployment, "skip", &wait_held(deployment, "bj.main", "MODIFY v").await).await;
+    wait_settled(bj, "MODIFY v", "skipped").await;
+    bj.execute(&format!("SET sql_log_bin = 0; {widen}")).await;
+    bj.execute("ALTER TABLE shop.t ADD w INT").await;
+    let held = wait_held(deployment, "sh.main", "ADD w").await;
+    assert_says(&held.why, &["by what its source has left out", widen]);
+    take(deployment, "pass", &held).await;
+    bj.execute("ALTER TABLE shop.t ADD later INT").await;
+    wait_settled(sh, "ADD later", "ran").await;
     wait_alike(deployment, &[sh, bj]).await;
 }
