@@ -60,6 +60,11 @@ impl Disk {
     /// The event buffers drop what they have held for so long.
     pub fn reclaim(&mut self, held_ms: u64) {
         for InstanceFiles { buffer, ends, .. } in &mut self.instances {
+            // No checkpoint is written meanwhile: see `rest`. What comes of a buffer that outruns them is a documented limit.
+            if buffer.waiting().is_some() {
+                ends.clear();
+                continue;
+            }
             ends.extend(buffer.newest().map(|newest| (now_ms(), newest)));
             while let Some((_, end)) = ends.pop_front_if(|(at, _)| *at + held_ms <= now_ms()) {
                 // Not if it was begun anew meanwhile.
