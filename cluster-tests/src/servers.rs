@@ -322,10 +322,11 @@ fn log_tail(path: &Path) -> String {
 
 /// Ends all sessions of the account but this one.
 pub async fn kill_sessions(conn: &mut Conn, user: &str) {
-    let others = format!(
-        "SELECT ID FROM information_schema.PROCESSLIST WHERE USER = '{user}' AND ID <> CONNECTION_ID()"
-    );
-    for id in conn.query::<u64, _>(others).await.expect("it answers") {
+    // MySQL 9 refuses `information_schema.PROCESSLIST` while any statement has bytes that are no utf8mb3.
+    let sessions: Vec<Row> = conn.query("SHOW PROCESSLIST").await.expect("it answers");
+    let of_user = sessions.iter().filter(|row| row.get::<String, _>("User").is_some_and(|name| name == user));
+    let own = conn.id();
+    for id in of_user.filter_map(|row| row.get::<u32, _>("Id")).filter(|id| *id != own) {
         // It may have ended by itself.
         let _ = conn.query_drop(format!("KILL {id}")).await;
     }
