@@ -76,6 +76,7 @@ impl Pipe {
             },
             position: LogPosition { log_index: place.log_index, log_pos: place.log_pos },
             gtids: place.gtids.clone(),
+            listed: place.listed.clone(),
             files: args.store.log_files()?,
         };
         Ok(Pipe {

@@ -1,6 +1,7 @@
 //! A place in a server's binlog, with what was captured before it.
 
 use weft_core::binlog::begin::BinlogPlace;
+use weft_core::capture::ListedGtids;
 use weft_core::gtid::GtidPosition;
 
 use crate::ports::StreamFrom;
@@ -15,6 +16,8 @@ pub struct Place {
     pub log_index: u32,
     pub log_pos: u64,
     pub gtids: GtidPosition,
+    /// What completes them, where the dump begins at a position and so sends none that they lack.
+    pub listed: Option<ListedGtids>,
 }
 
 impl Place {

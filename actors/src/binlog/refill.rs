@@ -74,6 +74,7 @@ impl FromSource {
             log_index: after.log_index,
             log_pos: after.log_pos,
             gtids: GtidPosition::default(),
+            listed: None,
         };
         let end = LogPosition { log_index: until.log_index, log_pos: until.log_pos };
         if *server == servers[0] {
@@ -105,6 +106,7 @@ impl FromSource {
             log_index: 0,
             log_pos: 0,
             gtids,
+            listed: None,
         };
         let stream = source.stream(place.from.clone(), server_id).await?;
         Ok(vec![first, self.leg(stream, &place, after, end).await?])
@@ -291,7 +293,7 @@ mod tests {
         let node = SiteNode::start("a", Arc::new(ModelBuffer::default()), ModelStore::default());
         let from = StreamFrom::Position { file: "binlog.000001".into(), position: 4 };
         let gtids = GtidPosition::default();
-        let place = Place { from, epoch: 1, server_id: 1, log_index: 1, log_pos: 4, gtids };
+        let place = Place { from, epoch: 1, server_id: 1, log_index: 1, log_pos: 4, gtids, listed: None };
         let (after, until) = (Scn::of_transaction(1, 1, 4), Scn::of_transaction(1, 1, 900));
         let dump = Box::new(Rotating(Some(events), Events::default()));
         let end = LogPosition { log_index: 1, log_pos: 900 };

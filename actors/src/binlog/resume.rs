@@ -9,7 +9,7 @@ use weft_core::binlog::resume::{
     Answering, Begun, BufferedHistory, CaptureProgress, CapturedServer, Resume, captured_flavour,
     horizon_without_frames, resume, split_log_name,
 };
-use weft_core::capture::refuse_unlogged;
+use weft_core::capture::{ListedGtids, refuse_unlogged};
 use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem};
 use weft_core::gtid::{Gtid, GtidPosition};
 use weft_core::scn::LogPosition;
@@ -95,7 +95,8 @@ async fn go_on(
     last: Option<LastCaptured>,
     stored_epoch: u32,
 ) -> Result<(Place, CapturedServer), CaptureError> {
-    match resume(captured, &answering(args, identity).await?) {
+    let answering = answering(args, identity).await?;
+    match resume(captured, &answering) {
         Resume::Stop(reason) => Err(CaptureError::Stopped(reason)),
         Resume::Lost { reason, certain } => {
             if certain || is_lost_still(args, captured, last).await? {
@@ -117,6 +118,7 @@ async fn go_on(
                 log_index: captured.scn.log_index,
                 log_pos: captured.scn.log_pos,
                 gtids: captured.gtids.clone(),
+                listed: ListedGtids::of(&answering),
             };
             Ok((place, captured.server.clone()))
         }
@@ -131,7 +133,7 @@ async fn go_on(
                 begin_epoch(args, &server, identity, &gtids).await?;
             }
             let from = StreamFrom::Gtid(gtids.clone());
-            Ok((Place { from, epoch, server_id, log_index: 0, log_pos: 0, gtids }, server))
+            Ok((Place { from, epoch, server_id, log_index: 0, log_pos: 0, gtids, listed: None }, server))
         }
     }
 }

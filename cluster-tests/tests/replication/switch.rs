@@ -12,6 +12,7 @@ use mysql_async::{Opts, OptsBuilder};
 use weft_actors::status::ChannelState;
 
 use crate::pair::{BJ, BOTH_WAYS, SH, wait_metric, wait_rows};
+use crate::refill::{purge, wait_captured};
 
 on_both_flavours! {
     a_planned_switch_to_the_replica_loses_and_repeats_nothing
@@ -20,6 +21,7 @@ on_both_flavours! {
     a_site_that_loses_its_primary_and_its_nodes_disk_at_once_goes_on_at_the_replica
     a_server_that_no_file_named_takes_over_when_an_operator_names_it
     a_node_that_comes_back_as_it_was_before_a_switch_captures_what_it_lacks
+    a_node_that_was_killed_long_before_a_switch_asks_for_nothing_that_is_purged
 }
 
 /// As the guide has them: neither account may write to a read-only server.
@@ -220,6 +222,31 @@ async fn a_killed_primary_whose_replica_had_everything_costs_nothing(flavour: Fl
     }
     wait_equal(&[&sites.replica, &sites.bj], &TABLES).await;
     oracle::assert_holds(&sites.bj, &sites.journals).await;
+}
+
+/// Transactions of no channel leave no frame. The kill took their GTIDs for good, and both directions stopped at the next switch.
+async fn a_node_that_was_killed_long_before_a_switch_asks_for_nothing_that_is_purged(flavour: Flavour) {
+    let mut sites = Sites::start(flavour, both).await;
+    let domain = if flavour.is_mariadb() { "SET gtid_domain_id = 5;" } else { "" };
+    let apart = "CREATE DATABASE apart; CREATE TABLE apart.t (id INT PRIMARY KEY)";
+    sites.primary.execute(&format!("{apart}; {domain} INSERT INTO apart.t VALUES (1)")).await;
+    let (here, there) =
+        (WorkloadWriter::start_as(app(&sites.primary), 1, 1), WorkloadWriter::start(&sites.bj, 2, 2));
+    moment().await;
+    wait_captured(&sites.deployment, &sites.primary).await;
+    sites.deployment.kill9(SH);
+    sites.deployment.start(SH);
+    sites.deployment.wait_ready(SH).await;
+    sites.primary.execute("SET GLOBAL read_only = ON").await;
+    sites.wait_replicated().await;
+    sites.end(here).await;
+    wait_captured(&sites.deployment, &sites.primary).await;
+    sites.replica.execute("FLUSH BINARY LOGS").await;
+    purge(&sites.replica).await;
+    sites.promote().await;
+    let here = WorkloadWriter::start_as(app(&sites.replica), 3, 3);
+    moment().await;
+    sites.assert_switched(vec![here, there]).await;
 }
 
 /// One machine had both. Nobody remembers what was captured but the other site's marks, and all of it is read

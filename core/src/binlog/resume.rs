@@ -134,7 +134,7 @@ pub struct Answering {
     /// Binlog file being written, and the position in it.
     pub file: String,
     pub position: u64,
-    /// Where each of its binlog files ends, the oldest first; empty: not known.
+    /// Where each of its binlog files ends, the oldest first; empty: not known. Asked for after all the rest.
     pub ends: Vec<LogPosition>,
 }
 

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::commit::Committing;
 use super::effect::{CaptureEffect, CaptureMemory, EffectQueue, Spilled};
 use super::error::EngineError;
+use super::listed::ListedGtids;
 use super::prepared::{PreparedTransaction, PreparedTransactions};
 use super::schema::{CatalogedFormat, StreamSchema};
 use super::search::XaSearch;
@@ -52,6 +53,7 @@ pub struct DumpStart {
     pub file: String,
     pub position: LogPosition,
     pub gtids: GtidPosition,
+    pub listed: Option<ListedGtids>,
     pub files: LogFiles,
 }
 
@@ -75,12 +77,13 @@ pub struct CaptureEngine {
     files: LogFiles,
     position: LogPosition,
     gtids: GtidPosition,
+    listed: Option<ListedGtids>,
 }
 
 impl CaptureEngine {
     pub fn new(config: CaptureConfig, start: DumpStart) -> CaptureEngine {
         let CaptureConfig { instance, origin, wanted, fed, merges, names, spill_bytes, reading } = config;
-        let DumpStart { epoch, file, position, gtids, files } = start;
+        let DumpStart { epoch, file, position, gtids, listed, files } = start;
         let mut assembler = Assembler::new(AssemblerConfig { spill_bytes });
         assembler.place(position.log_index, position.log_pos);
         CaptureEngine {
@@ -99,6 +102,7 @@ impl CaptureEngine {
             files,
             position,
             gtids,
+            listed,
         }
     }
 
@@ -217,7 +221,7 @@ impl CaptureEngine {
 
     fn take(&mut self, assembled: Assembled, memory: &impl CaptureMemory) -> Result<(), EngineError> {
         match assembled {
-            Assembled::Moved { log_index, log_pos, .. } => self.position = LogPosition { log_index, log_pos },
+            Assembled::Moved { log_index, log_pos, .. } => self.move_to(LogPosition { log_index, log_pos }),
             Assembled::FileName(file) => self.log_base = log_base(&file),
             Assembled::Format(event) => self.take_format(&event, memory)?,
             Assembled::Chunk(chunk) => self.effects.spill(&mut self.spilled, chunk.events),
@@ -310,10 +314,17 @@ impl CaptureEngine {
         }
     }
 
+    fn move_to(&mut self, position: LogPosition) {
+        self.position = position;
+        if let Some(listed) = self.listed.take_if(|listed| listed.are_passed_at(position)) {
+            listed.complete(&mut self.gtids);
+        }
+    }
+
     /// Everything up to the end of this transaction is stored.
     fn pass(&mut self, committed: Committing, memory: &impl CaptureMemory) {
         let FrameHead { scn, gtid, .. } = &committed.head;
-        self.position = LogPosition { log_index: scn.log_index, log_pos: scn.log_pos };
+        self.move_to(LogPosition { log_index: scn.log_index, log_pos: scn.log_pos });
         if let Some(gtid) = gtid {
             self.gtids.advance(gtid);
         }

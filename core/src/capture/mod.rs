@@ -13,6 +13,7 @@
 //! | `commit` | a committed transaction, on its way to frames |
 //! | `stamper`, `large` | its versions: at once, or in two passes and parts |
 //! | `prepared`, `search` | XA transactions before their commit, and those from before the dump began |
+//! | `listed` | GTIDs that passed before the dump began, and left no trace |
 //! | `unlogged` | servers whose binlog lacks what is to be captured |
 
 mod commit;
@@ -20,6 +21,7 @@ mod effect;
 mod engine;
 mod error;
 mod large;
+mod listed;
 mod prepared;
 mod schema;
 mod search;
@@ -31,5 +33,6 @@ mod unlogged;
 pub use effect::{CaptureEffect, CaptureMemory, SpillId};
 pub use engine::{CaptureConfig, CaptureEngine, DumpStart};
 pub use error::EngineError;
+pub use listed::ListedGtids;
 pub use stamper::Reading;
 pub use unlogged::refuse_unlogged;

@@ -1,0 +1,86 @@
+//! GTIDs that a server lists, for a capture that has forgotten some.
+//!
+//! A transaction of which nothing is wanted leaves no frame. So a node that was killed, or has followed another, does not know
+//! the GTIDs of the last such ones. It would ask the next server for them, which has purged them by then.
+
+use crate::binlog::resume::{Answering, split_log_name};
+use crate::gtid::GtidPosition;
+use crate::scn::LogPosition;
+
+/// GTIDs of which none is behind a place in the server's binlog.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ListedGtids {
+    gtids: GtidPosition,
+    end: LogPosition,
+}
+
+impl ListedGtids {
+    /// None: the server began a file between its answers. It may have crashed, and give these GTIDs to other transactions.
+    pub fn of(answering: &Answering) -> Option<ListedGtids> {
+        let (_, log_index) = split_log_name(&answering.file)?;
+        let end = *answering.ends.last().filter(|end| end.log_index == log_index)?;
+        Some(ListedGtids { gtids: answering.server.gtids.clone(), end })
+    }
+
+    /// Whether a capture that is here has passed them all. A later file does not prove it: a crash may have cut this one.
+    pub(super) fn are_passed_at(&self, position: LogPosition) -> bool {
+        position.log_index == self.end.log_index && position >= self.end
+    }
+
+    /// Adds those that it lacks.
+    pub(super) fn complete(&self, captured: &mut GtidPosition) {
+        captured.follow(&self.gtids.beyond(captured));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::binlog::primary::Candidate;
+    use crate::flavour::Flavour;
+
+    fn at(log_index: u32, log_pos: u64) -> LogPosition {
+        LogPosition { log_index, log_pos }
+    }
+
+    /// The server was at 500 of its second file, then listed the GTIDs, and then these files.
+    fn listed(gtids: &str, ends: &[LogPosition]) -> Option<ListedGtids> {
+        let server = Candidate {
+            address: "db:3306".into(),
+            server_id: 1,
+            flavour: Flavour::MySql,
+            writable: true,
+            replicates_from: Vec::new(),
+            gtids: gtids.parse().expect("GTIDs"),
+            written: Vec::new(),
+        };
+        ListedGtids::of(&Answering {
+            server,
+            file: "binlog.000002".into(),
+            position: 500,
+            ends: ends.to_vec(),
+        })
+    }
+
+    #[test]
+    fn gtids_count_once_their_own_file_is_read_to_where_it_ended_behind_them() {
+        let one = listed("0-1-9", &[at(1, 2000), at(2, 900)]).expect("the same file");
+        let passed =
+            [at(1, 2000), at(2, 500), at(2, 900), at(2, 950), at(3, 4)].map(|at| one.are_passed_at(at));
+        assert_eq!(passed, [false, false, true, true, false]);
+        assert_eq!((listed("0-1-9", &[at(2, 400), at(3, 4)]), listed("0-1-9", &[])), (None, None));
+    }
+
+    #[test]
+    fn what_was_forgotten_is_added_and_nothing_is_set_back() {
+        let mysql = |numbers| format!("3e11fa47-71ca-11e1-9e33-c80aa9429562:{numbers}");
+        for [known, said, whole] in [
+            ["1-3:5:8-12", "1-10", "1-12"].map(mysql),
+            ["0-1-12,5-1-2", "0-1-10,5-1-3,6-1-1", "0-1-12,5-1-3,6-1-1"].map(String::from),
+        ] {
+            let mut captured = known.parse().expect("GTIDs");
+            listed(&said, &[at(2, 900)]).expect("the same file").complete(&mut captured);
+            assert_eq!(captured.to_string(), whole);
+        }
+    }
+}
