@@ -274,6 +274,13 @@ pub trait EventBuffer: Send + Sync {
     fn limit_bytes(&self) -> u64 {
         0
     }
+    /// Gives up no sound frame after `saved` from now on, not for its limit and not for a full disk: a start needs them to bring
+    /// the ledger's checkpoint up to date.
+    fn keep_after(&self, saved: Scn);
+    /// Whether so much of it is kept for that reason that it would soon have nothing to give up.
+    fn wants_checkpoint(&self) -> bool {
+        false
+    }
     /// A reader of the frames after `after` (exclusive). Sees frames appended later.
     fn reader(&self, after: Scn) -> Result<Box<dyn FrameReader>, BufferError>;
     /// Makes everything appended so far survive a crash of the machine.

@@ -8,7 +8,6 @@ use futures::FutureExt;
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use tokio::sync::Mutex;
 use tokio::task::{JoinError, JoinSet};
-use weft_core::scn::Scn;
 
 use super::args::ReplicatorArgs;
 use super::capture;
@@ -17,7 +16,6 @@ use super::error::CaptureError;
 use super::metrics::SourceGauges;
 use super::{heartbeat, resume, stamps};
 use crate::metrics;
-use crate::offload::offload;
 use crate::task;
 
 /// How long to wait before capture is tried again, at first and at most.
@@ -123,10 +121,7 @@ impl Actor for Replicator {
         state.args.board.update(|status| (status.captures, status.running) = (false, false));
         state.helpers.shutdown().await;
         state.args.ledger.idle().await;
-        let checkpoints = Checkpoints::of(&state.args);
-        if let Err(error) = offload(move || checkpoints.write()).await? {
-            tracing::warn!(%error, "the last ledger checkpoint was not written");
-        }
+        Checkpoints::of(&state.args).write_or_log().await;
         Ok(())
     }
 }
@@ -214,7 +209,7 @@ async fn life(args: &Arc<ReplicatorArgs>, stands: bool) -> CaptureError {
     // GTIDs that passed without a frame are in the checkpoint alone. A server that lacks them is to be refused after a
     // kill as well: the archive, which has them, goes on when capture does.
     if !stands && error.needs_a_person() && !error.is_of_this_node() {
-        Checkpoints::of(args).write_if_behind(Scn::ZERO).await;
+        Checkpoints::of(args).write_or_log().await;
     }
     error
 }

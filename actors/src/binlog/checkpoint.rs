@@ -3,11 +3,14 @@
 //! A checkpoint is an exact image of the ledger at an SCN, and how far capture had come by GTID, at that
 //! SCN or before: `SCN GTIDs` as text, with the SCN that the GTIDs belong to. It is taken between two
 //! transactions, and saved only once every frame that left entries in it is durable, so that no version
-//! outlives the transaction that made it.
+//! outlives the transaction that made it. The event buffer keeps all frames behind the last one, so that the two
+//! together are the ledger at any instant.
 
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
+use tokio::time::Instant;
+use weft_core::buffer::restore::is_ahead_of_buffer;
 use weft_core::ledger::Ledger;
 use weft_core::ledger::checkpoint::{CheckpointError, Loader};
 use weft_core::scn::Scn;
@@ -18,8 +21,8 @@ use crate::board::Board;
 use crate::offload::offload;
 use crate::ports::{CaptureStore, EventBuffer, StoreError};
 
-/// The wait for the end of a transaction that is being recorded.
-const AGAIN: Duration = Duration::from_millis(100);
+/// How often it is looked whether one is wanted, and whether the transaction that is being recorded has ended.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// What writing checkpoints needs.
 #[derive(Clone)]
@@ -41,41 +44,46 @@ impl Checkpoints {
         }
     }
 
-    /// Writes a checkpoint every `interval`, for ever.
+    /// Writes a checkpoint every `interval`, and sooner where the buffer wants one, for ever.
     pub async fn keep_writing(self, interval: Duration) {
-        let mut written = Scn::ZERO;
-        let mut wait = interval;
+        let (mut written, mut due) = (None, Instant::now() + interval);
         loop {
-            tokio::time::sleep(wait).await;
-            (written, wait) = match self.write_if_behind(written).await {
-                Some(scn) => (scn, interval),
-                None => (written, interval.min(AGAIN)),
-            };
-        }
-    }
-
-    /// Writes one if the ledger is no longer at `written`, and logs a failure. Gives what is written by then; None: it is no
-    /// moment for one.
-    pub(super) async fn write_if_behind(&self, written: Scn) -> Option<Scn> {
-        if self.ledger.read().scn() != written {
-            let this = self.clone();
-            match offload(move || this.write()).await {
-                Ok(Ok(scn)) => return scn,
-                Ok(Err(error)) => tracing::warn!(%error, "the ledger checkpoint was not written"),
-                Err(error) => tracing::error!(%error, "writing the ledger checkpoint failed"),
+            tokio::time::sleep(interval.min(LOOK_EVERY)).await;
+            if Instant::now() < due && !self.buffer.wants_checkpoint() {
+                continue;
+            }
+            let recorded = self.ledger.read().scn();
+            let at = Some((recorded, self.reached.get().scn));
+            if at != written {
+                match self.write_or_log().await {
+                    CheckpointAttempt::Written => (written, due) = (at, Instant::now() + interval),
+                    CheckpointAttempt::NotNow => {}
+                    CheckpointAttempt::Failed => tokio::time::sleep(interval).await,
+                }
             }
         }
-        Some(written)
     }
 
-    /// Writes one checkpoint: the SCN that it holds. None: a transaction is being recorded just now, or what
-    /// the node holds is void, and the checkpoint before stays.
+    pub(super) async fn write_or_log(&self) -> CheckpointAttempt {
+        let this = self.clone();
+        match offload(move || this.write()).await {
+            Ok(Ok(Some(_))) => return CheckpointAttempt::Written,
+            Ok(Ok(None)) => return CheckpointAttempt::NotNow,
+            Ok(Err(error)) => tracing::warn!(%error, "the ledger checkpoint was not written"),
+            Err(error) => tracing::error!(%error, "writing the ledger checkpoint failed"),
+        }
+        CheckpointAttempt::Failed
+    }
+
+    /// Writes one checkpoint: the SCN that it holds. None: a transaction is being recorded just now, the ledger is not
+    /// restored yet, or what the node holds is void, and the checkpoint before stays.
     ///
     /// # Errors
     /// The data directory cannot be written; the checkpoint before stays.
     pub fn write(&self) -> Result<Option<Scn>, StoreError> {
         let saving = self.ledger.saving();
-        if self.store.is_void()? { Ok(None) } else { self.save(&saving) }
+        let knows_nothing = self.reached.get().scn == Scn::ZERO;
+        if knows_nothing || self.store.is_void()? { Ok(None) } else { self.save(&saving) }
     }
 
     /// As [`Checkpoints::write`], for a copy that is whole but for this.
@@ -83,10 +91,10 @@ impl Checkpoints {
         self.save(&self.ledger.saving())
     }
 
-    fn save(&self, _saving: &MutexGuard<'_, ()>) -> Result<Option<Scn>, StoreError> {
+    pub(super) fn save(&self, _saving: &MutexGuard<'_, ()>) -> Result<Option<Scn>, StoreError> {
         // Before the ledger: the frames between the two are read again at a start, and none is left out.
-        let Reached { scn, gtids } = self.reached.get();
-        let reached = format!("{scn} {gtids}");
+        let Reached { scn: reached_to, gtids } = self.reached.get();
+        let reached = format!("{reached_to} {gtids}");
         let image = {
             let ledger = self.ledger.read();
             if ledger.is_midway() {
@@ -99,8 +107,15 @@ impl Checkpoints {
             .map_err(|error| StoreError { path: "event buffer".into(), cause: error.to_string() })?;
         let scn = image.scn();
         self.store.save_ledger(&mut std::iter::once(reached.into_bytes()).chain(image.into_chunks()))?;
+        self.buffer.keep_after(scn.min(reached_to));
         Ok(Some(scn))
     }
+}
+
+pub(super) enum CheckpointAttempt {
+    Written,
+    NotNow,
+    Failed,
 }
 
 /// Why there is no checkpoint to start from.
@@ -112,13 +127,15 @@ pub enum LoadError {
     Damaged(#[from] CheckpointError),
     #[error("the ledger checkpoint is cut short")]
     Short,
+    #[error("the event buffer has lost frames that the ledger checkpoint knows of")]
+    Ahead,
 }
 
-/// Loads the newest checkpoint; None if there is none.
+/// Loads the newest checkpoint, for a buffer that ends at `newest`; None if there is none.
 ///
 /// # Errors
-/// It cannot be read, or it is damaged.
-pub fn load(store: &dyn CaptureStore) -> Result<Option<(Ledger, Reached)>, LoadError> {
+/// It cannot be read, is damaged, or does not go with that buffer.
+pub fn load(store: &dyn CaptureStore, newest: Option<Scn>) -> Result<Option<(Ledger, Reached)>, LoadError> {
     let Some(chunks) = store.load_ledger()? else { return Ok(None) };
     let mut chunks = chunks.into_iter();
     let (Some(reached), Some(head)) = (chunks.next(), chunks.next()) else { return Err(LoadError::Short) };
@@ -127,7 +144,11 @@ pub fn load(store: &dyn CaptureStore) -> Result<Option<(Ledger, Reached)>, LoadE
     for chunk in chunks {
         loader.load(&chunk)?;
     }
-    Ok(Some((loader.finish()?, reached)))
+    let ledger = loader.finish()?;
+    if is_ahead_of_buffer(&ledger, reached.scn, newest) {
+        return Err(LoadError::Ahead);
+    }
+    Ok(Some((ledger, reached)))
 }
 
 /// What the first chunk of a checkpoint says.

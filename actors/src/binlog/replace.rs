@@ -125,6 +125,7 @@ fn forget_all(args: &ReplicatorArgs) -> Result<(), CaptureError> {
     // No shard may take an empty ledger for one that has been read up to somewhere.
     args.ledger.follow(0, LogPosition::default());
     args.store.forget()?;
+    args.buffer.keep_after(Scn::ZERO);
     args.buffer.clear()?;
     args.ledger.write(|ledger| *ledger = Ledger::default());
     args.reached.update(|reached| *reached = Reached::default());

@@ -1,14 +1,14 @@
 //! The ledger is brought to where the event buffer ends, before a capture or a follower goes on.
 
 use weft_core::buffer::frame;
-use weft_core::buffer::history::HistoryDigest;
+use weft_core::buffer::restore::LostVersions;
 use weft_core::ledger::Ledger;
 use weft_core::scn::Scn;
 use weft_core::stamp;
-use weft_core::transaction::Transaction;
+use weft_core::transaction::{Body, Transaction};
 
 use super::args::{Reached, ReplicatorArgs};
-use super::checkpoint;
+use super::checkpoint::{self, Checkpoints, LoadError};
 use super::error::CaptureError;
 use super::replace::finish_replacing;
 use crate::ports::FrameRef;
@@ -36,19 +36,25 @@ pub(crate) fn restore_ledger(args: &ReplicatorArgs) -> Result<Reached, CaptureEr
         args.reached.update(|current| current.clone_from(&reached));
         return Ok(reached);
     }
-    let (mut ledger, mut reached) = match checkpoint::load(args.store.as_ref()) {
-        Ok(Some(loaded)) => loaded,
-        Ok(None) => (Ledger::default(), Reached::default()),
-        Err(error) => {
-            tracing::warn!(instance = args.instance, %error, "the ledger is built again from the buffer");
-            (Ledger::default(), Reached::default())
-        }
-    };
+    // A checkpoint that was saved meanwhile would let the frames go that the one before needs.
+    let saving = args.ledger.saving();
+    let loaded = checkpoint::load(args.store.as_ref(), args.buffer.newest());
+    let is_spoilt = matches!(loaded, Err(LoadError::Ahead));
+    let loaded = loaded.unwrap_or_else(|error| {
+        tracing::warn!(instance = args.instance, %error, "the ledger is built again from the buffer");
+        None
+    });
+    let (mut ledger, mut reached) = loaded.unwrap_or_default();
+    args.buffer.keep_after(ledger.scn().min(reached.scn));
     // What heartbeats say hangs on it: the ledger must be as if it had read them one after the other.
     ledger.set_window(args.conflict_window.as_micros() as u64);
     roll_forward(args, &mut ledger, &mut reached)?;
     args.reached.update(|current| current.clone_from(&reached));
     args.ledger.write(|current| *current = ledger);
+    if is_spoilt {
+        // Once the buffer has come as far, by whatever history, nothing would show it.
+        Checkpoints::of(args).save(&saving)?;
+    }
     Ok(reached)
 }
 
@@ -63,13 +69,8 @@ fn roll_forward(
     let buffer = args.buffer.as_ref();
     let Some(oldest) = buffer.oldest() else { return Ok(()) };
     let known = ledger.scn();
-    let is_beginning = buffer.digest(oldest) == Some(HistoryDigest::BEGINNING);
-    if known < oldest && !is_beginning {
-        // Nothing is known of what was reclaimed: changes older than what is left are refused.
-        if let Some(frame) = buffer.reader(oldest)?.next()? {
-            ledger.raise_horizon(decode(&frame)?.header.commit_time);
-        }
-    }
+    let mut lost =
+        LostVersions::between((reached.scn > Scn::ZERO).then_some(known), oldest, buffer.digest(oldest));
     let mut reader = buffer.reader(known.min(reached.scn).max(oldest))?;
     while let Some(bytes) = reader.next()? {
         let transaction = decode(&bytes)?;
@@ -79,6 +80,18 @@ fn roll_forward(
             args.store.record_stamp(transaction.header.scn.transaction(), time)?;
         }
         reached.pass(&transaction);
+        if let (Some(lost), Body::Heartbeat { written }) = (&mut lost, &transaction.header.body) {
+            lost.note_heartbeat(stamp::heartbeat_time(*written, transaction.header.commit_time));
+        }
+    }
+    if let Some(lost) = lost {
+        let horizon = lost.horizon(args.clock.now());
+        tracing::warn!(
+            instance = args.instance,
+            horizon_us = horizon.0,
+            "versions are lost: older changes are refused"
+        );
+        ledger.raise_horizon(horizon);
     }
     Ok(())
 }
@@ -86,4 +99,89 @@ fn roll_forward(
 pub(super) fn decode(frame: &FrameRef) -> Result<Transaction, CaptureError> {
     frame::decode(frame)
         .map_err(|error| CaptureError::Stopped(format!("the event buffer holds a damaged frame: {error}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use weft_core::key_hash::KeyHash;
+    use weft_core::ledger::LedgerView;
+    use weft_core::time::Micros;
+
+    use super::*;
+    use crate::testing::buffer::ModelBuffer;
+    use crate::testing::captured::{Logged, capture};
+    use crate::testing::site::SiteNode;
+    use crate::testing::store::ModelStore;
+    use crate::testing::transactions::scn;
+
+    const HEARTBEAT: &[u8] = &[];
+
+    fn process((buffer, store): &(ModelBuffer, ModelStore)) -> Arc<ReplicatorArgs> {
+        SiteNode::start("a", Arc::new(buffer.clone()), store.clone()).args
+    }
+
+    fn restored(disk: &(ModelBuffer, ModelStore)) -> Arc<ReplicatorArgs> {
+        let args = process(disk);
+        restore_ledger(&args).expect("what is held is sound");
+        args
+    }
+
+    /// Transactions by their keys and commit times.
+    fn log(transactions: &[(&[u8], u64)]) -> Vec<Logged> {
+        let logged = |(&(keys, second), number): (&(&[u8], u64), u64)| Logged {
+            number,
+            keys: keys.to_vec(),
+            second,
+            part_rows: 10,
+            table: 0,
+        };
+        transactions.iter().zip(1..).map(logged).collect()
+    }
+
+    /// The first frame that was left gave the horizon. Below what was lost it let an older change win; ahead of the clock it
+    /// refused all.
+    #[tokio::test(start_paused = true)]
+    async fn the_horizon_is_above_what_was_lost_whatever_time_a_session_has_set() {
+        for set in [450, 500, 9_000_000] {
+            let disk = Default::default();
+            capture(&process(&disk), &log(&[(HEARTBEAT, 499), (&[1], 500), (&[2], set), (HEARTBEAT, 501)]));
+            assert_eq!(restored(&disk).ledger.read().horizon(), Micros::ZERO);
+            disk.0.forget_up_to(scn(2));
+            assert_eq!(restored(&disk).ledger.read().horizon(), Micros::from_secs(501), "{set}");
+        }
+    }
+
+    /// It saved its empty ledger over the one that it had yet to load.
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_is_stopped_before_it_has_restored_its_ledger_keeps_it() {
+        let disk = Default::default();
+        let first = restored(&disk);
+        capture(&first, &log(&[(&[1], 500), (HEARTBEAT, 501)]));
+        assert_eq!(disk.0.kept_after(), Scn::ZERO);
+        assert_eq!(Checkpoints::of(&first).write(), Ok(Some(scn(2))));
+        assert_eq!(disk.0.forget_up_to(disk.0.kept_after()).len(), 2);
+        Checkpoints::of(&process(&disk)).write().expect("memory takes it");
+        let known = restored(&disk).ledger.newest(&KeyHash(2));
+        assert_eq!(known.map(|version| version.time), Some(Micros::from_secs(500)));
+    }
+
+    /// Its rows rose above themselves, and above what other sites had written since.
+    #[tokio::test(start_paused = true)]
+    async fn what_the_buffer_has_lost_before_its_checkpoint_gets_the_stamps_that_it_had() {
+        let log = log(&[(&[1], 500), (&[1], 500), (HEARTBEAT, 501), (&[1], 502)]);
+        for left in 0..=log.len() {
+            let disk = Default::default();
+            let first = restored(&disk);
+            capture(&first, &log);
+            Checkpoints::of(&first).write().expect("memory takes it");
+            let history = first.buffer.digest(scn(4));
+            disk.0.forget_syncs(log.len());
+            disk.0.lose_power(|_| left);
+            let second = restored(&disk);
+            capture(&second, &log);
+            assert_eq!(second.buffer.digest(scn(4)), history, "{left} were left");
+        }
+    }
 }

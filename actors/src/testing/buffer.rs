@@ -39,6 +39,7 @@ struct BufferContent {
     /// The last SCN whose frames were forgotten, or where the buffer began.
     oldest: Option<Scn>,
     newest: Option<Scn>,
+    kept_after: Scn,
     catalog: Vec<Arc<CatalogEntry>>,
     is_disk_full: bool,
     /// What was taken before anybody knew that.
@@ -73,6 +74,17 @@ impl ModelBuffer {
         let last = held.digests.drain(..count).next_back();
         held.begins = last.unwrap_or(held.begins);
         held.frames.drain(..count).map(|(_, frame)| frame).collect()
+    }
+
+    /// Up to where a ring may give frames up.
+    pub fn kept_after(&self) -> Scn {
+        self.held().kept_after
+    }
+
+    /// The disk had not stored so many of the last frames of which it said so.
+    pub fn forget_syncs(&self, frames: usize) {
+        let mut held = self.held();
+        held.synced = held.synced.saturating_sub(frames);
     }
 
     /// The machine loses its power: of the frames since the last sync, only so many are left as `kept` says,
@@ -218,6 +230,10 @@ impl EventBuffer for ModelBuffer {
         let held = self.held();
         let frames = &held.frames[..held.whole];
         (frames.iter().map(|(_, frame)| frame.len() as u64).sum(), frames.len() as u64)
+    }
+
+    fn keep_after(&self, saved: Scn) {
+        self.held().kept_after = saved;
     }
 
     fn reader(&self, after: Scn) -> Result<Box<dyn FrameReader>, BufferError> {

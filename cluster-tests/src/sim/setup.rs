@@ -255,7 +255,7 @@ impl Setup {
                 self.load_ms = self.calm_ms + rng.random_range(3_000..6_000);
                 self.apart = false;
             }
-            Scene::Refill => self.buffer_ms = Some(rng.random_range(1_500..3_000)),
+            Scene::Refill => self.buffer_ms = Some(rng.random_range(300..3_000)),
             Scene::Window => {
                 // A horizon rises once a minute.
                 (self.tick_ms, self.load_ms) = (25, rng.random_range(78_000..85_000));

@@ -68,13 +68,14 @@ impl Node {
         let options =
             BufferOptions { instance: "sh.main".into(), budget_bytes: 256 << 20, segment_bytes: 1 << 20 };
         let (buffer, _) = MmapBuffer::open(&data.buffer("sh.main"), options).expect("it is empty");
+        let buffer = Arc::new(buffer);
         let args = Arc::new(ReplicatorArgs {
             merges: Vec::new(),
             instance: "sh.main".into(),
             id: InstanceId(1),
             source: Arc::new(ServerSource::new(server.endpoint(), "sh.main", name)),
-            buffer: Arc::new(buffer),
-            store: Arc::new(InstanceStore::open(data.clone(), "sh.main").expect("it is empty")),
+            buffer: buffer.clone(),
+            store: Arc::new(InstanceStore::open(data.clone(), "sh.main", buffer).expect("it is empty")),
             ledger: Arc::new(SharedLedger::new(Ledger::default())),
             clock: Arc::new(WallClock),
             feeds: Default::default(),

@@ -8,6 +8,7 @@ mod bad_input;
 mod begin_anew;
 mod binlog;
 mod cascades;
+mod checkpoints;
 mod collations;
 mod commands;
 mod compressed;

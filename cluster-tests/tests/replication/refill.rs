@@ -49,8 +49,12 @@ async fn left_behind_with(channel: &str) -> Pair {
     }
     pair.sh.execute("UPDATE shop.t SET v = 'changed' WHERE id = 2").await;
     let newest = wait_captured(&pair.deployment, &pair.sh).await;
-    let oldest = source(&pair.deployment, SH).await.oldest_scn.expect("it holds something");
-    assert!(oldest < newest && oldest.as_str() > "00001-0000000001-000000010000000", "{oldest} {newest}");
+    wait_until(PATIENCE, "the buffer has given up its beginning", async || {
+        let oldest = source(&pair.deployment, SH).await.oldest_scn.expect("it holds something");
+        let has = oldest < newest && oldest.as_str() > "00001-0000000001-000000010000000";
+        if has { Ok(()) } else { Err(format!("{oldest} {newest}")) }
+    })
+    .await;
     pair
 }
 

@@ -4,6 +4,7 @@
 pub mod frame;
 pub mod glance;
 pub mod history;
+pub mod restore;
 pub mod row_filter;
 #[cfg(test)]
 mod sample;

@@ -82,6 +82,7 @@ impl LocalInstance {
             segment_bytes: instance.segment.0,
         };
         let (buffer, report) = MmapBuffer::open(&data.buffer(&instance.name), options)?;
+        let buffer = Arc::new(buffer);
         tracing::info!(instance = instance.name, %report, "the event buffer is open");
         let (newest, _) = watch::channel(buffer.newest().unwrap_or(Scn::ZERO));
         let touching =
@@ -104,8 +105,8 @@ impl LocalInstance {
             instance: instance.name.clone(),
             id: instance.id,
             source,
-            buffer: Arc::new(buffer),
-            store: Arc::new(InstanceStore::open(data.clone(), &instance.name)?),
+            buffer: buffer.clone(),
+            store: Arc::new(InstanceStore::open(data.clone(), &instance.name, buffer)?),
             ledger: Arc::new(SharedLedger::new(Ledger::default())),
             clock: clock.clone(),
             wanted: touching.map(|(channel, _)| channel.tables_at(&instance.name)).collect(),

@@ -13,6 +13,7 @@ use weft_core::time::Micros;
 
 use crate::node::error::NodeError;
 use crate::node::wall_clock::WallClock;
+use weft_storage::buffer::MmapBuffer;
 use weft_storage::data::files::remove_if_there;
 use weft_storage::data::records::RecordError;
 use weft_storage::data::spill::SpillFile;
@@ -28,6 +29,8 @@ fn store_error(path: impl Into<PathBuf>, cause: impl Trouble) -> StoreError {
 /// What is kept of one instance besides its event buffer.
 pub struct InstanceStore {
     data: Arc<DataDir>,
+    /// Makes room for a checkpoint, without which it could give up nothing newer.
+    buffer: Arc<MmapBuffer>,
     ledger: PathBuf,
     binlogs: PathBuf,
     copying: PathBuf,
@@ -39,12 +42,16 @@ impl InstanceStore {
     ///
     /// # Errors
     /// They cannot be read or written.
-    pub fn open(data: Arc<DataDir>, instance: &str) -> Result<InstanceStore, NodeError> {
+    pub fn open(
+        data: Arc<DataDir>,
+        instance: &str,
+        buffer: Arc<MmapBuffer>,
+    ) -> Result<InstanceStore, NodeError> {
         let (ledger, binlogs) = (data.ledger(instance), data.binlogs(instance));
         let path = data.stamps(instance);
         let stamps = StampLog::open(&path, saved_to(&ledger)).map_err(|error| store_error(&path, error))?;
         let copying = data.copying(instance);
-        Ok(InstanceStore { ledger, binlogs, copying, data, stamps: Mutex::new(stamps) })
+        Ok(InstanceStore { ledger, binlogs, copying, data, buffer, stamps: Mutex::new(stamps) })
     }
 }
 
@@ -77,7 +84,7 @@ impl CaptureStore for InstanceStore {
         // The capture waits for the lock.
         let stamps = self.stamps().file();
         stamps.and_then(|file| file.sync_data()).map_err(|error| store_error(self.data.path(), error))?;
-        chunk_file::save(&self.ledger, chunk_file::LEDGER, chunks.map(Ok))
+        chunk_file::save(&self.ledger, chunk_file::LEDGER, chunks.map(Ok), &|| self.buffer.make_room())
             .map_err(|error| store_error(&self.ledger, error))
     }
 
@@ -119,7 +126,7 @@ impl CaptureStore for InstanceStore {
 
     fn replace_by(&self, parts: SpilledChunks<'_>) -> Result<(), StoreError> {
         let parts = parts.map(|part| part.map_err(std::io::Error::other));
-        chunk_file::save(&self.copying, chunk_file::REPLACEMENT, parts)
+        chunk_file::save(&self.copying, chunk_file::REPLACEMENT, parts, &|| false)
             .map_err(|error| store_error(&self.copying, error))
     }
 
@@ -216,11 +223,16 @@ impl WatermarkStore for WatermarkFile {
 
 #[cfg(test)]
 mod tests {
+    use weft_storage::buffer::BufferOptions;
+
     use super::*;
 
     fn store(path: &std::path::Path) -> InstanceStore {
         let data = DataDir::open(path, "sh-1", "shop").expect("a directory of its own");
-        InstanceStore::open(Arc::new(data), "sh.main").expect("readable")
+        let options =
+            BufferOptions { instance: "sh.main".into(), budget_bytes: 1 << 20, segment_bytes: 4096 };
+        let (buffer, _) = MmapBuffer::open(&data.buffer("sh.main"), options).expect("readable");
+        InstanceStore::open(Arc::new(data), "sh.main", Arc::new(buffer)).expect("readable")
     }
 
     #[test]

@@ -14,6 +14,7 @@ use super::chain::{Chain, Completed, Follows, FramePlace};
 use super::layout::{DATA_AT, SegmentHead};
 use super::ring::Ring;
 use super::segment::{Segment, SegmentWriter};
+use crate::data::room::with_room;
 use crate::data::trouble::BEGIN_ANEW;
 
 /// Memory that is kept from one frame to the next, in bytes.
@@ -44,6 +45,8 @@ pub struct Appender {
     waiting: Vec<u8>,
     /// They.
     whole: Vec<Completed>,
+    /// Segments below this one were to go for the budget when the newest was made, unless they were kept.
+    pub evictable_below: u64,
     /// The last write failed: whoever appends is to know.
     has_failed: bool,
     scratch: Vec<u8>,
@@ -207,19 +210,14 @@ impl Appender {
     fn write_at(&mut self, ring: &Ring, at: u64, bytes: &[u8]) -> io::Result<()> {
         let needed_from = self.needed_from();
         let active = self.active.as_mut().expect("there is a segment with room");
-        let written = loop {
-            match active.write(at, bytes) {
-                Err(error) if is_disk_full(&error) && ring.reclaim_oldest(needed_from) => {}
-                written => break written,
-            }
-        };
+        let written = with_room(&|| ring.reclaim_oldest(needed_from), || active.write(at, bytes));
         self.has_failed = written.is_err();
         written
     }
 
     /// Number of the oldest segment that may not go: the newest one, or where the open transaction begins. Without its
     /// head that could not be published, so for a transaction larger than the budget the budget is overdrawn.
-    fn needed_from(&self) -> u64 {
+    pub fn needed_from(&self) -> u64 {
         let newest = self.newest().map_or(0, |newest| newest.head.number);
         let open = self.chain.open.and_then(|open| open.first).map(|first| first.segment);
         open.unwrap_or(newest).min(newest)
@@ -258,15 +256,11 @@ impl Appender {
     }
 
     /// Creates a segment within the budget, evicting the oldest; so too where the disk is full.
-    fn create(&self, ring: &Ring, head: SegmentHead) -> io::Result<Segment> {
+    fn create(&mut self, ring: &Ring, head: SegmentHead) -> io::Result<Segment> {
         let limit = self.needed_from();
-        while ring.file_bytes() + head.file_bytes > ring.options.budget_bytes && ring.reclaim_oldest(limit) {}
-        loop {
-            match Segment::create(&ring.directory, head.clone()) {
-                Err(error) if is_disk_full(&error) && ring.reclaim_oldest(limit) => {}
-                made => return made,
-            }
-        }
+        self.evictable_below = limit;
+        ring.fit_budget(head.file_bytes, limit);
+        with_room(&|| ring.reclaim_oldest(limit), || Segment::create(&ring.directory, head.clone()))
     }
 
     fn publish(&mut self, ring: &Ring, active: &Arc<Segment>, done: &Completed) {
@@ -309,8 +303,4 @@ impl Appender {
         self.chain.take_back();
         Ok(())
     }
-}
-
-fn is_disk_full(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }

@@ -21,6 +21,7 @@ use super::ring::Ring;
 use super::segment::Segment;
 use crate::data::files::{sync_directory_of, write_atomically};
 use crate::data::records;
+use crate::data::room::with_room;
 
 /// Of what other nodes sent.
 const COPIED_AGAIN: &str = "it is copied again";
@@ -52,6 +53,11 @@ impl Drop for MmapBuffer {
 }
 
 impl MmapBuffer {
+    /// Gives up the oldest history, for what a full disk does not take; whether there was any that may go.
+    pub fn make_room(&self) -> bool {
+        self.appender.lock().is_ok_and(|appender| self.ring.reclaim_oldest(appender.needed_from()))
+    }
+
     /// The ring with everything that was appended. What fails is told to whoever appends or publishes next, and after a panic
     /// what waited is read from the source again.
     fn shown(&self) -> &Ring {
@@ -85,7 +91,7 @@ impl MmapBuffer {
         }
         for (segment, end) in segments.iter().zip(&reached) {
             if end.sealed {
-                write_index(segment, end.offset, entries)?;
+                with_room(&|| self.make_room(), || write_index(segment, end.offset, entries))?;
             }
             *synced = match end.sealed {
                 true => Synced { segment: segment.head.number + 1, offset: 0 },
@@ -195,6 +201,17 @@ impl EventBuffer for MmapBuffer {
 
     fn limit_bytes(&self) -> u64 {
         self.ring.options.budget_bytes
+    }
+
+    fn keep_after(&self, saved: Scn) {
+        // Nothing is evicted meanwhile, nor after a panic.
+        let Ok(appender) = self.appender.lock() else { return };
+        *self.ring.kept_after.write().expect("nothing panics while it holds the SCN") = Some(saved);
+        self.ring.fit_budget(0, appender.evictable_below);
+    }
+
+    fn wants_checkpoint(&self) -> bool {
+        self.ring.is_mostly_kept()
     }
 
     fn reader(&self, after: Scn) -> Result<Box<dyn FrameReader>, BufferError> {

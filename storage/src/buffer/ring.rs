@@ -20,7 +20,7 @@ use crate::data::trouble::Trouble;
 pub struct BufferOptions {
     /// Full name of the instance, at most 400 bytes.
     pub instance: String,
-    /// Bytes that all segments together may take; overdrawn only where one transaction is larger.
+    /// Bytes that all segments together may take; overdrawn only by one large transaction, or until a checkpoint is saved.
     pub budget_bytes: u64,
     /// Bytes of a segment; a frame that is longer gets one of its own. At least 4096.
     pub segment_bytes: u64,
@@ -34,6 +34,8 @@ pub struct Ring {
     /// by others. Held for moments only, never over a disk operation.
     pub segments: RwLock<VecDeque<Arc<Segment>>>,
     pub newest: RwLock<Option<Scn>>,
+    /// Frames behind it are not evicted; None: nobody has asked for that.
+    pub kept_after: RwLock<Option<Scn>>,
     /// The appender has frames that readers cannot see yet.
     pub waits: AtomicBool,
 }
@@ -114,9 +116,31 @@ impl Ring {
         self.segments.write().expect("nothing panics while it holds the list").push_back(segment);
     }
 
+    /// Number of the oldest segment that a reader of what is kept needs.
+    fn kept_from(&self) -> u64 {
+        let after = *self.kept_after.read().expect("nothing panics while it holds the SCN");
+        let Some(after) = after.filter(|after| Some(*after) < self.newest()) else { return u64::MAX };
+        self.start(after).ok().flatten().map_or(0, |(segment, _)| segment.head.number)
+    }
+
+    /// Whether the full segments that are kept take half of all, or more.
+    pub fn is_mostly_kept(&self) -> bool {
+        let (from, all_bytes) = (self.kept_from(), self.file_bytes());
+        let segments = self.segments();
+        let full = segments.iter().rev().skip(1).take_while(|segment| segment.head.number >= from);
+        let kept_bytes: u64 = full.map(|segment| segment.head.file_bytes).sum();
+        kept_bytes > 0 && 2 * kept_bytes >= all_bytes
+    }
+
+    /// Evicts segments below `limit` until so many bytes more are within the budget, as far as they may go.
+    pub fn fit_budget(&self, more_bytes: u64, limit: u64) {
+        while self.file_bytes() + more_bytes > self.options.budget_bytes && self.reclaim_oldest(limit) {}
+    }
+
     /// Evicts the oldest segment, and those behind it that are of no use without it, if its number
-    /// is below `limit`; whether one went.
+    /// is below `limit` and it is not kept; whether one went.
     pub fn reclaim_oldest(&self, limit: u64) -> bool {
+        let limit = limit.min(self.kept_from());
         let oldest = self.segments().front().map(|segment| segment.head.number);
         oldest.is_some_and(|number| number < limit && self.drop_through(number, limit))
     }

@@ -5,11 +5,12 @@
 //! chunks as 8 little-endian bytes. Without it the file is not whole.
 
 use std::fs::File;
-use std::io::{self, BufReader};
+use std::io::{self, BufReader, Write};
 use std::path::Path;
 
 use super::files::replace_with;
 use super::records::{self, FileKind, RecordError, RecordReader};
+use super::room::{MakeRoom, RoomMakingWriter};
 
 /// A ledger checkpoint.
 pub const LEDGER: FileKind = FileKind { magic: *b"WEFTLEDG", version: 1 };
@@ -27,15 +28,18 @@ pub fn save(
     path: &Path,
     kind: FileKind,
     chunks: impl Iterator<Item = io::Result<Vec<u8>>>,
+    make_room: MakeRoom<'_>,
 ) -> io::Result<()> {
     replace_with(path, |file| {
-        io::Write::write_all(file, &kind.head())?;
+        let file = &mut RoomMakingWriter { file, make_room };
+        file.write_all(&kind.head())?;
         let mut count = 0_u64;
         for chunk in chunks {
             records::write(file, &chunk?)?;
             count += 1;
         }
-        records::write(file, &end_record(count))
+        records::write(file, &end_record(count))?;
+        file.flush()
     })
 }
 
@@ -104,11 +108,11 @@ mod tests {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let path = directory.path().join("ledger");
         assert!(load(&path, LEDGER).expect("readable").is_none());
-        save(&path, LEDGER, std::iter::empty()).expect("writable");
+        save(&path, LEDGER, std::iter::empty(), &|| false).expect("writable");
         assert_eq!(load_all(&path).expect("whole"), Vec::<Vec<u8>>::new());
         // A chunk may look like the end.
         let chunks = vec![vec![1; 100], Vec::new(), end_record(2).to_vec(), vec![2; 50]];
-        save(&path, LEDGER, chunks.iter().cloned().map(Ok)).expect("writable");
+        save(&path, LEDGER, chunks.iter().cloned().map(Ok), &|| false).expect("writable");
         assert_eq!(load_all(&path).expect("whole"), chunks);
         let whole = fs::read(&path).expect("readable");
         for cut in 0..whole.len() {

@@ -22,6 +22,7 @@ pub mod files;
 pub mod log_files;
 pub mod raft;
 pub mod records;
+pub mod room;
 pub mod spill;
 pub mod stamps;
 pub mod trouble;

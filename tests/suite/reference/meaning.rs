@@ -126,7 +126,7 @@ pub const KEYS: &[(&str, &str, &str)] = &[
         "sites.NAME.instances.NAME.buffer",
         "\"64GiB\"",
         "Most that the event buffer takes on the disk of each node of the site. What it has given up is read from the \
-         database's binlog again, while that is there",
+         database's binlog again, while that is there. It takes more for a larger transaction, or until the ledger is saved",
     ),
     (
         "sites.NAME.instances.NAME.segment",

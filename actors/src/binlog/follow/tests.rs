@@ -309,22 +309,6 @@ async fn versions_of_a_table_that_was_added_are_in_the_ledger_after_a_kill() {
     assert_eq!(versions(&killed), versions(&undisturbed(&log[..40])));
 }
 
-/// No checkpoint was written yet, and the buffer has dropped its beginning: what was changed before may be
-/// newer than anything that comes for it.
-#[tokio::test(start_paused = true)]
-async fn a_ledger_that_was_lost_with_the_beginning_of_the_buffer_has_a_horizon() {
-    let (log, buffer) = (log(1..=60), ModelBuffer::default());
-    let process = || SiteNode::start("a", Arc::new(buffer.clone()), ModelStore::default());
-    capture(&process().args, &log);
-    let mut whole = process();
-    whole.capture().await;
-    assert_eq!(whole.args.ledger.read().horizon(), Micros::ZERO);
-    buffer.forget_up_to(scn(40));
-    let mut left = process();
-    left.capture().await;
-    assert_eq!(left.args.ledger.read().horizon(), Micros::from_secs(506));
-}
-
 #[derive(Debug, Clone)]
 enum Event {
     /// The master captures so many transactions more.

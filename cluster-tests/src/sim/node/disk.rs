@@ -42,10 +42,14 @@ impl Disk {
         Disk { raft: ModelRaftDisk::default(), instances: (0..groups).map(files).collect() }
     }
 
-    /// Of what was not synced, some is left.
+    /// Of what was not synced, some is left. Now and then frames go that were.
     pub fn lose_power(&self, rng: &mut StdRng) {
         for InstanceFiles { buffer, store, .. } in &self.instances {
             let before = buffer.newest();
+            // A buffer without its beginning would leave a horizon, and a stop that is right.
+            if buffer.oldest() == Some(Scn::ZERO) && rng.random_bool(0.3) {
+                buffer.forget_syncs(100);
+            }
             buffer.lose_power(|unsynced| rng.random_range(0..=unsynced));
             store.lose_power(|unsynced| rng.random_range(0..=unsynced));
             saw_if(buffer.newest() < before, Situation::FramesLost);
@@ -57,28 +61,18 @@ impl Disk {
         self.instances.iter().for_each(|files| files.buffer.set_disk_full(is_full));
     }
 
-    /// The event buffers drop what they have held for so long.
+    /// The event buffers drop what they have held for so long, as far as they may.
     pub fn reclaim(&mut self, held_ms: u64) {
         for InstanceFiles { buffer, ends, .. } in &mut self.instances {
-            // No checkpoint is written meanwhile: see `rest`. What comes of a buffer that outruns them is a documented limit.
-            if buffer.waiting().is_some() {
-                ends.clear();
-                continue;
-            }
             ends.extend(buffer.newest().map(|newest| (now_ms(), newest)));
             while let Some((_, end)) = ends.pop_front_if(|(at, _)| *at + held_ms <= now_ms()) {
+                let end = end.min(buffer.kept_after());
                 // Not if it was begun anew meanwhile.
                 if buffer.oldest().is_some_and(|oldest| oldest < end) && buffer.newest() > Some(end) {
                     buffer.forget_up_to(end);
                 }
             }
         }
-    }
-
-    /// The process does not run: frames age only while checkpoints are written, as a real ring is far longer than
-    /// the time between two.
-    pub fn rest(&mut self) {
-        self.instances.iter_mut().for_each(|files| files.ends.clear());
     }
 
     pub fn forget_stamps(&self) {

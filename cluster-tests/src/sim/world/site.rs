@@ -69,7 +69,6 @@ impl NodeMachine {
     pub fn end_process(&mut self) {
         (self.process, self.frozen_at) = (None, None);
         self.disk.instances.iter().for_each(|files| files.buffer.lose_waiting());
-        self.disk.rest();
     }
 }
 

@@ -68,10 +68,7 @@ impl World {
                 process.leave();
                 machine.is_on = false;
             }
-            (NodeEvent::Freeze, None) => {
-                machine.frozen_at = Some(now_ms());
-                machine.disk.rest();
-            }
+            (NodeEvent::Freeze, None) => machine.frozen_at = Some(now_ms()),
             (NodeEvent::Thaw, Some(since)) => {
                 machine.frozen_at = None;
                 log::speaks(&machine.name);

@@ -66,6 +66,7 @@ impl MmapBuffer {
             options,
             segments: RwLock::default(),
             newest: RwLock::new(None),
+            kept_after: RwLock::new(None),
             waits: AtomicBool::new(false),
         };
         let failed = |error: io::Error| ring.write_error(&error);

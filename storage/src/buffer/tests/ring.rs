@@ -46,6 +46,7 @@ fn a_transaction_larger_than_the_budget_is_kept_whole() {
         assert_eq!(reader.next(), Ok(None));
     }
     buffer.append(&parts[19]).unwrap();
+    buffer.keep_after(scn(99));
     assert_eq!(drain(reader.as_mut()), Ok(parts.clone()));
     for pos in 3..30 {
         buffer.append(&sized(pos, 3000)).unwrap();
@@ -84,4 +85,40 @@ fn parts_that_are_read_again_replace_those_that_waited() {
     let (buffer, report) = open(directory.path(), roomy());
     assert_eq!(report.cut_bytes, 0, "nothing of the first attempt is left");
     assert_eq!(read_after(&buffer, scn(1)), Ok(parts));
+}
+
+#[test]
+fn what_no_checkpoint_has_goes_neither_for_the_budget_nor_for_a_full_disk() {
+    let directory = tempfile::tempdir().unwrap();
+    let (buffer, _) = open(directory.path(), options(40_960, 8192));
+    buffer.begin(scn(0)).unwrap();
+    buffer.keep_after(Scn::ZERO);
+    (1..=40).for_each(|pos| buffer.append(&sized(pos, 3000)).unwrap());
+    assert!(buffer.wants_checkpoint() && !buffer.make_room());
+    for saved in 0..=37 {
+        buffer.keep_after(scn(saved));
+        assert_eq!(read_after(&buffer, scn(saved)).unwrap().len() as u64, 40 - saved);
+    }
+    assert_eq!((segment_files(directory.path()).len(), buffer.wants_checkpoint()), (5, false));
+    while buffer.make_room() {}
+    assert_eq!(buffer.oldest(), Some(scn(36)));
+}
+
+#[test]
+fn a_buffer_that_gets_the_checkpoints_it_wants_stays_within_its_budget() {
+    let directory = tempfile::tempdir().unwrap();
+    let (buffer, _) = open(directory.path(), options(32_768, 8192));
+    buffer.begin(scn(0)).unwrap();
+    buffer.keep_after(Scn::ZERO);
+    let mut checkpoints = 0;
+    for pos in 1..=100 {
+        buffer.append(&sized(pos, 3000)).unwrap();
+        buffer.publish().unwrap();
+        assert!(segment_files(directory.path()).len() <= 4, "at {pos}");
+        if buffer.wants_checkpoint() {
+            buffer.keep_after(scn(pos));
+            checkpoints += 1;
+        }
+    }
+    assert_eq!(checkpoints, 25, "one for each half of it");
 }
