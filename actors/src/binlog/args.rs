@@ -86,10 +86,12 @@ pub struct ReplicatorArgs {
 }
 
 impl ReplicatorArgs {
-    /// No change that was captured of the instance has a later time.
+    /// No change that was captured of the instance has a later time, unless a clock was ahead.
     pub(super) fn versions_to(&self) -> Micros {
         let heartbeat = self.ledger.read().heartbeat().unwrap_or_else(|| self.clock.now());
-        heartbeat.max(self.board.get().raised_stamp)
+        // What was written while no node ran has no heartbeat behind it.
+        let recorded = self.ledger.newest_time().min(self.clock.now());
+        heartbeat.max(recorded).max(self.board.get().raised_stamp)
     }
 
     /// The server of this epoch lacks what was captured of it.

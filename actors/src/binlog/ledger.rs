@@ -7,9 +7,10 @@ use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinError;
 use weft_core::key_hash::KeyHash;
-use weft_core::ledger::{Ledger, LedgerView};
+use weft_core::ledger::{Ledger, LedgerView, SUB_MAPS};
 use weft_core::mark::Epoch;
 use weft_core::scn::LogPosition;
+use weft_core::time::Micros;
 use weft_core::version::Version;
 
 use crate::offload::offload;
@@ -115,6 +116,11 @@ impl SharedLedger {
     /// The newest version of the key; None if it was not changed since the horizon.
     pub fn newest(&self, key: &KeyHash) -> Option<Version> {
         self.read().newest(key)
+    }
+
+    /// The time of the newest version of any key. Looks at all, and lets the capture in between.
+    pub fn newest_time(&self) -> Micros {
+        (0..SUB_MAPS).filter_map(|at| self.read().newest_time(at)).max().unwrap_or_default()
     }
 
     /// Runs `change` on the ledger. Only the capture calls it.

@@ -184,4 +184,12 @@ mod tests {
             assert_eq!(second.buffer.digest(scn(4)), history, "{left} were left");
         }
     }
+
+    /// A node that loses its disk in the next epoch refuses what is older than that.
+    #[tokio::test(start_paused = true)]
+    async fn versions_behind_the_last_heartbeat_count_among_those_of_an_epoch() {
+        let disk = Default::default();
+        capture(&process(&disk), &log(&[(HEARTBEAT, 500), (&[1], 700)]));
+        assert_eq!(restored(&disk).versions_to(), Micros::from_secs(700));
+    }
 }

@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 use weft_actors::binlog::gap;
 use weft_actors::node::fill::CopyError;
 use weft_actors::node::post::Post;
-use weft_core::ledger::SUB_MAPS;
 use weft_core::site::DirectionName;
 use weft_core::tables::TableFilter;
 use weft_mysql::apply::table_session::TableSession;
@@ -47,10 +46,7 @@ async fn carry_out(request: CopyRequest, runtime: &Runtime, post: &Post) -> Resu
             require_captured(runtime, post, &channel, &tables)?;
             question.answer(&mut open(runtime, post).await?, &tables).await?
         }
-        CopyRequest::NewestVersion => {
-            let ledger = &capture()?.ledger;
-            json!((0..SUB_MAPS).filter_map(|at| ledger.read().newest_time(at)).max().unwrap_or_default())
-        }
+        CopyRequest::NewestVersion => json!(capture()?.ledger.newest_time()),
         CopyRequest::Tip => json!(gap::tip_behind(capture()?).ok_or_else(|| not_captured(post))?),
         CopyRequest::List => {
             let books = runtime.books.iter().filter(|book| book.direction.to == post.instance);
