@@ -10,12 +10,15 @@ use weft_core::binlog::readers::ReaderPlaces;
 use weft_core::feed::captured::CapturedFeeds;
 use weft_core::gtid::GtidPosition;
 use weft_core::instance::InstanceId;
+use weft_core::ledger::checkpoint::Checkpoint;
 use weft_core::scn::Scn;
 use weft_core::tables::TableFilter;
 use weft_core::time::Micros;
 use weft_core::transaction::Transaction;
 
+use super::error::CaptureError;
 use super::ledger::SharedLedger;
+use super::restore::decode;
 use super::status::SourceHealth;
 use crate::board::Board;
 use crate::ports::{CaptureStore, Clock, EventBuffer, Source, StoreError};
@@ -37,6 +40,26 @@ impl Reached {
             self.scn = scn;
             transaction.header.gtid.iter().for_each(|gtid| self.gtids.advance(gtid));
         }
+    }
+
+    /// Passes all frames that may have left versions in this image: a ledger has them before anybody is told, and before the disk.
+    ///
+    /// # Errors
+    /// The disk does not take them, or they cannot be read.
+    pub(crate) fn cover(&mut self, image: &Checkpoint, buffer: &dyn EventBuffer) -> Result<(), CaptureError> {
+        buffer.publish()?;
+        let to = image.scn().min(buffer.newest().unwrap_or(Scn::ZERO));
+        if self.scn < to {
+            let mut reader = buffer.reader(self.scn)?;
+            while let Some(frame) = reader.next()? {
+                let transaction = decode(&frame)?;
+                if transaction.header.scn.transaction() > to {
+                    break;
+                }
+                self.pass(&transaction);
+            }
+        }
+        Ok(())
     }
 }
 

@@ -1,10 +1,9 @@
 //! Ledger checkpoints: so that a start does not read the whole buffer again.
 //!
-//! A checkpoint is an exact image of the ledger at an SCN, and how far capture had come by GTID, at that
-//! SCN or before: `SCN GTIDs` as text, with the SCN that the GTIDs belong to. It is taken between two
-//! transactions, and saved only once every frame that left entries in it is durable, so that no version
-//! outlives the transaction that made it. The event buffer keeps all frames behind the last one, so that the two
-//! together are the ledger at any instant.
+//! A checkpoint is how far capture had come, `SCN GTIDs` as text, and an image of the ledger between two transactions. The
+//! image has every frame up to its own SCN, and none behind that of the text. It is saved only once these frames are durable,
+//! so that no version outlives the transaction that made it. The event buffer keeps all frames behind the image's SCN, so that
+//! the two together are the ledger at any instant.
 
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
@@ -93,21 +92,23 @@ impl Checkpoints {
 
     pub(super) fn save(&self, _saving: &MutexGuard<'_, ()>) -> Result<Option<Scn>, StoreError> {
         // Before the ledger: the frames between the two are read again at a start, and none is left out.
-        let Reached { scn: reached_to, gtids } = self.reached.get();
-        let reached = format!("{reached_to} {gtids}");
-        let image = {
+        let mut reached = self.reached.get();
+        let recorded_to = reached.scn;
+        let mut image = {
             let ledger = self.ledger.read();
             if ledger.is_midway() {
                 return Ok(None);
             }
             ledger.checkpoint()
         };
-        self.buffer
-            .sync()
+        reached
+            .cover(&image, self.buffer.as_ref())
+            .and_then(|()| Ok(self.buffer.sync()?))
             .map_err(|error| StoreError { path: "event buffer".into(), cause: error.to_string() })?;
-        let scn = image.scn();
+        image.set_back(recorded_to);
+        let (scn, reached) = (image.scn(), format!("{} {}", reached.scn, reached.gtids));
         self.store.save_ledger(&mut std::iter::once(reached.into_bytes()).chain(image.into_chunks()))?;
-        self.buffer.keep_after(scn.min(reached_to));
+        self.buffer.keep_after(scn);
         Ok(Some(scn))
     }
 }

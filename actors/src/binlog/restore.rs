@@ -171,17 +171,21 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn what_the_buffer_has_lost_before_its_checkpoint_gets_the_stamps_that_it_had() {
         let log = log(&[(&[1], 500), (&[1], 500), (HEARTBEAT, 501), (&[1], 502)]);
-        for left in 0..=log.len() {
+        for (told, left) in (1..=log.len()).flat_map(|told| (0..=log.len()).map(move |left| (told, left))) {
             let disk = Default::default();
             let first = restored(&disk);
+            // Capture says how far it is once for each read of the dump.
+            capture(&first, &log[..told]);
+            let reached = first.reached.get();
             capture(&first, &log);
+            first.reached.set(reached);
             Checkpoints::of(&first).write().expect("memory takes it");
             let history = first.buffer.digest(scn(4));
             disk.0.forget_syncs(log.len());
             disk.0.lose_power(|_| left);
             let second = restored(&disk);
             capture(&second, &log);
-            assert_eq!(second.buffer.digest(scn(4)), history, "{left} were left");
+            assert_eq!(second.buffer.digest(scn(4)), history, "{told} were told of, {left} left");
         }
     }
 

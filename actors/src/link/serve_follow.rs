@@ -186,19 +186,13 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
                 let is_whole = !ledger.is_midway() && Some(ledger.scn()) >= newest;
                 is_whole.then(|| ledger.checkpoint())
             };
-            // Nothing came meanwhile, so that the image is the one of the newest transaction.
-            if let (Some(image), Some(newest)) = (image, newest)
-                && args.buffer.newest() == Some(newest)
-                && reached.scn > Scn::ZERO
-            {
-                let mut reader = args.buffer.reader(reached.scn).map_err(cannot_read)?;
-                while reached.scn < newest {
-                    let Some(frame) = reader.next().map_err(cannot_read)? else { break };
-                    reached.pass(
-                        &frame::decode(&frame).map_err(|cause| LinkError::CannotServe(cause.to_string()))?,
-                    );
+            if let Some(image) = image.filter(|_| newest.is_some() && reached.scn > Scn::ZERO) {
+                let covered = reached.cover(&image, args.buffer.as_ref());
+                covered.map_err(|cause| LinkError::CannotServe(cause.to_string()))?;
+                // Else frames came meanwhile, and nobody knows whether the image has them.
+                if Some(reached.scn) == newest {
+                    return Ok((image, reached));
                 }
-                return Ok((image, reached));
             }
             if Instant::now() >= self.standing_due {
                 self.say(ToFollower::NotYet).await?;

@@ -77,9 +77,14 @@ impl Ledger {
 }
 
 impl Checkpoint {
-    /// The SCN that the image was taken at.
+    /// Up to where (inclusive) the binlog is in it.
     pub fn scn(&self) -> Scn {
         self.scn
+    }
+
+    /// Has whoever loads it read the frames behind `scn` again, though it may have them.
+    pub fn set_back(&mut self, scn: Scn) {
+        self.scn = self.scn.min(scn);
     }
 
     /// All parts in the order in which [`Loader`] takes them: the head, then the sub-maps.

@@ -146,6 +146,25 @@ async fn a_follower_whose_disk_is_full_sends_its_readers_elsewhere_until_it_has_
     assert!(!status.fails_here && status.standstill.is_none(), "{status:?}");
 }
 
+/// The follower got versions without their frame, read it from the source itself, and stamped its rows above themselves.
+#[tokio::test(start_paused = true)]
+async fn a_master_whose_last_frame_waits_for_the_disk_gives_no_ledger_that_has_it() {
+    let (log, site, buffer) = (log(1..=30), Arc::new(SitePipes::default()), ModelBuffer::default());
+    let (mut a, mut b) = (SiteNode::start("a", Arc::new(buffer.clone()), ModelStore::default()), node("b"));
+    a.capture().await;
+    a.listen(&site, []);
+    capture(&a.args, &log[..20]);
+    let told = a.args.reached.get();
+    buffer.set_disk_full(true);
+    capture(&a.args, &log[..21]);
+    a.args.reached.set(told);
+    b.follow(&site, "a").await;
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    b.capture().await;
+    capture(&b.args, &log);
+    check(&b, &undisturbed(&log));
+}
+
 /// Node a captured one more transaction than the others got, and described its table before an ALTER that b
 /// saw.
 #[tokio::test(start_paused = true)]
