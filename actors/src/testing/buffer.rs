@@ -81,10 +81,10 @@ impl ModelBuffer {
         self.held().kept_after
     }
 
-    /// The disk had not stored so many of the last frames of which it said so.
+    /// The disk has not stored so many of the last frames, whatever it said.
     pub fn forget_syncs(&self, frames: usize) {
         let mut held = self.held();
-        held.synced = held.synced.saturating_sub(frames);
+        held.synced = held.synced.min(held.frames.len().saturating_sub(frames));
     }
 
     /// The machine loses its power: of the frames since the last sync, only so many are left as `kept` says,

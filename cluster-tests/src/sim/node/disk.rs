@@ -42,14 +42,10 @@ impl Disk {
         Disk { raft: ModelRaftDisk::default(), instances: (0..groups).map(files).collect() }
     }
 
-    /// Of what was not synced, some is left. Now and then frames go that were.
+    /// Of what was not synced, some is left.
     pub fn lose_power(&self, rng: &mut StdRng) {
         for InstanceFiles { buffer, store, .. } in &self.instances {
             let before = buffer.newest();
-            // A buffer without its beginning would leave a horizon, and a stop that is right.
-            if buffer.oldest() == Some(Scn::ZERO) && rng.random_bool(0.3) {
-                buffer.forget_syncs(100);
-            }
             buffer.lose_power(|unsynced| rng.random_range(0..=unsynced));
             store.lose_power(|unsynced| rng.random_range(0..=unsynced));
             saw_if(buffer.newest() < before, Situation::FramesLost);

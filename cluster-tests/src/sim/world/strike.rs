@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
+use rand::Rng;
 use weft_actors::ports::EventBuffer;
+use weft_actors::testing::buffer::ModelBuffer;
+use weft_core::buffer::frame;
 use weft_core::scn::Scn;
 
 use super::World;
@@ -59,7 +62,15 @@ impl World {
                 let keeps_frames =
                     instances.iter().any(|one| must_keep_frames(&self.setup, &one.instance.server()));
                 match event {
-                    NodeEvent::PowerOff if !keeps_frames => machine.disk.lose_power(&mut self.rng),
+                    NodeEvent::PowerOff if !keeps_frames => {
+                        for (files, one) in machine.disk.instances.iter().zip(instances.iter()) {
+                            if files.buffer.oldest() == Some(Scn::ZERO) && self.rng.random_bool(0.3) {
+                                let frames = replaceable_frames(&files.buffer, &one.instance.server());
+                                files.buffer.forget_syncs(frames.min(100));
+                            }
+                        }
+                        machine.disk.lose_power(&mut self.rng);
+                    }
                     NodeEvent::Replace => machine.disk = Disk::new(site, self.setup.groups, &self.tap),
                     _ => {}
                 }
@@ -128,4 +139,20 @@ fn must_keep_frames(setup: &Setup, server: &ModelServer) -> bool {
     server.is_set_back
         // What is read again from a promoted server arrives again, and one way no version tells so.
         || (setup.is_one_way() && (setup.fails_over || server.retired.is_some()))
+}
+
+/// How many of its last frames a buffer with the whole history may lose though they were synced. Beyond that, or without its
+/// beginning, a stop would be right.
+fn replaceable_frames(buffer: &ModelBuffer, server: &ModelServer) -> usize {
+    let mut reader = buffer.reader(Scn::ZERO).expect("it has its beginning");
+    let frames = std::iter::from_fn(|| reader.next().expect("it is in memory"));
+    match server.retired {
+        _ if server.may_have_gap() => 0,
+        // An empty one begins with the newest epoch, and refuses what is older.
+        Some(_) => {
+            let ends = |frame: &[u8]| frame::peek(frame).is_ok_and(|prefix| prefix.completes().is_some());
+            frames.skip_while(|frame| !ends(frame)).skip(1).count()
+        }
+        None => frames.count(),
+    }
 }
