@@ -119,9 +119,10 @@ impl ModelBuffer {
         self.held().waiting.clone()
     }
 
-    /// The process ends.
-    pub fn lose_waiting(&self) {
-        self.held().waiting = None;
+    /// The process ends: what waits is lost, and nothing is evicted until the next one has its ledger.
+    pub fn close(&self) {
+        let mut held = self.held();
+        (held.waiting, held.kept_after) = (None, Scn::ZERO);
     }
 
     fn held(&self) -> MutexGuard<'_, BufferContent> {

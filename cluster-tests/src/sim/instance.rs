@@ -60,6 +60,8 @@ pub struct ModelServer {
     pub sent: usize,
     /// What crashes and promotions took.
     pub lost: Vec<Logged>,
+    /// What all servers before this one logged, at their places.
+    pub logged_before: Vec<Logged>,
     /// Some of that was sent to a dump: capture may stop.
     pub is_set_back: bool,
     /// So many transactions are in no binlog file any more.
@@ -133,6 +135,7 @@ impl ModelServer {
     pub fn promote(&mut self, kept: usize) {
         self.lose(kept);
         let promoted = self.database.promoted(kept, self.database.server_id + SERVER_ID_STEP);
+        self.logged_before.extend_from_slice(&self.database.binlog);
         self.retired = Some(std::mem::replace(&mut self.database, promoted));
         self.dumps_by_gtid = 0;
     }

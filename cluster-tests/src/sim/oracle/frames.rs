@@ -79,13 +79,12 @@ impl FrameOracle {
         // A server that lost a transaction gives its GTID again, but in another file.
         let end = LogPosition { log_index: scn.log_index, log_pos: scn.log_pos };
         let is_it = |logged: &&Logged| (logged.gtid, logged.end) == (gtid, end);
-        // What a promoted server has lost may still be read of the one before it, at that one's place.
-        let mut of_retired = server.retired.iter().flat_map(|retired| &retired.binlog);
+        // What a promoted server has lost may still be read of one before it, at that one's place.
         let lost = server
             .lost
             .iter()
             .find(is_it)
-            .or_else(|| of_retired.find(is_it).filter(|logged| server.has_lost(logged)));
+            .or_else(|| server.logged_before.iter().find(is_it).filter(|logged| server.has_lost(logged)));
         if self.lacks && lost.is_none() && scn > self.newest {
             return Err(Failure::new(
                 Broken::LossNotSeen,
@@ -129,11 +128,13 @@ impl FrameOracle {
 ///
 /// # Errors
 /// The frame is among them.
-pub fn waits(args: &ReplicatorArgs, frame: FrameRef) -> Result<(), Failure> {
+pub fn waits(instance: &Instance, args: &ReplicatorArgs, frame: FrameRef) -> Result<(), Failure> {
     saw(Situation::FrameWaited);
     let TransactionHeader { scn, gtid, .. } = &decode(&[frame])[0].header;
     let reached = args.reached.get();
-    match gtid.as_ref().is_some_and(|gtid| reached.gtids.has(gtid)) {
+    // The node may have passed another transaction of that GTID, which a crash took from the server.
+    let is_given_again = instance.server().lost.iter().any(|lost| *gtid == Some(Gtid::MariaDb(lost.gtid)));
+    match gtid.as_ref().is_some_and(|gtid| reached.gtids.has(gtid)) && !is_given_again {
         true => {
             Err(Failure::new(Broken::ClaimsTooMuch, format!("{scn} of {} waits: {reached:?}", args.instance)))
         }

@@ -68,7 +68,7 @@ impl NodeMachine {
 
     pub fn end_process(&mut self) {
         (self.process, self.frozen_at) = (None, None);
-        self.disk.instances.iter().for_each(|files| files.buffer.lose_waiting());
+        self.disk.instances.iter().for_each(|files| files.buffer.close());
     }
 }
 

@@ -69,7 +69,7 @@ impl World {
                         && let Some(post) = machine.awake().and_then(|process| process.posts().get(group))
                         && let Some(captured) = &post.captured
                     {
-                        frames::waits(&captured.args, frame)?;
+                        frames::waits(&one.instance, &captured.args, frame)?;
                     }
                 }
                 let process = one.serving.node().and_then(|node| machines[node].awake());
