@@ -89,7 +89,7 @@ fn roll_forward(
         tracing::warn!(
             instance = args.instance,
             horizon_us = horizon.0,
-            "versions are lost: older changes are refused"
+            "versions are lost: older changes are refused; run `weft verify`"
         );
         ledger.raise_horizon(horizon);
     }
