@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use weft_core::binlog::begin::StartAt;
 use weft_core::binlog::readers::ReaderPlaces;
+use weft_core::buffer::frame;
 use weft_core::feed::captured::CapturedFeeds;
 use weft_core::gtid::GtidPosition;
 use weft_core::instance::InstanceId;
@@ -18,7 +19,6 @@ use weft_core::transaction::Transaction;
 
 use super::error::CaptureError;
 use super::ledger::SharedLedger;
-use super::restore::decode;
 use super::status::SourceHealth;
 use crate::board::Board;
 use crate::ports::{CaptureStore, Clock, EventBuffer, Source, StoreError};
@@ -52,7 +52,7 @@ impl Reached {
         if self.scn < to {
             let mut reader = buffer.reader(self.scn)?;
             while let Some(frame) = reader.next()? {
-                let transaction = decode(&frame)?;
+                let transaction = frame::decode(&frame)?;
                 if transaction.header.scn.transaction() > to {
                     break;
                 }

@@ -1,5 +1,6 @@
 //! Why a capture ends.
 
+use weft_core::buffer::frame::FrameError;
 use weft_core::capture::EngineError;
 
 use crate::ports::{BufferError, SourceError, StoreError};
@@ -54,6 +55,12 @@ impl CaptureError {
             | CaptureError::Engine(_)
             | CaptureError::Stopped(_) => true,
         }
+    }
+}
+
+impl From<FrameError> for CaptureError {
+    fn from(error: FrameError) -> CaptureError {
+        CaptureError::Stopped(format!("the event buffer holds a damaged frame: {error}"))
     }
 }
 

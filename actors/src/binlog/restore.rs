@@ -5,13 +5,12 @@ use weft_core::buffer::restore::LostVersions;
 use weft_core::ledger::Ledger;
 use weft_core::scn::Scn;
 use weft_core::stamp;
-use weft_core::transaction::{Body, Transaction};
+use weft_core::transaction::Body;
 
 use super::args::{Reached, ReplicatorArgs};
 use super::checkpoint::{self, Checkpoints, LoadError};
 use super::error::CaptureError;
 use super::replace::finish_replacing;
-use crate::ports::FrameRef;
 
 /// Brings the ledger to the end of the buffer, and gives how far capture came: exactly, as at another server a
 /// transaction that is in the buffer must not be read again. What a copy left unfinished is dropped.
@@ -73,7 +72,7 @@ fn roll_forward(
         LostVersions::between((reached.scn > Scn::ZERO).then_some(known), oldest, buffer.digest(oldest));
     let mut reader = buffer.reader(known.min(reached.scn).max(oldest))?;
     while let Some(bytes) = reader.next()? {
-        let transaction = decode(&bytes)?;
+        let transaction = frame::decode(&bytes)?;
         // Also what the ledger had passed already: its tables may not have been wanted then, and were later.
         stamp::record_captured(&transaction, ledger);
         if let Some(time) = stamp::raised_time(&transaction, args.id) {
@@ -94,11 +93,6 @@ fn roll_forward(
         ledger.raise_horizon(horizon);
     }
     Ok(())
-}
-
-pub(super) fn decode(frame: &FrameRef) -> Result<Transaction, CaptureError> {
-    frame::decode(frame)
-        .map_err(|error| CaptureError::Stopped(format!("the event buffer holds a damaged frame: {error}")))
 }
 
 #[cfg(test)]

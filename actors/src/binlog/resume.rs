@@ -9,6 +9,7 @@ use weft_core::binlog::resume::{
     Answering, Begun, BufferedHistory, CaptureProgress, CapturedServer, Resume, captured_flavour,
     horizon_without_frames, resume, split_log_name,
 };
+use weft_core::buffer::frame;
 use weft_core::capture::{ListedGtids, refuse_unlogged};
 use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem};
 use weft_core::gtid::{Gtid, GtidPosition};
@@ -23,7 +24,7 @@ use super::names::name_case;
 use super::pipe::add_to_catalog;
 use super::place::Place;
 use super::replace::hold_nothing;
-use super::restore::{decode, restore_ledger};
+use super::restore::restore_ledger;
 use super::starts::{self, ChannelStarts};
 use crate::metrics;
 use crate::ports::{CaptureStart, EpochStart, EventBuffer, SourceError, SourceIdentity, StreamFrom};
@@ -246,7 +247,7 @@ fn newest_gtid(buffer: &dyn EventBuffer, newest: Scn) -> Result<Option<Gtid>, Ca
     let mut reader = buffer.reader(buffer.oldest().map_or(file, |oldest| oldest.max(file)))?;
     let mut gtid = None;
     while let Some(frame) = reader.next()? {
-        gtid = decode(&frame)?.header.gtid;
+        gtid = frame::decode(&frame)?.header.gtid;
     }
     Ok(gtid)
 }

@@ -15,7 +15,7 @@ use weft_core::transaction::{Body, Transaction};
 use crate::binlog::args::{Reached, ReplicatorArgs};
 use crate::binlog::error::CaptureError;
 use crate::binlog::replace::{HistoryCopy, add_entries, keep_stamps};
-use crate::binlog::restore::{decode, restore_ledger};
+use crate::binlog::restore::restore_ledger;
 use crate::binlog::status::clock_skew_us;
 use crate::ports::{FrameReader, WatermarkStore};
 
@@ -74,7 +74,7 @@ impl History {
         };
         let mut turn = 0;
         while let Some(frame) = reader.next()? {
-            let transaction = decode(&frame)?;
+            let transaction = frame::decode(&frame)?;
             self.args.ledger.write(|ledger| stamp::record_captured(&transaction, ledger));
             self.args.reached.update(|reached| reached.pass(&transaction));
             note_heartbeat(&self.args, &transaction);
