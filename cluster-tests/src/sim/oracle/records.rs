@@ -2,6 +2,7 @@
 //! loser of a conflict.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 
 use weft_core::filter::verdict::Verdict;
 use weft_core::key_hash::KeyHash;
@@ -16,6 +17,8 @@ use crate::sim::row::{self, RowPlace};
 pub struct RecordOracle {
     /// Versions that applications gave to rows, and whether one has written upon that.
     writes: BTreeMap<(RowPlace, Version), bool>,
+    /// Versions with which a row is not there: of deletes, and of evictions.
+    absences: BTreeSet<(RowPlace, Version)>,
 }
 
 impl RecordOracle {
@@ -23,6 +26,23 @@ impl RecordOracle {
     pub fn written(&mut self, place: RowPlace, version: Version, upon: Option<Version>) {
         self.writes.entry((place, version)).or_insert(false);
         self.writes.extend(upon.filter(|upon| *upon != version).map(|upon| ((place, upon), true)));
+    }
+
+    pub fn absent(&mut self, place: RowPlace, version: Version) {
+        self.absences.insert((place, version));
+    }
+
+    /// A delete loses nothing to an eviction. Where the row is not there, no lock makes one see the other.
+    fn is_delete_before_eviction(&self, write: &(RowPlace, Version)) -> bool {
+        let later = (Bound::Excluded(write), Bound::Unbounded);
+        let next = self
+            .writes
+            .range(later)
+            .map(|(write, _)| write)
+            .take(1)
+            .chain(self.absences.range(later).take(1));
+        self.absences.contains(write)
+            && next.min().is_some_and(|(place, next)| *place == write.0 && next.removed)
     }
 
     /// Everything is quiet. `newest`: the greatest version of a row.
@@ -44,7 +64,7 @@ impl RecordOracle {
                 || forgotten.contains(&(*table, *id))
         };
         let mut lost = unseen.filter(|(place, version)| newest(*place) != Some(*version));
-        match lost.find(|write| !is_on_record(write)) {
+        match lost.find(|write| !is_on_record(write) && !self.is_delete_before_eviction(write)) {
             Some((place, version)) => {
                 Err(Failure::new(Broken::NotOnRecord, format!("{place:?} of {version:?}")))
             }
@@ -71,4 +91,33 @@ fn evicted_without_version(logged: &Logged) -> Vec<RowPlace> {
     });
     let deleted = logged.changes().into_iter().filter(|(_, row)| has_one && row.is_none());
     deleted.map(|(place, _)| place).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use weft_core::instance::InstanceId;
+    use weft_core::time::Micros;
+
+    use super::*;
+
+    #[test]
+    fn only_a_delete_that_an_eviction_follows_needs_no_record() {
+        let (place, at) = ((1, 20), |time| Version::new(Micros(time), InstanceId(1)));
+        for (is_delete, is_written_between, holds) in
+            [(true, false, true), (false, false, false), (true, true, false)]
+        {
+            let mut oracle = RecordOracle::default();
+            oracle.written(place, at(1), None);
+            if is_delete {
+                oracle.absent(place, at(1));
+            }
+            oracle.absent(place, at(3).evicted());
+            oracle.written(place, at(4), is_written_between.then(|| at(2)));
+            assert_eq!(
+                oracle.settled(&[], |_| Some(at(4))).is_ok(),
+                holds,
+                "{is_delete} {is_written_between}"
+            );
+        }
+    }
 }

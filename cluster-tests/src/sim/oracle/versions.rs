@@ -91,13 +91,16 @@ impl VersionOracle {
         }
         saw_if(frames.len() > 1, Situation::LargeTransaction);
         self.check_bases(at, frames)?;
+        let changes = logged.changes();
         let rows = frames.iter().filter_map(Transaction::rows).flat_map(|rows| &rows.rows);
         for row in rows.filter(|_| !logged.foreign) {
             for place in row.keys().map(|key| self.places[&key]) {
                 self.records.written(place, row.version, self.known.get(&(at.site, place)).copied());
+                if let Some((_, None)) = changes.iter().rfind(|(changed, _)| *changed == place) {
+                    self.records.absent(place, row.version);
+                }
             }
         }
-        let changes = logged.changes();
         for frame in frames {
             let Some(rows) = frame.rows() else { continue };
             self.check_clock(at.site, logged, frame, frames)?;
@@ -111,6 +114,9 @@ impl VersionOracle {
             for (key, version) in stamped.chain(of_rows.iter().map(|silent| (silent.key, silent.version))) {
                 let known = self.known.entry((at.site, self.places[&key])).or_insert(version);
                 *known = version.max(*known);
+                if version.removed {
+                    self.records.absent(self.places[&key], version);
+                }
             }
             for row in &rows.rows {
                 let place = self.places[&row.key];
