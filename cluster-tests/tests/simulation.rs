@@ -148,7 +148,12 @@ fn sites_go_on_behind_a_gap_when_an_operator_says_so() {
 
 #[test]
 fn what_the_event_buffer_has_dropped_is_read_again_or_refused() {
-    holds(Scene::Refill, &[Shape::Pair, Shape::OneWay, Shape::Chain], 6, &[Refilled, RefillRefused]);
+    holds(
+        Scene::Refill,
+        &[Shape::Pair, Shape::OneWay, Shape::Chain],
+        6,
+        &[Refilled, RefillRefused, BothEndsLost],
+    );
 }
 
 #[test]

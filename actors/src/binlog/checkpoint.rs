@@ -128,15 +128,18 @@ pub enum LoadError {
     Damaged(#[from] CheckpointError),
     #[error("the ledger checkpoint is cut short")]
     Short,
+    /// Its image has all frames up to `image`.
     #[error("the event buffer has lost frames that the ledger checkpoint knows of")]
-    Ahead,
+    Ahead { image: Scn, reached: Reached },
 }
+
+pub type Loaded = Result<Option<(Ledger, Reached)>, LoadError>;
 
 /// Loads the newest checkpoint, for a buffer that ends at `newest`; None if there is none.
 ///
 /// # Errors
 /// It cannot be read, is damaged, or does not go with that buffer.
-pub fn load(store: &dyn CaptureStore, newest: Option<Scn>) -> Result<Option<(Ledger, Reached)>, LoadError> {
+pub fn load(store: &dyn CaptureStore, newest: Option<Scn>) -> Loaded {
     let Some(chunks) = store.load_ledger()? else { return Ok(None) };
     let mut chunks = chunks.into_iter();
     let (Some(reached), Some(head)) = (chunks.next(), chunks.next()) else { return Err(LoadError::Short) };
@@ -147,7 +150,7 @@ pub fn load(store: &dyn CaptureStore, newest: Option<Scn>) -> Result<Option<(Led
     }
     let ledger = loader.finish()?;
     if is_ahead_of_buffer(&ledger, reached.scn, newest) {
-        return Err(LoadError::Ahead);
+        return Err(LoadError::Ahead { image: ledger.scn(), reached });
     }
     Ok(Some((ledger, reached)))
 }

@@ -3,8 +3,9 @@
 //!
 //! [`actor`] owns the life of a replicator: it finds where to go on, runs the capture in a task of
 //! its own, and starts it again for ever. [`capture`] reads the dump into a [`pipe`], which runs the engine.
-//! [`restore`] brings the ledger to where the buffer ends, `resume` finds the place in the binlog, and `starts`
-//! stores where channels begin. `readers` stops a capture whose readers have more than its server.
+//! [`restore`] brings the ledger to where the buffer ends, `regain` reads a lost end of the buffer again,
+//! `resume` finds the place in the binlog, and `starts` stores where channels begin.
+//! `readers` stops a capture whose readers have more than its server.
 //! [`refill`] reads history that the buffer does not hold any more from the instance again. [`follow`] copies
 //! what another node captures, and `replace` puts a first copy in the place of what was held. [`gap`] goes on
 //! behind changes that were lost, and [`chunk`] places the rows that a copy has read.
@@ -25,6 +26,7 @@ pub mod pipe;
 pub mod place;
 mod readers;
 pub mod refill;
+pub(crate) mod regain;
 mod replace;
 pub mod restore;
 mod resume;

@@ -1,5 +1,7 @@
 //! The ledger is brought to where the event buffer ends, before a capture or a follower goes on.
 
+use std::sync::MutexGuard;
+
 use weft_core::buffer::frame;
 use weft_core::buffer::restore::LostVersions;
 use weft_core::ledger::Ledger;
@@ -8,13 +10,23 @@ use weft_core::stamp;
 use weft_core::transaction::Body;
 
 use super::args::{Reached, ReplicatorArgs};
-use super::checkpoint::{self, Checkpoints, LoadError};
+use super::checkpoint::{self, Checkpoints, LoadError, Loaded};
 use super::error::CaptureError;
 use super::replace::finish_replacing;
 
+#[derive(Debug, PartialEq)]
+pub(crate) enum Restored {
+    To(Reached),
+    /// Checkpoint and buffer together would lack versions, and are left as they are: the master or the source may have what is
+    /// missing. `ahead`: only the frames up to here, where the checkpoint is.
+    Lacking {
+        ahead: Option<Reached>,
+    },
+}
+
 /// Brings the ledger to the end of the buffer, and gives how far capture came: exactly, as at another server a
 /// transaction that is in the buffer must not be read again. What a copy left unfinished is dropped.
-pub(crate) fn restore_ledger(args: &ReplicatorArgs) -> Result<Reached, CaptureError> {
+pub(crate) fn restore_ledger(args: &ReplicatorArgs) -> Result<Restored, CaptureError> {
     if args.store.is_void()? {
         tracing::warn!(
             instance = args.instance,
@@ -33,12 +45,41 @@ pub(crate) fn restore_ledger(args: &ReplicatorArgs) -> Result<Reached, CaptureEr
         let mut reached = args.reached.get();
         args.ledger.write(|ledger| roll_forward(args, ledger, &mut reached))?;
         args.reached.update(|current| current.clone_from(&reached));
-        return Ok(reached);
+        return Ok(Restored::To(reached));
     }
     // A checkpoint that was saved meanwhile would let the frames go that the one before needs.
     let saving = args.ledger.saving();
     let loaded = checkpoint::load(args.store.as_ref(), args.buffer.newest());
-    let is_spoilt = matches!(loaded, Err(LoadError::Ahead));
+    let saved = loaded.as_ref().ok().and_then(Option::as_ref).map(|(ledger, _)| ledger.scn());
+    if lost_versions(args, saved).is_none() {
+        return start_from(args, loaded, &saving).map(Restored::To);
+    }
+    let Err(LoadError::Ahead { image, reached }) = loaded else {
+        return Ok(Restored::Lacking { ahead: None });
+    };
+    // On a full disk the oldest frames make room for the lost ones.
+    args.buffer.keep_after(image);
+    Ok(Restored::Lacking { ahead: Some(reached) })
+}
+
+/// Goes on from [`Restored::Lacking`] with what is held by now. Versions that it still lacks are given up.
+pub(super) fn restore_what_is_left(args: &ReplicatorArgs) -> Result<Reached, CaptureError> {
+    args.buffer.publish()?;
+    let saving = args.ledger.saving();
+    start_from(args, checkpoint::load(args.store.as_ref(), args.buffer.newest()), &saving)
+}
+
+fn lost_versions(args: &ReplicatorArgs, saved: Option<Scn>) -> Option<LostVersions> {
+    let oldest = args.buffer.oldest()?;
+    LostVersions::between(saved, oldest, args.buffer.digest(oldest))
+}
+
+fn start_from(
+    args: &ReplicatorArgs,
+    loaded: Loaded,
+    saving: &MutexGuard<'_, ()>,
+) -> Result<Reached, CaptureError> {
+    let is_spoilt = matches!(loaded, Err(LoadError::Ahead { .. }));
     let loaded = loaded.unwrap_or_else(|error| {
         tracing::warn!(instance = args.instance, %error, "the ledger is built again from the buffer");
         None
@@ -52,7 +93,7 @@ pub(crate) fn restore_ledger(args: &ReplicatorArgs) -> Result<Reached, CaptureEr
     args.ledger.write(|current| *current = ledger);
     if is_spoilt {
         // Once the buffer has come as far, by whatever history, nothing would show it.
-        Checkpoints::of(args).save(&saving)?;
+        Checkpoints::of(args).save(saving)?;
     }
     Ok(reached)
 }
@@ -68,8 +109,7 @@ fn roll_forward(
     let buffer = args.buffer.as_ref();
     let Some(oldest) = buffer.oldest() else { return Ok(()) };
     let known = ledger.scn();
-    let mut lost =
-        LostVersions::between((reached.scn > Scn::ZERO).then_some(known), oldest, buffer.digest(oldest));
+    let mut lost = lost_versions(args, (reached.scn > Scn::ZERO).then_some(known));
     let mut reader = buffer.reader(known.min(reached.scn).max(oldest))?;
     while let Some(bytes) = reader.next()? {
         let transaction = frame::decode(&bytes)?;
@@ -118,7 +158,7 @@ mod tests {
 
     fn restored(disk: &(ModelBuffer, ModelStore)) -> Arc<ReplicatorArgs> {
         let args = process(disk);
-        restore_ledger(&args).expect("what is held is sound");
+        assert!(matches!(restore_ledger(&args), Ok(Restored::To(_))));
         args
     }
 
@@ -143,7 +183,10 @@ mod tests {
             capture(&process(&disk), &log(&[(HEARTBEAT, 499), (&[1], 500), (&[2], set), (HEARTBEAT, 501)]));
             assert_eq!(restored(&disk).ledger.read().horizon(), Micros::ZERO);
             disk.0.forget_up_to(scn(2));
-            assert_eq!(restored(&disk).ledger.read().horizon(), Micros::from_secs(501), "{set}");
+            let args = process(&disk);
+            assert_eq!(restore_ledger(&args).ok(), Some(Restored::Lacking { ahead: None }));
+            restore_what_is_left(&args).expect("what is held is sound");
+            assert_eq!(args.ledger.read().horizon(), Micros::from_secs(501), "{set}");
         }
     }
 

@@ -23,8 +23,8 @@ use super::gap;
 use super::names::name_case;
 use super::pipe::add_to_catalog;
 use super::place::Place;
+use super::regain::regain_ledger;
 use super::replace::hold_nothing;
-use super::restore::restore_ledger;
 use super::starts::{self, ChannelStarts};
 use crate::metrics;
 use crate::ports::{CaptureStart, EpochStart, EventBuffer, SourceError, SourceIdentity, StreamFrom};
@@ -37,8 +37,7 @@ const LISTED_WITHIN: Duration = Duration::from_secs(15);
 /// # Errors
 /// The source cannot be asked, or lost what was captured.
 pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureError> {
-    let this = args.clone();
-    let reached = args.ledger.blocking(move || restore_ledger(&this)).await??;
+    let reached = regain_ledger(args).await?;
     let reached = gap::begin_anew_if_told(args).await?.unwrap_or(reached);
     let last = CapturedServer::newest_of(&args.buffer.catalog())
         .map(|CapturedServer { server_id, .. }| LastCaptured { server_id, gtids: reached.gtids.clone() });

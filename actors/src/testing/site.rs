@@ -24,7 +24,7 @@ use crate::binlog::args::ReplicatorArgs;
 use crate::binlog::follow::actor::{Follower, FollowerMessage};
 use crate::binlog::follow::args::FollowerArgs;
 use crate::binlog::ledger::SharedLedger;
-use crate::binlog::restore::restore_ledger;
+use crate::binlog::regain::regain_ledger;
 use crate::board::Board;
 use crate::link::server::LinkServer;
 use crate::link::{MasterHandle, SourceHandle, Sources};
@@ -101,7 +101,7 @@ impl SiteNode {
     /// What a replicator does before it captures.
     pub async fn capture(&mut self) {
         self.stop().await;
-        restore_ledger(&self.args).expect("what is held is sound");
+        regain_ledger(&self.args).await.expect("what is held is sound");
         self.args.board.update(|status| status.captures = true);
     }
 

@@ -25,6 +25,8 @@ pub enum Situation {
     NodeCrash,
     /// A node crashed, and frames that it had captured were not on its disk.
     FramesLost,
+    /// An event buffer that had given up its beginning had not stored what it synced last.
+    BothEndsLost,
     /// An event buffer took a frame that its disk had no room for.
     FrameWaited,
     /// A recovery met the sessions of another owner, and killed them.

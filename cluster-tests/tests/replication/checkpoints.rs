@@ -3,12 +3,20 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use cluster_tests::nodes::{has_small_disks, wait_equal};
-use cluster_tests::servers::Flavour;
+use cluster_tests::nodes::{PATIENCE, has_small_disks, run_program, wait_equal};
+use cluster_tests::on_both_flavours;
+use cluster_tests::servers::{Flavour, Server, ServerOptions};
+use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, insert_many, wait_rows};
 use crate::refill::wait_captured;
+use crate::switch::{promote, replicate};
+
+on_both_flavours! {
+    a_damaged_frame_keeps_its_version_in_a_buffer_that_has_given_up_its_beginning
+    a_damaged_buffer_whose_server_is_gone_goes_on_at_the_one_that_an_operator_names
+}
 
 const TABLES: &str =
     "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20)); CREATE TABLE bulk (id INT PRIMARY KEY, v LONGBLOB)";
@@ -58,14 +66,23 @@ async fn a_buffer_that_fills_its_disk_makes_room_for_the_ledger_and_goes_on() {
     assert!(!log.contains("checkpoint was not written"), "{log}");
 }
 
-/// A write of sh has yet to leave, and a later one of bj has replaced it, when this is done to the data of sh's node.
-async fn the_later_write_stands_behind(harm: fn(&Path)) {
-    let mut pair = Pair::servers(TABLES, "segment = '1MiB'", BOTH_WAYS).await;
+/// A pair of which sh's buffer has several segments.
+async fn loaded(flavour: Flavour) -> Pair {
+    let mut pair = Pair::servers_of([flavour; 2], TABLES, "segment = '1MiB'", BOTH_WAYS).await;
     pair.deployment.start_all().await;
+    let load = "INSERT INTO shop.bulk VALUES (1, REPEAT('x', 300000)); DELETE FROM shop.bulk;".repeat(3);
+    pair.sh.execute(&format!("{load} INSERT INTO shop.bulk VALUES (2, '')")).await;
+    wait_rows(&pair.bj, "SELECT id FROM shop.bulk", &["2"]).await;
+    pair
+}
+
+/// A write of sh has yet to leave, and a later one of bj has replaced it, when this is done to the data of sh's node.
+async fn the_later_write_stands_behind(flavour: Flavour, harm: fn(&Path)) {
+    let mut pair = loaded(flavour).await;
     pair.channel("pause");
     pair.state(ChannelState::Paused).await;
-    pair.sh.execute("SET timestamp = UNIX_TIMESTAMP() - 5; INSERT INTO shop.t VALUES (1, 'earlier')").await;
-    pair.bj.execute("INSERT INTO shop.t VALUES (1, 'later')").await;
+    pair.sh.execute("SET timestamp = UNIX_TIMESTAMP() - 90; INSERT INTO shop.t VALUES (1, 'earlier')").await;
+    pair.bj.execute("SET timestamp = UNIX_TIMESTAMP() - 60; INSERT INTO shop.t VALUES (1, 'later')").await;
     wait_rows(&pair.sh, "SELECT * FROM shop.t", &["1|later"]).await;
     wait_captured(&pair.deployment, &pair.sh).await;
     assert_eq!(pair.deployment.terminate(SH), Some(0));
@@ -76,33 +93,84 @@ async fn the_later_write_stands_behind(harm: fn(&Path)) {
     for server in [&pair.sh, &pair.bj] {
         wait_rows(server, "SELECT * FROM shop.t", &["1|later", "2|behind it"]).await;
     }
+    let log = pair.deployment.log(SH);
+    assert!(!log.contains("versions are lost"), "{log}");
 }
 
-fn segment(data: &Path) -> PathBuf {
+/// The oldest first.
+fn segments(data: &Path) -> Vec<PathBuf> {
     let files = fs::read_dir(data.join("buffer/sh.main")).expect("it is there");
-    let mut paths = files.map(|file| file.expect("readable").path());
-    paths.find(|path| path.extension().is_some_and(|ending| ending == "weft")).expect("a segment")
+    let mut paths: Vec<PathBuf> = files.map(|file| file.expect("readable").path()).collect();
+    paths.retain(|path| path.extension().is_some_and(|ending| ending == "weft"));
+    paths.sort();
+    paths
+}
+
+fn damage_the_earlier_write(data: &Path) {
+    let segment = segments(data).pop().expect("a segment");
+    let mut bytes = fs::read(&segment).expect("readable");
+    let at = bytes.windows(7).position(|text| text == b"earlier").expect("it was captured");
+    bytes[at] ^= 1;
+    fs::write(segment, bytes).expect("writable");
 }
 
 /// The earlier write was read again, and stamped above the later one.
 #[tokio::test]
 async fn a_damaged_frame_that_a_restart_drops_comes_back_with_its_version() {
-    the_later_write_stands_behind(|data| {
-        let mut bytes = fs::read(segment(data)).expect("readable");
-        let at = bytes.windows(7).position(|text| text == b"earlier").expect("it was captured");
-        bytes[at] ^= 1;
-        fs::write(segment(data), bytes).expect("writable");
+    the_later_write_stands_behind(Flavour::MariaDb, damage_the_earlier_write).await;
+}
+
+fn take_both_ends(data: &Path) {
+    fs::remove_file(&segments(data)[0]).expect("it is there");
+    damage_the_earlier_write(data);
+}
+
+/// The checkpoint alone knows the oldest versions. Without it, the earlier write rose above whatever these may have been.
+async fn a_damaged_frame_keeps_its_version_in_a_buffer_that_has_given_up_its_beginning(flavour: Flavour) {
+    the_later_write_stands_behind(flavour, take_both_ends).await;
+}
+
+async fn a_damaged_buffer_whose_server_is_gone_goes_on_at_the_one_that_an_operator_names(flavour: Flavour) {
+    let mut pair = loaded(flavour).await;
+    let replica = Server::start(ServerOptions::of(flavour, 13).gtid_domain(11)).await;
+    replicate(&replica, &pair.sh).await;
+    pair.sh.execute("INSERT INTO shop.t VALUES (1, 'earlier')").await;
+    wait_rows(&pair.bj, "SELECT * FROM shop.t", &["1|earlier"]).await;
+    assert_eq!(pair.deployment.terminate(SH), Some(0));
+    take_both_ends(&pair.deployment.sites[SH].data);
+    pair.sh.execute("INSERT INTO shop.t VALUES (2, 'behind it')").await;
+    wait_rows(&replica, "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_NAME = 't'", &["1"])
+        .await;
+    wait_equal(&[&pair.sh, &replica], &["shop.t"]).await;
+    pair.sh.kill9();
+    promote(&replica).await;
+    pair.deployment.start(SH);
+    wait_until(PATIENCE, "it has missed its server", async || {
+        let log = pair.deployment.log(SH);
+        if log.contains("capture ended") { Ok(()) } else { Err(log) }
+    })
+    .await;
+
+    let (to, admin) = (format!("127.0.0.1:{}", replica.port()), pair.deployment.admin_url(SH));
+    let (status, _, err) = run_program(&["instance", "switch", "sh.main", "--to", &to, "--admin", &admin]);
+    assert_eq!(status, Some(0), "{err}");
+    wait_rows(&pair.bj, "SELECT * FROM shop.t", &["1|earlier", "2|behind it"]).await;
+    let log = pair.deployment.log(SH);
+    assert!(log.contains("run `weft verify`"), "{log}");
+}
+
+#[tokio::test]
+async fn a_buffer_that_was_deleted_for_its_space_comes_back_with_its_versions() {
+    the_later_write_stands_behind(Flavour::MariaDb, |data| {
+        fs::remove_dir_all(data.join("buffer")).expect("it is there")
     })
     .await;
 }
 
 #[tokio::test]
-async fn a_buffer_that_was_deleted_for_its_space_comes_back_with_its_versions() {
-    the_later_write_stands_behind(|data| fs::remove_dir_all(data.join("buffer")).expect("it is there")).await;
-}
-
-#[tokio::test]
 async fn a_checkpoint_that_was_deleted_is_made_again() {
-    the_later_write_stands_behind(|data| fs::remove_file(data.join("ledger/sh.main")).expect("it is there"))
-        .await;
+    the_later_write_stands_behind(Flavour::MariaDb, |data| {
+        fs::remove_file(data.join("ledger/sh.main")).expect("it is there")
+    })
+    .await;
 }

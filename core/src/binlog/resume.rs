@@ -45,6 +45,12 @@ impl CapturedServer {
         (after.epoch == self.epoch && after.log_index > 0)
             .then(|| (log_name(&self.log_base, after.log_index), after.log_pos))
     }
+
+    /// Whether it is the server that answers, and its files, which end at `ends`, have this place.
+    pub fn still_has(&self, scn: Scn, answering: u32, ends: &[LogPosition]) -> bool {
+        let reaches = |end: &LogPosition| end.log_index == scn.log_index && end.log_pos >= scn.log_pos;
+        (self.server_id, self.epoch) == (answering, scn.epoch) && ends.iter().any(reaches)
+    }
 }
 
 /// Where the newest epoch of an instance's history begins: what the instance itself says.

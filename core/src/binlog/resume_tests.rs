@@ -252,3 +252,13 @@ fn only_a_node_that_had_not_come_to_an_epoch_forgets_the_versions_from_before_it
     assert_eq!(horizon(50, Some("0-11-7")), None);
     assert_eq!(horizon(0, None), None, "the first epoch has nothing before it");
 }
+
+/// A dump would wait for ever for a place that is not there, or find other transactions at it.
+#[test]
+fn only_the_captured_server_has_a_place_and_only_in_a_file_that_reaches_it() {
+    let CaptureProgress { server, scn, .. } = captured();
+    let has = |scn, id, log_index, log_pos| server.still_has(scn, id, &[LogPosition { log_index, log_pos }]);
+    assert!(has(scn, 11, 7, 1_234));
+    assert!(!has(scn, 13, 7, 1_234) && !has(scn, 11, 7, 1_233) && !has(scn, 11, 8, 1_234));
+    assert!(!has(Scn::of_transaction(2, 7, 1_234), 11, 7, 1_234));
+}

@@ -15,7 +15,7 @@ use weft_core::transaction::{Body, Transaction};
 use crate::binlog::args::{Reached, ReplicatorArgs};
 use crate::binlog::error::CaptureError;
 use crate::binlog::replace::{HistoryCopy, add_entries, keep_stamps};
-use crate::binlog::restore::restore_ledger;
+use crate::binlog::restore::{Restored, restore_ledger};
 use crate::binlog::status::clock_skew_us;
 use crate::ports::{FrameReader, WatermarkStore};
 
@@ -165,7 +165,10 @@ impl History {
 }
 
 fn open(args: &ReplicatorArgs) -> Result<Option<FollowerHistory>, CaptureError> {
-    restore_ledger(args)?;
+    if let Restored::Lacking { .. } = restore_ledger(args)? {
+        tracing::warn!(instance = args.instance, "versions are lost here: the master's are copied");
+        return Ok(None);
+    }
     let Some(scn) = args.buffer.newest() else {
         // Nothing was captured, so that the master's catalog may be any other.
         if !args.buffer.catalog().is_empty() {

@@ -110,6 +110,35 @@ async fn a_follower_begins_behind_the_masters_buffer_and_can_take_over_at_once()
     assert_eq!(a.store.resets(), 0, "it went on with what it had");
 }
 
+/// It went on with a horizon in their place, and as the master stamped by that and refused what was older.
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_has_lost_versions_takes_those_of_its_master() {
+    for has_checkpoint in [true, false] {
+        let (log, site) = (log(1..=60), Arc::new(SitePipes::default()));
+        let (buffer, store) = (ModelBuffer::default(), ModelStore::default());
+        let process = || SiteNode::start("b", Arc::new(buffer.clone()), store.clone());
+        let (mut a, before) = (node("a"), process());
+        a.capture().await;
+        a.listen(&site, []);
+        capture(&a.args, &log[..45]);
+        capture(&before.args, &log[..40]);
+        if has_checkpoint {
+            Checkpoints::of(&before.args).write().expect("memory takes it");
+            buffer.forget_syncs(5);
+            buffer.lose_power(|_| 0);
+        }
+        buffer.forget_up_to(scn(20));
+
+        let mut b = process();
+        b.follow(&site, "a").await;
+        b.reaches(scn(45)).await;
+        b.capture().await;
+        capture(&b.args, &log);
+        assert_eq!(b.args.ledger.read().horizon(), Micros::ZERO);
+        check(&b, &undisturbed(&log));
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_follower_that_waits_for_a_master_which_stands_still_tells_its_readers_why() {
     let (site, a, mut b) = (Arc::new(SitePipes::default()), node("a"), node("b"));

@@ -31,6 +31,8 @@ pub struct FrameOracle {
     pub lacks: bool,
     /// So many transactions of the server's binlog were captured before it had a gap.
     pub before_gap: usize,
+    /// A node may read frames again without the ledger of their time.
+    pub may_lack_bases: bool,
     /// The epoch in which capture began anew last.
     begun_anew_in: u32,
 }
@@ -110,7 +112,8 @@ impl FrameOracle {
         }
         // Another server has other positions, and a ledger that has forgotten a key knows no base.
         let known = decode(known);
-        let may_differ = known[0].header.scn.epoch != scn.epoch || setup.scene == Scene::Window;
+        let may_differ =
+            known[0].header.scn.epoch != scn.epoch || setup.scene == Scene::Window || self.may_lack_bases;
         if may_differ && stamps(&known) == stamps(&frames) {
             return Ok(None);
         }

@@ -63,10 +63,14 @@ impl World {
                     instances.iter().any(|one| must_keep_frames(&self.setup, &one.instance.server()));
                 match event {
                     NodeEvent::PowerOff if !keeps_frames => {
-                        for (files, one) in machine.disk.instances.iter().zip(instances.iter()) {
-                            if files.buffer.oldest() == Some(Scn::ZERO) && self.rng.random_bool(0.3) {
-                                let frames = replaceable_frames(&files.buffer, &one.instance.server());
+                        for (files, one) in machine.disk.instances.iter().zip(instances.iter_mut()) {
+                            if self.rng.random_bool(0.3) {
+                                let frames =
+                                    replaceable_frames(&self.setup, &files.buffer, &one.instance.server());
                                 files.buffer.forget_syncs(frames.min(100));
+                                let is_refilled = frames > 0 && files.buffer.oldest() > Some(Scn::ZERO);
+                                one.frames.may_lack_bases |= is_refilled;
+                                saw_if(is_refilled, Situation::BothEndsLost);
                             }
                         }
                         machine.disk.lose_power(&mut self.rng);
@@ -141,13 +145,15 @@ fn must_keep_frames(setup: &Setup, server: &ModelServer) -> bool {
         || (setup.is_one_way() && (setup.fails_over || server.retired.is_some()))
 }
 
-/// How many of its last frames a buffer with the whole history may lose though they were synced. Beyond that, or without its
-/// beginning, a stop would be right.
-fn replaceable_frames(buffer: &ModelBuffer, server: &ModelServer) -> usize {
-    let mut reader = buffer.reader(Scn::ZERO).expect("it has its beginning");
+/// How many of its last frames a buffer may lose though they were synced. Beyond that a stop would be right.
+fn replaceable_frames(setup: &Setup, buffer: &ModelBuffer, server: &ModelServer) -> usize {
+    let Some(oldest) = buffer.oldest() else { return 0 };
+    let mut reader = buffer.reader(oldest).expect("it begins there");
     let frames = std::iter::from_fn(|| reader.next().expect("it is in memory"));
     match server.retired {
         _ if server.may_have_gap() => 0,
+        // Without its beginning it needs the server that they are from: a limit of the product.
+        _ if oldest > Scn::ZERO && (setup.fails_over || server.retired.is_some()) => 0,
         // An empty one begins with the newest epoch, and refuses what is older.
         Some(_) => {
             let ends = |frame: &[u8]| frame::peek(frame).is_ok_and(|prefix| prefix.completes().is_some());

@@ -80,6 +80,8 @@ async fn a_follower_that_is_killed_again_and_again_holds_the_masters_bytes_and_t
     let stores = [0, 1].map(|_| ModelStore::default());
     let mut a = process("a", places[0].path(), &stores[0]);
     a.capture().await;
+    // As a capture does: else its first frame could not be read again, and a restart would lack that one's versions.
+    a.args.buffer.begin(logged(0).scn()).unwrap();
     a.listen(&site, []);
     capture(&a.args, &log[..100]);
     let mut resets = None;

@@ -1,0 +1,57 @@
+//! An event buffer has lost its end, and only the checkpoint knows the versions from before its beginning.
+//!
+//! That checkpoint cannot stamp what it has seen already. So the lost frames come by a [refill](super::refill), which needs no
+//! ledger, until the two meet again. Nothing else is written meanwhile: behind a crash it goes on from the buffer's new end.
+
+use std::sync::Arc;
+
+use weft_core::binlog::primary::LastCaptured;
+use weft_core::binlog::resume::CapturedServer;
+
+use super::args::{Reached, ReplicatorArgs};
+use super::error::CaptureError;
+use super::refill::FromSource;
+use super::restore::{Restored, restore_ledger, restore_what_is_left};
+use crate::ports::Refill;
+
+/// The ledger for a capture, with all the versions that can be had: how far capture came.
+///
+/// # Errors
+/// The disk fails, or the source is needed and cannot be asked.
+pub(crate) async fn regain_ledger(args: &Arc<ReplicatorArgs>) -> Result<Reached, CaptureError> {
+    let this = args.clone();
+    let ahead = match args.ledger.blocking(move || restore_ledger(&this)).await?? {
+        Restored::To(reached) => return Ok(reached),
+        Restored::Lacking { ahead } => ahead,
+    };
+    // An operator's word ends a stop in here as well.
+    if let Some(saved) = ahead.filter(|_| !args.board.get().begins_anew) {
+        match refill_buffer(args, saved).await {
+            Err(error) if error.lacks_history() => {
+                tracing::warn!(instance = args.instance, %error, "the event buffer's end cannot be read again");
+            }
+            other => other?,
+        }
+    }
+    let this = args.clone();
+    args.ledger.blocking(move || restore_what_is_left(&this)).await?
+}
+
+/// Brings the buffer to `saved`, unless the server that answers does not have that place.
+async fn refill_buffer(args: &Arc<ReplicatorArgs>, saved: Reached) -> Result<(), CaptureError> {
+    let server = CapturedServer::newest_of(&args.buffer.catalog());
+    let (Some(server), Some(newest)) = (server, args.buffer.newest()) else { return Ok(()) };
+    // While no server answers, one that an operator names is held against these.
+    args.reached.update(|reached| reached.gtids.clone_from(&saved.gtids));
+    args.source.identify(Some(LastCaptured { server_id: server.server_id, gtids: saved.gtids })).await?;
+    args.reached.set(Reached::default());
+    let files = args.source.files().await?;
+    if !server.still_has(saved.scn, files.server_id, &files.ends) {
+        return Ok(());
+    }
+    let mut frames = FromSource::new(args.clone()).refill(newest, saved.scn).await?;
+    while let Some(frame) = frames.next().await? {
+        args.buffer.append_frame(&frame)?;
+    }
+    Ok(())
+}
