@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use weft_core::buffer::restore::is_ahead_of_buffer;
-use weft_core::ledger::Ledger;
 use weft_core::ledger::checkpoint::{CheckpointError, Loader};
+use weft_core::ledger::{Ledger, LedgerView};
 use weft_core::scn::Scn;
+use weft_core::time::Micros;
 
 use super::args::{Reached, ReplicatorArgs};
 use super::ledger::SharedLedger;
@@ -130,7 +131,7 @@ pub enum LoadError {
     Short,
     /// Its image has all frames up to `image`.
     #[error("the event buffer has lost frames that the ledger checkpoint knows of")]
-    Ahead { image: Scn, reached: Reached },
+    Ahead { image: Scn, horizon: Micros, reached: Reached },
 }
 
 pub type Loaded = Result<Option<(Ledger, Reached)>, LoadError>;
@@ -150,7 +151,7 @@ pub fn load(store: &dyn CaptureStore, newest: Option<Scn>) -> Loaded {
     }
     let ledger = loader.finish()?;
     if is_ahead_of_buffer(&ledger, reached.scn, newest) {
-        return Err(LoadError::Ahead { image: ledger.scn(), reached });
+        return Err(LoadError::Ahead { image: ledger.scn(), horizon: ledger.horizon(), reached });
     }
     Ok(Some((ledger, reached)))
 }

@@ -54,7 +54,7 @@ pub(crate) fn restore_ledger(args: &ReplicatorArgs) -> Result<Restored, CaptureE
     if lost_versions(args, saved).is_none() {
         return start_from(args, loaded, &saving).map(Restored::To);
     }
-    let Err(LoadError::Ahead { image, reached }) = loaded else {
+    let Err(LoadError::Ahead { image, reached, .. }) = loaded else {
         return Ok(Restored::Lacking { ahead: None });
     };
     // On a full disk the oldest frames make room for the lost ones.
@@ -79,7 +79,8 @@ fn start_from(
     loaded: Loaded,
     saving: &MutexGuard<'_, ()>,
 ) -> Result<Reached, CaptureError> {
-    let is_spoilt = matches!(loaded, Err(LoadError::Ahead { .. }));
+    let dropped_horizon =
+        if let Err(LoadError::Ahead { horizon, .. }) = loaded { Some(horizon) } else { None };
     let loaded = loaded.unwrap_or_else(|error| {
         tracing::warn!(instance = args.instance, %error, "the ledger is built again from the buffer");
         None
@@ -87,11 +88,16 @@ fn start_from(
     let (mut ledger, mut reached) = loaded.unwrap_or_default();
     args.buffer.keep_after(ledger.scn().min(reached.scn));
     // What heartbeats say hangs on it: the ledger must be as if it had read them one after the other.
-    ledger.set_window(args.conflict_window.as_micros() as u64);
+    let window_us = args.conflict_window.as_micros() as u64;
+    ledger.set_window(window_us);
     roll_forward(args, &mut ledger, &mut reached)?;
+    if let Some(horizon) = dropped_horizon {
+        // Clocks are judged by it.
+        ledger.follow_horizon(horizon, window_us);
+    }
     args.reached.update(|current| current.clone_from(&reached));
     args.ledger.write(|current| *current = ledger);
-    if is_spoilt {
+    if dropped_horizon.is_some() {
         // Once the buffer has come as far, by whatever history, nothing would show it.
         Checkpoints::of(args).save(saving)?;
     }
@@ -223,6 +229,21 @@ mod tests {
             let second = restored(&disk);
             capture(&second, &log);
             assert_eq!(second.buffer.digest(scn(4)), history, "{told} were told of, {left} left");
+        }
+    }
+
+    /// Without one, it took clocks that were days ahead just then for right.
+    #[tokio::test(start_paused = true)]
+    async fn the_horizon_outlives_a_checkpoint_that_is_dropped() {
+        let disk = Default::default();
+        let first = restored(&disk);
+        capture(&first, &log(&[(HEARTBEAT, 900_000), (&[1], 900_001)]));
+        first.ledger.write(|ledger| ledger.raise_horizon(Micros::from_secs(500)));
+        Checkpoints::of(&first).write().expect("memory takes it");
+        disk.0.forget_syncs(1);
+        disk.0.lose_power(|_| 0);
+        for start in 1..=2 {
+            assert_eq!(restored(&disk).ledger.read().horizon(), Micros::from_secs(500), "{start}");
         }
     }
 

@@ -235,7 +235,7 @@ impl Setup {
             Scene::Crashes | Scene::Merge => {}
             Scene::Copy => (self.eras, self.apart) = (10, false),
             Scene::Clocks => {
-                // A ledger takes any clock for right until it has stored a horizon, which waits for the floor of each relay.
+                // A node that starts takes its clock for right until it has stored a horizon, which waits for the floor of each relay.
                 self.calm_ms = if self.shape.has_relays() { 9_000 } else { 4_000 };
                 self.load_ms += self.calm_ms - 2_000;
             }

@@ -16,11 +16,14 @@ pub struct LeapGuard {
 }
 
 impl LeapGuard {
-    /// The time by which this heartbeat may raise the horizon; None: it may not. A ledger without a horizon has
-    /// nothing to judge it by.
+    /// The time by which this heartbeat may raise the horizon; None: it may not. A ledger without a horizon judges
+    /// it by its first one.
     pub fn trusted(&mut self, heartbeat: Micros, ledger: &Ledger, window_us: u64) -> Option<Micros> {
-        let horizon = ledger.horizon();
-        if horizon == Micros::ZERO || heartbeat.since(horizon.plus(window_us)) <= JUMP_MAX_US {
+        let reached = match ledger.horizon() {
+            Micros::ZERO => ledger.first_heartbeat.unwrap_or(heartbeat),
+            horizon => horizon.plus(window_us),
+        };
+        if heartbeat.since(reached) <= JUMP_MAX_US {
             self.leapt_to = None;
             return Some(heartbeat);
         }
@@ -63,6 +66,17 @@ mod tests {
     fn a_clock_that_is_ahead_for_a_moment_raises_no_horizon_and_counts_again_once_it_is_right() {
         let ledger = after([0, 1, DAYS_S + 2, DAYS_S + 3, 4]);
         assert_eq!((ledger.horizon(), ledger.heartbeat()), (at(4).minus(WINDOW_US), Some(at(4))));
+    }
+
+    /// It was built again from the event buffer, or a direction that had yet to begin held its first horizon back.
+    #[test]
+    fn a_ledger_without_a_horizon_sees_a_leap_too() {
+        let (mut ledger, mut guard) = (Ledger::default(), LeapGuard::default());
+        let trusted = [0, DAYS_S, DAYS_S + 1, 3].map(at).map(|heartbeat| {
+            ledger.note_heartbeat(heartbeat);
+            guard.trusted(heartbeat, &ledger, WINDOW_US)
+        });
+        assert_eq!(trusted, [Some(at(0)), None, None, Some(at(3))]);
     }
 
     #[test]

@@ -60,6 +60,8 @@ pub struct Ledger {
     /// No change that is older comes any more: versions of [`columns`] are swept below it.
     columns_horizon: Micros,
     heartbeat: Option<Micros>,
+    /// The first that it knew since it was made or loaded.
+    first_heartbeat: Option<Micros>,
     /// Length of the conflict window.
     window_us: Option<u64>,
     /// The sub-map that the sweep comes to next; `SUB_MAPS` when the sweep is through.
@@ -76,6 +78,7 @@ impl Default for Ledger {
             horizon: Micros::ZERO,
             columns_horizon: Micros::ZERO,
             heartbeat: None,
+            first_heartbeat: None,
             window_us: None,
             sweep: SUB_MAPS,
             midway: false,
@@ -219,6 +222,7 @@ impl Ledger {
     pub fn note_heartbeat(&mut self, written: Micros) {
         let reached = self.window_us.map_or(Micros(u64::MAX), |window_us| self.horizon.plus(window_us));
         let before = self.heartbeat.filter(|before| written < *before && written < reached);
+        self.first_heartbeat.get_or_insert(self.heartbeat.unwrap_or(written));
         self.heartbeat = Some(before.unwrap_or(written));
     }
 }
