@@ -155,6 +155,8 @@ pub(super) struct Setup {
     pub skew_ms: u64,
     /// On average.
     pub fault_every_ms: u64,
+    /// Few kinds of faults come, and often: each meets the recovery from the last, which is rare in a mix of all.
+    pub is_storm: bool,
     /// Chance that a session breaks at a statement.
     pub lose_connection: f64,
     /// Replicas are promoted, and crashes may lose commits.
@@ -174,6 +176,7 @@ impl Setup {
         let merges = scene == Scene::Merge;
         let scene = if merges { one_of(rng, &MERGING) } else { scene };
         let apart = shape != Shape::OneWay && !merges && rng.random_bool(0.15);
+        let is_storm = rng.random_bool(0.33);
         let mut setup = Setup {
             scene,
             shape,
@@ -203,7 +206,8 @@ impl Setup {
             apart,
             distance_ms: one_of(rng, &[24, 24, 200]),
             skew_ms: one_of(rng, &[0, 900, 5_000]),
-            fault_every_ms: one_of(rng, &[400, 1_000, 3_000]),
+            fault_every_ms: one_of(rng, if is_storm { &[100, 200, 400] } else { &[400, 1_000, 3_000] }),
+            is_storm,
             lose_connection: one_of(rng, &[0.0, 0.002, 0.01]),
             fails_over: scene.has_one_node()
                 && !matches!(scene, Scene::Crashes | Scene::Conflicts)

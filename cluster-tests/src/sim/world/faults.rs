@@ -149,8 +149,13 @@ pub struct Faults {
 impl Faults {
     pub fn new(setup: &Setup, rng: &mut StdRng) -> Faults {
         let cuts_long = setup.scene == Scene::Window && rng.random_bool(0.85);
+        let mut kinds = kinds(setup);
+        if setup.is_storm {
+            kinds.shuffle(rng);
+            kinds.truncate(rng.random_range(2..5));
+        }
         Faults {
-            kinds: kinds(setup),
+            kinds,
             loses_commits: setup.fails_over,
             next_ms: setup.calm_ms + rng.random_range(0..setup.fault_every_ms),
             long_cut_ms: cuts_long.then(|| rng.random_range(15_000..30_000)),
@@ -181,7 +186,12 @@ impl Faults {
 
     /// From now on nothing fails that could leave a gap.
     pub fn spare_history(&mut self) {
-        self.kinds.retain(|kind| !matches!(kind, FaultKind::Promote | FaultKind::PurgeBinlogs));
+        // A storm may have no other kinds.
+        for kind in &mut self.kinds {
+            if matches!(kind, FaultKind::Promote | FaultKind::PurgeBinlogs) {
+                *kind = FaultKind::CutDumps;
+            }
+        }
         self.loses_commits = false;
     }
 

@@ -64,7 +64,7 @@ impl World {
                 match event {
                     NodeEvent::PowerOff if !keeps_frames => {
                         for (files, one) in machine.disk.instances.iter().zip(instances.iter_mut()) {
-                            if self.rng.random_bool(0.3) {
+                            if self.rng.random_bool(if self.setup.is_storm { 0.7 } else { 0.3 }) {
                                 let frames =
                                     replaceable_frames(&self.setup, &files.buffer, &one.instance.server());
                                 files.buffer.forget_syncs(frames.min(100));
