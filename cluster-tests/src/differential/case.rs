@@ -147,6 +147,11 @@ impl Case {
         writers.next().filter(|_| writers.next().is_none())
     }
 
+    /// Whether a side may take a parent away while another gives it a child.
+    pub fn may_leave_orphans(&self) -> bool {
+        self.rows == CaseRows::Shared && self.writer().is_none()
+    }
+
     /// The statements that make the tables at a side.
     pub fn creates(&self, side: Side, out: &LeftOut, tables: &[String]) -> Vec<String> {
         let parent = Some(tables[0].as_str()).filter(|_| !out.contains(&self.tables[0].part));

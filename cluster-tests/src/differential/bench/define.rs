@@ -7,11 +7,12 @@ use mysql_async::{Conn, Error};
 
 use super::journal::DUPLICATE_ENTRY;
 use super::{Bench, Run, must};
-use crate::differential::case::{Path, Side};
+use crate::differential::case::{Case, Path, Side};
 use crate::differential::report::Difference;
 
 /// The column is there already, or is not any more.
 const DONE_ALREADY: [u16; 3] = [1060, 1091, 1054];
+const NO_REFERENCED_ROW: u16 = 1452;
 
 impl Bench {
     pub(super) async fn create(&mut self, run: &Run<'_>) -> Result<(), Difference> {
@@ -50,7 +51,7 @@ impl Bench {
                 self.settle(run, number).await?;
             }
             if is_first || !phase.brought {
-                self.run_script(side, &statements, !is_first && case.channel.replicates_ddl()).await?;
+                self.run_script(case, side, &statements, !is_first && case.channel.replicates_ddl()).await?;
             } else if side == phase.order[1] && !case.channel.orders_ddl() {
                 self.exchange(case.channel).await?;
             }
@@ -62,12 +63,22 @@ impl Bench {
     /// `is_on_its_way`: the channel may be faster.
     async fn run_script(
         &mut self,
+        case: &Case,
         side: Side,
         statements: &[String],
         is_on_its_way: bool,
     ) -> Result<(), Difference> {
+        let conn = &mut self.conns[side as usize];
         for sql in statements {
-            match insist(&mut self.conns[side as usize], sql).await {
+            let mut altered = insist(conn, sql).await;
+            let meets_orphan =
+                matches!(&altered, Err(Error::Server(error)) if error.code == NO_REFERENCED_ROW);
+            if meets_orphan && case.may_leave_orphans() {
+                must(conn, "SET foreign_key_checks = 0").await;
+                altered = insist(conn, sql).await;
+                must(conn, "SET foreign_key_checks = 1").await;
+            }
+            match altered {
                 Err(Error::Server(error)) if is_on_its_way && DONE_ALREADY.contains(&error.code) => {}
                 Err(error) => {
                     return Err(Difference::Refused(format!("{} refuses {sql}: {error}", side.name())));
