@@ -186,11 +186,10 @@ impl Faults {
 
     /// From now on nothing fails that could leave a gap.
     pub fn spare_history(&mut self) {
-        // A storm may have no other kinds.
-        for kind in &mut self.kinds {
-            if matches!(kind, FaultKind::Promote | FaultKind::PurgeBinlogs) {
-                *kind = FaultKind::CutDumps;
-            }
+        self.kinds.retain(|kind| !matches!(kind, FaultKind::Promote | FaultKind::PurgeBinlogs));
+        // A storm may have had no others.
+        if self.kinds.is_empty() {
+            self.kinds.push(FaultKind::Kill);
         }
         self.loses_commits = false;
     }
