@@ -123,6 +123,7 @@ async fn a_child_stays_at_all_sites_whose_parent_another_site_deleted_meanwhile(
     }
     pair.bj.execute("DELETE FROM shop.child").await;
     wait_rows(&pair.sh, "SELECT id FROM shop.child", &[]).await;
+    pair.sh.execute("ALTER TABLE shop.child MODIFY id INT").await;
 }
 
 on_both_flavours! {
