@@ -25,7 +25,7 @@ impl<T: Clone> Board<T> {
         self.update(|known| *known = value);
     }
 
-    pub fn update(&self, change: impl FnOnce(&mut T)) {
-        change(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner));
+    pub fn update<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {
+        change(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

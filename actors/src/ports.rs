@@ -15,6 +15,7 @@ use weft_core::binlog::primary::{Candidate, LastCaptured};
 use weft_core::binlog::programs::{ProgramEntry, StoredProgram};
 use weft_core::buffer::history::HistoryDigest;
 use weft_core::catalog::{CatalogEntry, CatalogId, ForeignKey, UniqueKey};
+use weft_core::channel::order::OrderedTables;
 use weft_core::channel::recovery::StoredWatermark;
 use weft_core::channel::statement::Taken;
 use weft_core::gtid::GtidPosition;
@@ -30,6 +31,7 @@ use weft_core::tables::{NameCase, TableName};
 use weft_core::time::Micros;
 use weft_core::transaction::Transaction;
 
+use crate::board::Board;
 pub use store::{CaptureStore, Spill, SpilledChunks, StoreError};
 
 /// Reads and serves the time.
@@ -316,6 +318,10 @@ pub trait Target: Send + Sync {
     fn recover(&self, shards: u16, start: Option<Scn>) -> BoxFuture<'_, Result<Recovered, TargetError>>;
     /// Opens the session of a shard, under the epoch that `recover` gave.
     fn session(&self, shard: u16, epoch: Epoch) -> BoxFuture<'_, Result<Box<dyn Session>, TargetError>>;
+    /// Its sessions write only what this admits.
+    fn ordered_tables(&self) -> Board<OrderedTables> {
+        Board::default()
+    }
     /// Puts on record, in `weft.conflict`, that the operator skipped the change at this SCN.
     fn record_skip<'a>(&'a self, scn: Scn, what: &'a str) -> BoxFuture<'a, Result<(), TargetError>>;
     /// Whether anything is there of what a statement of the source takes away.

@@ -51,6 +51,8 @@ pub enum StopKind {
     SameServer,
     /// Weft met a state that cannot be: the shard died.
     Broken,
+    /// Changes were scheduled without [the order](crate::channel::order) that their tables need: begin again at once.
+    Unordered,
 }
 
 impl StopKind {

@@ -64,7 +64,9 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use mysql_async::Row;
+use weft_actors::board::Board;
 use weft_actors::ports::{Recovered, Session, SourceError, Target, TargetError};
+use weft_core::channel::order::OrderedTables;
 use weft_core::channel::statement::Taken;
 use weft_core::filter::transform::Transforms;
 use weft_core::hold::line::LineId;
@@ -204,6 +206,7 @@ pub struct ServerTarget {
     finds_primary: bool,
     ours: OurConnections,
     shapes: Arc<KnownShapes>,
+    ordered: Board<OrderedTables>,
     /// The epoch that our last recovery raised the marks to; 0 before the first.
     raised: AtomicU64,
     /// The server where that was.
@@ -231,6 +234,7 @@ impl ServerTarget {
             finds_primary: !captured,
             ours: OurConnections::default(),
             shapes: Arc::default(),
+            ordered: Board::default(),
             raised: AtomicU64::new(0),
             server_id: AtomicU32::new(0),
         }
@@ -270,10 +274,14 @@ impl Target for ServerTarget {
         Box::pin(async move {
             let server_id = self.server_id.load(Ordering::Relaxed);
             let owner = session::Owner { shard, epoch, server_id };
-            let shapes = Arc::clone(&self.shapes);
-            let session = session::open(self.options(), Arc::clone(&self.ours), shapes, owner).await?;
+            let (ours, shapes) = (Arc::clone(&self.ours), Arc::clone(&self.shapes));
+            let session = session::open(self.options(), ours, shapes, self.ordered_tables(), owner).await?;
             Ok(Box::new(session) as Box<dyn Session>)
         })
+    }
+
+    fn ordered_tables(&self) -> Board<OrderedTables> {
+        self.ordered.clone()
     }
 
     fn owned_by_other(&self) -> BoxFuture<'_, Result<bool, TargetError>> {

@@ -10,6 +10,7 @@ use ractor::{ActorId, ActorRef};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
+use weft_core::channel::order::OrderedTables;
 use weft_core::channel::recovery::StoredWatermark;
 use weft_core::channel::schedule::{Pushed, Scheduler, ShardId};
 use weft_core::delivery::Delivery;
@@ -53,6 +54,7 @@ pub struct Run {
     has_given_up: bool,
     beside: JoinSet<()>,
     transformer: Transformer,
+    ordered: Board<OrderedTables>,
     scheduler: Scheduler,
     pub(super) chunks: OpenChunks,
     is_unplanned: Board<bool>,
@@ -173,7 +175,8 @@ impl Run {
                         self.lag.heartbeat(scn, written);
                     }
                     self.chunks.windows.pulled(&delivery.transaction, |scn| self.scheduler.was_applied(scn));
-                    let delivery = self.transformer.transform(delivery);
+                    let mut delivery = self.transformer.transform(delivery);
+                    self.ordered.update(|ordered| ordered.stamp(&mut delivery));
                     if self.scheduler.push(delivery, bytes) == Pushed::Broken {
                         return again(format!("{scn} came while a large transaction was not complete"));
                     }

@@ -180,6 +180,7 @@ fn stop_label(kind: StopKind) -> &'static str {
         StopKind::Refused => "refused",
         StopKind::SameServer => "same-server",
         StopKind::Broken => "broken",
+        StopKind::Unordered => "unordered",
     }
 }
 

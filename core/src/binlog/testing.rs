@@ -3,8 +3,9 @@
 use super::event::{EventHeader, EventType, HEADER_BYTES};
 use super::image::{LONG, LONGLONG, TIMESTAMP2, VARCHAR};
 use super::table_map::{ColumnShape, TableShape};
-use crate::catalog::Column;
 use crate::catalog::system::{ROW_END, ROW_HASH, ROW_START};
+use crate::catalog::{Column, TableVersion, UniqueKey};
+use crate::tables::TableName;
 
 /// A canonical event of server 7 at second 1000.
 pub(crate) fn event(kind: EventType, log_pos: u32, body: &[u8]) -> Vec<u8> {
@@ -161,4 +162,16 @@ pub(crate) fn rows(kind: EventType, log_pos: u32, flags: u16, images: &[Vec<u8>]
     }
     body.extend(images.concat());
     event(kind, log_pos, &body)
+}
+
+/// `shop.t` with INT columns of these names, the first its primary key, and unique keys over these places.
+pub(crate) fn keyed_table(names: &str, keys: &[&[u16]]) -> TableVersion {
+    TableVersion {
+        name: TableName::new("shop", "t"),
+        columns: names.split(' ').map(|name| column(name, LONG, 0, 0)).collect(),
+        primary_key: vec![0],
+        unique_keys: keys.iter().map(|key| UniqueKey { name: "k".into(), columns: key.to_vec() }).collect(),
+        foreign_keys: Vec::new(),
+        exact: true,
+    }
 }

@@ -2,6 +2,7 @@
 //! spread over shards, and tracked until the watermark passes it.
 
 pub mod keys;
+pub mod order;
 pub mod recovery;
 pub mod rings;
 pub mod routes;

@@ -43,22 +43,7 @@ pub fn tells_apart(rows: [(&TableVersion, &[Value<'_>]); 2], target: &TableVersi
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::binlog::testing::column;
-    use crate::tables::TableName;
-
-    fn table(names: &str, keys: &[&[u16]]) -> TableVersion {
-        TableVersion {
-            name: TableName::new("shop", "t"),
-            columns: names.split(' ').map(|name| column(name, 3, 0, 0)).collect(),
-            primary_key: vec![0],
-            unique_keys: keys
-                .iter()
-                .map(|key| UniqueKey { name: "k".into(), columns: key.to_vec() })
-                .collect(),
-            foreign_keys: Vec::new(),
-            exact: true,
-        }
-    }
+    use crate::binlog::testing::keyed_table as table;
 
     #[test]
     fn rivals_are_equal_in_a_key_of_each_table() {

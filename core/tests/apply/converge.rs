@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use weft_core::catalog::{TableVersion, UniqueKey};
+use weft_core::channel::order::OrderedTables;
 use weft_core::channel::runs::ShardRuns;
 use weft_core::channel::schedule::{ScheduleConfig, ScheduleStart, Scheduler, ShardId};
 use weft_core::channel::track::Watermark;
@@ -18,7 +20,7 @@ use weft_core::mark::runs::AppliedSet;
 use weft_core::scn::Scn;
 use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase, StaleTables};
 use weft_core::sink::merge::Merging;
-use weft_core::sink::step::{Outcome, RetryCause, RowSeen, Step};
+use weft_core::sink::step::{Outcome, RetryCause, RowSeen, RowWrite, Step};
 use weft_core::stop::StopKind;
 use weft_core::tables::{TableFilter, TableName};
 use weft_core::time::Micros;
@@ -55,6 +57,7 @@ struct World {
     clock: u64,
     faults: bool,
     stale: StaleTables,
+    ordered: OrderedTables,
     /// What happened, for the failure message.
     log: Vec<String>,
 }
@@ -76,6 +79,10 @@ fn scheduler(consistency: Consistency, shards: u16, watermark: Watermark, applie
 
 impl World {
     fn new(seed: u64, rule: ConflictRule, unique: bool) -> World {
+        World::of(seed, rule, unique, Source::new(unique))
+    }
+
+    fn of(seed: u64, rule: ConflictRule, unique: bool, mut source: Source) -> World {
         let mut rng = StdRng::seed_from_u64(seed);
         let consistency =
             [Consistency::Ordered, Consistency::Transaction, Consistency::Row][rng.random_range(0..3)];
@@ -83,7 +90,6 @@ impl World {
         let start = Watermark { scn: scn(0), time: Micros::ZERO };
         let mut server = Server::new(unique);
         server.replicator.one_way = rule == ConflictRule::None;
-        let mut source = Source::new(unique);
         for _ in 0..rng.random_range(1..30) {
             source.transaction(&mut rng);
         }
@@ -98,6 +104,7 @@ impl World {
             clock: 0,
             faults: true,
             stale: StaleTables::default(),
+            ordered: OrderedTables::default(),
             log: Vec::new(),
             rng,
         }
@@ -106,6 +113,7 @@ impl World {
     /// What every recovery does: nothing in memory is trusted, the marks tell.
     fn recover(&mut self) {
         self.log.push("recover".into());
+        self.ordered.begin();
         for (index, shard) in self.shards.iter_mut().enumerate() {
             self.server.roll_back(index + 1);
             *shard = Shard::default();
@@ -179,7 +187,8 @@ impl World {
                 self.begin_batch(index);
             }
             Step::Stop(stop) => {
-                assert_eq!(stop.kind, StopKind::ConnectionLost, "{}\n{}", stop.reason, self.log.join("\n"));
+                let goes_on = matches!(stop.kind, StopKind::ConnectionLost | StopKind::Unordered);
+                assert!(goes_on, "{}\n{}", stop.reason, self.log.join("\n"));
                 self.recover();
             }
             step => self.run(index, step),
@@ -268,7 +277,7 @@ impl World {
                 self.shards[index].written = 0;
                 Some(Outcome::Ok)
             }
-            Step::Write(writes) => self.server.write(session, writes, &mut self.shards[index].written),
+            Step::Write(writes) => self.write(index, writes),
             Step::RecordConflicts(_) => Some(Outcome::Ok),
             Step::Commit => {
                 self.server.commit(session, index, Micros(self.clock));
@@ -285,6 +294,18 @@ impl World {
             Step::NeedPart | Step::Done(_) | Step::Retry(_) | Step::Stop(_) => unreachable!("handled before"),
         };
         self.answer(index, step, outcome);
+    }
+
+    fn write(&mut self, index: usize, writes: &[RowWrite]) -> Option<Outcome> {
+        if self.source.has_lost_key {
+            let source = &*writes[0].delivery.tables[0];
+            let unique_keys = vec![UniqueKey { name: "u".into(), columns: vec![1] }];
+            if let Err(stop) = self.ordered.admit([(source, &TableVersion { unique_keys, ..source.clone() })])
+            {
+                return Some(Outcome::Refused(stop));
+            }
+        }
+        self.server.write(index + 1, writes, &mut self.shards[index].written)
     }
 
     /// A row of the source that was evicted just now lost a value that it was committed with, and another row has
@@ -346,7 +367,9 @@ impl World {
             self.faults = ticks < 3_000;
             self.clock += 1;
             if self.pushed < self.source.deliveries.len() && self.rng.random_bool(0.3) {
-                self.scheduler.push(self.source.deliveries[self.pushed].clone(), 1);
+                let mut delivery = self.source.deliveries[self.pushed].clone();
+                self.ordered.stamp(&mut delivery);
+                self.scheduler.push(delivery, 1);
                 self.pushed += 1;
             }
             for assignment in self.scheduler.poll() {
@@ -390,7 +413,7 @@ fn brief(step: &Step) -> String {
     match step {
         Step::WriteMark(mark) => format!("mark {:?} evict {:?}", mark.named, mark.evictions),
         Step::Write(writes) => {
-            let read = |write: &weft_core::sink::step::RowWrite| format!("{:?}", write.op);
+            let read = |write: &RowWrite| format!("{:?}", write.op);
             format!("write {:?}", writes.iter().map(read).collect::<Vec<_>>())
         }
         other => format!("{other:?}").chars().take(50).collect(),
@@ -425,6 +448,19 @@ fn every_key_ends_at_its_greatest_version_where_rows_want_one_unique_value() {
 #[test]
 fn one_way_the_target_ends_like_the_source_after_any_crashes() {
     (0..200).for_each(|seed| run(seed, ConflictRule::None, seed % 2 == 0, false));
+}
+
+#[test]
+fn changes_do_not_meet_in_a_unique_key_of_the_target_that_their_stamps_know_nothing_of() {
+    for seed in 0..1_000 {
+        println!("seed {seed}");
+        let mut source = Source::new(true);
+        source.has_lost_key = true;
+        let rule = if seed % 2 == 0 { ConflictRule::None } else { ConflictRule::LastWriteWins };
+        let mut world = World::of(seed, rule, true, source);
+        world.play(false);
+        assert_eq!(world.server.rows, world.source.rows, "seed {seed}\n{}", world.log.join("\n"));
+    }
 }
 
 #[test]

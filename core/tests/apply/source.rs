@@ -24,6 +24,8 @@ pub struct Source {
     pub deliveries: Vec<Arc<Delivery>>,
     pub seen: Vec<(u64, Version, Option<Row>)>,
     unique: bool,
+    /// Its capture has found no unique key, as that was dropped since.
+    pub has_lost_key: bool,
     clock: u64,
 }
 
@@ -59,7 +61,7 @@ impl Source {
         self.ledger.insert(id, known.evicted());
         self.seen.push((id, known.evicted(), None));
         let mut builder = Builder::new((self.deliveries.len() as u64 + 1) * 10).change(change);
-        builder.has_unique = self.unique;
+        builder.has_unique = self.unique && !self.has_lost_key;
         self.deliveries.push(builder.build());
     }
 
@@ -98,7 +100,7 @@ impl Source {
         for index in 0..parts {
             let (from, to) = (stamped.len() * index / parts, stamped.len() * (index + 1) / parts);
             let mut builder = Builder::new(n);
-            builder.has_unique = self.unique;
+            builder.has_unique = self.unique && !self.has_lost_key;
             builder.scn.row = from as u32;
             builder.part = (parts > 1).then_some(Part { index: index as u32, last: index + 1 == parts });
             let rows = &stamped[from..to];

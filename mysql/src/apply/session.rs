@@ -32,9 +32,11 @@ use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use mysql_async::Row;
+use weft_actors::board::Board;
 use weft_actors::metrics;
 use weft_actors::ports::{Session, TargetError};
 use weft_core::catalog::TableVersion;
+use weft_core::channel::order::OrderedTables;
 use weft_core::mark::{Epoch, Mark};
 use weft_core::sink::step::{Outcome, Step};
 use weft_core::tables::TableName;
@@ -68,6 +70,7 @@ pub(super) struct TargetSession {
     shard: u16,
     epoch: Epoch,
     shapes: Shapes,
+    ordered: Board<OrderedTables>,
     names: names::KnownNames,
     replayer: Replayer,
     /// The answer to the transaction's last `ReadRows`, which its conflict records point into.
@@ -104,6 +107,7 @@ pub(super) async fn open(
     options: Arc<TargetOptions>,
     ours: OurConnections,
     known: Arc<KnownShapes>,
+    ordered: Board<OrderedTables>,
     owner: Owner,
 ) -> Result<TargetSession, TargetError> {
     let Owner { shard, epoch, server_id } = owner;
@@ -131,6 +135,7 @@ pub(super) async fn open(
         shard,
         epoch,
         shapes,
+        ordered,
         names: names::KnownNames::default(),
         rows_read: Vec::new(),
         unsettled: Unsettled::default(),

@@ -18,7 +18,7 @@ use weft_core::hold::intake::Gate;
 use weft_core::hold::line::LineOrder;
 use weft_core::hold::waiting::{Hold, HoldKind};
 use weft_core::scn::Scn;
-use weft_core::stop::{Stop, is_gap};
+use weft_core::stop::{Stop, StopKind, is_gap};
 use weft_core::tables::TableName;
 
 use self::statement::{StatementCase, waits};
@@ -70,13 +70,18 @@ impl DirectionState {
         }
     }
 
-    /// Stops the whole line, unless the change's tables can wait alone.
+    /// Stops the whole line, unless the change's tables can wait alone, or need only be kept in order.
     pub(super) fn does_not_go(
         &mut self,
         myself: &ActorRef<DirectionMessage>,
         stop: Stop,
         tables: Vec<TableName>,
     ) {
+        if stop.kind == StopKind::Unordered {
+            let direction = self.args.direction();
+            tracing::info!(direction, why = stop.reason, "changes of tables are applied one after the other");
+            return self.begin_anew(myself);
+        }
         let holds =
             self.args.holding.as_ref().is_some_and(|one| one.policy != DdlPolicy::Stop || one.side.is_some());
         let is_of_rows = stop.kind.is_of_rows() && !tables.is_empty();

@@ -7,6 +7,7 @@ use ractor::{Actor, ActorProcessingErr, ActorRef};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use weft_core::channel::order::OrderedTables;
 use weft_core::channel::runs::ShardRuns;
 use weft_core::channel::schedule::{ScheduleConfig, Scheduler};
 use weft_core::channel::throttle::Throttle;
@@ -45,6 +46,8 @@ impl Run {
     ) -> Result<Run, ActorProcessingErr> {
         let (watermark, epoch, target_server_id) = (ready.start.watermark, ready.epoch, ready.server_id);
         let (watermark_tx, watermark_rx) = watch::channel((watermark.scn, watermark.time));
+        let ordered = args.target.ordered_tables();
+        ordered.update(OrderedTables::begin);
         let mut shards = Vec::new();
         for shard in 0..ready.shards {
             let runs = ready
@@ -78,6 +81,7 @@ impl Run {
             has_given_up: false,
             beside: JoinSet::new(),
             transformer: Transformer::new(args.transforms.clone()),
+            ordered,
             scheduler,
             chunks: OpenChunks::default(),
             is_unplanned: args.copy.is_unplanned.clone(),

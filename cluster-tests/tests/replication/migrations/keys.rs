@@ -5,11 +5,46 @@ use cluster_tests::servers::Flavour;
 use weft_actors::status::ChannelState;
 
 use super::{at_bj, at_sh, next_second, repair, statement_in, stopped_back, wait_both};
-use crate::pair::{BOTH_WAYS, Pair, wait_rows};
+use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, metrics, wait_rows};
 
 on_both_flavours! {
     a_row_is_not_evicted_for_one_that_its_own_site_tells_apart_from_it
     rows_are_found_and_evicted_by_the_keys_that_the_target_has_now
+    rows_that_were_read_after_their_key_was_dropped_do_not_meet_in_it
+    rows_do_not_meet_in_a_key_that_the_target_has_got_first
+}
+
+/// Rows 1 and 2 take each other's values, and no state on the way has one twice.
+const SWAP: &str = "BEGIN; UPDATE t SET u = 0 WHERE id = 1; UPDATE t SET u = 10 WHERE id = 2; \
+                    UPDATE t SET u = 20 WHERE id = 1; COMMIT";
+
+/// The table was held for good, and the statement that would drop the key waited behind its rows.
+async fn rows_that_were_read_after_their_key_was_dropped_do_not_meet_in_it(flavour: Flavour) {
+    let table = "CREATE TABLE t (id INT PRIMARY KEY, u INT UNIQUE); INSERT INTO t VALUES (1, 10), (2, 20)";
+    for channel in [ONE_WAY, BOTH_WAYS] {
+        let mut pair = Pair::of([flavour; 2], table, &format!("{channel}ddl = \"replicate\"\n")).await;
+        pair.deployment.terminate(SH);
+        at_sh(&pair, &format!("{SWAP}; ALTER TABLE t DROP KEY u; INSERT INTO t VALUES (3, 10)")).await;
+        pair.deployment.start(SH);
+        wait_both(&pair, "t", &["1|20", "2|10", "3|10"]).await;
+    }
+}
+
+/// Folded, the swap stopped the direction. A value that goes from row to row must not be taken before its turn either.
+async fn rows_do_not_meet_in_a_key_that_the_target_has_got_first(flavour: Flavour) {
+    let table = "CREATE TABLE t (id INT PRIMARY KEY, u INT); INSERT INTO t VALUES (1, 10), (2, 20)";
+    let pair = Pair::of([flavour; 2], table, &format!("{ONE_WAY}shards = 4\n")).await;
+    at_bj(&pair, "ALTER TABLE t ADD UNIQUE (u)").await;
+    pair.channel("pause");
+    pair.state(ChannelState::Paused).await;
+    let hand_on = |id| format!("DELETE FROM t WHERE u = 30; INSERT INTO t VALUES ({id}, 30);");
+    at_sh(&pair, &format!("{}{SWAP}", String::from_iter((3..=200).map(hand_on)))).await;
+    pair.channel("resume");
+    wait_both(&pair, "t", &["1|20", "2|10", "200|30"]).await;
+    let (log, metrics) = (pair.deployment.log(BJ), metrics(&pair.deployment, BJ).await);
+    assert_eq!(log.matches("has a unique key of shop.t that the source has not").count(), 1, "{log}");
+    let stops = Vec::from_iter(metrics.lines().filter(|line| line.starts_with("weft_shard_stops_total")));
+    assert!(!stops.is_empty() && stops.iter().all(|line| line.ends_with(" 0")), "{stops:?}");
 }
 
 /// The row with `x` was deleted at both sites.

@@ -7,6 +7,7 @@ use weft_core::binlog::value::Value;
 use weft_core::catalog::TableVersion;
 use weft_core::key::rivals::rival_columns;
 use weft_core::sink::step::{RowWrite, WriteOp};
+use weft_core::stop::Stop;
 use weft_core::tables::quote;
 
 use super::row_group::RowGroup;
@@ -23,12 +24,16 @@ const STATEMENT_BYTES: usize = 1 << 20;
 
 /// Writes the rows in their order.
 pub(super) async fn write(session: &mut TargetSession, rows: &[RowWrite]) -> Result<(), StepFailure> {
+    let mut runs: Vec<(&[RowWrite], Arc<Shape>)> = Vec::new();
+    for rows in rows.chunk_by(same_run) {
+        runs.push((rows, session.shape(&table_of(&rows[0]).name).await?));
+    }
+    require_order(session, &runs)?;
     let mut step = kept::StepWrites::new(rows);
     // Runs for one replay: same format description event.
     let mut replayed: Vec<RowGroup<'_>> = Vec::new();
-    for rows in rows.chunk_by(same_run) {
+    for (rows, shape) in runs {
         let table = Arc::clone(table_of(&rows[0]));
-        let shape = session.shape(&table.name).await?;
         let has_generated = shape.table.columns.iter().any(|column| column.generated);
         let run = RowGroup { table, rows, has_generated };
         let by_image = match rows[0].op {
@@ -49,6 +54,14 @@ pub(super) async fn write(session: &mut TargetSession, rows: &[RowWrite]) -> Res
         }
     }
     row_events::replay(session, &replayed).await
+}
+
+/// The rows of a copy have no order.
+fn require_order(session: &TargetSession, runs: &[(&[RowWrite], Arc<Shape>)]) -> Result<(), StepFailure> {
+    let logged = runs.iter().filter(|(rows, _)| rows[0].delivery.is_logged());
+    let tables = logged.map(|(rows, shape)| (&**table_of(&rows[0]), &shape.table));
+    let admitted = session.ordered.update(|ordered| ordered.admit(tables));
+    admitted.map_err(|Stop { kind, reason, .. }| StepFailure::Refused { kind, reason })
 }
 
 fn table_of(row: &RowWrite) -> &Arc<TableVersion> {

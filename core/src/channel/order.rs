@@ -1,0 +1,134 @@
+//! Tables whose changes keep the source's order, as the target has a unique key that their stamps know nothing of.
+//!
+//! A binlog does not name unique keys: a capture that lags finds one gone that held when the rows were written. Or the target
+//! has got one first. Changes that were folded, or passed each other, could meet in it for ever, though no state of the source
+//! breaks it. And one that has passed another cannot be taken back: so nothing is written to such a table before the direction
+//! has begun again, knowing of it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::catalog::{TableVersion, UniqueKey, is_same_column};
+use crate::delivery::Delivery;
+use crate::key::KeyHasher;
+use crate::key::exact::unweighed;
+use crate::key_hash::KeyHash;
+use crate::stop::{Stop, StopKind};
+use crate::tables::TableName;
+use crate::transaction::{Body, UniqueStamp};
+
+/// Names the value that all rows of such a table change. No key has this name.
+const IN_ORDER: &str = "\0in order";
+
+/// Those of one direction, by their names at the target.
+#[derive(Debug, Clone, Default)]
+pub struct OrderedTables {
+    /// All changes of these were stamped so, since this life of the direction began.
+    kept: BTreeSet<TableName>,
+    /// These are from the next life on.
+    found: BTreeSet<TableName>,
+}
+
+impl OrderedTables {
+    /// A life of the direction begins: nothing is scheduled yet.
+    pub fn begin(&mut self) {
+        self.kept.append(&mut self.found);
+    }
+
+    /// Has each change of such a table take one value, so that none passes another and none is folded.
+    pub fn stamp(&self, delivery: &mut Arc<Delivery>) {
+        if !delivery.tables.iter().any(|table| self.kept.contains(&table.name)) {
+            return;
+        }
+        let Delivery { transaction, tables, .. } = Arc::make_mut(delivery);
+        let Body::Rows(rows) = &mut transaction.header.body else { return };
+        let value_of = |name| KeyHasher::new(name, IN_ORDER).finish().filter(|_| self.kept.contains(name));
+        let values: Vec<Option<KeyHash>> = tables.iter().map(|table| value_of(&table.name)).collect();
+        // Not `after`: no row holds it, and none is another's rival for it.
+        rows.unique.extend(rows.rows.iter().zip(0..).filter_map(|(stamp, row)| {
+            Some(UniqueStamp { row, hash: values[usize::from(stamp.table)]?, after: false, changed: true })
+        }));
+        rows.unique.sort_by_key(|unique| unique.row);
+    }
+
+    /// Whether rows may be written that are of the first of each pair, into the second. A table that needs no order any
+    /// more is let go.
+    ///
+    /// # Errors
+    /// Of the kind `Unordered`: some were scheduled without the order that they need.
+    pub fn admit<'a>(
+        &mut self,
+        tables: impl IntoIterator<Item = (&'a TableVersion, &'a TableVersion)>,
+    ) -> Result<(), Stop> {
+        let (mut need, mut need_not) = (BTreeSet::new(), BTreeSet::new());
+        for (source, target) in tables {
+            if !stamps_cover(source, target) {
+                need.insert(&source.name);
+            } else if self.kept.contains(&source.name) {
+                need_not.insert(&source.name);
+            }
+        }
+        need_not.difference(&need).for_each(|name| _ = self.kept.remove(name));
+        need.retain(|name| !self.kept.contains(name));
+        if need.is_empty() {
+            return Ok(());
+        }
+        let names = Vec::from_iter(need.iter().map(ToString::to_string)).join(", ");
+        self.found.extend(need.into_iter().cloned());
+        let reason = format!("the target has a unique key of {names} that the source has not, or no more");
+        Err(Stop { scn: None, reason, kind: StopKind::Unordered })
+    }
+}
+
+/// Whether rows that meet in any unique key of the target also meet in a key of the source.
+fn stamps_cover(source: &TableVersion, target: &TableVersion) -> bool {
+    let covers = |own: &Vec<u16>, key: &UniqueKey| {
+        let mut names = own.iter().map(|at| source.columns.get(usize::from(*at)).map(|column| &column.name));
+        let there = || key.columns.iter().filter_map(|at| target.columns.get(usize::from(*at)));
+        let is_there = |name: &String| there().any(|column| is_same_column(&column.name, name));
+        !own.is_empty() && names.all(|name| name.is_some_and(is_there))
+    };
+    let own = || source.unique_keys.iter().map(|key| &key.columns).chain([&source.primary_key]);
+    // With a key that is not weighed, all rows meet.
+    target.unique_keys.iter().all(|key| own().any(|own| covers(own, key))) || unweighed(source).is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::binlog::testing::keyed_table as table;
+
+    #[test]
+    fn a_key_of_the_target_is_covered_by_one_of_the_source_over_some_of_its_columns() {
+        let source = table("id a b c", &[&[1, 2]]);
+        for (target, is_covered) in [
+            (table("id a b c", &[]), true),
+            (table("id B A c", &[&[1, 2]]), true),
+            (table("id a b c", &[&[1, 2, 3], &[3, 0]]), true),
+            (table("id a b c", &[&[1]]), false),
+            (table("id a b c", &[&[1, 2], &[3]]), false),
+            (table("id a new c", &[&[1, 2]]), false),
+            (table("id a b c", &[&[]]), false),
+        ] {
+            assert_eq!(stamps_cover(&source, &target), is_covered, "{target:?}");
+        }
+        assert!(stamps_cover(&table("id a", &[&[]]), &table("id a", &[&[]])));
+    }
+
+    #[test]
+    fn a_table_is_written_from_the_next_life_on_and_let_go_once_the_keys_are_alike() {
+        let (without, with) = (table("id a", &[]), table("id a", &[&[1]]));
+        let mut ordered = OrderedTables::default();
+        for _ in 0..2 {
+            let stop = ordered.admit([(&without, &with)]).expect_err("what is scheduled has no order");
+            assert!(stop.kind == StopKind::Unordered && stop.reason.contains("shop.t"), "{stop:?}");
+        }
+        ordered.begin();
+        // The source's key came amid these rows.
+        for _ in 0..2 {
+            assert_eq!(ordered.admit([(&with, &with), (&without, &with)]), Ok(()));
+        }
+        assert_eq!(ordered.admit([(&with, &with)]), Ok(()));
+        assert!(ordered.admit([(&without, &with)]).is_err(), "changes may pass each other again");
+    }
+}
