@@ -104,6 +104,10 @@ pub fn case(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case {
     let mut phases: Vec<CasePhase> = phases.collect();
     let old_rows = writes::old_rows(&mut dice, &tables, CaseRows::Shared, ways);
     strains::strain(&mut dice, &mut phases, ways);
+    // Rows are then read with the keys that the next `ALTER` has left, and written to a table that is still without it.
+    for phase in phases.iter_mut().rev().skip(1).filter(|phase| phase.killed.is_none()) {
+        phase.unread = channel.orders_ddl() && dice.chance(50);
+    }
     // Elsewhere the ends of a TIMESTAMP are out of range, and MariaDB keeps their fraction: a time that no MySQL holds.
     let zone = if flavours[0] == flavours[1] { zone(seed) } else { zone(0) };
     Case { seed, zone, channel, path, rows: CaseRows::Shared, tables, old_rows, phases, parts: dice.parts }
