@@ -5,6 +5,7 @@
 #   make fuzz FOR=1h               each target for that long
 #   make differential FOR=1h       random statements on each pair of flavours; or COUNT=5000 rounds
 #   make simulate COUNT=1000       so many seeds of whole deployments
+#   make night FOR=8h FROM=900000  both in turn
 #   make faults TIMES=5            what each fault costs
 #   make bench ONLY="A B" ROUNDS=3 Weft and native replication side by side
 
@@ -17,7 +18,7 @@ GLIBC = 2.17
 # Hundreds of servers are started and thrown away: in memory, where there are 8 GB for that.
 IN_MEMORY = $(shell [ "0$$(findmnt -nbfo AVAIL -O nonoexec /dev/shm 2>/dev/null | tr -d ' ')" -gt 8000000000 ] && echo TMPDIR=/dev/shm)
 
-.PHONY: demo test test-all demo-deps test-deps lint unit one short-demo fuzz differential faults simulate bench release test-release
+.PHONY: demo test test-all demo-deps test-deps lint unit one short-demo fuzz differential faults simulate night bench release test-release
 
 # Built as for tests: what it shows does not hang on speed, and a release takes several times as long to build.
 demo: demo-deps
@@ -81,6 +82,9 @@ faults: test-deps
 # run before.
 simulate:
 	cargo run --quiet --profile simulate -p cluster-tests --no-default-features --bin sim -- --seeds $(or $(FROM),0)..$$(($(or $(FROM),0) + $(or $(COUNT),1000)))
+
+night: test-deps
+	$(IN_MEMORY) ./scripts/night $(FOR) $(FROM)
 
 # Prints the table of targets, and leaves it in target/bench with the raw figures and a picture. SAFETY is relaxed or
 # durable, PERCENT how much of each backlog is written; with WORKERS=2 the best number of them for native replication
