@@ -5,6 +5,7 @@ use cluster_tests::servers::Flavour;
 use weft_actors::status::ChannelState;
 
 use super::{at_bj, at_sh, next_second, repair, statement_in, stopped_back, wait_both};
+use crate::ddl::support::wait_held;
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, metrics, wait_rows};
 
 on_both_flavours! {
@@ -12,6 +13,7 @@ on_both_flavours! {
     rows_are_found_and_evicted_by_the_keys_that_the_target_has_now
     rows_that_were_read_after_their_key_was_dropped_do_not_meet_in_it
     rows_do_not_meet_in_a_key_that_the_target_has_got_first
+    a_key_is_dropped_by_hand_where_its_drop_waits_behind_a_row_that_breaks_it
 }
 
 /// Rows 1 and 2 take each other's values, and no state on the way has one twice.
@@ -28,6 +30,19 @@ async fn rows_that_were_read_after_their_key_was_dropped_do_not_meet_in_it(flavo
         pair.deployment.start(SH);
         wait_both(&pair, "t", &["1|20", "2|10", "3|10"]).await;
     }
+}
+
+async fn a_key_is_dropped_by_hand_where_its_drop_waits_behind_a_row_that_breaks_it(flavour: Flavour) {
+    let table = "CREATE TABLE t (id INT PRIMARY KEY, u INT UNIQUE)";
+    let mut pair = Pair::of([flavour; 2], table, &format!("{BOTH_WAYS}ddl = \"replicate\"\n")).await;
+    pair.deployment.terminate(SH);
+    at_sh(&pair, "INSERT INTO t VALUES (1, 10); ALTER TABLE t DROP KEY u; INSERT INTO t VALUES (3, 10)")
+        .await;
+    at_bj(&pair, "INSERT INTO t VALUES (2, 10)").await;
+    pair.deployment.start(SH);
+    wait_held(&pair.deployment, "bj.main", "dropped or changed that key, do the same there").await;
+    at_bj(&pair, "ALTER TABLE t DROP KEY u; INSERT INTO t VALUES (4, 10)").await;
+    wait_both(&pair, "t", &["1|10", "2|10", "3|10", "4|10"]).await;
 }
 
 /// Folded, the swap stopped the direction. A value that goes from row to row must not be taken before its turn either.
