@@ -14,3 +14,4 @@ mod source;
 mod support;
 mod unique;
 mod waits;
+mod world;

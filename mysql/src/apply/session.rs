@@ -2,6 +2,7 @@
 //!
 //! | file | what |
 //! |---|---|
+//! | `opening` | settings, lock and epoch of a new session |
 //! | `names` | gives rows the target's names for their columns |
 //! | `find` | locks and reads rows by the keys of images |
 //! | `holder` | the row that holds a unique key, as the event that deletes it |
@@ -23,6 +24,7 @@ mod holder;
 mod kept;
 mod losses;
 mod names;
+mod opening;
 mod rehearsal;
 mod row_events;
 mod row_group;
@@ -34,7 +36,7 @@ use futures::future::BoxFuture;
 use mysql_async::Row;
 use weft_actors::board::Board;
 use weft_actors::metrics;
-use weft_actors::ports::{Session, TargetError};
+use weft_actors::ports::Session;
 use weft_core::catalog::TableVersion;
 use weft_core::channel::order::OrderedTables;
 use weft_core::mark::{Epoch, Mark};
@@ -43,7 +45,7 @@ use weft_core::tables::TableName;
 
 use super::ahead::Ahead;
 use super::errors::StepFailure;
-use super::shape::{KnownShapes, Shape, Shapes};
+use super::shape::{Shape, Shapes};
 use super::sql::{bytes_literal, text_literal};
 use super::{OurConnections, StatementResult, TargetOptions, lock, recover, working};
 use crate::ask::Ask;
@@ -51,6 +53,7 @@ use crate::conn::Conn;
 use crate::dialect::{Dialect, TAKES_WRITES};
 use crate::identify::no_binlog;
 use kept::Unsettled;
+pub(super) use opening::{Owner, open};
 use row_events::Replayer;
 
 /// Of a packet, beside the statement: one for the command, some for the server's own bounds.
@@ -90,120 +93,6 @@ pub(super) struct TargetSession {
     undoes_all: bool,
     /// The server's `max_allowed_packet`: no statement may be longer.
     packet_bytes: usize,
-}
-
-/// Who a session writes for, and where.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Owner {
-    pub(super) shard: u16,
-    /// What the recovery raised the marks to.
-    pub(super) epoch: Epoch,
-    /// The server that it did that at.
-    pub(super) server_id: u32,
-}
-
-/// Opens the session and takes the shard's lock.
-pub(super) async fn open(
-    options: Arc<TargetOptions>,
-    ours: OurConnections,
-    known: Arc<KnownShapes>,
-    ordered: Board<OrderedTables>,
-    owner: Owner,
-) -> Result<TargetSession, TargetError> {
-    let Owner { shard, epoch, server_id } = owner;
-    let mut conn = options.connect_marking().await?;
-    let id = u64::from(conn.id());
-    // Ours before it holds the lock, so that we never take it for another owner's.
-    lock::lock_ids(&ours).insert(id);
-    let ready = working::answered(&options, id, prepare(&mut conn, &options, owner)).await;
-    let ServerLimits { packet_bytes, undoes_all, replayer } = match ready {
-        Ok(ready) => ready,
-        Err(error) => {
-            lock::lock_ids(&ours).remove(&id);
-            return Err(error);
-        }
-    };
-    let shapes = Shapes::new(known, &options, conn.dialect().flavour());
-    Ok(TargetSession {
-        dialect: conn.dialect(),
-        conn,
-        ahead: Ahead::default(),
-        replayer,
-        packet_bytes,
-        options,
-        ours,
-        shard,
-        epoch,
-        shapes,
-        ordered,
-        names: names::KnownNames::default(),
-        rows_read: Vec::new(),
-        unsettled: Unsettled::default(),
-        conflicts_written: 0,
-        losses: losses::Losses::default(),
-        held: held::HeldTables::default(),
-        credits: credits::CreditsWritten::default(),
-        server_id,
-        lost: false,
-        undoes_all,
-    })
-}
-
-/// What a session finds out of its server.
-struct ServerLimits {
-    /// Bytes of a statement.
-    packet_bytes: usize,
-    undoes_all: bool,
-    /// What may be replayed.
-    replayer: Replayer,
-}
-
-/// Settings, lock and epoch.
-async fn prepare(
-    conn: &mut Conn,
-    options: &TargetOptions,
-    Owner { shard, epoch, server_id }: Owner,
-) -> Result<ServerLimits, TargetError> {
-    let failed = |error| TargetError::from(options.failure(&error, "opening a session"));
-    // The address may lead elsewhere since: nothing that the recovery found is true there.
-    let asked = "SELECT @@global.server_id, @@global.innodb_rollback_on_timeout";
-    let answers: Option<(u32, bool)> = conn.query_first(asked).await.map_err(failed)?;
-    let Some((_, undoes_all)) = answers.filter(|(answers, _)| *answers == server_id) else {
-        return Err(TargetError::Unreachable(format!(
-            "{}: another server answers there now than when the channel was recovered",
-            options.place()
-        )));
-    };
-    conn.query_drop("SET SESSION innodb_lock_wait_timeout = 5, lock_wait_timeout = 5; USE weft")
-        .await
-        .map_err(failed)?;
-    lock::take(conn, options, shard).await?;
-    let stored: Option<u64> = conn
-        .exec_first(
-            "SELECT epoch FROM weft.mark WHERE channel = ? AND source = ? AND shard = ?",
-            (options.marks(), &options.source, shard),
-        )
-        .await
-        .map_err(failed)?;
-    if stored != Some(epoch.0) {
-        return Err(TargetError::Fenced(format!(
-            "{}: channel {} was taken over by another owner (epoch {}, ours is {})",
-            options.place(),
-            options.channel,
-            stored.unwrap_or(0),
-            epoch.0
-        )));
-    }
-    let [packet_bytes, sql_log_bin, format] =
-        conn.variables(["max_allowed_packet", "sql_log_bin", "binlog_format"]).await.map_err(failed)?;
-    // Least that a server can have.
-    let packet_bytes = packet_bytes.parse().unwrap_or(1024);
-    recover::refuse_without_rows(options, &sql_log_bin, &format)?;
-    if options.sql_only || !conn.replays_faithfully().await.map_err(failed)? {
-        return Ok(ServerLimits { packet_bytes, undoes_all, replayer: Replayer::none() });
-    }
-    let replayer = Replayer::open(conn, packet_bytes).await.map_err(failed)?;
-    Ok(ServerLimits { packet_bytes, undoes_all, replayer })
 }
 
 impl Session for TargetSession {
