@@ -10,8 +10,9 @@
 //! |---|---|
 //! | `time`, `instance`, `scn`, `version`, `moment`, `flavour`, `tables`, `charset`, `cursor`, `gtid`, `lines` | words that all others use |
 //! | `catalog`, `key_hash`, `transaction`, `stop` | tables, and what changed them |
-//! | `binlog`, `schema_history` | what servers write, read and written |
+//! | `binlog` | what servers write, read and written |
 //! | `ddl` | what a statement does to a table, and whether another site may run it |
+//! | `schema_history` | what tables were at an SCN |
 //! | `key`, `mark`, `ledger`, `stamp` | which row a change is of, and which of two is the later |
 //! | `capture` | all of that as one engine: events in, frames out |
 //! | `buffer`, `delivery` | transactions as they are kept, and as they arrive |

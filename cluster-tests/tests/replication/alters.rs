@@ -79,6 +79,52 @@ async fn rows_from_before_an_alter_arrive_as_they_were_though_no_node_ran_meanwh
     }
 }
 
+/// MariaDB's types that the binlog calls BINARY, each with a value whose bytes are a text too, or none at all.
+const ADDRESSES: [(&str, &str); 2] =
+    [("UUID", "00000000-0000-0000-0000-000000000000"), ("INET6", "4142:4344::")];
+
+/// Once any statement had named the table, what its rows had shown of the other columns was forgotten: the next values waited for
+/// ever, or arrived as their bytes.
+#[tokio::test]
+async fn an_address_arrives_as_its_text_though_its_table_was_altered_twice_since_its_last_row() {
+    let [(a, of_a), (b, of_b)] = ADDRESSES;
+    let table = format!("CREATE TABLE t (id INT PRIMARY KEY, other INT, a {a}, old {b}, bytes BINARY(4))");
+    let mut pair = Pair::start(&table, BOTH_WAYS).await;
+    pair.sh.execute("INSERT INTO shop.t (id) VALUES (1)").await;
+    wait_rows(&pair.bj, "SELECT id FROM shop.t", &["1"]).await;
+    for index in [SH, BJ] {
+        pair.deployment.terminate(index);
+    }
+    at_both(&pair, "ALTER TABLE t DROP other, RENAME COLUMN old TO b").await;
+    pair.sh.execute(&format!("INSERT INTO shop.t VALUES (2, '{of_a}', '{of_b}', 'a\tbc')")).await;
+    at_both(&pair, "ALTER TABLE t MODIFY a CHAR(36), MODIFY b VARCHAR(39), MODIFY bytes VARCHAR(4)").await;
+    pair.deployment.start_all().await;
+    wait_both(&pair, "SELECT * FROM shop.t WHERE id = 2", &[&format!("2|{of_a}|{of_b}|a\tbc")]).await;
+}
+
+/// Bytes that could be read as a text arrived as that: the nil UUID as the empty one.
+#[tokio::test]
+async fn what_may_be_an_address_waits_where_nothing_tells_its_type_until_the_target_has_that() {
+    for (kind, value) in ADDRESSES {
+        let mut pair = Pair::start(&format!("CREATE TABLE t (id INT PRIMARY KEY, a {kind})"), ONE_WAY).await;
+        pair.deployment.terminate(SH);
+        pair.sh.execute(&format!("INSERT INTO shop.t VALUES (1, '{value}')")).await;
+        at_both(&pair, "ALTER TABLE t MODIFY a VARCHAR(39)").await;
+        pair.deployment.start(SH);
+        let advice = "may be a UUID or an address; alter it there to the type that the source had then";
+        let waits = async || {
+            let reason = pair.stopped().await;
+            if reason.contains(advice) { Ok(()) } else { Err(reason) }
+        };
+        wait_until(PATIENCE, "the row waits", waits).await;
+        pair.bj.execute(&format!("ALTER TABLE shop.t MODIFY a {kind}")).await;
+        wait_rows(&pair.bj, "SELECT * FROM shop.t", &[&format!("1|{value}")]).await;
+        pair.bj.execute("ALTER TABLE shop.t MODIFY a VARCHAR(39)").await;
+        pair.sh.execute("INSERT INTO shop.t VALUES (2, 'no address')").await;
+        wait_both(&pair, "SELECT * FROM shop.t ORDER BY id", &[&format!("1|{value}"), "2|no address"]).await;
+    }
+}
+
 async fn what_one_site_says_of_a_column_that_the_other_adds_later_ends_alike_at_both(flavour: Flavour) {
     let tables = "CREATE TABLE customer (Id INT PRIMARY KEY, v INT); CREATE TABLE other (id INT PRIMARY KEY)";
     let pair = Pair::of([flavour; 2], tables, BOTH_WAYS).await;

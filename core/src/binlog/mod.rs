@@ -4,7 +4,6 @@
 //! a typed error: it neither panics nor allocates more than it was given bytes for.
 
 pub mod address;
-pub mod altered;
 mod assembled;
 pub mod assembler;
 pub mod begin;

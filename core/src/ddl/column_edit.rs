@@ -21,7 +21,10 @@ pub(super) struct ColumnEdit {
 }
 
 pub(super) enum EditKind {
-    Add(Option<Filling>),
+    Add {
+        filling: Option<Filling>,
+        type_name: Option<String>,
+    },
     Drop,
     /// `MODIFY`, `CHANGE` or `RENAME COLUMN`.
     Change {
@@ -70,7 +73,9 @@ fn edits(mut words: Words<'_>) -> Vec<ColumnEdit> {
     let is_conditional = words.behind("EXISTS").is_some();
     let edit = |name: &str, kind| ColumnEdit { name: name.to_owned(), is_conditional, kind };
     if let Some(list) = added(&mut words) {
-        let add = |mut one: Words<'_>| Some(edit(one.name()?, EditKind::Add(Filling::read(one))));
+        let add = |mut one: Words<'_>| {
+            Some(edit(one.name()?, EditKind::Add { filling: Filling::read(one), type_name: type_name(one) }))
+        };
         return list.into_iter().filter(|one| is_column(*one)).filter_map(add).collect();
     }
     match &clause::read(words)[..] {
@@ -88,6 +93,14 @@ fn change(mut words: Words<'_>) -> Option<(&str, EditKind)> {
     words.accept(&["TO"]);
     let to = if keeps_name { name } else { words.name()? }.to_owned();
     let is_generated = words.behind("AS").is_some();
-    let definition = words.name().map(|kind| Redefinition { type_name: kind.to_lowercase(), is_generated });
+    let definition = type_name(words).map(|type_name| Redefinition { type_name, is_generated });
     Some((name, EditKind::Change { to, definition }))
+}
+
+/// Of a column's definition, from behind its name; in lower case.
+pub(super) fn type_name(mut definition: Words<'_>) -> Option<String> {
+    let name = definition.name()?.to_lowercase();
+    let character_set = definition.behind("SET").or(definition.behind("CHARSET"));
+    let has_bytes = definition.has(&["BYTE"]) || character_set.is_some_and(|set| set.begins(&["BINARY"]));
+    Some(if name == "char" && has_bytes { "binary".to_owned() } else { name })
 }

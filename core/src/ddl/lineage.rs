@@ -110,7 +110,7 @@ impl Lineage {
         let (mut renamed, mut added) = (Vec::new(), Vec::new());
         for ColumnEdit { name, is_conditional, kind } in edits {
             match kind {
-                EditKind::Add(filling) => added.push((name, filling, is_conditional)),
+                EditKind::Add { filling, .. } => added.push((name, filling, is_conditional)),
                 _ if is_conditional && self.has(&name, seen) == Some(false) => {}
                 EditKind::Drop => renamed.push((self.named(&name), name, None)),
                 // It changes nothing at the server: an operator says so that the names mean the same at all sites.

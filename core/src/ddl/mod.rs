@@ -12,12 +12,14 @@
 //! | `settlement` | what becomes of it, and when it is done with although it is not run |
 //! | `column_edit` | what it does to columns |
 //! | `lineage` | which column had which name when |
+//! | `binary_types` | what a column is that the binlog calls BINARY |
 //! | `filling` | what a new column holds in rows that were written without it |
 //! | `added` | the same as a default, for a target that lacks the column |
 //! | `column_history` | what else a target has to know of a column's `ALTER`s |
 //! | `tools` | gh-ost and pt-online-schema-change, whose whole run is one `ALTER` |
 
 pub mod added;
+pub mod binary_types;
 mod clause;
 mod column_edit;
 pub mod column_history;

@@ -219,6 +219,10 @@ impl ColumnFit {
                 Some("a number in it that a server prints with fewer digits".to_owned())
             }
             Keeps::Bytes => None,
+            // Any bytes may be one: `ABCD` is the address 65.66.67.68.
+            Keeps::Text(_) if source.may_be_address() => {
+                Some("bytes in it that may be a UUID or an address".to_owned())
+            }
             Keeps::Text(_) if self.is_wide && is_raw(value, source) => {
                 Some("bytes in it that are no text".to_owned())
             }
@@ -250,7 +254,7 @@ impl ColumnFit {
                     .map(|_| "a fraction of a second with more digits in it".to_owned()),
             },
             Keeps::Labels(labels) => unlabelled(value, source, labels),
-            Keeps::Text(most) => cut_spaces(value, source, *most).or_else(|| unreadable(value, source)),
+            Keeps::Text(most) => cut_spaces(value, source, *most),
         };
         Ok(cause.or_else(|| self.is_not_given_back(value, source).map(str::to_owned)))
     }
@@ -439,14 +443,6 @@ fn unlabelled(value: &Value<'_>, source: &Column, labels: &[String]) -> Option<S
             text.split(',').filter(|label| !label.is_empty()).find_map(missing)
         }
     }
-}
-
-/// Nobody knows any more whether the column was binary, or a UUID that reads otherwise.
-fn unreadable(value: &Value<'_>, source: &Column) -> Option<String> {
-    let Value::Bytes(bytes) = value else { return None };
-    let is_text = || std::str::from_utf8(bytes).is_ok_and(|text| !text.contains(char::is_control));
-    (source.may_be_address() && !is_text())
-        .then(|| format!("{} bytes in it that may be a UUID or an address", bytes.len()))
 }
 
 /// Spaces beyond the column's length are cut without an error.

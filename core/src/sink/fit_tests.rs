@@ -159,9 +159,13 @@ fn addresses_become_the_texts_that_an_alter_makes_of_them() {
 fn bytes_that_may_be_an_address_wait_where_texts_are_kept() {
     let binary = column("v", STRING, u16::from_le_bytes([STRING, 16]), 63);
     let value = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1];
-    let refused = write(&Value::Bytes(&value), &binary, "char(36)");
-    assert_eq!(refused, Err("16 bytes in it that may be a UUID or an address".into()));
-    let text = write(&Value::Bytes(b"sixteen letters!"), &binary, "char(36)");
+    // The binlog leaves out zeros at the end, so the nil UUID has no bytes.
+    for bytes in [&value[..], b"sixteen letters!", b""] {
+        let refused = write(&Value::Bytes(bytes), &binary, "char(36)");
+        assert_eq!(refused, Err("bytes in it that may be a UUID or an address".into()));
+    }
+    let known = Column { column_type: Some("binary(16)".into()), ..binary.clone() };
+    let text = write(&Value::Bytes(b"sixteen letters!"), &known, "char(36)");
     assert_eq!(text, Ok("X'7369787465656E206C65747465727321'".into()));
     let kept = write(&Value::Bytes(&value), &binary, "binary(16)");
     assert_eq!(kept, Ok("X'00000000000000000000000000000001'".into()));

@@ -175,6 +175,7 @@ impl<'a> Mapping<'a> {
                 format!("to {column_type} NULL, as the source had it then,")
             }
             Some(column_type) => format!("to {column_type}, as the source had it then,"),
+            None if column.may_be_address() => "to the type that the source had then,".to_owned(),
             None => "so that it holds the source's values".to_owned(),
         };
         StepFailure::does_not_fit(format!(

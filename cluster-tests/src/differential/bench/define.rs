@@ -7,6 +7,7 @@ use mysql_async::{Conn, Error};
 
 use super::journal::DUPLICATE_ENTRY;
 use super::{Bench, Run, must};
+use crate::differential::case::schema::CaseColumn;
 use crate::differential::case::{Case, Path, Side};
 use crate::differential::report::Difference;
 
@@ -30,7 +31,28 @@ impl Bench {
                 self.journals[side as usize].note(sql);
             }
         }
-        if is_brought { self.exchange(case.channel).await } else { Ok(()) }
+        let is_untold = logs == 0 && self.show_addresses(run).await;
+        if is_brought || is_untold { self.exchange(case.channel).await } else { Ok(()) }
+    }
+
+    /// Has a row come and go in each table whose UUID column is to get another type; whether there is one. Of a table that was made
+    /// without a log and has had no row, nobody could tell afterwards that it was one: its rows would wait, as they should.
+    async fn show_addresses(&mut self, Run { case, out, names }: &Run<'_>) -> bool {
+        let is_retyped = |column: &CaseColumn| column.definition == "UUID" && column.later.is_some();
+        let mut is_any = false;
+        for (table, name) in case.tables.iter().zip(names) {
+            if !out.contains(&table.part) && table.columns.iter().any(is_retyped) {
+                is_any = true;
+                for &side in case.channel.ways.sources() {
+                    let id = 1_000_000 + side as u32;
+                    let sql = format!(
+                        "INSERT IGNORE INTO {name} (id) VALUES ({id}); DELETE FROM {name} WHERE id = {id}"
+                    );
+                    must(&mut self.conns[side as usize], &sql).await;
+                }
+            }
+        }
+        is_any
     }
 
     /// Alters the tables for a phase, at these sides one after the other.
