@@ -29,6 +29,15 @@ pub struct InstanceFiles {
     pub store: ModelStore,
     /// When, in milliseconds, the buffer ended with what.
     ends: VecDeque<(u64, Scn)>,
+    /// Where the buffer had ended when, without its beginning, it lost frames that were synced.
+    pub refill_to: Option<Scn>,
+}
+
+impl InstanceFiles {
+    /// Whether its ledger needs frames that only the binlog has.
+    pub fn awaits_refill(&self) -> bool {
+        self.buffer.newest() < self.refill_to
+    }
 }
 
 impl Disk {
@@ -38,6 +47,7 @@ impl Disk {
             buffer: ModelBuffer::tapped(InstancePlace { site, group }.id().0 as usize, tap.clone()),
             store: ModelStore::default(),
             ends: VecDeque::new(),
+            refill_to: None,
         };
         Disk { raft: ModelRaftDisk::default(), instances: (0..groups).map(files).collect() }
     }

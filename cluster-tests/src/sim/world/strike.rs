@@ -63,13 +63,16 @@ impl World {
                     instances.iter().any(|one| must_keep_frames(&self.setup, &one.instance.server()));
                 match event {
                     NodeEvent::PowerOff if !keeps_frames => {
-                        for (files, one) in machine.disk.instances.iter().zip(instances.iter_mut()) {
+                        for (files, one) in machine.disk.instances.iter_mut().zip(instances.iter_mut()) {
                             if self.rng.random_bool(if self.setup.is_storm { 0.7 } else { 0.3 }) {
                                 let frames =
                                     replaceable_frames(&self.setup, &files.buffer, &one.instance.server());
                                 files.buffer.forget_syncs(frames.min(100));
                                 let is_refilled = frames > 0 && files.buffer.oldest() > Some(Scn::ZERO);
                                 one.frames.may_lack_bases |= is_refilled;
+                                if is_refilled {
+                                    files.refill_to = files.refill_to.max(files.buffer.newest());
+                                }
                                 saw_if(is_refilled, Situation::BothEndsLost);
                             }
                         }
@@ -103,6 +106,12 @@ impl World {
             ServerEvent::Start => return server.is_down = false,
             ServerEvent::Slow(slow_ms) => return server.slow_ms = slow_ms,
             ServerEvent::CutDumps => return server.dumps_cut += 1,
+            // What `replaceable_frames` leaves out, in the other order.
+            ServerEvent::PurgeBinlogs
+                if machines.iter().any(|machine| machine.disk.instances[place.group].awaits_refill()) =>
+            {
+                return;
+            }
             ServerEvent::PurgeBinlogs => return server.purge_binlogs(),
             // A server that lost commits gives their GTIDs to others, and to its replicas: who does not ask in
             // between cannot see it.
