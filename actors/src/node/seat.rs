@@ -46,7 +46,7 @@ impl Seat {
         let (leaving, is_leaving) = watch::channel(false);
         let node = node.to_owned();
         let empty = posts.iter().filter(|post| post.holds_nothing());
-        let claims = empty.map(|post| (post.instance.clone(), SeatClaim::Open)).collect();
+        let claims = empty.map(|post| (post.instance.clone(), SeatClaim::OPEN)).collect();
         let steering =
             Steering { group: group.clone(), node: node.clone(), where_is, posts: posts.to_vec(), claims };
         let steering = task::spawn(task::vital("following the site's plan", steering.steer(is_leaving)));
@@ -156,7 +156,8 @@ impl Steering {
         let hearsay = Hearsay { node: &self.node, state, facts: &self.group.hearsay(), runs_for };
         self.claims.retain(|instance, claim| {
             *claim = claim.next(instance, hearsay);
-            *claim != SeatClaim::Settled
+            let is_empty = self.posts.iter().any(|post| post.instance == *instance && post.holds_nothing());
+            is_empty && *claim != SeatClaim::Settled
         });
     }
 

@@ -3,23 +3,26 @@
 //! One that is back with an empty disk before it was missed still has what was assigned to it. It would read the history from
 //! the binlog again, which lacks what is purged, and the versions of earlier epochs; and those who follow would give up their
 //! whole copies for its own. The leader cannot tell it from a node that is opening its files, so it has to yield by itself.
+//! It may be given an instance later too, by one that has only heard what it held in its last run.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::plan::{Facts, pass_to_copy};
+use super::plan::{Facts, assign, best_copy};
 use super::state::{SiteCommand, SiteState};
 
 /// From its start a node waits so long for the others to say what they hold.
 const HEARD_WITHIN: Duration = Duration::from_secs(5);
 
-/// What a node makes of the assignment that it finds at its start.
+/// What a node makes of the assignments that it gets while it holds nothing. `tried` are the nodes that it has yielded to: each
+/// gets the instance once, as it may be dead, or as empty.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SeatClaim {
-    /// It holds nothing, and does not know yet whether another node does.
-    Open,
+    /// Another node is to serve, or it does not know yet whether one has a copy.
+    Open { tried: BTreeSet<String> },
     /// It does not serve under the assignment of this epoch, and proposes another.
-    Yielded { epoch: u64, command: SiteCommand },
-    /// It does as the site says. A later assignment was made by a leader that knew of nobody better.
+    Yielded { epoch: u64, command: SiteCommand, tried: BTreeSet<String> },
+    /// It does as the site says.
     Settled,
 }
 
@@ -34,20 +37,30 @@ pub struct Hearsay<'a> {
 }
 
 impl SeatClaim {
-    /// What it is with this knowledge.
+    /// Of a node that has just started.
+    pub const OPEN: SeatClaim = SeatClaim::Open { tried: BTreeSet::new() };
+
+    /// What it is with this knowledge, while the node holds nothing.
     pub fn next(&self, instance: &str, Hearsay { node, state, facts, runs_for }: Hearsay<'_>) -> SeatClaim {
-        let Some(assigned) = state.instances.get(instance).filter(|assigned| assigned.node == node) else {
-            return SeatClaim::Settled;
+        // Of what was never served there is no copy.
+        let Some(assigned) = state.instances.get(instance) else { return SeatClaim::Settled };
+        let mut tried = match self {
+            SeatClaim::Settled => return SeatClaim::Settled,
+            SeatClaim::Yielded { epoch, .. } if *epoch == assigned.epoch => return self.clone(),
+            SeatClaim::Open { tried } | SeatClaim::Yielded { tried, .. } => tried.clone(),
         };
+        if assigned.node != node {
+            return SeatClaim::Open { tried };
+        }
         let all_spoke = facts.nodes.iter().all(|(name, other)| other.alive || name == node);
-        match self {
-            SeatClaim::Open => match pass_to_copy(instance, node, facts, state) {
-                Some(command) => SeatClaim::Yielded { epoch: assigned.epoch, command },
-                None if all_spoke || runs_for >= HEARD_WITHIN => SeatClaim::Settled,
-                None => SeatClaim::Open,
-            },
-            SeatClaim::Yielded { epoch, .. } if *epoch == assigned.epoch => self.clone(),
-            SeatClaim::Yielded { .. } | SeatClaim::Settled => SeatClaim::Settled,
+        match best_copy(instance, |name| name != node && !tried.contains(name), facts, state) {
+            Some(holder) => {
+                let command = assign(instance, &holder, state);
+                tried.insert(holder);
+                SeatClaim::Yielded { epoch: assigned.epoch, command, tried }
+            }
+            None if all_spoke || runs_for >= HEARD_WITHIN => SeatClaim::Settled,
+            None => SeatClaim::Open { tried },
         }
     }
 }
@@ -89,7 +102,11 @@ mod tests {
 
     #[test]
     fn an_empty_node_yields_to_the_best_copy() {
-        let to = |node| SeatClaim::Yielded { epoch: 1, command: assign(node, 1) };
+        let to = |node: &str| SeatClaim::Yielded {
+            epoch: 1,
+            command: assign(node, 1),
+            tried: [node.into()].into(),
+        };
         let silent = NodeFacts::default;
         let cut_off = || NodeFacts { reach: [(MAIN.into(), Reach::NOTHING)].into(), ..holds(9) };
         for (others, runs_for, claim) in [
@@ -98,21 +115,57 @@ mod tests {
             ([holds(5), cut_off()], Duration::ZERO, to("b")),
             ([empty(), cut_off()], Duration::ZERO, to("c")),
             ([empty(), empty()], Duration::ZERO, SeatClaim::Settled),
-            ([empty(), silent()], Duration::ZERO, SeatClaim::Open),
+            ([empty(), silent()], Duration::ZERO, SeatClaim::OPEN),
             ([empty(), silent()], HEARD_WITHIN, SeatClaim::Settled),
         ] {
             let state = served_in_turn_by(&["a"]);
-            assert_eq!(next(&SeatClaim::Open, &state, others.clone(), runs_for), claim, "{others:?}");
+            assert_eq!(next(&SeatClaim::OPEN, &state, others.clone(), runs_for), claim, "{others:?}");
         }
     }
 
+    /// To whom "a" yields, each time that it has looked at the assignments so far; None: to nobody.
+    fn yields(assigned: &[&str], others: &[NodeFacts; 2]) -> (Vec<Option<String>>, SeatClaim) {
+        let mut claim = SeatClaim::OPEN;
+        let look = |count| {
+            claim = next(&claim, &served_in_turn_by(&assigned[..count]), others.clone(), HEARD_WITHIN);
+            let SeatClaim::Yielded { command: SiteCommand::Assign { node, .. }, .. } = &claim else {
+                return None;
+            };
+            Some(node.clone())
+        };
+        ((1..=assigned.len()).map(look).collect(), claim)
+    }
+
     #[test]
-    fn it_yields_once_and_serves_what_the_leader_gives_back() {
-        let after = |claim, nodes| next(claim, &served_in_turn_by(nodes), [holds(5), empty()], HEARD_WITHIN);
-        let yielded = after(&SeatClaim::Open, &["a"]);
-        assert_eq!(after(&yielded, &["a"]), SeatClaim::Yielded { epoch: 1, command: assign("b", 1) });
-        assert_eq!(after(&yielded, &["a", "b", "a"]), SeatClaim::Settled);
-        assert_eq!(after(&SeatClaim::Open, &["b"]), SeatClaim::Settled);
-        assert_eq!(after(&SeatClaim::Open, &[]), SeatClaim::Settled);
+    fn it_yields_once_to_each_and_serves_what_comes_back_from_all() {
+        let to = |node: &str| Some(node.to_owned());
+        assert_eq!(
+            yields(&["a", "b", "a"], &[holds(5), empty()]),
+            (vec![to("b"), None, None], SeatClaim::Settled)
+        );
+        assert_eq!(
+            yields(&["a", "b", "a", "c", "a"], &[holds(6), holds(5)]),
+            (vec![to("b"), None, to("c"), None, None], SeatClaim::Settled)
+        );
+    }
+
+    #[test]
+    fn it_proposes_the_same_until_the_site_agrees() {
+        let state = served_in_turn_by(&["a"]);
+        let yielded = next(&SeatClaim::OPEN, &state, [holds(6), holds(5)], HEARD_WITHIN);
+        assert_eq!(next(&yielded, &state, [holds(6), holds(5)], HEARD_WITHIN), yielded);
+    }
+
+    /// Two of three nodes were back empty. The one that had served yielded to the other, of which it had heard the last run. That
+    /// one served, and the third gave up the only copy.
+    #[test]
+    fn it_yields_what_it_is_given_later_too() {
+        assert_eq!(yields(&["b", "a"], &[empty(), holds(5)]).0, [None, Some("c".to_owned())]);
+    }
+
+    #[test]
+    fn nobody_is_waited_for_where_the_instance_was_never_served() {
+        let silent = [NodeFacts::default(), NodeFacts::default()];
+        assert_eq!(next(&SeatClaim::OPEN, &SiteState::default(), silent, Duration::ZERO), SeatClaim::Settled);
     }
 }

@@ -77,21 +77,20 @@ pub fn plan(facts: &Facts, state: &SiteState) -> Vec<SiteCommand> {
     commands
 }
 
-/// Gives an instance to the best of the other nodes that have a copy. Also to one that says that it cannot serve: all say so for
-/// some seconds behind a start or a pause, and while the database is down.
-pub(super) fn pass_to_copy(
+/// The best of the chosen nodes that have a copy. Also one that says that it cannot serve: all say so for some seconds behind a
+/// start or a pause, and while the database is down.
+pub(super) fn best_copy(
     instance: &str,
-    present: &str,
+    is_chosen: impl Fn(&str) -> bool,
     facts: &Facts,
     state: &SiteState,
-) -> Option<SiteCommand> {
+) -> Option<String> {
     let mut holders = facts.clone();
-    holders.nodes.retain(|name, node| name != present && node.copies.contains_key(instance));
-    replacement(instance, None, &holders, state, &Load::new(&holders, state))
-        .map(|node| assign(instance, node, state))
+    holders.nodes.retain(|name, node| is_chosen(name) && node.copies.contains_key(instance));
+    replacement(instance, None, &holders, state, &Load::new(&holders, state)).map(str::to_owned)
 }
 
-fn assign(instance: &str, node: &str, state: &SiteState) -> SiteCommand {
+pub(super) fn assign(instance: &str, node: &str, state: &SiteState) -> SiteCommand {
     SiteCommand::Assign { instance: instance.into(), node: node.into(), over: state.epoch_of(instance) }
 }
 
