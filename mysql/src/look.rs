@@ -2,6 +2,7 @@
 
 use mysql_async::Error;
 use weft_actors::ports::holding::TableLook;
+use weft_core::ddl::zone::ServerZones;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 
@@ -14,13 +15,21 @@ use crate::definition::create_table::DefinitionDigest;
 pub(crate) async fn read(conn: &mut Conn, table: &TableName, time: Micros) -> Result<TableLook, Error> {
     const KEY: &str = "SELECT COLUMN_NAME, COLLATION_NAME IS NOT NULL FROM information_schema.COLUMNS WHERE \
                        TABLE_SCHEMA = ? AND TABLE_NAME = ? AND COLUMN_KEY = 'PRI'";
+    const TIMESTAMPS: &str = "SELECT COLUMN_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = ? AND \
+                              TABLE_NAME = ? AND DATA_TYPE = 'timestamp'";
     let definition = DefinitionDigest::read(conn, table).await?.map(|digest| digest.to_string());
     let key = conn.exec(KEY, (&*table.schema, &*table.table)).await?;
+    let timestamps = conn.exec(TIMESTAMPS, (&*table.schema, &*table.table)).await?;
+    Ok(TableLook { definition, key, timestamps, zones: zones(conn, time).await? })
+}
+
+async fn zones(conn: &mut Conn, time: Micros) -> Result<ServerZones, Error> {
     let then = format!("FROM_UNIXTIME({})", time.0 / 1_000_000);
-    let offset = format!("SELECT TIMESTAMPDIFF(MINUTE, {then}, CONVERT_TZ({then}, '+00:00', 'SYSTEM'))");
-    let minutes = conn.query_first::<Option<i64>, _>(offset).await?.flatten().unwrap_or(0);
+    let offset = format!("IFNULL(TIMESTAMPDIFF(MINUTE, {then}, CONVERT_TZ({then}, '+00:00', 'SYSTEM')), 0)");
+    let (default_zone, minutes): (String, i64) =
+        conn.query_first(format!("SELECT @@global.time_zone, {offset}")).await?.unwrap_or_default();
     let (sign, minutes) = (if minutes < 0 { '-' } else { '+' }, minutes.abs());
-    Ok(TableLook { definition, key, system_offset: format!("{sign}{:02}:{:02}", minutes / 60, minutes % 60) })
+    Ok(ServerZones { default_zone, system_offset: format!("{sign}{:02}:{:02}", minutes / 60, minutes % 60) })
 }
 
 /// # Errors

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use weft_core::binlog::settings::SessionSettings;
 use weft_core::ddl::origin::StatementId;
 use weft_core::ddl::settlement::{Settlement, StatementRecord};
+use weft_core::ddl::zone::ServerZones;
 use weft_core::hold::line::{LineId, LineOrder};
 use weft_core::hold::regroup::Regroup;
 use weft_core::instance::InstanceId;
@@ -120,8 +121,9 @@ pub struct TableLook {
     pub definition: Option<String>,
     /// The columns of its primary key, and whether each has a collation.
     pub key: Vec<(String, bool)>,
-    /// Of the zone that the server calls `SYSTEM`, at the time that was asked about: `+08:00`.
-    pub system_offset: String,
+    /// Its TIMESTAMP columns.
+    pub timestamps: Vec<String>,
+    pub zones: ServerZones,
 }
 
 /// Asks the node that serves another instance.

@@ -35,7 +35,7 @@ pub struct SessionSettings {
     /// None: the statement does not hang on it.
     pub explicit_timestamp_defaults: Option<bool>,
     pub collations: Option<SessionCollations>,
-    /// None: the statement does not hang on it.
+    /// None: the statement did not come to use it, with the rows that it found.
     pub time_zone: Option<String>,
 }
 

@@ -9,6 +9,7 @@
 //! | `origin` | where it was run first: Weft signs what it runs, so that nothing goes round |
 //! | `history` | whether the target has run it already, or another one at the same time |
 //! | `judge` | whether it runs or waits |
+//! | `zone` | in which time zone |
 //! | `settlement` | what becomes of it, and when it is done with although it is not run |
 //! | `column_edit` | what it does to columns |
 //! | `lineage` | which column had which name when |
@@ -34,6 +35,7 @@ pub mod statement;
 mod tests;
 pub mod tools;
 mod words;
+pub mod zone;
 
 /// What a channel does with the statements of its source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Deserialize)]

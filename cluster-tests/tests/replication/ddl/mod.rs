@@ -12,3 +12,4 @@ mod sites;
 pub mod support;
 mod tools;
 mod watch;
+mod zones;

@@ -1,14 +1,14 @@
 //! Statements among three sites.
 
 use cluster_tests::nodes::Deployment;
-use cluster_tests::servers::{Server, ServerOptions};
+use cluster_tests::servers::{Flavour, Server, ServerOptions};
 
 use super::support::{Application, TABLES, logged, take, wait_alike, wait_held, wait_settled, weft};
 use crate::mesh::{SITES, mesh};
 use crate::relay::chain;
 
-async fn sites(channels: &str) -> ([Server; 3], Deployment) {
-    let start = |id| Server::start(ServerOptions::new(id));
+pub async fn sites_of(flavour: Flavour, channels: &str) -> ([Server; 3], Deployment) {
+    let start = |id| Server::start(ServerOptions::of(flavour, id));
     let servers: [Server; 3] = tokio::join!(start(11), start(12), start(13)).into();
     for server in &servers {
         server.execute(&format!("CREATE DATABASE shop; USE shop; {TABLES}; CREATE TABLE gone LIKE t")).await;
@@ -38,7 +38,7 @@ async fn assert_once_everywhere(
 
 #[tokio::test]
 async fn in_a_chain_statements_go_to_the_far_end_and_never_back() {
-    let (servers, deployment) = sites(&chain()).await;
+    let (servers, deployment) = sites_of(Flavour::MariaDb, &chain()).await;
     let [sh, _, gz] = &servers;
     let applications = servers.each_ref().map(|server| Application::start(server, &["t", "free"]));
     sh.execute("ALTER TABLE shop.t ADD first DATETIME(6) DEFAULT NOW(6); DROP TABLE shop.gone").await;
@@ -53,7 +53,7 @@ async fn in_a_chain_statements_go_to_the_far_end_and_never_back() {
 
 #[tokio::test]
 async fn in_a_mesh_a_statement_waits_for_the_one_that_it_was_made_upon() {
-    let (servers, deployment) = sites(&mesh()).await;
+    let (servers, deployment) = sites_of(Flavour::MariaDb, &mesh()).await;
     let [sh, bj, gz] = &servers;
     let applications = servers.each_ref().map(|server| Application::start(server, &["t", "free"]));
     weft(&deployment, "channel pause sh-gz --to gz.main", 0).await;

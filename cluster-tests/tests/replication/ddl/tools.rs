@@ -29,7 +29,7 @@ pub async fn run(mut command: Command) {
     );
 }
 
-async fn pt_online_schema_change(server: &Server, alter: &str) {
+pub async fn pt_online_schema_change(server: &Server, alter: &str) {
     run(pt_osc(server, alter)).await;
 }
 

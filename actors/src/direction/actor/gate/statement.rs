@@ -12,6 +12,7 @@ use weft_core::ddl::DdlPolicy;
 use weft_core::ddl::history::{PAIRED_WITHIN_US, Precedent, TableHistory};
 use weft_core::ddl::judge::{Circumstances, StatementFate, judge, lacking_rows, tool_command};
 use weft_core::ddl::settlement::{Settlement, StatementRecord};
+use weft_core::ddl::zone::SourceZone;
 use weft_core::hold::intake::ArrivedStatement;
 use weft_core::hold::waiting::{Hold, HoldKind};
 use weft_core::instance::InstanceId;
@@ -284,10 +285,10 @@ impl StatementCase<'_> {
         judged_by: &Precedent,
     ) -> Result<Option<StatementRefusal>, TargetError> {
         let StatementCase { holding, statement, epoch, .. } = *self;
-        if settings.time_zone.as_deref() == Some("SYSTEM") && look.definition.is_some() {
+        let zone = SourceZone::needed(&statement.change, settings.time_zone.as_deref(), &look.timestamps);
+        if let Some(zone) = zone.filter(|_| look.definition.is_some()) {
             match self.at_the_source().await {
-                Ok(there) if there.system_offset == look.system_offset => {}
-                Ok(there) => settings.time_zone = Some(there.system_offset),
+                Ok(there) => settings.time_zone = Some(zone.name(&there.zones, &look.zones).to_owned()),
                 Err(why) => {
                     return Ok(Some(StatementRefusal::Other(format!("its time zone is not known: {why}"))));
                 }
