@@ -80,15 +80,16 @@ async fn rows_from_before_an_alter_arrive_as_they_were_though_no_node_ran_meanwh
 }
 
 /// MariaDB's types that the binlog calls BINARY, each with a value whose bytes are a text too, or none at all.
-const ADDRESSES: [(&str, &str); 2] =
-    [("UUID", "00000000-0000-0000-0000-000000000000"), ("INET6", "4142:4344::")];
+const ADDRESSES: [(&str, &str); 3] =
+    [("UUID", "00000000-0000-0000-0000-000000000000"), ("INET6", "4142:4344::"), ("INET4", "65.66.67.68")];
 
 /// Once any statement had named the table, what its rows had shown of the other columns was forgotten: the next values waited for
 /// ever, or arrived as their bytes.
 #[tokio::test]
 async fn an_address_arrives_as_its_text_though_its_table_was_altered_twice_since_its_last_row() {
-    let [(a, of_a), (b, of_b)] = ADDRESSES;
-    let table = format!("CREATE TABLE t (id INT PRIMARY KEY, other INT, a {a}, old {b}, bytes BINARY(4))");
+    let [(a, of_a), (b, of_b), (c, of_c)] = ADDRESSES;
+    let table =
+        format!("CREATE TABLE t (id INT PRIMARY KEY, other INT, a {a}, old {b}, c {c}, bytes BINARY(4))");
     let mut pair = Pair::start(&table, BOTH_WAYS).await;
     pair.sh.execute("INSERT INTO shop.t (id) VALUES (1)").await;
     wait_rows(&pair.bj, "SELECT id FROM shop.t", &["1"]).await;
@@ -96,17 +97,21 @@ async fn an_address_arrives_as_its_text_though_its_table_was_altered_twice_since
         pair.deployment.terminate(index);
     }
     at_both(&pair, "ALTER TABLE t DROP other, RENAME COLUMN old TO b").await;
-    pair.sh.execute(&format!("INSERT INTO shop.t VALUES (2, '{of_a}', '{of_b}', 'a\tbc')")).await;
-    at_both(&pair, "ALTER TABLE t MODIFY a CHAR(36), MODIFY b VARCHAR(39), MODIFY bytes VARCHAR(4)").await;
+    pair.sh.execute(&format!("INSERT INTO shop.t VALUES (2, '{of_a}', '{of_b}', '{of_c}', 'a\tbc')")).await;
+    let texts = "MODIFY a CHAR(36), MODIFY b VARCHAR(39), MODIFY c TINYTEXT, MODIFY bytes VARCHAR(4)";
+    at_both(&pair, &format!("ALTER TABLE t {texts}")).await;
     pair.deployment.start_all().await;
-    wait_both(&pair, "SELECT * FROM shop.t WHERE id = 2", &[&format!("2|{of_a}|{of_b}|a\tbc")]).await;
+    wait_both(&pair, "SELECT * FROM shop.t WHERE id = 2", &[&format!("2|{of_a}|{of_b}|{of_c}|a\tbc")]).await;
 }
 
 /// Bytes that could be read as a text arrived as that: the nil UUID as the empty one.
 #[tokio::test]
 async fn what_may_be_an_address_waits_where_nothing_tells_its_type_until_the_target_has_that() {
-    for (kind, value) in ADDRESSES {
-        let mut pair = Pair::start(&format!("CREATE TABLE t (id INT PRIMARY KEY, a {kind})"), ONE_WAY).await;
+    let test = "what_may_be_an_address_waits";
+    let bytes = Flavour::MySql.is_there(test).then_some((Flavour::MySql, ("BINARY(4)", "ABCD")));
+    for (flavour, (kind, value)) in ADDRESSES.map(|one| (Flavour::MariaDb, one)).into_iter().chain(bytes) {
+        let table = format!("CREATE TABLE t (id INT PRIMARY KEY, a {kind})");
+        let mut pair = Pair::of([flavour; 2], &table, ONE_WAY).await;
         pair.deployment.terminate(SH);
         pair.sh.execute(&format!("INSERT INTO shop.t VALUES (1, '{value}')")).await;
         at_both(&pair, "ALTER TABLE t MODIFY a VARCHAR(39)").await;

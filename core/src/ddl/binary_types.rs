@@ -2,6 +2,9 @@
 //!
 //! The server is asked when a row is read, and may have altered the table by then. So the type is followed through the schema
 //! history: from a statement or from earlier rows, under each name that the column and its table have had.
+//!
+//! A [`Lineage`](super::lineage::Lineage) cannot tell it. That stays with a table's name, and takes a tool's run for the one `ALTER`
+//! that other sites get; a type goes with the table that is renamed, a tool's copy too.
 
 use std::collections::BTreeMap;
 
