@@ -153,11 +153,12 @@ impl Steering {
     }
 
     fn settle_claims(&mut self, state: &SiteState, runs_for: Duration) {
-        let hearsay = Hearsay { node: &self.node, state, facts: &self.group.hearsay(), runs_for };
+        let (node, facts) = (&self.node, &self.group.hearsay());
         self.claims.retain(|instance, claim| {
-            *claim = claim.next(instance, hearsay);
-            let is_empty = self.posts.iter().any(|post| post.instance == *instance && post.holds_nothing());
-            is_empty && *claim != SeatClaim::Settled
+            let holds_nothing =
+                self.posts.iter().any(|post| post.instance == *instance && post.holds_nothing());
+            *claim = claim.next(instance, Hearsay { node, state, facts, runs_for, holds_nothing });
+            *claim != SeatClaim::Settled
         });
     }
 

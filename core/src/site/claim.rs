@@ -26,7 +26,7 @@ pub enum SeatClaim {
     Settled,
 }
 
-/// What a node with a lease knows of its site.
+/// What a node with a lease knows of an instance at its site.
 #[derive(Debug, Clone, Copy)]
 pub struct Hearsay<'a> {
     pub node: &'a str,
@@ -34,24 +34,26 @@ pub struct Hearsay<'a> {
     /// All members; those are `alive` that have said what they hold. Whether they still live is left to the leader.
     pub facts: &'a Facts,
     pub runs_for: Duration,
+    pub holds_nothing: bool,
 }
 
 impl SeatClaim {
     /// Of a node that has just started.
     pub const OPEN: SeatClaim = SeatClaim::Open { tried: BTreeSet::new() };
 
-    /// What it is with this knowledge, while the node holds nothing.
-    pub fn next(&self, instance: &str, Hearsay { node, state, facts, runs_for }: Hearsay<'_>) -> SeatClaim {
-        // Of what was never served there is no copy.
-        let Some(assigned) = state.instances.get(instance) else { return SeatClaim::Settled };
+    /// What it is with this knowledge.
+    pub fn next(&self, instance: &str, hearsay: Hearsay<'_>) -> SeatClaim {
+        let Hearsay { node, state, facts, runs_for, holds_nothing } = hearsay;
         let mut tried = match self {
+            _ if !holds_nothing => return SeatClaim::Settled,
             SeatClaim::Settled => return SeatClaim::Settled,
-            SeatClaim::Yielded { epoch, .. } if *epoch == assigned.epoch => return self.clone(),
+            SeatClaim::Yielded { epoch, .. } if *epoch == state.epoch_of(instance) => return self.clone(),
             SeatClaim::Open { tried } | SeatClaim::Yielded { tried, .. } => tried.clone(),
         };
-        if assigned.node != node {
+        // A group that was founded anew has assigned nothing yet, and may have copies all the same.
+        let Some(assigned) = state.instances.get(instance).filter(|assigned| assigned.node == node) else {
             return SeatClaim::Open { tried };
-        }
+        };
         let all_spoke = facts.nodes.iter().all(|(name, other)| other.alive || name == node);
         match best_copy(instance, |name| name != node && !tried.contains(name), facts, state) {
             Some(holder) => {
@@ -97,7 +99,7 @@ mod tests {
     fn next(claim: &SeatClaim, state: &SiteState, [b, c]: [NodeFacts; 2], runs_for: Duration) -> SeatClaim {
         let nodes = [("a".into(), holds(900)), ("b".into(), b), ("c".into(), c)].into();
         let facts = Facts { nodes, ..Facts::default() };
-        claim.next(MAIN, Hearsay { node: "a", state, facts: &facts, runs_for })
+        claim.next(MAIN, Hearsay { node: "a", state, facts: &facts, runs_for, holds_nothing: true })
     }
 
     #[test]
@@ -164,8 +166,24 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_waited_for_where_the_instance_was_never_served() {
-        let silent = [NodeFacts::default(), NodeFacts::default()];
-        assert_eq!(next(&SeatClaim::OPEN, &SiteState::default(), silent, Duration::ZERO), SeatClaim::Settled);
+    fn it_yields_the_first_assignment_of_a_group_that_was_founded_anew() {
+        let others = [empty(), holds(5)];
+        let unassigned = next(&SeatClaim::OPEN, &SiteState::default(), others.clone(), HEARD_WITHIN);
+        let assigned = next(&unassigned, &served_in_turn_by(&["a"]), others, HEARD_WITHIN);
+        assert!(matches!(assigned, SeatClaim::Yielded { command, .. } if command == assign("c", 1)));
+    }
+
+    #[test]
+    fn once_it_holds_something_it_does_as_the_site_says() {
+        let (state, facts) = (
+            &served_in_turn_by(&["b", "a"]),
+            &Facts { nodes: [("b".into(), holds(5))].into(), ..Facts::default() },
+        );
+        let claim = |holds_nothing| {
+            SeatClaim::OPEN
+                .next(MAIN, Hearsay { node: "a", state, facts, runs_for: HEARD_WITHIN, holds_nothing })
+        };
+        assert!(matches!(claim(true), SeatClaim::Yielded { .. }));
+        assert_eq!(claim(false), SeatClaim::Settled);
     }
 }
