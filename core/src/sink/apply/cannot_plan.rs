@@ -9,7 +9,8 @@ use crate::tables::TableName;
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub(super) enum CannotPlan {
     #[error(
-        "the change of table {1} at SCN {0} is older than the target's conflict window, so that it cannot be decided; {past}",
+        "the change of table {1} at SCN {0} is older than the target's conflict window, or than versions that its node has \
+         lost, so that it cannot be decided; {past}",
         past = past_old_rows(.1)
     )]
     TooOld(Scn, TableName),
