@@ -76,6 +76,8 @@ pub struct GroupView {
     pub is_leader: bool,
     /// This node was removed from its site: it does nothing, until a configuration names it again.
     pub is_removed: bool,
+    /// Why the group cannot let this node in, and what to do.
+    pub lost_majority: Option<String>,
     pub members: Vec<Member>,
 }
 

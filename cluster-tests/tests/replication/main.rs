@@ -36,6 +36,7 @@ mod mariadb11;
 mod mesh;
 mod migrations;
 mod monitoring;
+mod only_copy;
 mod operations;
 mod owners;
 mod pair;

@@ -99,6 +99,30 @@ pub fn next_step(
     FoundingStep::Wait(format!("no answer from {}; start the site's nodes", missing.join(", ")))
 }
 
+/// Why the group cannot let this node in however long it asks, and what to do; None: it may yet. What only the lost nodes had agreed
+/// on is undone by that, a pause perhaps, so it is an operator's step. Founding anew would lose the positions of feeds too.
+pub fn lost_majority(
+    own: NodeId,
+    listed: &[Member],
+    answers: &BTreeMap<NodeId, FoundingState>,
+) -> Option<String> {
+    let is_new = |id: &NodeId| *id == own || matches!(answers.get(id), Some(FoundingState::New { .. }));
+    let mut holder = None;
+    for member in listed {
+        let Some(FoundingState::Settled { voters, .. }) = answers.get(&member.id()) else { continue };
+        let with_past = voters.iter().filter(|voter| !is_new(voter)).count();
+        if !voters.contains(&own) || 2 * with_past > voters.len() {
+            return None;
+        }
+        holder = holder.or(Some(&member.name));
+    }
+    Some(format!(
+        "too many nodes of the site have lost their data for a majority; stop all its nodes, copy the file raft from the data \
+         directory of {} into those of the others, and start them again",
+        holder?
+    ))
+}
+
 fn same(a: &[Member], b: &[Member]) -> bool {
     let sorted = |members: &[Member]| {
         let mut members = members.to_vec();
@@ -188,6 +212,27 @@ mod tests {
         assert_eq!(step(&["b", "c"]), FoundingStep::Return(GroupId(7)));
         // It may have voted for b, and lost its disk before c asked.
         assert_eq!(step(&["c"]), FoundingStep::Join);
+    }
+
+    #[test]
+    fn a_group_whose_majority_is_without_its_past_says_whose_to_take() {
+        let advice = |all: &[&str], answers: &[(&str, FoundingState)]| {
+            let answers =
+                answers.iter().map(|(name, standing)| (NodeId::of(name), standing.clone())).collect();
+            lost_majority(NodeId::of("a"), &members(all), &answers)
+        };
+        let (three, five) = (["a", "b", "c"], ["a", "b", "c", "d", "e"]);
+        let of_three = advice(&three, &[("b", new()), ("c", settled(&three))]);
+        assert!(of_three.is_some_and(|advice| advice.contains("directory of c into")));
+        let of_five = advice(&five, &[("b", new()), ("c", new()), ("d", settled(&five))]);
+        assert!(of_five.is_some_and(|advice| advice.contains("directory of d into")));
+
+        // One that is down may come back with its past, and one that lags knows of voters that are none any more.
+        assert_eq!(advice(&three, &[("c", settled(&three))]), None);
+        assert_eq!(advice(&five, &[("b", new()), ("c", settled(&five))]), None);
+        assert_eq!(advice(&five, &[("b", new()), ("c", settled(&three)), ("d", settled(&five))]), None);
+        assert_eq!(advice(&three, &[("b", new()), ("c", settled(&["c"]))]), None);
+        assert_eq!(advice(&three, &[("b", new()), ("c", new())]), None);
     }
 
     #[test]

@@ -16,7 +16,8 @@ pub fn of_node(site: &str, node: &str, group: &Group, runtime: &Runtime) -> Vec<
     }
     let others = "a majority of its nodes must run and reach each other";
     let disagree = || format!("the nodes of site {site} have not agreed yet: {others}");
-    let disagree = (!group.has_lease()).then(disagree);
+    let lost = group.view().borrow().lost_majority.clone();
+    let disagree = (!group.has_lease()).then(|| lost.unwrap_or_else(disagree));
     disagree.into_iter().chain(runtime.trouble.clone()).collect()
 }
 

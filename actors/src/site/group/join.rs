@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::Instant;
-use weft_core::site::founding::{FoundingState, FoundingStep, next_step};
+use weft_core::site::founding::{FoundingState, FoundingStep, lost_majority, next_step};
 use weft_core::site::{GroupId, Member, NodeId};
 
 use super::members::ASK_REMOVED_EVERY;
@@ -29,6 +29,8 @@ pub(super) async fn find_group(group: Group, heard_of: Option<HeardOf>) {
         let answers = ask_all(&group, &listed).await;
         let new_beside = shared.new_beside().clone();
         let patient = began.elapsed() >= shared.timing.patience;
+        let lost = lost_majority(shared.own.id(), &listed, &answers);
+        show(&group, lost.clone());
         let waits_for = match next_step(shared.own.id(), &listed, &answers, &new_beside, patient) {
             FoundingStep::Found(members) => return found(&group, members).await,
             FoundingStep::Return(id) => return enter(&group, id).await,
@@ -43,7 +45,7 @@ pub(super) async fn find_group(group: Group, heard_of: Option<HeardOf>) {
                     continue;
                 }
                 Ok(_) => "the leader answers something else; run the same release on all nodes".to_owned(),
-                Err(cause) => cause.to_string(),
+                Err(cause) => lost.unwrap_or_else(|| cause.to_string()),
             },
             FoundingStep::Wait(why) => why,
         };
@@ -53,6 +55,10 @@ pub(super) async fn find_group(group: Group, heard_of: Option<HeardOf>) {
         }
         tokio::time::sleep(ASK_AGAIN_AFTER).await;
     }
+}
+
+fn show(group: &Group, lost: Option<String>) {
+    group.0.view.send_if_modified(|view| std::mem::replace(&mut view.lost_majority, lost.clone()) != lost);
 }
 
 async fn ask_all(group: &Group, listed: &[Member]) -> BTreeMap<NodeId, FoundingState> {
@@ -87,4 +93,5 @@ async fn enter(group: &Group, id: GroupId) {
     let values = vec![(GROUP, json(&id))];
     persist(&group.0.disk, DiskChange { values, ..DiskChange::default() }).await;
     group.0.shared.enter(id);
+    show(group, None);
 }

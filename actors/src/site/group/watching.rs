@@ -54,6 +54,7 @@ pub(super) fn publish(group: &Group, seen: &RaftMetrics, has_lease: bool) {
     let leader = seen.current_leader.filter(|_| has_lease);
     let mut view = GroupView {
         is_removed: false,
+        lost_majority: None,
         leader: leader.and_then(|leader| members.get_node(&leader)).map(|leader| leader.name.clone()),
         term: seen.current_term,
         is_leader: leader == Some(group.0.shared.own.id()),
@@ -71,7 +72,7 @@ pub(super) fn publish(group: &Group, seen: &RaftMetrics, has_lease: bool) {
                 None => tracing::warn!(site, "no leader of the site's group is heard"),
             }
         }
-        view.is_removed = present.is_removed;
+        (view.is_removed, view.lost_majority) = (present.is_removed, present.lost_majority.clone());
         let changed = view != *present;
         *present = view;
         changed
