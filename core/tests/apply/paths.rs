@@ -57,6 +57,11 @@ pub fn relaying(deliveries: &[Arc<Delivery>]) -> Apply {
     batch_of(config(ConflictRule::LastWriteWins, true), deliveries)
 }
 
+/// Between sites that began with different rows.
+pub fn begun_apart(deliveries: &[Arc<Delivery>]) -> Apply {
+    batch_of(ApplyConfig { began_apart: true, ..config(ConflictRule::LastWriteWins, false) }, deliveries)
+}
+
 pub fn lww(deliveries: &[Arc<Delivery>]) -> Apply {
     batch(ConflictRule::LastWriteWins, deliveries)
 }

@@ -12,7 +12,7 @@ use weft_core::time::Micros;
 use weft_core::transaction::{Body, Part};
 use weft_core::version::Version;
 
-use super::paths::{USUAL, batch, local, lww};
+use super::paths::{USUAL, batch, begun_apart, local, lww};
 use super::script::Script;
 use super::support::{Builder, Change, Row, key, scn, version};
 
@@ -193,15 +193,18 @@ fn rows_that_take_each_others_values_are_written_without_meeting() {
     assert_eq!(script.report().rows_mended, 0);
 }
 
+/// The delivery as one of so many parts of a large transaction.
+fn part_of(parts: u32, index: u32, delivery: Arc<Delivery>) -> Arc<Delivery> {
+    let mut delivery = Arc::into_inner(delivery).expect("nobody else has it");
+    delivery.transaction.header.scn.row = index * 10;
+    let Body::Rows(rows) = &mut delivery.transaction.header.body else { panic!("it has rows") };
+    rows.part = Some(Part { index, last: index + 1 == parts });
+    Arc::new(delivery)
+}
+
 #[test]
 fn a_value_that_a_later_part_of_its_transaction_gives_up_is_in_nobodys_way() {
-    let in_part = |index, delivery: Arc<Delivery>| {
-        let mut delivery = Arc::into_inner(delivery).expect("nobody else has it");
-        delivery.transaction.header.scn.row = index;
-        let Body::Rows(rows) = &mut delivery.transaction.header.body else { panic!("it has rows") };
-        rows.part = Some(Part { index, last: index == 1 });
-        Arc::new(delivery)
-    };
+    let in_part = |index, delivery| part_of(2, index, delivery);
     // What the last part does to the row; what is written, and who is evicted.
     let gives_up = || {
         let row = |unique, value| Row { id: 1, unique, value };
@@ -245,13 +248,7 @@ fn a_duplicate_on_the_careful_way_is_a_race_until_it_has_happened_too_often() {
 /// The row was postponed in the first part and written in the second: the last one must not bring its old state back.
 #[test]
 fn a_row_that_waited_for_a_later_part_ends_as_its_newest_change_left_it() {
-    let in_part = |index, delivery: Arc<Delivery>| {
-        let mut delivery = Arc::into_inner(delivery).expect("nobody else has it");
-        delivery.transaction.header.scn.row = index;
-        let Body::Rows(rows) = &mut delivery.transaction.header.body else { panic!("it has rows") };
-        rows.part = Some(Part { index, last: index == 2 });
-        Arc::new(delivery)
-    };
+    let in_part = |index, delivery| part_of(3, index, delivery);
     let row = |unique, value| Row { id: 1, unique, value };
     let mut builder = Builder::new(10);
     builder.has_unique = true;
@@ -264,6 +261,63 @@ fn a_row_that_waited_for_a_later_part_ends_as_its_newest_change_left_it() {
     assert!(!script.writes[1..].iter().any(|write| write.ends_with("1=15")), "{:?}", script.writes);
     assert!(script.marks.iter().all(|mark| mark.evictions.is_empty()));
     assert_eq!(script.report().rows_applied, 3);
+}
+
+/// Only a row's first change in a transaction shows that it met another. Where that waited for a unique value, and a later one took
+/// its place, the write that it replaced was on no record.
+#[test]
+fn what_a_row_replaces_is_on_record_once_in_whichever_part_it_is_written() {
+    // The values that row 1 goes through in each part; another row has the 5.
+    let cuts: [&[&[u64]]; 7] = [
+        &[&[5], &[]],
+        &[&[5], &[6]],
+        &[&[5], &[6], &[]],
+        &[&[5], &[], &[6]],
+        &[&[5], &[5], &[6]],
+        &[&[4, 5], &[]],
+        &[&[4, 5], &[6], &[]],
+    ];
+    // Or the row was there when the channel began, and has no version.
+    for (cut, has_version) in cuts.into_iter().flat_map(|cut| [(cut, true), (cut, false)]) {
+        let (mut before, mut parts) = (None, Vec::new());
+        for (index, values) in (0..).zip(cut) {
+            let mut builder =
+                Builder::new(10).insert(Row { id: 20 + index, unique: 20 + index, value: 0 }, 8);
+            builder.has_unique = true;
+            for &unique in *values {
+                let after = Row { id: 1, unique, value: 10 * index + unique };
+                builder =
+                    builder.change(Change::of(before, Some(after), version(8), before.map(|_| version(8))));
+                before = Some(after);
+            }
+            parts.push(part_of(cut.len() as u32, index as u32, builder.build()));
+        }
+        let known = [(9, local(3)), (1, local(4))];
+        let mut script = Script::new(&[1, 9], &known[..1 + usize::from(has_version)])
+            .answering("Write", Outcome::DuplicateKey);
+        script.holders.insert(5, 9);
+        script.parts = parts.split_off(1);
+        script.run(begun_apart(&parts));
+
+        let won = script.verdicts.iter().filter(|verdict| **verdict == Verdict::IncomingWon);
+        assert_eq!(won.count(), 1, "{cut:?} {has_version}");
+        let last = script.writes.iter().rfind(|write| write.contains(" 1="));
+        assert_eq!(last, before.map(|row| format!("update 1={}", row.value)).as_ref(), "{cut:?}");
+        let changes = cut.iter().map(|values| 1 + values.len() as u64);
+        assert_eq!(script.report().rows_applied, changes.sum::<u64>(), "{cut:?}");
+    }
+}
+
+/// The eviction was taken for its record, though that has the other row.
+#[test]
+fn a_row_without_a_version_is_on_record_though_what_replaces_it_meets_another_in_a_value() {
+    for (holder_time, eviction) in [(3, Verdict::LocalEvicted), (30, Verdict::IncomingEvicted)] {
+        let mut script =
+            Script::new(&[1, 9], &[(9, local(holder_time))]).answering("Write", Outcome::DuplicateKey);
+        script.holders.insert(5, 9);
+        script.run(begun_apart(&[row_through(10, 1, &[5], 8, None)]));
+        assert_eq!(script.verdicts, [eviction, Verdict::IncomingWon]);
+    }
 }
 
 #[test]

@@ -145,9 +145,12 @@ pub(super) fn plan<L: LedgerView + ?Sized>(
         careful.record_evicted();
         careful.planner.record_evictions(changes);
     }
-    let stands = |change: &&Change| careful.states[careful.of_key[&change.key]].fate == RowFate::Stands;
-    let winners: Vec<&Change> = winners.iter().map(|index| &changes.all[*index]).filter(stands).collect();
-    careful.planner.name(&winners)?;
+    let [postponed, standing] = [RowFate::Postponed, RowFate::Stands].map(|fate| {
+        let has_it = |change: &&Change| careful.states[careful.of_key[&change.key]].fate == fate;
+        winners.iter().map(|index| &changes.all[*index]).filter(has_it).collect::<Vec<&Change>>()
+    });
+    careful.planner.postpone(&postponed);
+    careful.planner.name(&standing)?;
     careful.write();
     Ok(careful.planner.plan)
 }
@@ -222,7 +225,6 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
             let state = &mut self.states[index];
             if state.fate == RowFate::Stands {
                 state.fate = RowFate::Postponed;
-                self.planner.postpone(state.change);
                 left_out.extend(waiting.get(&state.change.key).into_iter().flatten());
             }
         }

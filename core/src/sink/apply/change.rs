@@ -301,12 +301,13 @@ impl Changes {
         format!("a row of {}", tables.into_iter().collect::<Vec<_>>().join(", "))
     }
 
-    /// Takes out of the changes of earlier parts those of rows that these change as well: the newest state counts.
-    pub fn replace(&self, earlier: &mut Vec<Change>) {
-        if !earlier.is_empty() {
-            let changed: KeyMap<()> = self.all.iter().map(|change| (change.key, ())).collect();
-            earlier.retain(|change| !changed.contains_key(&change.key));
+    /// Takes out of the changes of earlier parts those of rows that these change as well.
+    pub fn take_earlier(&self, earlier: &mut Vec<Change>) -> Vec<Change> {
+        if earlier.is_empty() {
+            return Vec::new();
         }
+        let changed: KeyMap<()> = self.all.iter().map(|change| (change.key, ())).collect();
+        earlier.extract_if(.., |change| changed.contains_key(&change.key)).collect()
     }
 
     /// Puts changes of earlier parts before these. Says how many rows they are counted as.

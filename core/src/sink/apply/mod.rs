@@ -22,7 +22,7 @@
 //!   transaction at the target: `NeedPart` instead of `Commit` until the last. One that has to begin again goes
 //!   back to the savepoint behind its mark. What holds others up for a while holds them up too, and no more: they
 //!   would cost as much again, and meet the same again. See [`Apply::waits_on`]. Rows that meet others in a unique
-//!   value are postponed to the last part, as a part before it may give the value up.
+//!   value are postponed, as a later part may give the value up: to the next one that changes them, or else the last.
 //! - A chunk of a copy inserts what is missing: see `fill`.
 //! - A row that may have been written without the ledger's knowledge is read before it is replaced: see `unseen`.
 //! - Where the target merges, rows whose changes met others are read, and their changes replaced by one, before the batch is
@@ -46,6 +46,7 @@ pub use batch::{Batch, Batcher};
 pub use carry::{RowEvents, flavour_of, row_events};
 pub use stale::StaleTables;
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use crate::channel::runs::ShardRuns;
@@ -132,7 +133,7 @@ pub struct Apply {
     /// See [`LedgerView::came_again`].
     came_again: KeyMap<Version>,
     merge: merge_steps::MergeStage,
-    /// Last changes of rows of earlier parts that met others in a unique value.
+    /// Changes of earlier parts whose rows met others in a unique value.
     postponed: Vec<Change>,
     /// Whether to ask for what comes behind the batch before a row is evicted.
     asks_for_more: bool,
@@ -273,10 +274,13 @@ impl Apply {
         self.changes = Changes::of(&self.units);
         self.claim();
         self.care = Care::Usual;
-        self.changes.replace(&mut self.postponed);
-        if !self.is_partial() && !self.postponed.is_empty() {
+        let due = match self.is_partial() {
+            true => self.changes.take_earlier(&mut self.postponed),
+            false => std::mem::take(&mut self.postponed),
+        };
+        if !due.is_empty() {
             // They were counted in their parts, and are decided again.
-            self.report.rows_applied -= self.changes.follow(std::mem::take(&mut self.postponed));
+            self.report.rows_applied -= self.changes.follow(due);
             self.care = Care::Careful;
         }
         (self.goes_on, self.lock_waits) = (true, 0);
@@ -343,13 +347,13 @@ impl Apply {
 
     /// Whether the memory of the parts that postponed rows are in allows for more of them.
     fn may_postpone(&self) -> bool {
-        let mut bytes = 0;
-        for (index, change) in self.postponed.iter().enumerate() {
-            let is_same = |other: &Change| Arc::ptr_eq(&other.delivery, &change.delivery);
-            if index == 0 || !is_same(&self.postponed[index - 1]) {
-                bytes += change.delivery.transaction.raw.len();
-            }
-        }
+        let mut parts = HashSet::new();
+        let kept = self
+            .postponed
+            .iter()
+            .map(|change| &change.delivery)
+            .filter(|part| parts.insert(Arc::as_ptr(part)));
+        let bytes: usize = kept.map(|part| part.transaction.raw.len()).sum();
         bytes <= POSTPONED_BYTES_MAX
     }
 

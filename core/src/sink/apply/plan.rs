@@ -1,7 +1,7 @@
 //! The plan: what of a batch is written, named, skipped and recorded. Pure: the changes, which
 //! rows are there, and the ledger go in.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use hashbrown::HashTable;
 use hashbrown::hash_table::Entry;
@@ -13,6 +13,7 @@ use crate::key::exact::{Unweighed, unweighed};
 use crate::key_hash::{KeyHash, KeyMap, spread};
 use crate::ledger::LedgerView;
 use crate::mark::{Carried, Eviction, Named};
+use crate::scn::Scn;
 use crate::sink::apply::cannot_plan::CannotPlan;
 use crate::sink::apply::carry::{Before, Carrier};
 use crate::sink::apply::change::{Change, Changes};
@@ -75,7 +76,7 @@ pub(super) struct Plan {
     pub to_read: Vec<ReadRow>,
     /// Keys that were not there and get a row, with the ledger's versions of them.
     pub inserted: Vec<(KeyHash, Option<Version>)>,
-    /// Last changes of rows that the rest of their transaction decides about: neither written nor named.
+    /// Changes of rows that the rest of their transaction decides about: neither written nor named.
     pub postponed: Vec<Change>,
     /// Keys of which the first change in a transaction was a repeat, with its version.
     pub came_again: KeyMap<Version>,
@@ -261,10 +262,13 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
         }
     }
 
-    /// Takes a change that won out of the plan: it is decided again later, and recorded then.
-    pub fn postpone(&mut self, change: &Change) {
-        self.plan.conflicts.retain(|conflict| (conflict.key, conflict.scn) != (change.key, change.scn()));
-        self.plan.postponed.push(change.clone());
+    /// Takes changes that won out of the plan: they are decided again later, and recorded then. Of a row all have to go, as only
+    /// the first shows what it has met.
+    pub fn postpone(&mut self, changes: &[&Change]) {
+        let postponed: HashSet<(KeyHash, Scn)> =
+            changes.iter().map(|change| (change.key, change.scn())).collect();
+        self.plan.keep_on_record(|conflict| !postponed.contains(&(conflict.key, conflict.scn)));
+        self.plan.postponed.extend(changes.iter().copied().cloned());
     }
 
     /// Plans the write that brings the row to where the change has it. `expected`: the row was there

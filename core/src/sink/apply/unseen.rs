@@ -52,7 +52,10 @@ pub(super) fn record(plan: &mut Plan, overwrites: &[Change]) {
     if overwrites.is_empty() {
         return;
     }
-    let recorded = plan.conflicts.iter().map(|conflict| conflict.key);
+    // The record of an eviction has the rival's row, and not the one that was here under this key.
+    let has_row = |verdict| !matches!(verdict, Verdict::IncomingEvicted | Verdict::LocalEvicted);
+    let recorded =
+        plan.conflicts.iter().filter(|conflict| has_row(conflict.verdict)).map(|conflict| conflict.key);
     let seen_to: KeyMap<()> =
         recorded.chain(plan.postponed.iter().map(|change| change.key)).map(|key| (key, ())).collect();
     for change in overwrites.iter().filter(|change| !seen_to.contains_key(&change.key)) {
