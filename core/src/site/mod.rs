@@ -4,9 +4,9 @@
 //! nodes hold copies and can take over. [`state`] is what was agreed, the same on every node;
 //! [`plan`](mod@plan) says what to change of it, given the facts; [`claim`] when a node declines;
 //! [`founding`] how nodes come together, [`removal`](mod@removal) when they part, [`contact`] how long each may act
-//! on what was agreed, [`edition`] which configuration holds at all sites, and [`audit`] who had what changed. Nothing
-//! that must not be lost hangs on any of it: the marks in the instances fence off whoever was replaced and
-//! does not know it yet.
+//! on what was agreed, [`edition`] which configuration holds at all sites, [`rollout`] how long it is waited for, and
+//! [`audit`] who had what changed. Nothing that must not be lost hangs on any of it: the marks in the instances fence
+//! off whoever was replaced and does not know it yet.
 
 pub mod audit;
 pub mod claim;
@@ -21,6 +21,7 @@ mod plan_tests;
 pub mod pulse;
 pub mod reach;
 pub mod removal;
+pub mod rollout;
 pub mod state;
 
 pub use edition::{Configured, Edition, Published};

@@ -15,6 +15,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 use weft_actors::ports::Clock;
 use weft_actors::site::{Group, removed_line};
+use weft_core::site::rollout::{LateNode, Rollout};
 use weft_core::site::{
     CommandRefusal, CommandVerdict, Configured, Edition, Member, Published, SiteCommand, SiteState,
     file_digest, takes_file,
@@ -32,10 +33,6 @@ use crate::node::rpc::{NodeRequest, RequestKind, Rpc};
 use crate::node::runtime::CurrentRuntime;
 use crate::node::wall_clock::WallClock;
 
-/// How long the nodes may take to go over to a new configuration.
-const RUN_WITHIN: Duration = Duration::from_secs(30);
-/// A node that lives, and can be reached from here, is heard within this.
-const HEARD_WITHIN: Duration = Duration::from_secs(6);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// The configuration that a node begins with.
@@ -224,45 +221,46 @@ impl ClusterSettings {
         published: &Published,
         missed_by: impl Fn(&str) -> bool,
     ) -> Result<Vec<String>, CommandError> {
-        let began = Instant::now();
+        let (began, mut rollout) = (Instant::now(), Rollout::default());
         loop {
             if let Some(held) = &self.group.state().borrow().config {
                 refuse_overruled(held, published)?;
             }
             let late = self.late(new, &missed_by);
-            let may_come = late.iter().any(|(_, may_come)| *may_come) || began.elapsed() < HEARD_WITHIN;
-            if late.is_empty() || began.elapsed() >= RUN_WITHIN || !may_come {
-                return Ok(late.into_iter().map(|(line, _)| line).collect());
+            if !rollout.goes_on(late.iter().map(|(node, _)| node), began.elapsed()) {
+                return Ok(late.into_iter().map(|(_, line)| line).collect());
             }
             sleep(LOOK_EVERY).await;
         }
     }
 
-    /// The nodes that do not run `new`: a line each, and whether that may change within a moment.
-    fn late(&self, new: &Deployment, missed_by: &impl Fn(&str) -> bool) -> Vec<(String, bool)> {
+    /// The nodes that do not run `new`, with a line for each.
+    fn late(&self, new: &Deployment, missed_by: &impl Fn(&str) -> bool) -> Vec<(LateNode, String)> {
         let runtime = self.current.get();
         let wanted = config_text(file_digest(new.text()));
         let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
         let says = |site: &str, node: &str, reason: Option<&String>| match reason {
             // One that was removed and is named again has yet to ask whether it belongs to its site.
-            Some(reason) => (format!("says: {reason}"), *reason == removed_line(site, node)),
-            None => ("does not run it yet".to_owned(), true),
+            Some(reason) => (format!("says: {reason}"), *reason != removed_line(site, node)),
+            None => ("does not run it yet".to_owned(), false),
         };
         let late = |id: String| {
             let site = runtime.neighbours.site_of(&id).filter(|site| !missed_by(site))?;
             let report = heard.get(&id).filter(|(_, at)| at.elapsed() < ALIVE_MAX);
-            let (why, may_come) = match report.and_then(|(report, _)| report.nodes.first()) {
-                None => ("does not answer, and goes over to it when it is back".to_owned(), false),
+            let (why, is_hindered) = match report.and_then(|(report, _)| report.nodes.first()) {
+                None => ("does not answer, and goes over to it when it is back".to_owned(), true),
                 Some(node) if node.config.as_ref() == Some(&wanted) => return None,
                 Some(node) => says(&site, &id, node.reason.as_ref()),
             };
-            Some((format!("{site}: node {id} {why}"), may_come))
+            let line = format!("{site}: node {id} {why}");
+            Some((LateNode { id, is_hindered }, line))
         };
-        let mut late: Vec<(String, bool)> =
+        let mut late: Vec<(LateNode, String)> =
             runtime.neighbours.under(new).into_keys().filter_map(late).collect();
         if !runtime.run(new.text()) {
-            let (why, may_come) = says(&self.node.site, &self.node.id, runtime.trouble.as_ref());
-            late.push((format!("{}: node {} {why}", self.node.site, self.node.id), may_come));
+            let Node { site, id, .. } = &self.node;
+            let (why, is_hindered) = says(site, id, runtime.trouble.as_ref());
+            late.push((LateNode { id: id.clone(), is_hindered }, format!("{site}: node {id} {why}")));
         }
         late
     }
