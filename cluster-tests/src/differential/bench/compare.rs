@@ -173,7 +173,8 @@ impl Bench {
     pub(super) async fn conflicts(&mut self, run: &Run<'_>) -> Vec<String> {
         let names: Vec<String> = run.names.iter().map(|name| format!("'{name}'")).collect();
         let sql = format!(
-            "SELECT table_name, verdict, source, incoming, local FROM weft.conflict WHERE table_name IN ({}) ORDER BY id",
+            "SELECT table_name, verdict, source, incoming, local, CONCAT_WS(' ', 'versions', incoming_time, incoming_origin, 'over', \
+             base_time, base_origin, 'met', local_time, local_origin) FROM weft.conflict WHERE table_name IN ({}) ORDER BY id",
             names.join(", ")
         );
         let mut all = Vec::new();
