@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
-use support::{Builder, Row, SOURCE, scn, unit};
+use support::{Builder, Row, SOURCE, TARGET, scn, unit};
 use weft_core::binlog::event::{EventHeader, EventType, HEADER_BYTES};
 use weft_core::binlog::format::Format;
 use weft_core::binlog::rows::RowsKind;
@@ -153,6 +153,7 @@ fn decide(rule: ConflictRule, units: Vec<Unit>, ledger: &Ledger) {
         rule,
         names_versions: false,
         source: SOURCE,
+        target: TARGET,
         began_apart: false,
         merging: Merging::No,
         passes_on: false,

@@ -182,6 +182,7 @@ pub(super) fn args_pulling(
             rule: ConflictRule::None,
             names_versions: false,
             source: InstanceId(1),
+            target: InstanceId(2),
             began_apart: false,
             merging: Merging::No,
             passes_on: false,

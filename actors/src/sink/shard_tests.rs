@@ -120,6 +120,7 @@ async fn start(
             rule: ConflictRule::None,
             names_versions: false,
             source: InstanceId(1),
+            target: InstanceId(2),
             began_apart: false,
             merging: Merging::No,
             passes_on: false,

@@ -14,7 +14,7 @@ use crate::support::finish;
 
 /// Places of the middle site and of one of the outer ones.
 const MIDDLE: usize = 1;
-const FAR: usize = 2;
+pub const FAR: usize = 2;
 
 fn channel(a: &str, b: &str) -> String {
     format!("[channels.{a}-{b}]\nbetween = [\"{a}.main\", \"{b}.main\"]\ntables = [\"shop.*\"]\n")
@@ -24,7 +24,7 @@ pub fn chain() -> String {
     [channel("sh", "bj"), channel("bj", "gz")].concat()
 }
 
-async fn servers(flavours: [Flavour; 3], create: &str) -> [Server; 3] {
+pub async fn servers(flavours: [Flavour; 3], create: &str) -> [Server; 3] {
     let start = |at: usize| Server::start(ServerOptions::of(flavours[at], 11 + at as u32).durable());
     let (sh, bj, gz) = tokio::join!(start(0), start(1), start(2));
     for server in [&sh, &bj, &gz] {
@@ -33,7 +33,7 @@ async fn servers(flavours: [Flavour; 3], create: &str) -> [Server; 3] {
     [sh, bj, gz]
 }
 
-async fn wait_quiet(servers: &[&Server]) {
+pub async fn wait_quiet(servers: &[&Server]) {
     let only_heartbeats = ["weft.heartbeat".to_owned()].into();
     let quiet = async || {
         let mut from = Vec::new();

@@ -63,12 +63,14 @@ pub(super) fn as_answered(changes: impl Iterator<Item = (KeyHash, Version)>, by:
     by_version(changes.map(|(key, version)| (answered(key, by), version)))
 }
 
+/// The change that this version of the row answers, which may be an answer too; None: it is none that the ledger knows of.
+pub(super) fn answered_by(key: KeyHash, version: Version, ledger: &dyn LedgerView) -> Option<Version> {
+    ledger.newest(&answered(key, version.origin)).filter(|change| may_answer(Some(version), Some(*change)))
+}
+
 /// The application's change that this version of the row is, or answers.
 pub fn stands_for(key: KeyHash, version: Version, ledger: &dyn LedgerView) -> Version {
-    ledger
-        .newest(&answered(key, version.origin))
-        .filter(|change| may_answer(Some(version), Some(*change)))
-        .unwrap_or(version)
+    answered_by(key, version, ledger).map_or(version, |change| stands_for(key, change, ledger))
 }
 
 /// Whether the change that lost is an answer that came by way of another site, so that no write is lost with it. Where the frame

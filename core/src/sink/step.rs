@@ -133,8 +133,18 @@ pub struct RowWrite {
     /// Of the change that it is written for.
     pub key: KeyHash,
     pub version: Version,
-    /// It replaces a version that its writer had not seen.
-    pub has_won: bool,
+    pub replaces: Overwritten,
+}
+
+/// What a write replaces, by which it is [answered](crate::sink::answers) or not.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Overwritten {
+    /// What its writer had, as far as is known.
+    Seen,
+    /// A version that its writer had not seen.
+    Unseen,
+    /// The change that it answers, or a third site's answer to that. It beats nothing that has brought a value from here.
+    Answered,
 }
 
 /// Images are spans of the delivery's `raw`. An update finds its row by the primary key of

@@ -6,11 +6,13 @@ use weft_core::delivery::Delivery;
 use weft_core::filter::verdict::Verdict::{IncomingWon, LocalWon};
 use weft_core::instance::InstanceId;
 use weft_core::key_hash::answered;
+use weft_core::sink::answers::stands_for;
+use weft_core::sink::step::Overwritten;
 use weft_core::time::Micros;
 use weft_core::transaction::{Body, SilentKey};
 use weft_core::version::Version;
 
-use crate::paths::{local, lww, update};
+use crate::paths::{local, lww, relaying, update};
 use crate::script::Script;
 use crate::support::{SOURCE, key, version};
 
@@ -67,6 +69,27 @@ fn an_answer_is_in_conflict_only_where_the_change_that_it_answers_is() {
     }
 }
 
+/// In a mesh where all tables differ, a third site has answered the source's change, and the target that answer.
+#[test]
+fn an_answer_to_an_answer_stands_for_the_change_that_both_go_back_to() {
+    let write = |time, base| update(10, 1, time, Some(base));
+    for (case, comes, verdict) in [
+        ("the change itself", write(5, version(1)), None),
+        ("the next write", write(8, version(5)), None),
+        ("upon the first answer", write(8, third(5)), None),
+        ("upon another answer to that", write(8, version(6)), None),
+        ("beside all of them", write(8, version(1)), Some(IncomingWon)),
+    ] {
+        let mut script = Script::new(&[1], &[(1, local(6))]);
+        for (answer, change) in [(local(6), third(5)), (third(5), version(5))] {
+            script.ledger.0.insert(answered(key(1), answer.origin), change);
+        }
+        script.run(lww(&[comes]));
+        assert_eq!(script.verdicts, Vec::from_iter(verdict), "{case}");
+        assert_eq!(stands_for(key(1), local(6), &script.ledger), version(5));
+    }
+}
+
 #[test]
 fn the_ledger_learns_of_an_answer_that_is_applied_and_of_no_other() {
     for (here, learnt) in [(local(5), Some(local(5))), (local(9), None)] {
@@ -77,5 +100,34 @@ fn the_ledger_learns_of_an_answer_that_is_applied_and_of_no_other() {
             named.find(|named| named.keys == [answered(key(1), SOURCE)]).map(|named| named.version),
             learnt
         );
+    }
+}
+
+#[test]
+fn an_answer_is_left_unanswered_where_the_target_has_its_change_and_no_answer_of_its_own_is_beaten() {
+    let change = version(5);
+    let another = Version::new(Micros(5), InstanceId(98));
+    for (case, comes, here, answers, replaced) in [
+        ("upon its change", answer(local(5)), local(5), None, Overwritten::Answered),
+        ("passed on", passed_on(local(5), local(5)), local(5), None, Overwritten::Answered),
+        ("over another's answer", passed_on(change, change), another, Some(change), Overwritten::Answered),
+        ("over the target's answer", passed_on(change, change), local(5), Some(change), Overwritten::Unseen),
+        ("ahead of its change", answer(third(5)), third(2), None, Overwritten::Unseen),
+        ("a write with its version", update(10, 1, 6, Some(local(5))), local(5), None, Overwritten::Seen),
+        ("a write that is passed on", passed_on(local(5), local(2)), local(5), None, Overwritten::Seen),
+    ] {
+        let mut script = Script::new(&[1], &[(1, here)]);
+        script.ledger.0.extend(answers.map(|change| (answered(key(1), here.origin), change)));
+        script.run(lww(&[comes]));
+        assert_eq!(script.replaced, [replaced], "{case}");
+    }
+}
+
+#[test]
+fn an_answer_is_carried_as_the_target_may_have_its_value_already() {
+    for (comes, carried) in [(answer(third(5)), 1), (update(10, 1, 6, Some(third(5))), 0)] {
+        let mut script = Script::new(&[1], &[(1, third(5))]);
+        script.run(relaying(&[comes]));
+        assert_eq!(script.marks.iter().flat_map(|mark| &mark.carried).count(), carried);
     }
 }

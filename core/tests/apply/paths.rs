@@ -38,6 +38,7 @@ fn config(rule: ConflictRule, passes_on: bool) -> ApplyConfig {
         rule,
         names_versions: false,
         source: SOURCE,
+        target: TARGET,
         began_apart: false,
         merging: Merging::No,
         passes_on,

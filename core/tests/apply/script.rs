@@ -11,7 +11,7 @@ use weft_core::mark::Mark;
 use weft_core::scn::LogPosition;
 use weft_core::sink::apply::Apply;
 use weft_core::sink::step::{
-    ConflictRecord, Found, Isolation, LockBy, Outcome, ReadRow, Report, RowSeen, Step, WriteOp,
+    ConflictRecord, Found, Isolation, LockBy, Outcome, Overwritten, ReadRow, Report, RowSeen, Step, WriteOp,
 };
 use weft_core::stop::Stop;
 use weft_core::time::Micros;
@@ -50,6 +50,8 @@ pub struct Script {
     pub parts: Vec<Arc<Delivery>>,
     pub marks: Vec<Mark>,
     pub writes: Vec<String>,
+    /// By the same writes.
+    pub replaced: Vec<Overwritten>,
     pub verdicts: Vec<Verdict>,
     /// Of the same conflicts.
     pub both_inserted: Vec<bool>,
@@ -73,6 +75,7 @@ impl Script {
             parts: Vec::new(),
             marks: Vec::new(),
             writes: Vec::new(),
+            replaced: Vec::new(),
             verdicts: Vec::new(),
             both_inserted: Vec::new(),
             incoming: Vec::new(),
@@ -115,6 +118,7 @@ impl Script {
             Step::AwaitLedger(_) => self.ledger.2 = self.floor_then.unwrap_or(self.ledger.2),
             Step::WriteMark(mark) => self.marks.push((**mark).clone()),
             Step::Write(writes) => self.writes.extend(writes.iter().map(|write| {
+                self.replaced.push(write.replaces);
                 let read = |span| {
                     let row = Row::read(write.delivery.transaction.bytes(span));
                     format!("{}={}", row.id, row.value)

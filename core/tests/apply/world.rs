@@ -28,7 +28,7 @@ use weft_core::version::Version;
 
 use super::server::Server;
 use super::source::{IDS, Source, VALUES};
-use super::support::{Row, SOURCE, key, scn};
+use super::support::{Row, SOURCE, TARGET, key, scn};
 
 /// A shard's queue and the batch that it is at.
 #[derive(Default)]
@@ -147,6 +147,7 @@ impl World {
             rule: self.rule,
             names_versions: true,
             source: SOURCE,
+            target: TARGET,
             began_apart: false,
             merging: Merging::No,
             passes_on: false,

@@ -142,6 +142,7 @@ fn plan(
             rule: channel.rule,
             names_versions: deployment.is_source(&direction.to),
             source: source.id,
+            target: deployment.instances[&direction.to].id,
             began_apart: channel.is_two_way() && deployment.group(channel).iter().any(|one| one.copies),
             passes_on: deployment.passes_on(channel, &direction.to),
             merging: merging(channel, &deployment.instances[&direction.to]),

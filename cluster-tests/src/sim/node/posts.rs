@@ -198,6 +198,7 @@ impl NodeSetup {
                 rule: if captured.is_some() { ConflictRule::LastWriteWins } else { ConflictRule::None },
                 names_versions: captured.is_some(),
                 source: source.id(),
+                target: place.id(),
                 began_apart: false,
                 merging: match (setup.merges, place.site) {
                     (false, _) => Merging::No,

@@ -3,6 +3,7 @@
 mod kept;
 mod keys;
 mod names;
+mod three_sites;
 
 use cluster_tests::nodes::PATIENCE;
 use cluster_tests::wait::wait_until;

@@ -15,7 +15,7 @@ use weft_core::instance::InstanceId;
 use weft_core::key_hash::KeyHash;
 use weft_core::mark::Mark;
 use weft_core::scn::Scn;
-use weft_core::sink::step::{Isolation, LockBy, LockRow, Outcome, RowWrite, Step, WriteOp};
+use weft_core::sink::step::{Isolation, LockBy, LockRow, Outcome, Overwritten, RowWrite, Step, WriteOp};
 use weft_core::stop::StopKind;
 use weft_core::time::Micros;
 use weft_core::transaction::{Body, RowKind, RowStamp, Rows, Span, TableUse, Transaction, TransactionHeader};
@@ -209,7 +209,7 @@ pub fn writes(delivery: &Arc<Delivery>) -> Vec<RowWrite> {
                 op,
                 key: row.key,
                 version: row.version,
-                has_won: false,
+                replaces: Overwritten::Seen,
             }
         })
         .collect()

@@ -1,21 +1,27 @@
-//! In a conflict an [answer](crate::sink::answers) stands for the change that it answers.
+//! An [answer](crate::sink::answers) stands for the change that it answers: in a conflict, and where it would be answered in turn.
 
 use std::collections::{BTreeMap, HashMap};
+use std::iter::successors;
 use std::sync::Arc;
 
+use super::ApplyConfig;
 use super::change::Changes;
 use super::plan::Plan;
 use crate::filter::verdict::Verdict;
 use crate::instance::InstanceId;
 use crate::key_hash::KeyHash;
 use crate::ledger::LedgerView;
-use crate::sink::answers::{as_answered, may_answer, stands_for};
+use crate::sink::answers::{answered_by, as_answered, may_answer};
+use crate::sink::step::Overwritten;
 use crate::transaction::Rows;
 use crate::version::Version;
 
+/// By the key and the version of each answer, the change that it answers.
+type AnsweredChanges = HashMap<(KeyHash, Version), Version>;
+
 /// Has the ledger learn of the answers that come, and takes off the record what is a conflict only because of an answer.
-pub(super) fn see_through(plan: &mut Plan, changes: &Changes, source: InstanceId, ledger: &dyn LedgerView) {
-    let mut answers: HashMap<(KeyHash, Version), Version> = HashMap::new();
+pub(super) fn see_through(plan: &mut Plan, changes: &Changes, config: &ApplyConfig, ledger: &dyn LedgerView) {
+    let mut answers = AnsweredChanges::new();
     let mut applied: BTreeMap<InstanceId, Vec<(KeyHash, Version)>> = BTreeMap::new();
     for of_one in changes.all.chunk_by(|one, next| Arc::ptr_eq(&one.delivery, &next.delivery)) {
         let rows = of_one[0].delivery.transaction.rows();
@@ -24,7 +30,7 @@ pub(super) fn see_through(plan: &mut Plan, changes: &Changes, source: InstanceId
         };
         for change in of_one {
             let row = change.stamp();
-            let answered = if row.version.origin == source {
+            let answered = if row.version.origin == config.source {
                 row.base.filter(|_| change.is_answer)
             } else {
                 passed_on(row).map(|one| one.version).filter(|one| may_answer(Some(row.version), Some(*one)))
@@ -37,10 +43,18 @@ pub(super) fn see_through(plan: &mut Plan, changes: &Changes, source: InstanceId
         }
     }
     plan.named.extend(applied.into_iter().flat_map(|(by, changes)| as_answered(changes.into_iter(), by)));
+    leave_unanswered(plan, &answers, config.target, ledger);
     plan.keep_on_record(|conflict| {
         let (key, Some(found)) = (conflict.key, conflict.local_version) else { return true };
         let answered = |version| answers.get(&(key, version)).copied();
-        let local = answered(found).unwrap_or_else(|| stands_for(key, found, ledger));
+        // What was found answers the first of these, and each the next.
+        let earlier = |version: &Version| {
+            answered(*version)
+                .or_else(|| answered_by(key, *version, ledger))
+                .filter(|change| change < version)
+        };
+        let behind: Vec<Version> = successors(earlier(&found), earlier).collect();
+        let local = behind.last().copied().unwrap_or(found);
         conflict.local_version = Some(local);
         // A site has seen its own changes. In a mesh one may overtake what a third site made of them, or be overtaken by that.
         let incoming = conflict.incoming_version;
@@ -50,12 +64,31 @@ pub(super) fn see_through(plan: &mut Plan, changes: &Changes, source: InstanceId
             (Verdict::LocalWon, None) if is_of_one_site && local != found => false,
             (Verdict::IncomingWon, None) if is_of_one_site && has_overtaken => false,
             (Verdict::LocalWon, Some(_)) => false,
-            (Verdict::IncomingWon, Some(change)) => change.origin != local.origin,
+            (Verdict::IncomingWon, Some(change)) => {
+                behind.iter().chain([&local]).all(|one| one.origin != change.origin)
+            }
             (Verdict::IncomingWon, None) if local != found => {
                 // Several sites may answer one change, each with a version of its own.
-                conflict.base != Some(local) && !may_answer(conflict.base, Some(local))
+                behind.iter().all(|one| conflict.base != Some(*one) && !may_answer(conflict.base, Some(*one)))
             }
             _ => true,
         }
     });
+}
+
+/// Sites that keep values in different columns would answer each other for ever. So an answer is answered only where the target has
+/// not had its change, or has answered that too and is beaten now: of those who answer at once, one at least is silent next.
+fn leave_unanswered(plan: &mut Plan, answers: &AnsweredChanges, target: InstanceId, ledger: &dyn LedgerView) {
+    if answers.is_empty() {
+        return;
+    }
+    for write in &mut plan.writes {
+        let Some(&change) = answers.get(&(write.key, write.version)) else { continue };
+        let has_change = |local: Version| {
+            local == change || local.origin != target && answered_by(write.key, local, ledger) == Some(change)
+        };
+        if ledger.newest(&write.key).is_some_and(has_change) {
+            write.replaces = Overwritten::Answered;
+        }
+    }
 }

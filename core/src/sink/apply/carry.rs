@@ -136,8 +136,8 @@ impl Apply {
 
 /// An insert leaves an event, and so does a delete of what is there. An update does where the target's
 /// row is what the source's was before it, and becomes what the source's did: a source logs no update that
-/// changes nothing. Else the row may happen to be what it becomes. But where it had the change's version before, that
-/// was passed on already.
+/// changes nothing. Else the row may happen to be what it becomes; so with an answer, whose source took the value away for a
+/// moment. But where it had the change's version before, that was passed on already.
 fn may_be_silent(change: &Change, before: Before, carrier: &Carrier) -> bool {
     let Before { there, version, changed_again } = before;
     if version == Some(change.version()) {
@@ -146,7 +146,7 @@ fn may_be_silent(change: &Change, before: Before, carrier: &Carrier) -> bool {
     // Clocks differ.
     let holds = |version: Version| carrier.gap_end.is_none_or(|end| version.time > end.plus(JUMP_MAX_US));
     let known = version.is_some_and(holds) && version == change.base();
-    let as_at_source = known && change.expected && !changed_again && !carrier.converts;
+    let as_at_source = known && change.expected && !changed_again && !carrier.converts && !change.is_answer;
     match (there, change.present) {
         (true, true) => !as_at_source,
         (false, false) => true,

@@ -14,7 +14,7 @@ use super::plan::Plan;
 use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;
 use crate::mark::Named;
-use crate::sink::step::{LockRow, RowWrite, WriteOp};
+use crate::sink::step::{LockRow, Overwritten, RowWrite, WriteOp};
 use crate::version::Version;
 
 /// The rows worth looking for: those that changes have brought, and the first, which tells of a table that had some. Any
@@ -61,7 +61,7 @@ pub(super) fn plan(
             op,
             key: change.key,
             version: change.version(),
-            has_won: false,
+            replaces: Overwritten::Seen,
         });
         plan.inserted.push((change.key, None));
     }

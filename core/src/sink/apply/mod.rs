@@ -82,6 +82,7 @@ pub struct ApplyConfig {
     pub names_versions: bool,
     /// The instance that the channel reads from.
     pub source: InstanceId,
+    pub target: InstanceId,
     /// The target passes rows on to instances that have no channel with their origin: marks carry the
     /// changes that may leave no event there.
     pub passes_on: bool,

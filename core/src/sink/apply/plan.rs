@@ -18,7 +18,7 @@ use crate::sink::apply::cannot_plan::CannotPlan;
 use crate::sink::apply::carry::{Before, Carrier};
 use crate::sink::apply::change::{Change, Changes};
 use crate::sink::merge::Credit;
-use crate::sink::step::{ConflictRecord, LockBy, LockRow, ReadRow, RowWrite, WriteOp};
+use crate::sink::step::{ConflictRecord, LockBy, LockRow, Overwritten, ReadRow, RowWrite, WriteOp};
 use crate::version::Version;
 
 /// Every row must have a key: rows without one are all alike to what folds, locks and decides.
@@ -298,14 +298,15 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
     }
 
     pub fn push_write(&mut self, change: &Change, op: WriteOp) {
-        let has_won = self.won.contains_key(&change.key);
+        let replaces =
+            if self.won.contains_key(&change.key) { Overwritten::Unseen } else { Overwritten::Seen };
         self.plan.writes.push(RowWrite {
             delivery: change.delivery.clone(),
             table: change.table,
             op,
             key: change.key,
             version: change.version(),
-            has_won,
+            replaces,
         });
     }
 

@@ -14,7 +14,7 @@ use super::plan::Plan;
 use crate::filter::verdict::Verdict;
 use crate::key_hash::KeyMap;
 use crate::ledger::LedgerView;
-use crate::sink::step::{LockRow, RowWrite, WriteOp};
+use crate::sink::step::{LockRow, Overwritten, RowWrite, WriteOp};
 use crate::tables::TableName;
 
 /// The tables that may hold such rows, by their names at the target.
@@ -72,7 +72,7 @@ pub(super) fn plan(
             op,
             key: change.key,
             version: change.version(),
-            has_won: false,
+            replaces: Overwritten::Seen,
         });
     }
     plan.writes.extend(writes);

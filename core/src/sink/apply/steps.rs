@@ -212,7 +212,7 @@ impl Apply {
         self.came_again.extend(self.plan.came_again.drain());
         self.complete_plan(binlog);
         if self.config.rule != ConflictRule::None && matches!(self.config.merging, Merging::No) {
-            answered::see_through(&mut self.plan, &self.changes, self.config.source, binlog);
+            answered::see_through(&mut self.plan, &self.changes, &self.config, binlog);
         }
         unseen::record(&mut self.plan, &overwrites);
         if self.asks_for_more && !self.plan.evictions.is_empty() && !self.is_in_parts() {

@@ -136,6 +136,7 @@ impl Site {
             rule: ConflictRule::LastWriteWins,
             names_versions: true,
             source,
+            target: self.id,
             passes_on: false,
             began_apart: false,
             merging: self.merging.clone(),

@@ -1,0 +1,93 @@
+//! Values that three sites keep, and write again, while their tables differ.
+
+use cluster_tests::nodes::Deployment;
+use cluster_tests::servers::{Flavour, Server};
+
+use crate::mesh::{SITES, mesh};
+use crate::pair::wait_rows;
+use crate::relay::{FAR, chain, servers, wait_quiet};
+
+async fn assert_no_conflicts(servers: &[Server; 3]) {
+    for server in servers {
+        assert_eq!(
+            server.text("SELECT table_name, verdict, incoming, local FROM weft.conflict").await,
+            [""; 0]
+        );
+    }
+}
+
+/// The far end writes a value again that the middle has by now. The near end never heard of that version, and took the next write
+/// for one that had not seen its own.
+#[tokio::test]
+async fn a_kept_value_that_the_middle_has_already_makes_no_conflict_of_the_next_write() {
+    let create = "CREATE SCHEMA shop; CREATE TABLE shop.t (id INT PRIMARY KEY, n INT); INSERT INTO shop.t VALUES (1, 0)";
+    let servers = servers([Flavour::MariaDb; 3], create).await;
+    let [sh, bj, gz] = &servers;
+    let mut deployment = Deployment::new(&SITES, &servers.each_ref(), "", &chain());
+    deployment.start_all().await;
+    deployment.terminate(FAR);
+    sh.execute("UPDATE shop.t SET n = 1").await;
+    wait_rows(bj, "SELECT n FROM shop.t", &["1"]).await;
+    for server in &servers {
+        server.execute("ALTER TABLE shop.t ADD state ENUM('new', 'open') DEFAULT 'open'").await;
+    }
+    deployment.start(FAR);
+    wait_rows(gz, "SELECT n FROM shop.t", &["1"]).await;
+    wait_quiet(&servers.each_ref()).await;
+    gz.execute("UPDATE shop.t SET n = 2").await;
+    wait_rows(sh, "SELECT * FROM shop.t", &["1|2|open"]).await;
+    assert_no_conflicts(&servers).await;
+}
+
+/// Columns are dropped in turn. A table's name says which of them each site has dropped by now.
+async fn nobody_answers_for_ever(channels: &str) -> [Server; 3] {
+    let of_two = ["", "a", "b", "ab"];
+    let mut tables: Vec<[&str; 3]> =
+        (0..64).map(|at| [at / 16, at / 4 % 4, at % 4].map(|at| of_two[at])).collect();
+    tables.extend([["a", "b", "c"], ["c", "b", "a"], ["ab", "bc", "ac"], ["ac", "bc", "ab"]]);
+    let each = |sql: &dyn Fn(String, [&str; 3]) -> String| {
+        tables
+            .iter()
+            .map(|dropped| sql(format!("shop.t_{}", dropped.join("_")), *dropped))
+            .collect::<Vec<_>>()
+            .join("; ")
+    };
+    let create =
+        each(&|name, _| format!("CREATE TABLE {name} (id INT PRIMARY KEY, n INT, a INT, b INT, c INT)"));
+    let servers = servers([Flavour::MariaDb; 3], &format!("CREATE SCHEMA shop; {create}")).await;
+    let mut deployment = Deployment::new(&SITES, &servers.each_ref(), "", channels);
+    deployment.start_all().await;
+    let arrive = async |n: usize| {
+        let rows = each(&|name, _| format!("SELECT n FROM {name}")).replace(';', " UNION ALL");
+        for server in &servers {
+            let count = format!("SELECT COUNT(*) FROM ({rows}) t WHERE n = {n}");
+            wait_rows(server, &count, &[&tables.len().to_string()]).await;
+        }
+    };
+    servers[0].execute(&each(&|name, _| format!("INSERT INTO {name} VALUES (1, 0, 1, 1, 1)"))).await;
+    arrive(0).await;
+    for (site, server) in servers.iter().enumerate() {
+        let alter = |name, dropped: [&str; 3]| {
+            let drops: Vec<String> = dropped[site].chars().map(|column| format!("DROP {column}")).collect();
+            format!("ALTER TABLE {name} {}", drops.join(", "))
+        };
+        server.execute(&each(&alter)).await;
+    }
+    for (server, n) in servers.iter().zip(1..) {
+        server.execute(&each(&|name, _| format!("UPDATE {name} SET n = {n}"))).await;
+        arrive(n).await;
+        wait_quiet(&servers.each_ref()).await;
+    }
+    servers
+}
+
+#[tokio::test]
+async fn the_ends_of_a_chain_do_not_answer_each_other_for_ever() {
+    assert_no_conflicts(&nobody_answers_for_ever(&chain()).await).await;
+}
+
+/// An answer that overtakes what it answers may be on record here.
+#[tokio::test]
+async fn the_sites_of_a_mesh_do_not_answer_each_other_for_ever() {
+    nobody_answers_for_ever(&mesh()).await;
+}
