@@ -91,3 +91,8 @@ async fn the_ends_of_a_chain_do_not_answer_each_other_for_ever() {
 async fn the_sites_of_a_mesh_do_not_answer_each_other_for_ever() {
     nobody_answers_for_ever(&mesh()).await;
 }
+
+#[tokio::test]
+async fn the_sites_of_a_mesh_that_merges_do_not_answer_each_other_for_ever() {
+    nobody_answers_for_ever(&mesh().replace("tables =", "conflict = 'merge'\ntables =")).await;
+}

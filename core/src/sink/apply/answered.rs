@@ -7,11 +7,14 @@ use std::sync::Arc;
 use super::ApplyConfig;
 use super::change::Changes;
 use super::plan::Plan;
+use crate::filter::decide::ConflictRule;
 use crate::filter::verdict::Verdict;
 use crate::instance::InstanceId;
 use crate::key_hash::KeyHash;
 use crate::ledger::LedgerView;
+use crate::mark::Named;
 use crate::sink::answers::{answered_by, as_answered, may_answer};
+use crate::sink::merge::Merging;
 use crate::sink::step::Overwritten;
 use crate::transaction::Rows;
 use crate::version::Version;
@@ -19,8 +22,26 @@ use crate::version::Version;
 /// By the key and the version of each answer, the change that it answers.
 type AnsweredChanges = HashMap<(KeyHash, Version), Version>;
 
-/// Has the ledger learn of the answers that come, and takes off the record what is a conflict only because of an answer.
+/// Brings the answers among the changes into the plan.
 pub(super) fn see_through(plan: &mut Plan, changes: &Changes, config: &ApplyConfig, ledger: &dyn LedgerView) {
+    // Where another site merges, its rows look like answers.
+    if config.rule == ConflictRule::None || matches!(config.merging, Merging::Elsewhere) {
+        return;
+    }
+    let (answers, learnt) = answers_in(changes, config.source, ledger);
+    leave_unanswered(plan, &answers, config.target, ledger);
+    if matches!(config.merging, Merging::No) {
+        plan.named.extend(learnt);
+        take_off_record(plan, &answers, ledger);
+    }
+}
+
+/// With what a mark names so that the ledger learns of those that are applied.
+fn answers_in(
+    changes: &Changes,
+    source: InstanceId,
+    ledger: &dyn LedgerView,
+) -> (AnsweredChanges, Vec<Named>) {
     let mut answers = AnsweredChanges::new();
     let mut applied: BTreeMap<InstanceId, Vec<(KeyHash, Version)>> = BTreeMap::new();
     for of_one in changes.all.chunk_by(|one, next| Arc::ptr_eq(&one.delivery, &next.delivery)) {
@@ -30,7 +51,7 @@ pub(super) fn see_through(plan: &mut Plan, changes: &Changes, config: &ApplyConf
         };
         for change in of_one {
             let row = change.stamp();
-            let answered = if row.version.origin == config.source {
+            let answered = if row.version.origin == source {
                 row.base.filter(|_| change.is_answer)
             } else {
                 passed_on(row).map(|one| one.version).filter(|one| may_answer(Some(row.version), Some(*one)))
@@ -42,8 +63,11 @@ pub(super) fn see_through(plan: &mut Plan, changes: &Changes, config: &ApplyConf
             }
         }
     }
-    plan.named.extend(applied.into_iter().flat_map(|(by, changes)| as_answered(changes.into_iter(), by)));
-    leave_unanswered(plan, &answers, config.target, ledger);
+    (answers, applied.into_iter().flat_map(|(by, changes)| as_answered(changes.into_iter(), by)).collect())
+}
+
+/// What is a conflict only because of an answer is none.
+fn take_off_record(plan: &mut Plan, answers: &AnsweredChanges, ledger: &dyn LedgerView) {
     plan.keep_on_record(|conflict| {
         let (key, Some(found)) = (conflict.key, conflict.local_version) else { return true };
         let answered = |version| answers.get(&(key, version)).copied();

@@ -8,7 +8,6 @@ use crate::filter::verdict::Verdict;
 use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;
 use crate::mark::Mark;
-use crate::sink::merge::Merging;
 use crate::sink::step::{Found, Isolation, LockRow, Outcome, RetryCause, RowSeen, Step};
 use crate::stop::Stop;
 use crate::stop::StopKind;
@@ -211,9 +210,7 @@ impl Apply {
         };
         self.came_again.extend(self.plan.came_again.drain());
         self.complete_plan(binlog);
-        if self.config.rule != ConflictRule::None && matches!(self.config.merging, Merging::No) {
-            answered::see_through(&mut self.plan, &self.changes, &self.config, binlog);
-        }
+        answered::see_through(&mut self.plan, &self.changes, &self.config, binlog);
         unseen::record(&mut self.plan, &overwrites);
         if self.asks_for_more && !self.plan.evictions.is_empty() && !self.is_in_parts() {
             return self.roll_back(Then::Retry(RetryCause::Contested));
