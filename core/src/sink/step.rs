@@ -136,6 +136,22 @@ pub struct RowWrite {
     pub replaces: Overwritten,
 }
 
+impl RowWrite {
+    /// Whether values that this update keeps, its row's last write in the step, are written again as an
+    /// [answer](crate::sink::answers). `changes_table` tells whether it changes a column that the target's table has.
+    pub fn is_to_answer(&self, follows_others: bool, changes_table: impl FnOnce() -> bool) -> bool {
+        // A row that was carried does not say what it changes.
+        let is_carried = matches!(self.op, WriteOp::Update { before, after } if before == after);
+        follows_others
+            || match self.replaces {
+                Overwritten::Unseen => true,
+                Overwritten::Answered => false,
+                // A change of what the target does not have may be an answer that its frame does not tell of.
+                Overwritten::Seen => is_carried || changes_table(),
+            }
+    }
+}
+
 /// What a write replaces, by which it is [answered](crate::sink::answers) or not.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Overwritten {

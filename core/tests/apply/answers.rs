@@ -7,9 +7,9 @@ use weft_core::filter::verdict::Verdict::{IncomingWon, LocalWon};
 use weft_core::instance::InstanceId;
 use weft_core::key_hash::answered;
 use weft_core::sink::answers::stands_for;
-use weft_core::sink::step::Overwritten;
+use weft_core::sink::step::{Overwritten, RowWrite, WriteOp};
 use weft_core::time::Micros;
-use weft_core::transaction::{Body, SilentKey};
+use weft_core::transaction::{Body, SilentKey, Span};
 use weft_core::version::Version;
 
 use crate::paths::{local, lww, relaying, update};
@@ -120,6 +120,25 @@ fn an_answer_is_left_unanswered_where_the_target_has_its_change_and_no_answer_of
         script.ledger.0.extend(answers.map(|change| (answered(key(1), here.origin), change)));
         script.run(lww(&[comes]));
         assert_eq!(script.replaced, [replaced], "{case}");
+    }
+}
+
+#[test]
+fn a_write_is_answered_unless_it_may_be_an_answer_itself() {
+    use Overwritten::{Answered, Seen, Unseen};
+    for (case, replaces, is_carried, follows_others, changes_table, is_answered) in [
+        ("an application's write", Seen, false, false, true, true),
+        ("of columns that the target lacks", Seen, false, false, false, false),
+        ("the same, carried", Seen, true, false, false, true),
+        ("the same, over what its writer had not seen", Unseen, false, false, false, true),
+        ("an answer to what the target has", Answered, true, false, true, false),
+        ("the same, behind another write of its row", Answered, false, true, false, true),
+    ] {
+        let before = Span { at: 0, len: 8 };
+        let op = WriteOp::Update { before, after: if is_carried { before } else { Span { at: 8, len: 8 } } };
+        let delivery = update(10, 1, 6, None);
+        let write = RowWrite { delivery, table: 0, op, key: key(1), version: version(6), replaces };
+        assert_eq!(write.is_to_answer(follows_others, || changes_table), is_answered, "{case}");
     }
 }
 

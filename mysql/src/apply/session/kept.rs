@@ -15,7 +15,7 @@ use weft_core::key_hash::{KeyHash, KeyMap};
 use weft_core::mark::Mark;
 use weft_core::sink::answers::AnswerVersions;
 use weft_core::sink::column_default::ColumnDefault;
-use weft_core::sink::step::{Overwritten, RowWrite, WriteOp};
+use weft_core::sink::step::{RowWrite, WriteOp};
 use weft_core::tables::quote;
 use weft_core::version::Version;
 
@@ -133,14 +133,7 @@ pub(super) async fn find(
         let decode =
             |span| values::decode(&session.options, &run.table, row.delivery.transaction.bytes(span));
         let (old, new): (Vec<Value<'_>>, Vec<Value<'_>>) = (decode(before)?, decode(after)?);
-        let is_to_answer = match row.replaces {
-            Overwritten::Unseen => true,
-            Overwritten::Answered => false,
-            // A change of what the table here does not have may be an answer that its frame does not tell of. A row that
-            // was carried does not say what it changes.
-            Overwritten::Seen => before == after || !mapping.is_unchanged(&old, &new),
-        };
-        if is_to_answer || has_others {
+        if row.is_to_answer(has_others, || !mapping.is_unchanged(&old, &new)) {
             asked.insert(mapping.key_literals(&old)?, number);
         }
     }
