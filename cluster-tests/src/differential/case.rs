@@ -96,6 +96,10 @@ pub struct CasePhase {
     pub quiet: bool,
     /// So many sides alter their tables before the phase's writes, and the others after them.
     pub early: usize,
+    /// Single statements that a side which is not early runs before the writes all the same.
+    pub ahead: Vec<(Side, CasePart)>,
+    /// Whether the tables stay different behind the writes until nobody writes to them any more.
+    pub lingers: bool,
     /// No node runs while the phase is written, nor until the tables are altered for the next one.
     pub unread: bool,
     /// Behind the writes, which are on their way then.
@@ -164,6 +168,13 @@ impl Case {
         let CasePhase { ddl, order, .. } = &self.phases[phase];
         let is_reversed = self.is_reversed(if self.channel.replicates_ddl() { order[0] } else { side });
         ddl.iter().filter_map(|ddl| ddl.sql(&self.tables, phase, tables, is_reversed, out)).collect()
+    }
+
+    /// Those of them that the side runs [ahead](CasePhase::ahead).
+    pub fn alters_ahead(&self, phase: usize, side: Side, out: &LeftOut, tables: &[String]) -> Vec<String> {
+        let CasePhase { ddl, ahead, .. } = &self.phases[phase];
+        let later = ddl.iter().map(|ddl| ddl.part).filter(|part| !ahead.contains(&(side, *part)));
+        self.alters(phase, side, &later.chain(out.iter().copied()).collect(), tables)
     }
 
     fn is_reversed(&self, side: Side) -> bool {

@@ -31,6 +31,8 @@ pub enum Difference {
     Stopped(String),
     /// What a side committed does not arrive.
     NotArriving(Side),
+    /// Rows are written at these sides long after the last statement, while the tables differ.
+    Endless(Vec<Side>),
 }
 
 impl Difference {
@@ -52,6 +54,7 @@ impl Difference {
                 words.collect::<Vec<&str>>().join(" ")
             }
             Difference::NotArriving(_) => "not arriving".to_owned(),
+            Difference::Endless(_) => "endless".to_owned(),
         }
     }
 
@@ -60,9 +63,10 @@ impl Difference {
         matches!(self, Difference::Stopped(_) | Difference::NotArriving(_))
     }
 
-    /// Whether smaller cases can be looked for: a node that panicked once has failed its test.
+    /// Whether smaller cases can be looked for: a node that panicked once has failed its test, and what has no end would go on
+    /// beside them.
     pub fn shrinks(&self) -> bool {
-        !matches!(self, Difference::Panicked(_) | Difference::Verify(_))
+        !matches!(self, Difference::Panicked(_) | Difference::Verify(_) | Difference::Endless(_))
     }
 }
 
@@ -92,6 +96,7 @@ impl fmt::Display for Difference {
             Difference::Refused(said) => writeln!(f, "{said}"),
             Difference::Stopped(reason) => writeln!(f, "it stands still: {reason}"),
             Difference::NotArriving(side) => writeln!(f, "what {} wrote does not arrive", side.name()),
+            Difference::Endless(sides) => writeln!(f, "rows are written without end at {sides:?}"),
         }
     }
 }
@@ -127,8 +132,13 @@ pub fn script(case: &Case, out: &LeftOut, names: &[String]) -> String {
             let (early, late) = phase.order.split_at(phase.early);
             let when = if phase.quiet { "when all has arrived" } else { "now" };
             let how = if phase.brought { ", brought from the first" } else { "" };
-            text +=
-                &format!("-- {when} at {early:?}, after what is written next at {late:?}{how}:\n{sql};\n");
+            let first = if early.is_empty() { "not yet".to_owned() } else { format!("{when} at {early:?}") };
+            text += &format!("-- {first}, after what is written next at {late:?}{how}:\n{sql};\n");
+        }
+        for side in Side::ALL {
+            for sql in case.alters_ahead(number, side, out, names) {
+                text += &format!("-- at {} before the writes already:\n{sql};\n", side.name());
+            }
         }
         if phase.unread {
             text += "-- no node runs until the tables are altered next:\n";
@@ -141,6 +151,9 @@ pub fn script(case: &Case, out: &LeftOut, names: &[String]) -> String {
         }
         if let Some((side, victim)) = phase.killed {
             text += &format!("-- killed at {}: {victim:?}\n", side.name());
+        }
+        if phase.lingers {
+            text += "-- the tables stay as they are until nobody writes to them\n";
         }
     }
     text

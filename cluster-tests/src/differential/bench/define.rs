@@ -65,11 +65,13 @@ impl Bench {
         let Run { case, out, names } = run;
         let phase = &case.phases[number];
         for &side in sides {
-            let (is_first, statements) = (side == phase.order[0], case.alters(number, side, out, names));
+            let (is_first, mut statements) = (side == phase.order[0], case.alters(number, side, out, names));
+            let ahead = case.alters_ahead(number, side, out, names);
+            statements.retain(|sql| !ahead.contains(sql));
             if statements.is_empty() {
                 continue;
             }
-            if is_first && phase.quiet {
+            if is_first && phase.quiet && phase.early > 0 {
                 self.settle(run, number).await?;
             }
             if is_first || !phase.brought {
@@ -77,6 +79,21 @@ impl Bench {
             } else if side == phase.order[1] && !case.channel.orders_ddl() {
                 self.exchange(case.channel).await?;
             }
+            statements.into_iter().for_each(|sql| self.journals[side as usize].note(sql));
+        }
+        Ok(())
+    }
+
+    /// Runs what the sides alter ahead of a phase's writes, where none is early.
+    pub(super) async fn alter_ahead(&mut self, run: &Run<'_>, number: usize) -> Result<(), Difference> {
+        let Run { case, out, names } = run;
+        if case.phases[number].quiet {
+            self.nodes_run(true).await;
+            self.settle(run, number).await?;
+        }
+        for &side in &case.phases[number].order {
+            let statements = case.alters_ahead(number, side, out, names);
+            self.run_script(case, side, &statements, false).await?;
             statements.into_iter().for_each(|sql| self.journals[side as usize].note(sql));
         }
         Ok(())

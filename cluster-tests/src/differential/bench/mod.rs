@@ -4,6 +4,7 @@ mod compare;
 mod define;
 mod exchange;
 mod journal;
+mod linger;
 
 use std::fs;
 use std::ops::AddAssign;
@@ -154,6 +155,9 @@ impl Bench {
         let mut ran = Ran { cases: 1, ..Ran::default() };
         for (number, phase) in case.phases.iter().enumerate() {
             let (early, late) = phase.order.split_at(phase.early);
+            if early.is_empty() {
+                self.alter_ahead(run, number).await?;
+            }
             self.alter(run, number, early).await?;
             self.nodes_run(!phase.unread).await;
             let writers = self.conns.iter_mut().zip(&mut self.journals).zip(Side::ALL);
@@ -163,6 +167,9 @@ impl Bench {
             join_all(writing).await.into_iter().for_each(|more| ran += more);
             if let Some((side, victim)) = phase.killed {
                 self.kill(side, victim).await;
+            }
+            if phase.lingers {
+                self.linger(run).await?;
             }
             self.alter(run, number, late).await?;
         }

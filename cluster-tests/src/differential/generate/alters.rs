@@ -166,7 +166,20 @@ pub fn altered(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case 
             writes[*side as usize] = transactions(&mut dice, &tables, rows, *side, phase);
         }
         let pause = Duration::from_millis(*dice.one(&PAUSES_MS));
-        CasePhase { ddl, order, brought, quiet: false, early, unread, killed: None, pause, writes }
+        let (ahead, lingers) = (Vec::new(), false);
+        CasePhase {
+            ddl,
+            order,
+            brought,
+            quiet: false,
+            early,
+            ahead,
+            lingers,
+            unread,
+            killed: None,
+            pause,
+            writes,
+        }
     });
     let mut phases: Vec<CasePhase> = phases.collect();
     let old_rows = writes::old_rows(&mut dice, &tables, rows, channel.ways);
@@ -175,7 +188,50 @@ pub fn altered(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case 
         phases[0].writes = Default::default();
     }
     strains::strain(&mut dice, &mut phases, channel.ways);
+    // Few: while they linger no row meets an `ALTER` on its way.
+    for phase in phases.iter_mut().filter(|phase| phase.early < phase.order.len() && !phase.unread) {
+        phase.lingers = dice.chance(15);
+    }
+    // Where three tables differ, a value that stays may beat a site's write to a row of its own, on record.
+    let may_differ = channel.ways == CaseWays::Two || rows != CaseRows::Own;
+    if may_differ && !channel.replicates_ddl() && dice.chance(50) {
+        phases.extend(dropped_in_any_order(&mut dice, &mut tables, rows, channel));
+    }
     Case { seed, zone: zone(seed), channel, path, rows, tables, old_rows, phases, parts: dice.parts }
+}
+
+/// A last phase, in which each side writes when it has dropped some of several columns; None: there are not several.
+fn dropped_in_any_order(
+    dice: &mut Dice,
+    tables: &mut [Table],
+    rows: CaseRows,
+    channel: Channel,
+) -> Option<CasePhase> {
+    let columns = Some(free_columns(&tables[0], PHASES)).filter(|columns| columns.len() > 1)?;
+    let mut ddl = Vec::new();
+    for at in columns {
+        tables[0].columns[at].phases.end = PHASES;
+        ddl.push(Ddl { part: dice.part(), table: 0, change: TableChange::DropColumn(at) });
+    }
+    let (mut ahead, mut writes) = (Vec::new(), Side::ALL.map(|_| Vec::new()));
+    for &side in channel.ways.sides() {
+        ahead.extend(ddl.iter().map(|ddl| (side, ddl.part)).filter(|_| dice.chance(50)));
+        writes[side as usize] = transactions(dice, tables, rows, side, PHASES);
+    }
+    Some(CasePhase {
+        ddl,
+        order: dice.order(channel),
+        brought: false,
+        // What the columns hold is compared while they are there.
+        quiet: true,
+        early: 0,
+        ahead,
+        lingers: true,
+        unread: false,
+        killed: None,
+        pause: Duration::from_millis(*dice.one(&PAUSES_MS)),
+        writes,
+    })
 }
 
 /// The statements that alter the table for a phase.
@@ -222,11 +278,16 @@ fn transactions(
     all
 }
 
-fn ddl(dice: &mut Dice, table: &mut Table, phase: usize, flavours: [Flavour; 2]) -> Option<Ddl> {
+/// The columns that may be altered for a phase.
+fn free_columns(table: &Table, phase: usize) -> Vec<usize> {
     let there = |column: &CaseColumn| column.phases.contains(&(phase - 1)) && column.phases.end > phase;
-    let free: Vec<usize> = (2..table.columns.len())
+    (2..table.columns.len())
         .filter(|at| there(&table.columns[*at]) && !table.primary_key.contains(at))
-        .collect();
+        .collect()
+}
+
+fn ddl(dice: &mut Dice, table: &mut Table, phase: usize, flavours: [Flavour; 2]) -> Option<Ddl> {
+    let free = free_columns(table, phase);
     let change = match dice.random.random_range(0..100) {
         0..45 if !free.is_empty() => {
             let at = *dice.one(&free);
@@ -308,6 +369,10 @@ mod tests {
         assert!(cases.iter().any(|case| case.phases.iter().any(|phase| phase.early == 1 && phase.unread)));
         for rows in [CaseRows::Shared, CaseRows::Own, CaseRows::Counted] {
             assert!(cases.iter().any(|case| case.channel.has_sums() && case.rows == rows), "{rows:?}");
+        }
+        for early in [0, 1] {
+            let mut phases = cases.iter().flat_map(|case| &case.phases);
+            assert!(phases.any(|phase| phase.lingers && phase.early == early), "{early}");
         }
         let mut pairs = std::collections::BTreeSet::new();
         for case in &cases {

@@ -92,6 +92,8 @@ pub fn case(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case {
         CasePhase {
             ddl,
             early: order.len(),
+            ahead: Vec::new(),
+            lingers: false,
             order,
             brought: channel.replicates_ddl(),
             quiet: quiet && !channel.orders_ddl(),

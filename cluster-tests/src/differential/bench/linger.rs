@@ -1,0 +1,51 @@
+//! Waiting, while tables differ, until nobody writes to them. Sides that write a row to each other without end are equal once
+//! their tables are: only this shows it.
+
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use mysql_async::Row;
+use mysql_async::prelude::Queryable;
+
+use super::{Bench, Run};
+use crate::differential::case::Side;
+use crate::differential::report::Difference;
+use crate::servers::Server;
+
+/// Longer than a row takes from side to side.
+const SILENCE: Duration = Duration::from_millis(500);
+
+impl Bench {
+    pub(super) async fn linger(&mut self, run: &Run<'_>) -> Result<(), Difference> {
+        let began = Instant::now();
+        loop {
+            let positions = join_all(self.servers.iter().map(Server::binlog_position)).await;
+            tokio::time::sleep(SILENCE).await;
+            let mut written = Vec::new();
+            for (side, position) in Side::ALL.into_iter().zip(positions) {
+                if self.is_written_since(side, position, run).await {
+                    written.push(side);
+                }
+            }
+            if written.is_empty() {
+                return Ok(());
+            }
+            if began.elapsed() > self.waits.arrival {
+                return Err(Difference::Endless(written));
+            }
+        }
+    }
+
+    /// Whether rows of the case's tables are in the side's binlog from there on, or may be in its next file.
+    async fn is_written_since(&mut self, side: Side, (file, position): (String, u64), run: &Run<'_>) -> bool {
+        let sql = format!("SHOW BINLOG EVENTS IN '{file}' FROM {position}");
+        let events: Vec<Row> = self.conns[side as usize].query(sql).await.expect("the file is there");
+        events.iter().any(|event| {
+            let text = |column| event.get::<String, _>(column).expect("every event has it");
+            match text("Event_type").as_str() {
+                "Table_map" => run.names.iter().any(|name| text("Info").contains(&format!(".{name})"))),
+                kind => kind == "Rotate",
+            }
+        })
+    }
+}
