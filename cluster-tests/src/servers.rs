@@ -28,6 +28,7 @@ use weft_mysql::tls::Tls;
 
 use crate::ports::Port;
 use crate::process::Process;
+use crate::wait::wait_until;
 
 /// Long enough for a start with crash recovery on a machine that runs many tests at once.
 const READY_DEADLINE: Duration = Duration::from_secs(90);
@@ -196,6 +197,15 @@ impl Server {
         let rows: Vec<Row> = self.query(Dialect::from(version[0].as_str()).position()).await;
         let position = rows.first().and_then(|row| Some((row.get(0)?, row.get(1)?)));
         position.expect("the harness turns the binlog on")
+    }
+
+    /// The events of a binlog file from a position on, as [text](Server::text). The file may be written meanwhile.
+    pub async fn binlog_events(&self, file: &str, position: u64) -> Vec<String> {
+        let sql = format!("SHOW BINLOG EVENTS IN '{file}' FROM {position}");
+        // MySQL reads into an event that is half written, and refuses then.
+        let read = async || self.conn().await.query(&sql).await.map_err(|error| error.to_string());
+        let rows: Vec<Row> = wait_until(Duration::from_secs(30), &sql, read).await;
+        rows.into_iter().map(row_text).collect()
     }
 
     /// Kills the server like a crash does and waits until it is gone.

@@ -236,8 +236,7 @@ async fn a_new_value_outlives_a_write_of_a_dropped_column_and_nobody_answers_for
         wait_rows(to, "SELECT MAX(id) FROM shop.both", &[&id.to_string()]).await;
     }
     for server in [sh, bj] {
-        let events =
-            server.text(&format!("SHOW BINLOG EVENTS IN '{}'", server.binlog_position().await.0)).await;
+        let events = server.binlog_events(&server.binlog_position().await.0, 4).await;
         let is_update = |pair: &&[String]| pair[0].contains("(shop.both)") && pair[1].contains("Update_rows");
         let count = events.windows(2).filter(is_update).count();
         assert!((1..=2).contains(&count), "{count}");

@@ -21,7 +21,7 @@ async fn what_is_rolled_back_does_not_arrive_and_all_else_does() {
                  INSERT INTO t VALUES ({id}, 'behind'); COMMIT"
             ))
             .await;
-        let logged = pair.sh.text(&format!("SHOW BINLOG EVENTS IN '{file}' FROM {position}")).await;
+        let logged = pair.sh.binlog_events(&file, position).await;
         assert!(logged.iter().any(|event| event.contains("ROLLBACK TO")), "the server left it out");
         wait_rows(&pair.bj, "SELECT COUNT(*), MAX(id) FROM shop.t", &[&format!("{}|{id}", 2 * id)]).await;
     }

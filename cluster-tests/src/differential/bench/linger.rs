@@ -4,8 +4,6 @@
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use mysql_async::Row;
-use mysql_async::prelude::Queryable;
 
 use super::{Bench, Run};
 use crate::differential::case::Side;
@@ -16,7 +14,7 @@ use crate::servers::Server;
 const SILENCE: Duration = Duration::from_millis(500);
 
 impl Bench {
-    pub(super) async fn linger(&mut self, run: &Run<'_>) -> Result<(), Difference> {
+    pub(super) async fn linger(&self, run: &Run<'_>) -> Result<(), Difference> {
         let began = Instant::now();
         loop {
             let positions = join_all(self.servers.iter().map(Server::binlog_position)).await;
@@ -37,15 +35,11 @@ impl Bench {
     }
 
     /// Whether rows of the case's tables are in the side's binlog from there on, or may be in its next file.
-    async fn is_written_since(&mut self, side: Side, (file, position): (String, u64), run: &Run<'_>) -> bool {
-        let sql = format!("SHOW BINLOG EVENTS IN '{file}' FROM {position}");
-        let events: Vec<Row> = self.conns[side as usize].query(sql).await.expect("the file is there");
-        events.iter().any(|event| {
-            let text = |column| event.get::<String, _>(column).expect("every event has it");
-            match text("Event_type").as_str() {
-                "Table_map" => run.names.iter().any(|name| text("Info").contains(&format!(".{name})"))),
-                kind => kind == "Rotate",
-            }
-        })
+    async fn is_written_since(&self, side: Side, (file, position): (String, u64), run: &Run<'_>) -> bool {
+        let is_of_case = |event: &str| run.names.iter().any(|name| event.ends_with(&format!(".{name})")));
+        let events = self.servers[side as usize].binlog_events(&file, position).await;
+        events
+            .iter()
+            .any(|event| event.contains("|Table_map|") && is_of_case(event) || event.contains("|Rotate|"))
     }
 }

@@ -292,7 +292,7 @@ pub async fn write_kinds(server: &Server, with_prepared: bool) {
 pub async fn wait_checkpoint(server: &Server) {
     let (file, _) = server.binlog_position().await;
     wait_until(PATIENCE, "the binlog is quiet", async || {
-        let events = server.text(&format!("SHOW BINLOG EVENTS IN '{file}'")).await;
+        let events = server.binlog_events(&file, 4).await;
         let is_noted =
             events.iter().any(|event| event.contains("Binlog_checkpoint") && event.ends_with(&file));
         (is_noted || !server.flavour().is_mariadb()).then_some(()).ok_or_else(String::new)

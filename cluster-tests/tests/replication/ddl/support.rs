@@ -163,7 +163,7 @@ pub async fn wait_alike(deployment: &Deployment, servers: &[&Server]) {
 pub async fn logged(server: &Server, words: &str) -> usize {
     let mut count = 0;
     for file in server.binlog_files().await {
-        let events = server.text(&format!("SHOW BINLOG EVENTS IN '{file}'")).await;
+        let events = server.binlog_events(&file, 4).await;
         count += events.iter().filter(|event| event.contains("|Query|") && event.contains(words)).count();
     }
     count
