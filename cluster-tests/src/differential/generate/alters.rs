@@ -192,9 +192,8 @@ pub fn altered(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case 
     for phase in phases.iter_mut().filter(|phase| phase.early < phase.order.len() && !phase.unread) {
         phase.lingers = dice.chance(15);
     }
-    // Where three tables differ, a value that stays may beat a site's write to a row of its own, on record.
-    let may_differ = channel.ways == CaseWays::Two || rows != CaseRows::Own;
-    if may_differ && !channel.replicates_ddl() && dice.chance(50) {
+    // Own rows are checked at the end, for which their columns have to be there.
+    if rows != CaseRows::Own && !channel.replicates_ddl() && dice.chance(50) {
         phases.extend(dropped_in_any_order(&mut dice, &mut tables, rows, channel));
     }
     Case { seed, zone: zone(seed), channel, path, rows, tables, old_rows, phases, parts: dice.parts }
