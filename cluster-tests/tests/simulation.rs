@@ -204,6 +204,11 @@ fn without_the_runs_in_the_marks_changes_are_applied_again() {
 }
 
 #[test]
+fn without_the_gtids_in_the_marks_what_is_read_again_from_a_promoted_server_is_applied_again() {
+    is_seen(Mutation::NoAppliedGtids, Scene::Failover, Shape::OneWay, AGAIN);
+}
+
+#[test]
 fn without_doubt_in_what_a_node_remembers_a_target_lacks_what_it_lost() {
     is_seen(
         Mutation::TrustMemory,

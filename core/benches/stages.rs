@@ -28,6 +28,7 @@ use weft_core::delivery::Unit;
 use weft_core::filter::decide::ConflictRule;
 use weft_core::flavour::Flavour;
 use weft_core::ledger::Ledger;
+use weft_core::mark::gtids::AppliedGtids;
 use weft_core::mark::runs::AppliedSet;
 use weft_core::scn::LogPosition;
 use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase, row_events};
@@ -126,7 +127,11 @@ fn scheduling(criterion: &mut Criterion) {
     };
     let start = || {
         let watermark = Watermark { scn: scn(0), time: Micros::ZERO };
-        ScheduleStart { watermark, applied: AppliedSet::new(watermark.scn, Vec::new()) }
+        ScheduleStart {
+            watermark,
+            applied: AppliedSet::new(watermark.scn, Vec::new()),
+            gtids: AppliedGtids::default(),
+        }
     };
     let mut group = criterion.benchmark_group("scheduling");
     group.throughput(Throughput::Elements(ROWS));
@@ -159,8 +164,7 @@ fn decide(rule: ConflictRule, units: Vec<Unit>, ledger: &Ledger) {
         passes_on: false,
         row_events,
     };
-    let base =
-        MarkBase { watermark: scn(0), watermark_time: Micros::ZERO, runs: ShardRuns::recovered(Vec::new()) };
+    let base = MarkBase { watermark: scn(0), watermark_time: Micros::ZERO, runs: ShardRuns::default() };
     let mut apply = Apply::new(Batcher::new(config).batch(units), base);
     let mut step = apply.start();
     loop {

@@ -86,8 +86,8 @@ pub struct Unit {
     pub rows: std::ops::Range<u32>,
     /// Of the whole transaction (`row` 0), or of the one row.
     pub scn: Scn,
-    /// Place in the order in which the channel pulled its units: dense, so that two units are
-    /// neighbours exactly if their sequences are. The parts of a large transaction share one.
+    /// Place in the order in which the channel pulled its units. Two whose sequences are neighbours
+    /// have nothing between them that is yet to be applied. The parts of a large transaction share one.
     pub sequence: u64,
     /// These two are the delivery's. They stand here too because units are counted and queued long after their
     /// deliveries were last read, which is slow to do again.

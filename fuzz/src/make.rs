@@ -8,6 +8,7 @@ use weft_core::gtid::{Gtid, GtidSource, MySqlGtid, NUMBER_MAX, Tag, Uuid};
 use weft_core::instance::InstanceId;
 use weft_core::key_hash::KeyHash;
 use weft_core::mark::codec::TIME_MAX;
+use weft_core::mark::gtids::{AppliedGtids, GtidSeries, PulledGtid};
 use weft_core::mark::{Carried, Eviction, Mark, Named, ScnRange};
 use weft_core::scn::Scn;
 use weft_core::tables::{TableFilter, TableName};
@@ -64,6 +65,21 @@ fn key(u: &mut Unstructured<'_>) -> Result<KeyHash> {
     Ok(KeyHash(u.arbitrary()?))
 }
 
+fn applied_gtids(u: &mut Unstructured<'_>) -> Result<AppliedGtids> {
+    let mut gtids = AppliedGtids::default();
+    let pulled = |u: &mut Unstructured<'_>| {
+        let (epoch, series) = (scn(u)?.epoch, GtidSeries(u.arbitrary()?));
+        Ok(PulledGtid {
+            epoch,
+            series,
+            number: u.int_in_range(1..=NUMBER_MAX)?,
+            commit_time: version(u)?.time,
+        })
+    };
+    list(u, pulled)?.iter().for_each(|gtid| gtids.add(gtid));
+    Ok(gtids)
+}
+
 pub fn mark(u: &mut Unstructured<'_>) -> Result<Mark> {
     Ok(Mark {
         source: InstanceId(u.arbitrary()?),
@@ -73,7 +89,10 @@ pub fn mark(u: &mut Unstructured<'_>) -> Result<Mark> {
             let (a, b) = (scn(u)?, scn(u)?);
             Ok(ScnRange { first: a.min(b), last: a.max(b) })
         })?,
-        named: list(u, |u| Ok(Named { version: version(u)?, keys: list(u, key)? }))?,
+        gtids: applied_gtids(u)?,
+        named: list(u, |u| {
+            Ok(Named { version: version(u)?, keys: [vec![key(u)?], list(u, key)?].concat() })
+        })?,
         evictions: list(u, |u| Ok(Eviction { key: key(u)?, version: version(u)?, events: bytes(u)? }))?,
         carried: list(u, |u| Ok(Carried { key: key(u)?, version: version(u)?, events: bytes(u)? }))?,
     })

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use weft_core::channel::order::OrderedTables;
 use weft_core::channel::recovery::StoredWatermark;
 use weft_core::channel::schedule::{Pushed, Scheduler, ShardId};
+use weft_core::channel::track::AllApplied;
 use weft_core::delivery::Delivery;
 use weft_core::filter::transform::Transformer;
 use weft_core::hold::fuse::Fuse;
@@ -65,7 +66,8 @@ pub struct Run {
     control: PullControl,
     /// Why the source's node does not serve, while it does not.
     trouble: Option<Trouble>,
-    watermark: watch::Sender<(Scn, Micros)>,
+    applied: watch::Sender<AllApplied>,
+    has_told_of_repeats: bool,
     lag: Lag,
     /// Of a direction whose source passes on what others changed.
     floor: Option<HeardFloor>,
@@ -135,6 +137,9 @@ impl Run {
                 Pulled::Delivery(delivery, bytes) => {
                     self.trouble = None;
                     self.held_bytes += bytes;
+                    if self.scheduler.arrives(&delivery.transaction.header) {
+                        self.tell_of_repeats(delivery.transaction.header.scn);
+                    }
                     self.intake.push(Arrival::Delivery(delivery, bytes), now);
                 }
                 Pulled::Progress { scn, source_time, behind_bytes, .. } => {
@@ -163,6 +168,13 @@ impl Run {
             }
         }
         None
+    }
+
+    fn tell_of_repeats(&mut self, first: Scn) {
+        if !std::mem::replace(&mut self.has_told_of_repeats, true) {
+            let (from, to, _) = &self.between;
+            tracing::info!(from, to, %first, "transactions come again from another server; they are not applied twice");
+        }
     }
 
     /// Gives the scheduler what the intake lets in. Some reason: the life must end.
@@ -255,12 +267,7 @@ impl Run {
         self.scheduler.throttle.is_shut = self.pacer.waits_for_replica();
         if !self.holding && !self.is_unplanned.get() {
             self.chunks.schedule(&mut self.scheduler, &mut self.transformer);
-            for assignment in self.scheduler.poll() {
-                self.trace.handed(&assignment.units);
-                let shard = &self.shards[usize::from(assignment.shard.0)];
-                // A shard that is gone is seen by supervision, which ends this life.
-                let _ = shard.actor.cast(ShardMessage::Work(assignment.units));
-            }
+            self.hand_out();
             if self.scheduler.take_wants_more() {
                 self.control.widen();
             }
@@ -274,11 +281,26 @@ impl Run {
         self.chunks.answer(watermark.scn);
         self.lag.passed(watermark.scn, now);
         self.floor.iter_mut().for_each(|heard| heard.passed(watermark.scn));
-        self.watermark.send_if_modified(|current| {
-            let moved = current.0 != watermark.scn;
-            *current = (watermark.scn, watermark.time);
-            moved
-        });
+        self.tell_shards();
+    }
+
+    fn hand_out(&mut self) {
+        while let Some(some) = Some(self.scheduler.hand_out_some()).filter(|some| !some.is_empty()) {
+            // First, as no mark may claim these without the GTIDs of what they had to wait for.
+            self.tell_shards();
+            for assignment in some {
+                self.trace.handed(&assignment.units);
+                let shard = &self.shards[usize::from(assignment.shard.0)];
+                // A shard that is gone is seen by supervision, which ends this life.
+                let _ = shard.actor.cast(ShardMessage::Work(assignment.units));
+            }
+        }
+    }
+
+    fn tell_shards(&mut self) {
+        if self.applied.borrow().watermark != self.scheduler.watermark() {
+            self.applied.send_replace(self.scheduler.all_applied());
+        }
     }
 
     /// Takes a shard's report.

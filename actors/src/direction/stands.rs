@@ -83,15 +83,7 @@ impl Target for Faulty {
         async move {
             self.breaks_if(Fault::Recovering);
             let epoch = self.epoch.fetch_add(1, Ordering::Relaxed);
-            let mark = Mark {
-                source: InstanceId(1),
-                watermark: Scn::ZERO,
-                watermark_time: Micros::ZERO,
-                runs: Vec::new(),
-                named: Vec::new(),
-                evictions: Vec::new(),
-                carried: Vec::new(),
-            };
+            let mark = Mark::at(InstanceId(1), Scn::ZERO, Micros::ZERO);
             Ok(Recovered {
                 lines: Default::default(),
                 epoch: Epoch(epoch + 1),

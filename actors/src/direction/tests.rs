@@ -86,15 +86,7 @@ struct Stuck {
 impl Target for Stuck {
     fn recover(&self, _shards: u16, _start: Option<Scn>) -> BoxFuture<'_, Result<Recovered, TargetError>> {
         let epoch = Epoch(self.recoveries.fetch_add(1, Ordering::Relaxed) + 1);
-        let mark = Mark {
-            source: InstanceId(1),
-            watermark: Scn::ZERO,
-            watermark_time: Micros::ZERO,
-            runs: Vec::new(),
-            named: Vec::new(),
-            evictions: Vec::new(),
-            carried: Vec::new(),
-        };
+        let mark = Mark::at(InstanceId(1), Scn::ZERO, Micros::ZERO);
         let (before, marks) = (Epoch(epoch.0 - 1), Some(vec![(0, mark)]));
         let position = LogPosition::default();
         let (skipped, renews_to) = (Vec::new(), self.renews_to);

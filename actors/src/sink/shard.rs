@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use tokio::sync::watch;
 use weft_core::channel::runs::ShardRuns;
+use weft_core::channel::track::AllApplied;
 use weft_core::delivery::Unit;
 use weft_core::mark::Epoch;
 use weft_core::scn::Scn;
@@ -21,7 +22,6 @@ use weft_core::sink::step::{Outcome, Report, RetryCause, Step};
 use weft_core::stop::Stop;
 use weft_core::stop::StopKind;
 use weft_core::tables::TableName;
-use weft_core::time::Micros;
 
 use super::batch::{self, BatchContext, BatchEnd};
 use super::message::ShardMessage;
@@ -62,8 +62,8 @@ pub struct ShardArgs {
     pub apply: ApplyConfig,
     pub stale: Board<StaleTables>,
     pub batch_rows_max: usize,
-    /// The direction's watermark and its source time, as they move.
-    pub watermark: watch::Receiver<(Scn, Micros)>,
+    /// How far the direction is, as it moves.
+    pub applied: watch::Receiver<AllApplied>,
     /// What this shard's mark said at recovery.
     pub runs: ShardRuns,
     /// A shard died for a change that is not known: units are applied one at a time until it is.
@@ -278,8 +278,9 @@ impl ShardState {
     }
 
     fn mark_base(&self) -> MarkBase {
-        let (watermark, watermark_time) = *self.args.watermark.borrow();
-        MarkBase { watermark, watermark_time, runs: self.runs.clone() }
+        let (applied, mut runs) = (self.args.applied.borrow(), self.runs.clone());
+        runs.follow(&applied.gtids);
+        MarkBase { watermark: applied.watermark.scn, watermark_time: applied.watermark.time, runs }
     }
 
     fn start(&mut self, myself: &ActorRef<ShardMessage>, session: Box<dyn Session>, batch: Batch) {

@@ -5,11 +5,15 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::mpsc;
 use weft_core::catalog::CatalogId;
+use weft_core::channel::track::Watermark;
 use weft_core::filter::decide::ConflictRule;
 use weft_core::instance::InstanceId;
 use weft_core::ledger::Ledger;
+use weft_core::mark::gtids::AppliedGtids;
+use weft_core::scn::Scn;
 use weft_core::sink::apply::row_events;
 use weft_core::sink::merge::Merging;
+use weft_core::time::Micros;
 use weft_core::transaction::Body;
 
 use super::*;
@@ -103,7 +107,8 @@ async fn start(
     now: Micros,
 ) -> (ActorRef<ShardMessage>, mpsc::UnboundedReceiver<FromShard>) {
     let (said, hears) = mpsc::unbounded_channel();
-    let (_watermark, watermark) = watch::channel((Scn::ZERO, Micros::ZERO));
+    let watermark = Watermark { scn: Scn::ZERO, time: Micros::ZERO };
+    let (_applied, applied) = watch::channel(AllApplied { watermark, gtids: AppliedGtids::default() });
     let args = ShardArgs {
         shard: 0,
         epoch: Epoch(1),
@@ -128,7 +133,7 @@ async fn start(
         },
         stale: Board::default(),
         batch_rows_max,
-        watermark,
+        applied,
         runs: ShardRuns::default(),
         finds_broken: false,
         clock: Arc::new(ModelClock::at(now)),

@@ -11,6 +11,8 @@ pub enum Mutation {
     NoMarks,
     /// A target does not tell a recovery what was applied above the watermark.
     NoRuns,
+    /// Nor the GTIDs of what was applied.
+    NoAppliedGtids,
     /// A target claims all that the node remembers to have applied, whatever it has lost since.
     TrustMemory,
     /// A target says that its binlog is empty, so that no batch waits for the ledger.

@@ -161,6 +161,8 @@ pub(super) struct Setup {
     pub lose_connection: f64,
     /// Replicas are promoted, and crashes may lose commits.
     pub fails_over: bool,
+    /// A primary goes together with the node that captures it. Its replica has everything.
+    pub loses_racks: bool,
 }
 
 pub(super) fn one_of<T: Copy>(rng: &mut StdRng, values: &[T]) -> T {
@@ -212,11 +214,16 @@ impl Setup {
             fails_over: scene.has_one_node()
                 && !matches!(scene, Scene::Crashes | Scene::Conflicts)
                 && rng.random_bool(0.3),
+            loses_racks: false,
         };
         if merges && setup.consistency == Consistency::Row {
             setup.consistency = Consistency::Transaction;
         }
         setup.fit_scene(rng);
+        // A follower is behind at any time, which no fault can be told to spare.
+        let has_followers = matches!(scene, Scene::Cluster | Scene::TakeOver) && setup.nodes > 2;
+        setup.loses_racks =
+            setup.fails_over || has_followers && !setup.may_apply_again() && rng.random_bool(0.4);
         setup
     }
 
@@ -272,6 +279,12 @@ impl Setup {
 
     pub fn has(&self, mutation: Mutation) -> bool {
         self.mutation == Some(mutation)
+    }
+
+    /// Whether a target may get twice what is read again from a promoted server. Where rows go one by one, marks have GTIDs
+    /// only up to their watermark, and one way no version tells of the rest.
+    pub fn may_apply_again(&self) -> bool {
+        self.is_one_way() && self.consistency == Consistency::Row
     }
 
     /// Whether a copy is to fill the site.

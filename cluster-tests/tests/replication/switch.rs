@@ -1,6 +1,8 @@
 //! The primary of an instance goes, and its native replica is promoted: writes go on at both sites the
 //! whole time, and nobody touches Weft.
 
+mod again;
+
 use cluster_tests::nodes::{Deployment, PATIENCE, run_program, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::oracle;
@@ -53,6 +55,15 @@ struct Sites {
 impl Sites {
     /// `urls` gives the value of `urls` of the first site from its two ports.
     async fn start(flavour: Flavour, urls: impl FnOnce(u16, u16) -> String) -> Sites {
+        Sites::of(flavour, TABLES_SQL, BOTH_WAYS, urls).await
+    }
+
+    async fn of(
+        flavour: Flavour,
+        tables: &str,
+        channels: &str,
+        urls: impl FnOnce(u16, u16) -> String,
+    ) -> Sites {
         // A node that is frozen amid a transaction keeps its locks: the clients are not to wait for them.
         let options = |id| ServerOptions::of(flavour, id).gtid_domain(11).arg("--innodb-lock-wait-timeout=1");
         let (primary, replica, bj) = tokio::join!(
@@ -62,9 +73,12 @@ impl Sites {
         );
         replicate(&replica, &primary).await;
         for server in [&primary, &bj] {
-            server.execute(&format!("{TABLES_SQL}; {}", accounts(flavour))).await;
+            server.execute(&format!("{tables}; {}", accounts(flavour))).await;
         }
-        let mut deployment = Deployment::new(&["sh", "bj"], &[&primary, &bj], "", BOTH_WAYS);
+        if channels.contains("ddl") {
+            bj.execute("GRANT CREATE, ALTER, DROP, INDEX, REFERENCES, TRIGGER ON shop.* TO weft@'%'").await;
+        }
+        let mut deployment = Deployment::new(&["sh", "bj"], &[&primary, &bj], "", channels);
         let text = std::fs::read_to_string(deployment.config()).expect("readable");
         let one = format!("url = \"{}\"", primary.url());
         assert!(text.contains(&one), "{text}");

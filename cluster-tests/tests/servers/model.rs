@@ -418,15 +418,7 @@ impl Both {
 }
 
 fn mark(watermark: u64) -> Mark {
-    Mark {
-        source: InstanceId(1),
-        watermark: Scn::of_transaction(1, 1, watermark),
-        watermark_time: Micros::ZERO,
-        runs: Vec::new(),
-        named: Vec::new(),
-        evictions: Vec::new(),
-        carried: Vec::new(),
-    }
+    Mark::at(InstanceId(1), Scn::of_transaction(1, 1, watermark), Micros::ZERO)
 }
 
 /// Marks stand where they were written, before the rows; what is rolled back to a savepoint, fenced off,

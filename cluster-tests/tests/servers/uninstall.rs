@@ -37,15 +37,7 @@ async fn said(endpoint: &Endpoint) -> Result<UninstallReport, UninstallError> {
 }
 
 async fn write_mark(server: &Server, shard: u16, watermark: Scn, runs: Vec<ScnRange>) {
-    let mark = Mark {
-        source: InstanceId::of("bj.main"),
-        watermark,
-        watermark_time: Micros(1),
-        runs,
-        named: Vec::new(),
-        evictions: Vec::new(),
-        carried: Vec::new(),
-    };
+    let mark = Mark { runs, ..Mark::at(InstanceId::of("bj.main"), watermark, Micros(1)) };
     let body: String = mark.encode().iter().map(|byte| format!("{byte:02x}")).collect();
     server
         .execute(&format!("INSERT INTO weft.mark VALUES ('orders', 'bj.main', {shard}, 1, UNHEX('{body}'))"))

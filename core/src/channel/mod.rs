@@ -4,6 +4,7 @@
 pub mod keys;
 pub mod order;
 pub mod recovery;
+pub mod repeats;
 pub mod rings;
 pub mod routes;
 pub mod runs;

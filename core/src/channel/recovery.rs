@@ -3,6 +3,7 @@
 
 use crate::channel::schedule::ScheduleStart;
 use crate::channel::track::Watermark;
+use crate::mark::gtids::AppliedGtids;
 use crate::mark::runs::AppliedSet;
 use crate::mark::{Epoch, Mark, ScnRange};
 use crate::scn::Scn;
@@ -43,7 +44,15 @@ pub fn start_after(
         watermark = Watermark { scn: stored.watermark, time: stored.time };
     }
     let skipped = skipped.iter().map(|scn| ScnRange { first: *scn, last: *scn });
-    ScheduleStart { watermark, applied: AppliedSet::new(watermark.scn, runs().chain(skipped)) }
+    let applied = AppliedSet::new(watermark.scn, runs().chain(skipped));
+    ScheduleStart { watermark, applied, gtids: gtids_of(marks) }
+}
+
+/// What the marks of all shards say together.
+pub fn gtids_of(marks: &[(u16, Mark)]) -> AppliedGtids {
+    let mut gtids = AppliedGtids::default();
+    marks.iter().for_each(|(_, mark)| gtids.unite(&mark.gtids));
+    gtids
 }
 
 #[cfg(test)]
@@ -57,13 +66,8 @@ mod tests {
 
     fn mark(watermark: u64, runs: &[u64]) -> Mark {
         Mark {
-            source: InstanceId(1),
-            watermark: scn(watermark),
-            watermark_time: Micros(watermark),
             runs: runs.iter().map(|n| ScnRange::of(scn(*n))).collect(),
-            named: Vec::new(),
-            evictions: Vec::new(),
-            carried: Vec::new(),
+            ..Mark::at(InstanceId(1), scn(watermark), Micros(watermark))
         }
     }
 

@@ -1,7 +1,8 @@
 //! The runs of applied units that a shard names in its marks.
 
-use crate::delivery::Unit;
+use crate::delivery::{Consistency, Unit};
 use crate::mark::ScnRange;
+use crate::mark::gtids::{AppliedGtids, PulledGtid};
 use crate::scn::Scn;
 
 /// What one shard applied above the watermark, as its next mark will say it. Neighbours in the order
@@ -10,6 +11,11 @@ use crate::scn::Scn;
 pub struct ShardRuns {
     /// Rising, not overlapping.
     runs: Vec<Numbered>,
+    /// Of these units, and what the direction has passed.
+    gtids: AppliedGtids,
+    /// Rows go one by one, and those of an earlier transaction may be applied in part. That one has to come again whole, and
+    /// then all behind it: so only the watermark's GTIDs are said.
+    splits: bool,
 }
 
 /// A run and the sequences of its first and last unit; None for runs read from a mark, whose units
@@ -23,9 +29,15 @@ struct Numbered {
 impl ShardRuns {
     /// The runs that the shard's mark held when the direction was recovered. They stay in its marks
     /// until the watermark has passed them.
-    pub fn recovered(mut runs: Vec<ScnRange>) -> ShardRuns {
+    pub fn recovered(mut runs: Vec<ScnRange>, consistency: Consistency) -> ShardRuns {
         runs.sort_by_key(|run| run.first);
-        ShardRuns { runs: runs.into_iter().map(|run| Numbered { run, sequences: None }).collect() }
+        let runs = runs.into_iter().map(|run| Numbered { run, sequences: None }).collect();
+        ShardRuns { runs, gtids: AppliedGtids::default(), splits: consistency == Consistency::Row }
+    }
+
+    /// Takes in what the direction has passed.
+    pub fn follow(&mut self, passed: &AppliedGtids) {
+        self.gtids.unite(passed);
     }
 
     /// Forgets the runs at or below the watermark.
@@ -39,6 +51,11 @@ impl ShardRuns {
         // Most follow each other, and then need no place each; but a run of a mark may lie between two neighbours.
         let all_numbered = self.runs.iter().all(|numbered| numbered.sequences.is_some());
         for unit in units {
+            if !self.splits
+                && let Some(gtid) = PulledGtid::of(&unit.delivery.transaction.header)
+            {
+                self.gtids.add(&gtid);
+            }
             let next = Numbered::of(unit);
             let before =
                 self.runs[known..].last_mut().filter(|before| all_numbered && before.is_followed_by(&next));
@@ -48,6 +65,10 @@ impl ShardRuns {
         }
         self.runs.sort_by_key(|numbered| numbered.run.first);
         self.runs.dedup_by(|later, earlier| earlier.absorb(later));
+    }
+
+    pub fn gtids(&self) -> &AppliedGtids {
+        &self.gtids
     }
 
     /// As the mark carries them.
@@ -150,7 +171,7 @@ mod tests {
 
     #[test]
     fn what_a_mark_held_at_the_recovery_stays_until_the_watermark_passes_it() {
-        let mut runs = ShardRuns::recovered(vec![run(30, 40), run(10, 20)]);
+        let mut runs = ShardRuns::recovered(vec![run(30, 40), run(10, 20)], Consistency::Transaction);
         runs.extend(&[unit(25, 0), unit(50, 1)]);
         assert_eq!(runs.to_vec(), [run(10, 20), run(25, 25), run(30, 40), run(50, 50)]);
         runs.trim(scn(35));

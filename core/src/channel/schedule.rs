@@ -8,18 +8,20 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::channel::keys::Uses;
+use crate::channel::repeats::Repeats;
 use crate::channel::throttle::Throttle;
-use crate::channel::track::{Tracker, Watermark};
+use crate::channel::track::{AllApplied, Tracker, Watermark};
 use crate::delivery::Consistency;
 use crate::delivery::Delivery;
 use crate::delivery::Unit;
 use crate::key_hash::KeyMap;
+use crate::mark::gtids::AppliedGtids;
 use crate::mark::runs::AppliedSet;
 use crate::scn::Scn;
 use crate::tables::TableFilter;
 use crate::time::JUMP_MAX_US;
 use crate::time::Micros;
-use crate::transaction::Body;
+use crate::transaction::{Body, Transaction, TransactionHeader};
 
 mod by_table;
 mod handout;
@@ -65,6 +67,7 @@ pub struct ScheduleStart {
     pub watermark: Watermark,
     /// What all shards' marks together say is applied; it is skipped.
     pub applied: AppliedSet,
+    pub gtids: AppliedGtids,
 }
 
 /// Units for a shard, to be applied in this order.
@@ -93,6 +96,7 @@ pub struct Scheduler {
     config: ScheduleConfig,
     tracker: Tracker,
     recovered: AppliedSet,
+    repeats: Repeats,
     /// SCN of the newest delivery or progress.
     newest: Scn,
     pending: VecDeque<Pending>,
@@ -150,6 +154,7 @@ impl Scheduler {
             config,
             tracker: Tracker::new(start.watermark),
             recovered: start.applied,
+            repeats: Repeats::new(start.gtids),
             newest: start.watermark.scn,
             pending: VecDeque::new(),
             waiting: VecDeque::new(),
@@ -164,6 +169,13 @@ impl Scheduler {
             freed_bytes: 0,
             source_waits: false,
         }
+    }
+
+    /// Is told of each delivery as the link brings it, before anybody asks whether it [was applied](Scheduler::was_applied).
+    /// True: it has come before, in another epoch.
+    pub fn arrives(&mut self, header: &TransactionHeader) -> bool {
+        self.repeats.arrives(header);
+        self.repeats.contains(header.scn)
     }
 
     /// Takes what the link delivered. Its `bytes` of credit are freed once all of it is
@@ -185,22 +197,34 @@ impl Scheduler {
             Body::Ddl(_) if self.was_applied(scn) => self.pass(scn, time, bytes),
             Body::Ddl(_) => {
                 let sequence = self.tracker.pulled(scn, time, 1, bytes);
-                self.pending.push_back(Pending::Statement(delivery, sequence));
+                self.pending.push_back(Pending::Statement(delivery.clone(), sequence));
             }
-            Body::Rows(rows) if rows.part.is_some() => return self.push_part(delivery, bytes),
+            Body::Rows(rows) if rows.part.is_some() => return self.push_part(&delivery, bytes),
             Body::Rows(rows) => {
                 let by_row = self.splits(rows, scn);
-                if rows.rows.is_empty() || (!by_row && self.was_applied(scn)) {
+                let is_done = if by_row { self.repeats.contains(scn) } else { self.was_applied(scn) };
+                if rows.rows.is_empty() || is_done {
                     self.pass(scn, time, bytes);
                 } else {
                     let units = if by_row { rows.rows.len() as u32 } else { 1 };
                     let sequence = self.tracker.pulled(scn, time, units, bytes);
-                    self.pending.push_back(Pending::Whole(delivery, sequence));
+                    self.pending.push_back(Pending::Whole(delivery.clone(), sequence));
                 }
             }
         }
-        self.newest = scn;
+        self.took(&delivery.transaction);
         Pushed::Taken
+    }
+
+    fn took(&mut self, transaction: &Transaction) {
+        self.newest = transaction.header.scn;
+        let Some(scn) = transaction.completes() else { return };
+        // What it repeats may be with a shard still, and in no mark. What follows is too far until the watermark is here:
+        // a recovery would else take this for applied by a run that spans it, or apply it behind later changes.
+        if self.repeats.contains(scn) {
+            self.tracker.leave_gap(self.config.above_watermark_max * SPREAD_TIMES);
+        }
+        self.repeats.scheduled(&transaction.header, self.tracker.next_sequence());
     }
 
     /// Takes a statement that is nothing to the shards. While one `is_open`, the watermark stays below it.
@@ -210,12 +234,12 @@ impl Scheduler {
         if header.scn <= self.newest {
             return;
         }
-        self.newest = header.scn;
         if is_open {
             self.tracker.pulled(header.scn, header.commit_time, 1, 0);
         } else {
             self.tracker.passed(header.scn, header.commit_time);
         }
+        self.took(&delivery.transaction);
     }
 
     /// The newest transaction of which anything was applied in an earlier life of the direction.
@@ -291,7 +315,7 @@ impl Scheduler {
     }
 
     /// What may be handed out, or what a shard gets that had nothing; empty: no more may be.
-    fn hand_out_some(&mut self) -> Vec<ShardUnits> {
+    pub fn hand_out_some(&mut self) -> Vec<ShardUnits> {
         let mut out = Handout::default();
         let busy = self.in_flight.busy();
         self.hand_out_waiting(&mut out);
@@ -344,6 +368,11 @@ impl Scheduler {
 
     pub fn watermark(&self) -> Watermark {
         self.tracker.watermark()
+    }
+
+    pub fn all_applied(&mut self) -> AllApplied {
+        let gtids = self.repeats.passed(self.tracker.oldest_open()).clone();
+        AllApplied { watermark: self.watermark(), gtids }
     }
 
     /// Whether a large transaction is with a shard.

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use crate::mark::gtids::AppliedGtids;
 use crate::scn::Scn;
 use crate::time::Micros;
 
@@ -12,6 +13,14 @@ pub struct Watermark {
     pub scn: Scn,
     /// Source time of `scn`.
     pub time: Micros,
+}
+
+/// What all shards' marks say of a direction.
+#[derive(Debug, Clone)]
+pub struct AllApplied {
+    pub watermark: Watermark,
+    /// Up to the watermark, and what the marks said when the direction was recovered.
+    pub gtids: AppliedGtids,
 }
 
 /// The order of pulling. Its memory is bounded by what is pulled and not yet below the watermark,
@@ -74,6 +83,15 @@ impl Tracker {
                 self.open.push_back(Pulled { scn, time, first, units: 0, left: 0, bytes: 0 });
             }
         }
+    }
+
+    /// Leaves so many sequences out.
+    pub fn leave_gap(&mut self, sequences: u64) {
+        self.next_sequence += sequences;
+    }
+
+    pub fn next_sequence(&self) -> u64 {
+        self.next_sequence
     }
 
     /// Notes that the unit is applied. Gives the bytes of its transaction if it was the last of it,

@@ -16,7 +16,7 @@ use std::str::FromStr;
 use rkyv::{Archive, Deserialize, Serialize};
 
 pub(crate) use encoding::decode_tag;
-pub use intervals::{Intervals, NUMBER_MAX};
+pub use intervals::{Interval, Intervals, NUMBER_MAX};
 pub use mariadb::MariaDbGtid;
 pub use mysql::{GtidSource, MySqlGtid, TAG_CHARS_MAX, Tag, Uuid};
 pub use set::GtidSet;

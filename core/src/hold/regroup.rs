@@ -1,7 +1,7 @@
 //! Parting and joining: what one transaction at the target makes of the marks of two lines.
 
 use super::line::{LineId, LineOrder};
-use crate::channel::recovery::{StoredWatermark, start_after};
+use crate::channel::recovery::{StoredWatermark, gtids_of, start_after};
 use crate::mark::{Epoch, Mark};
 use crate::scn::Scn;
 use crate::tables::TableName;
@@ -58,8 +58,13 @@ pub fn joined(
     if !from.is_at(from_stored) || !into.is_at(into_stored) {
         return None;
     }
+    let watermark = from_stored.watermark.max(into_stored.watermark);
+    // Of an earlier epoch one line may have got transactions that the other has yet to get in this one.
+    let mut gtids = gtids_of(&from.marks);
+    gtids.forget_before(watermark.epoch);
     for (_, mark) in &mut into.marks {
-        mark.watermark = from_stored.watermark.max(into_stored.watermark);
+        mark.watermark = watermark;
+        mark.gtids.unite(&gtids);
         mark.watermark_time = from_stored.time.min(into_stored.time);
     }
     Some(into)

@@ -15,6 +15,7 @@ use crate::ddl::DdlPolicy;
 use crate::delivery::Delivery;
 use crate::instance::InstanceId;
 use crate::key_hash::KeyHash;
+use crate::mark::gtids::{GtidSeries, PulledGtid};
 use crate::mark::{Epoch, Mark, ScnRange};
 use crate::scn::Scn;
 use crate::tables::{TableFilter, TableName};
@@ -249,17 +250,8 @@ fn a_fuse_blows_before_the_transaction_that_takes_more_than_both_within_a_minute
 }
 
 fn marks(epoch: u64, watermark: u64, runs: &[u64]) -> LineMarks {
-    let (named, evictions, carried) = Default::default();
     let runs = runs.iter().map(|at| ScnRange::of(scn(*at))).collect();
-    let mark = Mark {
-        source: InstanceId(1),
-        watermark: scn(watermark),
-        watermark_time: NOW,
-        runs,
-        named,
-        evictions,
-        carried,
-    };
+    let mark = Mark { runs, ..Mark::at(InstanceId(1), scn(watermark), NOW) };
     LineMarks { epoch: Epoch(epoch), marks: vec![(0, mark)] }
 }
 
@@ -272,8 +264,27 @@ fn lines_are_joined_only_where_the_target_still_has_all_that_their_node_saw_comm
         committed: vec![scn(40)],
     };
     let with = |side| joined((side, &seen(7)), (marks(9, 45, &[]), &seen(9)));
-    assert_eq!(with(marks(7, 30, &[40])), Some(marks(9, 50, &[])));
+    let mut both = marks(9, 50, &[]);
+    both.marks[0].1.gtids.forget_before(1);
+    assert_eq!(with(marks(7, 30, &[40])), Some(both));
     assert_eq!(with(marks(7, 30, &[])), None, "it has lost a commit");
     assert_eq!(with(marks(8, 50, &[])), None, "another owner has had it");
     assert_eq!(with(marks(7, 40, &[60])), None, "it has more than the other line would know of");
+}
+
+#[test]
+fn joined_lines_have_the_gtids_of_both_in_their_epoch_and_none_from_before() {
+    let gtid = |epoch, series| PulledGtid { epoch, series: GtidSeries(series), number: 9, commit_time: NOW };
+    let watermark = Scn::of_transaction(2, 1, 50);
+    let seen = StoredWatermark { watermark, time: NOW, epoch: Epoch(7), committed: Vec::new() };
+    let [mut side, mut main] = [(); 2].map(|()| marks(7, 30, &[]));
+    side.marks[0].1.gtids.add_up_to(&gtid(2, 1));
+    main.marks[0].1.gtids.add_up_to(&gtid(2, 2));
+    // The side line never got these, and may get them yet.
+    main.marks[0].1.gtids.add_up_to(&gtid(1, 3));
+    let both = joined((side, &seen), (main, &seen)).expect("they are where they were seen");
+    assert_eq!(
+        [1, 2, 3].map(|series| both.marks[0].1.gtids.had_before(&gtid(3, series))),
+        [true, true, false]
+    );
 }

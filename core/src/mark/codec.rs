@@ -8,7 +8,7 @@
 //! | bytes 1..5 | source instance, `u32` little-endian |
 //! | from 5 | watermark (*SCN* after [`Scn::ZERO`]), then its time (varint, microseconds) |
 //! | runs | varint count; each: `first` (*SCN* after the bound before it), `last` (*SCN* after `first`); or short |
-//! | named | varint count of groups; each: *version*, varint count, keys of 16 bytes big-endian |
+//! | named | varint count of groups; each: *version*, varint count, keys of 16 bytes big-endian. Groups without keys hold the GTIDs: see `annex` |
 //! | evictions | varint count; each: key (16 bytes), *version*, varint length of events, the events |
 //! | carried | formats 4 and 2 only; varint count; each as an eviction |
 //!
@@ -28,6 +28,8 @@
 //!
 //! *Version*: varint time in microseconds, below [`TIME_MAX`]; origin `u32` little-endian; one byte,
 //! 1 if removed, else 0.
+
+mod annex;
 
 use super::{Carried, Eviction, Mark, Named, ScnRange};
 use crate::instance::InstanceId;
@@ -77,7 +79,7 @@ impl Mark {
         let events = evicted.chain(self.carried.iter().map(|carried| &carried.events));
         let events: usize = events.map(|events| events.len() + 40).sum();
         let mut out =
-            Vec::with_capacity(64 + self.runs.len() * 8 + self.named.len() * 16 + keys * 16 + events);
+            Vec::with_capacity(128 + self.runs.len() * 8 + self.named.len() * 16 + keys * 16 + events);
         out.push(if self.carried.is_empty() { FORMAT_BARE } else { FORMAT });
         out.extend_from_slice(&self.source.0.to_le_bytes());
         put_scn(&mut out, Scn::ZERO, self.watermark);
@@ -94,8 +96,14 @@ impl Mark {
             }
             before = run.last;
         }
-        put_varint(&mut out, self.named.len() as u64);
-        for named in &self.named {
+        let (named, annex) =
+            (self.named.iter().filter(|named| !named.keys.is_empty()), annex::encode(&self.gtids));
+        put_varint(&mut out, (annex.len() + named.clone().count()) as u64);
+        for version in annex {
+            put_version(&mut out, version);
+            put_varint(&mut out, 0);
+        }
+        for named in named {
             put_version(&mut out, named.version);
             put_varint(&mut out, named.keys.len() as u64);
             for key in &named.keys {
@@ -130,7 +138,9 @@ impl Mark {
         let watermark = input.scn(Scn::ZERO, "watermark")?;
         let watermark_time = input.time("watermark")?;
         let runs = input.runs(watermark)?;
-        let named = input.named()?;
+        let mut named = input.named()?;
+        let gtids =
+            annex::decode(named.extract_if(.., |named| named.keys.is_empty()).map(|named| named.version))?;
         let evictions =
             input.events("evictions", |key, version, events| Eviction { key, version, events })?;
         let carried = if carries {
@@ -141,7 +151,7 @@ impl Mark {
         if !input.bytes.is_empty() {
             return Err(MarkError::TrailingBytes(input.bytes.len()));
         }
-        Ok(Mark { source, watermark, watermark_time, runs, named, evictions, carried })
+        Ok(Mark { source, watermark, watermark_time, runs, gtids, named, evictions, carried })
     }
 }
 

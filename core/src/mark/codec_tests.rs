@@ -2,6 +2,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
+use crate::gtid::NUMBER_MAX;
+use crate::mark::gtids::{AppliedGtids, GtidSeries, PulledGtid};
 
 fn scn() -> impl Strategy<Value = Scn> {
     (0..=3_u32, 0..=3_u32, prop_oneof![0..=9_u64, 0..=Scn::LOG_POS_MAX], 0..=3_u32)
@@ -21,7 +23,7 @@ fn run() -> impl Strategy<Value = ScnRange> {
 }
 
 fn named() -> impl Strategy<Value = Named> {
-    (version(), vec(any::<u128>().prop_map(KeyHash), 0..4))
+    (version(), vec(any::<u128>().prop_map(KeyHash), 1..4))
         .prop_map(|(version, keys)| Named { version, keys })
 }
 
@@ -33,12 +35,25 @@ fn eviction() -> impl Strategy<Value = Eviction> {
     })
 }
 
+fn gtids() -> impl Strategy<Value = AppliedGtids> {
+    let (series, number) = (prop_oneof![0..2_u64, any::<u64>()], prop_oneof![1..20_u64, 1..=NUMBER_MAX]);
+    vec((1..20_u32, series, number, 0..TIME_MAX.0, any::<bool>()), 0..12).prop_map(|all| {
+        let mut gtids = AppliedGtids::default();
+        for (epoch, series, number, time, is_alone) in all {
+            let gtid = PulledGtid { epoch, series: GtidSeries(series), number, commit_time: Micros(time) };
+            if is_alone { gtids.add(&gtid) } else { gtids.add_up_to(&gtid) }
+        }
+        gtids
+    })
+}
+
 prop_compose! {
     fn mark()(
         source in any::<u32>(),
         watermark in scn(),
         time in 0..TIME_MAX.0,
         runs in vec(run(), 0..5),
+        gtids in gtids(),
         named in vec(named(), 0..4),
         evictions in vec(eviction(), 0..3),
         carried in vec(eviction(), 0..3),
@@ -46,7 +61,7 @@ prop_compose! {
         let (source, watermark_time) = (InstanceId(source), Micros(time));
         let carried = carried.into_iter().map(|Eviction { key, version, events }| Carried { key, version, events });
         let carried = carried.collect();
-        Mark { source, watermark, watermark_time, runs, named, evictions, carried }
+        Mark { source, watermark, watermark_time, runs, gtids, named, evictions, carried }
     }
 }
 
@@ -82,15 +97,7 @@ proptest! {
 
 #[test]
 fn a_newer_format_and_trailing_bytes_are_named_as_such() {
-    let mark = Mark {
-        source: InstanceId(7),
-        watermark: Scn::of_transaction(1, 2, 1234),
-        watermark_time: Micros(5),
-        runs: vec![],
-        named: vec![],
-        evictions: vec![],
-        carried: vec![],
-    };
+    let mark = Mark::at(InstanceId(7), Scn::of_transaction(1, 2, 1234), Micros(5));
     let mut bytes = mark.encode();
     bytes.push(0);
     assert_eq!(Mark::decode(&bytes), Err(MarkError::TrailingBytes(1)));
@@ -101,13 +108,9 @@ fn a_newer_format_and_trailing_bytes_are_named_as_such() {
 #[test]
 fn the_bytes_of_all_formats_stay_as_they_are() {
     let mark = Mark {
-        source: InstanceId(0x0403_0201),
-        watermark: Scn::of_transaction(1, 2, 200),
-        watermark_time: Micros(300),
         runs: vec![ScnRange { first: Scn::of_transaction(1, 2, 201), last: Scn::of_transaction(1, 2, 201) }],
         named: vec![Named { version: Version::new(Micros(1), InstanceId(9)), keys: vec![KeyHash(1)] }],
-        evictions: vec![],
-        carried: vec![],
+        ..Mark::at(InstanceId(0x0403_0201), Scn::of_transaction(1, 2, 200), Micros(300))
     };
     let mut expected = vec![3, 1, 2, 3, 4];
     expected.extend([0, 1, 2, 0xc8, 1, 0]);
@@ -137,6 +140,23 @@ fn the_bytes_of_all_formats_stay_as_they_are() {
 }
 
 #[test]
+fn gtids_go_in_groups_that_name_no_key() {
+    let gtid = |number| PulledGtid { epoch: 1, series: GtidSeries(5), number, commit_time: Micros(6) };
+    let mut mark = Mark::at(InstanceId(7), Scn::ZERO, Micros::ZERO);
+    mark.gtids.add_up_to(&gtid(40));
+    mark.gtids.add(&gtid(42));
+    let bytes = mark.encode();
+    assert_eq!(bytes[..8], [FORMAT_BARE, 7, 0, 0, 0, 4, 0, 0]);
+    let group = |time, origin| Named {
+        version: Version::new(Micros(time), InstanceId(origin)).evicted(),
+        keys: vec![],
+    };
+    let expected = [group(0x05_01_00_01, 0), group(0x04_27_03_02_06_01, 0)];
+    assert_eq!(Input { bytes: &bytes[8..] }.named(), Ok(expected.to_vec()));
+    assert_eq!(Mark::decode(&bytes), Ok(mark));
+}
+
+#[test]
 fn a_count_that_the_bytes_cannot_hold_reserves_nothing() {
     let mut bytes = vec![FORMAT, 0, 0, 0, 0, 4, 0];
     bytes.extend([0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f]);
@@ -148,13 +168,8 @@ fn transactions_near_each_other_take_two_bytes_and_no_others() {
     let at = |log_index, log_pos, row| Scn { row, ..Scn::of_transaction(1, log_index, log_pos) };
     let bytes_of = |first: Scn, last: Scn| {
         let mark = Mark {
-            source: InstanceId(7),
-            watermark: at(2, 1_000, 3),
-            watermark_time: Micros(5),
             runs: vec![ScnRange { first, last }],
-            named: vec![],
-            evictions: vec![],
-            carried: vec![],
+            ..Mark::at(InstanceId(7), at(2, 1_000, 3), Micros(5))
         };
         let bytes = mark.encode();
         assert_eq!(Mark::decode(&bytes).as_ref(), Ok(&mark));

@@ -6,6 +6,7 @@
 //! binlog. The body's layout is in [`codec`], versioned by its first byte.
 
 pub mod codec;
+pub mod gtids;
 pub mod runs;
 
 use crate::instance::InstanceId;
@@ -13,6 +14,7 @@ use crate::key_hash::KeyHash;
 use crate::scn::Scn;
 use crate::time::Micros;
 use crate::version::Version;
+use gtids::AppliedGtids;
 
 /// Raised by every recovery of a direction; a write with an older one matches no row. No two recoveries
 /// give the same one, not even where a target lost the first of them together with its last commits: see
@@ -39,6 +41,8 @@ pub struct Mark {
     pub watermark_time: Micros,
     /// What this shard applied above the watermark, rising, not overlapping.
     pub runs: Vec<ScnRange>,
+    /// The same transactions as they are known at another server of the source.
+    pub gtids: AppliedGtids,
     /// The keys of the rows that follow in this transaction, with their versions. A row that is not
     /// named is a local change. Keys whose change leaves no row event are named too.
     pub named: Vec<Named>,
@@ -51,15 +55,21 @@ pub struct Mark {
 }
 
 impl Mark {
-    /// A mark that claims as much and names nothing: the rows behind it are local changes.
-    pub fn unnamed(&self) -> Mark {
-        let Mark { source, watermark, watermark_time, ref runs, .. } = *self;
-        let (named, evictions, carried) = (Vec::new(), Vec::new(), Vec::new());
-        Mark { source, watermark, watermark_time, runs: runs.clone(), named, evictions, carried }
+    /// A mark that claims all up to the watermark, and no more.
+    pub fn at(source: InstanceId, watermark: Scn, watermark_time: Micros) -> Mark {
+        let (runs, gtids, named, evictions, carried) = Default::default();
+        Mark { source, watermark, watermark_time, runs, gtids, named, evictions, carried }
     }
 
-    /// Claims everything up to `to` as well.
+    /// A mark that claims as much and names nothing: the rows behind it are local changes.
+    pub fn unnamed(&self) -> Mark {
+        let (runs, gtids) = (self.runs.clone(), self.gtids.clone());
+        Mark { runs, gtids, ..Mark::at(self.source, self.watermark, self.watermark_time) }
+    }
+
+    /// Claims everything up to `to` as well. Behind a gap the same GTIDs may name other transactions.
     pub fn skip_to(&mut self, to: Scn) {
+        self.gtids = AppliedGtids::default();
         self.watermark = self.watermark.max(to);
         self.runs.retain(|run| run.last.transaction() > to);
     }

@@ -153,13 +153,8 @@ mod tests {
     fn mark(keys: impl Iterator<Item = u128>) -> Mark {
         let version = Version::new(Micros(7), InstanceId(2));
         Mark {
-            source: InstanceId(2),
-            watermark: Scn::ZERO,
-            watermark_time: Micros::ZERO,
-            runs: Vec::new(),
             named: vec![Named { version, keys: keys.map(KeyHash).collect() }],
-            evictions: Vec::new(),
-            carried: Vec::new(),
+            ..Mark::at(InstanceId(2), Scn::ZERO, Micros::ZERO)
         }
     }
 

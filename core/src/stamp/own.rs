@@ -35,7 +35,7 @@ enum OwnKind {
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum OwnRow {
     /// A mark came by; None: it was not filled in yet.
-    Mark(Passing, Option<Mark>),
+    Mark(Passing, Option<Box<Mark>>),
     Heartbeat(Micros),
     /// Nothing for us: the heartbeat of another instance.
     Nothing,
@@ -93,7 +93,7 @@ impl OwnTable {
                         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
                         let passing =
                             Passing { channel: text(channel), source: text(source), epoch: Epoch(epoch) };
-                        let mark = if body.is_empty() { None } else { Some(Mark::decode(body)?) };
+                        let mark = if body.is_empty() { None } else { Some(Box::new(Mark::decode(body)?)) };
                         Ok(OwnRow::Mark(passing, mark))
                     }
                     _ => Err(ScanError::OwnTable { table: "mark" }),

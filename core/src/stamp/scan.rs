@@ -299,7 +299,7 @@ impl Scan<'_, '_> {
                         OwnRow::Mark(passing, mark) => {
                             self.passing.push(passing);
                             let rows_before = self.rows.rows.len();
-                            self.marks.extend(mark.map(|mark| PlacedMark { rows_before, mark }));
+                            self.marks.extend(mark.map(|mark| PlacedMark { rows_before, mark: *mark }));
                         }
                         OwnRow::Heartbeat(written) => self.heartbeat = self.heartbeat.max(Some(written)),
                         OwnRow::Nothing => {}

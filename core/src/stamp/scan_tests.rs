@@ -124,15 +124,7 @@ fn scan(events: Vec<u8>) -> Result<Scanned, ScanError> {
 
 fn mark(named: Vec<Named>, evictions: Vec<Eviction>) -> Mark {
     let watermark = Scn::of_transaction(1, 1, 1);
-    Mark {
-        source: THERE,
-        watermark,
-        watermark_time: Micros(3),
-        runs: vec![],
-        named,
-        evictions,
-        carried: vec![],
-    }
+    Mark { named, evictions, ..Mark::at(THERE, watermark, Micros(3)) }
 }
 
 /// The key of the row with this id, as the scan hashes it.

@@ -40,16 +40,12 @@ fn there(time: u64) -> Version {
 fn mark(named: &[(Version, &[u128])], evictions: &[(u128, Version)]) -> PlacedMark {
     let keys = |keys: &[u128]| keys.iter().map(|key| KeyHash(*key)).collect();
     let mark = Mark {
-        source: THERE,
-        watermark: Scn::ZERO,
-        watermark_time: Micros::ZERO,
-        runs: vec![],
         named: named.iter().map(|(version, these)| Named { version: *version, keys: keys(these) }).collect(),
         evictions: evictions
             .iter()
             .map(|(key, version)| Eviction { key: KeyHash(*key), version: *version, events: vec![] })
             .collect(),
-        carried: vec![],
+        ..Mark::at(THERE, Scn::ZERO, Micros::ZERO)
     };
     PlacedMark { rows_before: 0, mark }
 }

@@ -7,6 +7,7 @@ mod handouts;
 mod keys;
 mod paths;
 mod queue;
+mod repeats;
 mod schedule;
 mod script;
 mod server;

@@ -12,6 +12,7 @@ use weft_core::delivery::Delivery;
 use weft_core::delivery::Unit;
 use weft_core::key_hash::KeyHash;
 use weft_core::mark::ScnRange;
+use weft_core::mark::gtids::AppliedGtids;
 use weft_core::mark::runs::AppliedSet;
 use weft_core::scn::Scn;
 use weft_core::tables::TableFilter;
@@ -37,7 +38,7 @@ pub fn config(consistency: Consistency, shards: u16) -> ScheduleConfig {
 pub fn scheduler(config: ScheduleConfig, applied: Vec<ScnRange>) -> Scheduler {
     let watermark = Watermark { scn: scn(0), time: Micros::ZERO };
     let applied = AppliedSet::new(watermark.scn, applied);
-    Scheduler::new(config, ScheduleStart { watermark, applied })
+    Scheduler::new(config, ScheduleStart { watermark, applied, gtids: AppliedGtids::default() })
 }
 
 /// One thing that a source did.

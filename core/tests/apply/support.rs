@@ -6,6 +6,7 @@ use bytes::Bytes;
 use weft_core::catalog::{CatalogId, TableVersion, UniqueKey};
 use weft_core::delivery::Delivery;
 use weft_core::delivery::Unit;
+use weft_core::gtid::Gtid;
 use weft_core::instance::InstanceId;
 use weft_core::key_hash::KeyHash;
 use weft_core::scn::Scn;
@@ -79,6 +80,7 @@ impl Change {
 
 pub struct Builder {
     pub scn: Scn,
+    pub gtid: Option<Gtid>,
     pub time: Micros,
     pub part: Option<Part>,
     pub has_unique: bool,
@@ -93,6 +95,7 @@ impl Builder {
         let (changes, parents) = (Vec::new(), Vec::new());
         Builder {
             scn: scn(n),
+            gtid: None,
             time: Micros(n),
             part: None,
             has_unique: false,
@@ -198,7 +201,7 @@ impl Builder {
         let header = TransactionHeader {
             scn: self.scn,
             server_id: 1,
-            gtid: None,
+            gtid: self.gtid,
             commit_time: self.time,
             format: CatalogId(0),
             body,

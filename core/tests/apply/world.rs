@@ -16,6 +16,7 @@ use weft_core::delivery::Delivery;
 use weft_core::delivery::Unit;
 use weft_core::filter::decide::ConflictRule;
 use weft_core::key_hash::KeyHash;
+use weft_core::mark::gtids::AppliedGtids;
 use weft_core::mark::runs::AppliedSet;
 use weft_core::scn::Scn;
 use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase, StaleTables};
@@ -74,7 +75,7 @@ fn scheduler(consistency: Consistency, shards: u16, watermark: Watermark, applie
         many_tables: 3,
         tables: TableFilter::new(["*"]),
     };
-    Scheduler::new(config, ScheduleStart { watermark, applied })
+    Scheduler::new(config, ScheduleStart { watermark, applied, gtids: AppliedGtids::default() })
 }
 
 impl World {
@@ -118,7 +119,7 @@ impl World {
             self.server.roll_back(index + 1);
             *shard = Shard::default();
             if let Some(mark) = self.server.marks.get(&index) {
-                shard.runs = ShardRuns::recovered(mark.runs.clone());
+                shard.runs = ShardRuns::recovered(mark.runs.clone(), self.consistency);
             }
         }
         let marks: Vec<_> = self.server.marks.values().collect();

@@ -153,17 +153,13 @@ impl Site {
             return;
         }
         let mark = Mark {
-            source: logged.stamps[0].version.origin,
-            watermark: Scn::ZERO,
-            watermark_time: Micros::ZERO,
-            runs: vec![],
             named: writes.named,
             evictions: writes
                 .evictions
                 .iter()
                 .map(|(pk, version)| Eviction { key: hash(*pk), version: *version, events: vec![] })
                 .collect(),
-            carried: vec![],
+            ..Mark::at(logged.stamps[0].version.origin, Scn::ZERO, Micros::ZERO)
         };
         let mark = Mark::decode(&mark.encode()).expect("what was encoded is read");
         self.commit(writes.native, Some(mark), &absent, time);

@@ -162,15 +162,7 @@ async fn raise(
     };
     for shard in 0..shards {
         if !marks.iter().any(|(known, _)| *known == shard) {
-            let mark = Mark {
-                source: options.source_id(),
-                watermark,
-                watermark_time,
-                runs: Vec::new(),
-                named: Vec::new(),
-                evictions: Vec::new(),
-                carried: Vec::new(),
-            };
+            let mark = Mark::at(options.source_id(), watermark, watermark_time);
             marks.push((shard, mark));
         }
     }

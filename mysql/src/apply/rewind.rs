@@ -54,8 +54,7 @@ pub(super) async fn rewind(options: &TargetOptions, to: Scn) -> Result<Epoch, Ta
         let mut held = HeldMarks::take(conn, options).await?;
         let reached = reached_behind(&mut held.conn, options, to, &held.marks).await?;
         for (_, mark) in &mut held.marks {
-            (mark.watermark, mark.watermark_time) = (to, Micros::ZERO);
-            mark.runs.clear();
+            *mark = Mark::at(mark.source, to, Micros::ZERO);
         }
         let what = format!("an operator had the channel begin again behind {to}");
         notes::note(&mut held.conn, options, reached, &what, notes::REWOUND).await?;

@@ -11,13 +11,12 @@ use weft_core::channel::order::OrderedTables;
 use weft_core::channel::runs::ShardRuns;
 use weft_core::channel::schedule::{ScheduleConfig, Scheduler};
 use weft_core::channel::throttle::Throttle;
+use weft_core::channel::track::AllApplied;
 use weft_core::filter::transform::Transformer;
 use weft_core::hold::fuse::Fuse;
 use weft_core::hold::intake::{Intake, IntakeRules};
 use weft_core::link::floor::HeardFloor;
 use weft_core::mark::ScnRange as AppliedRun;
-use weft_core::scn::Scn;
-use weft_core::time::Micros;
 
 use super::{Run, RunningShard};
 use crate::direction::args::{DirectionArgs, PullFrom};
@@ -45,7 +44,8 @@ impl Run {
         (finds_broken, fuse): (bool, Option<Fuse>),
     ) -> Result<Run, ActorProcessingErr> {
         let (watermark, epoch, target_server_id) = (ready.start.watermark, ready.epoch, ready.server_id);
-        let (watermark_tx, watermark_rx) = watch::channel((watermark.scn, watermark.time));
+        let (applied, applied_rx) =
+            watch::channel(AllApplied { watermark, gtids: ready.start.gtids.clone() });
         let ordered = args.target.ordered_tables();
         ordered.update(OrderedTables::begin);
         let mut shards = Vec::new();
@@ -55,7 +55,7 @@ impl Run {
                 .iter()
                 .find(|(of, _)| *of == shard)
                 .map_or_else(Vec::new, |(_, runs)| runs.clone());
-            let shard_args = shard_args(myself, args, incarnation, &ready, shard, runs, watermark_rx.clone());
+            let shard_args = shard_args(myself, args, incarnation, &ready, shard, runs, applied_rx.clone());
             let shard_args = ShardArgs { finds_broken, ..shard_args };
             let progress = shard_args.context.progress.clone();
             let (actor, _) = Actor::spawn_linked(None, Shard, shard_args, myself.get_cell()).await?;
@@ -91,7 +91,8 @@ impl Run {
             pull,
             control,
             trouble: None,
-            watermark: watermark_tx,
+            applied,
+            has_told_of_repeats: false,
             lag: Lag::new(args.clock.now(), watermark.time),
             floor: args.is_relayed.then(HeardFloor::default),
             held_bytes: 0,
@@ -134,7 +135,7 @@ fn shard_args(
     ready: &Ready,
     shard: u16,
     runs: Vec<AppliedRun>,
-    watermark: watch::Receiver<(Scn, Micros)>,
+    applied: watch::Receiver<AllApplied>,
 ) -> ShardArgs {
     let to_channel = myself.clone();
     ShardArgs {
@@ -152,8 +153,8 @@ fn shard_args(
         apply: args.apply.clone(),
         stale: args.copy.stale.clone(),
         batch_rows_max: args.batch_rows_max,
-        watermark,
-        runs: ShardRuns::recovered(runs),
+        applied,
+        runs: ShardRuns::recovered(runs, args.schedule.consistency),
         finds_broken: false,
         clock: args.clock.clone(),
         report: Arc::new(move |report| {

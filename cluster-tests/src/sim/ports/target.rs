@@ -67,6 +67,7 @@ impl ModelTarget {
         match (self.way.setup.mutation, self.remembered()) {
             (Some(Mutation::NoMarks), _) => self.first(Scn::of_transaction(1, 1, 4)),
             (Some(Mutation::NoRuns), _) => self.first(mark.watermark),
+            (Some(Mutation::NoAppliedGtids), _) => Mark { runs: mark.runs, ..self.first(mark.watermark) },
             (Some(Mutation::TrustMemory), Some(stored)) if stored.watermark > mark.watermark => {
                 let runs = mark.runs.into_iter().filter(|run| run.first.transaction() > stored.watermark);
                 Mark { runs: runs.collect(), ..self.first(stored.watermark) }
@@ -125,7 +126,9 @@ impl ModelTarget {
                 else {
                     return Ok(None);
                 };
-                mark.skip_to(skips_to);
+                if skips_to > Scn::ZERO {
+                    mark.skip_to(skips_to);
+                }
                 marks.push((shard, self.reported(mark)));
             }
             let epoch = before.raised(now);
@@ -142,15 +145,7 @@ impl ModelTarget {
     }
 
     fn first(&self, watermark: Scn) -> Mark {
-        Mark {
-            source: self.source.id(),
-            watermark,
-            watermark_time: Micros::ZERO,
-            runs: vec![],
-            named: vec![],
-            evictions: vec![],
-            carried: vec![],
-        }
+        Mark::at(self.source.id(), watermark, Micros::ZERO)
     }
 }
 

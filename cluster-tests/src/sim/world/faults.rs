@@ -88,6 +88,8 @@ enum FaultKind {
     SlowServer,
     CutDumps,
     Promote,
+    /// The rack of a primary and of the node that captures it.
+    LoseRack,
     PurgeBinlogs,
     ClockJump,
 }
@@ -109,7 +111,7 @@ fn kinds(setup: &Setup) -> Vec<FaultKind> {
         CutDumps,
     ];
     match setup.scene {
-        Scene::TakeOver | Scene::TwoOwners => return vec![FreezeServing, IsolateServing],
+        Scene::TakeOver | Scene::TwoOwners => kinds = vec![FreezeServing, IsolateServing],
         Scene::Cluster => kinds.extend([Kill, FreezeServing, IsolateServing, Partition, Partition]),
         Scene::Copy => kinds.extend([Kill, ResetLinks, Promote, CrashServer]),
         Scene::Crashes => kinds.extend([Kill, PowerOff, ResetLinks, ResetLinks, ResetLinks]),
@@ -122,6 +124,9 @@ fn kinds(setup: &Setup) -> Vec<FaultKind> {
     }
     if setup.fails_over {
         kinds.extend([Promote; 3]);
+    }
+    if setup.loses_racks {
+        kinds.extend([LoseRack; 2]);
     }
     kinds
 }
@@ -186,7 +191,9 @@ impl Faults {
 
     /// From now on nothing fails that could leave a gap.
     pub fn spare_history(&mut self) {
-        self.kinds.retain(|kind| !matches!(kind, FaultKind::Promote | FaultKind::PurgeBinlogs));
+        self.kinds.retain(|kind| {
+            !matches!(kind, FaultKind::Promote | FaultKind::LoseRack | FaultKind::PurgeBinlogs)
+        });
         // A storm may have had no others.
         if self.kinds.is_empty() {
             self.kinds.push(FaultKind::Kill);
@@ -298,6 +305,28 @@ impl Faults {
                 // Or the old server is read on.
                 if rng.random_bool(0.3) {
                     self.after(0, server(ServerEvent::CutDumps));
+                }
+            }
+            FaultKind::LoseRack => {
+                let (mut warning_ms, mut lasts_ms) = (0, lasts_ms);
+                if setup.nodes > 1 {
+                    if !self.takes_away(site, seconds_ms) {
+                        return;
+                    }
+                    // Its followers fall behind the other sites.
+                    (warning_ms, lasts_ms) = (one_of(rng, &[0, 100, 600]), seconds_ms);
+                    let mut others = nodes(&sites[site]);
+                    self.cut(warning_ms, both_ways(&[others.remove(serving)], &others));
+                }
+                self.after(warning_ms, server(ServerEvent::Promote(0)));
+                self.after(warning_ms, FaultEvent::Node(site, serving, PowerOff));
+                self.after(lasts_ms, FaultEvent::Node(site, serving, Start));
+                // Who then has only its marks to tell what it has got.
+                let other = one_of(rng, &running);
+                if other != site && rng.random_bool(0.7) {
+                    let serving = sites[other].instances[group].serving.node().unwrap_or(any);
+                    self.after(warning_ms, FaultEvent::Node(other, serving, Kill));
+                    self.after(warning_ms + 100, FaultEvent::Node(other, serving, Start));
                 }
             }
             FaultKind::ClockJump => {

@@ -123,7 +123,7 @@ impl World {
         let needed = if held < Some(frames.newest) { server.sent } else { 0 };
         // Nor a promotion before it has read that again.
         let has_lost_frames = held.unwrap_or(Scn::ZERO) < frames.newest;
-        if matches!(event, ServerEvent::Promote(_)) && has_lost_frames && self.setup.is_one_way() {
+        if matches!(event, ServerEvent::Promote(_)) && has_lost_frames && self.setup.may_apply_again() {
             return;
         }
         let length = server.database.binlog.len();
@@ -149,9 +149,7 @@ impl World {
 /// Whether the product is known not to survive a loss of frames that other sites may have.
 fn must_keep_frames(setup: &Setup, server: &ModelServer) -> bool {
     // What neither node nor server has any more only a reader can miss, and none does at a promoted server.
-    server.is_set_back
-        // What is read again from a promoted server arrives again, and one way no version tells so.
-        || (setup.is_one_way() && (setup.fails_over || server.retired.is_some()))
+    server.is_set_back || (setup.may_apply_again() && (setup.fails_over || server.retired.is_some()))
 }
 
 /// How many of its last frames a buffer may lose though they were synced. Beyond that a stop would be right.
@@ -162,7 +160,7 @@ fn replaceable_frames(setup: &Setup, buffer: &ModelBuffer, server: &ModelServer)
     match server.retired {
         _ if server.may_have_gap() => 0,
         // Without its beginning it needs the server that they are from: a limit of the product.
-        _ if oldest > Scn::ZERO && (setup.fails_over || server.retired.is_some()) => 0,
+        _ if oldest > Scn::ZERO && (setup.loses_racks || server.retired.is_some()) => 0,
         // An empty one begins with the newest epoch, and refuses what is older.
         Some(_) => {
             let ends = |frame: &[u8]| frame::peek(frame).is_ok_and(|prefix| prefix.completes().is_some());

@@ -228,15 +228,7 @@ pub fn requests(delivery: &Arc<Delivery>, by: LockBy) -> Vec<LockRow> {
 }
 
 pub fn mark(watermark: u64) -> Mark {
-    Mark {
-        source: InstanceId::of(SOURCE),
-        watermark: Scn::of_transaction(1, 1, watermark),
-        watermark_time: Micros(watermark),
-        runs: Vec::new(),
-        named: Vec::new(),
-        evictions: Vec::new(),
-        carried: Vec::new(),
-    }
+    Mark::at(InstanceId::of(SOURCE), Scn::of_transaction(1, 1, watermark), Micros(watermark))
 }
 
 /// Runs a step that must succeed.

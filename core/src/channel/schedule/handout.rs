@@ -37,9 +37,9 @@ impl Handout {
 }
 
 impl Scheduler {
-    /// Whether the unit was applied in an earlier life of the direction.
+    /// Whether the unit was applied in an earlier life of the direction, or has come before under another SCN.
     pub fn was_applied(&self, scn: Scn) -> bool {
-        is_applied(&self.recovered, scn)
+        is_applied(&self.recovered, scn) || self.repeats.contains(scn)
     }
 
     /// Whether the rows of a transaction go one by one. Not where it changed one row several times: who reads the target
@@ -56,7 +56,7 @@ impl Scheduler {
         self.freed_bytes += bytes;
     }
 
-    pub(super) fn push_part(&mut self, delivery: Arc<Delivery>, bytes: u64) -> Pushed {
+    pub(super) fn push_part(&mut self, delivery: &Arc<Delivery>, bytes: u64) -> Pushed {
         let header = &delivery.transaction.header;
         let (scn, time) = (header.scn, header.commit_time);
         let Some(part) = delivery.transaction.rows().and_then(|rows| rows.part) else {
@@ -72,13 +72,13 @@ impl Scheduler {
             _ => return Pushed::Broken,
         };
         match large.sequence {
-            Some(sequence) => self.pending.push_back(Pending::Part(delivery, sequence, bytes)),
+            Some(sequence) => self.pending.push_back(Pending::Part(delivery.clone(), sequence, bytes)),
             None if part.last => self.pass(scn.transaction(), time, bytes),
             None => self.freed_bytes += bytes,
         }
         large.next += 1;
         self.large = (!part.last).then_some(large);
-        self.newest = scn;
+        self.took(&delivery.transaction);
         Pushed::Taken
     }
 

@@ -248,15 +248,8 @@ impl Apply {
     }
 
     pub(super) fn bare_mark(&self) -> Mark {
-        Mark {
-            source: self.config.source,
-            watermark: self.base.watermark,
-            watermark_time: self.base.watermark_time,
-            runs: self.base.runs.to_vec(),
-            named: Vec::new(),
-            evictions: Vec::new(),
-            carried: Vec::new(),
-        }
+        let (runs, gtids) = (self.base.runs.to_vec(), self.base.runs.gtids().clone());
+        Mark { runs, gtids, ..Mark::at(self.config.source, self.base.watermark, self.base.watermark_time) }
     }
 
     fn write(&mut self) -> Step {

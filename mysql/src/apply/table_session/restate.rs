@@ -119,13 +119,8 @@ impl TableSession {
         let changes: Vec<(RowsKind, &KeyedRow)> = deletes.chain(writes).collect();
         for (kind, row) in changes {
             let mark = Mark {
-                source: version.origin,
-                watermark: Scn::ZERO,
-                watermark_time: Micros::ZERO,
-                runs: Vec::new(),
-                named: Vec::new(),
-                evictions: Vec::new(),
                 carried: vec![Carried { key: row.key, version, events: table.events(kind, &row.image) }],
+                ..Mark::at(version.origin, Scn::ZERO, Micros::ZERO)
             };
             let insert =
                 "INSERT INTO weft.mark (channel, source, shard, epoch, body) VALUES (?, '', 0, 0, ?)";

@@ -1,0 +1,115 @@
+//! One machine had the primary and its node. All that the other site has got is read again at the replica, under other SCNs.
+
+use cluster_tests::nodes::wait_equal;
+use cluster_tests::on_both_flavours;
+use cluster_tests::oracle;
+use cluster_tests::servers::Flavour;
+
+use super::{Sites, both};
+use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, SH, insert_many, wait_rows};
+
+on_both_flavours! {
+    an_increment_that_comes_again_counts_once
+    a_change_that_comes_again_overturns_nothing_that_was_made_upon_it
+    one_way_neither_rows_nor_statements_are_applied_again
+}
+
+const STOCK: &str = "CREATE DATABASE shop; CREATE TABLE shop.stock (id INT PRIMARY KEY, n INT NOT NULL); \
+     INSERT INTO shop.stock VALUES (1, 0)";
+const N: &str = "SELECT n FROM shop.stock WHERE id = 1";
+
+/// What the other site knows of the changes that it has got.
+#[derive(Clone, Copy, PartialEq)]
+enum Knows {
+    Memory,
+    MarksOnly,
+}
+
+impl Sites {
+    /// Ends once all that was read again has arrived.
+    async fn lose_machine(&mut self, knows: Knows) {
+        self.deployment.kill9(SH);
+        if knows == Knows::MarksOnly {
+            self.deployment.kill9(BJ);
+        }
+        self.wait_replicated().await;
+        self.primary.kill9();
+        std::fs::remove_dir_all(&self.deployment.sites[SH].data).expect("the node is down");
+        self.promote().await;
+        self.deployment.start(SH);
+        if knows == Knows::MarksOnly {
+            self.deployment.start(BJ);
+        }
+        self.replica.execute("INSERT INTO shop.stock VALUES (2, 0)").await;
+        wait_rows(&self.bj, "SELECT COUNT(*) FROM shop.stock WHERE id = 2", &["1"]).await;
+    }
+
+    fn assert_told_of_repeats(&self) {
+        let log = self.deployment.log(BJ);
+        assert_eq!(log.matches("transactions come again from another server").count(), 1, "{log}");
+    }
+}
+
+async fn an_increment_that_comes_again_counts_once(flavour: Flavour) {
+    let channel = format!("{BOTH_WAYS}conflict = \"merge\"\nsums = [\"shop.stock.n\"]\ndecides = \"bj\"\n");
+    for knows in [Knows::Memory, Knows::MarksOnly] {
+        let mut sites = Sites::of(flavour, STOCK, &channel, both).await;
+        for round in 1..=3 {
+            sites.primary.execute("UPDATE shop.stock SET n = n + 1").await;
+            wait_rows(&sites.bj, N, &[&(101 * round - 100).to_string()]).await;
+            sites.bj.execute("UPDATE shop.stock SET n = n + 100").await;
+            wait_rows(&sites.primary, N, &[&(101 * round).to_string()]).await;
+        }
+        sites.lose_machine(knows).await;
+        assert_eq!(sites.bj.text(N).await, ["303"]);
+        sites.assert_told_of_repeats();
+        sites.replica.execute("UPDATE shop.stock SET n = n + 1 WHERE id = 1").await;
+        wait_rows(&sites.bj, N, &["304"]).await;
+        wait_equal(&[&sites.replica, &sites.bj], &["shop.stock"]).await;
+    }
+}
+
+async fn a_change_that_comes_again_overturns_nothing_that_was_made_upon_it(flavour: Flavour) {
+    let rule = "conflict = \"site-priority\"\nsite_priority = [\"sh\", \"bj\"]\ndecides = \"bj\"\n";
+    let mut sites = Sites::of(flavour, STOCK, &format!("{BOTH_WAYS}{rule}"), both).await;
+    sites.primary.execute("UPDATE shop.stock SET n = 1").await;
+    wait_rows(&sites.bj, N, &["1"]).await;
+    sites.bj.execute("UPDATE shop.stock SET n = 2").await;
+    wait_rows(&sites.primary, N, &["2"]).await;
+    sites.lose_machine(Knows::MarksOnly).await;
+    assert_eq!(sites.bj.text("SELECT CONCAT(verdict, ' ', ruling) FROM weft.conflict").await, [""; 0]);
+    assert_eq!(sites.bj.text(N).await, ["2"]);
+    sites.assert_told_of_repeats();
+}
+
+async fn one_way_neither_rows_nor_statements_are_applied_again(flavour: Flavour) {
+    let tables = format!("{STOCK}; CREATE TABLE shop.wide (id INT PRIMARY KEY, pad TEXT)");
+    let mut sites = Sites::of(flavour, &tables, &format!("{ONE_WAY}ddl = \"replicate\"\n"), both).await;
+    // Too large for memory: it comes in parts.
+    sites
+        .primary
+        .execute(&format!("USE shop; {}", insert_many(flavour, "wide", "seq, REPEAT('x', 10000)", 600)))
+        .await;
+    sites
+        .primary
+        .execute("CREATE TABLE shop.later (id INT PRIMARY KEY); INSERT INTO shop.later VALUES (1)")
+        .await;
+    sites
+        .primary
+        .execute("ALTER TABLE shop.later ADD COLUMN a INT; INSERT INTO shop.later VALUES (2, 2)")
+        .await;
+    sites
+        .primary
+        .execute("XA START 'x'; UPDATE shop.stock SET n = 1; XA END 'x'; XA PREPARE 'x'; XA COMMIT 'x'")
+        .await;
+    wait_rows(&sites.bj, N, &["1"]).await;
+    sites.primary.execute("UPDATE shop.stock SET n = 2").await;
+    wait_rows(&sites.bj, N, &["2"]).await;
+    let written =
+        async |sites: &Sites| oracle::changes(&sites.bj).await.values().map(Vec::len).sum::<usize>();
+    let before = written(&sites).await;
+    sites.lose_machine(Knows::MarksOnly).await;
+    assert_eq!(written(&sites).await, before + 1);
+    sites.assert_told_of_repeats();
+    wait_equal(&[&sites.replica, &sites.bj], &["shop.stock", "shop.wide", "shop.later"]).await;
+}

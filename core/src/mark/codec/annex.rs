@@ -1,0 +1,90 @@
+//! The GTIDs of a mark. No format has a part for them, and a node of an earlier release reads no other format: so their
+//! bytes go in groups of named keys that name none, which such a node passes over, and drops with its first write.
+//!
+//! Each group is a `removed` version with eleven bytes, little-endian: seven as its time, four as its origin. The last is
+//! filled with zeros. The bytes are:
+//!
+//! | part | content |
+//! |---|---|
+//! | byte 0 | 1; any other is passed over |
+//! | from 1 | varints: the first epoch of which anything is said, and the count of series |
+//! | series | `u64` little-endian; varints: epoch, newest commit time, count of intervals |
+//! | interval | varint: twice the numbers since the interval before, and 1 if its length less one follows as a varint |
+
+use super::{Input, MarkError, TIME_MAX, put_varint};
+use crate::gtid::{Interval, Intervals};
+use crate::instance::InstanceId;
+use crate::mark::gtids::{AppliedGtids, GtidSeries, SeriesApplied};
+use crate::time::Micros;
+use crate::version::Version;
+
+const FORMAT: u8 = 1;
+const TIME_BYTES: usize = 7;
+const GROUP_BYTES: usize = TIME_BYTES + 4;
+const WHAT: &str = "GTIDs";
+
+/// The versions of the groups; none where nothing is said.
+pub(super) fn encode(gtids: &AppliedGtids) -> Vec<Version> {
+    if *gtids == AppliedGtids::default() {
+        return Vec::new();
+    }
+    let mut out = vec![FORMAT];
+    put_varint(&mut out, gtids.from_epoch.into());
+    put_varint(&mut out, gtids.all.len() as u64);
+    for SeriesApplied { epoch, series, newest, numbers } in &gtids.all {
+        out.extend_from_slice(&series.0.to_le_bytes());
+        put_varint(&mut out, (*epoch).into());
+        put_varint(&mut out, newest.0.min(TIME_MAX.0 - 1));
+        put_varint(&mut out, numbers.iter().len() as u64);
+        let mut before = 0;
+        for Interval { first, last } in numbers.iter() {
+            put_varint(&mut out, (first - before) << 1 | u64::from(last > first));
+            if last > first {
+                put_varint(&mut out, last - first);
+            }
+            before = last;
+        }
+    }
+    out.chunks(GROUP_BYTES).map(version_of).collect()
+}
+
+fn version_of(bytes: &[u8]) -> Version {
+    let mut all = [0; 16];
+    all[..bytes.len()].copy_from_slice(bytes);
+    let all = u128::from_le_bytes(all);
+    let time = Micros(all as u64 & u64::MAX >> 8);
+    Version::new(time, InstanceId((all >> (8 * TIME_BYTES)) as u32)).evicted()
+}
+
+/// From the versions of all groups without keys.
+pub(super) fn decode(versions: impl Iterator<Item = Version>) -> Result<AppliedGtids, MarkError> {
+    let mut bytes = Vec::new();
+    for version in versions.filter(|version| version.removed) {
+        bytes.extend_from_slice(&version.time.0.to_le_bytes()[..TIME_BYTES]);
+        bytes.extend_from_slice(&version.origin.0.to_le_bytes());
+    }
+    let Some((&FORMAT, bytes)) = bytes.split_first() else { return Ok(AppliedGtids::default()) };
+    let mut input = Input { bytes };
+    let from_epoch = epoch(&mut input)?;
+    let all = (0..input.count(11, WHAT)?).map(|_| series(&mut input)).collect::<Result<_, _>>()?;
+    Ok(AppliedGtids { from_epoch, all })
+}
+
+fn epoch(input: &mut Input<'_>) -> Result<u32, MarkError> {
+    u32::try_from(input.varint(WHAT)?).map_err(|_| MarkError::OutOfRange(WHAT))
+}
+
+fn series(input: &mut Input<'_>) -> Result<SeriesApplied, MarkError> {
+    let series = GtidSeries(u64::from_le_bytes(input.array(WHAT)?));
+    let (epoch, newest) = (epoch(input)?, input.time(WHAT)?);
+    let (mut numbers, mut before) = (Intervals::default(), 0);
+    for _ in 0..input.count(1, WHAT)? {
+        let step = input.varint(WHAT)?;
+        let more = if step & 1 == 1 { input.varint(WHAT)? } else { 0 };
+        let first = before + (step >> 1);
+        let interval = Interval::new(first, first.saturating_add(more)).ok_or(MarkError::OutOfRange(WHAT))?;
+        numbers.add(interval);
+        before = interval.last;
+    }
+    Ok(SeriesApplied { epoch, series, newest, numbers })
+}
