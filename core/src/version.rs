@@ -27,7 +27,7 @@ use crate::time::Micros;
 )]
 #[rkyv(derive(Debug))]
 pub struct Version {
-    /// Commit time at the origin, raised where needed so that the versions of a key rise.
+    /// Time at the origin, raised where needed so that the versions of a key rise.
     pub time: Micros,
     /// Where an application committed the change first.
     pub origin: InstanceId,

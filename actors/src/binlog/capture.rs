@@ -171,9 +171,11 @@ impl Output for ToBuffer {
         Ok(())
     }
 
-    fn bumped(&mut self, scn: Scn, time: Micros) -> Result<(), CaptureError> {
-        self.metrics.bumped();
-        self.args.board.update(|status| status.raised_stamp = status.raised_stamp.max(time));
+    fn stamp(&mut self, scn: Scn, time: Micros, bumped: bool) -> Result<(), CaptureError> {
+        if bumped {
+            self.metrics.bumped();
+            self.args.board.update(|status| status.raised_stamp = status.raised_stamp.max(time));
+        }
         Ok(self.args.store.record_stamp(scn, time)?)
     }
 }

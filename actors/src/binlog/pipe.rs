@@ -31,7 +31,7 @@ use crate::ports::{
 pub trait Output: Send {
     fn frame(&mut self, transaction: Transaction) -> impl Future<Output = Result<(), CaptureError>> + Send;
     /// The transaction's version time is not its commit time.
-    fn bumped(&mut self, scn: Scn, time: Micros) -> Result<(), CaptureError>;
+    fn stamp(&mut self, scn: Scn, time: Micros, bumped: bool) -> Result<(), CaptureError>;
 }
 
 /// An engine, with what it has open.
@@ -121,7 +121,7 @@ impl Pipe {
     ) -> Result<(), CaptureError> {
         match effect {
             CaptureEffect::Frame(transaction) => output.frame(transaction).await?,
-            CaptureEffect::RecordStamp { scn, time } => output.bumped(scn, time)?,
+            CaptureEffect::RecordStamp { scn, time, bumped } => output.stamp(scn, time, bumped)?,
             CaptureEffect::ClockJumped { scn, jump_us } => {
                 let trace_id = self.args.trace.id(scn).map(tracing::field::display);
                 tracing::warn!(%scn, trace_id, jump_us, "a commit time far ahead of the heartbeats was cut");

@@ -194,7 +194,7 @@ impl Output for ToReader {
         Ok(())
     }
 
-    fn bumped(&mut self, _scn: Scn, _time: Micros) -> Result<(), CaptureError> {
+    fn stamp(&mut self, _scn: Scn, _time: Micros, _bumped: bool) -> Result<(), CaptureError> {
         Ok(())
     }
 }

@@ -73,6 +73,9 @@ pub struct RawTransaction {
     pub server_id: u32,
     /// MySQL's commit in microseconds; else of the event that begins the transaction, in seconds.
     pub commit_time: Micros,
+    /// What its versions are made from, as it is the same in every server's binlog. A replica of MariaDB does not keep the time
+    /// of a COMMIT, so there it is that of the last statement with rows.
+    pub write_time: Micros,
     /// Canonical table map and rows events, in order, behind the query event that made their table if one did; empty if
     /// nothing was changed.
     pub events: Bytes,

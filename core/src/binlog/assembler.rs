@@ -323,6 +323,7 @@ impl Assembler {
         header: EventHeader,
         out: &mut Vec<Assembled>,
     ) -> Result<(), AssembleError> {
+        self.open.iter_mut().for_each(|open| open.written_at(header));
         let format = self.format.as_ref().ok_or(AssembleError::NoFormat { kind: header.kind })?;
         let (event, ends_statement) = match self.whole_rows(event, header.kind, format) {
             Err(AssembleError::Rows(RowsError::NotFull)) => {
@@ -431,6 +432,7 @@ impl Assembler {
             gtid: open.gtid.take(),
             server_id: open.server_id,
             commit_time: open.time,
+            write_time: open.rows_time.map_or(open.time, |time| time.min(open.time)),
             events: Bytes::new(),
             chunks: 0,
             rolled_back: RolledBack::default(),

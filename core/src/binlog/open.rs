@@ -25,6 +25,8 @@ pub(super) struct Open {
     pub(super) gtid: Option<Gtid>,
     pub(super) server_id: u32,
     pub(super) time: Micros,
+    /// Of the latest rows event, on MariaDB.
+    pub(super) rows_time: Option<Micros>,
     /// A BEGIN was seen or is implied; otherwise the next statement stands alone.
     pub(super) begun: bool,
     /// A phase of an ALTER that changes nothing yet or any more.
@@ -49,6 +51,13 @@ impl Open {
     pub(super) fn at(header: EventHeader) -> Open {
         let time = Micros::from_secs(u64::from(header.timestamp));
         Open { server_id: header.server_id, time, ..Open::default() }
+    }
+
+    /// Notes the time of a rows event.
+    pub(super) fn written_at(&mut self, header: EventHeader) {
+        if matches!(self.gtid, Some(Gtid::MariaDb(_))) {
+            self.rows_time = self.rows_time.max(Some(Micros::from_secs(u64::from(header.timestamp))));
+        }
     }
 
     /// Bytes of events held.

@@ -34,6 +34,8 @@ pub enum CaptureEffect {
     RecordStamp {
         scn: Scn,
         time: Micros,
+        /// Else it is the time of the last write.
+        bumped: bool,
     },
     /// The commit time was so far ahead of the heartbeats, and was cut.
     ClockJumped {

@@ -297,7 +297,14 @@ impl CaptureEngine {
     fn statement(&mut self, raw: RawDdl, memory: &impl CaptureMemory) {
         let RawDdl { log_index, log_pos, gtid, server_id, commit_time, ddl, event } = raw;
         let scn = Scn::of_transaction(self.epoch, log_index, log_pos);
-        let head = FrameHead { scn, server_id, gtid, commit_time, format: self.schema.format_id() };
+        let head = FrameHead {
+            scn,
+            server_id,
+            gtid,
+            commit_time,
+            write_time: commit_time,
+            format: self.schema.format_id(),
+        };
         let ddl = self.schema.take_ddl(ddl, scn, &memory.catalog(), &mut self.effects);
         self.effects.push(CaptureEffect::Frame(head.frame(Body::Ddl(ddl), event)));
         self.committing = Some(Committing::done(head));
@@ -310,6 +317,7 @@ impl CaptureEngine {
             server_id: raw.server_id,
             gtid: raw.gtid.take(),
             commit_time: raw.commit_time,
+            write_time: raw.write_time,
             format: self.schema.format_id(),
         }
     }

@@ -45,9 +45,7 @@ impl FirstPass {
     ) -> Option<SecondPass> {
         let last = self.last?;
         let time = stamper.time(head, |_| self.max_known, memory, effects);
-        if time.bumped {
-            effects.push(CaptureEffect::RecordStamp { scn: head.scn, time: time.time });
-        }
+        stamper.record(head, time, effects);
         let local = Version::new(time.time, stamper.origin);
         Some(SecondPass { naming: Naming::default(), local, last, rows_before: 0, parts: 0, pending: None })
     }

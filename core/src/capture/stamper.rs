@@ -29,6 +29,8 @@ pub(super) struct FrameHead {
     pub server_id: u32,
     pub gtid: Option<Gtid>,
     pub commit_time: Micros,
+    /// See [`RawTransaction::write_time`](crate::binlog::assembled::RawTransaction::write_time).
+    pub write_time: Micros,
     pub format: CatalogId,
 }
 
@@ -55,7 +57,7 @@ impl Stamper {
     #[inline]
     pub fn prepare(&mut self, head: &FrameHead, memory: &impl CaptureMemory, effects: &mut EffectQueue) {
         if matches!(self.reading, Reading::First)
-            && let Some(question) = ClockQuestion::of(head.commit_time, &memory.ledger())
+            && let Some(question) = ClockQuestion::of(head.write_time, &memory.ledger())
             && self.question.replace(question) != Some(question)
         {
             effects.push(CaptureEffect::AskClock(question));
@@ -73,10 +75,10 @@ impl Stamper {
         let Scanned { mut rows, raw, marks, passing, heartbeat, merged, fed } = scanned;
         passing.into_iter().for_each(|mark| effects.push(CaptureEffect::MarkSeen(mark)));
         let max_known = |ledger: &Ledger| stamp::max_known(&rows, &marks, &mut Naming::default(), ledger);
-        let StampTime { time, bumped, .. } = self.time(head, max_known, memory, effects);
+        let time = self.time(head, max_known, memory, effects);
         {
             let (mut naming, mut ledger) = (Naming::default(), memory.ledger_mut());
-            let local = Version::new(time, self.origin);
+            let local = Version::new(time.time, self.origin);
             stamp::stamp_merging(&mut rows, &marks, &mut naming, &mut ledger, local, (&merged, &raw));
             stamp::drop_copied(&mut rows, local, &fed);
             stamp::finish(&mut rows, &mut naming, &mut ledger);
@@ -84,8 +86,8 @@ impl Stamper {
                 ledger.note_heartbeat(stamp::heartbeat_time(written, head.commit_time));
             }
         }
-        if bumped && !rows.rows.is_empty() {
-            effects.push(CaptureEffect::RecordStamp { scn: head.scn, time });
+        if !rows.rows.is_empty() {
+            self.record(head, time, effects);
         }
         let body = match heartbeat {
             Some(written) if rows.rows.is_empty() => Body::Heartbeat { written },
@@ -93,6 +95,18 @@ impl Stamper {
             _ => Body::Rows(rows),
         };
         effects.push(CaptureEffect::Frame(head.frame(body, raw)));
+    }
+
+    /// Has the time remembered for whoever reads the binlog again, unless the frame's commit time tells it.
+    pub fn record(
+        &self,
+        head: &FrameHead,
+        StampTime { time, bumped, .. }: StampTime,
+        effects: &mut EffectQueue,
+    ) {
+        if matches!(self.reading, Reading::First) && time != head.commit_time {
+            effects.push(CaptureEffect::RecordStamp { scn: head.scn, time, bumped });
+        }
     }
 
     /// The one time of the transaction's local rows.
@@ -108,7 +122,7 @@ impl Stamper {
             return StampTime { time, bumped: false, jump_us: 0 };
         }
         let ledger = memory.ledger();
-        let time = stamp::stamp_time(head.commit_time, self.clock, max_known(&ledger), &ledger);
+        let time = stamp::stamp_time(head.write_time, self.clock, max_known(&ledger), &ledger);
         if time.jump_us > 0 {
             effects.push(CaptureEffect::ClockJumped { scn: head.scn, jump_us: time.jump_us });
         }

@@ -11,7 +11,7 @@
 //! - A row that a mark names as [copied](Version::copied) is no change, and is [taken out](drop_copied).
 //! - A row that a mark names with a version of this instance was [merged](crate::sink::merge) or [answered](crate::sink::answers)
 //!   here. Its key stands among the silent ones too, by which it is told from a local change.
-//! - All other rows are local changes: one version for all of them, whose time is the commit time,
+//! - All other rows are local changes: one version for all of them, whose time is the commit time (on MariaDB, the last write's),
 //!   raised above every version that the ledger knows of any of their keys. Where the instance merges their table, the
 //!   [`columns`] that they wrote get it as well; those of foreign rows are named by the marks.
 //!

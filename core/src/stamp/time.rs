@@ -11,8 +11,7 @@ use crate::transaction::Rows;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StampTime {
     pub time: Micros,
-    /// It is not the commit time: whoever reads this transaction from the binlog again without the
-    /// ledger of that place must be given it.
+    /// It is not the time that the binlog gave: the ledger had a hand in it.
     pub bumped: bool,
     /// By how many microseconds the commit time was ahead of what is allowed; 0: it was not.
     pub jump_us: u64,
@@ -84,7 +83,8 @@ pub fn max_known(
     greatest
 }
 
-/// The time for the local rows of a transaction: its commit time, but
+/// The time for the local rows of a transaction: its commit time, as
+/// [every server has it](crate::binlog::assembled::RawTransaction::write_time), but
 /// - at most [`JUMP_MAX_US`] after the last heartbeat, so that one session does not carry the versions of a site
 ///   away; or after `clock`, the answer to its [`ClockQuestion`], if that shows that no node was up for minutes;
 /// - at most as long before the last heartbeat, or a conflict window where that is shorter: the commit came

@@ -29,7 +29,7 @@ pub struct Logged {
     pub gtid: MariaDbGtid,
     /// The position after it.
     pub end: LogPosition,
-    /// Whole seconds of the server's clock when its statement began.
+    /// Whole seconds of the server's clock at its commit.
     pub time: Micros,
     pub events: Vec<BinlogEvent>,
     /// A channel wrote it, whatever its marks say: what a reader cannot know, and the oracles do.
@@ -37,6 +37,12 @@ pub struct Logged {
 }
 
 impl Logged {
+    /// When its last statement began: now and then an application commits in the next second.
+    pub fn written(&self) -> Micros {
+        let is_late = !self.foreign && !self.is_heartbeat() && self.gtid.sequence.is_multiple_of(7);
+        self.time.minus(if is_late { 1_000_000 } else { 0 })
+    }
+
     pub fn is_heartbeat(&self) -> bool {
         matches!(self.events[..], [BinlogEvent::Heartbeat(_)])
     }

@@ -228,7 +228,7 @@ impl VersionOracle {
             let what = format!("site {site}: the local change of {place:?} at {scn} is {:?}", row.version);
             return Err(Failure::new(Broken::ForeignTakenForLocal, what));
         }
-        saw_if(row.version.time != logged.time, Situation::StampRaised);
+        saw_if(row.version.time != logged.written(), Situation::StampRaised);
         let after = (row.after.len > 0).then(|| Row::read(frame.bytes(row.after)).1);
         self.minted.insert((place, row.version));
         self.expect(place, row.version, after);

@@ -63,7 +63,7 @@ impl ModelDump {
         }
         for logged in database.binlog[self.next..].iter().take(AT_ONCE) {
             self.enter(logged.end.log_index);
-            self.events.extend(events::transaction(instance.place, logged));
+            self.events.extend(events::transaction(instance.place, self.server_id, logged));
             self.next += 1;
             server.sent = server.sent.max(self.next);
             if is_retired {

@@ -72,19 +72,22 @@ fn format() -> Vec<u8> {
     body
 }
 
-/// The events of a transaction.
-pub fn transaction(place: InstancePlace, logged: &Logged) -> Vec<Vec<u8>> {
+/// The events of a transaction, as the server with this id has them.
+pub fn transaction(place: InstancePlace, server_id: u32, logged: &Logged) -> Vec<Vec<u8>> {
     let end = logged.end.log_pos as u32;
     // Only the end of a transaction is a place to go on at.
     let within = Head {
         server_id: logged.gtid.server_id,
-        second: (logged.time.0 / 1_000_000) as u32,
+        second: (logged.written().0 / 1_000_000) as u32,
         log_pos: end - 1,
     };
+    // A replica does not know when the COMMIT came.
+    let committed = if server_id == within.server_id { logged.time } else { logged.written() };
+    let commit = Head { second: (committed.0 / 1_000_000) as u32, ..within };
     let mut gtid = logged.gtid.sequence.to_le_bytes().to_vec();
     gtid.extend(logged.gtid.domain.to_le_bytes());
     gtid.extend([4, 0, 0, 0, 0, 0, 0]);
-    let mut events = vec![within.event(EventType::Gtid, 0, &gtid)];
+    let mut events = vec![commit.event(EventType::Gtid, 0, &gtid)];
     for event in &logged.events {
         events.extend(match event {
             BinlogEvent::Row { table, before, after } => row(within, *table, *before, *after),
@@ -94,7 +97,7 @@ pub fn transaction(place: InstancePlace, logged: &Logged) -> Vec<Vec<u8>> {
             BinlogEvent::Credit(..) | BinlogEvent::Conflict { .. } => continue,
         });
     }
-    events.push(Head { log_pos: end, ..within }.event(
+    events.push(Head { log_pos: end, ..commit }.event(
         EventType::Xid,
         0,
         &logged.gtid.sequence.to_le_bytes(),

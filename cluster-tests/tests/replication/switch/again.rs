@@ -2,7 +2,6 @@
 
 use cluster_tests::nodes::wait_equal;
 use cluster_tests::on_both_flavours;
-use cluster_tests::oracle;
 use cluster_tests::servers::Flavour;
 
 use super::{Sites, both};
@@ -11,6 +10,7 @@ use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, SH, insert_many, wait_rows};
 on_both_flavours! {
     an_increment_that_comes_again_counts_once
     a_change_that_comes_again_overturns_nothing_that_was_made_upon_it
+    a_transaction_that_was_committed_late_keeps_its_version
     one_way_neither_rows_nor_statements_are_applied_again
 }
 
@@ -82,34 +82,40 @@ async fn a_change_that_comes_again_overturns_nothing_that_was_made_upon_it(flavo
     sites.assert_told_of_repeats();
 }
 
+/// Had it an older one at the replica, the change that bj makes upon it would be a conflict there.
+async fn a_transaction_that_was_committed_late_keeps_its_version(flavour: Flavour) {
+    let mut sites = Sites::of(flavour, STOCK, BOTH_WAYS, both).await;
+    sites.primary.execute("BEGIN; UPDATE shop.stock SET n = 1; DO SLEEP(1.1); COMMIT").await;
+    wait_rows(&sites.bj, N, &["1"]).await;
+    sites.lose_machine(Knows::Memory).await;
+    sites.bj.execute("UPDATE shop.stock SET n = 2 WHERE id = 1").await;
+    wait_rows(&sites.replica, N, &["2"]).await;
+    assert_eq!(sites.replica.text("SELECT verdict FROM weft.conflict").await, [""; 0]);
+}
+
 async fn one_way_neither_rows_nor_statements_are_applied_again(flavour: Flavour) {
     let tables = format!("{STOCK}; CREATE TABLE shop.wide (id INT PRIMARY KEY, pad TEXT)");
     let mut sites = Sites::of(flavour, &tables, &format!("{ONE_WAY}ddl = \"replicate\"\n"), both).await;
-    // Too large for memory: it comes in parts.
-    sites
-        .primary
-        .execute(&format!("USE shop; {}", insert_many(flavour, "wide", "seq, REPEAT('x', 10000)", 600)))
-        .await;
-    sites
-        .primary
-        .execute("CREATE TABLE shop.later (id INT PRIMARY KEY); INSERT INTO shop.later VALUES (1)")
-        .await;
-    sites
-        .primary
-        .execute("ALTER TABLE shop.later ADD COLUMN a INT; INSERT INTO shop.later VALUES (2, 2)")
-        .await;
-    sites
-        .primary
-        .execute("XA START 'x'; UPDATE shop.stock SET n = 1; XA END 'x'; XA PREPARE 'x'; XA COMMIT 'x'")
-        .await;
+    let in_parts = insert_many(flavour, "wide", "seq, REPEAT('x', 10000)", 600);
+    for sql in [
+        &in_parts,
+        "CREATE TABLE later (id INT PRIMARY KEY); INSERT INTO later VALUES (1)",
+        "ALTER TABLE later ADD a INT; INSERT INTO later VALUES (2, 2)",
+        "XA START 'x'; UPDATE stock SET n = 1; XA END 'x'; XA PREPARE 'x'; XA COMMIT 'x'",
+    ] {
+        sites.primary.execute(&format!("USE shop; {sql}")).await;
+    }
     wait_rows(&sites.bj, N, &["1"]).await;
     sites.primary.execute("UPDATE shop.stock SET n = 2").await;
     wait_rows(&sites.bj, N, &["2"]).await;
-    let written =
-        async |sites: &Sites| oracle::changes(&sites.bj).await.values().map(Vec::len).sum::<usize>();
-    let before = written(&sites).await;
+    // What came again would undo this.
+    let undone =
+        "USE shop; DELETE FROM wide; DELETE FROM later; ALTER TABLE later DROP a; UPDATE stock SET n = 7";
+    sites.bj.execute(undone).await;
     sites.lose_machine(Knows::MarksOnly).await;
-    assert_eq!(written(&sites).await, before + 1);
+    let left = "SELECT COUNT(*) FROM shop.wide UNION ALL SELECT COUNT(*) FROM shop.later UNION ALL SELECT COUNT(*) FROM \
+         information_schema.columns WHERE table_schema = 'shop' AND column_name = 'a'";
+    assert_eq!(sites.bj.text(left).await, ["0"; 3]);
+    assert_eq!(sites.bj.text(N).await, ["7"]);
     sites.assert_told_of_repeats();
-    wait_equal(&[&sites.replica, &sites.bj], &["shop.stock", "shop.wide", "shop.later"]).await;
 }

@@ -11,6 +11,7 @@ use crate::binlog::programs::StoredProgram;
 use crate::key_hash::KeyHash;
 use crate::scn::Scn;
 use crate::tables::TableName;
+use crate::time::Micros;
 use crate::transaction::{Body, Transaction};
 use crate::version::Version;
 
@@ -204,4 +205,25 @@ fn a_file_that_was_made_anew_under_its_name_stops_the_capture() {
         runner.read(0..1, Reading::First),
         Err(EngineError::FileReplaced { file: "binlog.000001".into() })
     );
+}
+
+/// MariaDB's primary has the time of the COMMIT in the GTID event, and its replica that of the last statement.
+#[test]
+fn a_transaction_that_is_committed_late_has_the_versions_at_a_replica_that_it_has_at_its_primary() {
+    let acts = [Act::Write(vec![1, 2]), Act::Write(vec![1])];
+    for spill_bytes in [1, NEVER_SPILLS] {
+        let at_primary = || {
+            let mut runner = Runner::new(&acts, spill_bytes);
+            let first_gtid = &mut runner.files[0][2];
+            first_gtid[..4].copy_from_slice(&1_002_u32.to_le_bytes());
+            runner
+        };
+        let (mut first, mut again) = (at_primary(), at_primary());
+        first.read(0..1, Reading::First).expect("it is understood");
+        assert_eq!(first.frames[0].header.commit_time, Micros::from_secs(1_002));
+        assert_eq!(stamped(&first.frames), stamped(&captured(&acts, spill_bytes).frames));
+        again.catalog = first.catalog.clone();
+        again.read(0..1, Reading::Again(first.stamps)).expect("it is understood");
+        assert_eq!(stamped(&again.frames), stamped(&first.frames));
+    }
 }

@@ -179,7 +179,7 @@ impl Runner {
                 assert!(self.frames.last().is_none_or(|last| last.header.scn < scn), "{scn} does not rise");
                 self.frames.push(frame);
             }
-            CaptureEffect::RecordStamp { scn, time } => drop(self.stamps.insert(scn, time)),
+            CaptureEffect::RecordStamp { scn, time, .. } => drop(self.stamps.insert(scn, time)),
             CaptureEffect::ClockJumped { .. } | CaptureEffect::MarkSeen(_) => {}
             CaptureEffect::AskClock(_) => unreachable!("these binlogs have no heartbeats"),
             CaptureEffect::SaveLogFiles(files) => self.start.files = files,
