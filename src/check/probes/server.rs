@@ -65,6 +65,14 @@ pub(super) fn standby(facts: &InstanceFacts) -> Vec<Finding> {
         let fix = "start that server with log_bin = binlog and log_slave_updates = ON";
         findings.push(Finding::error("standby-binlog", &facts.instance, what, fix));
     }
+    if facts.variable("secure_timestamp").eq_ignore_ascii_case("YES") {
+        let what = format!(
+            "{place} logs what it replicates with times of its own: once it is promoted, changes that are read again there \
+             may count twice or win over later ones"
+        );
+        let fix = "start that server with secure_timestamp = SUPER";
+        findings.push(Finding::warning("standby-timestamp", &facts.instance, what, fix));
+    }
     if facts.takes_writes() {
         let what = format!("{place} takes writes as the primary does: they would be lost or collide");
         let fix = "SET GLOBAL read_only = ON on all servers of the instance but its primary";

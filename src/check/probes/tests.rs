@@ -38,7 +38,7 @@ fn good(instance: &str, server_id: u32) -> InstanceFacts {
         ("max_allowed_packet", "16777216"),
         ("sync_binlog", "1"),
         ("innodb_flush_log_at_trx_commit", "1"),
-        ("secure_timestamp", "YES"),
+        ("secure_timestamp", "SUPER"),
         ("auto_increment_increment", "1"),
         ("auto_increment_offset", "1"),
     ];
@@ -368,10 +368,12 @@ fn clocks_packets_and_shapes_that_differ_are_found() {
 }
 
 #[test]
-fn a_standby_must_log_what_it_replicates_and_take_no_writes() {
+fn a_standby_must_log_what_it_replicates_with_its_times_and_take_no_writes() {
     let mut standby = good("sh.main", 9);
     standby.variables.insert("read_only".to_owned(), "ON".to_owned());
     assert!(super::standby(&standby).is_empty());
+    standby.variables.insert("secure_timestamp".to_owned(), "YES".to_owned());
+    assert_eq!(super::standby(&standby)[0].code, "standby-timestamp");
     standby.variables.insert("log_slave_updates".to_owned(), "OFF".to_owned());
     assert_eq!(super::standby(&standby)[0].code, "standby-binlog");
     let found = super::standby(&good("sh.main", 9));
