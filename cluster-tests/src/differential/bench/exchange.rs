@@ -1,5 +1,6 @@
 //! Waiting until all that was written has arrived, and going on after a stop.
 
+use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use mysql_async::prelude::Queryable;
@@ -17,6 +18,9 @@ const POLL: Duration = Duration::from_millis(4);
 const STATUS_EVERY: Duration = Duration::from_millis(400);
 /// Changes that may be skipped so that the next case runs on the same servers and nodes.
 const SKIPS_MAX: u32 = 12;
+
+/// By channel, source and target.
+type StoppedSince = HashMap<[String; 3], Instant>;
 
 impl Bench {
     /// Waits until each side has what the others wrote.
@@ -37,27 +41,13 @@ impl Bench {
             must(conn, &format!("INSERT INTO fence VALUES ({number}, '{}')", side.name())).await;
         }
         let began = Instant::now();
-        let (mut looked, mut stopped_since) = (began, None);
+        let (mut looked, mut stopped_since) = (began, StoppedSince::new());
         for CaseDirection { from, to, .. } in channel.directions() {
             while !self.has_arrived(from, to).await {
                 if looked.elapsed() > STATUS_EVERY {
                     looked = Instant::now();
                     self.pass_held(channel).await;
-                    match self.stopped().await? {
-                        None => stopped_since = None,
-                        // It shows so for as long as the transaction takes.
-                        Some(ChannelStatus { reason: Some(why), .. }) if why.contains("pulled again") => {
-                            stopped_since = None
-                        }
-                        Some(stopped) => {
-                            let since = *stopped_since.get_or_insert(looked);
-                            if since.elapsed() > self.waits.stop {
-                                let reason = stopped.reason.unwrap_or_default();
-                                let text = format!("{} > {}: {reason}", stopped.from, stopped.to);
-                                return Err(Difference::Stopped(text));
-                            }
-                        }
-                    }
+                    self.time_stops(&mut stopped_since).await?;
                 }
                 if began.elapsed() > self.waits.arrival {
                     let waits = self.side_line(to).await;
@@ -106,29 +96,61 @@ impl Bench {
         }
     }
 
-    /// A direction that stands still.
-    async fn stopped(&self) -> Result<Option<ChannelStatus>, Difference> {
+    /// Waits until no direction stands still for a node or a session that was killed, be it of another channel than the case's.
+    pub(super) async fn recover(&mut self) -> Result<(), Difference> {
+        let mut stopped_since = StoppedSince::new();
+        while self.is_struck {
+            self.time_stops(&mut stopped_since).await?;
+            match stopped_since.is_empty() {
+                true => self.is_struck = false,
+                false => tokio::time::sleep(STATUS_EVERY).await,
+            }
+        }
+        Ok(())
+    }
+
+    /// Each direction has a clock of its own: where sessions were killed, one after the other finds that out.
+    async fn time_stops(&self, since: &mut StoppedSince) -> Result<(), Difference> {
+        let (now, before) = (Instant::now(), std::mem::take(since));
+        for ChannelStatus { name, from, to, reason, stopped_at, .. } in self.stopped().await? {
+            let (direction, reason) = ([name, from, to], reason.unwrap_or_default());
+            // It shows so for as long as the transaction takes.
+            if reason.contains("pulled again") {
+                continue;
+            }
+            let began = before.get(&direction).copied().unwrap_or(now);
+            // Hundreds of sessions connect again at once, which takes as long as the machine is busy.
+            let recovers = self.is_struck && stopped_at.is_none();
+            if now - began > if recovers { self.waits.arrival } else { self.waits.stop } {
+                let [name, from, to] = direction;
+                return Err(Difference::Stopped(format!("{name}, {from} > {to}: {reason}")));
+            }
+            since.insert(direction, began);
+        }
+        Ok(())
+    }
+
+    /// The directions that stand still.
+    async fn stopped(&self) -> Result<Vec<ChannelStatus>, Difference> {
+        let mut stopped = Vec::new();
         for index in 0..self.servers.len() {
             let report = self.deployment.status(index).await.map_err(|error| {
                 Difference::Stopped(format!("node {index}: {error}\n{}", self.deployment.log(index)))
             })?;
             let own = |one: &ChannelStatus| one.to.starts_with(self.deployment.sites[index].name.as_str());
-            let mut stopped = report.channels.into_iter().filter(own);
-            if let Some(stopped) = stopped.find(|one| one.state == ChannelState::Stopped) {
-                return Ok(Some(stopped));
-            }
+            let channels = report.channels.into_iter();
+            stopped.extend(channels.filter(|one| own(one) && one.state == ChannelState::Stopped));
         }
-        Ok(None)
+        Ok(stopped)
     }
 
     /// Skips the changes that stand still, whose tables nobody needs any more. Tells whether
     /// another case can run.
     pub async fn go_on(&mut self) -> bool {
         for _ in 0..SKIPS_MAX {
-            match self.stopped().await {
-                Err(_) => return false,
-                Ok(Some(stopped)) => self.skip(&stopped).await,
-                Ok(None) => {}
+            let Ok(stopped) = self.stopped().await else { return false };
+            if let Some(stopped) = stopped.first() {
+                self.skip(stopped).await;
             }
             let mut arrived = true;
             for channel in self.channels.clone() {

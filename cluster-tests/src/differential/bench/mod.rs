@@ -40,6 +40,8 @@ pub struct Bench {
     fences: u32,
     waits: Waits,
     nodes_run: bool,
+    /// A node or its sessions were ended, and not all directions were seen to run since.
+    is_struck: bool,
 }
 
 /// How long to wait for what should come.
@@ -103,6 +105,7 @@ impl Bench {
             fences: 0,
             waits,
             nodes_run: true,
+            is_struck: false,
         }
     }
 
@@ -180,6 +183,7 @@ impl Bench {
             None => None,
         };
         ran.rows = self.settle(run, phases).await?;
+        self.recover().await?;
         self.checksums(run).await?;
         match case.rows {
             CaseRows::Shared => {}
@@ -227,6 +231,7 @@ impl Bench {
     }
 
     async fn kill(&mut self, side: Side, victim: Victim) {
+        self.is_struck = true;
         match victim {
             Victim::Node => {
                 self.deployment.kill9(side as usize);
@@ -240,6 +245,7 @@ impl Bench {
     async fn nodes_run(&mut self, run: bool) {
         match (self.nodes_run, run) {
             (true, false) => {
+                self.is_struck = true;
                 for index in 0..self.servers.len() {
                     self.deployment.terminate(index);
                 }
