@@ -5,6 +5,10 @@ use weft_core::capture::EngineError;
 
 use crate::ports::{BufferError, SourceError, StoreError};
 
+/// Said by an overtaken node that cannot be set back.
+pub const VERSIONS_DROPPED: &str =
+    "the event buffer does not reach back there, so all versions are dropped: run `weft verify`";
+
 /// Why a capture ended. All are tried again; what a person must see to is in the text.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum CaptureError {
@@ -18,7 +22,7 @@ pub enum CaptureError {
     Engine(#[from] EngineError),
     #[error("server {0} is not the instance's primary any more: capture goes on where that is now")]
     Moved(u32),
-    /// What was held is dropped, and capture begins where the instance says.
+    /// What was held is set back, and capture begins where the instance says.
     #[error("{0}")]
     Overtaken(String),
     #[error("{0}")]

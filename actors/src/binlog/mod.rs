@@ -5,7 +5,7 @@
 //! its own, and starts it again for ever. [`capture`] reads the dump into a [`pipe`], which runs the engine.
 //! [`restore`] brings the ledger to where the buffer ends, `regain` reads a lost end of the buffer again,
 //! `resume` finds the place in the binlog, and `starts` stores where channels begin.
-//! `readers` stops a capture whose readers have more than its server.
+//! `readers` stops a capture whose readers have more than its server, and `set_back` undoes what the site went on without.
 //! [`refill`] reads history that the buffer does not hold any more from the instance again. [`follow`] copies
 //! what another node captures, and `replace` puts a first copy in the place of what was held. [`gap`] goes on
 //! behind changes that were lost, and [`chunk`] places the rows that a copy has read.
@@ -30,6 +30,7 @@ pub(crate) mod regain;
 mod replace;
 pub mod restore;
 mod resume;
+mod set_back;
 mod stamps;
 mod starts;
 pub mod status;

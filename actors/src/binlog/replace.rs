@@ -111,8 +111,28 @@ pub(super) fn hold_ledger_alone(
     begun: &Reached,
 ) -> Result<(), CaptureError> {
     let (after, gtids) = (begun.scn, begun.gtids.to_string());
-    let mut copy =
+    let copy =
         HistoryCopy::begin(args, ToFollower::Begins { after, frames: HistoryDigest::BEGINNING, gtids })?;
+    end_with(args, copy, ledger)
+}
+
+/// Replaces the history by what a first copy of it at `end` would have been, with the ledger of that time.
+pub(super) fn hold_end_alone(
+    args: &ReplicatorArgs,
+    ledger: &Ledger,
+    end: &Reached,
+) -> Result<(), CaptureError> {
+    let (after, gtids) = (end.scn, end.gtids.to_string());
+    let frames = args.buffer.digest(after).ok_or_else(|| unreadable(format!("{after} is not held")))?;
+    let mut copy = HistoryCopy::begin(args, ToFollower::Begins { after, frames, gtids })?;
+    for entry in args.buffer.catalog().iter().take_while(|entry| entry.began.transaction() <= after) {
+        copy.keep(&FromServer::Catalog(vec![CatalogEntry::clone(entry)]))?;
+    }
+    copy.keep(&FromServer::ToFollower(Box::new(ToFollower::Files(args.store.log_files()?))))?;
+    end_with(args, copy, ledger)
+}
+
+fn end_with(args: &ReplicatorArgs, mut copy: HistoryCopy, ledger: &Ledger) -> Result<(), CaptureError> {
     for chunk in ledger.checkpoint().into_chunks() {
         copy.keep(&FromServer::ToFollower(Box::new(ToFollower::Ledger(chunk))))?;
     }

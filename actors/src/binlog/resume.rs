@@ -18,13 +18,13 @@ use weft_core::scn::Scn;
 
 use super::args::{Reached, ReplicatorArgs};
 use super::checkpoint::Checkpoints;
-use super::error::CaptureError;
+use super::error::{CaptureError, VERSIONS_DROPPED};
 use super::gap;
 use super::names::name_case;
 use super::pipe::add_to_catalog;
 use super::place::Place;
 use super::regain::regain_ledger;
-use super::replace::hold_nothing;
+use super::set_back::set_back;
 use super::starts::{self, ChannelStarts};
 use crate::metrics;
 use crate::ports::{CaptureStart, EpochStart, EventBuffer, SourceError, SourceIdentity, StreamFrom};
@@ -105,10 +105,14 @@ async fn go_on(
             Err(CaptureError::Stopped(reason))
         }
         Resume::BeforeGap(reason) => Err(SourceError::Purged(reason).into()),
-        Resume::Anew(reason) => {
-            let this = args.clone();
-            args.ledger.blocking(move || hold_nothing(&this)).await??;
-            Err(CaptureError::Overtaken(reason))
+        Resume::SetBack(reason) => {
+            let (this, begun) = (args.clone(), captured.begun.clone());
+            let has_versions = args.ledger.blocking(move || set_back(&this, &begun)).await??;
+            Err(CaptureError::Overtaken(if has_versions {
+                reason
+            } else {
+                format!("{reason}; {VERSIONS_DROPPED}")
+            }))
         }
         Resume::At { file, position } => {
             let place = Place {

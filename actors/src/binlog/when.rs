@@ -5,6 +5,7 @@ use weft_core::ddl::lineage::NAME_LINGERS_US;
 use weft_core::moment::Moment;
 use weft_core::scn::Scn;
 use weft_core::time::Micros;
+use weft_core::transaction::Transaction;
 
 use crate::ports::{BufferError, EventBuffer};
 
@@ -15,6 +16,19 @@ use crate::ports::{BufferError, EventBuffer};
 /// # Errors
 /// Those of the buffer.
 pub fn committed_by(buffer: &dyn EventBuffer, moment: Moment) -> Result<Option<Scn>, BufferError> {
+    let last = last_before(buffer, |transaction| match moment {
+        Moment::Scn(scn) => transaction.header.scn.transaction() > scn.transaction(),
+        Moment::Time(time) => transaction.header.commit_time > time,
+    })?;
+    // What is behind its beginning is all there.
+    Ok(last.or_else(|| buffer.oldest().filter(|oldest| matches!(moment, Moment::Scn(scn) if scn >= *oldest))))
+}
+
+/// The last transaction before those that are `later`, all of which follow it. None: the buffer holds no such one.
+pub(super) fn last_before(
+    buffer: &dyn EventBuffer,
+    later: impl Fn(&Transaction) -> bool,
+) -> Result<Option<Scn>, BufferError> {
     let (Some(oldest), Some(newest)) = (buffer.oldest(), buffer.newest()) else { return Ok(None) };
     let is_later = |after: Scn| -> Result<bool, BufferError> {
         let Some(frame) = buffer.reader(after)?.next()? else { return Ok(true) };
@@ -22,14 +36,10 @@ pub fn committed_by(buffer: &dyn EventBuffer, moment: Moment) -> Result<Option<S
             path: "the event buffer".to_owned(),
             cause: error.to_string(),
         })?;
-        Ok(match moment {
-            Moment::Scn(scn) => transaction.header.scn.transaction() > scn.transaction(),
-            Moment::Time(time) => transaction.header.commit_time > time,
-        })
+        Ok(later(&transaction))
     };
     if is_later(oldest)? {
-        // What is behind its beginning is all there.
-        return Ok(Some(oldest).filter(|oldest| matches!(moment, Moment::Scn(scn) if scn >= *oldest)));
+        return Ok(None);
     }
     // What follows `before` is not later, and what follows `behind` is.
     let (mut before, mut behind) = (number(oldest), number(newest));

@@ -241,6 +241,8 @@ impl EventBuffer for ModelBuffer {
         let life = self.held().life;
         let mut reader = ModelReader { buffer: self.clone(), after, life };
         reader.next_at()?;
+        // Whoever has a transaction has all its parts.
+        reader.after = if after.row == 0 { after.with_row(u32::MAX) } else { after };
         Ok(Box::new(reader))
     }
 

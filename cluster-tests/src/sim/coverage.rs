@@ -46,6 +46,10 @@ pub enum Situation {
     OldServerRead,
     /// Capture went on at another server, by GTID, in the next epoch.
     EpochRaised,
+    /// A node had come further than the one that did so, and was set back.
+    SetBack,
+    /// Its event buffer did not reach back there.
+    VersionsDropped,
     /// The connection broke between the switch and the first transaction.
     SwitchedForNothing,
     /// Capture stopped: changes that it had captured are not in the server's binlog.

@@ -107,8 +107,11 @@ impl CaptureProgress {
             beginning.log_index > 0 && held.as_ref().is_some_and(|held| held.scn.epoch < server.epoch);
         let (scn, server, gtids, overtook) = match held {
             None => (beginning, server, start.clone(), false),
-            Some(BufferedHistory { scn, gtids, newest, .. }) if scn.epoch < server.epoch => {
-                let overtook = newest.is_some_and(|newest| !start.has(&newest));
+            Some(BufferedHistory { scn, server: known, gtids, newest }) if scn.epoch < server.epoch => {
+                // A first copy has no frame that would tell, only the versions of all before it.
+                let missed_it = known.is_none_or(|known| known.epoch < server.epoch);
+                let overtook =
+                    newest.map_or(missed_it && !start.contains(&gtids), |newest| !start.has(&newest));
                 (scn, server, gtids, overtook)
             }
             Some(BufferedHistory { scn, server: known, gtids, .. }) => {
@@ -153,9 +156,9 @@ pub enum Resume {
     /// where capture had moved to it and got no further: after the GTIDs, in this epoch.
     After { gtids: GtidPosition, epoch: u32, log_base: String },
     /// What is held is not the beginning of the instance's history any more: another node, which had not come
-    /// as far, went on from before its end. It is to be dropped, as reading those transactions again would
+    /// as far, went on from before its end. It is to be set back to there, as reading those transactions again would
     /// give them other versions.
-    Anew(String),
+    SetBack(String),
     /// What is held ends before a gap that another process has skipped. Its GTIDs may name other transactions by now, so
     /// that nothing would show the gap: only a node that has the new history can go on, or an operator.
     BeforeGap(String),
@@ -278,9 +281,9 @@ fn by_gtid(captured: &CaptureProgress, answering: &Candidate, log_base: &str) ->
         };
     }
     if captured.overtook {
-        return Resume::Anew(format!(
-            "another node went on with the instance in epoch {} from '{}', before the end of what is held here: that is \
-             dropped",
+        return Resume::SetBack(format!(
+            "another node went on with the instance in epoch {} from '{}', before the end of what is held here: the rest \
+             is read again",
             captured.server.epoch, captured.begun
         ));
     }

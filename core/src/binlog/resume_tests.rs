@@ -76,13 +76,23 @@ fn a_node_that_has_all_from_before_the_switch_goes_on_in_the_same_epoch_as_the_o
 
 /// The former master had captured up to 120 when it was cut off; the follower, at 100, moved on.
 #[test]
-fn a_node_that_held_more_than_was_gone_on_with_begins_anew() {
+fn a_node_that_held_more_than_was_gone_on_with_is_set_back() {
     assert!(
-        matches!(returns(Some(held(120)), begun(2, 12), 12), Resume::Anew(why) if why.contains("epoch 2"))
+        matches!(returns(Some(held(120)), begun(2, 12), 12), Resume::SetBack(why) if why.contains("epoch 2"))
     );
     // What left no frame is read again nowhere.
     let silent = BufferedHistory { gtids: gtids("11-11-120"), ..held(100) };
     assert_eq!(returns(Some(silent), begun(2, 12), 12), after("11-11-120", 2));
+}
+
+/// It went on behind 120, and readers that had got into the other node's epoch never saw what lay between.
+#[test]
+fn so_is_one_that_has_only_a_first_copy_of_more() {
+    let copy = |newest| BufferedHistory { newest: None, ..held(newest) };
+    assert!(matches!(returns(Some(copy(120)), begun(2, 12), 12), Resume::SetBack(_)));
+    assert_eq!(returns(Some(copy(100)), begun(2, 12), 12), after("11-11-100", 2));
+    let went_on_itself = BufferedHistory { server: Some(begun(2, 12).server), ..copy(120) };
+    assert_eq!(returns(Some(went_on_itself), begun(2, 12), 12), after("11-11-120", 2));
 }
 
 #[test]

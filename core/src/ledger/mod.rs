@@ -15,7 +15,7 @@ use std::sync::Arc;
 pub use table::OWN_BLOCK_BYTES;
 
 use crate::instance::InstanceId;
-use crate::key_hash::KeyHash;
+use crate::key_hash::{KeyHash, KeyMap};
 use crate::scn::Scn;
 use crate::time::{JUMP_MAX_US, Micros};
 use crate::version::Version;
@@ -199,6 +199,21 @@ impl Ledger {
     pub fn advance(&mut self, scn: Scn) {
         self.scn = self.scn.max(scn);
         self.midway = false;
+    }
+
+    /// One that is at `scn` and this heartbeat again, where the keys had these versions, or none. The horizon stays.
+    pub(crate) fn set_back(
+        &self,
+        scn: Scn,
+        heartbeat: Option<Micros>,
+        keys: &KeyMap<Option<Version>>,
+    ) -> Ledger {
+        let without = |table: &Arc<VersionTable>| Arc::new(table.without(|key, _| keys.contains_key(&key)));
+        let mut ledger = Ledger { sub_maps: self.sub_maps.iter().map(without).collect(), ..self.clone() };
+        for (key, version) in keys.iter().filter_map(|(key, version)| Some((*key, (*version)?))) {
+            ledger.record(key, version);
+        }
+        Ledger { scn, heartbeat, first_heartbeat: None, midway: false, ..ledger }
     }
 
     /// Time of the last heartbeat seen in the binlog.

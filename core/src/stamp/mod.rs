@@ -28,6 +28,7 @@ mod passing;
 mod present;
 pub mod scan;
 mod time;
+mod undo;
 
 #[cfg(test)]
 mod tests;
@@ -43,6 +44,7 @@ pub use naming::{Naming, PlacedMark};
 pub use passing::{Passing, ScanError};
 pub use scan::{Resolved, Scanned, Scanner, UNSTAMPED};
 pub use time::{ClockQuestion, StampTime, heartbeat_time, max_known, stamp_time};
+pub use undo::Undo;
 
 use crate::instance::InstanceId;
 use crate::key_hash::KeyHash;

@@ -385,6 +385,55 @@ proptest! {
     }
 }
 
+/// A row with the key that it moves from, or a mark with the time that it names for its keys.
+type Event = Result<(u128, Option<u128>), (u64, Vec<u128>)>;
+
+fn events() -> impl Strategy<Value = Vec<Event>> {
+    let row = (1..6_u128, prop::option::weighted(0.2, 1..6_u128));
+    let mark = (95..110_u64, prop::collection::vec(1..8_u128, 0..3));
+    let event = prop_oneof![3 => row.prop_map(Ok), 1 => mark.prop_map(Err)];
+    prop::collection::vec(event, 1..6)
+}
+
+fn stamp_events((events, commit): &(Vec<Event>, u64), ledger: &mut Ledger) -> Rows {
+    let (mut all, mut marks) = (Rows::default(), Vec::new());
+    for event in events {
+        let rows_before = all.rows.len();
+        match event {
+            Ok((key, old)) => {
+                all.rows.push(row(
+                    rows_before as u32 + 1,
+                    RowKind::Update,
+                    *key,
+                    old.filter(|old| old != key),
+                ));
+            }
+            Err((time, keys)) => marks.push(PlacedMark { rows_before, ..mark(&[(there(*time), keys)], &[]) }),
+        }
+    }
+    stamp(&mut all, &marks, ledger, HERE, Micros(*commit));
+    all
+}
+
+proptest! {
+    #[test]
+    fn transactions_that_were_undone_are_stamped_as_before(
+        log in prop::collection::vec((events(), 95..110_u64), 1..10),
+        cut in any::<prop::sample::Index>(),
+    ) {
+        let (mut whole, mut undo, cut) = (Ledger::default(), Undo::default(), cut.index(log.len()));
+        let first: Vec<Rows> = log.iter().map(|one| stamp_events(one, &mut whole)).collect();
+        first[cut..].iter().for_each(|rows| undo.rows_go(rows));
+        let mut ledger = undo.ledger_at(Scn::ZERO, &whole);
+        for (one, first) in log.iter().zip(&first).skip(cut) {
+            prop_assert_eq!(&stamp_events(one, &mut ledger), first);
+        }
+        for key in (1..8).map(KeyHash) {
+            prop_assert_eq!(ledger.newest(&key), whole.newest(&key));
+        }
+    }
+}
+
 #[test]
 fn rows_without_a_primary_key_do_not_touch_the_ledger() {
     let mut ledger = Ledger::default();

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use weft_actors::binlog::error::VERSIONS_DROPPED;
 use weft_actors::node::post::Post;
 use weft_actors::report::status::DirectionStatus;
 use weft_core::scn::Scn;
@@ -17,6 +18,22 @@ const BEFORE_BUFFER: &str = "older than the event buffer";
 pub fn halted(post: &Post) -> Option<String> {
     let health = post.captured.as_ref()?.args.board.get();
     health.standstill.filter(|why| health.lacks_history || why.contains(BEGIN_ANEW))
+}
+
+/// Looks at whoever serves where another node may have gone on at a promoted server.
+///
+/// # Errors
+/// The run is at the limit of the guarantees.
+pub fn overtaken(post: &Post) -> Result<(), Failure> {
+    let Some(why) = post.captured.as_ref().and_then(|captured| captured.args.board.get().reason) else {
+        return Ok(());
+    };
+    if why.contains(VERSIONS_DROPPED) {
+        saw(Situation::VersionsDropped);
+        return Err(Failure::new(Broken::AtLimit, why));
+    }
+    saw_if(why.contains("the rest is read again"), Situation::SetBack);
+    Ok(())
 }
 
 /// Whether the direction wants history that neither the event buffer nor the source has any more.

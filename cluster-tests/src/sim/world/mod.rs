@@ -52,17 +52,28 @@ pub struct RunSummary {
     transactions: usize,
     /// From the last fault until all was at rest.
     settled_ms: u64,
-    /// Something stands still until a person comes, as it has to.
-    is_stopped: bool,
+    end: RunEnd,
     coverage: Coverage,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum RunEnd {
+    Equal,
+    /// Something stands still until a person comes, as it has to.
+    Stopped,
+    /// See [`Broken::AtLimit`].
+    AtLimit,
 }
 
 /// Two lines: the coverage, and the rest.
 impl fmt::Display for RunSummary {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let RunSummary { seed, scene, shape, digest, faults, transactions, settled_ms, is_stopped, coverage } =
-            self;
-        let end = if *is_stopped { "stopped as it must" } else { "equal" };
+        let RunSummary { seed, scene, shape, digest, faults, transactions, settled_ms, end, coverage } = self;
+        let end = match end {
+            RunEnd::Equal => "equal",
+            RunEnd::Stopped => "stopped as it must",
+            RunEnd::AtLimit => "not judged behind a limit",
+        };
         write!(
             out,
             "{coverage}\nseed {seed}: {scene:?} {shape:?}, {faults} faults, {transactions} transactions, {end} after \
@@ -154,13 +165,10 @@ impl World {
     fn run(&mut self, seed: u64) -> Result<RunSummary, Failure> {
         self.journal.note(format!("{:?}", self.setup));
         let mut faults = Faults::new(&self.setup, &mut self.rng);
-        self.load_until(self.setup.load_ms, &mut faults)?;
-        let settled_ms = self.settle()?;
-        let mut is_stopped = self.compare()?;
-        if is_stopped && self.setup.scene == Scene::Gap {
-            self.begin_anew(&mut faults)?;
-            is_stopped = false;
-        }
+        let (end, settled_ms) = match self.play(&mut faults) {
+            Err(Failure { broken: Broken::AtLimit, .. }) => (RunEnd::AtLimit, 0),
+            played => played?,
+        };
         let instances = self.sites.iter().flat_map(|site| &site.instances);
         Ok(RunSummary {
             seed,
@@ -170,9 +178,21 @@ impl World {
             faults: faults.count,
             transactions: instances.map(|one| one.instance.server().database.binlog.len()).sum(),
             settled_ms,
-            is_stopped,
+            end,
             coverage: Coverage::of_this_run(),
         })
+    }
+
+    /// How it ends, and how many milliseconds after the last fault all was at rest.
+    fn play(&mut self, faults: &mut Faults) -> Result<(RunEnd, u64), Failure> {
+        self.load_until(self.setup.load_ms, faults)?;
+        let settled_ms = self.settle()?;
+        let end = match self.compare()? {
+            true if self.setup.scene == Scene::Gap => self.begin_anew(faults).map(|()| RunEnd::Equal)?,
+            true => RunEnd::Stopped,
+            false => RunEnd::Equal,
+        };
+        Ok((end, settled_ms))
     }
 
     /// Applications write and things fail, until so many milliseconds after the run began.

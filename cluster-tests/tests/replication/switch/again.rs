@@ -4,14 +4,16 @@ use cluster_tests::nodes::wait_equal;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 
-use super::{Sites, both};
-use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, SH, insert_many, wait_rows};
+use super::{Sites, both, copy_directory};
+use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, SH, insert_many, wait_metric, wait_rows};
+use crate::refill::wait_captured;
 
 on_both_flavours! {
     an_increment_that_comes_again_counts_once
     a_change_that_comes_again_overturns_nothing_that_was_made_upon_it
     a_transaction_that_was_committed_late_keeps_its_version
     one_way_neither_rows_nor_statements_are_applied_again
+    a_node_that_had_come_further_than_the_one_that_went_on_keeps_its_versions
 }
 
 const STOCK: &str = "CREATE DATABASE shop; CREATE TABLE shop.stock (id INT PRIMARY KEY, n INT NOT NULL); \
@@ -118,4 +120,42 @@ async fn one_way_neither_rows_nor_statements_are_applied_again(flavour: Flavour)
     assert_eq!(sites.bj.text(left).await, ["0"; 3]);
     assert_eq!(sites.bj.text(N).await, ["7"]);
     sites.assert_told_of_repeats();
+}
+
+/// Two data directories take turns, as two nodes of a site do that never hear of each other.
+async fn a_node_that_had_come_further_than_the_one_that_went_on_keeps_its_versions(flavour: Flavour) {
+    let mut sites = Sites::of(flavour, STOCK, BOTH_WAYS, both).await;
+    let data = sites.deployment.sites[SH].data.clone();
+    let [behind, further] = ["behind", "further"].map(|name| sites.deployment.directory.path().join(name));
+    // Where a server logs this time, only the ledger lifts later changes of the row above it.
+    sites.bj.execute("SET timestamp = UNIX_TIMESTAMP() + 300; UPDATE shop.stock SET n = 1").await;
+    wait_rows(&sites.primary, N, &["1"]).await;
+    wait_captured(&sites.deployment, &sites.primary).await;
+    sites.deployment.kill9(SH);
+    copy_directory(&data, &behind);
+    sites.deployment.start(SH);
+    sites.primary.execute("UPDATE shop.stock SET n = 2").await;
+    wait_rows(&sites.bj, N, &["2"]).await;
+    sites.deployment.terminate(SH);
+    sites.wait_replicated().await;
+    sites.primary.kill9();
+    sites.promote().await;
+    std::fs::rename(&data, &further).expect("beside it");
+    std::fs::rename(&behind, &data).expect("beside it");
+    sites.deployment.start(SH);
+    sites.deployment.wait_ready(SH).await;
+    wait_metric(&sites.deployment, SH, "weft_binlog_source_switches_total", |count| count == 1.0).await;
+    sites.deployment.kill9(SH);
+    std::fs::rename(&data, &behind).expect("beside it");
+    std::fs::rename(&further, &data).expect("beside it");
+    sites.deployment.start(SH);
+    sites.replica.execute("UPDATE shop.stock SET n = 3").await;
+    wait_rows(&sites.bj, N, &["3"]).await;
+    sites.bj.execute("UPDATE shop.stock SET n = 4").await;
+    wait_rows(&sites.replica, N, &["4"]).await;
+    for server in [&sites.replica, &sites.bj] {
+        assert_eq!(server.text("SELECT verdict FROM weft.conflict").await, [""; 0]);
+    }
+    let log = sites.deployment.log(SH);
+    assert!(log.contains("the rest is read again") && !log.contains("versions are dropped"), "{log}");
 }

@@ -1,0 +1,125 @@
+//! Another node, which had not come as far as this one, went on at another server. Readers may have got into its epoch, so what
+//! is held beyond its beginning has to come again behind them, and with the versions that other sites have of it.
+
+use weft_core::buffer::frame;
+use weft_core::buffer::restore::LostVersions;
+use weft_core::gtid::GtidPosition;
+use weft_core::scn::Scn;
+use weft_core::stamp::Undo;
+use weft_core::transaction::Transaction;
+
+use super::args::{Reached, ReplicatorArgs};
+use super::error::CaptureError;
+use super::replace::{hold_end_alone, hold_nothing};
+use super::when::last_before;
+
+/// Makes this a node that had come to `begun` and no further; whether it could. One whose buffer does not reach back there holds
+/// nothing afterwards. Waits for disks.
+pub(super) fn set_back(args: &ReplicatorArgs, begun: &GtidPosition) -> Result<bool, CaptureError> {
+    let Some(to) = end_of(args, begun)? else { return hold_nothing(args).map(|()| false) };
+    let mut undo = Undo::default();
+    // From the beginning of its file, for the last heartbeat before it.
+    let file = Scn::of_transaction(to.epoch, to.log_index, 0);
+    let mut reader = args.buffer.reader(args.buffer.oldest().map_or(file, |oldest| oldest.max(file)))?;
+    while let Some(bytes) = reader.next()? {
+        let transaction = frame::decode(&bytes)?;
+        match transaction.header.scn.transaction() <= to {
+            true => undo.stays(&transaction),
+            false => undo.goes(&transaction),
+        }
+    }
+    let ledger = undo.ledger_at(to, &args.ledger.read());
+    hold_end_alone(args, &ledger, &Reached { scn: to, gtids: begun.clone() }).map(|()| true)
+}
+
+/// Where these GTIDs end in the buffer; None: before all that it tells of.
+fn end_of(args: &ReplicatorArgs, begun: &GtidPosition) -> Result<Option<Scn>, CaptureError> {
+    let buffer = args.buffer.as_ref();
+    if !args.reached.get().gtids.contains(begun) {
+        return Ok(None);
+    }
+    let is_beyond = |one: &Transaction| one.header.gtid.as_ref().is_some_and(|gtid| !begun.has(gtid));
+    let is_whole = |oldest: &Scn| LostVersions::between(None, *oldest, buffer.digest(*oldest)).is_none();
+    Ok(last_before(buffer, is_beyond)?.or_else(|| buffer.oldest().filter(is_whole)))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use weft_core::key_hash::KeyHash;
+    use weft_core::ledger::LedgerView;
+
+    use super::*;
+    use crate::binlog::restore::{Restored, restore_ledger};
+    use crate::testing::buffer::ModelBuffer;
+    use crate::testing::captured::{Logged, capture};
+    use crate::testing::site::SiteNode;
+    use crate::testing::store::ModelStore;
+    use crate::testing::transactions::scn;
+
+    const HEARTBEAT: &[u8] = &[];
+
+    /// Rows rise above each other, and the heartbeat before it cuts the time that a session has set.
+    fn log() -> Vec<Logged> {
+        let transactions: [(&[u8], u64); 8] = [
+            (HEARTBEAT, 499),
+            (&[1], 520),
+            (&[1, 2, 1], 500),
+            (HEARTBEAT, 501),
+            (&[3], 9_000),
+            (&[2, 4], 502),
+            (HEARTBEAT, 503),
+            (&[3, 1], 503),
+        ];
+        let logged = |((keys, second), number): ((&[u8], u64), u64)| Logged {
+            number,
+            keys: keys.to_vec(),
+            second,
+            part_rows: 2,
+            table: number as u8 / 4,
+        };
+        transactions.into_iter().zip(1..).map(logged).collect()
+    }
+
+    fn process((buffer, store): &(ModelBuffer, ModelStore)) -> Arc<ReplicatorArgs> {
+        let args = SiteNode::start("a", Arc::new(buffer.clone()), store.clone()).args;
+        assert!(matches!(restore_ledger(&args), Ok(Restored::To(_))));
+        args
+    }
+
+    fn up_to(number: u64) -> GtidPosition {
+        format!("0-1-{number}").parse().expect("a position")
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn what_is_read_again_gets_the_frames_that_it_had_also_behind_a_kill() {
+        for (begun, is_killed) in (1..8).flat_map(|begun| [(begun, false), (begun, true)]) {
+            let disk = Default::default();
+            let first = process(&disk);
+            capture(&first, &log());
+            let (history, catalog) = (first.buffer.digest(scn(8)), first.buffer.catalog());
+            assert!(set_back(&first, &up_to(begun)).expect("memory takes it"));
+            let second = if is_killed { process(&disk) } else { first };
+            assert_eq!(second.reached.get(), Reached { scn: scn(begun), gtids: up_to(begun) });
+            assert!(second.buffer.reader(scn(begun)).is_ok(), "readers that had come as far go on");
+            capture(&second, &log());
+            assert_eq!(
+                (second.buffer.digest(scn(8)), second.buffer.catalog()),
+                (history, catalog),
+                "{begun}"
+            );
+        }
+    }
+
+    /// Its rows would rise above what the ledger knows of the frames that are gone.
+    #[tokio::test(start_paused = true)]
+    async fn a_node_whose_buffer_begins_later_holds_nothing() {
+        let disk = Default::default();
+        let node = process(&disk);
+        capture(&node, &log());
+        disk.0.forget_up_to(scn(3));
+        assert!(!set_back(&node, &up_to(2)).expect("memory takes it"));
+        assert_eq!((node.buffer.newest(), node.ledger.read().newest(&KeyHash(2))), (None, None));
+    }
+}
