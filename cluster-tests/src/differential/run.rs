@@ -153,7 +153,8 @@ async fn fail(mut bench: Bench, case: &Case, first: Difference, test: &str) -> !
     if !first.shrinks() || std::env::var_os("WEFT_WHOLE").is_some() {
         panic!("seed {}: {first}\n{}\n{again}", case.seed, script(case, &LeftOut::new(), &names));
     }
-    eprintln!("seed {}: {first}{again}\nnow without what it does not need …", case.seed);
+    // What hangs on timing may not come again, and the smaller cases fill the logs.
+    eprintln!("seed {}: {first}{again}\n{}now without what it does not need …", case.seed, bench.logs());
     bench.hurry();
     let mut stands_still = first.stands_still();
     let mut last = first.clone();

@@ -19,7 +19,7 @@ use self::journal::Journal;
 use super::case::statement::BALLAST;
 use super::case::{Case, CaseDirection, CaseRows, Channel, LeftOut, Side, Victim};
 use super::report::Difference;
-use crate::nodes::{Deployment, PATIENCE};
+use crate::nodes::{Deployment, PATIENCE, tail};
 use crate::servers::{Flavour, Server, ServerOptions, kill_sessions};
 use crate::wait::wait_until;
 
@@ -121,6 +121,14 @@ impl Bench {
     /// Waits less from now on: what is looked for was seen before.
     pub fn hurry(&mut self) {
         self.waits = Waits { arrival: Duration::from_secs(20), stop: Duration::from_secs(3) };
+    }
+
+    /// The end of each node's log.
+    pub fn logs(&self) -> String {
+        let of_side = |side: &Side| {
+            format!("--- the log of {} then:\n{}\n", side.name(), tail(&self.deployment.log(*side as usize)))
+        };
+        self.sides().iter().map(of_side).collect()
     }
 
     /// Cases that ran on it so far.
