@@ -140,6 +140,11 @@ fn what_a_server_loses_comes_again_or_stops_its_capture() {
 }
 
 #[test]
+fn a_node_that_another_has_overtaken_gives_the_same_versions_again() {
+    holds(Scene::Overtaken, &[Shape::Pair, Shape::OneWay, Shape::Chain], 6, &[SetBack]);
+}
+
+#[test]
 fn sites_go_on_behind_a_gap_when_an_operator_says_so() {
     let situations = [BegunAnew, KilledAtGapEnd, GapSkipped, GapWriteReplaced];
     holds(Scene::Gap, &[Shape::Pair, Shape::Mesh, Shape::Chain], 6, &situations);

@@ -19,6 +19,8 @@ pub enum Scene {
     TakeOver,
     /// The same with leases that last too long: only the fences at the databases stand between two owners.
     TwoOwners,
+    /// Three nodes a site: one that lags goes on at a promoted replica, and is gone before the others have its history.
+    Overtaken,
     /// One node a site, as in all that follow: nodes, databases and connections die.
     Crashes,
     /// All sites write the same few rows as fast as they can, and little fails.
@@ -41,7 +43,7 @@ pub enum Scene {
 
 impl Scene {
     fn has_one_node(self) -> bool {
-        !matches!(self, Scene::Cluster | Scene::TakeOver | Scene::TwoOwners)
+        !matches!(self, Scene::Cluster | Scene::TakeOver | Scene::TwoOwners | Scene::Overtaken)
     }
 
     /// The shapes that a seed chooses from.
@@ -49,7 +51,7 @@ impl Scene {
         use Shape::*;
         match self {
             Scene::Cluster => &[Single, Single, OneWay, Pair, Pair, Chain],
-            Scene::TakeOver | Scene::TwoOwners => &[OneWay, Pair, Pair, Mesh, Chain],
+            Scene::TakeOver | Scene::TwoOwners | Scene::Overtaken => &[OneWay, Pair, Pair, Mesh, Chain],
             // Who joins does not know the versions of what it begins with: its clock must have passed them.
             Scene::Clocks => &[Pair, Pair, Mesh, Chain, LongChain, Star, Tail],
             Scene::Conflicts | Scene::Window => &[Pair, Mesh, Chain, LongChain, Star, Tail, Changing],
@@ -222,7 +224,7 @@ impl Setup {
         setup.fit_scene(rng);
         // A follower is behind at any time, which no fault can be told to spare.
         let has_followers = matches!(scene, Scene::Cluster | Scene::TakeOver) && setup.nodes > 2;
-        setup.loses_racks =
+        setup.loses_racks |=
             setup.fails_over || has_followers && !setup.may_apply_again() && rng.random_bool(0.4);
         setup
     }
@@ -242,6 +244,16 @@ impl Setup {
                 // A first leader waits for a lease before it plans.
                 (self.calm_ms, self.load_ms) = (6_000, 19_000);
                 (self.tick_ms, self.fault_every_ms) = (10, 1_000);
+            }
+            Scene::Overtaken => {
+                (self.nodes, self.loses_racks) = (3, true);
+                (self.tick_ms, self.calm_ms, self.load_ms) = (10, 6_000, rng.random_range(15_000..22_000));
+                self.fault_every_ms = self.fault_every_ms.min(1_000);
+                // Nodes are away for longer than a small buffer reaches back, and most such runs end in a stop.
+                self.buffer_ms = self.buffer_ms.filter(|_| rng.random_bool(0.3));
+                if self.may_apply_again() {
+                    self.consistency = Consistency::Transaction;
+                }
             }
             Scene::Crashes | Scene::Merge => {}
             Scene::Copy => (self.eras, self.apart) = (10, false),

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use weft_actors::binlog::args::ReplicatorArgs;
 use weft_actors::ports::FrameRef;
 use weft_core::buffer::frame;
+use weft_core::catalog::UNLISTED;
 use weft_core::gtid::Gtid;
 use weft_core::key_hash::KeyHash;
 use weft_core::scn::{LogPosition, Scn};
-use weft_core::transaction::{RowKind, Transaction, TransactionHeader};
+use weft_core::transaction::{Body, RowKind, Transaction, TransactionHeader};
 use weft_core::version::Version;
 
 use super::{Broken, Failure};
@@ -110,8 +111,12 @@ impl FrameOracle {
         if *known == bytes {
             return Ok(None);
         }
-        // Another server has other positions, and a ledger that has forgotten a key knows no base.
         let known = decode(known);
+        // A node that began an epoch and captured nothing in it has an entry more in its catalog.
+        if server.retired.is_some() && known.iter().map(without_ids).eq(frames.iter().map(without_ids)) {
+            return Ok(None);
+        }
+        // Another server has other positions, and a ledger that has forgotten a key knows no base.
         let may_differ =
             known[0].header.scn.epoch != scn.epoch || setup.scene == Scene::Window || self.may_lack_bases;
         if may_differ && stamps(&known) == stamps(&frames) {
@@ -147,6 +152,15 @@ pub fn waits(instance: &Instance, args: &ReplicatorArgs, frame: FrameRef) -> Res
 
 fn decode(frames: &[FrameRef]) -> Vec<Transaction> {
     frames.iter().map(|bytes| frame::decode(bytes).expect("buffers hold sound frames")).collect()
+}
+
+fn without_ids(frame: &Transaction) -> Transaction {
+    let mut frame = frame.clone();
+    frame.header.format = UNLISTED;
+    if let Body::Rows(rows) = &mut frame.header.body {
+        rows.tables.iter_mut().for_each(|table| table.version = UNLISTED);
+    }
+    frame
 }
 
 fn stamps(frames: &[Transaction]) -> Vec<(KeyHash, Version, RowKind)> {

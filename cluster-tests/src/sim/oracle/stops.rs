@@ -20,22 +20,6 @@ pub fn halted(post: &Post) -> Option<String> {
     health.standstill.filter(|why| health.lacks_history || why.contains(BEGIN_ANEW))
 }
 
-/// Looks at whoever serves where another node may have gone on at a promoted server.
-///
-/// # Errors
-/// The run is at the limit of the guarantees.
-pub fn overtaken(post: &Post) -> Result<(), Failure> {
-    let Some(why) = post.captured.as_ref().and_then(|captured| captured.args.board.get().reason) else {
-        return Ok(());
-    };
-    if why.contains(VERSIONS_DROPPED) {
-        saw(Situation::VersionsDropped);
-        return Err(Failure::new(Broken::AtLimit, why));
-    }
-    saw_if(why.contains("the rest is read again"), Situation::SetBack);
-    Ok(())
-}
-
 /// Whether the direction wants history that neither the event buffer nor the source has any more.
 pub fn lacks_history(status: &DirectionStatus) -> bool {
     status.reason.as_ref().is_some_and(|why| why.contains(BEFORE_BUFFER) && why.contains(BEGIN_ANEW))
@@ -55,9 +39,27 @@ pub struct StopOracle {
     /// By source: the change that the direction stood at, and why it stood.
     seen: BTreeMap<String, (Option<Scn>, Option<String>)>,
     was_halted: bool,
+    was_set_back: bool,
 }
 
 impl StopOracle {
+    /// For where another node may have gone on at a promoted server.
+    ///
+    /// # Errors
+    /// The run is at the limit of the guarantees.
+    pub fn overtaken(&mut self, post: &Post) -> Result<(), Failure> {
+        let why =
+            post.captured.as_ref().and_then(|captured| captured.args.board.get().reason).unwrap_or_default();
+        if why.contains(VERSIONS_DROPPED) {
+            saw(Situation::VersionsDropped);
+            return Err(Failure::new(Broken::AtLimit, why));
+        }
+        let is_set_back = why.contains("the rest is read again");
+        saw_if(is_set_back && !self.was_set_back, Situation::SetBack);
+        self.was_set_back = is_set_back;
+        Ok(())
+    }
+
     /// Gives what is new.
     ///
     /// # Errors

@@ -112,6 +112,7 @@ fn kinds(setup: &Setup) -> Vec<FaultKind> {
     ];
     match setup.scene {
         Scene::TakeOver | Scene::TwoOwners => kinds = vec![FreezeServing, IsolateServing],
+        Scene::Overtaken => kinds.extend([LoseRack; 12]),
         Scene::Cluster => kinds.extend([Kill, FreezeServing, IsolateServing, Partition, Partition]),
         Scene::Copy => kinds.extend([Kill, ResetLinks, Promote, CrashServer]),
         Scene::Crashes => kinds.extend([Kill, PowerOff, ResetLinks, ResetLinks, ResetLinks]),
@@ -208,6 +209,19 @@ impl Faults {
         self.count += 1;
         self.after(soon_ms, FaultEvent::Node(site, node, ends));
         self.after(soon_ms + rng.random_range(50..3_000), FaultEvent::Node(site, node, NodeEvent::Start));
+    }
+
+    /// A node that has just begun an epoch reaches the other sites, but no more its own, where all come back.
+    pub fn hide_epoch(&mut self, sites: &[ModelSite], (site, node): (usize, usize), rng: &mut StdRng) {
+        let (mut others, lasts_ms) = (nodes(&sites[site]), rng.random_range(3_000..6_000));
+        self.count += 1;
+        self.away_until.insert(site, now_ms() + lasts_ms);
+        (0..others.len()).for_each(|any| self.after(0, FaultEvent::Node(site, any, NodeEvent::Start)));
+        self.cut(lasts_ms, both_ways(&[others.remove(node)], &others));
+        if let Some(soon_ms) = one_of(rng, &[None, Some(0), Some(100), Some(600)]) {
+            self.after(soon_ms, FaultEvent::Node(site, node, NodeEvent::Kill));
+            self.after(lasts_ms, FaultEvent::Node(site, node, NodeEvent::Start));
+        }
     }
 
     /// All that still ends, at once.
@@ -310,11 +324,12 @@ impl Faults {
             FaultKind::LoseRack => {
                 let (mut warning_ms, mut lasts_ms) = (0, lasts_ms);
                 if setup.nodes > 1 {
-                    if !self.takes_away(site, seconds_ms) {
+                    lasts_ms = if setup.scene == Scene::Overtaken { 2 * seconds_ms } else { seconds_ms };
+                    if !self.takes_away(site, lasts_ms) {
                         return;
                     }
                     // Its followers fall behind the other sites.
-                    (warning_ms, lasts_ms) = (one_of(rng, &[0, 100, 600]), seconds_ms);
+                    warning_ms = one_of(rng, &[0, 100, 600]);
                     let mut others = nodes(&sites[site]);
                     self.cut(warning_ms, both_ways(&[others.remove(serving)], &others));
                 }

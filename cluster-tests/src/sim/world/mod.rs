@@ -200,6 +200,9 @@ impl World {
         self.sites.iter_mut().for_each(|site| site.begin_load(&self.setup));
         while now_ms() < end_ms {
             self.strike_at_gap_ends(faults);
+            if self.setup.scene == Scene::Overtaken {
+                self.strike_at_new_epochs(faults);
+            }
             while let Some(event) = faults.next(&self.setup, &self.sites, &mut self.rng) {
                 self.strike(&event)?;
             }

@@ -83,6 +83,8 @@ pub struct WatchedInstance {
     pub ledger: (Micros, usize),
     /// How often it had begun anew then.
     pub gap_ends: usize,
+    /// The epoch that its history was in; None: it had not begun.
+    pub epoch: Option<u32>,
 }
 
 impl ModelSite {
@@ -117,6 +119,7 @@ impl ModelSite {
                 stops: StopOracle::default(),
                 ledger: (Micros::ZERO, 0),
                 gap_ends: 0,
+                epoch: None,
             }
         });
         let joins_later = setup.shape == Shape::Changing && !topology.has(site);

@@ -9,7 +9,7 @@ use weft_core::buffer::frame;
 use weft_core::scn::Scn;
 
 use super::World;
-use super::faults::{FaultEvent, NodeEvent, ServerEvent};
+use super::faults::{FaultEvent, Faults, NodeEvent, ServerEvent};
 use super::site::{ModelSite, WatchedInstance};
 use crate::sim::coverage::{Situation, saw, saw_if};
 use crate::sim::instance::ModelServer;
@@ -40,6 +40,22 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    /// The moment between an epoch's beginning and its first copy is too short for a fault that is drawn by the clock.
+    pub(super) fn strike_at_new_epochs(&mut self, faults: &mut Faults) {
+        for site in 0..self.sites.len() {
+            let one = &mut self.sites[site].instances[0];
+            let Some(epoch) = one.instance.server().capture.as_ref().map(|start| start.epoch) else {
+                continue;
+            };
+            if one.epoch.replace(epoch).is_some_and(|before| before < epoch)
+                && let Some(node) = one.serving.node()
+                && self.rng.random_bool(0.8)
+            {
+                faults.hide_epoch(&self.sites, (site, node), &mut self.rng);
+            }
+        }
     }
 
     fn strike_node(&mut self, site: usize, node: usize, event: NodeEvent) {

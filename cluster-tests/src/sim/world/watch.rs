@@ -5,7 +5,7 @@ use weft_core::ledger::LedgerView;
 use super::World;
 use super::site::ModelSite;
 use crate::sim::coverage::{Situation, saw_if};
-use crate::sim::oracle::{Broken, Failure, frames, stops};
+use crate::sim::oracle::{Broken, Failure, frames};
 use crate::sim::setup::Scene;
 use crate::sim::time::BEGINNING;
 use crate::sim::topology::InstancePlace;
@@ -43,7 +43,7 @@ impl World {
                     {
                         claims.push((epoch, node));
                         if self.setup.loses_racks {
-                            stops::overtaken(&process.posts()[one.instance.place.group])?;
+                            one.stops.overtaken(&process.posts()[one.instance.place.group])?;
                         }
                     }
                 }
