@@ -21,6 +21,9 @@ use super::checkpoint::Checkpoints;
 use super::error::CaptureError;
 use crate::ports::{BufferError, Spill, SpilledChunks};
 
+/// Raised stamps in one part.
+const STAMPS_MAX: usize = 4096;
+
 /// What came of a copy so far.
 pub(super) struct HistoryCopy {
     parts: Box<dyn Spill>,
@@ -127,6 +130,14 @@ pub(super) fn hold_end_alone(
     let mut copy = HistoryCopy::begin(args, ToFollower::Begins { after, frames, gtids })?;
     for entry in args.buffer.catalog().iter().take_while(|entry| entry.began.transaction() <= after) {
         copy.keep(&FromServer::Catalog(vec![CatalogEntry::clone(entry)]))?;
+    }
+    let mut stamped = Scn::ZERO;
+    loop {
+        let mut stamps = args.store.stamps_after(stamped, STAMPS_MAX)?;
+        stamps.retain(|(scn, _)| *scn <= after);
+        let Some((last, _)) = stamps.last() else { break };
+        stamped = *last;
+        copy.keep(&FromServer::ToFollower(Box::new(ToFollower::Stamps(stamps))))?;
     }
     copy.keep(&FromServer::ToFollower(Box::new(ToFollower::Files(args.store.log_files()?))))?;
     end_with(args, copy, ledger)

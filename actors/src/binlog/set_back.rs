@@ -112,6 +112,18 @@ mod tests {
         }
     }
 
+    /// Readers that are further behind get it from the archive.
+    #[tokio::test(start_paused = true)]
+    async fn what_lies_before_keeps_its_raised_stamps() {
+        let node = process(&Default::default());
+        capture(&node, &log());
+        let stamps = || node.store.stamps_after(Scn::ZERO, usize::MAX).expect("memory has them");
+        let (before, beyond): (Vec<_>, Vec<_>) = stamps().into_iter().partition(|(at, _)| *at <= scn(5));
+        assert!(!before.is_empty() && !beyond.is_empty());
+        assert!(set_back(&node, &up_to(5)).expect("memory takes it"));
+        assert_eq!(stamps(), before);
+    }
+
     /// Its rows would rise above what the ledger knows of the frames that are gone.
     #[tokio::test(start_paused = true)]
     async fn a_node_whose_buffer_begins_later_holds_nothing() {

@@ -364,7 +364,7 @@ async fn a_node_that_comes_back_as_it_was_before_a_switch_captures_what_it_lacks
     }
 }
 
-fn copy_directory(from: &std::path::Path, to: &std::path::Path) {
+pub fn copy_directory(from: &std::path::Path, to: &std::path::Path) {
     let copied = std::process::Command::new("cp").arg("-a").args([from, to]).status();
     assert!(copied.expect("cp is there").success());
 }

@@ -6,12 +6,13 @@ use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use cluster_tests::wait::wait_until;
 
 use super::site::{TABLE, wait_replicated, with_standby};
-use crate::pair::{BJ, ONE_WAY, Pair, SH};
+use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_metric, wait_rows};
 use crate::refill::{purge, wait_captured};
-use crate::switch::promote;
+use crate::switch::{copy_directory, promote};
 
 on_both_flavours! {
     a_site_that_was_away_gets_what_left_the_buffer_from_a_dead_primary_and_a_purged_one
+    a_site_that_was_away_gets_the_first_versions_from_a_node_that_was_set_back
     capture_that_was_behind_reads_what_is_purged_from_the_archive
 }
 
@@ -36,6 +37,25 @@ async fn wait_archived(nodes: &Deployment, server: &Server) {
     .await;
 }
 
+fn name_both(nodes: &Deployment, first: &Server, second: &Server) {
+    let text = std::fs::read_to_string(nodes.config()).expect("readable");
+    let urls = format!("urls = {:?}", [first.url(), second.url()]);
+    std::fs::write(nodes.config(), text.replace(&format!("url = \"{}\"", first.url()), &urls))
+        .expect("writable");
+}
+
+async fn kill_when_all_is_read(nodes: &Deployment, first: &mut Server, second: &Server) {
+    let mut lock = first.conn().await;
+    mysql_async::prelude::Queryable::query_drop(&mut lock, "FLUSH TABLES WITH READ LOCK")
+        .await
+        .expect("it is root");
+    wait_replicated(first, second).await;
+    wait_captured(nodes, first).await;
+    // It has a dump of its own, and nobody is led over the switch if it lacks a heartbeat that was captured.
+    wait_archived(nodes, first).await;
+    first.kill9();
+}
+
 async fn a_site_that_was_away_gets_what_left_the_buffer_from_a_dead_primary_and_a_purged_one(
     flavour: Flavour,
 ) {
@@ -47,10 +67,7 @@ async fn a_site_that_was_away_gets_what_left_the_buffer_from_a_dead_primary_and_
     let more = format!("{ONE_WAY}{KEPT}[feeds.bulk]\nfrom = 'sh.main'\ntables = ['bulk.*']\n");
     let mut nodes =
         Deployment::new(&["sh", "bj"], &[&first, &bj], "buffer = '256MiB'\nsegment = '16MiB'", &more);
-    let text = std::fs::read_to_string(nodes.config()).expect("readable");
-    let urls = format!("urls = {:?}", [first.url(), second.url()]);
-    std::fs::write(nodes.config(), text.replace(&format!("url = \"{}\"", first.url()), &urls))
-        .expect("writable");
+    name_both(&nodes, &first, &second);
     nodes.start_all().await;
     first.execute("INSERT INTO shop.t VALUES (1, 'seen')").await;
     wait_equal(&[&first, &bj], &["shop.t"]).await;
@@ -62,15 +79,7 @@ async fn a_site_that_was_away_gets_what_left_the_buffer_from_a_dead_primary_and_
         )
         .await;
     first.execute("FLUSH BINARY LOGS").await;
-    let mut lock = first.conn().await;
-    mysql_async::prelude::Queryable::query_drop(&mut lock, "FLUSH TABLES WITH READ LOCK")
-        .await
-        .expect("it is root");
-    wait_replicated(&first, &second).await;
-    wait_captured(&nodes, &first).await;
-    // It has a dump of its own, and nobody is led over the switch if it lacks a heartbeat that was captured.
-    wait_archived(&nodes, &first).await;
-    first.kill9();
+    kill_when_all_is_read(&nodes, &mut first, &second).await;
     promote(&second).await;
     second.execute("INSERT INTO shop.t VALUES (3, 'second'); UPDATE shop.t SET v = CONCAT(v, '?')").await;
     for id in 0..17 {
@@ -84,6 +93,49 @@ async fn a_site_that_was_away_gets_what_left_the_buffer_from_a_dead_primary_and_
     wait_equal(&[&second, &bj], &["shop.t"]).await;
     assert_eq!(bj.text("SELECT * FROM shop.t").await, ["2|first!?", "3|second?"]);
     assert!(nodes.log(SH).matches(FROM_ARCHIVE).count() >= 2, "once for each server");
+}
+
+/// Two data directories take turns, as two nodes of a site do that never hear of each other.
+async fn a_site_that_was_away_gets_the_first_versions_from_a_node_that_was_set_back(flavour: Flavour) {
+    let ((mut first, second), bj) =
+        tokio::join!(with_standby(flavour), Server::start(ServerOptions::of(flavour, 12)));
+    bj.execute(&format!("CREATE DATABASE shop; {TABLE}")).await;
+    let mut nodes = Deployment::new(&["sh", "bj"], &[&first, &bj], "", &format!("{BOTH_WAYS}{KEPT}"));
+    name_both(&nodes, &first, &second);
+    nodes.start_all().await;
+    let data = nodes.sites[SH].data.clone();
+    let [behind, further] = ["behind", "further"].map(|name| nodes.directory.path().join(name));
+    // Where a server logs this time, the next change of the row wins only by the stamp that capture has raised.
+    bj.execute("SET timestamp = UNIX_TIMESTAMP() + 300; INSERT INTO shop.t VALUES (1, 'ahead')").await;
+    wait_equal(&[&first, &bj], &["shop.t"]).await;
+    nodes.kill9(BJ);
+    first.execute("UPDATE shop.t SET v = 'later'").await;
+    wait_captured(&nodes, &first).await;
+    nodes.terminate(SH);
+    copy_directory(&data, &behind);
+    nodes.start(SH);
+    nodes.wait_ready(SH).await;
+    first.execute("INSERT INTO shop.t VALUES (2, 'further')").await;
+    kill_when_all_is_read(&nodes, &mut first, &second).await;
+    nodes.terminate(SH);
+    promote(&second).await;
+
+    std::fs::rename(&data, &further).expect("beside it");
+    std::fs::rename(&behind, &data).expect("beside it");
+    nodes.start(SH);
+    nodes.wait_ready(SH).await;
+    wait_metric(&nodes, SH, "weft_binlog_source_switches_total", |count| count == 1.0).await;
+    nodes.kill9(SH);
+    std::fs::rename(&data, &behind).expect("beside it");
+    std::fs::rename(&further, &data).expect("beside it");
+    nodes.start(SH);
+    nodes.wait_ready(SH).await;
+    wait_captured(&nodes, &second).await;
+    nodes.start(BJ);
+    wait_rows(&bj, "SELECT COUNT(*) FROM shop.t", &["2"]).await;
+    assert_eq!(bj.text("SELECT * FROM shop.t").await, ["1|later", "2|further"]);
+    let log = nodes.log(SH);
+    assert!(log.contains("the rest is read again") && log.contains(FROM_ARCHIVE), "{log}");
 }
 
 async fn capture_that_was_behind_reads_what_is_purged_from_the_archive(flavour: Flavour) {
