@@ -7,8 +7,8 @@
 //! `resume` finds the place in the binlog, and `starts` stores where channels begin.
 //! `readers` stops a capture whose readers have more than its server, and `set_back` undoes what the site went on without.
 //! [`refill`] reads history that the buffer does not hold any more from the instance again. [`follow`] copies
-//! what another node captures, and `replace` puts a first copy in the place of what was held. [`gap`] goes on
-//! behind changes that were lost, and [`chunk`] places the rows that a copy has read.
+//! what another node captures, `replace` puts a first copy in the place of what was held, and `numbering` tells
+//! readers of that. [`gap`] goes on behind changes that were lost, and [`chunk`] places the rows that a copy has read.
 
 pub mod actor;
 pub mod args;
@@ -22,6 +22,7 @@ pub mod heartbeat;
 pub mod ledger;
 pub mod metrics;
 pub mod names;
+pub(crate) mod numbering;
 pub mod pipe;
 pub mod place;
 mod readers;

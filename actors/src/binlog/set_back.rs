@@ -49,12 +49,15 @@ mod tests {
 
     use weft_core::key_hash::KeyHash;
     use weft_core::ledger::LedgerView;
+    use weft_core::link::follow::Follow;
+    use weft_core::link::message::{FromClient, FromServer, Hello, PROTOCOL, Purpose};
 
     use super::*;
     use crate::binlog::restore::{Restored, restore_ledger};
+    use crate::ports::Peers;
     use crate::testing::buffer::ModelBuffer;
     use crate::testing::captured::{Logged, capture};
-    use crate::testing::site::SiteNode;
+    use crate::testing::site::{INSTANCE, SiteNode, SitePipes};
     use crate::testing::store::ModelStore;
     use crate::testing::transactions::scn;
 
@@ -122,6 +125,29 @@ mod tests {
         assert!(!before.is_empty() && !beyond.is_empty());
         assert!(set_back(&node, &up_to(5)).expect("memory takes it"));
         assert_eq!(stamps(), before);
+    }
+
+    /// It would have the transactions beyond the epoch's beginning twice, and frames that name another catalog.
+    #[tokio::test(start_paused = true)]
+    async fn a_follower_that_copied_what_was_undone_gets_nothing_on_top_of_it() {
+        let (mut master, site) = (
+            SiteNode::start("a", Arc::new(ModelBuffer::default()), ModelStore::default()),
+            SitePipes::default(),
+        );
+        master.capture().await;
+        capture(&master.args, &log()[..6]);
+        master.listen(&site, []);
+        let purpose = Purpose::Follow(Follow { source: INSTANCE.into(), held: None, credit_bytes: 1 });
+        let hello = Hello { protocol: PROTOCOL, cluster: "shop".into(), node: "b".into(), purpose };
+        let mut stream = site.connect("a".into(), hello).await.expect("it listens");
+        while !matches!(stream.receive().await.expect("the copy begins"), FromServer::Catalog(_)) {}
+
+        assert!(set_back(&master.args, &up_to(3)).expect("memory takes it"));
+        capture(&master.args, &log());
+        stream.send(FromClient::Credit { bytes: 1 << 20 }).await.expect("it is open");
+        while let Ok(message) = stream.receive().await {
+            assert!(!matches!(message, FromServer::Frames(_)));
+        }
     }
 
     /// Its rows would rise above what the ledger knows of the frames that are gone.

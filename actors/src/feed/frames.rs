@@ -13,6 +13,7 @@ use weft_core::tables::TableFilter;
 use weft_core::transaction::Transaction;
 
 use crate::binlog::args::ReplicatorArgs;
+use crate::binlog::numbering::Numbering;
 use crate::binlog::refill::FromSource;
 use crate::ports::{BufferError, FrameReader, FrameStream, Refill, SourceError};
 
@@ -22,6 +23,7 @@ pub(super) struct FeedFrames {
     tables: TableFilter,
     /// Has all that the frames so far name.
     pub catalog: Vec<Arc<CatalogEntry>>,
+    numbering: Numbering,
     /// The event buffer has the tables behind this; None: not yet, or no more.
     since: Option<Scn>,
     /// All up to here was given, in whole transactions.
@@ -38,20 +40,24 @@ enum FramesFrom {
 
 impl FeedFrames {
     pub fn new(args: Arc<ReplicatorArgs>, tables: TableFilter) -> FeedFrames {
-        let (catalog, read_to) = (Vec::new(), Scn::ZERO);
-        FeedFrames { args, tables, catalog, since: None, read_to, is_in_parts: false, from: None }
+        let (catalog, numbering, read_to) = (Vec::new(), Numbering::default(), Scn::ZERO);
+        FeedFrames { args, tables, catalog, numbering, since: None, read_to, is_in_parts: false, from: None }
     }
 
-    fn read_catalog(&mut self) {
+    fn read_catalog(&mut self) -> Result<(), FeedError> {
         if self.args.buffer.catalog_entry(CatalogId(self.catalog.len() as u32)).is_some() {
             self.catalog = self.args.buffer.catalog();
             self.since = captured_since(&self.catalog, &self.tables);
+        }
+        match self.numbering.holds(&*self.args.buffer) {
+            true => Ok(()),
+            false => Err(FeedErrorKind::Elsewhere.error("this node holds another history now; ask again")),
         }
     }
 
     /// All behind this is in the event buffer, with the feed's tables; None: they are not captured.
     pub fn oldest(&mut self) -> Option<Scn> {
-        self.read_catalog();
+        self.read_catalog().ok()?;
         self.since.map(|since| since.max(self.args.buffer.oldest().unwrap_or(since)))
     }
 
@@ -86,6 +92,7 @@ impl FeedFrames {
 
     /// Finds what follows `read_to`.
     pub async fn open(&mut self) -> Result<(), FeedError> {
+        self.read_catalog()?;
         let (after, oldest) = (self.read_to, self.oldest().ok_or_else(|| self.not_captured())?);
         self.from = Some(if after >= oldest {
             FramesFrom::Buffer(self.args.buffer.reader(after).map_err(|error| self.of_buffer(&error))?)
@@ -122,7 +129,7 @@ impl FeedFrames {
                 },
             };
             // Entries come before the frames that they are about: also the note that the tables are captured no more.
-            self.read_catalog();
+            self.read_catalog()?;
             if is_of_buffer && self.since.is_none_or(|since| since > self.read_to) {
                 return Err(FeedError { kind: FeedErrorKind::Elsewhere, ..self.not_captured() });
             }

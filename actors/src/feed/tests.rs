@@ -17,6 +17,7 @@ use weft_core::tables::TableFilter;
 use weft_core::time::Micros;
 use weft_core::transaction::{Body, Transaction, TransactionHeader};
 
+use super::frames::FeedFrames;
 use super::reader::{ExistingRows, FeedReader};
 use crate::testing::buffer::ModelBuffer;
 use crate::testing::site::SiteNode;
@@ -155,4 +156,19 @@ async fn a_position_does_not_move_over_frames_that_lack_the_tables() {
     capture_for(&node, scn(2, 9), &["d.*"]);
     node.args.board.update(|health| health.captures = false);
     assert_eq!(goes_on(&node, scn(2, 8), "0-11-4").await, Err(FeedErrorKind::Elsewhere));
+}
+
+/// As one that was served from the database meanwhile, and comes to the event buffer now.
+#[tokio::test(start_paused = true)]
+async fn a_reader_gets_no_frames_of_a_history_that_took_the_place_of_its_own() {
+    let node = node();
+    let mut frames = FeedFrames::new(node.args.clone(), TableFilter::new(["d.*"]));
+    frames.read_to = frames.oldest().expect("its tables are captured");
+
+    node.args.buffer.clear().expect("memory forgets");
+    node.args.buffer.begin(scn(1, 4)).expect("it is empty");
+    capture_for(&node, scn(1, 4), &["d.*"]);
+    append(&node, scn(1, 10), "0-11-1");
+    assert_eq!(frames.next().await.err().map(|error| error.kind), Some(FeedErrorKind::Elsewhere));
+    assert_eq!(goes_on(&node, scn(1, 10), "0-11-1").await, Ok(scn(1, 10)));
 }

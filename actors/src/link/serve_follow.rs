@@ -26,6 +26,7 @@ use super::MasterHandle;
 use super::serve_pull::Credit;
 use super::stream::{LinkError, MessageReader, MessageWriter};
 use crate::binlog::args::Reached;
+use crate::binlog::numbering::Numbering;
 use crate::pace::PROGRESS_EVERY;
 use crate::ports::{BufferError, FrameRef, StoreError};
 
@@ -59,6 +60,7 @@ where
         asked_at: master.args.clock.now(),
         sent: Scn::ZERO,
         entries: 0,
+        numbering: Numbering::default(),
         stamped: Scn::ZERO,
         stamps_known: Scn::ZERO,
         file: (0, 0),
@@ -85,6 +87,7 @@ struct FollowServer<'a, W> {
     sent: Scn,
     /// Catalog entries below this id were sent.
     entries: u32,
+    numbering: Numbering,
     /// The last raised stamp that was sent, and up to where all were.
     stamped: Scn,
     stamps_known: Scn,
@@ -143,9 +146,12 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
         }
     }
 
-    /// Another node may capture the instance by now.
-    fn check_master(&self) -> Result<(), LinkError> {
+    /// Another node may capture the instance by now, or this one may have been set back.
+    fn check_master(&mut self) -> Result<(), LinkError> {
         let args = &self.master.args;
+        if !self.numbering.holds(&*args.buffer) {
+            return Err(LinkError::Closed);
+        }
         match args.board.get().captures {
             true => Ok(()),
             false => Err(LinkError::CannotServe(format!("this node does not capture {} now", args.instance))),
@@ -165,6 +171,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
         tracing::info!(instance = self.master.args.instance, %after, "a follower begins anew");
         self.say(ToFollower::Begins { after, frames, gtids: reached.gtids.to_string() }).await?;
         self.send_before(after).await?;
+        self.check_master()?;
         for chunk in image.into_chunks() {
             self.await_credit().await?;
             self.credit.take(chunk.len());
@@ -204,6 +211,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
 
     async fn follow(&mut self) -> Result<Infallible, LinkError> {
         let mut reader = self.master.args.buffer.reader(self.sent).map_err(cannot_read)?;
+        self.check_master()?;
         self.stand().await?;
         let mut turn = 0;
         loop {

@@ -22,6 +22,7 @@ use weft_core::transaction::RowStamp;
 
 use super::stream::{LinkError, MessageReader, MessageWriter, hear};
 use super::{BACKLOG_BYTES, SOURCE_SILENT_MAX, SourceHandle};
+use crate::binlog::numbering::Numbering;
 use crate::binlog::when::name_lingers_until;
 use crate::metrics;
 use crate::pace::PROGRESS_EVERY;
@@ -64,6 +65,7 @@ where
             server_id,
             target: pull.filter.target,
             outgoing: Outgoing::new(filter, after),
+            numbering: Numbering::default(),
             renews_to: pull.renews_to.unwrap_or(Scn::ZERO),
             floor_said: None,
             newest: source.newest.clone(),
@@ -169,6 +171,8 @@ struct PullServer<'a, W> {
     server_id: u32,
     target: InstanceId,
     outgoing: Outgoing,
+    /// Of the entries that the client was sent.
+    numbering: Numbering,
     /// See [`Pull::renews_to`].
     renews_to: Scn,
     /// The floor that the client was told last, and where it holds.
@@ -194,7 +198,9 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
         self.await_follower().await?;
         loop {
             let at = self.outgoing.completed();
-            let cause = match self.source.buffer.reader(at) {
+            let reader = self.source.buffer.reader(at);
+            self.check_numbering()?;
+            let cause = match reader {
                 Ok(reader) => self.follow(reader).await?,
                 Err(cause) => cause,
             };
@@ -227,6 +233,11 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
             return Err(LinkError::CannotServe(format!("{reason}; {ASK_ANOTHER}")));
         }
         Ok(())
+    }
+
+    /// No trouble: the client asks again at once, and forgets the entries that it has.
+    fn check_numbering(&mut self) -> Result<(), LinkError> {
+        if self.numbering.holds(&*self.source.buffer) { Ok(()) } else { Err(LinkError::Closed) }
     }
 
     /// A follower may be a moment behind who was served by its master.
@@ -315,7 +326,9 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
         let mut stream = self.meanwhile(opening).await?.map_err(|cause| failed(&cause))?;
         loop {
             self.await_credit().await?;
-            match self.meanwhile(stream.next()).await?.map_err(|cause| failed(&cause))? {
+            let frame = self.meanwhile(stream.next()).await?.map_err(|cause| failed(&cause))?;
+            self.check_numbering()?;
+            match frame {
                 Some(frame) => self.pass(&frame).await?,
                 None => break,
             }
@@ -398,6 +411,7 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
         };
         for some in ids.chunks(ENTRIES_PER_TURN) {
             let entries = some.iter().map(entry).collect::<Result<_, LinkError>>()?;
+            self.check_numbering()?;
             self.writer.queue(&FromServer::Catalog(entries)).await?;
             if some.len() == ENTRIES_PER_TURN {
                 self.writer.flush().await?;

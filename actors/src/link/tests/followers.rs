@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::*;
 use crate::link::puller::{PullHandle, spawn};
@@ -73,4 +73,35 @@ async fn what_the_source_passes_on_comes_from_its_master_alone() {
     assert_eq!(first(&mut served).await, Ok(scn(9)));
     fixture.history.follows.store(true, Ordering::Relaxed);
     assert!(first(&mut served).await.is_err(), "the node is not the master any more");
+}
+
+/// The node made a first copy meanwhile, of a history that numbers its tables the other way, and captures now.
+#[tokio::test(start_paused = true)]
+async fn a_reader_that_stood_while_the_history_was_replaced_gets_its_rows_with_their_own_tables() {
+    let fixture = follower();
+    let mut handle = spawn(PipePeers::new(fixture.server.clone(), 4096, []), config(Some(scn(4)), 1));
+    assert_eq!(first(&mut handle).await, Ok(scn(5)));
+    sleep(Duration::from_secs(1)).await;
+
+    fixture.buffer.clear().expect("memory forgets");
+    for entry in [format_entry(), table_entry(1, "shop", "b"), table_entry(2, "shop", "a")] {
+        fixture.buffer.add_catalog(entry).expect("memory takes it");
+    }
+    for (n, id, table) in [(6, 1, "b"), (7, 2, "a"), (8, 1, "b")] {
+        let row = (id, TableName::new("shop", table), LOCAL);
+        fixture.buffer.append(&inserts(scn(n), &[row], 10)).expect("rising");
+    }
+    fixture.history.forgotten.lock().expect("no panic").extend(fixture.buffer.forget_up_to(scn(7)));
+    fixture.history.follows.store(false, Ordering::Relaxed);
+
+    handle.control.credit(1 << 20);
+    let (mut tables, deadline) = (Vec::new(), Instant::now() + Duration::from_secs(60));
+    while tables.len() < 3 {
+        let pulled = timeout_at(deadline, handle.pulled.recv()).await.expect("in time");
+        if let Some(Pulled::Delivery(delivery, bytes)) = pulled {
+            tables.push(delivery.tables[0].name.to_string());
+            handle.control.credit(bytes);
+        }
+    }
+    assert_eq!(tables, ["shop.b", "shop.a", "shop.b"]);
 }
