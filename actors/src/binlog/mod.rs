@@ -28,7 +28,7 @@ pub mod place;
 mod readers;
 pub mod refill;
 pub(crate) mod regain;
-mod replace;
+pub(crate) mod replace;
 pub mod restore;
 mod resume;
 mod set_back;

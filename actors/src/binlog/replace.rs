@@ -21,8 +21,8 @@ use super::checkpoint::Checkpoints;
 use super::error::CaptureError;
 use crate::ports::{BufferError, Spill, SpilledChunks};
 
-/// Raised stamps in one part.
-const STAMPS_MAX: usize = 4096;
+/// Raised stamps in one part of a copy, sent or kept.
+pub(crate) const STAMPS_MAX: usize = 4096;
 
 /// What came of a copy so far.
 pub(super) struct HistoryCopy {

@@ -27,13 +27,13 @@ use super::serve_pull::Credit;
 use super::stream::{LinkError, MessageReader, MessageWriter};
 use crate::binlog::args::Reached;
 use crate::binlog::numbering::Numbering;
+use crate::binlog::replace::STAMPS_MAX;
 use crate::pace::PROGRESS_EVERY;
 use crate::ports::{BufferError, FrameRef, StoreError};
 
 /// The other tasks of the thread get a turn after so many frames.
 const FRAMES_PER_TURN: u32 = 128;
-/// Stamps and catalog entries in a message.
-const STAMPS_MAX: usize = 4096;
+/// Catalog entries in a message.
 const ENTRIES_MAX: usize = 64;
 /// How far the clock of a node that wrote heartbeats before may have been ahead of this one's.
 const CLOCKS_APART_US: u64 = 10_000_000;
