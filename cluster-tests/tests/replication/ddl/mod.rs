@@ -8,6 +8,7 @@ mod fuse;
 mod hard;
 mod kinds;
 mod lines;
+mod parents;
 mod sites;
 pub mod support;
 mod tools;

@@ -295,8 +295,9 @@ impl StatementCase<'_> {
             }
         }
         let online = holding.two_way && !statement.is_passed;
-        // The source has checked, and to do so again would lock the table.
-        settings.checks_foreign_keys &= !online;
+        // The source has checked. To do so again would lock the table, and fail at a child whose parent another site has
+        // deleted, or that the channel does not bring.
+        settings.checks_foreign_keys &= !online && !statement.change.is_alter();
         if !statement.change.uses_time() {
             settings.time = Micros::ZERO;
         }
