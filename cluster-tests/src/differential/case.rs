@@ -156,6 +156,14 @@ impl Case {
         self.rows == CaseRows::Shared && self.writer().is_none()
     }
 
+    /// Whether a side that does not merge may keep a value that a third one's change lacks, and write it again.
+    pub fn may_answer_beside_a_merge(&self) -> bool {
+        let mut changes = self.phases.iter().flat_map(|phase| &phase.ddl).map(|ddl| &ddl.change);
+        self.channel.ways == CaseWays::Mesh
+            && self.channel.has_sums()
+            && changes.any(|change| matches!(change, TableChange::AddColumn(_) | TableChange::DropColumn(_)))
+    }
+
     /// The statements that make the tables at a side.
     pub fn creates(&self, side: Side, out: &LeftOut, tables: &[String]) -> Vec<String> {
         let parent = Some(tables[0].as_str()).filter(|_| !out.contains(&self.tables[0].part));

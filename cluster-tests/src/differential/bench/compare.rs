@@ -8,7 +8,7 @@ use mysql_async::prelude::Queryable;
 
 use super::{Bench, Run, must};
 use crate::differential::case::schema::CaseColumn;
-use crate::differential::case::{CaseWays, Path, Side};
+use crate::differential::case::{CaseRows, CaseWays, Path, Side};
 use crate::differential::report::Difference;
 use crate::nodes::run_program;
 use crate::servers::{Flavour, row_text};
@@ -167,6 +167,26 @@ impl Bench {
             all.push(rows);
         }
         all
+    }
+
+    /// Whether sh has merged an answer ahead of its change: bj's row from gz or gz's from bj, just above another side's
+    /// version. The writer has then seen its row as it was before, and what it wrote meanwhile hangs on that.
+    pub(super) async fn has_set_rows_back(&mut self, run: &Run<'_>) -> bool {
+        let writer = match run.case.writer() {
+            _ if !run.case.may_answer_beside_a_merge() => return false,
+            Some(side) => (side as usize).to_string(),
+            None if run.case.rows == CaseRows::Own => "JSON_VALUE(incoming, '$.owner')".to_owned(),
+            None => return false,
+        };
+        // No answer overtakes a change of sh itself.
+        let sql = format!(
+            "SELECT 1 FROM weft.conflict WHERE table_name = '{}' AND verdict = 'merged' AND incoming_origin <> base_origin AND \
+             incoming_time <= base_time + 1 AND source = ELT({writer}, 'gz.main', 'bj.main')",
+            run.names[0]
+        );
+        let found: Option<u8> =
+            self.conns[Side::Sh as usize].query_first(sql).await.expect("the nodes have made it");
+        found.is_some()
     }
 
     /// The conflicts of its tables that are kept at all sides.

@@ -193,10 +193,15 @@ impl Bench {
         ran.rows = self.settle(run, phases).await?;
         self.recover().await?;
         self.checksums(run).await?;
-        match case.rows {
-            CaseRows::Shared => {}
-            CaseRows::Own => self.as_if_alone(run).await?,
-            CaseRows::Counted => self.added_up(run).await?,
+        if case.rows == CaseRows::Counted {
+            self.added_up(run).await?;
+        }
+        if self.has_set_rows_back(run).await {
+            eprintln!("seed {}: not judged as one writer's, as an answer came before its change", case.seed);
+            return Ok(ran);
+        }
+        if case.rows == CaseRows::Own {
+            self.as_if_alone(run).await?;
         }
         if let Some((side, wrote)) = own {
             self.unchanged(run, side, wrote).await?;

@@ -3,6 +3,7 @@
 use cluster_tests::nodes::Deployment;
 use cluster_tests::servers::{Flavour, Server};
 
+use crate::ddl::support::weft;
 use crate::mesh::{SITES, mesh};
 use crate::pair::wait_rows;
 use crate::relay::{FAR, chain, servers, wait_quiet};
@@ -95,4 +96,34 @@ async fn the_sites_of_a_mesh_do_not_answer_each_other_for_ever() {
 #[tokio::test]
 async fn the_sites_of_a_mesh_that_merges_do_not_answer_each_other_for_ever() {
     nobody_answers_for_ever(&mesh().replace("tables =", "conflict = 'merge'\ntables =")).await;
+}
+
+/// A limit: the deciding site cannot tell what the answer's change did, and has to beat the answer with the row that it has.
+#[tokio::test]
+async fn an_answer_that_comes_to_the_deciding_site_first_sets_its_row_back_until_the_change_is_there() {
+    let create =
+        "CREATE SCHEMA shop; CREATE TABLE shop.t (id INT PRIMARY KEY, n INT NOT NULL, state TEXT, old INT)";
+    let servers = servers([Flavour::MariaDb; 3], create).await;
+    let [sh, bj, _] = &servers;
+    let channels =
+        mesh().replace("tables =", "conflict = 'merge'\ndecides = 'sh'\nsums = ['shop.t.n']\ntables =");
+    let mut deployment = Deployment::new(&SITES, &servers.each_ref(), "", &channels);
+    deployment.start_all().await;
+    let all_show = async |row: &str| {
+        for server in &servers {
+            wait_rows(server, "SELECT n, state FROM shop.t", &[row]).await;
+        }
+    };
+    bj.execute("INSERT INTO shop.t VALUES (1, 5, 'new', 7)").await;
+    all_show("5|new").await;
+    weft(&deployment, "channel pause sh-bj --to sh.main", 0).await;
+
+    bj.execute("ALTER TABLE shop.t DROP old; UPDATE shop.t SET n = n + 1, state = 'open'").await;
+    wait_rows(sh, "SELECT verdict, source FROM weft.conflict", &["merged|gz.main"]).await;
+    all_show("5|new").await;
+    bj.execute("UPDATE shop.t SET n = n + 10").await;
+
+    weft(&deployment, "channel resume sh-bj --to sh.main", 0).await;
+    wait_quiet(&servers.each_ref()).await;
+    all_show("16|open").await;
 }
