@@ -49,6 +49,11 @@ impl Scn {
         Scn { row: 0, ..self }
     }
 
+    /// Behind all of earlier epochs and before all of its own; no place in a file.
+    pub const fn epoch_start(self) -> Scn {
+        Scn::of_transaction(self.epoch, 0, 0)
+    }
+
     /// The SCN of the transaction's `row`-th row, counted from 1.
     pub const fn with_row(self, row: u32) -> Scn {
         Scn { row, ..self }

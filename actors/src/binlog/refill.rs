@@ -60,13 +60,19 @@ impl FromSource {
             ))
         };
         let servers: Vec<CapturedServer> = CapturedServer::all_of(&self.args.buffer.catalog()).collect();
-        let found = servers.iter().find_map(|server| Some((server.place_after(after)?, server)));
-        let ((file, position), server) = found.ok_or_else(gone)?;
+        let server = servers.iter().find(|server| server.epoch == after.epoch).ok_or_else(gone)?;
         let files = store.log_files().map_err(|error| SourceError::Refused(error.to_string()))?;
         // What is missing would be skipped without a word.
         if files.lost() == Some(server.epoch) {
             return Err(lost(instance));
         }
+        let end = LogPosition { log_index: until.log_index, log_pos: until.log_pos };
+        let Some((file, position)) = server.place_after(after) else {
+            let is_it =
+                |start: &CaptureStart| [after.epoch, until.epoch] == [start.epoch; 2] && start.position == 0;
+            let start = source.history().await?.filter(is_it).ok_or_else(gone)?;
+            return Ok(vec![self.leg_from_start(start, after, end).await?]);
+        };
         let place = Place {
             from: StreamFrom::Position { file, position },
             epoch: server.epoch,
@@ -76,7 +82,6 @@ impl FromSource {
             gtids: GtidPosition::default(),
             listed: None,
         };
-        let end = LogPosition { log_index: until.log_index, log_pos: until.log_pos };
         if *server == servers[0] {
             let stream = source.stream(place.from.clone(), place.server_id).await?;
             return Ok(vec![self.leg(stream, &place, after, end).await?]);
@@ -95,10 +100,20 @@ impl FromSource {
                 && next.position == 0
                 && old.gtids.contains(&next.gtid)
         };
-        let CaptureStart { epoch, server_id, gtid: gtids, .. } =
-            source.history().await?.filter(is_next).ok_or_else(gone)?;
-        let first =
-            RefillLeg { only: Some(gtids.clone()), ..self.leg(old.events, &place, after, old.end).await? };
+        let next = source.history().await?.filter(is_next).ok_or_else(gone)?;
+        let first = self.leg(old.events, &place, after, old.end).await?;
+        let first = RefillLeg { only: Some(next.gtid.clone()), ..first };
+        Ok(vec![first, self.leg_from_start(next, after, end).await?])
+    }
+
+    /// Of an epoch that began by GTID.
+    async fn leg_from_start(
+        &self,
+        start: CaptureStart,
+        after: Scn,
+        end: LogPosition,
+    ) -> Result<RefillLeg, SourceError> {
+        let CaptureStart { epoch, server_id, gtid: gtids, .. } = start;
         let place = Place {
             from: StreamFrom::Gtid(gtids.clone()),
             epoch,
@@ -108,8 +123,8 @@ impl FromSource {
             gtids,
             listed: None,
         };
-        let stream = source.stream(place.from.clone(), server_id).await?;
-        Ok(vec![first, self.leg(stream, &place, after, end).await?])
+        let stream = self.args.source.stream(place.from.clone(), server_id).await?;
+        self.leg(stream, &place, after, end).await
     }
 
     async fn leg(

@@ -191,6 +191,7 @@ impl Scheduler {
         if self.large.is_some() && delivery.transaction.rows().is_none_or(|rows| rows.part.is_none()) {
             return Pushed::Broken;
         }
+        self.enter_epoch_of(scn);
         match &header.body {
             Body::Heartbeat { written } => self.pass(scn, *written, bytes),
             // An operator skipped it.
@@ -216,13 +217,28 @@ impl Scheduler {
         Pushed::Taken
     }
 
+    /// An overtaken node may have more of the epoch before, and send it after a recovery: that would be applied twice, or
+    /// not at all where a run spans it. So nothing of an epoch is applied until the watermark is at its beginning.
+    fn enter_epoch_of(&mut self, scn: Scn) {
+        // Without a watermark it is not known where in its epoch the direction begins.
+        if scn.epoch > self.newest.epoch && self.newest != Scn::ZERO {
+            self.tracker.passed(scn.epoch_start(), Micros::ZERO);
+            self.wait_for_watermark();
+        }
+    }
+
+    /// What is pushed from now on is too far until the watermark is here.
+    fn wait_for_watermark(&mut self) {
+        self.tracker.leave_gap(self.config.above_watermark_max * SPREAD_TIMES);
+    }
+
     fn took(&mut self, transaction: &Transaction) {
         self.newest = transaction.header.scn;
         let Some(scn) = transaction.completes() else { return };
-        // What it repeats may be with a shard still, and in no mark. What follows is too far until the watermark is here:
-        // a recovery would else take this for applied by a run that spans it, or apply it behind later changes.
+        // What it repeats may be with a shard still, and in no mark. A recovery would else take this for applied by a
+        // run that spans it, or apply it behind later changes.
         if self.repeats.contains(scn) {
-            self.tracker.leave_gap(self.config.above_watermark_max * SPREAD_TIMES);
+            self.wait_for_watermark();
         }
         self.repeats.scheduled(&transaction.header, self.tracker.next_sequence());
     }
@@ -234,6 +250,7 @@ impl Scheduler {
         if header.scn <= self.newest {
             return;
         }
+        self.enter_epoch_of(header.scn);
         if is_open {
             self.tracker.pulled(header.scn, header.commit_time, 1, 0);
         } else {
@@ -267,6 +284,7 @@ impl Scheduler {
     /// Notes that the source's history up to `scn` holds nothing more for this direction.
     pub fn progress(&mut self, scn: Scn, source_time: Micros) {
         if scn > self.newest && self.large.is_none() {
+            self.enter_epoch_of(scn);
             self.newest = scn;
             self.tracker.passed(scn, source_time);
         }

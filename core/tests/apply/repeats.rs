@@ -41,6 +41,8 @@ impl Written {
 #[derive(Debug, Clone, Copy)]
 enum Event {
     Pull,
+    /// From a node that still has the frames which the last failover lost.
+    PullOvertaken,
     /// The shard commits so many of its units.
     Commit(u16, usize),
     Recover,
@@ -51,6 +53,7 @@ enum Event {
 struct Line {
     consistency: Consistency,
     history: Vec<(Scn, Written)>,
+    overtaken: Vec<(Scn, Written)>,
     epoch: u32,
     pulled: Scn,
     scheduler: Scheduler,
@@ -63,11 +66,12 @@ struct Line {
 
 impl Line {
     fn new(consistency: Consistency, written: Vec<Written>) -> Line {
-        let marks: Vec<_> =
-            (0..SHARDS).map(|shard| (shard, Mark::at(InstanceId(1), Scn::ZERO, Micros::ZERO))).collect();
+        let begun = Mark::at(InstanceId(1), Scn::of_transaction(1, 1, 0), Micros::ZERO);
+        let marks: Vec<_> = (0..SHARDS).map(|shard| (shard, begun.clone())).collect();
         let mut line = Line {
             consistency,
             history: (1..).map(|at| Scn::of_transaction(1, 1, at)).zip(written).collect(),
+            overtaken: Vec::new(),
             epoch: 1,
             pulled: Scn::ZERO,
             scheduler: Scheduler::new(config(consistency, SHARDS), start_after(Epoch(1), &marks, &[], None)),
@@ -82,7 +86,8 @@ impl Line {
 
     fn happen(&mut self, event: Event) {
         match event {
-            Event::Pull => self.pull(),
+            Event::Pull => self.pull(false),
+            Event::PullOvertaken => self.pull(true),
             Event::Commit(shard, units) => self.commit(shard, units),
             Event::Recover => self.recover(),
             Event::FailOver(lost, ahead) => self.fail_over(lost, ahead),
@@ -98,8 +103,9 @@ impl Line {
         }
     }
 
-    fn pull(&mut self) {
-        let Some((scn, written)) = self.history.iter().find(|(scn, _)| *scn > self.pulled) else { return };
+    fn pull(&mut self, is_overtaken: bool) {
+        let history = if is_overtaken { &self.overtaken } else { &self.history };
+        let Some((scn, written)) = history.iter().find(|(scn, _)| *scn > self.pulled) else { return };
         let delivery = written.at(*scn);
         self.pulled = *scn;
         self.scheduler.arrives(&delivery.transaction.header);
@@ -140,6 +146,7 @@ impl Line {
 
     fn fail_over(&mut self, lost: usize, ahead: Option<u32>) {
         self.epoch += 1;
+        self.overtaken = self.history.clone();
         let kept = self.history.partition_point(|(scn, _)| *scn <= self.pulled).saturating_sub(lost);
         let again = &mut self.history[kept..];
         again.sort_by_key(|(_, written)| Some(written.domain) != ahead);
@@ -166,6 +173,7 @@ fn history() -> impl Strategy<Value = Vec<Written>> {
 fn events() -> impl Strategy<Value = Vec<Event>> {
     let event = prop_oneof![
         12 => Just(Event::Pull),
+        3 => Just(Event::PullOvertaken),
         6 => (0..SHARDS, 1..4_usize).prop_map(|(shard, units)| Event::Commit(shard, units)),
         1 => Just(Event::Recover),
         1 => (0..12_usize, proptest::option::of(0..2_u32)).prop_map(|(lost, ahead)| Event::FailOver(lost, ahead)),
@@ -206,4 +214,14 @@ fn where_numbers_fall_no_transaction_is_taken_for_one_that_has_come() {
     let history = [2, 1, 4, 3].map(|number| Written { domain: 0, number, ids: vec![number] });
     let events = [Event::Pull, Event::Pull, Event::Pull, Event::FailOver(0, None)];
     assert_eq!(applied(Consistency::Ordered, &history, &events), [(1, 1), (2, 2), (3, 3), (4, 4)]);
+}
+
+/// The first is applied, and the second in the new epoch. The overtaken node has the second and the third between these two.
+#[test]
+fn what_an_overtaken_node_sends_after_a_recovery_is_neither_lost_nor_applied_twice() {
+    let history = [1, 2, 3].map(|number| Written { domain: 0, number, ids: vec![number] });
+    let mut events = vec![Event::Pull, Event::FailOver(0, None), Event::Pull];
+    events.extend([Event::Commit(0, 2), Event::Commit(0, 1), Event::Recover]);
+    events.extend([Event::PullOvertaken; 3]);
+    assert_eq!(applied(Consistency::Ordered, &history, &events), [(1, 1), (2, 2), (3, 3)]);
 }

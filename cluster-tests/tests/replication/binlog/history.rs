@@ -14,6 +14,7 @@ on_both_flavours! {
     a_site_that_was_away_gets_what_left_the_buffer_from_a_dead_primary_and_a_purged_one
     a_site_that_was_away_gets_the_first_versions_from_a_node_that_was_set_back
     capture_that_was_behind_reads_what_is_purged_from_the_archive
+    a_direction_at_the_start_of_an_epoch_gets_what_left_the_buffer
 }
 
 const KEPT: &str = "[sites.sh.instances.main.binlog]\n";
@@ -56,10 +57,9 @@ async fn kill_when_all_is_read(nodes: &Deployment, first: &mut Server, second: &
     first.kill9();
 }
 
-async fn a_site_that_was_away_gets_what_left_the_buffer_from_a_dead_primary_and_a_purged_one(
-    flavour: Flavour,
-) {
-    let ((mut first, second), bj) =
+/// A primary, its standby and a target, which has got a first row.
+async fn with_small_buffer(flavour: Flavour) -> (Deployment, [Server; 3]) {
+    let ((first, second), bj) =
         tokio::join!(with_standby(flavour), Server::start(ServerOptions::of(flavour, 12)));
     bj.execute(&format!("CREATE DATABASE shop; {TABLE}")).await;
     // What fills the buffer is read by nobody.
@@ -72,6 +72,19 @@ async fn a_site_that_was_away_gets_what_left_the_buffer_from_a_dead_primary_and_
     first.execute("INSERT INTO shop.t VALUES (1, 'seen')").await;
     wait_equal(&[&first, &bj], &["shop.t"]).await;
 
+    (nodes, [first, second, bj])
+}
+
+async fn overrun_buffer(server: &Server) {
+    for id in 0..17 {
+        server.execute(&format!("INSERT INTO bulk.b VALUES ({id}, REPEAT('{}', 16000000))", id % 7)).await;
+    }
+}
+
+async fn a_site_that_was_away_gets_what_left_the_buffer_from_a_dead_primary_and_a_purged_one(
+    flavour: Flavour,
+) {
+    let (mut nodes, [mut first, second, bj]) = with_small_buffer(flavour).await;
     nodes.kill9(BJ);
     first
         .execute(
@@ -82,9 +95,7 @@ async fn a_site_that_was_away_gets_what_left_the_buffer_from_a_dead_primary_and_
     kill_when_all_is_read(&nodes, &mut first, &second).await;
     promote(&second).await;
     second.execute("INSERT INTO shop.t VALUES (3, 'second'); UPDATE shop.t SET v = CONCAT(v, '?')").await;
-    for id in 0..17 {
-        second.execute(&format!("INSERT INTO bulk.b VALUES ({id}, REPEAT('{}', 16000000))", id % 7)).await;
-    }
+    overrun_buffer(&second).await;
     second.execute("FLUSH BINARY LOGS; DELETE FROM shop.t WHERE id = 1").await;
     wait_captured(&nodes, &second).await;
     wait_archived(&nodes, &second).await;
@@ -93,6 +104,35 @@ async fn a_site_that_was_away_gets_what_left_the_buffer_from_a_dead_primary_and_
     wait_equal(&[&second, &bj], &["shop.t"]).await;
     assert_eq!(bj.text("SELECT * FROM shop.t").await, ["2|first!?", "3|second?"]);
     assert!(nodes.log(SH).matches(FROM_ARCHIVE).count() >= 2, "once for each server");
+}
+
+/// There it stands until the first change from the promoted replica is applied. No file has that place.
+async fn a_direction_at_the_start_of_an_epoch_gets_what_left_the_buffer(flavour: Flavour) {
+    const START: &str = "00002-0000000000-000000000000000-0000000000";
+    let (mut nodes, [mut first, second, bj]) = with_small_buffer(flavour).await;
+    bj.execute("SET sql_log_bin = 0; RENAME TABLE shop.t TO shop.away").await;
+    kill_when_all_is_read(&nodes, &mut first, &second).await;
+    // So that no heartbeat comes before the row.
+    nodes.terminate(SH);
+    promote(&second).await;
+    second.execute("INSERT INTO shop.t VALUES (2, 'second')").await;
+    nodes.start(SH);
+    wait_until(PATIENCE, "the direction stands before the row", async || {
+        let channels = nodes.status(BJ).await?.channels;
+        let stands =
+            channels.iter().any(|one| one.stopped_at.is_some() && one.watermark.as_deref() == Some(START));
+        stands.then_some(()).ok_or(format!("{channels:?}"))
+    })
+    .await;
+    nodes.terminate(BJ);
+
+    overrun_buffer(&second).await;
+    wait_captured(&nodes, &second).await;
+    bj.execute("SET sql_log_bin = 0; RENAME TABLE shop.away TO shop.t").await;
+    nodes.start(BJ);
+    wait_rows(&bj, "SELECT * FROM shop.t", &["1|seen", "2|second"]).await;
+    let is_from_start = |line: &str| line.contains("read from the source again") && line.contains(START);
+    assert!(nodes.log(SH).lines().any(is_from_start), "{}", nodes.log(SH));
 }
 
 /// Two data directories take turns, as two nodes of a site do that never hear of each other.
