@@ -11,6 +11,9 @@ use weft_core::stop::BEGIN_ANEW;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_metric, wait_rows};
 
+/// What [`terminate_during_heartbeat`] needs of the instance.
+pub const QUICK_HEARTBEAT: &str = "heartbeat = '100ms'";
+
 /// A pair whose direction stands still while the buffer of its source's node drops what it has not
 /// seen yet.
 async fn left_behind() -> Pair {
@@ -141,19 +144,13 @@ async fn a_binlog_that_was_purged_after_it_was_captured_is_gone_on_behind_by_gti
             continue;
         }
         let create = "CREATE TABLE t (id INT PRIMARY KEY)";
-        let mut pair = Pair::servers_of([flavour; 2], create, "heartbeat = '100ms'", BOTH_WAYS).await;
+        let mut pair = Pair::servers_of([flavour; 2], create, QUICK_HEARTBEAT, BOTH_WAYS).await;
         pair.deployment.start_all().await;
         pair.sh.execute("INSERT INTO shop.t VALUES (1)").await;
         pair.bj.execute("INSERT INTO shop.t VALUES (2)").await;
         wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
         for (site, server) in [(SH, &pair.sh), (BJ, &pair.bj)] {
-            // A heartbeat is under way when the node is told to end, and commits later.
-            let mut holder = server.conn().await;
-            holder.query_drop("BEGIN; SELECT * FROM weft.heartbeat FOR UPDATE").await.expect("it answers");
-            let holding = tokio::spawn(async move { holder.query_drop("DO SLEEP(1); ROLLBACK").await });
-            tokio::time::sleep(Duration::from_millis(400)).await;
-            assert_eq!(pair.deployment.terminate(site), Some(0));
-            holding.await.expect("no panic").expect("it answers");
+            terminate_during_heartbeat(&mut pair.deployment, site, server).await;
         }
         for (server, id) in [(&pair.sh, 3), (&pair.bj, 4)] {
             server.execute("FLUSH BINARY LOGS; FLUSH BINARY LOGS").await;
@@ -169,6 +166,16 @@ async fn a_binlog_that_was_purged_after_it_was_captured_is_gone_on_behind_by_gti
         pair.deployment.start(SH);
         wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
     }
+}
+
+/// Tells the node to end while a heartbeat of its own is under way, which commits later.
+pub async fn terminate_during_heartbeat(deployment: &mut Deployment, node: usize, server: &Server) {
+    let mut holder = server.conn().await;
+    holder.query_drop("BEGIN; SELECT * FROM weft.heartbeat FOR UPDATE").await.expect("it answers");
+    let holding = tokio::spawn(async move { holder.query_drop("DO SLEEP(1); ROLLBACK").await });
+    tokio::time::sleep(Duration::from_millis(400)).await;
+    assert_eq!(deployment.terminate(node), Some(0));
+    holding.await.expect("no panic").expect("it answers");
 }
 
 async fn source(deployment: &Deployment, site: usize) -> weft_actors::status::SourceStatus {

@@ -12,7 +12,7 @@ use cluster_tests::servers::{Flavour, Server};
 use cluster_tests::workload::{TABLES_SQL, WorkloadWriter};
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, insert_many};
-use crate::refill::{purge, wait_captured};
+use crate::refill::{QUICK_HEARTBEAT, purge, terminate_during_heartbeat, wait_captured};
 use crate::start_over_dump::load;
 
 on_both_flavours! {
@@ -45,14 +45,15 @@ async fn kept_history_of_the_released_build_is_delivered_whole() {
     for (server, dump) in [(&pair.sh, "sh.sql"), (&pair.bj, "bj.sql")] {
         load(server, &directory.join(dump)).await;
     }
-    forget_binlog(&pair.sh).await;
+    pair.sh.execute("FLUSH BINARY LOGS").await;
+    purge(&pair.sh).await;
     assert_delivered(&mut pair).await;
 }
 
 /// Two sites whose released nodes have ended. Of what sh wrote since the one of bj did, nothing but the event buffer
 /// knows any more.
 async fn leave(flavour: Flavour, channels: &str, released: &Path) -> Pair {
-    let mut pair = Pair::bare([flavour; 2], channels).await;
+    let mut pair = Pair::with_of([flavour; 2], &[], QUICK_HEARTBEAT, channels).await;
     for server in [&pair.sh, &pair.bj] {
         server.execute(TABLES_SQL).await;
         server.execute("CREATE TABLE shop.large (id INT PRIMARY KEY, v VARCHAR(2000))").await;
@@ -66,9 +67,11 @@ async fn leave(flavour: Flavour, channels: &str, released: &Path) -> Pair {
     let large = insert_many(flavour, "shop.large", "seq, REPEAT('x', 2000)", 1_500);
     pair.sh.execute(&format!("USE shop; {large}")).await;
     write(&pair.sh, 3).await;
+    // The released node leaves its last heartbeat unread, so that must be in a file that stays.
+    pair.sh.execute("FLUSH BINARY LOGS").await;
     wait_captured(&pair.deployment, &pair.sh).await;
-    assert_eq!(pair.deployment.terminate(SH), Some(0));
-    forget_binlog(&pair.sh).await;
+    terminate_during_heartbeat(&mut pair.deployment, SH, &pair.sh).await;
+    purge(&pair.sh).await;
     pair
 }
 
@@ -77,11 +80,6 @@ async fn write(server: &Server, number: u32) {
     let writer = WorkloadWriter::start(server, number, 1);
     tokio::time::sleep(Duration::from_millis(700)).await;
     writer.finish().await;
-}
-
-async fn forget_binlog(server: &Server) {
-    server.execute("FLUSH BINARY LOGS").await;
-    purge(server).await;
 }
 
 /// Starts nodes of this build, which bring bj all that it lacks, once, and go on.
