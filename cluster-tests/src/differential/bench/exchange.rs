@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use mysql_async::prelude::Queryable;
 use weft_actors::status::{ChannelState, ChannelStatus, HeldStatus};
 
+use super::headway::Headway;
 use super::{Bench, must};
 use crate::differential::case::{CaseDirection, Channel, Side};
 use crate::differential::report::Difference;
@@ -18,6 +19,9 @@ const POLL: Duration = Duration::from_millis(4);
 const STATUS_EVERY: Duration = Duration::from_millis(400);
 /// Changes that may be skipped so that the next case runs on the same servers and nodes.
 const SKIPS_MAX: u32 = 12;
+
+/// While large transactions get on, what is behind them may take so many times as long to arrive.
+const LARGE_ARRIVALS: u32 = 5;
 
 /// By channel, source and target.
 type StoppedSince = HashMap<[String; 3], Instant>;
@@ -41,15 +45,21 @@ impl Bench {
             must(conn, &format!("INSERT INTO fence VALUES ({number}, '{}')", side.name())).await;
         }
         let began = Instant::now();
-        let (mut looked, mut stopped_since) = (began, StoppedSince::new());
+        let (mut looked, mut got_on, mut stopped_since) = (began, began, StoppedSince::new());
+        let mut headway: [Headway; 3] = Default::default();
         for CaseDirection { from, to, .. } in channel.directions() {
             while !self.has_arrived(from, to).await {
                 if looked.elapsed() > STATUS_EVERY {
                     looked = Instant::now();
                     self.pass_held(channel).await;
-                    self.time_stops(&mut stopped_since).await?;
+                    let busy = self.making_headway(&mut headway).await;
+                    if !busy.is_empty() {
+                        got_on = looked;
+                    }
+                    self.time_stops(&mut stopped_since, &busy).await?;
                 }
-                if began.elapsed() > self.waits.arrival {
+                let arrival = self.waits.arrival;
+                if got_on.elapsed() > arrival || began.elapsed() > arrival * LARGE_ARRIVALS {
                     let waits = self.side_line(to).await;
                     return Err(waits.map_or(Difference::NotArriving(from), Difference::Stopped));
                 }
@@ -57,6 +67,17 @@ impl Bench {
             }
         }
         Ok(())
+    }
+
+    /// The instances at which a large transaction gets on.
+    async fn making_headway(&mut self, headway: &mut [Headway]) -> Vec<String> {
+        let mut busy = Vec::new();
+        for (node, (conn, headway)) in self.conns.iter_mut().zip(headway).enumerate() {
+            if headway.is_made(conn, &self.deployment, node).await {
+                busy.push(format!("{}.main", self.deployment.sites[node].name));
+            }
+        }
+        busy
     }
 
     /// Whether a side has what another one wrote last.
@@ -100,7 +121,7 @@ impl Bench {
     pub(super) async fn recover(&mut self) -> Result<(), Difference> {
         let mut stopped_since = StoppedSince::new();
         while self.is_struck {
-            self.time_stops(&mut stopped_since).await?;
+            self.time_stops(&mut stopped_since, &[]).await?;
             match stopped_since.is_empty() {
                 true => self.is_struck = false,
                 false => tokio::time::sleep(STATUS_EVERY).await,
@@ -110,12 +131,14 @@ impl Bench {
     }
 
     /// Each direction has a clock of its own: where sessions were killed, one after the other finds that out.
-    async fn time_stops(&self, since: &mut StoppedSince) -> Result<(), Difference> {
+    /// That of one which waits for locks begins again while its target is `busy` with a large transaction.
+    async fn time_stops(&self, since: &mut StoppedSince, busy: &[String]) -> Result<(), Difference> {
         let (now, before) = (Instant::now(), std::mem::take(since));
         for ChannelStatus { name, from, to, reason, stopped_at, .. } in self.stopped().await? {
+            let is_busy = busy.contains(&to);
             let (direction, reason) = ([name, from, to], reason.unwrap_or_default());
             // It shows so for as long as the transaction takes.
-            if reason.contains("pulled again") {
+            if reason.contains("pulled again") || is_busy && reason.contains("meet locks") {
                 continue;
             }
             let began = before.get(&direction).copied().unwrap_or(now);

@@ -3,6 +3,7 @@
 mod compare;
 mod define;
 mod exchange;
+mod headway;
 mod journal;
 mod linger;
 
