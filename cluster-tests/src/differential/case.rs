@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub use channel::{CaseDirection, CaseWays, Channel};
-use schema::{Ddl, Table, TableChange};
+use schema::{Ddl, KeyKind, Table, TableChange};
 use statement::CaseStatement;
 
 /// Something that a smaller case may leave out. Numbered through a case, so that what is left out of
@@ -151,9 +151,11 @@ impl Case {
         writers.next().filter(|_| writers.next().is_none())
     }
 
-    /// Whether a side may take a parent away while another gives it a child.
+    /// Whether a side may take a parent away while another gives it a child. Where a table is its own parent, one side is
+    /// enough: MySQL lets an update give a row another key and name the one that it had.
     pub fn may_leave_orphans(&self) -> bool {
-        self.rows == CaseRows::Shared && self.writer().is_none()
+        let is_own_parent = self.tables[0].keys.iter().any(|key| matches!(key.kind, KeyKind::Foreign(_)));
+        is_own_parent || self.rows == CaseRows::Shared && self.writer().is_none()
     }
 
     /// Whether a side that does not merge may keep a value that a third one's change lacks, and write it again.
