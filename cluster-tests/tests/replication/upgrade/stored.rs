@@ -17,6 +17,7 @@ use crate::start_over_dump::load;
 
 on_both_flavours! {
     history_that_only_the_buffer_of_the_released_build_has_is_delivered_whole
+    capture_goes_on_by_gtid_where_the_last_file_that_the_released_build_read_is_purged
 }
 
 /// Data directories of both nodes and dumps of both servers, as `leave` left them.
@@ -30,7 +31,20 @@ async fn history_that_only_the_buffer_of_the_released_build_has_is_delivered_who
     assert_delivered(&mut pair).await;
 }
 
-/// The same of a history that is kept with the tests, for who has no released program. That program wrote it, by
+/// One way and without heartbeats, the released node writes nothing behind what it has read.
+async fn capture_goes_on_by_gtid_where_the_last_file_that_the_released_build_read_is_purged(
+    flavour: Flavour,
+) {
+    let Some(released) = released("capture_goes_on_by_gtid_where_the_last_file") else { return };
+    let mut pair = leave_bj_behind(flavour, "heartbeat = 'off'", ONE_WAY, &released).await;
+    wait_captured(&pair.deployment, &pair.sh).await;
+    assert_eq!(pair.deployment.terminate(SH), Some(0));
+    pair.sh.execute("FLUSH BINARY LOGS").await;
+    purge(&pair.sh).await;
+    assert_delivered(&mut pair).await;
+}
+
+/// A history that is kept with the tests, for who has no released program. That program wrote it, by
 /// `WEFT_WRITE_STORED=1 cargo nextest run --workspace -E 'test(upgrade::stored::kept)'`. One way: two ways, changes older
 /// than the conflict window are refused, and it only gets older.
 #[tokio::test]
@@ -53,7 +67,18 @@ async fn kept_history_of_the_released_build_is_delivered_whole() {
 /// Two sites whose released nodes have ended. Of what sh wrote since the one of bj did, nothing but the event buffer
 /// knows any more.
 async fn leave(flavour: Flavour, channels: &str, released: &Path) -> Pair {
-    let mut pair = Pair::with_of([flavour; 2], &[], QUICK_HEARTBEAT, channels).await;
+    let mut pair = leave_bj_behind(flavour, QUICK_HEARTBEAT, channels, released).await;
+    // The released node leaves its last heartbeat unread, so that must be in a file that stays.
+    pair.sh.execute("FLUSH BINARY LOGS").await;
+    wait_captured(&pair.deployment, &pair.sh).await;
+    terminate_during_heartbeat(&mut pair.deployment, SH, &pair.sh).await;
+    purge(&pair.sh).await;
+    pair
+}
+
+/// Two sites of released nodes. The one of bj has ended, and sh has written since.
+async fn leave_bj_behind(flavour: Flavour, instance: &str, channels: &str, released: &Path) -> Pair {
+    let mut pair = Pair::with_of([flavour; 2], &[], instance, channels).await;
     for server in [&pair.sh, &pair.bj] {
         server.execute(TABLES_SQL).await;
         server.execute("CREATE TABLE shop.large (id INT PRIMARY KEY, v VARCHAR(2000))").await;
@@ -67,11 +92,6 @@ async fn leave(flavour: Flavour, channels: &str, released: &Path) -> Pair {
     let large = insert_many(flavour, "shop.large", "seq, REPEAT('x', 2000)", 1_500);
     pair.sh.execute(&format!("USE shop; {large}")).await;
     write(&pair.sh, 3).await;
-    // The released node leaves its last heartbeat unread, so that must be in a file that stays.
-    pair.sh.execute("FLUSH BINARY LOGS").await;
-    wait_captured(&pair.deployment, &pair.sh).await;
-    terminate_during_heartbeat(&mut pair.deployment, SH, &pair.sh).await;
-    purge(&pair.sh).await;
     pair
 }
 
