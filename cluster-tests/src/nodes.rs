@@ -336,6 +336,13 @@ impl Deployment {
         answer.json().await.map_err(|error| error.to_string())
     }
 
+    /// The node's metrics, as Prometheus gets them.
+    pub async fn metrics(&self, index: usize) -> Result<String, String> {
+        let url = format!("{}/metrics", self.admin_url(index));
+        let answer = self.client.get(url).send().await.map_err(|error| error.to_string())?;
+        answer.text().await.map_err(|error| error.to_string())
+    }
+
     /// Waits until the node answers `/readyz` with 200.
     pub async fn wait_ready(&self, index: usize) {
         let url = format!("{}/readyz", self.admin_url(index));

@@ -84,9 +84,7 @@ async fn by_weft(sites: &Sites, prepared: &Prepared) -> CatchUp {
     let mut answer = open(sites, &format!("after=oldest&limit={}", prepared.rows)).await;
     while answer.chunk().await.expect("the answer is unbroken").is_some() {}
     let (took, cpu) = (began.elapsed(), node.cpu_time() - before);
-    let metrics =
-        sites.deployment.client.get(format!("{}/metrics", sites.deployment.admin_url(SH))).send().await;
-    let metrics = metrics.expect("the node answers").text().await.expect("text");
+    let metrics = sites.deployment.metrics(SH).await.expect("the node answers");
     let all = format!("weft_feed_read_records_total{{feed=\"bench\"}} {}\n", prepared.rows);
     assert!(metrics.contains(&all), "not {all}");
     CatchUp { rows: prepared.rows, took, cpu, memory_mib: memory.most_mib() }

@@ -54,9 +54,7 @@ async fn sent(cluster: &Cluster, kind: &str) -> f64 {
     let name = format!("weft_link_{kind}_bytes_total");
     let mut bytes = 0.0;
     for node in 0..cluster.deployment.sites.len() {
-        let url = format!("{}/metrics", cluster.deployment.admin_url(node));
-        let answer = cluster.deployment.client.get(url).send().await.expect("the node answers");
-        let metrics = answer.text().await.expect("metrics are text");
+        let metrics = cluster.deployment.metrics(node).await.expect("the node answers");
         let values = metrics.lines().filter(|line| line.starts_with(&name));
         bytes += values.filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok()).sum::<f64>();
     }

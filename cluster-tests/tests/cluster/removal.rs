@@ -35,10 +35,7 @@ impl Cluster {
             let look = async || {
                 let report = self.deployment.status(asked).await?;
                 let told = report.nodes.iter().find(|node| gone.iter().any(|gone| name(*gone) == node.id));
-                let url = format!("{}/metrics", self.deployment.admin_url(asked));
-                let answer =
-                    self.deployment.client.get(url).send().await.map_err(|error| error.to_string())?;
-                let metrics = answer.text().await.map_err(|error| error.to_string())?;
+                let metrics = self.deployment.metrics(asked).await?;
                 let counted =
                     metrics.lines().find(|line| line.starts_with("weft_gossip_members{state=\"dead\"}"));
                 let is_forgotten = told.is_none() && counted.is_some_and(|line| line.ends_with(" 0"));

@@ -125,11 +125,9 @@ pub async fn wait_rows(server: &Server, sql: &str, rows: &[&str]) {
     .await;
 }
 
-/// The node's metrics, as Prometheus gets them.
+/// The metrics of a node that must answer.
 pub async fn metrics(deployment: &Deployment, index: usize) -> String {
-    let url = format!("{}/metrics", deployment.admin_url(index));
-    let answer = deployment.client.get(url).send().await.expect("the node answers");
-    answer.text().await.expect("metrics are text")
+    deployment.metrics(index).await.expect("the node answers")
 }
 
 /// Waits until the metric with these labels, as it is printed, has such a value.

@@ -57,9 +57,7 @@ impl Headway {
 
 /// None: the node does not tell.
 async fn bytes_read(deployment: &Deployment, node: usize) -> Option<u64> {
-    let answer =
-        deployment.client.get(format!("{}/metrics", deployment.admin_url(node))).send().await.ok()?;
-    let text = answer.text().await.ok()?;
+    let text = deployment.metrics(node).await.ok()?;
     let line = text.lines().find(|line| line.starts_with("weft_binlog_read_bytes_total"))?;
     line.rsplit(' ').next()?.parse().ok()
 }

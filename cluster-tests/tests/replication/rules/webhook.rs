@@ -16,9 +16,7 @@ fn rule(port: u16, more: &str) -> String {
 }
 
 async fn metric(pair: &Pair, name: &str) -> f64 {
-    let url = format!("{}/metrics", pair.deployment.admin_url(SH));
-    let text = pair.deployment.client.get(url).send().await.expect("the node answers").text().await;
-    let text = text.expect("metrics are text");
+    let text = pair.deployment.metrics(SH).await.expect("the node answers");
     text.lines()
         .filter(|line| line.starts_with(name))
         .filter_map(|line| line.rsplit(' ').next()?.parse::<f64>().ok())
