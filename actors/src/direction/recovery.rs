@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use weft_core::channel::recovery::{StoredWatermark, start_after};
-use weft_core::channel::schedule::ScheduleStart;
+use weft_core::channel::recovery::{ScheduleStart, StoredWatermark, start_after};
 use weft_core::channel::track::Watermark;
 use weft_core::hold::line::SideLines;
 use weft_core::mark::{Epoch, ScnRange};
@@ -94,7 +93,8 @@ pub async fn recover(context: &RecoveryContext, start: Option<Scn>) -> Result<Re
     );
     // What was stored under the epoch before would be void after the next recovery.
     let Watermark { scn: watermark, time } = start.watermark;
-    let stored = StoredWatermark { watermark, time, epoch: recovered.epoch, committed: Vec::new() };
+    let gtids = start.gtids.clone();
+    let stored = StoredWatermark { watermark, time, epoch: recovered.epoch, committed: Vec::new(), gtids };
     context.watermarks.save(&context.direction, stored);
     let ready = Ready {
         epoch: recovered.epoch,

@@ -432,13 +432,7 @@ impl Run {
     }
 
     pub fn stored_watermark(&self) -> StoredWatermark {
-        let watermark = self.scheduler.watermark();
-        StoredWatermark {
-            watermark: watermark.scn,
-            time: watermark.time,
-            epoch: self.epoch,
-            committed: self.committed.values().copied().collect(),
-        }
+        self.scheduler.stored_watermark(self.epoch, self.committed.values().copied().collect())
     }
 
     /// Ends the shards and the pull. A batch under way may still commit: the next recovery shuts its

@@ -1,8 +1,8 @@
 //! Where a direction goes on after a recovery: a pure decision over what its marks at the target say
 //! and what its node remembers.
 
-use crate::channel::schedule::ScheduleStart;
 use crate::channel::track::Watermark;
+use crate::mark::codec::annex;
 use crate::mark::gtids::AppliedGtids;
 use crate::mark::runs::AppliedSet;
 use crate::mark::{Epoch, Mark, ScnRange};
@@ -20,6 +20,46 @@ pub struct StoredWatermark {
     /// another owner since: then this is void.
     pub epoch: Epoch,
     pub committed: Vec<Scn>,
+    /// Up to the watermark. What lies below that is not pulled again, so the marks would never learn of it.
+    pub gtids: AppliedGtids,
+}
+
+/// The row of an SCN that is none, but twelve bytes of GTIDs.
+const HOLDS_GTIDS: u32 = u32::MAX;
+
+impl StoredWatermark {
+    /// `committed` and `gtids` for the node's file and its followers. Neither has a field for GTIDs, so their bytes go in
+    /// SCNs of epoch 0: a node of an earlier release finds those below the watermark of any mark.
+    pub fn listed(&self) -> Vec<Scn> {
+        let holding = |bytes: &[u8]| {
+            let mut all = Scn::ZERO.with_row(HOLDS_GTIDS).to_bytes();
+            all[4..4 + bytes.len()].copy_from_slice(bytes);
+            Scn::from_bytes(&all)
+        };
+        self.committed.iter().copied().chain(annex::to_bytes(&self.gtids).chunks(12).map(holding)).collect()
+    }
+
+    /// The inverse of [`StoredWatermark::listed`]. GTIDs that cannot be read are none.
+    pub fn of_listed(watermark: Scn, time: Micros, epoch: Epoch, mut committed: Vec<Scn>) -> StoredWatermark {
+        let holding = committed.extract_if(.., |scn| scn.epoch == 0 && scn.row == HOLDS_GTIDS);
+        let bytes: Vec<u8> = holding.flat_map(|scn| scn.to_bytes().into_iter().skip(4).take(12)).collect();
+        StoredWatermark {
+            watermark,
+            time,
+            epoch,
+            committed,
+            gtids: annex::from_bytes(&bytes).unwrap_or_default(),
+        }
+    }
+}
+
+/// Where a direction begins, as its recovery found it.
+#[derive(Debug, Clone)]
+pub struct ScheduleStart {
+    pub watermark: Watermark,
+    /// What all shards' marks together say is applied; it is skipped.
+    pub applied: AppliedSet,
+    pub gtids: AppliedGtids,
 }
 
 /// Decides where the direction goes on. `before` is the epoch that this recovery found in the marks, `marks`
@@ -40,12 +80,14 @@ pub fn start_after(
     let still_true = |stored: &&StoredWatermark| {
         before == stored.epoch && stored.committed.iter().all(|scn| in_marks.contains(*scn))
     };
+    let mut gtids = gtids_of(marks);
     if let Some(stored) = stored.filter(still_true).filter(|stored| stored.watermark > scn) {
         watermark = Watermark { scn: stored.watermark, time: stored.time };
+        gtids.unite(&stored.gtids);
     }
     let skipped = skipped.iter().map(|scn| ScnRange { first: *scn, last: *scn });
     let applied = AppliedSet::new(watermark.scn, runs().chain(skipped));
-    ScheduleStart { watermark, applied, gtids: gtids_of(marks) }
+    ScheduleStart { watermark, applied, gtids }
 }
 
 /// What the marks of all shards say together.
@@ -59,6 +101,7 @@ pub fn gtids_of(marks: &[(u16, Mark)]) -> AppliedGtids {
 mod tests {
     use super::*;
     use crate::instance::InstanceId;
+    use crate::mark::gtids::{GtidSeries, PulledGtid};
 
     fn scn(n: u64) -> Scn {
         Scn::of_transaction(1, 1, n)
@@ -79,7 +122,34 @@ mod tests {
 
     fn stored(watermark: u64, epoch: u64, committed: &[u64]) -> StoredWatermark {
         let committed = committed.iter().map(|n| scn(*n)).collect();
-        StoredWatermark { watermark: scn(watermark), time: Micros(watermark), epoch: Epoch(epoch), committed }
+        StoredWatermark::of_listed(scn(watermark), Micros(watermark), Epoch(epoch), committed)
+    }
+
+    fn with_gtids(mut stored: StoredWatermark, count: u64) -> StoredWatermark {
+        for series in (0..count).map(GtidSeries) {
+            stored.gtids.add_up_to(&PulledGtid { epoch: 1, series, number: 900, commit_time: Micros(9) });
+        }
+        stored
+    }
+
+    #[test]
+    fn gtids_count_only_together_with_their_watermark() {
+        let gtids = |stored| start_after(Epoch(7), &[(0, mark(100, &[105]))], &[], Some(stored)).gtids;
+        let (sound, void) = (with_gtids(stored(110, 7, &[105]), 1), with_gtids(stored(110, 7, &[107]), 1));
+        assert_eq!((gtids(&sound), gtids(&void)), (sound.gtids.clone(), AppliedGtids::default()));
+    }
+
+    #[test]
+    fn listed_gtids_come_back_and_void_nothing_for_who_takes_them_for_commits() {
+        for count in 0..12 {
+            let kept = with_gtids(stored(900, 7, &[99, 105]), count);
+            assert_eq!(
+                StoredWatermark::of_listed(kept.watermark, kept.time, kept.epoch, kept.listed()),
+                kept
+            );
+            let as_released = StoredWatermark { committed: kept.listed(), ..stored(900, 7, &[]) };
+            assert_eq!(watermark([mark(100, &[105]), mark(90, &[])], &as_released), scn(900));
+        }
     }
 
     #[test]

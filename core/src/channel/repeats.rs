@@ -90,11 +90,19 @@ impl Repeats {
     }
 
     /// All up to the watermark, behind which the unit `oldest_open` is the first.
-    pub fn passed(&mut self, oldest_open: u64) -> &AppliedGtids {
-        while let Some((_, gtid)) = self.open.front().filter(|(at, _)| *at <= oldest_open) {
-            self.passed.add_up_to(gtid);
-            self.open.pop_front();
-        }
-        &self.passed
+    pub fn passed(&self, oldest_open: u64) -> AppliedGtids {
+        let mut passed = self.passed.clone();
+        self.open
+            .iter()
+            .take_while(|(at, _)| *at <= oldest_open)
+            .for_each(|(_, gtid)| passed.add_up_to(gtid));
+        passed
+    }
+
+    /// The same, and keeps no more of them than that.
+    pub fn pass(&mut self, oldest_open: u64) -> AppliedGtids {
+        self.passed = self.passed(oldest_open);
+        self.open.drain(..self.open.partition_point(|(at, _)| *at <= oldest_open));
+        self.passed.clone()
     }
 }

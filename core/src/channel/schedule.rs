@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::channel::keys::Uses;
+use crate::channel::recovery::{ScheduleStart, StoredWatermark};
 use crate::channel::repeats::Repeats;
 use crate::channel::throttle::Throttle;
 use crate::channel::track::{AllApplied, Tracker, Watermark};
@@ -15,7 +16,7 @@ use crate::delivery::Consistency;
 use crate::delivery::Delivery;
 use crate::delivery::Unit;
 use crate::key_hash::KeyMap;
-use crate::mark::gtids::AppliedGtids;
+use crate::mark::Epoch;
 use crate::mark::runs::AppliedSet;
 use crate::scn::Scn;
 use crate::tables::TableFilter;
@@ -59,15 +60,6 @@ pub struct ScheduleConfig {
     pub many_tables: usize,
     /// The tables that the channel replicates: whose destructive statements stop it.
     pub tables: TableFilter,
-}
-
-/// Where a direction begins, as its recovery found it.
-#[derive(Debug, Clone)]
-pub struct ScheduleStart {
-    pub watermark: Watermark,
-    /// What all shards' marks together say is applied; it is skipped.
-    pub applied: AppliedSet,
-    pub gtids: AppliedGtids,
 }
 
 /// Units for a shard, to be applied in this order.
@@ -389,8 +381,20 @@ impl Scheduler {
     }
 
     pub fn all_applied(&mut self) -> AllApplied {
-        let gtids = self.repeats.passed(self.tracker.oldest_open()).clone();
+        let gtids = self.repeats.pass(self.tracker.oldest_open());
         AllApplied { watermark: self.watermark(), gtids }
+    }
+
+    /// What the node keeps of this life, in which the shards have `committed` these last.
+    pub fn stored_watermark(&self, epoch: Epoch, committed: Vec<Scn>) -> StoredWatermark {
+        let Watermark { scn: watermark, time } = self.watermark();
+        StoredWatermark {
+            watermark,
+            time,
+            epoch,
+            committed,
+            gtids: self.repeats.passed(self.tracker.oldest_open()),
+        }
     }
 
     /// Whether a large transaction is with a shard.

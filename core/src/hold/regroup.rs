@@ -34,10 +34,11 @@ impl LineMarks {
     /// begins with the same: what the runs name was applied of its tables too.
     #[must_use]
     pub fn with(mut self, stored: &StoredWatermark) -> LineMarks {
-        let start = start_after(self.epoch, &self.marks, &[], Some(stored)).watermark;
+        let start = start_after(self.epoch, &self.marks, &[], Some(stored));
         for (_, mark) in &mut self.marks {
-            (mark.watermark, mark.watermark_time) = (start.scn, start.time);
-            mark.runs.retain(|run| run.last.transaction() > start.scn);
+            (mark.watermark, mark.watermark_time) = (start.watermark.scn, start.watermark.time);
+            mark.runs.retain(|run| run.last.transaction() > start.watermark.scn);
+            mark.gtids.unite(&start.gtids);
         }
         self
     }

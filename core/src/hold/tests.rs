@@ -257,12 +257,7 @@ fn marks(epoch: u64, watermark: u64, runs: &[u64]) -> LineMarks {
 
 #[test]
 fn lines_are_joined_only_where_the_target_still_has_all_that_their_node_saw_committed() {
-    let seen = |epoch| StoredWatermark {
-        watermark: scn(50),
-        time: NOW,
-        epoch: Epoch(epoch),
-        committed: vec![scn(40)],
-    };
+    let seen = |epoch| StoredWatermark::of_listed(scn(50), NOW, Epoch(epoch), vec![scn(40)]);
     let with = |side| joined((side, &seen(7)), (marks(9, 45, &[]), &seen(9)));
     let mut both = marks(9, 50, &[]);
     both.marks[0].1.gtids.forget_before(1);
@@ -273,10 +268,18 @@ fn lines_are_joined_only_where_the_target_still_has_all_that_their_node_saw_comm
 }
 
 #[test]
+fn marks_that_take_the_watermark_of_their_node_take_its_gtids() {
+    let gtid = |epoch| PulledGtid { epoch, series: GtidSeries(1), number: 9, commit_time: NOW };
+    let mut seen = StoredWatermark::of_listed(scn(50), NOW, Epoch(7), vec![scn(40)]);
+    seen.gtids.add_up_to(&gtid(1));
+    assert!(marks(7, 30, &[40]).with(&seen).marks[0].1.gtids.had_before(&gtid(2)));
+}
+
+#[test]
 fn joined_lines_have_the_gtids_of_both_in_their_epoch_and_none_from_before() {
     let gtid = |epoch, series| PulledGtid { epoch, series: GtidSeries(series), number: 9, commit_time: NOW };
     let watermark = Scn::of_transaction(2, 1, 50);
-    let seen = StoredWatermark { watermark, time: NOW, epoch: Epoch(7), committed: Vec::new() };
+    let seen = StoredWatermark::of_listed(watermark, NOW, Epoch(7), Vec::new());
     let [mut side, mut main] = [(); 2].map(|()| marks(7, 30, &[]));
     side.marks[0].1.gtids.add_up_to(&gtid(2, 1));
     main.marks[0].1.gtids.add_up_to(&gtid(2, 2));

@@ -91,19 +91,20 @@ pub struct NamedWatermark {
     pub watermark: Scn,
     pub time: Micros,
     pub epoch: u64,
+    /// See [`StoredWatermark::listed`].
     pub committed: Vec<Scn>,
 }
 
 impl NamedWatermark {
     pub fn new(direction: &str, stored: &StoredWatermark) -> NamedWatermark {
-        let StoredWatermark { watermark, time, epoch: Epoch(epoch), committed } = stored.clone();
-        NamedWatermark { direction: direction.to_owned(), watermark, time, epoch, committed }
+        let StoredWatermark { watermark, time, epoch: Epoch(epoch), .. } = *stored;
+        NamedWatermark { direction: direction.to_owned(), watermark, time, epoch, committed: stored.listed() }
     }
 
     /// The direction, and what is stored for it.
     pub fn stored(self) -> (String, StoredWatermark) {
         let NamedWatermark { direction, watermark, time, epoch, committed } = self;
-        (direction, StoredWatermark { watermark, time, epoch: Epoch(epoch), committed })
+        (direction, StoredWatermark::of_listed(watermark, time, Epoch(epoch), committed))
     }
 }
 

@@ -29,7 +29,7 @@
 //! *Version*: varint time in microseconds, below [`TIME_MAX`]; origin `u32` little-endian; one byte,
 //! 1 if removed, else 0.
 
-mod annex;
+pub(crate) mod annex;
 
 use super::{Carried, Eviction, Mark, Named, ScnRange};
 use crate::instance::InstanceId;

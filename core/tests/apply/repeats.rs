@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use weft_core::channel::recovery::start_after;
+use weft_core::channel::recovery::{StoredWatermark, start_after};
 use weft_core::channel::runs::ShardRuns;
 use weft_core::channel::schedule::{Scheduler, ShardId};
 use weft_core::channel::track::AllApplied;
@@ -25,13 +25,15 @@ const SHARDS: u16 = 3;
 #[derive(Debug, Clone)]
 struct Written {
     domain: u32,
+    /// The primary of its time.
+    server: u32,
     number: u64,
     ids: Vec<u64>,
 }
 
 impl Written {
     fn at(&self, scn: Scn) -> Arc<Delivery> {
-        let gtid = Some(Gtid::mariadb(self.domain, 1, self.number));
+        let gtid = Some(Gtid::mariadb(self.domain, self.server, self.number));
         let row = |id: &u64| Row { id: id + 10 * u64::from(self.domain), unique: 0, value: self.number };
         let builder = Builder { scn, gtid, ..Builder::new(self.number) };
         self.ids.iter().fold(builder, |builder, id| builder.insert(row(id), self.number)).build()
@@ -45,6 +47,8 @@ enum Event {
     PullOvertaken,
     /// The shard commits so many of its units.
     Commit(u16, usize),
+    /// The node keeps how far it is.
+    Store,
     Recover,
     /// The source keeps all but so many of the frames that it has sent. Its replica may have one domain ahead.
     FailOver(usize, Option<u32>),
@@ -60,6 +64,7 @@ struct Line {
     shards: Vec<(ShardRuns, VecDeque<Unit>)>,
     told: Option<AllApplied>,
     marks: Vec<(u16, Mark)>,
+    stored: Option<StoredWatermark>,
     /// Row and number, in the order in which they were applied.
     applied: Vec<(u64, u64)>,
 }
@@ -78,6 +83,7 @@ impl Line {
             shards: Vec::new(),
             told: None,
             marks,
+            stored: None,
             applied: Vec::new(),
         };
         line.recover();
@@ -89,6 +95,7 @@ impl Line {
             Event::Pull => self.pull(false),
             Event::PullOvertaken => self.pull(true),
             Event::Commit(shard, units) => self.commit(shard, units),
+            Event::Store => self.stored = Some(self.scheduler.stored_watermark(Epoch(1), Vec::new())),
             Event::Recover => self.recover(),
             Event::FailOver(lost, ahead) => self.fail_over(lost, ahead),
         }
@@ -135,7 +142,7 @@ impl Line {
     }
 
     fn recover(&mut self) {
-        let start = start_after(Epoch(1), &self.marks, &[], None);
+        let start = start_after(Epoch(1), &self.marks, &[], self.stored.as_ref());
         self.pulled = start.watermark.scn;
         self.scheduler = Scheduler::new(config(self.consistency, SHARDS), start);
         let shard = |(_, mark): &(u16, Mark)| {
@@ -166,8 +173,15 @@ impl Line {
 
 fn history() -> impl Strategy<Value = Vec<Written>> {
     let one = (0..2_u32, proptest::collection::btree_set(0..5_u64, 0..3));
-    let written = |(number, (domain, ids))| Written { domain, number, ids: Vec::from_iter(ids) };
-    vec(one, 1..30).prop_map(move |all| (1..).zip(all).map(written).collect())
+    (vec(one, 1..30), 2..30_u32).prop_map(|(all, each)| {
+        let written = |(number, (domain, ids)): (u32, _)| Written {
+            domain,
+            server: 1 + number / each,
+            number: number.into(),
+            ids: Vec::from_iter(ids),
+        };
+        (1..).zip(all).map(written).collect()
+    })
 }
 
 fn events() -> impl Strategy<Value = Vec<Event>> {
@@ -175,6 +189,7 @@ fn events() -> impl Strategy<Value = Vec<Event>> {
         12 => Just(Event::Pull),
         3 => Just(Event::PullOvertaken),
         6 => (0..SHARDS, 1..4_usize).prop_map(|(shard, units)| Event::Commit(shard, units)),
+        2 => Just(Event::Store),
         1 => Just(Event::Recover),
         1 => (0..12_usize, proptest::option::of(0..2_u32)).prop_map(|(lost, ahead)| Event::FailOver(lost, ahead)),
     ];
@@ -211,7 +226,7 @@ proptest! {
 /// The replica has 3 from its source, and commits it behind 4. Nothing was lost, so nothing comes again.
 #[test]
 fn where_numbers_fall_no_transaction_is_taken_for_one_that_has_come() {
-    let history = [2, 1, 4, 3].map(|number| Written { domain: 0, number, ids: vec![number] });
+    let history = [2, 1, 4, 3].map(|number| Written { domain: 0, server: 1, number, ids: vec![number] });
     let events = [Event::Pull, Event::Pull, Event::Pull, Event::FailOver(0, None)];
     assert_eq!(applied(Consistency::Ordered, &history, &events), [(1, 1), (2, 2), (3, 3), (4, 4)]);
 }
@@ -219,9 +234,19 @@ fn where_numbers_fall_no_transaction_is_taken_for_one_that_has_come() {
 /// The first is applied, and the second in the new epoch. The overtaken node has the second and the third between these two.
 #[test]
 fn what_an_overtaken_node_sends_after_a_recovery_is_neither_lost_nor_applied_twice() {
-    let history = [1, 2, 3].map(|number| Written { domain: 0, number, ids: vec![number] });
+    let history = [1, 2, 3].map(|number| Written { domain: 0, server: 1, number, ids: vec![number] });
     let mut events = vec![Event::Pull, Event::FailOver(0, None), Event::Pull];
     events.extend([Event::Commit(0, 2), Event::Commit(0, 1), Event::Recover]);
     events.extend([Event::PullOvertaken; 3]);
     assert_eq!(applied(Consistency::Ordered, &history, &events), [(1, 1), (2, 2), (3, 3)]);
+}
+
+/// No mark knows the last of the first primary by its GTID, and nothing of the second stands for it.
+#[test]
+fn what_only_the_node_has_passed_is_known_when_it_comes_again() {
+    let history = [1, 2, 3].map(|n| Written { domain: 0, server: n.min(2), number: n.into(), ids: vec![0] });
+    let applies = [Event::Pull, Event::Commit(0, 1), Event::Commit(1, 1), Event::Commit(2, 1)];
+    let events =
+        [&applies[..], &[Event::Store, Event::Recover], &applies, &applies, &[Event::FailOver(3, None)]];
+    assert_eq!(applied(Consistency::Row, &history, &events.concat()), [(0, 1), (0, 2), (0, 3)]);
 }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use weft_core::catalog::CatalogId;
-use weft_core::channel::schedule::{Pushed, ScheduleConfig, ScheduleStart, Scheduler, ShardId};
+use weft_core::channel::recovery::ScheduleStart;
+use weft_core::channel::schedule::{Pushed, ScheduleConfig, Scheduler, ShardId};
 use weft_core::channel::track::Watermark;
 use weft_core::delivery::Consistency;
 use weft_core::delivery::Delivery;

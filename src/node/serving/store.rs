@@ -207,15 +207,15 @@ impl WatermarkStore for WatermarkFile {
     fn load(&self, direction: &str) -> Option<StoredWatermark> {
         let file = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let Watermark { scn, time, epoch, committed } = file.get(direction)?.clone();
-        Some(StoredWatermark { watermark: scn, time, epoch: Epoch(epoch), committed })
+        Some(StoredWatermark::of_listed(scn, time, Epoch(epoch), committed))
     }
 
     fn save(&self, direction: &str, stored: StoredWatermark) {
-        let StoredWatermark { watermark: scn, time, epoch: Epoch(epoch), committed } = stored;
+        let StoredWatermark { watermark: scn, time, epoch: Epoch(epoch), .. } = stored;
         self.write(|file| {
             // A recovery makes what was stored before it void.
             let recovered = file.get(direction).is_none_or(|known| known.epoch != epoch);
-            file.set(direction, Watermark { scn, time, epoch, committed });
+            file.set(direction, Watermark { scn, time, epoch, committed: stored.listed() });
             if recovered { file.save().map(|()| true) } else { file.save_if_due(WallClock.now()) }
         });
     }

@@ -29,7 +29,7 @@ pub struct Watermark {
     /// The channel's epoch at that time.
     pub epoch: u64,
     /// What each shard had committed last under it: if the target's marks do not hold all of it, the
-    /// target is not the same.
+    /// target is not the same. Behind them, the GTIDs: see `StoredWatermark::listed`.
     pub committed: Vec<Scn>,
 }
 

@@ -10,6 +10,7 @@ use weft_core::channel::recovery::StoredWatermark;
 use weft_core::key_hash::KeyHash;
 use weft_core::ledger::LedgerView;
 use weft_core::mark::Epoch;
+use weft_core::mark::gtids::{GtidSeries, PulledGtid};
 use weft_core::scn::Scn;
 use weft_core::time::Micros;
 use weft_core::version::Version;
@@ -80,8 +81,13 @@ async fn a_follower_begins_behind_the_masters_buffer_and_can_take_over_at_once()
     a.capture().await;
     capture(&a.args, &log[..60]);
     buffer.forget_up_to(scn(50));
-    let watermark =
-        StoredWatermark { watermark: scn(7), time: Micros(7), epoch: Epoch(3), committed: vec![scn(6)] };
+    let mut watermark = StoredWatermark::of_listed(scn(7), Micros(7), Epoch(3), vec![scn(6)]);
+    watermark.gtids.add_up_to(&PulledGtid {
+        epoch: 1,
+        series: GtidSeries(1),
+        number: 7,
+        commit_time: Micros(7),
+    });
     a.store.save("orders/bj.main/sh.main", watermark.clone());
     a.listen(&site, []);
 

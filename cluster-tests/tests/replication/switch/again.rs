@@ -1,8 +1,9 @@
 //! One machine had the primary and its node. All that the other site has got is read again at the replica, under other SCNs.
 
-use cluster_tests::nodes::wait_equal;
+use cluster_tests::nodes::{PATIENCE, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
+use cluster_tests::wait::wait_until;
 
 use super::{Sites, both, copy_directory};
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, SH, insert_many, wait_metric, wait_rows};
@@ -13,6 +14,7 @@ on_both_flavours! {
     a_change_that_comes_again_overturns_nothing_that_was_made_upon_it
     a_transaction_that_was_committed_late_keeps_its_version
     one_way_neither_rows_nor_statements_are_applied_again
+    the_last_change_by_rows_is_known_to_a_node_that_was_restarted
     a_node_that_had_come_further_than_the_one_that_went_on_keeps_its_versions
 }
 
@@ -120,6 +122,26 @@ async fn one_way_neither_rows_nor_statements_are_applied_again(flavour: Flavour)
     assert_eq!(sites.bj.text(left).await, ["0"; 3]);
     assert_eq!(sites.bj.text(N).await, ["7"]);
     sites.assert_told_of_repeats();
+}
+
+/// Its GTID is in no mark, and the direction goes on behind it.
+async fn the_last_change_by_rows_is_known_to_a_node_that_was_restarted(flavour: Flavour) {
+    let mut sites = Sites::of(flavour, STOCK, &format!("{ONE_WAY}consistency = \"row\"\n"), both).await;
+    sites.primary.execute("UPDATE shop.stock SET n = 1").await;
+    wait_rows(&sites.bj, N, &["1"]).await;
+    let captured = wait_captured(&sites.deployment, &sites.primary).await;
+    wait_until(PATIENCE, "the watermark has passed it", async || {
+        let now = sites.deployment.direction(BJ, "orders", "sh.main").await?;
+        if now.watermark.as_ref() >= Some(&captured) { Ok(()) } else { Err(format!("{now:?}")) }
+    })
+    .await;
+    // No heartbeat behind it reaches the next life of the direction.
+    sites.deployment.kill9(SH);
+    assert_eq!(sites.deployment.terminate(BJ), Some(0));
+    sites.deployment.start(BJ);
+    sites.bj.execute("UPDATE shop.stock SET n = 7").await;
+    sites.lose_machine(Knows::Memory).await;
+    assert_eq!(sites.bj.text(N).await, ["7"]);
 }
 
 /// Two data directories take turns, as two nodes of a site do that never hear of each other.

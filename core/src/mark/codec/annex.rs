@@ -25,6 +25,11 @@ const WHAT: &str = "GTIDs";
 
 /// The versions of the groups; none where nothing is said.
 pub(super) fn encode(gtids: &AppliedGtids) -> Vec<Version> {
+    to_bytes(gtids).chunks(GROUP_BYTES).map(version_of).collect()
+}
+
+/// None where nothing is said.
+pub(crate) fn to_bytes(gtids: &AppliedGtids) -> Vec<u8> {
     if *gtids == AppliedGtids::default() {
         return Vec::new();
     }
@@ -45,7 +50,7 @@ pub(super) fn encode(gtids: &AppliedGtids) -> Vec<Version> {
             before = last;
         }
     }
-    out.chunks(GROUP_BYTES).map(version_of).collect()
+    out
 }
 
 fn version_of(bytes: &[u8]) -> Version {
@@ -63,6 +68,11 @@ pub(super) fn decode(versions: impl Iterator<Item = Version>) -> Result<AppliedG
         bytes.extend_from_slice(&version.time.0.to_le_bytes()[..TIME_BYTES]);
         bytes.extend_from_slice(&version.origin.0.to_le_bytes());
     }
+    from_bytes(&bytes)
+}
+
+/// What follows the last series is passed over.
+pub(crate) fn from_bytes(bytes: &[u8]) -> Result<AppliedGtids, MarkError> {
     let Some((&FORMAT, bytes)) = bytes.split_first() else { return Ok(AppliedGtids::default()) };
     let mut input = Input { bytes };
     let from_epoch = epoch(&mut input)?;
