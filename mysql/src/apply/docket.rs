@@ -102,12 +102,14 @@ impl ServerDocket {
         cases_max: usize,
     ) -> Result<Vec<OpenCase>, TargetError> {
         let mut seat = self.session(options).await?;
+        // MariaDB copies every column that stands beside a window function: the rows' images must not.
         let rows: Vec<CaseRow> = seat
             .conn
             .exec(
-                "SELECT key_hash, channel, table_schema, table_name, row_key FROM (SELECT c.*, ROW_NUMBER() OVER \
-                 (PARTITION BY c.channel ORDER BY c.id) place FROM weft.conflict c JOIN (SELECT MIN(id) id FROM \
-                 weft.conflict WHERE ruling = ? GROUP BY key_hash) o ON o.id = c.id) d WHERE place <= ? ORDER BY id",
+                "SELECT key_hash, channel, table_schema, table_name, row_key FROM (SELECT c.id, key_hash, channel, \
+                 table_schema, table_name, row_key, ROW_NUMBER() OVER (PARTITION BY channel ORDER BY c.id) place FROM \
+                 weft.conflict c JOIN (SELECT MIN(id) id FROM weft.conflict WHERE ruling = ? GROUP BY key_hash) o ON \
+                 o.id = c.id) d WHERE place <= ? ORDER BY id",
                 (Ruling::Open.as_str(), cases_max as u64),
             )
             .await
