@@ -16,6 +16,7 @@ use weft_mysql::source::ServerSource;
 
 on_both_flavours! {
     the_report_names_positions_and_the_schema_goes_without_a_trace_in_the_binlog
+    a_watermark_at_the_start_of_an_epoch_names_no_file
     it_refuses_while_a_shard_has_an_owner
     it_refuses_while_a_node_writes_heartbeats
     a_mark_that_cannot_be_read_keeps_the_schema
@@ -78,6 +79,14 @@ async fn the_report_names_positions_and_the_schema_goes_without_a_trace_in_the_b
 
     let again = said(&endpoint).await.expect("nothing to remove is no error");
     assert!(!again.installed && again.inbound.is_empty());
+}
+
+async fn a_watermark_at_the_start_of_an_epoch_names_no_file(flavour: Flavour) {
+    let (server, endpoint, _) = installed(flavour).await;
+    write_mark(&server, 0, Scn::of_transaction(2, 3, 500).epoch_start(), Vec::new()).await;
+    let report = said(&endpoint).await.expect("nobody is at work").lines();
+    let text = report.as_str();
+    assert!(text.contains("in no file") && !text.contains("<log_bin>"), "{text}");
 }
 
 async fn it_refuses_while_a_shard_has_an_owner(flavour: Flavour) {
