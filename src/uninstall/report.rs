@@ -94,8 +94,9 @@ impl Inbound {
 /// The place in the source's binlog, in the words of the statement that makes the instance its replica.
 /// SCNs hold the file's number; its base name is the source's setting `log_bin`.
 fn place(dialect: Dialect, scn: Scn) -> String {
+    // So it is behind a failover of the source, and in a mark that claims nothing.
     if scn == scn.epoch_start() {
-        return "in no file: Weft had just gone on at another server of the source; take that one's own position".to_owned();
+        return "in no file: take the source's own position".to_owned();
     }
     let [file, position] = dialect.source_place();
     format!("{file} = '<log_bin>.{:06}', {position} = {}", scn.log_index, scn.log_pos)
