@@ -123,6 +123,16 @@ fn an_answer_is_left_unanswered_where_the_target_has_its_change_and_no_answer_of
     }
 }
 
+/// It may stand for all changes of its row where they are merged; or its first is left out, as a row that was gone for a moment.
+#[test]
+fn a_change_that_goes_on_with_its_transaction_has_not_seen_another_version() {
+    for (here, replaced) in [(local(5), Overwritten::Unseen), (version(6), Overwritten::Seen)] {
+        let mut script = Script::new(&[1], &[(1, here)]);
+        script.run(lww(&[update(10, 1, 6, Some(version(6)))]));
+        assert_eq!((script.replaced, script.verdicts), (vec![replaced], vec![]));
+    }
+}
+
 #[test]
 fn a_write_is_answered_unless_it_may_be_an_answer_itself() {
     use Overwritten::{Answered, Seen, Unseen};

@@ -3,6 +3,7 @@
 
 mod column;
 mod fulltext;
+mod histories;
 mod merge;
 mod mesh;
 mod operator;

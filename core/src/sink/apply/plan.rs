@@ -149,8 +149,8 @@ pub(super) struct Planner<'a, L: LedgerView + ?Sized> {
     pub carrier: Carrier,
     /// Keys that had the version of a change before the batch.
     repeated: KeyMap<()>,
-    /// Keys of which a change has won a conflict.
-    won: KeyMap<()>,
+    /// Keys of which a change replaces a version that it was not made upon.
+    unseen: KeyMap<()>,
     /// Which rows were there, before any write was planned; empty where nothing is carried.
     was_there: KeyMap<bool>,
     /// Evictions of rows that are here, with the versions that these have.
@@ -162,7 +162,7 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
     pub fn new(rule: ConflictRule, ledger: &'a L, there: KeyMap<bool>, carrier: Carrier) -> Planner<'a, L> {
         let carrier = Carrier { gap_end: carrier.gap_end.max(ledger.gap_end()), ..carrier };
         let was_there = if carrier.passes_on { there.clone() } else { KeyMap::default() };
-        let (versions, repeated, won, plan) = Default::default();
+        let (versions, repeated, unseen, plan) = Default::default();
         Planner {
             rule,
             ledger,
@@ -170,7 +170,7 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
             versions,
             carrier,
             repeated,
-            won,
+            unseen,
             was_there,
             evictions: Vec::new(),
             plan,
@@ -198,7 +198,6 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
             self.plan.record(change, verdict, local, change.row_by_primary_key());
             if let Some(asked) = self.plan.to_read.last_mut().filter(|_| verdict == Verdict::IncomingWon) {
                 asked.before = change.made_upon();
-                self.won.insert(change.key, ());
             }
         }
         match decision.action {
@@ -206,6 +205,10 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
                 let before = self.versions.insert(change.key, change.version());
                 if before.is_none() && local == Some(change.version()) {
                     self.repeated.insert(change.key, ());
+                }
+                // Not only in a conflict: a change that goes on with its transaction does not show what that has met.
+                if local.is_some() && local != change.base() && local != Some(change.version()) {
+                    self.unseen.insert(change.key, ());
                 }
                 self.plan.applied += change.counted();
                 if change.evicts() && self.there.get(&change.key) != Some(&false) {
@@ -299,7 +302,7 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
 
     pub fn push_write(&mut self, change: &Change, op: WriteOp) {
         let replaces =
-            if self.won.contains_key(&change.key) { Overwritten::Unseen } else { Overwritten::Seen };
+            if self.unseen.contains_key(&change.key) { Overwritten::Unseen } else { Overwritten::Seen };
         self.plan.writes.push(RowWrite {
             delivery: change.delivery.clone(),
             table: change.table,

@@ -1,6 +1,6 @@
 //! One site: a table and its binlog. All else is real: the engine that applies, marks, the scan, stamps and the ledger.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -47,6 +47,8 @@ pub struct Stored {
     pub conflicts: Vec<ConflictRecord>,
     /// Of the open transaction.
     events: Vec<u8>,
+    /// Rows that it is yet to write, whose writers have not seen the version that is here.
+    unseen: BTreeSet<KeyHash>,
 }
 
 impl Site {
@@ -62,6 +64,7 @@ impl Site {
             credits: BTreeMap::new(),
             conflicts: Vec::new(),
             events: Vec::new(),
+            unseen: BTreeSet::new(),
         };
         let mut ledger = Ledger::default();
         ledger.set_window(WINDOW_US);
@@ -144,6 +147,7 @@ impl Site {
         };
         let base =
             MarkBase { watermark: Scn::ZERO, watermark_time: Micros::ZERO, runs: ShardRuns::default() };
+        self.stored.unseen = self.unseen_by(&units);
         let mut parts = units.split_off(if units[0].part().is_some() { 1 } else { units.len() }).into_iter();
         let mut saved = None;
         let mut apply = Apply::new(Batcher::new(config).batch(units), base);
@@ -177,6 +181,18 @@ impl Site {
             };
             step = apply.next(outcome, &self.ledger);
         }
+    }
+
+    fn unseen_by(&self, units: &[Unit]) -> BTreeSet<KeyHash> {
+        let mut is_unseen: BTreeMap<KeyHash, bool> = BTreeMap::new();
+        for (_, row) in units.iter().flat_map(Unit::stamps) {
+            let left = row.moved.as_ref().map(|moved| (moved.key, moved.base));
+            for (key, base) in left.into_iter().chain([(row.key, row.base)]) {
+                let here = self.ledger.newest(&key);
+                *is_unseen.entry(key).or_insert(true) &= ![None, base, Some(row.version)].contains(&here);
+            }
+        }
+        is_unseen.into_iter().filter_map(|(key, is_unseen)| is_unseen.then_some(key)).collect()
     }
 }
 
@@ -254,6 +270,10 @@ impl Stored {
     }
 
     fn write(&mut self, write: &RowWrite) -> Result<(), Outcome> {
+        // The write that it beats may have set a column which only this site has, and loses at the others.
+        if self.unseen.remove(&write.key) && matches!(write.op, WriteOp::Update { .. }) {
+            assert!(write.is_to_answer(false, || false), "kept values would stay here alone: {write:?}");
+        }
         let read = |span| Row::read(write.delivery.transaction.bytes(span));
         let there = |span| self.rows.get(&read(span).id).copied();
         let (before, after) = match write.op {
