@@ -150,6 +150,13 @@ impl RowWrite {
                 Overwritten::Seen => is_carried || changes_table(),
             }
     }
+
+    /// Whether this delete only frees a unique value until `later` inserts the row again. Both are written for one change then:
+    /// the source has deleted nothing.
+    pub fn is_undone_by(&self, later: &RowWrite) -> bool {
+        matches!((self.op, later.op), (WriteOp::Delete { before }, WriteOp::Insert { after }) if before == after)
+            && Arc::ptr_eq(&self.delivery, &later.delivery)
+    }
 }
 
 /// What a write replaces, by which it is [answered](crate::sink::answers) or not.

@@ -160,3 +160,17 @@ fn an_answer_is_carried_as_the_target_may_have_its_value_already() {
         assert_eq!(script.marks.iter().flat_map(|mark| &mark.carried).count(), carried);
     }
 }
+
+#[test]
+fn a_delete_is_undone_only_by_the_insert_of_its_own_change() {
+    let (delivery, [image, other]) = (update(10, 1, 6, None), [0, 8].map(|at| Span { at, len: 8 }));
+    let write = |delivery: &Arc<Delivery>, op| {
+        let (delivery, replaces) = (delivery.clone(), Overwritten::Seen);
+        RowWrite { delivery, table: 0, op, key: key(1), version: version(6), replaces }
+    };
+    let delete = write(&delivery, WriteOp::Delete { before: image });
+    assert!(delete.is_undone_by(&write(&delivery, WriteOp::Insert { after: image })));
+    assert!(!delete.is_undone_by(&write(&delivery, WriteOp::Insert { after: other })));
+    assert!(!delete.is_undone_by(&write(&update(11, 1, 7, None), WriteOp::Insert { after: image })));
+    assert!(!delete.is_undone_by(&delete));
+}

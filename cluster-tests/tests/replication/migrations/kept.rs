@@ -9,6 +9,7 @@ use crate::pair::{BOTH_WAYS, Pair, insert_many, wait_rows};
 
 on_both_flavours! {
     a_kept_value_undoes_nothing_that_the_other_site_has_written_since
+    rows_that_take_each_others_unique_value_keep_their_values
     no_increment_is_lost_while_the_sites_drop_a_column_in_turn
     a_sum_that_the_merging_site_adds_last_counts_each_increment_once
 }
@@ -47,6 +48,29 @@ async fn write_behind_kept_values(flavour: Flavour, channel: &str) {
     next_second(&pair).await;
     pair.channel("resume");
     wait_both(&pair, "t", &["1|12|7", "3|31|7", "5|51|9"]).await;
+}
+
+/// One of them is deleted for a moment, and came back with the column's default. Row 3 loses its unique value to row 4, so that
+/// only the last state of each row is written.
+async fn rows_that_take_each_others_unique_value_keep_their_values(flavour: Flavour) {
+    for rule in ["", "conflict = 'merge'\ndecides = 'bj'\n"] {
+        let table =
+            "CREATE TABLE t (id INT PRIMARY KEY, v INT UNIQUE); INSERT INTO t VALUES (1, 10), (2, 20)";
+        let pair = Pair::of([flavour; 2], table, &format!("{BOTH_WAYS}{rule}")).await;
+        let add = "ALTER TABLE t ADD n INT, ADD word VARCHAR(9) NOT NULL DEFAULT 'none'";
+        pair.channel("pause");
+        pair.state(ChannelState::Paused).await;
+        at_bj(&pair, &format!("{add}; UPDATE t SET n = id, word = ''; INSERT INTO t (id, v) VALUES (3, 30)"))
+            .await;
+        next_second(&pair).await;
+        let swap = "UPDATE t SET v = 0 WHERE id = 1; UPDATE t SET v = 10 WHERE id = 2; UPDATE t SET v = 20 WHERE id = 1";
+        at_sh(&pair, &format!("BEGIN; {swap}; INSERT INTO t VALUES (4, 30); COMMIT")).await;
+        pair.channel("resume");
+        let rows = ["1|20|1|", "2|10|2|", "4|30|NULL|none"];
+        wait_rows(&pair.bj, "SELECT * FROM shop.t ORDER BY 1", &rows).await;
+        at_sh(&pair, add).await;
+        wait_both(&pair, "t", &rows).await;
+    }
 }
 
 /// Only one site writes. The other cannot tell a column that was dropped there from one that is yet to come.

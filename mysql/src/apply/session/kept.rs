@@ -3,7 +3,8 @@
 //! Its rows come without them and say nothing of them: they stay. But then the row here is another one than that site
 //! wrote, and others may decide by its version against the very change that brought the value. So the row gets a version of
 //! its own: the site's change takes one such value away, and behind another mark the value is written again. That
-//! [answer](weft_core::sink::answers) is a change of this site, and goes to all others.
+//! [answer](weft_core::sink::answers) is a change of this site, and goes to all others. A row that is deleted for
+//! a moment, so that another can take its unique value, gets its values back in the same way.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -86,55 +87,72 @@ impl PendingRewrite {
         })
     }
 
-    /// The update of the row with this key to these values, which takes the value away; notes how it comes back.
+    /// The update of the row with this key to these values, which takes the value away.
     pub(super) fn update(
-        self,
-        unsettled: &mut Unsettled,
+        &self,
         shape: &Shape,
         mapping: &Mapping<'_>,
         key: &[String],
         mut values: Vec<String>,
     ) -> String {
-        // Where a column follows the clock it would change with the others, unless it is set to what it is.
-        let others = shape.table.columns.iter().filter(|one| !one.generated && one.name != self.column);
-        let mut columns: Vec<String> = others.map(|column| column.name.clone()).collect();
-        let mut same: Vec<String> = columns.iter().map(|name| quote(name)).collect();
-        columns.push(self.column.clone());
-        same.push(self.literal);
-        unsettled
-            .again
-            .push((sql::update(&shape.table.name, &mapping.key, key, &columns, &same), self.change));
-        let columns: Vec<String> = mapping.columns.iter().cloned().chain([self.column]).collect();
-        values.push(self.other);
+        let columns: Vec<String> = mapping.columns.iter().chain([&self.column]).cloned().collect();
+        values.push(self.other.clone());
         sql::update(&shape.table.name, &mapping.key, key, &columns, &values)
     }
 }
 
-/// The values to be kept so of the rows that a run updates, by the number of the row in it.
+impl Unsettled {
+    /// Notes how the values of the row with this key come back.
+    pub(super) fn owe(
+        &mut self,
+        kept: &[PendingRewrite],
+        shape: &Shape,
+        mapping: &Mapping<'_>,
+        key: &[String],
+    ) {
+        let Some(first) = kept.first() else { return };
+        // Where a column follows the clock it would change with the others, unless it is set to what it is.
+        let value = |column: &Column| match kept.iter().find(|value| value.column == column.name) {
+            Some(value) => value.literal.clone(),
+            None => quote(&column.name),
+        };
+        let stored = shape.table.columns.iter().filter(|column| !column.generated);
+        let (columns, values): (Vec<String>, Vec<String>) =
+            stored.map(|column| (column.name.clone(), value(column))).unzip();
+        self.again.push((sql::update(&shape.table.name, &mapping.key, key, &columns, &values), first.change));
+    }
+}
+
+/// The values to be kept so of the rows that a run updates, or deletes for a moment, by the number of the row in it.
 pub(super) async fn find(
     session: &mut TargetSession,
     run: &RowGroup<'_>,
     step: &mut StepWrites<'_>,
     shape: &Shape,
     mapping: &Mapping<'_>,
-) -> Result<HashMap<usize, PendingRewrite>, StepFailure> {
+) -> Result<HashMap<usize, Vec<PendingRewrite>>, StepFailure> {
     let columns: Vec<&Column> = mapping.only_there.iter().map(|at| &shape.table.columns[*at]).collect();
     let mut kept = HashMap::new();
-    if session.unsettled.mark.is_none() || columns.is_empty() {
+    let inserts = matches!(run.rows[0].op, WriteOp::Insert { .. });
+    if session.unsettled.mark.is_none() || columns.is_empty() || inserts {
         return Ok(kept);
     }
     let mut asked: BTreeMap<Vec<String>, usize> = BTreeMap::new();
     for (number, row) in run.rows.iter().enumerate() {
-        let WriteOp::Update { before, after } = row.op else { return Ok(kept) };
-        let (last, has_others) = step.last_of(row.key);
-        if !std::ptr::eq(last, row) {
-            continue;
-        }
         let decode =
             |span| values::decode(&session.options, &run.table, row.delivery.transaction.bytes(span));
-        let (old, new): (Vec<Value<'_>>, Vec<Value<'_>>) = (decode(before)?, decode(after)?);
-        if row.is_to_answer(has_others, || !mapping.is_unchanged(&old, &new)) {
-            asked.insert(mapping.key_literals(&old)?, number);
+        let (last, has_others) = step.last_of(row.key);
+        match row.op {
+            WriteOp::Update { before, after } if std::ptr::eq(last, row) => {
+                let (old, new): (Vec<Value<'_>>, Vec<Value<'_>>) = (decode(before)?, decode(after)?);
+                if row.is_to_answer(has_others, || !mapping.is_unchanged(&old, &new)) {
+                    asked.insert(mapping.key_literals(&old)?, number);
+                }
+            }
+            WriteOp::Delete { before } if row.is_undone_by(last) => {
+                asked.insert(mapping.key_literals(&decode(before)?)?, number);
+            }
+            _ => {}
         }
     }
     let as_added = |column: &&Column| session.options.history.default_as_added(&shape.table.name, column);
@@ -150,7 +168,7 @@ pub(super) async fn find(
             let Some(literals) = text.and_then(|text| serde_json::from_str::<Literals>(&text).ok()) else {
                 continue;
             };
-            let value = columns.iter().zip(&defaults).find_map(|(column, default)| {
+            let values = columns.iter().zip(&defaults).filter_map(|(column, default)| {
                 let literal = literals.get(&column.name)?.as_deref();
                 if says_something(column, default, literal) {
                     PendingRewrite::new(&run.rows[number], column, literal)
@@ -158,7 +176,7 @@ pub(super) async fn find(
                     None
                 }
             });
-            kept.extend(value.map(|value| (number, value)));
+            kept.insert(number, values.collect());
         }
     }
     Ok(kept)

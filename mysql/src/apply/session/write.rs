@@ -87,12 +87,13 @@ async fn by_sql(
     let mut mapping = Mapping::new(&options, table, shape, written)?;
     let source = session.replayer.source(&run.rows[0].delivery.format);
     mapping.leaves_generated_out = source.is_some_and(Dialect::leaves_generated_out);
-    let mut kept = kept::find(session, run, step, shape, &mapping).await?;
+    let kept = kept::find(session, run, step, shape, &mapping).await?;
     let mut statements: Vec<Vec<String>> = Vec::new();
     let bytes_max = STATEMENT_BYTES.min(session.packet_bytes / 2);
     let (mut bytes, columns) = (0, mapping.all_columns());
     for (number, row) in run.rows.iter().enumerate() {
         let image = |span| values::decode(&options, table, row.delivery.transaction.bytes(span));
+        let kept = kept.get(&number).map_or(&[][..], Vec::as_slice);
         let literals = match row.op {
             WriteOp::Insert { after } => {
                 let (mut values, dropped) = mapping.row(&image(after)?)?;
@@ -107,16 +108,24 @@ async fn by_sql(
                 // The target may hold the old value under another name: to take it away is a change too.
                 mapping.leave_out(&before)?;
                 session.unsettled.values_dropped += dropped;
-                vec![match kept.remove(&number) {
-                    Some(kept) => kept.update(&mut session.unsettled, shape, &mapping, &key, values),
-                    None => {
+                vec![match kept {
+                    // The others stay where they are.
+                    [one, ..] => {
+                        session.unsettled.owe(std::slice::from_ref(one), shape, &mapping, &key);
+                        one.update(shape, &mapping, &key, values)
+                    }
+                    [] => {
                         // A column that follows the clock would change here alone, unless it is set to what it is.
                         values.extend(mapping.filled.iter().map(|(name, _)| quote(name)));
                         sql::update(&table.name, &mapping.key, &key, &columns, &values)
                     }
                 }]
             }
-            WriteOp::Delete { before } => mapping.key_literals(&image(before)?)?,
+            WriteOp::Delete { before } => {
+                let key = mapping.key_literals(&image(before)?)?;
+                session.unsettled.owe(kept, shape, &mapping, &key);
+                key
+            }
             WriteOp::DeleteHolder { image: span, unique } => {
                 let columns = rival_columns(table, unique, &shape.table).ok_or(StepFailure::Reshaped)?;
                 vec![delete_holder(table, &mapping, &columns, &image(span)?)?]
