@@ -127,6 +127,8 @@ impl Step {
 #[derive(Debug, Clone)]
 pub struct RowWrite {
     pub delivery: Arc<Delivery>,
+    /// Index into the transaction's rows.
+    pub row: u32,
     /// Index into the transaction's tables.
     pub table: u16,
     pub op: WriteOp,
@@ -137,6 +139,11 @@ pub struct RowWrite {
 }
 
 impl RowWrite {
+    /// Whether it is written for an update that changes its row's key: for the old key, or for the new one.
+    pub fn is_of_move(&self) -> bool {
+        self.delivery.transaction.rows().is_some_and(|rows| rows.rows[self.row as usize].moved.is_some())
+    }
+
     /// Whether values that this update keeps, its row's last write in the step, are written again as an
     /// [answer](crate::sink::answers). `changes_table` tells whether it changes a column that the target's table has.
     pub fn is_to_answer(&self, follows_others: bool, changes_table: impl FnOnce() -> bool) -> bool {

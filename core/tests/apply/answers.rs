@@ -147,7 +147,7 @@ fn a_write_is_answered_unless_it_may_be_an_answer_itself() {
         let before = Span { at: 0, len: 8 };
         let op = WriteOp::Update { before, after: if is_carried { before } else { Span { at: 8, len: 8 } } };
         let delivery = update(10, 1, 6, None);
-        let write = RowWrite { delivery, table: 0, op, key: key(1), version: version(6), replaces };
+        let write = RowWrite { delivery, row: 0, table: 0, op, key: key(1), version: version(6), replaces };
         assert_eq!(write.is_to_answer(follows_others, || changes_table), is_answered, "{case}");
     }
 }
@@ -166,7 +166,7 @@ fn a_delete_is_undone_only_by_the_insert_of_its_own_change() {
     let (delivery, [image, other]) = (update(10, 1, 6, None), [0, 8].map(|at| Span { at, len: 8 }));
     let write = |delivery: &Arc<Delivery>, op| {
         let (delivery, replaces) = (delivery.clone(), Overwritten::Seen);
-        RowWrite { delivery, table: 0, op, key: key(1), version: version(6), replaces }
+        RowWrite { delivery, row: 0, table: 0, op, key: key(1), version: version(6), replaces }
     };
     let delete = write(&delivery, WriteOp::Delete { before: image });
     assert!(delete.is_undone_by(&write(&delivery, WriteOp::Insert { after: image })));

@@ -5,6 +5,7 @@ mod converge;
 mod gaps;
 mod handouts;
 mod keys;
+mod moves;
 mod paths;
 mod queue;
 mod repeats;

@@ -21,6 +21,7 @@ pub(super) const KEY_OF_ITS_TIME: &str = "Where the source has changed its key s
 pub(super) struct Mapping<'a> {
     options: &'a TargetOptions,
     source: &'a TableVersion,
+    target: &'a TableVersion,
     pub key: Vec<KeyColumn>,
     /// Place of each key column in the image.
     pub key_at: Vec<usize>,
@@ -42,7 +43,7 @@ impl<'a> Mapping<'a> {
     pub(super) fn new(
         options: &'a TargetOptions,
         source: &'a TableVersion,
-        shape: &Shape,
+        shape: &'a Shape,
         written: Micros,
     ) -> Result<Mapping<'a>, StepFailure> {
         let key_at: Vec<usize> = source.primary_key.iter().map(|at| usize::from(*at)).collect();
@@ -51,6 +52,7 @@ impl<'a> Mapping<'a> {
         let mut mapping = Mapping {
             options,
             source,
+            target: &shape.table,
             key,
             key_at,
             columns: Vec::new(),
@@ -153,6 +155,15 @@ impl<'a> Mapping<'a> {
     /// The columns written, and behind them those that are filled.
     pub(super) fn all_columns(&self) -> Vec<String> {
         self.columns.iter().chain(self.filled.iter().map(|(name, _)| name)).cloned().collect()
+    }
+
+    /// The columns of an insert of so many values: a row that changes its key brings those that only the target has.
+    pub(super) fn inserted(&self, values: usize) -> Vec<String> {
+        if values == self.columns.len() + self.filled.len() {
+            return self.all_columns();
+        }
+        let only_there = self.only_there.iter().map(|at| &self.target.columns[*at].name);
+        self.columns.iter().chain(only_there).cloned().collect()
     }
 
     /// Whether a change of the source's changes none of the columns that the target has.

@@ -11,6 +11,8 @@
 //! | `row_events` | writes rows by `BINLOG` |
 //! | `write` | writes rows by SQL, where replay cannot |
 //! | `kept` | values in columns that the source does not have yet |
+//! | `moved` | such values in rows whose keys change |
+//! | `own_values` | reads them, for both |
 //! | `conflicts`, `losses` | the conflict log, and what is told of it |
 //! | `alike` | whether a row is the one that a change was made upon |
 //! | `row_group` | rows that are written together |
@@ -23,8 +25,10 @@ mod held;
 mod holder;
 mod kept;
 mod losses;
+mod moved;
 mod names;
 mod opening;
+mod own_values;
 mod rehearsal;
 mod row_events;
 mod row_group;

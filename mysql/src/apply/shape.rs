@@ -45,6 +45,8 @@ pub(super) struct Shape {
     pub table: TableVersion,
     /// Collation names, parallel to the columns; None where the column has no characters.
     pub collations: Vec<Option<String>>,
+    /// Names of the columns that an update sets to the present time.
+    pub follow_clock: Vec<String>,
     /// Else its rows are logged by themselves, without the mark.
     pub is_transactional: bool,
     definition: DefinitionDigest,
@@ -59,7 +61,7 @@ impl Shape {
     /// The shape of another table with the same definition.
     fn of_table(&self, name: &TableName) -> Shape {
         let table = TableVersion { name: name.clone(), ..self.table.clone() };
-        Shape { table, collations: self.collations.clone(), ..*self }
+        Shape { table, collations: self.collations.clone(), follow_clock: self.follow_clock.clone(), ..*self }
     }
 
     /// The target's columns of these names, to find rows by.

@@ -32,6 +32,8 @@ pub(crate) struct LoggedTable {
     pub collations: Vec<Option<String>>,
     /// `DATA_TYPE` by column.
     pub types: BTreeMap<String, String>,
+    /// Names of the columns that an update sets to the present time.
+    pub follow_clock: Vec<String>,
     /// Indexes into `columns`, in key order.
     pub primary_key: Vec<u16>,
     /// By name. One over the beginning of a column or an expression has no columns here: Weft does not know what the
@@ -75,10 +77,12 @@ struct Logged {
 }
 
 fn as_logged(table: &TableDefinition, ids: &CollationIds, logged: Logged) -> LoggedTable {
+    let follow_clock = table.columns.iter().filter(|column| column.follows_clock);
     let mut read = LoggedTable {
         columns: table.columns.iter().map(|own| column(own, ids)).collect(),
         collations: table.columns.iter().map(|column| column.collation.clone()).collect(),
         types: table.data_types(),
+        follow_clock: follow_clock.map(|column| column.name.clone()).collect(),
         engine: table.storage.as_ref().map(|storage| storage.engine.clone()).unwrap_or_default(),
         ..LoggedTable::default()
     };

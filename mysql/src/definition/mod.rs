@@ -137,6 +137,8 @@ pub struct ColumnDefinition {
     pub default: Option<String>,
     pub nullable: bool,
     pub auto_increment: bool,
+    /// It has `ON UPDATE CURRENT_TIMESTAMP`.
+    pub follows_clock: bool,
     pub generated: bool,
     pub period: Option<PeriodBound>,
 }

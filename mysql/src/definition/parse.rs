@@ -55,14 +55,18 @@ impl Definitions {
 }
 
 fn column(fields: &mut Fields) -> Result<ColumnDefinition, String> {
+    let (name, column_type, data_type) = (fields.text()?, fields.text()?, fields.text()?);
+    let (collation, default, nullable) = (fields.optional()?, fields.optional()?, fields.flag()?);
+    let extra = fields.optional()?.unwrap_or_default();
     Ok(ColumnDefinition {
-        name: fields.text()?,
-        column_type: fields.text()?,
-        data_type: fields.text()?,
-        collation: fields.optional()?,
-        default: fields.optional()?,
-        nullable: fields.flag()?,
-        auto_increment: fields.optional()?.is_some_and(|extra| extra.contains("auto_increment")),
+        name,
+        column_type,
+        data_type,
+        collation,
+        default,
+        nullable,
+        auto_increment: extra.contains("auto_increment"),
+        follows_clock: extra.contains("on update"),
         generated: fields.flag()?,
         period: match (fields.flag()?, fields.flag()?) {
             (true, _) => Some(PeriodBound::Start),

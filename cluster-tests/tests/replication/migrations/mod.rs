@@ -2,6 +2,7 @@
 
 mod kept;
 mod keys;
+mod moved;
 mod names;
 mod three_sites;
 

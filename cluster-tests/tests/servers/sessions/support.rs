@@ -197,7 +197,8 @@ pub fn writes(delivery: &Arc<Delivery>) -> Vec<RowWrite> {
     let rows = delivery.transaction.rows().expect("rows were captured");
     rows.rows
         .iter()
-        .map(|row| {
+        .zip(0..)
+        .map(|(row, index)| {
             let op = match row.kind {
                 RowKind::Insert => WriteOp::Insert { after: row.after },
                 RowKind::Update => WriteOp::Update { before: row.before, after: row.after },
@@ -205,6 +206,7 @@ pub fn writes(delivery: &Arc<Delivery>) -> Vec<RowWrite> {
             };
             RowWrite {
                 delivery: Arc::clone(delivery),
+                row: index,
                 table: row.table,
                 op,
                 key: row.key,

@@ -321,6 +321,19 @@ impl Changes {
         counted
     }
 
+    /// Both keys of each move of which one has other changes too. Folded, nothing would tell which row went where.
+    pub fn keys_of_tangled_moves(&self) -> KeyMap<()> {
+        let moves: Vec<[KeyHash; 2]> =
+            self.all.iter().filter(|change| change.half).map(|old| [old.key, old.stamp().key]).collect();
+        if moves.is_empty() {
+            return KeyMap::default();
+        }
+        let mut changed: KeyMap<u32> = KeyMap::default();
+        self.all.iter().for_each(|change| *changed.entry(change.key).or_default() += 1);
+        let tangled = moves.into_iter().filter(|keys| keys.iter().any(|key| changed[key] > 1));
+        tangled.flatten().map(|key| (key, ())).collect()
+    }
+
     /// A request for each key's row, once; and the keys, parallel to them.
     pub fn lock_rows(&self) -> (Vec<LockRow>, Vec<KeyHash>) {
         let mut seen: KeyMap<()> = KeyMap::default();

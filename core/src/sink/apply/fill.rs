@@ -57,6 +57,7 @@ pub(super) fn plan(
         let op = WriteOp::Insert { after: change.image };
         plan.writes.push(RowWrite {
             delivery: change.delivery.clone(),
+            row: change.row,
             table: change.table,
             op,
             key: change.key,

@@ -305,6 +305,7 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
             if self.unseen.contains_key(&change.key) { Overwritten::Unseen } else { Overwritten::Seen };
         self.plan.writes.push(RowWrite {
             delivery: change.delivery.clone(),
+            row: change.row,
             table: change.table,
             op,
             key: change.key,
@@ -377,8 +378,11 @@ pub(super) fn plan<L: LedgerView + ?Sized>(
     // Of what may have come before only the end counts: each state on the way there would leave an event, which others
     // took for news and sent back, for ever.
     let repeated = std::mem::take(&mut planner.repeated);
+    // Without a rule the target takes its own values along with a row that moves.
+    let tangled =
+        if rule == ConflictRule::None { changes.keys_of_tangled_moves() } else { KeyMap::default() };
     let folds = |change: &&Change| {
-        changes.foldable[change.table_number as usize]
+        changes.foldable[change.table_number as usize] && !tangled.contains_key(&change.key)
             || !repeated.is_empty() && repeated.contains_key(&change.key)
     };
     let (folded, in_order): (Vec<&Change>, Vec<&Change>) = winners.into_iter().partition(folds);

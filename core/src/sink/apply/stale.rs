@@ -68,6 +68,7 @@ pub(super) fn plan(
         let op = WriteOp::DeleteHolder { image: change.image, unique };
         plan.writes.push(RowWrite {
             delivery: change.delivery.clone(),
+            row: change.row,
             table: change.table,
             op,
             key: change.key,

@@ -20,14 +20,13 @@ use weft_core::sink::step::{RowWrite, WriteOp};
 use weft_core::tables::quote;
 use weft_core::version::Version;
 
-use super::TargetSession;
 use super::row_group::RowGroup;
+use super::{TargetSession, own_values};
 use crate::apply::errors::StepFailure;
-use crate::apply::exact::{self, Literals};
 use crate::apply::mapping::Mapping;
 use crate::apply::shape::Shape;
-use crate::apply::sql::{self, KEYS_MAX, text_literal};
-use crate::apply::values::{self, row_number};
+use crate::apply::sql::{self, text_literal};
+use crate::apply::values;
 
 /// What the transaction under way still owes.
 #[derive(Debug, Default)]
@@ -157,27 +156,17 @@ pub(super) async fn find(
     }
     let as_added = |column: &&Column| session.options.history.default_as_added(&shape.table.name, column);
     let defaults: Vec<ColumnDefault> = columns.iter().map(as_added).collect();
-    let what = format!("k.i,{}", exact::expression_of(columns.iter().copied()));
     let asked: Vec<(Vec<String>, usize)> = asked.into_iter().collect();
-    for some in asked.chunks(KEYS_MAX) {
-        let keys: Vec<Vec<String>> = some.iter().map(|(key, _)| key.clone()).collect();
-        let statement = sql::select(session.dialect, &what, &run.table.name, &mapping.key, &keys);
-        for row in session.rows(&statement, &format!("reading rows of {}", run.table.name)).await? {
-            let (_, number) = some[row_number(&session.options, &row, some.len())?];
-            let text: Option<String> = row.get_opt(1).and_then(Result::ok);
-            let Some(literals) = text.and_then(|text| serde_json::from_str::<Literals>(&text).ok()) else {
-                continue;
-            };
-            let values = columns.iter().zip(&defaults).filter_map(|(column, default)| {
-                let literal = literals.get(&column.name)?.as_deref();
-                if says_something(column, default, literal) {
-                    PendingRewrite::new(&run.rows[number], column, literal)
-                } else {
-                    None
-                }
-            });
-            kept.insert(number, values.collect());
-        }
+    for (number, literals) in own_values::read(session, &run.table.name, mapping, &columns, &asked).await? {
+        let values = columns.iter().zip(&defaults).filter_map(|(column, default)| {
+            let literal = literals.get(&column.name)?.as_deref();
+            if says_something(column, default, literal) {
+                PendingRewrite::new(&run.rows[number], column, literal)
+            } else {
+                None
+            }
+        });
+        kept.insert(number, values.collect());
     }
     Ok(kept)
 }

@@ -10,6 +10,7 @@ use weft_core::sink::step::{RowWrite, WriteOp};
 use weft_core::stop::Stop;
 use weft_core::tables::quote;
 
+use super::moved::MovedValues;
 use super::row_group::RowGroup;
 use super::{TargetSession, kept, row_events};
 use crate::apply::errors::StepFailure;
@@ -29,7 +30,7 @@ pub(super) async fn write(session: &mut TargetSession, rows: &[RowWrite]) -> Res
         runs.push((rows, session.shape(&table_of(&rows[0]).name).await?));
     }
     require_order(session, &runs)?;
-    let mut step = kept::StepWrites::new(rows);
+    let (mut step, mut moved) = (kept::StepWrites::new(rows), MovedValues::default());
     // Runs for one replay: same format description event.
     let mut replayed: Vec<RowGroup<'_>> = Vec::new();
     for (rows, shape) in runs {
@@ -50,7 +51,7 @@ pub(super) async fn write(session: &mut TargetSession, rows: &[RowWrite]) -> Res
             replayed.push(run);
         } else {
             row_events::replay(session, &std::mem::take(&mut replayed)).await?;
-            by_sql(session, &run, &mut step, &shape).await?;
+            by_sql(session, &run, &mut step, &mut moved, &shape).await?;
         }
     }
     row_events::replay(session, &replayed).await
@@ -80,6 +81,7 @@ async fn by_sql(
     session: &mut TargetSession,
     run: &RowGroup<'_>,
     step: &mut kept::StepWrites<'_>,
+    moved: &mut MovedValues,
     shape: &Shape,
 ) -> Result<(), StepFailure> {
     let (options, table) = (Arc::clone(&session.options), &run.table);
@@ -88,6 +90,7 @@ async fn by_sql(
     let source = session.replayer.source(&run.rows[0].delivery.format);
     mapping.leaves_generated_out = source.is_some_and(Dialect::leaves_generated_out);
     let kept = kept::find(session, run, step, shape, &mapping).await?;
+    moved.read(session, run, shape, &mapping).await?;
     let mut statements: Vec<Vec<String>> = Vec::new();
     let bytes_max = STATEMENT_BYTES.min(session.packet_bytes / 2);
     let (mut bytes, columns) = (0, mapping.all_columns());
@@ -98,7 +101,8 @@ async fn by_sql(
             WriteOp::Insert { after } => {
                 let (mut values, dropped) = mapping.row(&image(after)?)?;
                 session.unsettled.values_dropped += dropped;
-                values.extend(mapping.filled.iter().map(|(_, literal)| literal.clone()));
+                let filled = || mapping.filled.iter().map(|(_, literal)| literal.clone()).collect();
+                values.extend(moved.take(row).unwrap_or_else(filled));
                 values
             }
             WriteOp::Update { before, after } => {
@@ -133,7 +137,8 @@ async fn by_sql(
         };
         // Brackets, commas and numbers too.
         let row_bytes = literals.iter().map(|literal| literal.len() + 1).sum::<usize>() + 16;
-        if bytes + row_bytes > bytes_max || statements.len() >= KEYS_MAX {
+        let has_other_columns = statements.last().is_some_and(|last| last.len() != literals.len());
+        if bytes + row_bytes > bytes_max || statements.len() >= KEYS_MAX || has_other_columns {
             run_checked(session, run, &mapping, &std::mem::take(&mut statements), number).await?;
             bytes = 0;
         }
@@ -195,7 +200,9 @@ async fn run_literals(
     }
     let table = &run.table.name;
     let (text, each) = match run.rows[0].op {
-        WriteOp::Insert { .. } => (sql::insert(table, &mapping.all_columns(), rows), rows.len() as u64),
+        WriteOp::Insert { .. } => {
+            (sql::insert(table, &mapping.inserted(rows[0].len()), rows), rows.len() as u64)
+        }
         WriteOp::Delete { .. } => {
             (sql::delete(session.dialect, table, &mapping.key, rows), rows.len() as u64)
         }

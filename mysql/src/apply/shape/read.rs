@@ -44,7 +44,13 @@ fn shape(table: &TableName, definition: DefinitionDigest, read: LoggedTable, eng
         foreign_keys: Vec::new(),
         exact: true,
     };
-    Shape { table, collations: read.collations, is_transactional, definition }
+    Shape {
+        table,
+        collations: read.collations,
+        follow_clock: read.follow_clock,
+        is_transactional,
+        definition,
+    }
 }
 
 fn column(facts: ColumnFacts) -> Column {
