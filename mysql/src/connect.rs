@@ -80,7 +80,7 @@ async fn opened<T>(
 }
 
 async fn open(endpoint: &Endpoint, role: SessionRole) -> Result<Conn, Error> {
-    let mut conn = Conn::open(options(endpoint)).await?;
+    let mut conn = Conn::open(options(endpoint, role)).await?;
     set_up(&mut conn, role).await?;
     Ok(conn)
 }
@@ -103,7 +103,7 @@ fn settings(dialect: Dialect, role: SessionRole) -> [String; 3] {
     ["SET NAMES utf8mb4".to_owned(), dialect.settings(role), ISOLATION.to_owned()]
 }
 
-fn options(endpoint: &Endpoint) -> Opts {
+fn options(endpoint: &Endpoint, role: SessionRole) -> Opts {
     let password = Some(endpoint.password.clone()).filter(|password| !password.is_empty());
     OptsBuilder::default()
         .ip_or_hostname(endpoint.host.clone())
@@ -114,6 +114,8 @@ fn options(endpoint: &Endpoint) -> Opts {
         .prefer_socket(false)
         .tcp_keepalive(Some(TCP_KEEPALIVE))
         .client_found_rows(true)
+        // The server's limit holds for each value of an answer, the driver's for the whole row: a conflict has several such values.
+        .max_allowed_packet(matches!(role, SessionRole::Apply).then_some(PACKET_BYTES_MAX))
         .ssl_opts(endpoint.tls.options())
         .into()
 }
@@ -135,6 +137,9 @@ fn classify(endpoint: &Endpoint, error: &Error) -> ConnectError {
         _ => ConnectError::Refused { address, cause },
     }
 }
+
+/// No server takes a greater `max_allowed_packet`.
+pub(crate) const PACKET_BYTES_MAX: usize = 1 << 30;
 
 /// Wrong password, no right to the default schema, no account for this host, no password given.
 /// Source of all numbers here: <https://mariadb.com/kb/en/mariadb-error-code-reference/> and

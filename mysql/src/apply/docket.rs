@@ -200,6 +200,9 @@ fn case_of(
     Ok(OpenCase { key, channel, table: TableName::new(schema, table), row_key })
 }
 
+/// Of each value of a row that is too long to be read.
+const BEGINNING_CHARS: usize = 256;
+
 /// Reads the row, by a statement that locks it or by one that does not.
 async fn find(
     options: &TargetOptions,
@@ -211,8 +214,9 @@ async fn find(
     let names = case.row_key.iter().map(|(name, _)| name.as_str());
     let key = shape.key_columns(names).map_err(StepFailure::does_not_fit)?;
     let values: Vec<String> = case.row_key.iter().map(|(_, literal)| literal.clone()).collect();
-    let statement =
-        select(conn.dialect(), &json::expression(&shape), &case.table, &key, std::slice::from_ref(&values));
+    // One that no packet holds is none of those on record, and its beginning shows as much.
+    let row = format!("IFNULL({},{})", json::expression(&shape), json::beginnings(&shape, BEGINNING_CHARS));
+    let statement = select(conn.dialect(), &row, &case.table, &key, std::slice::from_ref(&values));
     let text: Option<String> = conn
         .query_first(statement)
         .await

@@ -10,23 +10,21 @@ use weft_core::catalog::{Column, TableVersion};
 use weft_core::sink::literal::{LiteralError, write_literal};
 use weft_core::tables::quote;
 
-use super::json::{BINARY, has_no_text, is_bit};
+use super::json::{BINARY, has_no_text, is_bit, object_of};
 use super::shape::Shape;
 use super::sql::text_literal;
 
 /// A row's literals by column name; None: NULL. Generated columns are left out.
 pub(super) type Literals = BTreeMap<String, Option<String>>;
 
-/// The literals of table `t`'s row, as a JSON object made by the server.
+/// The literals of table `t`'s row, as a JSON object made by the server; NULL where that is [too long](object_of).
 pub(super) fn expression(shape: &Shape) -> String {
     expression_of(shape.table.columns.iter().filter(|column| !column.generated))
 }
 
 /// The same of some columns.
 pub(super) fn expression_of<'a>(columns: impl Iterator<Item = &'a Column>) -> String {
-    let fields: Vec<String> =
-        columns.map(|column| format!("{},{}", text_literal(&column.name), literal_of(column))).collect();
-    format!("JSON_OBJECT({})", fields.join(","))
+    object_of(columns, literal_of)
 }
 
 /// An expression whose value is the literal; NULL for NULL.

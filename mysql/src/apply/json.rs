@@ -13,34 +13,60 @@ use super::sql::text_literal;
 pub(super) const BINARY: u16 = 63;
 
 /// The row of table `t` as a JSON object: text as text, everything else as the server prints it,
-/// bytes in hexadecimal.
+/// bytes in hexadecimal. NULL where that is [too long](object_of).
 pub(super) fn expression(shape: &Shape) -> String {
-    object_of(shape, |value| value)
+    object_of(shown(shape), |column| printed(column, &name_of(column)))
 }
 
 /// The same with at most so many characters of each value.
 pub(super) fn beginnings(shape: &Shape, characters: usize) -> String {
-    object_of(shape, |value| format!("LEFT({value},{characters})"))
+    let left = |value: String| format!("LEFT({value},{characters})");
+    object_of(shown(shape), |column| {
+        let value = if may_be_long(column) { left(name_of(column)) } else { name_of(column) };
+        left(printed(column, &value))
+    })
 }
 
-fn object_of(shape: &Shape, shown: impl Fn(String) -> String) -> String {
-    let fields: Vec<String> = shape
-        .table
-        .columns
-        .iter()
-        .filter(|column| !column.is_system())
-        .map(|column| {
-            let name = format!("t.{}", quote(&column.name));
-            let value = match column.collation {
-                0 if is_bit(column) => format!("CAST({name}+0 AS CHAR)"),
-                0 if has_no_text(column) => format!("CONCAT('0x',HEX({name}))"),
-                BINARY => format!("CONCAT('0x',HEX({name}))"),
-                _ => format!("CAST({name} AS CHAR)"),
-            };
-            format!("{},{}", text_literal(&column.name), shown(value))
-        })
-        .collect();
-    format!("JSON_OBJECT({})", fields.join(","))
+/// A JSON object of these columns of table `t`; NULL where it is longer than `max_allowed_packet`. For one value that is, a
+/// server gives NULL and no error: whoever wrote the row again would lose it.
+pub(super) fn object_of<'a>(
+    columns: impl Iterator<Item = &'a Column>,
+    value_of: impl Fn(&Column) -> String,
+) -> String {
+    let (mut fields, mut lost) = (Vec::new(), Vec::new());
+    for column in columns {
+        let value = value_of(column);
+        fields.push(format!("{},{value}", text_literal(&column.name)));
+        if may_be_long(column) {
+            lost.push(format!("{} IS NOT NULL AND IFNULL(LENGTH({value}),-1)<0", name_of(column)));
+        }
+    }
+    let object = format!("JSON_OBJECT({})", fields.join(","));
+    if lost.is_empty() { object } else { format!("IF({},NULL,{object})", lost.join(" OR ")) }
+}
+
+fn shown(shape: &Shape) -> impl Iterator<Item = &Column> {
+    shape.table.columns.iter().filter(|column| !column.is_system())
+}
+
+fn name_of(column: &Column) -> String {
+    format!("t.{}", quote(&column.name))
+}
+
+fn printed(column: &Column, value: &str) -> String {
+    match column.collation {
+        0 if is_bit(column) => format!("CAST({value}+0 AS CHAR)"),
+        0 if has_no_text(column) => format!("CONCAT('0x',HEX({value}))"),
+        BINARY => format!("CONCAT('0x',HEX({value}))"),
+        _ => format!("CAST({value} AS CHAR)"),
+    }
+}
+
+/// Others have 64 KiB at most.
+fn may_be_long(column: &Column) -> bool {
+    const KINDS: [&str; 5] = ["mediumblob", "longblob", "mediumtext", "longtext", "json"];
+    let kind = column.column_type.as_deref().unwrap_or_default();
+    KINDS.iter().any(|name| kind.starts_with(name)) || has_no_text(column)
 }
 
 pub(super) fn is_bit(column: &Column) -> bool {

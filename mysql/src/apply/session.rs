@@ -54,6 +54,7 @@ use super::sql::{bytes_literal, text_literal};
 use super::{OurConnections, StatementResult, TargetOptions, lock, recover, working};
 use crate::ask::Ask;
 use crate::conn::Conn;
+use crate::connect::PACKET_BYTES_MAX;
 use crate::dialect::{Dialect, TAKES_WRITES};
 use crate::identify::no_binlog;
 use kept::Unsettled;
@@ -329,6 +330,17 @@ impl TargetSession {
             self.packet_bytes,
             (sql.len() + SLACK_BYTES).next_power_of_two()
         )))
+    }
+
+    /// Something cannot be kept, as no packet holds it. In hexadecimal it has twice its length.
+    fn too_long(&self, what: &str) -> StepFailure {
+        StepFailure::does_not_fit(format!(
+            "{}: {what} is too long to be kept with max_allowed_packet = {}; SET GLOBAL max_allowed_packet = {} there, and \
+             the same in its option file, it goes on by itself",
+            self.options.place(),
+            self.packet_bytes,
+            (4 * self.packet_bytes).min(PACKET_BYTES_MAX)
+        ))
     }
 
     async fn simple(&mut self, sql: &str, doing: &str) -> Result<Outcome, StepFailure> {

@@ -22,7 +22,7 @@ async fn one_way_a_row_takes_its_values_to_its_new_key(flavour: Flavour) {
     pair.state(ChannelState::Paused).await;
     at_bj(
         &pair,
-        "ALTER TABLE t ADD note VARCHAR(9) DEFAULT 'new', ADD serial INT AUTO_INCREMENT UNIQUE, \
+        "ALTER TABLE t ADD note VARCHAR(9) DEFAULT 'new', ADD serial INT AUTO_INCREMENT, ADD KEY (serial), \
                        ADD touched DATETIME(3) ON UPDATE NOW(3); \
          UPDATE t SET note = IF(id = 2, NULL, CONCAT('it''s ', id)), serial = id + 50, touched = '2001-01-01'; \
          DELETE FROM t WHERE id = 7",
@@ -70,7 +70,7 @@ async fn a_value_that_is_too_large_to_be_written_again_waits_for_a_larger_packet
         at_sh(&pair, &format!("UPDATE t SET {change} WHERE id = 1")).await;
         let reason = pair.state(ChannelState::Stopped).await.reason.unwrap_or_default();
         assert!(
-            reason.contains("has in scan") && reason.contains("max_allowed_packet, 16777216"),
+            reason.contains("has in scan") && reason.contains("max_allowed_packet = 67108864"),
             "{reason}"
         );
         at_bj(&pair, "SET GLOBAL max_allowed_packet = 67108864").await;

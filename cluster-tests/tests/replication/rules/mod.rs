@@ -4,6 +4,7 @@
 mod column;
 mod fulltext;
 mod histories;
+mod large;
 mod merge;
 mod mesh;
 mod operator;

@@ -49,8 +49,12 @@ const COLUMNS: [&str; WIDTH] = [
 const WIDTH: usize = 20;
 /// So many of them are there also where the account could not add the later ones.
 const NEEDED: usize = 18;
-/// Conflicts of one statement: four texts of a row each, well below any packet limit.
+/// Conflicts of one statement, where a packet holds them.
 const RECORDS_MAX: usize = 100;
+/// Room for a record's numbers, and for the lengths of its texts.
+const RECORD_SLACK_BYTES: usize = 1 << 10;
+/// Of a statement with more, the driver sends each value by itself: a packet need only hold the longest.
+const SENT_TOGETHER_BYTES_MAX: usize = 1 << 24;
 /// The log is trimmed after so many new rows of a session, so many rows at a time.
 const TRIM_EVERY: u64 = 500;
 const TRIM_ROWS: u64 = 2_000;
@@ -64,16 +68,41 @@ pub(super) async fn record(
     session: &mut TargetSession,
     records: &[ConflictRecord],
 ) -> Result<(), StepFailure> {
-    for chunk in records.chunks(RECORDS_MAX) {
-        let rows = chunk.iter().map(|record| fields(session, record)).collect::<Result<Vec<_>, _>>()?;
-        let mut result = insert(&mut session.conn, &COLUMNS, &rows).await;
-        if matches!(&result, Err(Error::Server(error)) if error.code == UNKNOWN_COLUMN) {
-            result = insert(&mut session.conn, &COLUMNS[..NEEDED], &rows).await;
+    let (mut rows, mut bytes) = (Vec::new(), 0);
+    for record in records {
+        let row = fields(session, record)?;
+        let lengths = row.iter().map(|field| if let Sql::Bytes(text) = field { text.len() } else { 0 });
+        let (length, longest) = (lengths.clone().sum::<usize>(), lengths.max().unwrap_or_default());
+        let packet = if length > SENT_TOGETHER_BYTES_MAX { longest } else { length };
+        if packet + RECORD_SLACK_BYTES > session.packet_bytes {
+            return Err(too_long(session, record));
         }
-        result.map_err(|error| session.options.failure(&error, "recording conflicts"))?;
+        bytes += length + RECORD_SLACK_BYTES;
+        if !rows.is_empty() && (rows.len() == RECORDS_MAX || bytes > session.packet_bytes) {
+            insert_known(session, &std::mem::take(&mut rows)).await?;
+            bytes = length + RECORD_SLACK_BYTES;
+        }
+        rows.push(row);
+    }
+    if !rows.is_empty() {
+        insert_known(session, &rows).await?;
     }
     session.conflicts_written += records.len() as u64;
     Ok(())
+}
+
+fn too_long(session: &TargetSession, record: &ConflictRecord) -> StepFailure {
+    let table = &record.delivery.tables[usize::from(record.table)].name;
+    session.too_long(&format!("a row of {table} that is in a conflict"))
+}
+
+/// Into the columns that the table has.
+async fn insert_known(session: &mut TargetSession, rows: &[[Sql; WIDTH]]) -> Result<(), StepFailure> {
+    let mut result = insert(&mut session.conn, &COLUMNS, rows).await;
+    if matches!(&result, Err(Error::Server(error)) if error.code == UNKNOWN_COLUMN) {
+        result = insert(&mut session.conn, &COLUMNS[..NEEDED], rows).await;
+    }
+    result.map_err(|error| session.options.failure(&error, "recording conflicts"))
 }
 
 /// `columns`: the first of [`COLUMNS`].
@@ -116,6 +145,10 @@ fn fields(session: &mut TargetSession, record: &ConflictRecord) -> Result<[Sql; 
         session.losses.watched.push((table.name.clone(), key));
     }
     let is_contest = counts && opens(record.verdict, record.incoming_version, record.local_version);
+    let is_unread = record.verdict != Verdict::LocalWon && local.json.is_some() && local.exact.is_none();
+    if is_contest && is_unread && session.options.decides {
+        return Err(too_long(session, record));
+    }
     let kept = match is_contest {
         true => LosingRow::new(
             session,

@@ -78,7 +78,7 @@ pub(super) async fn lock(session: &mut TargetSession, rows: &[LockRow]) -> Resul
 pub(super) struct RowRead {
     /// As a JSON object of texts; None: no row was there.
     pub json: Option<String>,
-    /// As a JSON object of SQL literals; None: no row was there, or it is long and no rule will need it.
+    /// As a JSON object of SQL literals; None: no row was there, or it is too long: for an operator, or for a packet.
     pub exact: Option<String>,
     /// It is as the image that it was to be compared with.
     as_before: bool,
@@ -114,7 +114,10 @@ pub(super) async fn read(session: &mut TargetSession, rows: &[ReadRow]) -> Resul
             for row in session.rows(&statement, &format!("reading rows of {}", asked.table)).await? {
                 let number = row_number(&session.options, &row, requests.len())?;
                 let text = |at: usize| row.get_opt(at).and_then(Result::ok);
-                let found = RowRead { json: text(1), exact: text(2), ..RowRead::default() };
+                let Some(json) = text(1) else {
+                    return Err(session.too_long(&format!("a row of {} that is in a conflict", asked.table)));
+                };
+                let found = RowRead { json: Some(json), exact: text(2), ..RowRead::default() };
                 requests[number].iter().for_each(|request| read[*request] = found.clone());
             }
             let listed = (&*shape, &key[..], &literals[..], &requests[..]);

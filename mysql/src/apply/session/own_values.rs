@@ -1,7 +1,7 @@
 //! Reads what rows hold in columns that only the target has, so that it can be written again.
 
 use weft_core::catalog::Column;
-use weft_core::tables::{TableName, quote};
+use weft_core::tables::TableName;
 
 use super::TargetSession;
 use crate::apply::errors::StepFailure;
@@ -21,10 +21,7 @@ pub(super) async fn read(
     columns: &[&Column],
     asked: &[(Vec<String>, usize)],
 ) -> Result<Vec<(usize, Literals)>, StepFailure> {
-    // A literal beyond `max_allowed_packet` comes as NULL, with no error.
-    let nulls: Vec<String> =
-        columns.iter().map(|column| format!("ISNULL(t.{})", quote(&column.name))).collect();
-    let what = format!("k.i,{},{}", exact::expression_of(columns.iter().copied()), nulls.join("+"));
+    let what = format!("k.i,{}", exact::expression_of(columns.iter().copied()));
     let mut found = Vec::new();
     for some in asked.chunks(KEYS_MAX) {
         let keys: Vec<Vec<String>> = some.iter().map(|(key, _)| key.clone()).collect();
@@ -32,24 +29,14 @@ pub(super) async fn read(
         for row in session.rows(&statement, &format!("reading rows of {table}")).await? {
             let (_, number) = some[row_number(&session.options, &row, some.len())?];
             let text: Option<String> = row.get_opt(1).and_then(Result::ok);
-            let nulls: Option<usize> = row.get_opt(2).and_then(Result::ok);
-            let literals = text.and_then(|text| serde_json::from_str::<Literals>(&text).ok());
-            let is_whole = |all: &Literals| Some(all.values().filter(|one| one.is_none()).count()) == nulls;
-            found
-                .push((number, literals.filter(is_whole).ok_or_else(|| too_large(session, table, columns))?));
+            let Some(literals) = text.and_then(|text| serde_json::from_str(&text).ok()) else {
+                let names: Vec<&str> = columns.iter().map(|column| column.name.as_str()).collect();
+                let what =
+                    format!("what a row of {table} has in {}, which the source lacks,", names.join(", "));
+                return Err(session.too_long(&what));
+            };
+            found.push((number, literals));
         }
     }
     Ok(found)
-}
-
-fn too_large(session: &TargetSession, table: &TableName, columns: &[&Column]) -> StepFailure {
-    let names: Vec<&str> = columns.iter().map(|column| column.name.as_str()).collect();
-    StepFailure::does_not_fit(format!(
-        "{}: a row of {table} is to keep what it has in {}, which the source lacks, and that takes more than \
-         max_allowed_packet, {}; SET GLOBAL max_allowed_packet there to more than twice those values, and the same in its \
-         option file, it goes on by itself",
-        session.options.place(),
-        names.join(", "),
-        session.packet_bytes
-    ))
 }

@@ -1,0 +1,86 @@
+//! Conflicts of rows that are large beside `max_allowed_packet`. In the conflict log they are larger still.
+
+use cluster_tests::on_both_flavours;
+use cluster_tests::servers::Flavour;
+use weft_actors::status::ChannelState;
+
+use crate::pair::wait_rows;
+use crate::rules::support::{BJ, Pair, SH};
+
+on_both_flavours! {
+    a_rule_writes_a_large_row_again_whole_once_packets_hold_it
+    rows_that_a_packet_holds_one_by_one_stop_nothing
+}
+
+const PRIORITY: &str = "conflict = 'site-priority'\nsite_priority = ['sh', 'bj']";
+const LENGTHS: &str = "SELECT v, LENGTH(a), LENGTH(b), LENGTH(c) FROM shop.t";
+
+async fn pair(flavour: Flavour, packet_mib: u32, rule: &str) -> Pair {
+    let create = format!(
+        "SET GLOBAL max_allowed_packet = {packet_mib} << 20; \
+         CREATE TABLE t (id INT PRIMARY KEY, v INT, a LONGBLOB NOT NULL, b MEDIUMBLOB, c LONGTEXT); \
+         INSERT INTO t (id, v, a) VALUES (1, 0, '')"
+    );
+    Pair::of(flavour, &create, &["shop.t"], rule).await
+}
+
+/// Waits until the direction into a site stands, and does there what it says.
+async fn follow_advice(pair: &Pair, at: usize) {
+    let (server, from) = if at == SH { (&pair.sh, "bj.main") } else { (&pair.bj, "sh.main") };
+    let advice = "SET GLOBAL max_allowed_packet = 16777216";
+    let status = pair.deployment.wait_state(at, "orders", from, ChannelState::Stopped).await;
+    let reason = status.reason.unwrap_or_default();
+    assert!(reason.contains("shop.t that is in a conflict") && reason.contains(advice), "{reason}");
+    server.execute(advice).await;
+}
+
+/// The server gave NULL for one value or for the row, and the rule wrote that: it emptied the column, or deleted the row.
+async fn a_rule_writes_a_large_row_again_whole_once_packets_hold_it(flavour: Flavour) {
+    for (set, waits_at, row) in [
+        ("a = REPEAT('x', 2200000)", &[SH, BJ][..], "1|2200000|NULL|NULL"),
+        ("a = REPEAT('x', 1100000), b = a", &[SH, BJ], "1|1100000|1100000|NULL"),
+        ("c = REPEAT('x', 2200000)", &[SH], "1|0|NULL|2200000"),
+    ] {
+        let mut pair = pair(flavour, 4, PRIORITY).await;
+        pair.apart(&[(10, &format!("UPDATE t SET v = 1, {set}"))], &[(20, "UPDATE t SET v = 2")]).await;
+        pair.deployment.start_all().await;
+        for at in waits_at {
+            follow_advice(&pair, *at).await;
+        }
+        pair.settled().await;
+        wait_rows(&pair.bj, LENGTHS, &[row]).await;
+        assert_eq!(pair.rulings().await, ["incoming-won | overturned | site-priority"]);
+    }
+}
+
+/// Both rows and the one that lost are more than a packet together: the connection broke, again and again.
+async fn rows_that_a_packet_holds_one_by_one_stop_nothing(flavour: Flavour) {
+    let mut pair = pair(flavour, 16, PRIORITY).await;
+    let set = |v: u8| format!("UPDATE t SET v = {v}, a = REPEAT('{v}', 5000000)");
+    pair.apart(&[(10, &set(1))], &[(20, &set(2))]).await;
+    pair.together().await;
+    wait_rows(&pair.bj, LENGTHS, &["1|5000000|NULL|NULL"]).await;
+}
+
+#[tokio::test]
+async fn many_conflicts_that_are_more_than_a_packet_together_are_all_on_record() {
+    let mut pair = pair(Flavour::MariaDb, 4, "").await;
+    let insert =
+        |v: u8| format!("INSERT INTO t (id, v, a) SELECT seq, {v}, REPEAT('{v}', 20000) FROM seq_2_to_101");
+    pair.apart(&[(10, &insert(1))], &[(20, &insert(2))]).await;
+    pair.deployment.start_all().await;
+    for server in [&pair.sh, &pair.bj] {
+        wait_rows(server, "SELECT COUNT(*), MIN(LENGTH(loser)) > 40000 FROM weft.conflict", &["100|1"]).await;
+    }
+}
+
+/// It was on record as deleted, and an operator who wanted it back deleted the other one.
+#[tokio::test]
+async fn a_large_row_that_loses_to_the_last_write_is_on_record_whole() {
+    let mut pair = pair(Flavour::MariaDb, 4, "").await;
+    let large = "UPDATE t SET v = 1, a = REPEAT('x', 1100000), b = a";
+    pair.apart(&[(10, large)], &[(20, "UPDATE t SET v = 2")]).await;
+    pair.deployment.start_all().await;
+    follow_advice(&pair, SH).await;
+    wait_rows(&pair.sh, "SELECT LENGTH(JSON_VALUE(local, '$.b')) FROM weft.conflict", &["2200002"]).await;
+}
