@@ -60,7 +60,8 @@ async fn rows_that_take_each_others_unique_value_keep_their_values(flavour: Flav
         let add = "ALTER TABLE t ADD n INT, ADD word VARCHAR(9) NOT NULL DEFAULT 'none'";
         pair.channel("pause");
         pair.state(ChannelState::Paused).await;
-        at_bj(&pair, &format!("{add}; UPDATE t SET n = id, word = ''; INSERT INTO t (id, v) VALUES (3, 30)"))
+        // Each row has a value in the new columns, so that none reaches sh before its ALTER.
+        at_bj(&pair, &format!("{add}; UPDATE t SET n = id, word = ''; INSERT INTO t VALUES (3, 30, 3, '')"))
             .await;
         next_second(&pair).await;
         let swap = "UPDATE t SET v = 0 WHERE id = 1; UPDATE t SET v = 10 WHERE id = 2; UPDATE t SET v = 20 WHERE id = 1";
