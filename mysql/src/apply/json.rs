@@ -62,11 +62,11 @@ fn printed(column: &Column, value: &str) -> String {
     }
 }
 
-/// Others have 64 KiB at most.
+/// Others have 64 KiB at most. So have vectors, which MySQL does not cut.
 fn may_be_long(column: &Column) -> bool {
     const KINDS: [&str; 5] = ["mediumblob", "longblob", "mediumtext", "longtext", "json"];
     let kind = column.column_type.as_deref().unwrap_or_default();
-    KINDS.iter().any(|name| kind.starts_with(name)) || has_no_text(column)
+    KINDS.iter().any(|name| kind.starts_with(name)) || has_no_text(column) && !kind.starts_with("vector")
 }
 
 pub(super) fn is_bit(column: &Column) -> bool {

@@ -84,3 +84,23 @@ async fn a_large_row_that_loses_to_the_last_write_is_on_record_whole() {
     follow_advice(&pair, SH).await;
     wait_rows(&pair.sh, "SELECT LENGTH(JSON_VALUE(local, '$.b')) FROM weft.conflict", &["2200002"]).await;
 }
+
+/// Long values are cut before they are printed, and servers do not cut every type.
+#[tokio::test]
+async fn rows_are_judged_whatever_their_long_columns_are() {
+    let columns = "j JSON, g GEOMETRY, l MULTILINESTRING, m MEDIUMTEXT CHARSET latin1";
+    let values = "j = '[1]', g = POINT(1, 2), l = ST_GeomFromText('MULTILINESTRING((0 0,1 1))'), m = 'é'";
+    for (flavour, vector) in
+        [(Flavour::MariaDb, "BINARY(4)"), (Flavour::MariaDb11, "VECTOR(1)"), (Flavour::MySql, "VECTOR(1)")]
+    {
+        let create = format!(
+            "CREATE TABLE t (id INT PRIMARY KEY, {columns}, e {vector}); INSERT INTO t (id) VALUES (1)"
+        );
+        let mut pair = Pair::of(flavour, &create, &["shop.t"], PRIORITY).await;
+        let set = |float: &str| format!("UPDATE t SET {values}, e = X'{float}'");
+        pair.apart(&[(10, &set("0000803F"))], &[(20, &set("00000040"))]).await;
+        pair.together().await;
+        wait_rows(&pair.bj, "SELECT HEX(e), j, ST_AsText(g), m FROM shop.t", &["0000803F|[1]|POINT(1 2)|é"])
+            .await;
+    }
+}
