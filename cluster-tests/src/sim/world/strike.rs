@@ -123,7 +123,7 @@ impl World {
             ServerEvent::Slow(slow_ms) => return server.slow_ms = slow_ms,
             ServerEvent::CutDumps => return server.dumps_cut += 1,
             // What `replaceable_frames` leaves out, in the other order.
-            ServerEvent::PurgeBinlogs
+            ServerEvent::PurgeBinlogs | ServerEvent::Promote(_)
                 if machines.iter().any(|machine| machine.disk.instances[place.group].awaits_refill()) =>
             {
                 return;
