@@ -130,10 +130,7 @@ async fn go_on(
             let server_id = identity.server.server_id;
             let server = CapturedServer { epoch, server_id, log_base };
             if epoch > stored_epoch {
-                // GTIDs that passed without a frame are known from the checkpoint alone: a node that was killed right
-                // behind this would take itself for one that missed them.
-                let checkpoints = Checkpoints::of(args);
-                args.ledger.blocking(move || checkpoints.write()).await??;
+                save_before_epoch(args, Reached { scn: captured.scn, gtids: gtids.clone() }).await?;
                 begin_epoch(args, &server, identity, &gtids).await?;
             }
             let from = StreamFrom::Gtid(gtids.clone());
@@ -168,6 +165,17 @@ async fn begin_history(args: &ReplicatorArgs) -> Result<(CaptureStart, ChannelSt
     }
     let places = starts::find_all(args).await?;
     Ok((args.source.begin(starts::oldest(&places)).await?, places))
+}
+
+/// GTIDs that passed without a frame are known from the checkpoint alone, and so is where an empty buffer stands: a node that
+/// was killed right behind the epoch's beginning would take itself for one that missed what came before.
+async fn save_before_epoch(args: &Arc<ReplicatorArgs>, place: Reached) -> Result<(), CaptureError> {
+    if args.buffer.newest().is_none() {
+        args.reached.set(place);
+    }
+    let checkpoints = Checkpoints::of(args);
+    args.ledger.blocking(move || checkpoints.write()).await??;
+    Ok(())
 }
 
 /// Capture moves to another server, or reads behind an epoch that it missed what it lacks from before that. In the
@@ -260,4 +268,34 @@ fn add_server(buffer: &dyn EventBuffer, server: &CapturedServer) -> Result<(), C
     let began = Scn::of_transaction(server.epoch, 0, 0);
     let what = CatalogItem::Server { server_id: server.server_id, log_base: server.log_base.clone() };
     Ok(buffer.add_catalog(CatalogEntry { id, began, what })?)
+}
+
+#[cfg(test)]
+mod tests {
+    use weft_core::ledger::LedgerView;
+    use weft_core::time::Micros;
+
+    use super::*;
+    use crate::testing::buffer::ModelBuffer;
+    use crate::testing::site::SiteNode;
+    use crate::testing::store::ModelStore;
+
+    /// It forgot all versions before that moment, and stamped anew what other sites had got already.
+    #[tokio::test(start_paused = true)]
+    async fn an_empty_node_that_is_killed_as_it_begins_an_epoch_has_missed_nothing() {
+        let (buffer, store) = (ModelBuffer::default(), ModelStore::default());
+        let process = || SiteNode::start("a", Arc::new(buffer.clone()), store.clone()).args;
+        let (scn, gtids) = (Scn::of_transaction(1, 41, 4), GtidPosition::default());
+        let first = process();
+        first.buffer.begin(scn).expect("memory takes it");
+        save_before_epoch(&first, Reached { scn, gtids: gtids.clone() }).await.expect("memory takes it");
+
+        let second = process();
+        let reached = regain_ledger(&second).await.expect("what is held is sound");
+        let (file, versions_to) = ("db.000000".to_owned(), Micros::from_secs(500));
+        let start =
+            CaptureStart { epoch: 2, server_id: 2, file, position: 0, gtid: gtids, versions_to, new: false };
+        forget_earlier_epochs(&second, &start, &reached);
+        assert_eq!(second.ledger.read().horizon(), Micros::ZERO);
+    }
 }
