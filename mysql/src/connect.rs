@@ -12,7 +12,7 @@ use super::conn::Conn;
 use super::dialect::Dialect;
 pub use super::endpoint::{Endpoint, SessionRole};
 use super::schema::account;
-use super::wire::WireSession;
+use super::wire::{PACKET_BYTES_MAX, WireSession};
 
 /// Name resolution, handshake and the session's settings, all together.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -137,9 +137,6 @@ fn classify(endpoint: &Endpoint, error: &Error) -> ConnectError {
         _ => ConnectError::Refused { address, cause },
     }
 }
-
-/// No server takes a greater `max_allowed_packet`.
-pub(crate) const PACKET_BYTES_MAX: usize = 1 << 30;
 
 /// Wrong password, no right to the default schema, no account for this host, no password given.
 /// Source of all numbers here: <https://mariadb.com/kb/en/mariadb-error-code-reference/> and

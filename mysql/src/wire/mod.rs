@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::dialect::Dialect;
 pub(crate) use greeting::SessionTraits;
-pub(crate) use packet::Packets;
+pub(crate) use packet::{PACKET_BYTES_MAX, Packets};
 
 /// First bytes of answers.
 pub(crate) const OK: u8 = 0x00;

@@ -17,7 +17,7 @@ use super::WireStream;
 const HEADER_BYTES: usize = 4;
 const CHUNK_BYTES_MAX: usize = 0xff_ffff;
 /// The protocol's own bound on a packet; binlog events come in packets larger than `max_allowed_packet`.
-const PACKET_BYTES_MAX: usize = 1 << 30;
+pub(crate) const PACKET_BYTES_MAX: usize = 1 << 30;
 /// What is asked of the connection at a time.
 const READ_BYTES: usize = 64 << 10;
 
