@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cluster_tests::nodes::PATIENCE;
 use cluster_tests::on_both_flavours;
-use cluster_tests::servers::{Flavour, Server};
+use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
 
 use crate::rules::support::Pair;
@@ -42,16 +42,22 @@ async fn assert_all_end_equal(flavour: Flavour, rule: &str, is_sh_altered: bool)
     pair.apart(&at_sh, &at_bj).await;
     pair.deployment.start_all().await;
 
-    let rows = async |server: &Server| BTreeSet::from_iter(server.text("SELECT * FROM shop.t").await);
     wait_until(PATIENCE, "the sites are equal", async || {
-        let (sh, bj) = (rows(&pair.sh).await, rows(&pair.bj).await);
-        let only = [sh.difference(&bj), bj.difference(&sh)];
-        let shown = only.map(|rows| (rows.clone().count(), rows.take(10).collect::<Vec<_>>()));
-        if sh == bj { Ok(()) } else { Err(format!("only at sh, and only at bj: {shown:?}")) }
+        // Reading all rows at each look would take a third of the machine from the nodes.
+        let sums = "SELECT id MOD 1000, SUM(CRC32(JSON_ARRAY(id, n, c))) FROM shop.t GROUP BY 1";
+        let differing = only_at_each(&pair, sums).await.concat();
+        let Some((ending, _)) = differing.first().and_then(|row| row.split_once('|')) else { return Ok(()) };
+        let rows = only_at_each(&pair, &format!("SELECT * FROM shop.t WHERE id MOD 1000 = {ending}")).await;
+        Err(format!("{} sums differ; some rows only at sh, and only at bj: {rows:?}", differing.len()))
     })
     .await;
     // The new column is written; then the other site writes the shared column, and in the same transaction the dropped one.
     assert_eq!(pair.bj.text("SELECT * FROM shop.t WHERE id = 1000212").await, ["1000212|1|1"]);
+}
+
+async fn only_at_each(pair: &Pair, query: &str) -> [Vec<String>; 2] {
+    let [sh, bj] = [pair.sh.text(query).await, pair.bj.text(query).await].map(BTreeSet::from_iter);
+    [sh.difference(&bj).cloned().collect(), bj.difference(&sh).cloned().collect()]
 }
 
 fn tables() -> String {
