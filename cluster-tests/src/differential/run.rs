@@ -123,6 +123,9 @@ async fn run_cases(
     let mut total = Ran::default();
     let cases = rounds.seeds(began).map(|seed| draw(seed, channels, flavours));
     for case in cases.filter(|case| rounds.channels.contains(&case.channel)) {
+        if !bench.can_run(&case) {
+            continue;
+        }
         if bench.runs() >= CASES_A_BENCH {
             verify(&bench);
             bench = bench.another().await;

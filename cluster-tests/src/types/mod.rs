@@ -5,7 +5,9 @@ mod special;
 mod strings;
 mod values;
 
-use crate::servers::Flavour;
+use mysql_async::prelude::Queryable;
+
+use crate::servers::{Flavour, Server};
 
 /// One row of the guide's table.
 #[derive(Debug, Clone, Copy)]
@@ -59,6 +61,21 @@ pub fn columns(flavours: [Flavour; 2]) -> impl Iterator<Item = (usize, &'static 
         .flat_map(|family| family.columns)
         .enumerate()
         .filter(move |(_, column)| flavours.iter().all(|flavour| column.is_on(*flavour)))
+}
+
+/// Types that an older version of the flavour does not have yet.
+pub async fn unknown_types(server: &Server) -> Vec<&'static str> {
+    const LATER: [&str; 3] = ["UUID", "INET4", "VECTOR"];
+    let mut conn = server.conn().await;
+    conn.query_drop("CREATE DATABASE types").await.expect("it is new");
+    let mut unknown = Vec::new();
+    for kind in LATER {
+        let length = if kind == "VECTOR" { "(2)" } else { "" };
+        let created = conn.query_drop(format!("CREATE TABLE types.{kind} (v {kind}{length})")).await;
+        unknown.extend(created.is_err().then_some(kind));
+    }
+    conn.query_drop("DROP DATABASE types").await.expect("it is there");
+    unknown
 }
 
 impl TypeColumn {

@@ -5,7 +5,7 @@ use cluster_tests::nodes::{PATIENCE, run_program, tail};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, has_mysql};
 use cluster_tests::thrift::is_thrifty;
-use cluster_tests::types::{KeyUse, TypeColumn, columns};
+use cluster_tests::types::{KeyUse, TypeColumn, columns, unknown_types};
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
@@ -102,21 +102,6 @@ impl Table {
         let shown = self.column.shown("v");
         format!("SELECT id, n, {shown} FROM shop.{} ORDER BY id, {shown}", self.name)
     }
-}
-
-/// Types that an older version of the flavour does not have yet.
-pub async fn unknown_types(server: &Server) -> Vec<&'static str> {
-    const LATER: [&str; 3] = ["UUID", "INET4", "VECTOR"];
-    let mut conn = server.conn().await;
-    conn.query_drop("CREATE DATABASE types").await.expect("it is new");
-    let mut unknown = Vec::new();
-    for kind in LATER {
-        let length = if kind == "VECTOR" { "(2)" } else { "" };
-        let created = conn.query_drop(format!("CREATE TABLE types.{kind} (v {kind}{length})")).await;
-        unknown.extend(created.is_err().then_some(kind));
-    }
-    conn.query_drop("DROP DATABASE types").await.expect("it is there");
-    unknown
 }
 
 async fn write_all(server: &Server, tables: &[Table], base: u32) {

@@ -17,11 +17,13 @@ use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
 
 use self::journal::Journal;
+use super::case::schema::TableChange;
 use super::case::statement::BALLAST;
 use super::case::{Case, CaseDirection, CaseRows, Channel, LeftOut, Side, Victim};
 use super::report::Difference;
 use crate::nodes::{Deployment, PATIENCE, tail};
 use crate::servers::{Flavour, Server, ServerOptions, kill_sessions};
+use crate::types::unknown_types;
 use crate::wait::wait_until;
 
 const SESSION: &str = "SET NAMES utf8mb4; SET sql_mode = 'ALLOW_INVALID_DATES', innodb_lock_wait_timeout = 2";
@@ -36,6 +38,8 @@ pub struct Bench {
     journals: [Journal; 3],
     servers: Vec<Server>,
     channels: Vec<Channel>,
+    /// Of one of the servers.
+    unknown_types: Vec<&'static str>,
     /// Cases that ran.
     runs: u32,
     fences: u32,
@@ -88,6 +92,7 @@ impl Bench {
         let sides = channels[0].ways.sides();
         let options = |side: &Side| ServerOptions::of(flavours[*side as usize % 2], 11 + *side as u32);
         let servers = join_all(sides.iter().map(options).map(Server::start)).await;
+        let unknown_types = join_all(servers.iter().map(unknown_types)).await.concat();
         let conns = join_all(servers.iter().map(|server| set_up(server, channels))).await;
         let names: Vec<&str> = sides.iter().map(|side| side.name()).collect();
         let toml: String = channels.iter().map(|channel| channel.toml()).collect();
@@ -102,6 +107,7 @@ impl Bench {
             journals: Default::default(),
             servers,
             channels: channels.to_vec(),
+            unknown_types,
             runs: 0,
             fences: 0,
             waits,
@@ -135,6 +141,16 @@ impl Bench {
     /// Cases that ran on it so far.
     pub fn runs(&self) -> u32 {
         self.runs
+    }
+
+    /// Whether the servers have all types of the case.
+    pub fn can_run(&self, case: &Case) -> bool {
+        let columns = case.tables.iter().flat_map(|table| &table.columns).map(|column| &column.definition);
+        let later = case.phases.iter().flat_map(|phase| &phase.ddl).filter_map(|ddl| match &ddl.change {
+            TableChange::Modify(_, definition) => Some(definition),
+            _ => None,
+        });
+        !columns.chain(later).any(|kind| self.unknown_types.iter().any(|unknown| kind.starts_with(unknown)))
     }
 
     /// Runs a case on fresh tables.

@@ -3,12 +3,12 @@
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use cluster_tests::thrift::is_thrifty;
-use cluster_tests::types::{TypeColumn, columns};
+use cluster_tests::types::{TypeColumn, columns, unknown_types};
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
 
 use super::site::{FEED, Site, ask_until_served};
-use crate::types::{run_all, unknown_types};
+use crate::types::run_all;
 
 on_both_flavours! {
     every_value_is_found_again_by_its_line_as_a_change_and_as_an_existing_row

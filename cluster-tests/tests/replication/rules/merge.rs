@@ -3,14 +3,14 @@
 use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};
-use cluster_tests::types::columns;
+use cluster_tests::types::{columns, unknown_types};
 use cluster_tests::wait::wait_until;
 use weft_mysql::dialect::Dialect;
 
 use crate::pair::{self, insert_many, wait_metric, wait_rows};
 use crate::repair::assert_says;
 use crate::rules::support::{BJ, Pair, SH, channel};
-use crate::types::{run_all, unknown_types};
+use crate::types::run_all;
 
 on_both_flavours! {
     both_writes_count_and_what_is_lost_is_on_record
