@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub use channel::{CaseDirection, CaseWays, Channel};
-use schema::{Ddl, KeyKind, Table, TableChange};
+use schema::{Ddl, KeyKind, Table, TableChange, VAST};
 use statement::CaseStatement;
 
 /// Something that a smaller case may leave out. Numbered through a case, so that what is left out of
@@ -132,6 +132,8 @@ pub struct Case {
     /// Inserts that all sides run first, unlogged: like most rows of a real table, theirs have no version. By the [`Side`]
     /// whose own they count as.
     pub old_rows: [Vec<CaseStatement>; 3],
+    /// One way: bj's tables have one more column, in which its old rows have values.
+    pub has_own_column: bool,
     pub phases: Vec<CasePhase>,
     /// How many parts there are.
     pub parts: u32,
@@ -142,6 +144,11 @@ impl Case {
     pub fn set_zone(&self) -> String {
         let zone = self.zone;
         format!("SET GLOBAL time_zone = '{zone}', SESSION time_zone = '{zone}'")
+    }
+
+    /// Whether its values are near the size of a packet.
+    pub fn is_tight(&self) -> bool {
+        self.tables[0].columns.iter().any(|column| column.name == VAST)
     }
 
     /// The only side that writes; None: several do.

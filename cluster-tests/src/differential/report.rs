@@ -17,6 +17,8 @@ pub enum Difference {
     OwnRows { table: String, wrote: Vec<String>, has: Vec<String> },
     /// Both sides have other sums than they added. By the rows' ids.
     Sums { table: String, added: BTreeMap<i64, i64>, has: BTreeMap<i64, i64> },
+    /// The rows with these ids have lost what they had in this column.
+    Emptied { table: String, column: String, ids: Vec<i64> },
     /// No row was written by both sides, and there are conflicts.
     Conflicts(Vec<String>),
     /// The same rows by `SELECT`, but not by `CHECKSUM TABLE`. By [`Side`].
@@ -42,6 +44,7 @@ impl Difference {
             Difference::Rows { .. } => "rows".to_owned(),
             Difference::OwnRows { .. } => "own rows".to_owned(),
             Difference::Sums { .. } => "sums".to_owned(),
+            Difference::Emptied { .. } => "emptied".to_owned(),
             Difference::Conflicts(_) => "conflicts".to_owned(),
             Difference::Checksums { .. } => "checksums".to_owned(),
             Difference::Verify(_) => "verify".to_owned(),
@@ -86,6 +89,9 @@ impl fmt::Display for Difference {
             Difference::Sums { table, added, has } => {
                 writeln!(f, "{table} has other sums than were added:\n  added {added:?}\n  there {has:?}")
             }
+            Difference::Emptied { table, column, ids } => {
+                writeln!(f, "{table} has lost its values of {column} in the rows {ids:?}")
+            }
             Difference::Conflicts(conflicts) => {
                 writeln!(f, "conflicts of rows that one side alone wrote:")?;
                 conflicts.iter().take(ROWS_SHOWN).try_for_each(|conflict| writeln!(f, "  {conflict}"))
@@ -126,6 +132,12 @@ pub fn script(case: &Case, out: &LeftOut, names: &[String]) -> String {
     }
     for sql in Side::ALL.map(|side| case.old_rows(side, out, names)).concat() {
         text += &format!("-- at all, unlogged:\n{sql};\n");
+    }
+    if case.has_own_column {
+        text += "-- bj's tables get one more column, and these rows a value in it\n";
+    }
+    if case.is_tight() {
+        text += "-- max_allowed_packet is 4 MiB, until a stop names another size\n";
     }
     for (number, phase) in case.phases.iter().enumerate() {
         for sql in case.alters(number, Side::Sh, out, names) {

@@ -22,6 +22,8 @@ pub struct CaseRounds {
     until: Until,
     /// How often each runs: what hangs on who comes first does not appear each time.
     times: u64,
+    /// From one seed to the next.
+    step: usize,
     /// Cases in others are passed over.
     channels: Vec<Channel>,
 }
@@ -35,7 +37,7 @@ enum Until {
 impl CaseRounds {
     /// `WEFT_SEED` alone is one case. `WEFT_ROUNDS` is so many, `WEFT_SECONDS` as many as begin within
     /// that time, from `WEFT_SEED` or 1 on. Without any of them it is `count` from 1 on. `WEFT_TIMES` says
-    /// how often each of them runs, `WEFT_CHANNELS` of which channels they are to be.
+    /// how often each of them runs, `WEFT_CHANNELS` of which channels they are to be, `WEFT_STEP` how far their seeds are apart.
     pub fn from_environment(count: u64) -> CaseRounds {
         let number = |name: &str| {
             std::env::var(name).ok().map(|text| match text.parse() {
@@ -66,12 +68,13 @@ impl CaseRounds {
             until,
             channels,
             times: number("WEFT_TIMES").unwrap_or(1),
+            step: number("WEFT_STEP").unwrap_or(1) as usize,
         }
     }
 
     fn seeds(&self, began: Instant) -> impl Iterator<Item = u64> {
-        let seeds = (self.first_seed..).take_while(move |seed| match self.until {
-            Until::Count(count) => seed - self.first_seed < count,
+        let seeds = (self.first_seed..).step_by(self.step).take_while(move |seed| match self.until {
+            Until::Count(count) => seed - self.first_seed < count * self.step as u64,
             Until::Passed(time) => began.elapsed() < time,
         });
         seeds.flat_map(move |seed| (0..self.times).map(move |_| seed))

@@ -80,6 +80,21 @@ impl Bench {
         }
     }
 
+    /// No row of the table at the side is as this condition says, which finds those that lost their value in the column.
+    pub(super) async fn none_emptied(
+        &mut self,
+        side: Side,
+        table: &str,
+        column: &str,
+        condition: &str,
+    ) -> Result<(), Difference> {
+        let found =
+            self.conns[side as usize].query(format!("SELECT id FROM {table} WHERE {condition}")).await;
+        let (table, column, ids): (_, _, Vec<i64>) =
+            (table.to_owned(), column.to_owned(), found.expect("the table has the column"));
+        if ids.is_empty() { Ok(()) } else { Err(Difference::Emptied { table, column, ids }) }
+    }
+
     /// Each side's own rows are what its statements make of tables that nothing replicates. Sides that lose the same write
     /// are equal: only this shows it.
     pub(super) async fn as_if_alone(&mut self, run: &Run<'_>) -> Result<(), Difference> {
@@ -116,7 +131,7 @@ impl Bench {
     /// unchanged table several sums.
     pub(super) async fn checksums(&mut self, run: &Run<'_>) -> Result<(), Difference> {
         let alike = self.servers[0].flavour() == self.servers[1].flavour();
-        if !alike || run.case.path != Path::Replay {
+        if !alike || run.case.path != Path::Replay || run.case.has_own_column {
             return Ok(());
         }
         let is_mysql = self.servers[0].flavour() == Flavour::MySql;

@@ -7,6 +7,7 @@ use mysql_async::prelude::Queryable;
 use weft_actors::status::{ChannelState, ChannelStatus, HeldStatus};
 
 use super::headway::Headway;
+use super::packets::SET_PACKET;
 use super::{Bench, must};
 use crate::differential::case::{CaseDirection, Channel, Side};
 use crate::differential::report::Difference;
@@ -97,7 +98,7 @@ impl Bench {
         }
     }
 
-    /// Passes what is meant to wait for an operator. Whatever else holds a table fails its case.
+    /// Passes what is meant to wait for an operator, and raises the size of packets. Whatever else holds a table fails its case.
     async fn pass_held(&self, channel: Channel) {
         let is_meant = |statement: &String, why: &str| {
             let two_ways = statement.contains("MODIFY COLUMN") || why.contains("would stop applications");
@@ -108,6 +109,7 @@ impl Bench {
                 self.deployment.direction(to as usize, &name, &format!("{}.main", from.name())).await;
             for HeldStatus { number, statement, why, .. } in status.into_iter().flat_map(|status| status.held)
             {
+                self.raise_packets(to.name(), &why).await;
                 if let Some(number) = number.filter(|_| statement.is_some_and(|sql| is_meant(&sql, &why))) {
                     let url = format!("{}/v1/held/{number}/pass", self.deployment.admin_url(to as usize));
                     // It may have gone on by itself meanwhile.
@@ -135,8 +137,11 @@ impl Bench {
     async fn time_stops(&self, since: &mut StoppedSince, busy: &[String]) -> Result<(), Difference> {
         let (now, before) = (Instant::now(), std::mem::take(since));
         for ChannelStatus { name, from, to, reason, stopped_at, .. } in self.stopped().await? {
-            let is_busy = busy.contains(&to);
-            let (direction, reason) = ([name, from, to], reason.unwrap_or_default());
+            let (is_busy, reason) = (busy.contains(&to), reason.unwrap_or_default());
+            if self.raise_packets(&to, &reason).await {
+                continue;
+            }
+            let direction = [name, from, to];
             // It shows so for as long as the transaction takes.
             if reason.contains("pulled again") || is_busy && reason.contains("meet locks") {
                 continue;
@@ -144,7 +149,9 @@ impl Bench {
             let began = before.get(&direction).copied().unwrap_or(now);
             // Hundreds of sessions connect again at once, which takes as long as the machine is busy.
             let recovers = self.is_struck && stopped_at.is_none();
-            if now - began > if recovers { self.waits.arrival } else { self.waits.stop } {
+            // The reason shows until the megabytes are through.
+            let is_large = reason.contains(SET_PACKET);
+            if now - began > if recovers || is_large { self.waits.arrival } else { self.waits.stop } {
                 let [name, from, to] = direction;
                 return Err(Difference::Stopped(format!("{name}, {from} > {to}: {reason}")));
             }

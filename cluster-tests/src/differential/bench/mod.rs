@@ -6,6 +6,8 @@ mod exchange;
 mod headway;
 mod journal;
 mod linger;
+mod own_column;
+mod packets;
 
 use std::fs;
 use std::ops::AddAssign;
@@ -84,6 +86,14 @@ struct Run<'a> {
     out: &'a LeftOut,
     /// By the case's tables.
     names: Vec<String>,
+}
+
+impl Run<'_> {
+    /// The names of the tables that are not left out.
+    fn kept_names(&self) -> impl Iterator<Item = &String> {
+        let named = self.case.tables.iter().zip(&self.names);
+        named.filter(|(table, _)| !self.out.contains(&table.part)).map(|(_, name)| name)
+    }
 }
 
 impl Bench {
@@ -165,7 +175,13 @@ impl Bench {
         self.journals = Default::default();
         let name = |at| format!("seed{}_{at}_{}", case.seed, self.runs);
         let names = (0..case.tables.len()).map(name).collect();
+        if case.is_tight() {
+            self.tighten_packets().await;
+        }
         let ran = self.run_on(&Run { case, out, names }).await;
+        if case.is_tight() {
+            self.loosen_packets().await;
+        }
         // It says more than what became of it.
         match (0..self.servers.len()).find_map(|index| self.deployment.panicked(index)) {
             Some(panic) => Err(Difference::Panicked(panic)),
@@ -180,6 +196,9 @@ impl Bench {
         }
         self.create(run).await?;
         self.load_old_rows(run).await;
+        if case.has_own_column {
+            self.add_own_columns(run).await;
+        }
         let mut ran = Ran { cases: 1, ..Ran::default() };
         for (number, phase) in case.phases.iter().enumerate() {
             let (early, late) = phase.order.split_at(phase.early);
@@ -210,6 +229,10 @@ impl Bench {
         ran.rows = self.settle(run, phases).await?;
         self.recover().await?;
         self.checksums(run).await?;
+        self.vast_values_stayed(run).await?;
+        if case.has_own_column {
+            self.own_values_stayed(run).await?;
+        }
         if case.rows == CaseRows::Counted {
             self.added_up(run).await?;
         }

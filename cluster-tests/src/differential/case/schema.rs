@@ -2,6 +2,9 @@
 
 use super::{CasePart, LeftOut};
 
+/// A column of values that the least packet holds only as they are, or one by one. No statement makes it NULL.
+pub const VAST: &str = "vast";
+
 /// A table. Its columns `id` and `n`, integers, are the first two and always there: the conditions of
 /// statements are about them.
 #[derive(Debug, Clone)]

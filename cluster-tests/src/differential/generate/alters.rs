@@ -5,8 +5,8 @@ use std::time::Duration;
 use rand::Rng;
 use rand::seq::SliceRandom;
 
-use super::tables::integer;
-use super::{Dice, strains, writes, zone};
+use super::tables::{integer, vast};
+use super::{Dice, is_tight, strains, writes, zone};
 use crate::differential::case::schema::{CaseColumn, Ddl, Table, TableChange};
 use crate::differential::case::{
     Case, CasePhase, CaseRows, CaseWays, Channel, LeftOut, Path, Side, Transaction,
@@ -134,6 +134,9 @@ pub fn altered(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case 
     for at in 0..dice.up_to(COLUMNS_MAX) {
         columns.push(column(&mut dice, format!("c{at}"), flavours));
     }
+    if is_tight(seed) {
+        columns.push(vast(&mut dice));
+    }
     let mut primary_key = vec![0];
     if rows == CaseRows::Own {
         primary_key.insert(0, columns.len());
@@ -196,7 +199,11 @@ pub fn altered(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case 
     if rows != CaseRows::Own && !channel.replicates_ddl() && dice.chance(50) {
         phases.extend(dropped_in_any_order(&mut dice, &mut tables, rows, channel));
     }
-    Case { seed, zone: zone(seed), channel, path, rows, tables, old_rows, phases, parts: dice.parts }
+    if is_tight(seed) {
+        phases.iter_mut().flat_map(|phase| &mut phase.writes).for_each(|all| all.truncate(TRANSACTIONS_MAX));
+    }
+    let (zone, has_own_column) = (zone(seed), dice.has_own_column(channel));
+    Case { seed, zone, channel, path, rows, tables, old_rows, has_own_column, phases, parts: dice.parts }
 }
 
 /// A last phase, in which each side writes when it has dropped some of several columns; None: there are not several.

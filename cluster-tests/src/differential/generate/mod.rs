@@ -21,6 +21,8 @@ use crate::servers::Flavour;
 const TABLES_MAX: usize = 2;
 const PHASES_MAX: usize = 3;
 const TRANSACTIONS_MAX: usize = 12;
+/// Of so many seeds one gives a case that is [tight](Case::is_tight): it takes as long as ten others.
+const SEEDS_A_TIGHT_CASE: u64 = 61;
 
 /// The source of all choices of a case.
 struct Dice {
@@ -50,6 +52,10 @@ impl Dice {
         of.choose(&mut self.random).expect("there is something to choose from")
     }
 
+    fn has_own_column(&mut self, channel: Channel) -> bool {
+        channel.ways == CaseWays::One && !channel.replicates_ddl() && self.chance(40)
+    }
+
     /// In which the sides alter their tables. A statement that is to be replicated is run at a source.
     fn order(&mut self, channel: Channel) -> Vec<Side> {
         let mut sides = channel.ways.sides().to_vec();
@@ -64,6 +70,10 @@ fn zone(seed: u64) -> &'static str {
     ["+00:00", "+08:00", "-03:30"][(seed % 3) as usize]
 }
 
+fn is_tight(seed: u64) -> bool {
+    seed.is_multiple_of(SEEDS_A_TIGHT_CASE)
+}
+
 /// The case of this seed, in one of these channels over servers of these flavours. The same seed gives the same case.
 pub fn case(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case {
     let mut dice = Dice::new(seed);
@@ -72,6 +82,9 @@ pub fn case(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case {
     let path = *dice.one(&[Path::Replay, Path::Sql]);
     let mut tables: Vec<_> =
         (0..dice.up_to(TABLES_MAX)).map(|_| tables::table(&mut dice, channel, flavours)).collect();
+    if is_tight(seed) {
+        tables[0].columns.push(tables::vast(&mut dice));
+    }
     tables::relate(&mut dice, &mut tables, flavours);
     let phases = dice.up_to(PHASES_MAX);
     let mut altered: Vec<_> =
@@ -112,7 +125,8 @@ pub fn case(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case {
     }
     // Elsewhere the ends of a TIMESTAMP are out of range, and MariaDB keeps their fraction: a time that no MySQL holds.
     let zone = if flavours[0] == flavours[1] { zone(seed) } else { zone(0) };
-    Case { seed, zone, channel, path, rows: CaseRows::Shared, tables, old_rows, phases, parts: dice.parts }
+    let (rows, has_own_column) = (CaseRows::Shared, dice.has_own_column(channel));
+    Case { seed, zone, channel, path, rows, tables, old_rows, has_own_column, phases, parts: dice.parts }
 }
 
 #[cfg(test)]
@@ -182,5 +196,6 @@ mod tests {
         assert!(cases.iter().any(|case| case.tables.iter().any(large)));
         assert!(cases.iter().any(|case| case.writer() == Some(Side::Bj)));
         assert!(cases.iter().any(|case| case.writer().is_none()));
+        assert!(cases.iter().any(Case::is_tight) && cases.iter().any(|case| case.has_own_column));
     }
 }

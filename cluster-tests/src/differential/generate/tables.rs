@@ -3,7 +3,7 @@
 use rand::Rng;
 
 use super::Dice;
-use crate::differential::case::schema::{CaseColumn, CaseKey, Ddl, KeyKind, Table, TableChange};
+use crate::differential::case::schema::{CaseColumn, CaseKey, Ddl, KeyKind, Table, TableChange, VAST};
 use crate::differential::case::{CaseWays, Channel, LeftOut};
 use crate::servers::Flavour;
 use crate::types;
@@ -164,6 +164,20 @@ fn large(dice: &mut Dice) -> CaseColumn {
         later: None,
         renamed: None,
         shown: format!("CONCAT(LENGTH({LARGE}), ' ', SHA2({LARGE}, 256))"),
+    }
+}
+
+/// Most of its values are short: each change of a row logs them twice.
+pub(super) fn vast(dice: &mut Dice) -> CaseColumn {
+    let long =
+        ["REPEAT('x', 800000)", "REPEAT(X'00FF', 750000)", "REPEAT('é', 1100000)", "REPEAT('y', 3500000)"];
+    let short = ('a'..='h').map(|letter| format!("'{letter}'"));
+    CaseColumn {
+        definition: (*dice.one(&["LONGBLOB DEFAULT ('-')", "LONGTEXT CHARSET latin1 DEFAULT ('-')"]))
+            .to_owned(),
+        values: long.map(str::to_owned).into_iter().chain(short).collect(),
+        shown: format!("CONCAT(LENGTH({VAST}), ' ', CRC32({VAST}))"),
+        ..text(dice, VAST)
     }
 }
 

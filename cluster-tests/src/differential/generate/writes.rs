@@ -4,7 +4,7 @@ use rand::Rng;
 
 use super::Dice;
 use super::tables::{CODE, IDS, LARGE};
-use crate::differential::case::schema::Table;
+use crate::differential::case::schema::{Table, VAST};
 use crate::differential::case::statement::{Action, CaseStatement, Given};
 use crate::differential::case::{CasePart, CaseRows, CaseWays, Side, Transaction, TransactionEnd};
 
@@ -146,7 +146,7 @@ fn writable(table: &Table, phase: usize) -> Vec<usize> {
 
 fn value(dice: &mut Dice, table: &Table, column: usize, phase: usize) -> String {
     let of = &table.columns[column];
-    let nullable = !of.definition.contains("NOT NULL");
+    let nullable = !of.definition.contains("NOT NULL") && of.name != VAST;
     if nullable && dice.chance(12) { "NULL".to_owned() } else { dice.one(of.values_in(phase)).clone() }
 }
 
@@ -184,7 +184,7 @@ fn insert(dice: &mut Dice, of: &Table, table: usize, phase: usize) -> Action {
 /// As a load of a file does it: many rows at once, at ids that others write less.
 fn bulk(dice: &mut Dice, of: &Table, table: usize, phase: usize) -> Action {
     let mut columns = writable(of, phase);
-    columns.retain(|column| of.columns[*column].name != LARGE);
+    columns.retain(|column| ![LARGE, VAST].contains(&of.columns[*column].name.as_str()));
     let mut rows = rows(dice, of, &columns, phase, BULK_ROWS);
     let from = 100 * (1 + dice.random.random_range(0..3));
     for (at, (_, values)) in rows.iter_mut().enumerate() {
