@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, timeout, timeout_at};
 use weft_core::site::claim::{Hearsay, SeatClaim};
 use weft_core::site::{SiteCommand, SiteState};
@@ -125,6 +125,7 @@ impl Steering {
     async fn steer(mut self, leaving: watch::Receiver<bool>) {
         let (group, node, began) = (&self.group.clone(), &self.node.clone(), Instant::now());
         let (mut state, mut lease) = (group.state(), group.lease());
+        let mut proposing = JoinSet::new();
         loop {
             lease.borrow_and_update();
             // First: a lease vouches for the state that is read behind it.
@@ -135,14 +136,10 @@ impl Steering {
                 self.settle_claims(&agreed, began.elapsed());
             }
             self.tell(&agreed, may_serve, is_removed);
-            if may_serve {
-                self.propose_yielded().await;
-            }
-            if may_serve && !*leaving.borrow() && agreed.draining.contains(node) {
-                // It left, and is back.
-                if let Err(error) = group.propose(SiteCommand::Undrain { node: node.clone() }).await {
-                    tracing::debug!(%error, "the site still takes this node for one that leaves");
-                }
+            while proposing.try_join_next().is_some() {}
+            if may_serve && proposing.is_empty() {
+                let is_back = !*leaving.borrow() && agreed.draining.contains(node);
+                self.propose(is_back, &mut proposing);
             }
             tokio::select! {
                 () = tokio::time::sleep(LOOK_EVERY) => {}
@@ -162,17 +159,15 @@ impl Steering {
         });
     }
 
-    async fn propose_yielded(&self) {
+    /// Beside the steering, which must not wait: a node that is cut off gets no answer, and its lease ends meanwhile.
+    fn propose(&self, is_back: bool, proposing: &mut JoinSet<()>) {
         for (instance, claim) in &self.claims {
             if let SeatClaim::Yielded { command, .. } = claim {
-                let answer = timeout(YIELD_MAX, self.group.propose(command.clone())).await;
-                let is_agreed = matches!(answer, Ok(Ok(_)));
-                tracing::info!(
-                    instance,
-                    is_agreed,
-                    "this node holds nothing of it, and yields to one that has a copy"
-                );
+                task::spawn_in(proposing, yield_seat(self.group.clone(), instance.clone(), command.clone()));
             }
+        }
+        if is_back {
+            task::spawn_in(proposing, undrain(self.group.clone(), self.node.clone()));
         }
     }
 
@@ -191,6 +186,18 @@ impl Steering {
             }
             post.role.send_if_modified(|role| std::mem::replace(role, wanted.clone()) != wanted);
         }
+    }
+}
+
+async fn yield_seat(group: Group, instance: String, command: SiteCommand) {
+    let is_agreed = matches!(timeout(YIELD_MAX, group.propose(command)).await, Ok(Ok(_)));
+    tracing::info!(instance, is_agreed, "this node holds nothing of it, and yields to one that has a copy");
+}
+
+/// The node left, and is back.
+async fn undrain(group: Group, node: String) {
+    if let Err(error) = group.propose(SiteCommand::Undrain { node }).await {
+        tracing::debug!(%error, "the site still takes this node for one that leaves");
     }
 }
 

@@ -1,6 +1,11 @@
 //! Leases while leaders come and go.
 
+use tokio::sync::watch;
+
 use super::*;
+use crate::board::Board;
+use crate::node::post::{Post, Role};
+use crate::node::seat::Seat;
 
 #[tokio::test(start_paused = true)]
 async fn followers_keep_their_leases_when_the_leader_dies() {
@@ -60,4 +65,28 @@ async fn a_node_whose_answers_are_lost_loses_its_lease_too() {
     let ended = site.until("the lease is over", || !site.group(lone).has_lease()).await;
     assert!(ended <= Duration::from_millis(1210), "{ended:?}");
     assert!(site.group(&leader).heard()[lone] < Duration::from_millis(1800));
+}
+
+/// It waited five seconds for an answer, and served on beside the node that took over.
+#[tokio::test(start_paused = true)]
+async fn a_node_that_is_cut_off_while_it_says_that_it_is_back_serves_no_longer_than_its_lease() {
+    let site = TestSite::of(&["a", "b", "c"]).await;
+    let assign = SiteCommand::Assign { instance: "sh.main".into(), node: "a".into(), over: 0 };
+    for command in [assign, drain("a")] {
+        assert_eq!(site.group("a").propose(command).await, Ok(CommandVerdict::Changed));
+    }
+    site.group("a").read().await.expect("there is a leader");
+    site.wires.split(&["a"], &["b", "c"]);
+    let post = Arc::new(Post {
+        instance: "sh.main".into(),
+        captured: None,
+        directions: Vec::new(),
+        referee: None,
+        role: watch::Sender::new(Role::Rest),
+        looked: Board::default(),
+    });
+    let _seat = Seat::take(site.group("a").clone(), "a", Arc::new(|_| None), std::slice::from_ref(&post));
+    site.until("it serves", || post.is_served()).await;
+    let served = site.until("it rests", || !post.is_served()).await;
+    assert!(served <= Duration::from_millis(1210), "{served:?}");
 }

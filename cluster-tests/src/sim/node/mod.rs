@@ -102,6 +102,12 @@ impl NodeProcess {
         let _clock = self.host.handle().enter();
         group.has_lease().then_some(epoch)
     }
+
+    /// Whether it goes on with the work of the instance, though its lease has ended.
+    pub fn overstays(&self, instance: usize) -> bool {
+        self.running.get().is_some_and(|running| running.posts[instance].is_served())
+            && self.serves(instance).is_none()
+    }
 }
 
 struct NodeLife {

@@ -27,6 +27,8 @@ pub enum Broken {
     Panicked,
     /// Two nodes serve one instance.
     ServedTwice,
+    /// A node serves on behind the end of its lease.
+    Overstayed,
     /// A transaction was stamped differently when it was read again.
     StampsDiffer,
     /// The version of a key fell along a site's binlog: order per key.

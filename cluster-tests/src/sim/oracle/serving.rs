@@ -9,6 +9,9 @@ use weft_actors::site::Timing;
 use crate::sim::coverage::{Situation, saw_if};
 use crate::sim::time::now_ms;
 
+/// A node looks at its lease more often.
+const OVERSTAY_MAX_MS: u64 = 200;
+
 /// The epoch of an assignment, and the node of the site that believes to have it.
 type ServingClaim = (u64, usize);
 
@@ -20,6 +23,8 @@ pub struct ServingOracle {
     last: Option<usize>,
     /// When no more than one believed so, in milliseconds.
     alone_ms: u64,
+    /// Since when some node serves without a lease, likewise.
+    overstayed_ms: Option<u64>,
 }
 
 impl ServingOracle {
@@ -41,6 +46,12 @@ impl ServingOracle {
             |(epoch, node): &ServingClaim| claims.iter().any(|other| other.0 == *epoch && other.1 != *node);
         let is_long = || u128::from(now_ms() - self.alone_ms) > Timing::default().lease.as_millis();
         claims.len() > 1 && (claims.iter().any(shares_epoch) || is_long())
+    }
+
+    /// Takes note of whether a node serves without a lease now. True: that has been so for too long.
+    pub fn overstays_long(&mut self, overstays: bool) -> bool {
+        self.overstayed_ms = overstays.then(|| self.overstayed_ms.unwrap_or_else(now_ms));
+        self.overstayed_ms.is_some_and(|since| now_ms() - since > OVERSTAY_MAX_MS)
     }
 
     /// Who has the newest assignment.

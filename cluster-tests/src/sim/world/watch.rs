@@ -52,6 +52,16 @@ impl World {
                     let node = one.serving.node().map_or("nobody", |node| &machines[node].name);
                     self.journal.note(format!("{name} is served by {node}"));
                 }
+                let mut awake = machines.iter().filter_map(|machine| machine.awake());
+                if one
+                    .serving
+                    .overstays_long(awake.any(|process| process.overstays(one.instance.place.group)))
+                {
+                    return Err(Failure::new(
+                        Broken::Overstayed,
+                        format!("{name} is served without a lease"),
+                    ));
+                }
                 if one.serving.is_broken(&claims) && self.setup.scene != Scene::TwoOwners {
                     return Err(Failure::new(
                         Broken::ServedTwice,
