@@ -21,8 +21,20 @@ pub struct SchemaChange {
     pub(super) wording: String,
     /// What makes it one that takes no lock: stretches of the text, in order, and what stands in their place.
     unlocking: Vec<(Range<usize>, &'static str)>,
+    /// Likewise what leaves lock and algorithm to the server.
+    unhinting: Vec<(Range<usize>, &'static str)>,
     /// What of the text is run.
     end: usize,
+}
+
+/// What a statement may do to those who write its table at the target.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Locking {
+    /// The server refuses it where applications would have to wait.
+    Never,
+    AsWritten,
+    /// Whatever it says: a server of another kind, or a site that relayed it, may have needed less.
+    AsNeeded,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -49,9 +61,16 @@ impl SchemaChange {
     pub fn read(ddl: Ddl) -> SchemaChange {
         let (text, tokens) = (ddl.statement.clone(), placed_tokens(&ddl.statement));
         let mut words = Words::new(&text, &tokens);
-        let (related, wording, unlocking) = Default::default();
-        let mut change =
-            SchemaChange { ddl, verb: Verb::MissingRows, related, wording, unlocking, end: text.len() };
+        let (related, wording, unlocking, unhinting) = Default::default();
+        let mut change = SchemaChange {
+            ddl,
+            verb: Verb::MissingRows,
+            related,
+            wording,
+            unlocking,
+            unhinting,
+            end: text.len(),
+        };
         if words.begins(&["SET"]) {
             words = words.behind("FOR").unwrap_or(words);
         }
@@ -144,6 +163,7 @@ impl SchemaChange {
         let columns = rest.take(before_hints.unwrap_or(usize::MAX));
         let end = all.span().end;
         self.wording = wording([head, columns]);
+        self.unhinting.extend((!rest.is_empty()).then(|| (rest.span(), "")));
         // MariaDB's DROP INDEX knows no hint, and needs none.
         if all.begins(&["CREATE"]) {
             self.unlocking.push((if rest.is_empty() { end..end } else { rest.span() }, " LOCK=NONE"));
@@ -161,7 +181,11 @@ impl SchemaChange {
             value.take(1);
             value.accept_mark('=');
             let other = if clause.begins(&["LOCK"]) { "NONE" } else { "DEFAULT" };
-            self.unlocking.extend((!value.is_empty()).then(|| (value.take(1).span(), other)));
+            if !value.is_empty() {
+                let value = value.take(1).span();
+                self.unlocking.push((value.clone(), other));
+                self.unhinting.push((value, "DEFAULT"));
+            }
         }
     }
 
@@ -243,14 +267,18 @@ impl SchemaChange {
         matches!(self.verb, Verb::Grave(_)) && self.tables().count() > 1
     }
 
-    /// What the target runs. `tables`: those of [`SchemaChange::tables`] that it replicates. With `online`, the server
-    /// refuses it where applications would have to wait.
-    pub fn text(&self, id: StatementId, tables: &[TableName], online: bool) -> String {
+    /// What the target runs. `tables`: those of [`SchemaChange::tables`] that it replicates.
+    pub fn text(&self, id: StatementId, tables: &[TableName], locking: Locking) -> String {
         if self.verb == Verb::Drop {
             return id.dropping(tables);
         }
         let mut text = self.ddl.statement[..self.end].to_owned();
-        for (stretch, other) in self.unlocking.iter().rev().filter(|_| online) {
+        let edits = match locking {
+            Locking::Never => self.unlocking.as_slice(),
+            Locking::AsWritten => &[],
+            Locking::AsNeeded => &self.unhinting,
+        };
+        for (stretch, other) in edits.iter().rev() {
             text.replace_range(stretch.clone(), other);
         }
         id.sign(&text)

@@ -2,7 +2,7 @@
 
 use weft_core::binlog::classify::{Statement, classify};
 use weft_core::ddl::origin::StatementId;
-use weft_core::ddl::statement::SchemaChange;
+use weft_core::ddl::statement::{Locking, SchemaChange};
 use weft_core::ddl::tools::HelperTables;
 use weft_core::instance::InstanceId;
 use weft_core::scn::Scn;
@@ -15,6 +15,6 @@ pub fn run(data: &[u8]) {
     let id = StatementId { origin: InstanceId(1), scn: Scn::of_transaction(1, 1, 4) };
     HelperTables::before::<weft_core::catalog::CatalogEntry>(&[], id.scn, NameCase::Ignored).take(&ddl);
     let tables = ddl.tables.clone();
-    let signed = SchemaChange::read(ddl).text(id, &tables, true);
+    let signed = SchemaChange::read(ddl).text(id, &tables, Locking::Never);
     assert!(signed.contains(&id.to_string()), "without its signature it would come back: {signed}");
 }

@@ -12,6 +12,7 @@ use weft_core::ddl::DdlPolicy;
 use weft_core::ddl::history::{PAIRED_WITHIN_US, Precedent, TableHistory};
 use weft_core::ddl::judge::{Circumstances, StatementFate, judge, lacking_rows, tool_command};
 use weft_core::ddl::settlement::{Settlement, StatementRecord};
+use weft_core::ddl::statement::Locking;
 use weft_core::ddl::zone::SourceZone;
 use weft_core::hold::intake::ArrivedStatement;
 use weft_core::hold::waiting::{Hold, HoldKind};
@@ -294,14 +295,18 @@ impl StatementCase<'_> {
                 }
             }
         }
-        let online = holding.two_way && !statement.is_passed;
+        let locking = match (statement.is_passed, holding.two_way) {
+            (true, _) => Locking::AsNeeded,
+            (false, true) => Locking::Never,
+            (false, false) => Locking::AsWritten,
+        };
         // The source has checked. To do so again would lock the table, and fail at a child whose parent another site has
         // deleted, or that the channel does not bring.
-        settings.checks_foreign_keys &= !online && !statement.change.is_alter();
+        settings.checks_foreign_keys &= locking != Locking::Never && !statement.change.is_alter();
         if !statement.change.uses_time() {
             settings.time = Micros::ZERO;
         }
-        let text = statement.change.text(statement.id, &statement.tables, online);
+        let text = statement.change.text(statement.id, &statement.tables, locking);
         let line = holding.side.as_ref().map(|side| side.id);
         if let Some(refusal) = self.reserve(session, judged_by).await? {
             return Ok(Some(refusal));
