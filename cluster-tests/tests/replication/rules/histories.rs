@@ -51,6 +51,7 @@ async fn assert_all_end_equal(flavour: Flavour, rule: &str, is_sh_altered: bool)
         Err(format!("{} sums differ; some rows only at sh, and only at bj: {rows:?}", differing.len()))
     })
     .await;
+    assert_eq!(only_at_each(&pair, "SELECT * FROM shop.t").await.concat(), Vec::<String>::new());
     // The new column is written; then the other site writes the shared column, and in the same transaction the dropped one.
     assert_eq!(pair.bj.text("SELECT * FROM shop.t WHERE id = 1000212").await, ["1000212|1|1"]);
 }
