@@ -37,6 +37,17 @@ pub enum Locking {
     AsNeeded,
 }
 
+impl Locking {
+    /// Two ways the target has writers of its own; an operator who passes a statement has agreed that they wait.
+    pub fn of(two_way: bool, is_passed: bool) -> Locking {
+        match (is_passed, two_way) {
+            (true, _) => Locking::AsNeeded,
+            (false, true) => Locking::Never,
+            (false, false) => Locking::AsWritten,
+        }
+    }
+}
+
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Verb {
     /// `CREATE DATABASE`, `ALTER DATABASE`.

@@ -295,11 +295,7 @@ impl StatementCase<'_> {
                 }
             }
         }
-        let locking = match (statement.is_passed, holding.two_way) {
-            (true, _) => Locking::AsNeeded,
-            (false, true) => Locking::Never,
-            (false, false) => Locking::AsWritten,
-        };
+        let locking = Locking::of(holding.two_way, statement.is_passed);
         // The source has checked. To do so again would lock the table, and fail at a child whose parent another site has
         // deleted, or that the channel does not bring.
         settings.checks_foreign_keys &= locking != Locking::Never && !statement.change.is_alter();
