@@ -342,7 +342,7 @@ fn destructive_clause(verb: &str, tokens: &mut SqlTokens<'_>, schema: &str) -> O
             tokens.name().is_some_and(|engine| engine.eq_ignore_ascii_case("BLACKHOLE")).then_some(None)
         }
         "DISCARD" | "IMPORT" => Some(None),
-        "EXCHANGE" => Some(table_behind(tokens, "WITH", schema)),
+        "EXCHANGE" if tokens.accept("PARTITION") => Some(table_behind(tokens, "WITH", schema)),
         "CONVERT" if tokens.accept("TABLE") => Some(tokens.table(schema)),
         "CONVERT" if tokens.accept("PARTITION") => Some(table_behind(tokens, "TO", schema)),
         _ => None,

@@ -42,7 +42,8 @@ pub(super) enum FillKind {
 /// Several where columns are added in parentheses.
 pub(super) fn read(mut words: Words<'_>) -> Vec<Clause> {
     // What partitions a table follows the last clause without a comma.
-    if words.behind("PARTITION").or(words.behind("PARTITIONING")).is_some() {
+    let removes = |(one, next): (&SqlToken, &SqlToken)| one.is("REMOVE") && next.is("PARTITIONING");
+    if words.behind("PARTITION").is_some() || words.tokens().zip(words.tokens().skip(1)).any(removes) {
         return vec![Clause::Other, read_one(words)];
     }
     match added(&mut words) {
@@ -67,7 +68,11 @@ fn read_one(mut words: Words<'_>) -> Clause {
     } else if words.accept(&["DROP"]) {
         drop(words)
     } else if words.accept(&["ALTER"]) {
-        if words.begins(&INDEXES) { Clause::Index } else { rule_if(words.behind("DEFAULT").is_some()) }
+        if words.begins(&["INDEX", "KEY"]) {
+            Clause::Index
+        } else {
+            rule_if(words.behind("DEFAULT").is_some())
+        }
     } else if words.accept(&["MODIFY", "CHANGE", "RENAME"]) {
         change(words)
     } else if words.accept(&["CONVERT"]) {

@@ -6,6 +6,7 @@ use super::words::Words;
 use crate::binlog::sql::placed_tokens;
 use crate::tables::{NameCase, TableName};
 
+#[derive(Debug)]
 pub(super) enum TableEdit {
     /// What was done to an earlier table of its name counts no more.
     Create,
@@ -13,6 +14,7 @@ pub(super) enum TableEdit {
     Alter(Vec<ColumnEdit>),
 }
 
+#[derive(Debug)]
 pub(super) struct ColumnEdit {
     pub name: String,
     /// With `IF EXISTS` or `IF NOT EXISTS` it may have done nothing.
@@ -20,6 +22,7 @@ pub(super) struct ColumnEdit {
     pub kind: EditKind,
 }
 
+#[derive(Debug)]
 pub(super) enum EditKind {
     Add {
         filling: Option<Filling>,

@@ -144,8 +144,14 @@ impl SchemaChange {
 
     fn alter(&mut self, all: Words<'_>) -> Verb {
         let mut words = all;
-        words.skip(&["ONLINE", "OFFLINE", "IGNORE", "TABLE", "IF", "EXISTS"]);
-        let ignores = all.before(words).has(&["IGNORE"]);
+        words.skip(&["ONLINE", "OFFLINE", "IGNORE"]);
+        let manner = all.before(words);
+        // MariaDB's word for `LOCK=NONE`, which MySQL does not know.
+        for online in manner.each().filter(|word| word.begins(&["ONLINE"])) {
+            self.unlocking.push((online.span(), ""));
+            self.unhinting.push((online.span(), ""));
+        }
+        words.skip(&["TABLE", "IF", "EXISTS"]);
         words.table("");
         let waits = words.accept(&["WAIT"]);
         words.take(waits.into());
@@ -155,7 +161,7 @@ impl SchemaChange {
         self.unlock(words.list());
         let said = || words.list().filter(|clause| !is_hint(*clause));
         self.wording = format!("alter {}", wording(said()));
-        if ignores {
+        if manner.has(&["IGNORE"]) {
             return Verb::Grave("it deletes the rows that do not fit, which may be others at each site");
         } else if self.ddl.kind == DdlKind::Destructive {
             return Verb::Grave("it renames a table, or takes rows or partitions away");

@@ -2,6 +2,7 @@ use std::collections::BTreeSet;
 
 use proptest::prelude::*;
 
+use super::column_edit::TableEdit;
 use super::column_history::ColumnHistory;
 use super::filling::Filling;
 use super::history::{Precedent, TableHistory};
@@ -92,7 +93,8 @@ fn each_kind_of_statement_runs_or_is_held_as_the_table_says() {
             "rh",
             "TRUNCATE t|DROP TABLE t, u|ALTER TABLE t MODIFY a BIGINT|ALTER TABLE t ADD a INT, CHANGE b c INT|\
              ALTER TABLE t RENAME COLUMN a TO b|ALTER TABLE t COMMENT 'x' ENGINE = MyISAM|ALTER TABLE t ADD CHECK (a > 0)|\
-             ALTER TABLE t ADD a INT PARTITION BY HASH (id)|ALTER TABLE t ADD PARTITION (PARTITION p VALUES IN (1))|\
+             ALTER TABLE t ADD a INT PARTITION BY HASH (id)|\
+             ALTER TABLE t ADD a INT REMOVE PARTITIONING|ALTER TABLE t ADD PARTITION (PARTITION p VALUES IN (1))|\
              ALTER TABLE t ADD FOREIGN KEY (a) REFERENCES u (id) ON DELETE SET NULL|ALTER TABLE t DROP SYSTEM VERSIONING",
         ),
         (
@@ -126,6 +128,7 @@ fn what_is_run_two_ways_takes_no_lock_and_still_says_the_same() {
             "ALTER TABLE t WAIT 5 LOCK=NONE, ALGORITHM DEFAULT, DROP a, LOCK = NONE",
         ),
         ("CREATE INDEX i ON t (a) ALGORITHM = COPY # why", "CREATE INDEX i ON t (a)  LOCK=NONE # why"),
+        ("ALTER ONLINE TABLE t ADD a INT", "ALTER  TABLE t LOCK=NONE, ADD a INT"),
         ("CREATE TABLE t (id INT) START TRANSACTION", "CREATE TABLE t (id INT)"),
     ] {
         let text = change(given).text(THERE, &[table("t")], Locking::Never);
@@ -140,6 +143,7 @@ fn what_an_operator_passes_takes_the_lock_that_it_needs() {
     for (given, run) in [
         ("ALTER TABLE t ADD a INT", "ALTER TABLE t ADD a INT"),
         ("ALTER TABLE t LOCK=NONE, ADD a INT", "ALTER TABLE t LOCK=DEFAULT, ADD a INT"),
+        ("ALTER ONLINE TABLE t ADD a INT", "ALTER  TABLE t ADD a INT"),
         ("ALTER TABLE t DROP a, ALGORITHM INSTANT", "ALTER TABLE t DROP a, ALGORITHM DEFAULT"),
         ("CREATE INDEX i ON t (a) ALGORITHM=INPLACE LOCK=NONE # why", "CREATE INDEX i ON t (a)  # why"),
     ] {
@@ -327,4 +331,38 @@ proptest! {
         prop_assert!(sent(&[PT_BEGINS[0], &text]).len() <= 1);
         Lineage::of(&catalog(&[&text]), &table("t"), scn(9)).filling("t");
     }
+}
+
+/// Servers reserve few of their words, and people write names without quotes.
+#[test]
+fn a_name_that_is_a_word_of_the_language_is_read_as_if_it_stood_in_quotes() {
+    let names = "online offline wait nowait algorithm partitioning remove vector system period versioning comment \
+                 start transaction engine exchange truncate discard import modify serial now user next version \
+                 charset byte temporary sequence view event tables value first after quick";
+    let statements = "CREATE TABLE ? (id INT)|CREATE TABLE t (? INT)|CREATE TABLE t LIKE ?|DROP TABLE ?|TRUNCATE TABLE ?|\
+                      ALTER TABLE ? ADD a INT|ALTER TABLE ?.t DROP a|ALTER TABLE t ADD ? INT|ALTER TABLE t DROP ?|\
+                      ALTER TABLE t ADD COLUMN a INT AFTER ?|ALTER TABLE t MODIFY ? INT|ALTER TABLE t CHANGE a ? INT|\
+                      ALTER TABLE t RENAME COLUMN ? TO a|ALTER TABLE t ADD INDEX ? (a)|CREATE INDEX ? ON t (a)|\
+                      CREATE INDEX i ON ? (a)|CREATE INDEX i ON t (?)|DROP INDEX ? ON t|DROP INDEX i ON ?|\
+                      ALTER TABLE t DROP ?, RENAME TO u|ALTER TABLE t ADD INDEX ? (a, b), RENAME TO u|\
+                      ALTER TABLE t ALTER ? SET DEFAULT 1|ALTER TABLE t ADD a INT DEFAULT 0 AFTER ?|\
+                      ALTER TABLE t ADD CONSTRAINT ? FOREIGN KEY (?) REFERENCES ? (?)|RENAME TABLE ? TO u, t TO ?";
+    let read = |text: &str| {
+        let change = change(text);
+        let run = [Locking::Never, Locking::AsNeeded].map(|locking| change.text(THERE, &[], locking));
+        let SchemaChange { ddl, verb, related, wording, .. } = change;
+        let edit = TableEdit::read("shop", text);
+        format!("{:?} {:?} {verb:?} {related:?} {wording} {run:?} {edit:?}", ddl.kind, ddl.tables)
+            .replace('`', "")
+    };
+    let mut misread = Vec::new();
+    for name in names.split_whitespace() {
+        for statement in statements.split('|') {
+            let bare = statement.replace('?', name);
+            if read(&bare) != read(&statement.replace('?', &format!("`{name}`"))) {
+                misread.push(bare);
+            }
+        }
+    }
+    assert!(misread.is_empty(), "{misread:#?}");
 }

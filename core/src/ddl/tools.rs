@@ -215,7 +215,8 @@ impl HelperTables {
 
 /// What an `ALTER TABLE` does; None: it is none, or only moves the counter, which each site has for itself.
 fn clauses_of(mut words: Words<'_>) -> Option<String> {
-    words.accept(&["ALTER"]).then(|| words.skip(&["ONLINE", "IGNORE", "TABLE"]))?;
+    words.accept(&["ALTER"]).then(|| words.skip(&["ONLINE", "IGNORE"]))?;
+    words.accept(&["TABLE"]);
     words.table("")?;
     let is_counter = words.begins(&["AUTO_INCREMENT"]) && words.tokens().count() <= 3;
     (!is_counter && !words.is_empty()).then(|| words.text().to_owned())

@@ -117,6 +117,22 @@ async fn a_statement_is_run_as_its_session_had_it(flavour: Flavour) {
 }
 
 #[tokio::test]
+async fn names_that_are_words_of_the_language_hold_no_statement() {
+    if !cluster_tests::servers::has_mysql("statements between flavours") {
+        return;
+    }
+    let Pair { sh, bj, deployment } = &Pair::of([Flavour::MariaDb, Flavour::MySql], TABLES, TWO_WAYS).await;
+    sh.execute(
+        "USE shop; CREATE TABLE online (id INT PRIMARY KEY); ALTER TABLE online ADD exchange INT; \
+         ALTER ONLINE TABLE online ADD partitioning INT; INSERT INTO online VALUES (1, 2, 3)",
+    )
+    .await;
+    wait_settled(bj, "ADD partitioning", "ran").await;
+    wait_rows(bj, "SELECT exchange + partitioning FROM shop.online", &["5"]).await;
+    wait_alike(deployment, &[sh, bj]).await;
+}
+
+#[tokio::test]
 async fn statements_go_from_mariadb_to_mysql_and_back_and_one_that_the_other_cannot_read_is_held() {
     if !cluster_tests::servers::has_mysql("statements between flavours") {
         return;
