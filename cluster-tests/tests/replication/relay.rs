@@ -205,6 +205,25 @@ async fn both_ends_agree_on_who_keeps_a_unique_value() {
     wait_quiet(&servers.each_ref()).await;
 }
 
+/// The middle has deleted the rows itself, so its marks carry the deletes on. Sent together they broke the connection.
+#[tokio::test]
+async fn changes_that_leave_no_event_at_the_middle_may_be_more_than_a_packet_together() {
+    let create = "SET GLOBAL max_allowed_packet = 4 << 20; CREATE SCHEMA shop; USE shop; \
+                  CREATE TABLE t (id INT PRIMARY KEY, a LONGTEXT); \
+                  INSERT INTO t SELECT seq, REPEAT('x', 900000) FROM seq_1_to_12";
+    let servers = servers([Flavour::MariaDb; 3], create).await;
+    let [sh, bj, gz] = &servers;
+    let channels = [channel("sh", "bj"), "shards = 1\n".to_owned(), channel("bj", "gz")].concat();
+    let mut deployment = Deployment::new(&SITES, &servers.each_ref(), "", &channels);
+    deployment.start_all().await;
+    deployment.kill9(MIDDLE);
+    bj.execute("SET sql_log_bin = 0; DELETE FROM shop.t").await;
+    sh.execute(&(1..=12).map(|id| format!("DELETE FROM shop.t WHERE id = {id};")).collect::<String>()).await;
+    deployment.start(MIDDLE);
+    wait_rows(gz, "SELECT COUNT(*) FROM shop.t", &["0"]).await;
+    assert!(!deployment.log(MIDDLE).contains("the session is lost"));
+}
+
 /// The first row was evicted for a value that it had given up long since.
 #[tokio::test]
 async fn a_unique_value_that_a_row_had_between_two_transactions_costs_no_row_along_a_chain() {

@@ -14,6 +14,8 @@ use crate::definition::create_table::DefinitionDigest;
 
 /// A replay of this length is read faster by more than it takes to say how.
 const LONG_BYTES: usize = 64 << 10;
+/// Of a packet, beside the statement: one for the command, some for the server's own bounds.
+pub(super) const SLACK_BYTES: usize = 64;
 
 /// What is to be done before the next statement, in its order. The steps that asked for it were answered as if it had
 /// been done: what goes wrong is the next step's outcome. Nothing of it may be left when a transaction is committed.
@@ -26,6 +28,8 @@ pub(super) struct Ahead {
     /// The session takes each byte of a text for a character.
     by_bytes: bool,
     keeps_snapshot: bool,
+    /// The server's `max_allowed_packet`; None: nothing long is ever to wait.
+    packet_bytes: Option<usize>,
 }
 
 #[derive(Debug)]
@@ -52,6 +56,11 @@ enum ExpectedAnswer {
 }
 
 impl Ahead {
+    /// Of a session whose statements each fit into a packet of this size, but perhaps not together.
+    pub(super) fn within(packet_bytes: usize) -> Ahead {
+        Ahead { packet_bytes: Some(packet_bytes), ..Ahead::default() }
+    }
+
     /// The transaction's beginning. READ COMMITTED is the session's own level.
     pub(super) fn begin(&mut self, isolation: Isolation) {
         const BEGIN: &str = "START TRANSACTION";
@@ -148,10 +157,6 @@ impl Ahead {
         self.waiting.is_empty()
     }
 
-    pub(super) fn bytes(&self) -> usize {
-        self.waiting.iter().map(|waiting| waiting.sql.len() + 1).sum()
-    }
-
     /// Does what waits, and then the statements of `sql`, if any, whose answers it gives.
     pub(super) async fn run(
         &mut self,
@@ -161,35 +166,52 @@ impl Ahead {
         doing: &str,
     ) -> Result<Vec<StatementResult>, StepFailure> {
         self.back_to_usual();
-        let waiting = std::mem::take(&mut self.waiting);
-        let texts = waiting.iter().map(|waiting| waiting.sql.as_str()).chain([sql]);
-        let texts: Vec<&str> = texts.filter(|text| !text.is_empty()).collect();
-        let mut answers = Vec::new();
-        let result = match texts[..] {
-            [] => return Ok(Vec::new()),
-            // Not copied: it may be long.
-            [only] => conn.query_all(only, &mut answers).await,
-            _ => conn.query_all(&texts.join("; "), &mut answers).await,
-        };
-        let mut answers = answers.into_iter();
-        for PendingStatement { statements, doing, wanted, .. } in waiting {
-            let own: Vec<StatementResult> = answers.by_ref().take(statements).collect();
-            if own.len() < statements
-                && let Err(error) = &result
-            {
-                return Err(match options.failure(error, doing) {
-                    // The steps that asked for it will not ask again; only shapes are asked for with each step.
-                    StepFailure::LockTimedOut if !matches!(wanted, ExpectedAnswer::Defined(..)) => {
-                        StepFailure::Deadlock
-                    }
-                    failure => failure,
-                });
-            }
-            judge(conn, options, wanted, &own).await?;
+        let mut waiting = std::mem::take(&mut self.waiting);
+        let bytes = |waiting: &[PendingStatement]| waiting.iter().map(|one| one.sql.len() + 2).sum::<usize>();
+        while !waiting.is_empty()
+            && self.packet_bytes.is_some_and(|most| bytes(&waiting) + sql.len() + SLACK_BYTES > most)
+        {
+            send(conn, options, vec![waiting.remove(0)], "", "").await?;
         }
-        result.map_err(|error| options.failure(&error, doing))?;
-        Ok(answers.collect())
+        send(conn, options, waiting, sql, doing).await
     }
+}
+
+/// All in one packet; gives the answers to `sql`.
+async fn send(
+    conn: &mut Conn,
+    options: &TargetOptions,
+    waiting: Vec<PendingStatement>,
+    sql: &str,
+    doing: &str,
+) -> Result<Vec<StatementResult>, StepFailure> {
+    let texts = waiting.iter().map(|waiting| waiting.sql.as_str()).chain([sql]);
+    let texts: Vec<&str> = texts.filter(|text| !text.is_empty()).collect();
+    let mut answers = Vec::new();
+    let result = match texts[..] {
+        [] => return Ok(Vec::new()),
+        // Not copied: it may be long.
+        [only] => conn.query_all(only, &mut answers).await,
+        _ => conn.query_all(&texts.join("; "), &mut answers).await,
+    };
+    let mut answers = answers.into_iter();
+    for PendingStatement { statements, doing, wanted, .. } in waiting {
+        let own: Vec<StatementResult> = answers.by_ref().take(statements).collect();
+        if own.len() < statements
+            && let Err(error) = &result
+        {
+            return Err(match options.failure(error, doing) {
+                // The steps that asked for it will not ask again; only shapes are asked for with each step.
+                StepFailure::LockTimedOut if !matches!(wanted, ExpectedAnswer::Defined(..)) => {
+                    StepFailure::Deadlock
+                }
+                failure => failure,
+            });
+        }
+        judge(conn, options, wanted, &own).await?;
+    }
+    result.map_err(|error| options.failure(&error, doing))?;
+    Ok(answers.collect())
 }
 
 async fn judge(

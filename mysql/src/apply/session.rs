@@ -47,7 +47,7 @@ use weft_core::mark::{Epoch, Mark};
 use weft_core::sink::step::{Outcome, Step};
 use weft_core::tables::TableName;
 
-use super::ahead::Ahead;
+use super::ahead::{Ahead, SLACK_BYTES};
 use super::errors::StepFailure;
 use super::shape::{Shape, Shapes};
 use super::sql::{bytes_literal, text_literal};
@@ -60,9 +60,6 @@ use crate::wire::PACKET_BYTES_MAX;
 use kept::Unsettled;
 pub(super) use opening::{Owner, open};
 use row_events::Replayer;
-
-/// Of a packet, beside the statement: one for the command, some for the server's own bounds.
-const SLACK_BYTES: usize = 64;
 
 /// Fewer rows than this are done with before another round trip is.
 const SMALL_ROWS: usize = 200;
@@ -200,7 +197,7 @@ impl TargetSession {
                 }
                 self.unsettled.answers.go_on(&mut mark.named);
                 self.unsettled.mark = self.options.by_version.then(|| mark.unnamed());
-                self.write_mark(&mark);
+                self.write_mark(&mark)?;
                 Ok(Outcome::Ok)
             }
             Step::Savepoint => {
@@ -262,9 +259,12 @@ impl TargetSession {
         position.map(Outcome::Position).ok_or_else(|| StepFailure::refused(no_binlog(&self.options.place())))
     }
 
-    /// Has the mark written before the next statement.
-    pub(super) fn write_mark(&mut self, mark: &Mark) {
-        self.ahead.mark(self.update_of(mark), self.replayer.may_replay());
+    /// Has the mark written before the next statement. It may carry whole rows.
+    pub(super) fn write_mark(&mut self, mark: &Mark) -> Result<(), StepFailure> {
+        let update = self.update_of(mark);
+        self.fits_packet(&update, "writing the mark")?;
+        self.ahead.mark(update, self.replayer.may_replay());
+        Ok(())
     }
 
     fn count_dropped(&self) {
@@ -300,9 +300,7 @@ impl TargetSession {
 
     /// Runs statements, with what waits ahead of them.
     pub(super) async fn ask(&mut self, sql: &str, doing: &str) -> Result<Vec<StatementResult>, StepFailure> {
-        if self.ahead.bytes() + sql.len() + SLACK_BYTES > self.packet_bytes {
-            self.send_ahead().await?;
-        }
+        self.fits_packet(sql, doing)?;
         self.ahead.run(&mut self.conn, &self.options, sql, doing).await
     }
 
@@ -318,7 +316,7 @@ impl TargetSession {
 
     /// # Errors
     /// The server would answer a longer statement by closing the connection, each time again.
-    pub(super) fn fits_packet(&self, sql: &str, doing: &str) -> Result<(), StepFailure> {
+    fn fits_packet(&self, sql: &str, doing: &str) -> Result<(), StepFailure> {
         if sql.len() + SLACK_BYTES <= self.packet_bytes {
             return Ok(());
         }

@@ -26,11 +26,15 @@ async fn pair(flavour: Flavour, packet_mib: u32, rule: &str) -> Pair {
 
 /// Waits until the direction into a site stands, and does there what it says.
 async fn follow_advice(pair: &Pair, at: usize) {
+    follow_advice_for(pair, at, "shop.t that is in a conflict", 16).await;
+}
+
+async fn follow_advice_for(pair: &Pair, at: usize, cause: &str, packet_mib: u32) {
     let (server, from) = if at == SH { (&pair.sh, "bj.main") } else { (&pair.bj, "sh.main") };
-    let advice = "SET GLOBAL max_allowed_packet = 16777216";
+    let advice = &format!("SET GLOBAL max_allowed_packet = {}", packet_mib << 20);
     let status = pair.deployment.wait_state(at, "orders", from, ChannelState::Stopped).await;
     let reason = status.reason.unwrap_or_default();
-    assert!(reason.contains("shop.t that is in a conflict") && reason.contains(advice), "{reason}");
+    assert!(reason.contains(cause) && reason.contains(advice), "{reason}");
     server.execute(advice).await;
 }
 
@@ -83,6 +87,22 @@ async fn a_large_row_that_loses_to_the_last_write_is_on_record_whole() {
     pair.deployment.start_all().await;
     follow_advice(&pair, SH).await;
     wait_rows(&pair.sh, "SELECT LENGTH(JSON_VALUE(local, '$.b')) FROM weft.conflict", &["2200002"]).await;
+}
+
+/// The mark carries a row that never got here, for the other site to delete. The connection broke, again and again.
+#[tokio::test]
+async fn a_large_row_that_loses_its_unique_value_waits_for_a_packet_that_holds_its_mark() {
+    let create = "CREATE TABLE t (id INT PRIMARY KEY, w INT UNIQUE, a LONGTEXT)";
+    let mut pair = Pair::start(create, &["shop.t"], "").await;
+    let large = "INSERT INTO t VALUES (1, 7, REPEAT('x', 2200000))";
+    pair.bj.execute("SET GLOBAL max_allowed_packet = 4 << 20").await;
+    pair.apart(&[(10, large)], &[(20, "INSERT INTO t VALUES (2, 7, '')")]).await;
+    pair.deployment.start_all().await;
+    follow_advice_for(&pair, BJ, "writing the mark", 8).await;
+    pair.sh.execute("INSERT INTO shop.t VALUES (3, 8, '')").await;
+    for server in [&pair.sh, &pair.bj] {
+        wait_rows(server, "SELECT id, w FROM shop.t ORDER BY id", &["2|7", "3|8"]).await;
+    }
 }
 
 /// Long values are cut before they are printed, and servers do not cut every type.

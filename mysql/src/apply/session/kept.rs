@@ -247,7 +247,7 @@ pub(super) async fn write_again(session: &mut TargetSession) -> Result<(), StepF
     let Some(mut mark) = session.unsettled.mark.clone().filter(|_| !again.is_empty()) else { return Ok(()) };
     let target = InstanceId::of(&session.options.target);
     mark.named = session.unsettled.answers.answer(again.iter().map(|(_, change)| *change), target);
-    session.write_mark(&mark);
+    session.write_mark(&mark)?;
     let bytes_max = session.packet_bytes / 2;
     let mut text = String::new();
     for (statement, _) in again {

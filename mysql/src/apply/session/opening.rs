@@ -51,7 +51,7 @@ pub(in crate::apply) async fn open(
     Ok(TargetSession {
         dialect: conn.dialect(),
         conn,
-        ahead: Ahead::default(),
+        ahead: Ahead::within(packet_bytes),
         replayer,
         packet_bytes,
         options,

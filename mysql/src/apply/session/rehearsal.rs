@@ -42,7 +42,6 @@ async fn write(session: &mut TargetSession, row: &LockRow) -> Result<(), StepFai
     let (key, (mut literals, _)) = (mapping.key_literals(&values)?, mapping.row(&values)?);
     let doing = format!("writing {}", table.name);
     let update = sql::update(&table.name, &mapping.key, &key, &mapping.columns, &literals);
-    session.fits_packet(&update, &doing)?;
     match session.ask(&update, &doing).await {
         Ok(answers) if answers.iter().all(|(found, _)| *found == 1) => return Ok(()),
         // Keys are looked at last.
@@ -52,6 +51,5 @@ async fn write(session: &mut TargetSession, row: &LockRow) -> Result<(), StepFai
     }
     literals.extend(mapping.filled.iter().map(|(_, literal)| literal.clone()));
     let replace = sql::replace(&table.name, &mapping.all_columns(), &[literals]);
-    session.fits_packet(&replace, &doing)?;
     session.ask(&replace, &doing).await.map(drop).map_err(|failure| failure.of_merged_row(&shape.table))
 }

@@ -147,7 +147,6 @@ pub(super) async fn replay(session: &mut TargetSession, runs: &[RowGroup<'_>]) -
     let mut statements = Statements { place: session.options.place(), runs, row: 0, builder };
     let mut next = statements.next()?;
     while let Some(statement) = next {
-        session.fits_packet(&statement, &doing)?;
         session.ahead.replay(statement.len());
         // The server answers a replay as if nothing followed it in one text: it goes last.
         let run = session.ask(&statement, &doing);

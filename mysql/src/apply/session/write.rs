@@ -209,7 +209,6 @@ async fn run_literals(
         WriteOp::Update { .. } | WriteOp::DeleteHolder { .. } => (rows.concat().join(";"), 1),
     };
     let doing = format!("writing {table}");
-    session.fits_packet(&text, &doing)?;
     let answers = session.ask(&text, &doing).await.map_err(|failure| match run.rows[0].delivery.merged {
         true => failure.of_merged_row(&session.shapes.proved(table).table),
         false => failure,
