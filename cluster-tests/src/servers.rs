@@ -201,9 +201,14 @@ impl Server {
 
     /// The events of a binlog file from a position on, as [text](Server::text). The file may be written meanwhile.
     pub async fn binlog_events(&self, file: &str, position: u64) -> Vec<String> {
+        Server::binlog_events_by(&mut self.conn().await, file, position).await
+    }
+
+    /// The same in this session. MariaDB lists no event that is longer than the session's packets.
+    pub async fn binlog_events_by(conn: &mut Conn, file: &str, position: u64) -> Vec<String> {
         let sql = format!("SHOW BINLOG EVENTS IN '{file}' FROM {position}");
         // MySQL reads into an event that is half written, and refuses then.
-        let read = async || self.conn().await.query(&sql).await.map_err(|error| error.to_string());
+        let read = async || conn.query(&sql).await.map_err(|error| error.to_string());
         let rows: Vec<Row> = wait_until(Duration::from_secs(30), &sql, read).await;
         rows.into_iter().map(row_text).collect()
     }

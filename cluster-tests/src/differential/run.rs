@@ -9,8 +9,6 @@ use super::report::{Difference, script};
 use super::shrink::{Limits, shrink};
 use crate::servers::Flavour;
 
-/// After so many cases servers and nodes are made anew: they keep every table.
-const CASES_A_BENCH: u32 = 250;
 const SHRINKING: Limits = Limits { tries_max: 300, time_max: Duration::from_secs(120) };
 /// What hangs on who comes first may need more than one run to appear.
 const RUNS_A_TRY: u32 = 2;
@@ -129,7 +127,7 @@ async fn run_cases(
         if !bench.can_run(&case) {
             continue;
         }
-        if bench.runs() >= CASES_A_BENCH {
+        if bench.is_full() {
             verify(&bench);
             bench = bench.another().await;
         }

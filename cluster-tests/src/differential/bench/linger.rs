@@ -14,7 +14,7 @@ use crate::servers::Server;
 const SILENCE: Duration = Duration::from_millis(500);
 
 impl Bench {
-    pub(super) async fn linger(&self, run: &Run<'_>) -> Result<(), Difference> {
+    pub(super) async fn linger(&mut self, run: &Run<'_>) -> Result<(), Difference> {
         let began = Instant::now();
         loop {
             let positions = join_all(self.servers.iter().map(Server::binlog_position)).await;
@@ -35,9 +35,9 @@ impl Bench {
     }
 
     /// Whether rows of the case's tables are in the side's binlog from there on, or may be in its next file.
-    async fn is_written_since(&self, side: Side, (file, position): (String, u64), run: &Run<'_>) -> bool {
+    async fn is_written_since(&mut self, side: Side, (file, position): (String, u64), run: &Run<'_>) -> bool {
         let is_of_case = |event: &str| run.names.iter().any(|name| event.ends_with(&format!(".{name})")));
-        let events = self.servers[side as usize].binlog_events(&file, position).await;
+        let events = Server::binlog_events_by(&mut self.conns[side as usize], &file, position).await;
         events
             .iter()
             .any(|event| event.contains("|Table_map|") && is_of_case(event) || event.contains("|Rotate|"))

@@ -44,6 +44,8 @@ pub struct Bench {
     unknown_types: Vec<&'static str>,
     /// Cases that ran.
     runs: u32,
+    /// Those of them with vast values.
+    vast_runs: u32,
     fences: u32,
     waits: Waits,
     nodes_run: bool,
@@ -119,6 +121,7 @@ impl Bench {
             channels: channels.to_vec(),
             unknown_types,
             runs: 0,
+            vast_runs: 0,
             fences: 0,
             waits,
             nodes_run: true,
@@ -148,9 +151,9 @@ impl Bench {
         self.sides().iter().map(of_side).collect()
     }
 
-    /// Cases that ran on it so far.
-    pub fn runs(&self) -> u32 {
-        self.runs
+    /// Whether servers and nodes are to be made anew: they keep every table and every binlog, in memory.
+    pub fn is_full(&self) -> bool {
+        self.runs >= 250 || self.vast_runs >= 10
     }
 
     /// Whether the servers have all types of the case.
@@ -176,6 +179,7 @@ impl Bench {
         let name = |at| format!("seed{}_{at}_{}", case.seed, self.runs);
         let names = (0..case.tables.len()).map(name).collect();
         if case.is_tight() {
+            self.vast_runs += 1;
             self.tighten_packets().await;
         }
         let ran = self.run_on(&Run { case, out, names }).await;
