@@ -106,7 +106,10 @@ fn column(dice: &mut Dice, name: String, flavours: [Flavour; 2]) -> CaseColumn {
     let family = *dice.one(&families);
     CaseColumn {
         part: dice.part(),
-        shown: format!("CAST({name} AS CHAR)"),
+        // Each flavour has its own way with bytes that are no UTF-8; in latin1 all are characters.
+        shown: format!(
+            "IF(CHARSET({name}) = 'binary', CAST(CONVERT({name} USING latin1) AS CHAR), CAST({name} AS CHAR))"
+        ),
         name,
         definition: (*dice.one(family.types)).to_owned(),
         values: family.values.iter().map(|value| (*value).to_owned()).collect(),
