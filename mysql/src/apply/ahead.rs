@@ -14,6 +14,7 @@ use crate::definition::create_table::DefinitionDigest;
 
 /// A replay of this length is read faster by more than it takes to say how.
 const LONG_BYTES: usize = 64 << 10;
+const BY_BYTES: &str = "SET character_set_client = latin1";
 /// Of a packet, beside the statement: one for the command, some for the server's own bounds.
 pub(super) const SLACK_BYTES: usize = 64;
 
@@ -120,14 +121,15 @@ impl Ahead {
         }
         // Servers look at every byte of a text in UTF-8 for a character that is longer, and here is none.
         if !std::mem::take(&mut self.replayed) && bytes >= LONG_BYTES {
-            let latin = "SET character_set_client = latin1".to_owned();
-            self.wait(latin, 1, "setting the session's character set", ExpectedAnswer::Nothing);
+            self.wait(BY_BYTES.to_owned(), 1, "setting the session's character set", ExpectedAnswer::Nothing);
             self.by_bytes = true;
         }
     }
 
     /// Comes after each replay, whether it went well or not.
     pub(super) fn replayed(&mut self) {
+        // Of one that was too long to be sent. It would run behind what sets the session back.
+        self.waiting.retain(|waiting| waiting.sql != BY_BYTES);
         self.replayed = true;
     }
 
@@ -268,6 +270,15 @@ mod tests {
         let usual = "SET timestamp = DEFAULT, character_set_client = utf8mb4";
         assert_eq!(texts(&ahead), [usual, "START TRANSACTION", "SET character_set_client = latin1"]);
         assert!(ahead.by_bytes, "to be set back after it");
+    }
+
+    #[test]
+    fn a_replay_that_was_never_sent_leaves_the_session_as_usual() {
+        let mut ahead = Ahead::default();
+        ahead.replay(LONG_BYTES);
+        ahead.replayed();
+        ahead.back_to_usual();
+        assert_eq!(texts(&ahead), ["SET timestamp = DEFAULT, character_set_client = utf8mb4"]);
     }
 
     #[test]
