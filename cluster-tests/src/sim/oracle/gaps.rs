@@ -46,8 +46,17 @@ pub fn losses_are_on_record(
             }
             unversioned.extend(row.filter(|_| gap.contains(&at) && !logged.foreign).map(|row| (place, row)));
         }
+        // Another site has set the same, which leaves no event: the row is that site's now, and has its version.
+        unversioned.retain(|place, row| row.value < AGAIN || !names(logged, *place));
     }
     Ok(())
+}
+
+fn names(logged: &Logged, (table, id): RowPlace) -> bool {
+    let key = row::key(table, id);
+    logged.events.iter().any(|event| {
+        matches!(event, BinlogEvent::Mark { mark, .. } if mark.named.iter().any(|named| named.keys.contains(&key)))
+    })
 }
 
 /// The record of a row that was evicted has the key of the row that took its value.
