@@ -83,7 +83,7 @@ macro_rules! one_column {
     };
 }
 
-one_column!(u8, u32, u64, i64, String, Vec<u8>);
+one_column!(u8, u32, u64, usize, i64, String, Vec<u8>);
 one_column!(Option<u8>, Option<u32>, Option<u64>, Option<i64>, Option<String>, Option<Vec<u8>>);
 
 macro_rules! columns {

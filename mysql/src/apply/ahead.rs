@@ -16,7 +16,7 @@ use crate::definition::create_table::DefinitionDigest;
 const LONG_BYTES: usize = 64 << 10;
 const BY_BYTES: &str = "SET character_set_client = latin1";
 /// Of a packet, beside the statement: one for the command, some for the server's own bounds.
-pub(super) const SLACK_BYTES: usize = 64;
+const SLACK_BYTES: usize = 64;
 
 /// What is to be done before the next statement, in its order. The steps that asked for it were answered as if it had
 /// been done: what goes wrong is the next step's outcome. Nothing of it may be left when a transaction is committed.
@@ -177,6 +177,21 @@ impl Ahead {
         }
         send(conn, options, waiting, sql, doing).await
     }
+}
+
+/// # Errors
+/// What to set: the server would answer a longer statement by closing the connection, each time again.
+pub(super) fn fits_packet(sql: &str, packet_bytes: usize) -> Result<(), String> {
+    let needed = sql.len() + SLACK_BYTES;
+    if needed <= packet_bytes {
+        return Ok(());
+    }
+    Err(format!(
+        "a row takes a statement of {} bytes, and max_allowed_packet is {packet_bytes}; SET GLOBAL max_allowed_packet = {} \
+         there, and the same in its option file",
+        sql.len(),
+        needed.next_power_of_two()
+    ))
 }
 
 /// All in one packet; gives the answers to `sql`.

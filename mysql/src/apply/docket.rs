@@ -52,6 +52,16 @@ pub struct ServerDocket {
 struct Seat {
     primary: Primary,
     conn: Conn,
+    /// `max_allowed_packet` as it was when the session began, which keeps that.
+    packet_bytes: usize,
+}
+
+impl Seat {
+    /// Whether it answers, and reads and writes as long a row as a session that began now.
+    async fn is_current(&mut self) -> bool {
+        let now = self.conn.query_first("SELECT @@global.max_allowed_packet").await;
+        now.is_ok_and(|now| now == Some(self.packet_bytes))
+    }
 }
 
 type Idle = Arc<Mutex<Vec<Seat>>>;
@@ -75,7 +85,7 @@ impl ServerDocket {
             return Err(moved(options));
         }
         while let Some(mut seat) = self.take_idle() {
-            if seat.primary == primary && seat.conn.ping().await.is_ok() {
+            if seat.primary == primary && seat.is_current().await {
                 return Ok(seat);
             }
         }
@@ -83,13 +93,14 @@ impl ServerDocket {
         let mut conn = connect(&primary.endpoint, SessionRole::Apply).await?;
         let settings = "SET SESSION innodb_lock_wait_timeout = 5, lock_wait_timeout = 5; USE weft";
         conn.query_drop(settings).await.map_err(failed)?;
-        let server_id: u32 =
-            conn.query_first("SELECT @@global.server_id").await.map_err(failed)?.unwrap_or_default();
+        let question = "SELECT @@global.server_id, @@session.max_allowed_packet";
+        let (server_id, packet_bytes): (u32, usize) =
+            conn.query_first(question).await.map_err(failed)?.unwrap_or_default();
         // The address may lead elsewhere since it was asked. An only server may not have been asked yet.
         if ![0, server_id].contains(&primary.server_id) {
             return Err(moved(options));
         }
-        Ok(Seat { primary: Primary { server_id, ..primary }, conn })
+        Ok(Seat { primary: Primary { server_id, ..primary }, conn, packet_bytes })
     }
 
     fn take_idle(&self) -> Option<Seat> {

@@ -47,7 +47,7 @@ use weft_core::mark::{Epoch, Mark};
 use weft_core::sink::step::{Outcome, Step};
 use weft_core::tables::TableName;
 
-use super::ahead::{Ahead, SLACK_BYTES};
+use super::ahead::{self, Ahead};
 use super::errors::StepFailure;
 use super::shape::{Shape, Shapes};
 use super::sql::{bytes_literal, text_literal};
@@ -314,20 +314,13 @@ impl TargetSession {
         Ok(self.ask(sql, doing).await?.pop().map(|(_, rows)| rows).unwrap_or_default())
     }
 
-    /// # Errors
-    /// The server would answer a longer statement by closing the connection, each time again.
     fn fits_packet(&self, sql: &str, doing: &str) -> Result<(), StepFailure> {
-        if sql.len() + SLACK_BYTES <= self.packet_bytes {
-            return Ok(());
-        }
-        Err(StepFailure::does_not_fit(format!(
-            "{}: {doing}: a row takes a statement of {} bytes, and max_allowed_packet is {}; SET GLOBAL max_allowed_packet \
-             = {} there, and the same in its option file, it goes on by itself",
-            self.options.place(),
-            sql.len(),
-            self.packet_bytes,
-            (sql.len() + SLACK_BYTES).next_power_of_two()
-        )))
+        ahead::fits_packet(sql, self.packet_bytes).map_err(|advice| {
+            StepFailure::does_not_fit(format!(
+                "{}: {doing}: {advice}, it goes on by itself",
+                self.options.place()
+            ))
+        })
     }
 
     /// Something cannot be kept, as no packet holds it. In hexadecimal it has twice its length.

@@ -1,15 +1,20 @@
 //! Conflicts of rows that are large beside `max_allowed_packet`. In the conflict log they are larger still.
 
+use std::time::Duration;
+
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use weft_actors::status::ChannelState;
 
 use crate::pair::wait_rows;
-use crate::rules::support::{BJ, Pair, SH};
+use crate::rules::operator::replay;
+use crate::rules::support::{BJ, Hook, Pair, Reply, SH};
 
 on_both_flavours! {
     a_rule_writes_a_large_row_again_whole_once_packets_hold_it
     rows_that_a_packet_holds_one_by_one_stop_nothing
+    a_program_is_asked_with_the_whole_row_once_packets_hold_it
+    a_replay_that_no_packet_holds_names_the_size_that_does
 }
 
 const PRIORITY: &str = "conflict = 'site-priority'\nsite_priority = ['sh', 'bj']";
@@ -22,6 +27,13 @@ async fn pair(flavour: Flavour, packet_mib: u32, rule: &str) -> Pair {
          INSERT INTO t (id, v, a) VALUES (1, 0, '')"
     );
     Pair::of(flavour, &create, &["shop.t"], rule).await
+}
+
+/// A node whose direction stops at once is never ready.
+fn start_to_stop(pair: &mut Pair) {
+    for at in [SH, BJ] {
+        pair.deployment.start(at);
+    }
 }
 
 /// Waits until the direction into a site stands, and does there what it says.
@@ -47,7 +59,7 @@ async fn a_rule_writes_a_large_row_again_whole_once_packets_hold_it(flavour: Fla
     ] {
         let mut pair = pair(flavour, 4, PRIORITY).await;
         pair.apart(&[(10, &format!("UPDATE t SET v = 1, {set}"))], &[(20, "UPDATE t SET v = 2")]).await;
-        pair.deployment.start_all().await;
+        start_to_stop(&mut pair);
         for at in waits_at {
             follow_advice(&pair, *at).await;
         }
@@ -64,6 +76,37 @@ async fn rows_that_a_packet_holds_one_by_one_stop_nothing(flavour: Flavour) {
     pair.apart(&[(10, &set(1))], &[(20, &set(2))]).await;
     pair.together().await;
     wait_rows(&pair.bj, LENGTHS, &["1|5000000|NULL|NULL"]).await;
+}
+
+/// The referee kept a session from before the advice, in which it read only the beginning of each value.
+async fn a_program_is_asked_with_the_whole_row_once_packets_hold_it(flavour: Flavour) {
+    let hook = Hook::start(|_, _| Reply::With(200, r#"{"winner": "local"}"#.into())).await;
+    let rule =
+        format!("conflict = 'webhook'\nwebhook = {{ url = 'http://127.0.0.1:{}/conflict' }}", hook.port);
+    let mut pair = pair(flavour, 4, &rule).await;
+    pair.apart(&[(20, "UPDATE t SET v = 1, a = REPEAT('x', 2200000)")], &[(10, "UPDATE t SET v = 2")]).await;
+    start_to_stop(&mut pair);
+    pair.deployment.wait_state(SH, "orders", "bj.main", ChannelState::Stopped).await;
+    // Nothing shows that the referee has looked for conflicts, and so has a session.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    follow_advice(&pair, SH).await;
+    hook.wait_asked(1).await;
+    assert_eq!(hook.questions()[0]["local"]["row"]["a"].as_str().map(str::len), Some("0x".len() + 4_400_000));
+}
+
+/// The size that held the record was in no option file. The connection broke, and nothing said why.
+async fn a_replay_that_no_packet_holds_names_the_size_that_does(flavour: Flavour) {
+    let mut pair = pair(flavour, 16, PRIORITY).await;
+    pair.apart(&[(20, "UPDATE t SET v = 2")], &[(10, "UPDATE t SET v = 1, a = REPEAT('x', 2200000)")]).await;
+    pair.together().await;
+    pair.sh.execute("SET GLOBAL max_allowed_packet = 4 << 20").await;
+    let (_, refusal) = replay(&pair, 1).await;
+    let advice = format!("SET GLOBAL max_allowed_packet = {}", 8 << 20);
+    assert!(refusal.contains(&advice), "{refusal}");
+    pair.sh.execute(&advice).await;
+    let (status, answer) = replay(&pair, 1).await;
+    assert!(status < 300, "{status}: {answer}");
+    wait_rows(&pair.bj, LENGTHS, &["1|2200000|NULL|NULL"]).await;
 }
 
 #[tokio::test]
@@ -84,7 +127,7 @@ async fn a_large_row_that_loses_to_the_last_write_is_on_record_whole() {
     let mut pair = pair(Flavour::MariaDb, 4, "").await;
     let large = "UPDATE t SET v = 1, a = REPEAT('x', 1100000), b = a";
     pair.apart(&[(10, large)], &[(20, "UPDATE t SET v = 2")]).await;
-    pair.deployment.start_all().await;
+    start_to_stop(&mut pair);
     follow_advice(&pair, SH).await;
     wait_rows(&pair.sh, "SELECT LENGTH(JSON_VALUE(local, '$.b')) FROM weft.conflict", &["2200002"]).await;
 }
@@ -97,7 +140,7 @@ async fn a_large_row_that_loses_its_unique_value_waits_for_a_packet_that_holds_i
     let large = "INSERT INTO t VALUES (1, 7, REPEAT('x', 2200000))";
     pair.bj.execute("SET GLOBAL max_allowed_packet = 4 << 20").await;
     pair.apart(&[(10, large)], &[(20, "INSERT INTO t VALUES (2, 7, '')")]).await;
-    pair.deployment.start_all().await;
+    start_to_stop(&mut pair);
     follow_advice_for(&pair, BJ, "writing the mark", 8).await;
     pair.sh.execute("INSERT INTO shop.t VALUES (3, 8, '')").await;
     for server in [&pair.sh, &pair.bj] {

@@ -22,7 +22,7 @@ const EXACT: &str = "SELECT CONCAT_WS('|', id, n, i, CAST(f AS DOUBLE), d, b+0, 
 const HARD_TO_PRINT: &str = r#"d = -1.2345678901234567e-300, bits = 'b0,b62', j = JSON_ARRAY('it''s "so"')"#;
 
 /// Has the other row of a conflict written by way of the other site's node; gives the status and the answer.
-async fn replay(pair: &Pair, id: u64) -> (u16, String) {
+pub async fn replay(pair: &Pair, id: u64) -> (u16, String) {
     let url = format!("{}/v1/conflicts/sh.main/{id}/replay", pair.deployment.admin_url(BJ));
     let answer = pair.deployment.client.post(url).send().await.expect("the node answers");
     (answer.status().as_u16(), answer.text().await.expect("it is text"))

@@ -16,6 +16,7 @@ use weft_core::time::Micros;
 use weft_core::version::Version;
 
 use super::{ENTRIES_MAX, Idle, Seat, keep, limited, position, unreadable};
+use crate::apply::ahead::fits_packet;
 use crate::apply::errors::StepFailure;
 use crate::apply::exact::{self, Literals};
 use crate::apply::shape::Shape;
@@ -84,11 +85,15 @@ impl HeldRow {
             None => None,
         };
         if let Some(statement) = statement {
+            let doing = "writing the row that lost";
+            fits_packet(&statement, self.seat.packet_bytes).map_err(|advice| {
+                TargetError::Refused(format!("{}: {doing}: {advice}", self.options.place()))
+            })?;
             self.simple("SAVEPOINT weft").await?;
             match self.seat.conn.query_drop(statement).await {
                 Ok(()) => {}
                 Err(error) => {
-                    let why = match self.options.failure(&error, "writing the row that a rule wants") {
+                    let why = match self.options.failure(&error, doing) {
                         StepFailure::DuplicateKey => Why::DuplicateKey,
                         StepFailure::Refused { kind: StopKind::DoesNotFit, .. }
                         | StepFailure::BreaksCheck { .. } => Why::DoesNotFit,
