@@ -334,7 +334,7 @@ impl Bench {
 
 /// The schemas, and an account with the fewest rights that `weft check` takes: servers hide from it what root sees.
 async fn set_up(server: &Server, channels: &[Channel]) -> Conn {
-    let mut conn = server.conn().await;
+    let mut conn = packets::roomy_session(server).await;
     let global = server.flavour().global_rights();
     must(&mut conn, &format!("CREATE USER weft; GRANT {global} ON *.* TO weft")).await;
     must(&mut conn, "GRANT CREATE, DROP, SELECT, INSERT, UPDATE, DELETE ON weft.* TO weft").await;

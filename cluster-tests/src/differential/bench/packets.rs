@@ -1,13 +1,24 @@
 //! Values near the size of a packet. A direction may stop for them if it names a size that ends the stop; none may be lost.
 
+use mysql_async::Conn;
+
 use super::{Bench, Run, must};
 use crate::differential::case::schema::VAST;
 use crate::differential::case::{Side, Victim};
 use crate::differential::report::Difference;
+use crate::servers::Server;
 
 pub(super) const SET_PACKET: &str = "SET GLOBAL max_allowed_packet = ";
 /// The least that a node takes.
 const TIGHT_BYTES: u64 = 4 << 20;
+
+/// A session in which MariaDB lists any event. The update of a conflict's record has all its rows twice, in hexadecimal.
+pub(super) async fn roomy_session(server: &Server) -> Conn {
+    server.execute(&format!("{SET_PACKET}1 << 30")).await;
+    let conn = server.conn().await;
+    server.execute(&format!("{SET_PACKET}DEFAULT")).await;
+    conn
+}
 
 impl Bench {
     /// A session keeps the size that it began with: the nodes' begin anew, and the bench's own stay as they are.
