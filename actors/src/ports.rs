@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use weft_core::binlog::begin::{BinlogPlace, StartAt};
+use weft_core::binlog::epochs::{Beginning, EarlierEpochs};
 use weft_core::binlog::events::Events;
 use weft_core::binlog::primary::{Candidate, LastCaptured};
 use weft_core::binlog::programs::{ProgramEntry, StoredProgram};
@@ -141,8 +142,18 @@ pub struct CaptureStart {
     pub gtid: GtidPosition,
     /// Versions up to this time may be from earlier epochs; 0 in the first.
     pub versions_to: Micros,
+    /// As far as they were noted.
+    pub earlier: EarlierEpochs,
     /// It was written just now: the instance had no history with Weft.
     pub new: bool,
+}
+
+impl CaptureStart {
+    /// What the next epoch has before it.
+    pub fn epochs(&self) -> EarlierEpochs {
+        let newest = Beginning { epoch: self.epoch, is_anew: self.position > 0, gtids: self.gtid.clone() };
+        self.earlier.clone().then(newest)
+    }
 }
 
 /// Where a channel begins; kept in the instance that it reads from.
@@ -167,6 +178,7 @@ pub struct EpochStart {
     pub gtid: GtidPosition,
     /// The newest version that was.
     pub versions_to: Micros,
+    pub earlier: EarlierEpochs,
 }
 
 /// What an archive has of one server, from a place on.

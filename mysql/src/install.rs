@@ -12,7 +12,7 @@ use super::ask::Ask;
 use super::conn::Conn;
 use super::identify::{consistent_position, no_binlog, parse_gtid};
 use super::lane::Lane;
-use super::schema::{ADDED, Added, CREATE_SCHEMA, TABLES, WeftTable};
+use super::schema::{ADDED, Added, CREATE_SCHEMA, TABLES, UNKNOWN_COLUMN, WeftTable};
 
 /// SCN epoch of an instance's first server. 0 stays free: below every history.
 const FIRST_EPOCH: u32 = 1;
@@ -25,6 +25,7 @@ struct Stored {
     position: u64,
     gtid: String,
     versions_to: u64,
+    earlier: String,
     new: bool,
 }
 
@@ -61,7 +62,11 @@ pub(super) async fn begin(
 }
 
 fn capture_start(lane: &Lane, stored: Stored) -> Result<CaptureStart, SourceError> {
-    let gtid = parse_gtid(&lane.endpoint().address(), &stored.gtid)?;
+    let address = lane.endpoint().address();
+    let gtid = parse_gtid(&address, &stored.gtid)?;
+    let earlier = stored.earlier.parse().map_err(|error| {
+        SourceError::Refused(format!("weft.capture at {address}: {error}; correct earlier there"))
+    })?;
     Ok(CaptureStart {
         epoch: stored.epoch,
         server_id: stored.server_id,
@@ -69,6 +74,7 @@ fn capture_start(lane: &Lane, stored: Stored) -> Result<CaptureStart, SourceErro
         position: stored.position,
         gtid,
         versions_to: Micros(stored.versions_to),
+        earlier,
         new: stored.new,
     })
 }
@@ -181,9 +187,12 @@ async fn read(conn: &mut Conn, instance: String, new: bool) -> Result<Option<Sto
         .exec_first(
             "SELECT `epoch`, `server_id`, `file`, `position`, `gtid`, `versions_to` FROM `weft`.`capture` \
              WHERE `instance` = ?",
-            (instance,),
+            (&instance,),
         )
         .await?;
+    // It is written before the rest and read behind it, so that it lacks no epoch before that one.
+    let select = "SELECT `earlier` FROM `weft`.`capture` WHERE `instance` = ? AND `earlier` IS NOT NULL";
+    let earlier = unless_column_lacks(conn.exec_first(select, (&instance,)).await)?.unwrap_or_default();
     Ok(row.map(|(epoch, server_id, file, position, gtid, versions_to)| Stored {
         epoch,
         server_id,
@@ -191,13 +200,22 @@ async fn read(conn: &mut Conn, instance: String, new: bool) -> Result<Option<Sto
         position,
         gtid,
         versions_to,
+        earlier,
         new,
     }))
 }
 
+/// An account that may not alter goes on without the column.
+fn unless_column_lacks<T: Default>(result: Result<T, mysql_async::Error>) -> Result<T, mysql_async::Error> {
+    match result {
+        Err(mysql_async::Error::Server(error)) if error.code == UNKNOWN_COLUMN => Ok(T::default()),
+        result => result,
+    }
+}
+
 /// See [`weft_actors::ports::Source::begin_epoch`]. Only at that very server, and over no later epoch.
 pub(super) async fn begin_epoch(lane: &Lane, instance: &str, start: EpochStart) -> Result<(), SourceError> {
-    let EpochStart { epoch, server_id, log_base, at, gtid, versions_to } = start;
+    let EpochStart { epoch, server_id, log_base, at, gtid, versions_to, earlier } = start;
     let (file, gtid) = (log_name(&log_base, at.log_index), gtid.to_string());
     let row = (
         epoch,
@@ -212,7 +230,7 @@ pub(super) async fn begin_epoch(lane: &Lane, instance: &str, start: EpochStart) 
     );
     let stored = lane
         .run("storing where the epoch begins", |conn| {
-            store_epoch(conn, instance.to_owned(), row.clone()).boxed()
+            store_epoch(conn, instance.to_owned(), row.clone(), earlier.to_string()).boxed()
         })
         .await?;
     match stored {
@@ -233,8 +251,12 @@ async fn store_epoch(
     conn: &mut Conn,
     instance: String,
     row: EpochRow,
+    earlier: String,
 ) -> Result<Option<Stored>, mysql_async::Error> {
     conn.require_writable().await?;
+    let (epoch, server_id, ..) = row;
+    let note = "UPDATE `weft`.`capture` SET `earlier` = ? WHERE `instance` = ? AND `epoch` < ? AND @@GLOBAL.server_id = ?";
+    unless_column_lacks(conn.exec_drop(note, (earlier, &instance, epoch, server_id)).await)?;
     conn.exec_drop(
         "UPDATE `weft`.`capture` SET `epoch` = ?, `server_id` = ?, `file` = ?, `position` = ?, `gtid` = ?, \
          `versions_to` = ? WHERE `instance` = ? AND `epoch` < ? AND @@GLOBAL.server_id = ?",

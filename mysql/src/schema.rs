@@ -24,7 +24,8 @@ pub struct Added {
 pub(crate) const UNKNOWN_COLUMN: u16 = 1054;
 
 /// The later columns. All have a default, so that a node of the release before goes on writing.
-pub const ADDED: [Added; 5] = [CONFLICT_ADDED, CAPTURE_ADDED, START_ADDED, KIND_ADDED, MERGED_ADDED];
+pub const ADDED: [Added; 6] =
+    [CONFLICT_ADDED, CAPTURE_ADDED, START_ADDED, KIND_ADDED, MERGED_ADDED, EARLIER_ADDED];
 
 const CAPTURE_ADDED: Added = Added {
     table: "capture",
@@ -83,6 +84,15 @@ ALTER TABLE `weft`.`conflict`
   ADD COLUMN `merged` LONGTEXT NULL COMMENT 'of a merged row: what each side gave and what was lost, as JSON'",
 };
 
+const EARLIER_ADDED: Added = Added {
+    table: "capture",
+    column: "earlier",
+    is_needed: false,
+    alter: "\
+ALTER TABLE `weft`.`capture`
+  ADD COLUMN `earlier` MEDIUMTEXT NULL COMMENT 'where the epochs before began, a line each'",
+};
+
 /// Creates the schema where it is missing.
 pub const CREATE_SCHEMA: &str =
     "CREATE DATABASE IF NOT EXISTS `weft` CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
@@ -135,6 +145,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`capture` (
   `position` BIGINT UNSIGNED NOT NULL,
   `gtid` TEXT NOT NULL COMMENT 'captured before; file number 0: the epoch begins after it',
   `versions_to` BIGINT UNSIGNED NOT NULL DEFAULT 0 COMMENT 'newest version of earlier epochs, microseconds since 1970 UTC',
+  `earlier` MEDIUMTEXT NULL COMMENT 'where the epochs before began, a line each',
   PRIMARY KEY (`instance`)
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
 

@@ -37,13 +37,15 @@ pub(super) async fn begin_anew_if_told(args: &Arc<ReplicatorArgs>) -> Result<Opt
     let exact = args.source.locate(&StartAt::File { file: now.file.clone(), position: now.position }).await;
     // A server that was set back has an older epoch than readers have seen.
     let seen = args.tip().epoch.max(args.readers.borrow().newest_epoch());
+    let stored = args.source.begin(None).await?;
     let start = EpochStart {
-        epoch: args.source.begin(None).await?.epoch.max(seen) + 1,
+        epoch: stored.epoch.max(seen) + 1,
         server_id: now.server.server_id,
         log_base: log_base.to_owned(),
         at: LogPosition { log_index, log_pos: now.position },
         gtid: exact.map_or_else(|_| now.server.gtids.clone(), |place| place.gtids),
         versions_to: args.versions_to(),
+        earlier: stored.epochs(),
     };
     tracing::warn!(instance = args.instance, epoch = start.epoch, "capture begins anew, as an operator says");
     let begun =

@@ -51,7 +51,7 @@ pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureErro
     }
     let this = (args.clone(), start.clone());
     let captured = args.ledger.blocking(move || captured(&this.0, &this.1, reached)).await??;
-    let (place, server) = go_on(args, &captured, &identity, last, start.epoch).await?;
+    let (place, server) = go_on(args, &captured, &identity, last, &start).await?;
     if CapturedServer::newest_of(&args.buffer.catalog()).is_none_or(|known| known.epoch < server.epoch) {
         add_server(args.buffer.as_ref(), &server)?;
     }
@@ -93,7 +93,7 @@ async fn go_on(
     captured: &CaptureProgress,
     identity: &SourceIdentity,
     last: Option<LastCaptured>,
-    stored_epoch: u32,
+    stored: &CaptureStart,
 ) -> Result<(Place, CapturedServer), CaptureError> {
     let answering = answering(args, identity).await?;
     match resume(captured, &answering) {
@@ -105,9 +105,9 @@ async fn go_on(
             Err(CaptureError::Stopped(reason))
         }
         Resume::BeforeGap(reason) => Err(SourceError::Purged(reason).into()),
-        Resume::SetBack(reason) => {
-            let (this, begun) = (args.clone(), captured.begun.clone());
-            let has_versions = args.ledger.blocking(move || set_back(&this, &begun)).await??;
+        Resume::SetBack { to, reason } => {
+            let this = args.clone();
+            let has_versions = args.ledger.blocking(move || set_back(&this, &to)).await??;
             Err(CaptureError::Overtaken(if has_versions {
                 reason
             } else {
@@ -129,9 +129,9 @@ async fn go_on(
         Resume::After { gtids, epoch, log_base } => {
             let server_id = identity.server.server_id;
             let server = CapturedServer { epoch, server_id, log_base };
-            if epoch > stored_epoch {
+            if epoch > stored.epoch {
                 save_before_epoch(args, Reached { scn: captured.scn, gtids: gtids.clone() }).await?;
-                begin_epoch(args, &server, identity, &gtids).await?;
+                begin_epoch(args, &server, identity, &gtids, stored).await?;
             }
             let from = StreamFrom::Gtid(gtids.clone());
             Ok((Place { from, epoch, server_id, log_index: 0, log_pos: 0, gtids, listed: None }, server))
@@ -186,6 +186,7 @@ async fn begin_epoch(
     server: &CapturedServer,
     identity: &SourceIdentity,
     gtids: &GtidPosition,
+    before: &CaptureStart,
 ) -> Result<(), CaptureError> {
     let CapturedServer { epoch, server_id, log_base } = server.clone();
     let Candidate { address, .. } = &identity.server;
@@ -199,6 +200,7 @@ async fn begin_epoch(
         at: LogPosition::default(),
         gtid: gtids.clone(),
         versions_to: args.versions_to(),
+        earlier: before.epochs(),
     };
     args.source.begin_epoch(start).await?;
     metrics::BINLOG_SOURCE_SWITCHES.counter(&[("database", &args.instance)]).increment(1);
@@ -230,6 +232,7 @@ fn captured(
         server: CapturedServer { epoch, server_id, log_base: log_base.to_owned() },
         scn: Scn::of_transaction(epoch, log_index, start.position),
         gtids: start.gtid.clone(),
+        earlier: start.earlier.clone(),
     };
     let buffer = args.buffer.as_ref();
     buffer.begin(begun.scn)?;
@@ -293,8 +296,16 @@ mod tests {
         let second = process();
         let reached = regain_ledger(&second).await.expect("what is held is sound");
         let (file, versions_to) = ("db.000000".to_owned(), Micros::from_secs(500));
-        let start =
-            CaptureStart { epoch: 2, server_id: 2, file, position: 0, gtid: gtids, versions_to, new: false };
+        let start = CaptureStart {
+            epoch: 2,
+            server_id: 2,
+            file,
+            position: 0,
+            gtid: gtids,
+            versions_to,
+            earlier: Default::default(),
+            new: false,
+        };
         forget_earlier_epochs(&second, &start, &reached);
         assert_eq!(second.ledger.read().horizon(), Micros::ZERO);
     }

@@ -3,9 +3,9 @@
 use cluster_tests::events::*;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
-use weft_actors::ports::{ChannelStart, Source, SourceError, StreamFrom};
+use weft_actors::ports::{ChannelStart, EpochStart, Source, SourceError, StreamFrom};
 use weft_core::catalog::ForeignKey;
-use weft_core::scn::Scn;
+use weft_core::scn::{LogPosition, Scn};
 use weft_core::stamp::ClockQuestion;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
@@ -20,6 +20,7 @@ on_both_flavours! {
     a_channel_begins_where_it_first_began
     a_start_that_came_with_a_copy_of_another_instance_does_not_count
     tables_of_the_first_layout_get_the_columns_that_came_later
+    earlier_epochs_are_noted_once_the_account_may_add_their_column
     settings_for_all_sessions_of_a_server_change_nothing_for_weft
     the_heartbeat_is_one_row_that_moves
     each_node_gets_the_first_answer_about_the_clock
@@ -163,6 +164,38 @@ async fn tables_of_the_first_layout_get_the_columns_that_came_later(flavour: Fla
     assert_eq!((began.epoch, began.versions_to), (1, Micros(0)));
     let orders = source.channel_start("orders").await.expect("readable").expect("it began");
     assert_eq!(orders, ChannelStart { after: Scn::of_transaction(1, 2, 300), asked: None });
+}
+
+async fn earlier_epochs_are_noted_once_the_account_may_add_their_column(flavour: Flavour) {
+    let server = Server::start(ServerOptions::of(flavour, 1)).await;
+    let root = source(&server);
+    root.begin(None).await.expect("root may create");
+    server
+        .execute(
+            "ALTER TABLE weft.capture DROP COLUMN earlier;
+             CREATE USER weft@'%' IDENTIFIED BY 'secret';
+             GRANT SELECT, INSERT, UPDATE, DELETE ON weft.* TO weft@'%'",
+        )
+        .await;
+    let switch = async |source: &ServerSource| {
+        let before = source.history().await.expect("readable").expect("it began");
+        let start = EpochStart {
+            epoch: before.epoch + 1,
+            server_id: 1,
+            log_base: "binlog".into(),
+            at: LogPosition::default(),
+            gtid: format!("0-1-{}", before.epoch).parse().expect("a position"),
+            versions_to: Micros(0),
+            earlier: before.epochs(),
+        };
+        source.begin_epoch(start).await.expect("it is the next");
+        let now = source.history().await.expect("readable").expect("it began");
+        (now.epoch, now.earlier.to_string())
+    };
+    let weft = Endpoint { user: "weft".into(), password: "secret".into(), ..server.endpoint() };
+    assert_eq!(switch(&ServerSource::new(weft, "sh.main", "sh-1")).await, (2, String::new()));
+    assert_eq!(switch(&root).await, (3, "2 after 0-1-1\n".into()));
+    assert_eq!(switch(&root).await, (4, "2 after 0-1-1\n3 after 0-1-2\n".into()));
 }
 
 async fn settings_for_all_sessions_of_a_server_change_nothing_for_weft(flavour: Flavour) {

@@ -10,6 +10,7 @@ pub mod begin;
 pub(crate) mod characters;
 pub mod classify;
 pub mod decimal;
+pub mod epochs;
 pub mod event;
 pub mod events;
 pub mod format;

@@ -3,6 +3,7 @@
 
 use std::borrow::Borrow;
 
+use super::epochs::{Beginning, EarlierEpochs};
 use super::format::Format;
 use super::primary::{Candidate, LastCaptured};
 use crate::catalog::{CatalogEntry, CatalogItem};
@@ -60,6 +61,7 @@ pub struct Begun {
     /// File number 0: after `gtids`, wherever that is in the files.
     pub scn: Scn,
     pub gtids: GtidPosition,
+    pub earlier: EarlierEpochs,
 }
 
 /// What a node holds of an instance's history.
@@ -75,6 +77,16 @@ pub struct BufferedHistory {
     pub newest: Option<Gtid>,
 }
 
+impl BufferedHistory {
+    /// Whether it has something that a reader in this later epoch may have yet to get.
+    fn is_beyond(&self, later: &Beginning) -> bool {
+        // A first copy has no frame that would tell, only the versions of all before it.
+        let missed_it = self.server.as_ref().is_none_or(|known| known.epoch < later.epoch);
+        let by_copy = missed_it && !later.gtids.contains(&self.gtids);
+        self.newest.as_ref().map_or(by_copy, |newest| !later.gtids.has(newest))
+    }
+}
+
 /// What was captured so far.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CaptureProgress {
@@ -87,10 +99,10 @@ pub struct CaptureProgress {
     pub gtids: GtidPosition,
     /// What was captured before the epoch of `server` began: by another node, maybe, that had come further.
     pub begun: GtidPosition,
-    /// The buffer holds more than that, of an older epoch.
-    pub overtook: bool,
-    /// The buffer is of an older epoch, and that of `server` was begun anew behind a gap.
-    pub is_before_gap: bool,
+    /// Of the epochs behind the buffer's, the one that began furthest before its end.
+    pub overtaken_by: Option<Beginning>,
+    /// An epoch behind the buffer's that was begun anew behind a gap.
+    pub gap_end: Option<u32>,
     /// Of the server's kind; None: nothing was captured yet.
     pub flavour: Option<Flavour>,
     /// The server was seen to lack some of it.
@@ -99,29 +111,29 @@ pub struct CaptureProgress {
 
 impl CaptureProgress {
     /// Puts together what the node holds and what the instance says. A node that was away while capture moved
-    /// to another server knows nothing of the newest epoch.
+    /// to another server knows nothing of the epochs since.
     pub fn new(begun: Begun, held: Option<BufferedHistory>, flavour: Option<Flavour>) -> CaptureProgress {
-        let Begun { server, scn: beginning, gtids: start } = begun;
-        // Epochs that follow a switch begin by GTID, in no file.
-        let is_before_gap =
-            beginning.log_index > 0 && held.as_ref().is_some_and(|held| held.scn.epoch < server.epoch);
-        let (scn, server, gtids, overtook) = match held {
-            None => (beginning, server, start.clone(), false),
-            Some(BufferedHistory { scn, server: known, gtids, newest }) if scn.epoch < server.epoch => {
-                // A first copy has no frame that would tell, only the versions of all before it.
-                let missed_it = known.is_none_or(|known| known.epoch < server.epoch);
-                let overtook =
-                    newest.map_or(missed_it && !start.contains(&gtids), |newest| !start.has(&newest));
-                (scn, server, gtids, overtook)
-            }
+        let Begun { server, scn: beginning, gtids: start, earlier } = begun;
+        let newest =
+            Beginning { epoch: server.epoch, is_anew: beginning.log_index > 0, gtids: start.clone() };
+        let is_later = |one: &&Beginning| held.as_ref().is_some_and(|held| held.scn.epoch < one.epoch);
+        let later = || earlier.iter().chain([&newest]).filter(is_later);
+        let gap_end = later().find(|one| one.is_anew).map(|one| one.epoch);
+        let overtaken_by = later()
+            .filter(|one| held.as_ref().is_some_and(|held| held.is_beyond(one)))
+            .reduce(|first, one| if first.gtids.contains(&one.gtids) { one } else { first })
+            .cloned();
+        let (scn, server, gtids) = match held {
+            None => (beginning, server, start.clone()),
+            Some(BufferedHistory { scn, gtids, .. }) if scn.epoch < server.epoch => (scn, server, gtids),
             Some(BufferedHistory { scn, server: known, gtids, .. }) => {
                 // What the checkpoint does not say any more, if it was lost.
                 let mut all = if scn.epoch == server.epoch { start.clone() } else { GtidPosition::default() };
                 all.follow(&gtids);
-                (scn, known.unwrap_or(server), all, false)
+                (scn, known.unwrap_or(server), all)
             }
         };
-        CaptureProgress { scn, server, gtids, begun: start, overtook, is_before_gap, flavour, lost: false }
+        CaptureProgress { scn, server, gtids, begun: start, overtaken_by, gap_end, flavour, lost: false }
     }
 }
 
@@ -156,9 +168,9 @@ pub enum Resume {
     /// where capture had moved to it and got no further: after the GTIDs, in this epoch.
     After { gtids: GtidPosition, epoch: u32, log_base: String },
     /// What is held is not the beginning of the instance's history any more: another node, which had not come
-    /// as far, went on from before its end. It is to be set back to there, as reading those transactions again would
+    /// as far, went on from before its end. It is to be set back `to` there, as reading those transactions again would
     /// give them other versions.
-    SetBack(String),
+    SetBack { to: GtidPosition, reason: String },
     /// What is held ends before a gap that another process has skipped. Its GTIDs may name other transactions by now, so
     /// that nothing would show the gap: only a node that has the new history can go on, or an operator.
     BeforeGap(String),
@@ -199,11 +211,10 @@ pub fn resume(captured: &CaptureProgress, answering: &Answering) -> Resume {
 }
 
 fn by_what_it_says(captured: &CaptureProgress, answering: &Answering) -> Resume {
-    if captured.is_before_gap {
+    if let Some(epoch) = captured.gap_end {
         return Resume::BeforeGap(format!(
-            "capture was to go on behind lost changes in epoch {}, and this node has only what was before them; \
-             {BEGIN_ANEW}",
-            captured.server.epoch
+            "capture was to go on behind lost changes in epoch {epoch}, and this node has only what was before them; \
+             {BEGIN_ANEW}"
         ));
     }
     if let Some(flavour) = captured.flavour.filter(|flavour| *flavour != answering.server.flavour) {
@@ -280,12 +291,12 @@ fn by_gtid(captured: &CaptureProgress, answering: &Candidate, log_base: &str) ->
             false => Resume::Stop(reason),
         };
     }
-    if captured.overtook {
-        return Resume::SetBack(format!(
-            "another node went on with the instance in epoch {} from '{}', before the end of what is held here: the rest \
-             is read again",
-            captured.server.epoch, captured.begun
-        ));
+    if let Some(Beginning { epoch, gtids, .. }) = &captured.overtaken_by {
+        let reason = format!(
+            "another node went on with the instance in epoch {epoch} from '{gtids}', before the end of what is held here: \
+             the rest is read again"
+        );
+        return Resume::SetBack { to: gtids.clone(), reason };
     }
     // What a node lacks from before an epoch comes behind all readers that have got into that one, or they
     // would never see it.

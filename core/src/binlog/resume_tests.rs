@@ -11,8 +11,8 @@ fn captured() -> CaptureProgress {
         server,
         gtids: gtids("11-11-500"),
         begun: gtids("11-11-3"),
-        overtook: false,
-        is_before_gap: false,
+        overtaken_by: None,
+        gap_end: None,
         flavour: Some(Flavour::MariaDb),
         lost: false,
     }
@@ -32,7 +32,13 @@ fn held(newest: u64) -> BufferedHistory {
 /// Another node captured up to transaction 100 of server 11 and moved on.
 fn begun(epoch: u32, server_id: u32) -> Begun {
     let server = CapturedServer { epoch, server_id, log_base: "log".into() };
-    Begun { server, scn: Scn::of_transaction(epoch, 0, 0), gtids: gtids("11-11-100") }
+    let earlier = EarlierEpochs::default();
+    Begun { server, scn: Scn::of_transaction(epoch, 0, 0), gtids: gtids("11-11-100"), earlier }
+}
+
+/// The same in epoch 4, at server 12.
+fn begun_behind(earlier: &str) -> Begun {
+    Begun { earlier: earlier.parse().expect("beginnings"), ..begun(4, 12) }
 }
 
 /// How a node goes on that holds this much, and finds server `server_id` where others captured up to 300.
@@ -78,7 +84,7 @@ fn a_node_that_has_all_from_before_the_switch_goes_on_in_the_same_epoch_as_the_o
 #[test]
 fn a_node_that_held_more_than_was_gone_on_with_is_set_back() {
     assert!(
-        matches!(returns(Some(held(120)), begun(2, 12), 12), Resume::SetBack(why) if why.contains("epoch 2"))
+        matches!(returns(Some(held(120)), begun(2, 12), 12), Resume::SetBack { reason, .. } if reason.contains("epoch 2"))
     );
     // What left no frame is read again nowhere.
     let silent = BufferedHistory { gtids: gtids("11-11-120"), ..held(100) };
@@ -89,10 +95,36 @@ fn a_node_that_held_more_than_was_gone_on_with_is_set_back() {
 #[test]
 fn so_is_one_that_has_only_a_first_copy_of_more() {
     let copy = |newest| BufferedHistory { newest: None, ..held(newest) };
-    assert!(matches!(returns(Some(copy(120)), begun(2, 12), 12), Resume::SetBack(_)));
+    assert!(matches!(returns(Some(copy(120)), begun(2, 12), 12), Resume::SetBack { .. }));
     assert_eq!(returns(Some(copy(100)), begun(2, 12), 12), after("11-11-100", 2));
     let went_on_itself = BufferedHistory { server: Some(begun(2, 12).server), ..copy(120) };
     assert_eq!(returns(Some(went_on_itself), begun(2, 12), 12), after("11-11-120", 2));
+}
+
+/// A reader stood in epoch 2 at transaction 30, was served from behind 50, and never got what lay between.
+#[test]
+fn a_node_is_set_back_to_the_earliest_beginning_of_all_epochs_that_it_missed() {
+    let set_back_to = |held, earlier| match returns(Some(held), begun_behind(earlier), 12) {
+        Resume::SetBack { to, .. } => Some(to),
+        _ => None,
+    };
+    for earlier in ["2 after 11-11-20\n3 after 11-11-40", "2 after 11-11-40\n3 after 11-11-20"] {
+        for held in [held(30), held(50), held(100), held(120), BufferedHistory { newest: None, ..held(50) }] {
+            assert_eq!(set_back_to(held, earlier), Some(gtids("11-11-20")), "{earlier}");
+        }
+        let set_back = BufferedHistory { newest: None, ..held(20) };
+        assert_eq!(returns(Some(set_back), begun_behind(earlier), 12), after("11-11-20", 5));
+    }
+    let in_epoch_2 = BufferedHistory { scn: Scn::of_transaction(2, 3, 400), ..held(50) };
+    assert_eq!(set_back_to(in_epoch_2, "1 anew \n2 after 11-11-20\n3 after 11-11-50"), None);
+}
+
+#[test]
+fn a_switch_behind_a_gap_does_not_hide_it_from_a_node_that_missed_both() {
+    let returns = |held| returns(Some(held), begun_behind("1 anew \n2 anew 11-11-60\n3 after 11-11-70"), 12);
+    assert!(matches!(returns(held(50)), Resume::BeforeGap(why) if why.contains("epoch 2")));
+    let behind_it = BufferedHistory { scn: Scn::of_transaction(2, 3, 400), ..held(65) };
+    assert_eq!(returns(behind_it), after("11-11-65", 5));
 }
 
 #[test]

@@ -77,10 +77,21 @@ fn upgrading(facts: &InstanceFacts) -> Option<Finding> {
     if facts.lacks_own_columns.is_empty() || facts.grants.on_schema("ALTER", WEFT_SCHEMA) {
         return None;
     }
+    let without = [
+        ("weft.capture.", "a node that missed two switches of the primary can leave out changes"),
+        (
+            "weft.conflict.",
+            "the conflict log does not say which rows both sites inserted, nor what a merge lost",
+        ),
+    ];
+    let lacks = |table| facts.lacks_own_columns.iter().any(|column| column.starts_with(table));
+    let costs: Vec<_> =
+        without.into_iter().filter_map(|(table, cost)| lacks(table).then_some(cost)).collect();
     let what = format!(
-        "{} lacks ALTER to add {}: the conflict log does not say which rows both sites inserted, nor what a merge lost",
+        "{} lacks ALTER to add {}: {}",
         facts.grants.account,
-        facts.lacks_own_columns.join(" and ")
+        facts.lacks_own_columns.join(" and "),
+        costs.join("; ")
     );
     let fix = grant(&["ALTER"], "`weft`.*", facts) + "; then restart the node";
     Some(Finding::warning("grant-upgrade", &facts.instance, what, fix))

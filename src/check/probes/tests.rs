@@ -271,6 +271,20 @@ fn missing_grants_are_distinguished_by_what_they_are_for() {
 }
 
 #[test]
+fn an_account_that_cannot_add_a_later_column_is_told_what_that_costs() {
+    let told = |column: &str| {
+        let mut facts = good("sh.main", 1);
+        facts.grants = Grants::parse("weft@%", ["GRANT SELECT ON `weft`.* TO `weft`@`%`"]);
+        facts.lacks_own_columns = vec![column.to_owned()];
+        let found = crate::check::probe(&deployment(), &BTreeMap::from([(facts.instance.clone(), facts)]));
+        let finding = found.into_iter().find(|one| one.code == "grant-upgrade").expect("it is told");
+        ["switches", "conflict log"].map(|cost| finding.what.contains(cost))
+    };
+    assert_eq!(told("weft.capture.earlier"), [true, false]);
+    assert_eq!(told("weft.conflict.kind"), [false, true]);
+}
+
+#[test]
 fn mysql_has_privileges_of_its_own() {
     let with = |lines: &[&str]| {
         let grants = Grants::parse("weft@%", lines.iter().copied());

@@ -70,7 +70,7 @@ impl Database {
                 Ok(next.max(at.ok_or_else(|| format!("the requested GTID {gtid} is missing"))? + 1))
             }),
             Resume::Stop(reason)
-            | Resume::SetBack(reason)
+            | Resume::SetBack { reason, .. }
             | Resume::BeforeGap(reason)
             | Resume::Lost { reason, .. } => Err(reason.clone()),
         }

@@ -11,6 +11,7 @@ use weft_actors::ports::{
 };
 use weft_actors::testing::buffer::ModelBuffer;
 use weft_core::binlog::begin::{BinlogPlace, StartAt};
+use weft_core::binlog::epochs::EarlierEpochs;
 use weft_core::binlog::primary::LastCaptured;
 use weft_core::binlog::resume::{Resume, log_name, split_log_name};
 use weft_core::catalog::UniqueKey;
@@ -163,6 +164,7 @@ impl Source for ModelSource {
                 position: now.position,
                 gtid: now.server.gtids,
                 versions_to: Micros::ZERO,
+                earlier: EarlierEpochs::default(),
                 new: false,
             };
             server.capture = Some(start.clone());
@@ -183,10 +185,18 @@ impl Source for ModelSource {
     }
 
     fn begin_epoch(&self, start: EpochStart) -> BoxFuture<'_, Result<(), SourceError>> {
-        let EpochStart { epoch, server_id, log_base, at, gtid, versions_to } = start;
+        let EpochStart { epoch, server_id, log_base, at, gtid, versions_to, earlier } = start;
         let file = log_name(&log_base, at.log_index);
-        let start =
-            CaptureStart { epoch, server_id, file, position: at.log_pos, gtid, versions_to, new: false };
+        let start = CaptureStart {
+            epoch,
+            server_id,
+            file,
+            position: at.log_pos,
+            gtid,
+            versions_to,
+            earlier,
+            new: false,
+        };
         let store = move |server: &mut ModelServer| {
             let stored = server.capture.as_mut().expect("history has begun");
             if stored.epoch < epoch && server.database.server_id == server_id {

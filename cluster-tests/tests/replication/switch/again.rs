@@ -5,7 +5,7 @@ use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
 
-use super::{Sites, both, copy_directory};
+use super::{Sites, both, copy_directory, promote, replicate};
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, SH, insert_many, wait_metric, wait_rows};
 use crate::refill::wait_captured;
 
@@ -16,6 +16,7 @@ on_both_flavours! {
     one_way_neither_rows_nor_statements_are_applied_again
     the_last_change_by_rows_is_known_to_a_node_that_was_restarted
     a_node_that_had_come_further_than_the_one_that_went_on_keeps_its_versions
+    a_node_that_missed_two_switches_has_all_for_a_direction_that_stands_between_them
 }
 
 const STOCK: &str = "CREATE DATABASE shop; CREATE TABLE shop.stock (id INT PRIMARY KEY, n INT NOT NULL); \
@@ -180,4 +181,54 @@ async fn a_node_that_had_come_further_than_the_one_that_went_on_keeps_its_versio
     }
     let log = sites.deployment.log(SH);
     assert!(log.contains("the rest is read again") && !log.contains("versions are dropped"), "{log}");
+}
+
+/// It had not come as far as the third epoch begins, and so went on behind its own end.
+async fn a_node_that_missed_two_switches_has_all_for_a_direction_that_stands_between_them(flavour: Flavour) {
+    let mut sites = Sites::of(flavour, STOCK, ONE_WAY, both).await;
+    let data = sites.deployment.sites[SH].data.clone();
+    let [behind, further] = ["behind", "further"].map(|name| sites.deployment.directory.path().join(name));
+    sites.primary.execute("UPDATE shop.stock SET n = 1").await;
+    wait_rows(&sites.bj, N, &["1"]).await;
+    sites.deployment.terminate(BJ);
+    sites.deployment.terminate(SH);
+    copy_directory(&data, &behind);
+    sites.deployment.start(SH);
+    sites.deployment.wait_ready(SH).await;
+    sites.primary.execute("UPDATE shop.stock SET n = 1000").await;
+    wait_captured(&sites.deployment, &sites.primary).await;
+    sites.deployment.terminate(SH);
+    sites.wait_replicated().await;
+    sites.primary.execute("SET GLOBAL read_only = ON").await;
+    sites.promote().await;
+    replicate(&sites.primary, &sites.replica).await;
+
+    // The direction gets into the second epoch, and no further than that change.
+    sites.bj.execute("ALTER TABLE shop.stock MODIFY n TINYINT NOT NULL").await;
+    std::fs::rename(&data, &further).expect("beside it");
+    std::fs::rename(&behind, &data).expect("beside it");
+    sites.deployment.start(SH);
+    sites.deployment.start(BJ);
+    wait_until(PATIENCE, "the direction is in the second epoch", async || {
+        let now = sites.deployment.direction(BJ, "orders", "sh.main").await?;
+        let is_there = now.watermark.as_ref().is_some_and(|scn| scn.starts_with("00002-"));
+        if is_there { Ok(()) } else { Err(format!("{now:?}")) }
+    })
+    .await;
+    sites.deployment.terminate(BJ);
+    sites.deployment.terminate(SH);
+
+    sites.replica.execute("INSERT INTO shop.stock VALUES (2, 0); SET GLOBAL read_only = ON").await;
+    wait_equal(&[&sites.primary, &sites.replica], &["shop.stock"]).await;
+    promote(&sites.primary).await;
+    sites.deployment.start(SH);
+    wait_rows(&sites.primary, "SELECT epoch FROM weft.capture", &["3"]).await;
+    sites.deployment.terminate(SH);
+
+    std::fs::rename(&data, &behind).expect("beside it");
+    std::fs::rename(&further, &data).expect("beside it");
+    sites.bj.execute("ALTER TABLE shop.stock MODIFY n INT NOT NULL").await;
+    sites.deployment.start_all().await;
+    wait_rows(&sites.bj, "SELECT COUNT(*) FROM shop.stock", &["2"]).await;
+    assert_eq!(sites.bj.text(N).await, ["1000"]);
 }

@@ -1,0 +1,95 @@
+//! Where the epochs before an instance's newest began. A reader may be in any of them, and has only what came before its
+//! beginning for certain: a later epoch that began further on says nothing of that.
+
+use std::fmt;
+use std::str::FromStr;
+
+use crate::gtid::GtidPosition;
+
+/// So many are kept: each switch writes all of them.
+const KEPT: usize = 16;
+
+/// Where an epoch began.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Beginning {
+    pub epoch: u32,
+    /// At a place in a file: it is the first, or follows a gap. Epochs that follow a switch begin by GTID.
+    pub is_anew: bool,
+    /// What was captured before it.
+    pub gtids: GtidPosition,
+}
+
+/// The oldest first. As text, a line each: `2 after 0-1-100`, or `2 anew 0-1-100`.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct EarlierEpochs(Vec<Beginning>);
+
+impl EarlierEpochs {
+    /// With one more.
+    #[must_use]
+    pub fn then(mut self, next: Beginning) -> EarlierEpochs {
+        self.0.retain(|one| one.epoch != next.epoch);
+        self.0.push(next);
+        self.0.drain(..self.0.len().saturating_sub(KEPT));
+        self
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &Beginning> {
+        self.0.iter()
+    }
+}
+
+impl fmt::Display for EarlierEpochs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.iter().try_for_each(|Beginning { epoch, is_anew, gtids }| {
+            writeln!(f, "{epoch} {} {gtids}", if *is_anew { "anew" } else { "after" })
+        })
+    }
+}
+
+#[derive(Debug, PartialEq, thiserror::Error)]
+#[error("'{0}' is not an epoch, `after` or `anew`, and GTIDs")]
+pub struct NotABeginning(String);
+
+impl FromStr for EarlierEpochs {
+    type Err = NotABeginning;
+
+    fn from_str(text: &str) -> Result<EarlierEpochs, NotABeginning> {
+        let beginning = |line: &str| {
+            let mut words = line.splitn(3, ' ');
+            let epoch = words.next()?.parse().ok()?;
+            let is_anew = words.next().filter(|word| ["after", "anew"].contains(word))? == "anew";
+            Some(Beginning { epoch, is_anew, gtids: words.next().unwrap_or_default().parse().ok()? })
+        };
+        let all = text.lines().map(|line| beginning(line).ok_or_else(|| NotABeginning(line.to_owned())));
+        all.collect::<Result<_, _>>().map(EarlierEpochs)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn beginning(epoch: u32, gtids: &str) -> Beginning {
+        Beginning { epoch, is_anew: epoch == 1, gtids: gtids.parse().expect("a position") }
+    }
+
+    #[test]
+    fn the_text_is_stored_and_stays_as_it_is() {
+        let mysql = "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-5:7";
+        let all = [beginning(1, ""), beginning(2, "0-1-100,5-2-7"), beginning(4, mysql)];
+        let earlier = all.into_iter().fold(EarlierEpochs::default(), EarlierEpochs::then);
+        let text = format!("1 anew \n2 after 0-1-100,5-2-7\n4 after {mysql}\n");
+        assert_eq!((earlier.to_string(), text.parse()), (text, Ok(earlier)));
+        assert_eq!("".parse(), Ok(EarlierEpochs::default()));
+        for bad in ["x after 0-1-1", "2", "2 0-1-1", "2 after 0-1"] {
+            assert_eq!(bad.parse::<EarlierEpochs>(), Err(NotABeginning(bad.into())));
+        }
+    }
+
+    #[test]
+    fn the_newest_are_kept_and_each_once() {
+        let twice = (1..=40).flat_map(|epoch| [beginning(epoch, ""), beginning(epoch, "")]);
+        let earlier = twice.fold(EarlierEpochs::default(), EarlierEpochs::then);
+        assert!(earlier.iter().map(|one| one.epoch).eq(25..=40));
+    }
+}
