@@ -21,6 +21,7 @@ on_both_flavours! {
     only_the_columns_that_a_key_is_computed_from_are_one_value
     what_a_generated_column_would_not_hold_is_left_out_and_on_record
     a_large_transaction_evicts_a_row_though_another_breaks_a_check
+    a_large_transaction_is_merged_into_a_column_of_another_type
     values_of_every_type_are_taken_and_kept_exactly
 }
 
@@ -343,6 +344,19 @@ async fn a_large_transaction_evicts_a_row_though_another_breaks_a_check(flavour:
         wait_rows(server, sql, &["2|0|1|9", "3|3|1|4", "4|4|5|9"]).await;
     }
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
+}
+
+/// The marks carried the rows as they were before the merge, and the other site got them behind the merged ones.
+async fn a_large_transaction_is_merged_into_a_column_of_another_type(flavour: Flavour) {
+    let rows = insert_many(flavour, "t", "seq, 0, 0, REPEAT('x', 9000)", 400);
+    let create = format!("CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT, pad TEXT); {rows}");
+    let mut pair = Pair::of(flavour, &create, &["shop.t"], "conflict = 'merge'\nddl = 'ignore'").await;
+    let alter = "ALTER TABLE t MODIFY b BIGINT";
+    pair.apart(&[(1, alter), (1, "UPDATE t SET a = 1")], &[(3, "UPDATE t SET b = 2"), (4, alter)]).await;
+    pair.deployment.start_all().await;
+    for server in [&pair.sh, &pair.bj] {
+        wait_rows(server, "SELECT a, b, COUNT(*) FROM shop.t GROUP BY a, b", &["1|2|400"]).await;
+    }
 }
 
 /// Both are large transactions, and the second meets its rows in other parts again.

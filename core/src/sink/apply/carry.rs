@@ -9,6 +9,9 @@
 //! Others read them by the history of this target's table. So where columns have other names here, the row is read once it
 //! is written, and carried as that. Not where a column was only dropped: sites on either side that still have it would
 //! [answer](crate::sink::answers) each other's rows without it for ever.
+//!
+//! What is carried must be true behind the writes, also of a row that did leave an event: capture reads a large transaction in
+//! chunks, and takes both where they are in two. So a merged row is read as well: it may have changed, or been evicted.
 
 use super::{Apply, Awaits, Then};
 use crate::binlog::format::Format;
@@ -17,11 +20,12 @@ use crate::binlog::write;
 use crate::cursor::Malformed;
 use crate::delivery::Delivery;
 use crate::flavour::Flavour;
+use crate::key_hash::KeyHash;
 use crate::mark::{Carried, Mark};
 use crate::sink::apply::cannot_plan::CannotPlan;
 use crate::sink::apply::change::Change;
 use crate::sink::merge::HeldRow;
-use crate::sink::step::{Found, Step};
+use crate::sink::step::{Found, LockBy, LockRow, Step};
 use crate::time::{JUMP_MAX_US, Micros};
 use crate::transaction::Span;
 use crate::version::Version;
@@ -76,6 +80,21 @@ pub(super) struct Before {
     pub changed_again: bool,
 }
 
+/// A row that is carried as the target has it behind the writes, if it has it.
+#[derive(Debug)]
+pub(super) struct RowToCarry {
+    key: KeyHash,
+    version: Version,
+    row: LockRow,
+}
+
+impl RowToCarry {
+    pub fn of(change: &Change, version: Version) -> RowToCarry {
+        let row = LockRow { by: LockBy::Reading, ..change.row_by_primary_key() };
+        RowToCarry { key: change.key, version, row }
+    }
+}
+
 impl Carrier {
     /// The event of a change, which must be the batch's last one of its key, where it may leave none.
     ///
@@ -103,9 +122,9 @@ impl Apply {
     /// The mark behind the rows, with the next of what is carried: there the rows are as it says, whatever
     /// took and gave up unique values before.
     pub(super) fn carry(&mut self) -> Step {
-        if !self.plan.carried_to_read.is_empty() {
+        if !self.plan.to_carry.is_empty() {
             self.awaits = Awaits::CarriedRows;
-            return Step::Lock(self.plan.carried_to_read.iter().map(|(_, row)| row.clone()).collect());
+            return Step::Lock(self.plan.to_carry.iter().map(|one| one.row.clone()).collect());
         }
         let carried = &mut self.plan.carried;
         let mut bytes = 0;
@@ -120,17 +139,18 @@ impl Apply {
     }
 
     pub(super) fn carry_as_found(&mut self, found: Vec<Found>) -> Step {
-        for ((at, row), found) in std::mem::take(&mut self.plan.carried_to_read).into_iter().zip(found) {
+        let rows = std::mem::take(&mut self.plan.to_carry);
+        for (RowToCarry { key, version, row }, found) in rows.into_iter().zip(found) {
             let Found::Row(HeldRow { table, image }) = found else { continue };
             match write::row_event(RowsKind::Write, &table.map, &image, table.flavour) {
-                Ok(events) => self.plan.carried[at].events = events,
+                Ok(events) => self.plan.carried.push(Carried { key, version, events }),
                 Err(cause) => {
                     let scn = row.delivery.transaction.header.scn;
                     return self.roll_back(Then::Stop(CannotPlan::Unreadable(scn, cause).stop()));
                 }
             }
         }
-        self.carry()
+        self.written()
     }
 }
 

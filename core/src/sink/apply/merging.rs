@@ -12,7 +12,6 @@ use super::plan::Plan;
 use crate::binlog::image::Values;
 use crate::binlog::rows::RowsKind;
 use crate::binlog::value::Value;
-use crate::binlog::write::row_event;
 use crate::catalog::TableVersion;
 use crate::cursor::Malformed;
 use crate::delivery::Delivery;
@@ -23,7 +22,7 @@ use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;
 use crate::ledger::columns::INSERTS_ARE_WHOLE;
 use crate::mark::{Carried, Named};
-use crate::sink::apply::carry::row_events;
+use crate::sink::apply::carry::{RowToCarry, row_events};
 use crate::sink::merge::{
     Credit, HeldRow, HeldTable, IncomingChange, MergeAccount, MergeError, MergingRow, MergingTable,
     Restraint, RowStands, Sums, compose,
@@ -52,6 +51,7 @@ pub(super) struct Merged {
     /// Versions of columns, in the order of their changes: those of one version follow each other.
     named: Vec<(KeyHash, Version)>,
     carried: Vec<Carried>,
+    to_carry: Vec<RowToCarry>,
     credits: Vec<(KeyHash, Option<Credit>)>,
     /// With the version that the row had.
     conflicts: Vec<(Change, Verdict, Option<Version>, Option<MergeAccount>)>,
@@ -210,13 +210,10 @@ impl MergeFacts {
             RowStands::Untouched => return Ok(None),
             RowStands::AsChange(number) => changes[number].clone(),
             RowStands::Merged(version) => {
-                if row.may_be_as_found() {
-                    let events = match held {
-                        Some(HeldRow { table, image }) => {
-                            row_event(RowsKind::Write, &table.map, image, table.flavour)
-                        }
-                        None => row_events(&last.delivery, last.table, last.image, RowsKind::Delete),
-                    };
+                if row.may_be_as_found() && held.is_some() {
+                    merged.to_carry.push(RowToCarry::of(changes[0], version));
+                } else if row.may_be_as_found() {
+                    let events = row_events(&last.delivery, last.table, last.image, RowsKind::Delete);
                     merged.carried.push(Carried { key, version, events: events.map_err(unreadable)? });
                 }
                 let row = row.cells.as_deref().map(|cells| compose(last.table(), cells));
@@ -363,6 +360,7 @@ impl Merged {
             });
         }
         plan.carried.append(&mut self.carried);
+        plan.to_carry.append(&mut self.to_carry);
         plan.credits.append(&mut self.credits);
         for (change, verdict, local, account) in self.conflicts.drain(..) {
             plan.record(&change, verdict, local, change.row_by_primary_key());

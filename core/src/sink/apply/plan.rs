@@ -15,10 +15,10 @@ use crate::ledger::LedgerView;
 use crate::mark::{Carried, Eviction, Named};
 use crate::scn::Scn;
 use crate::sink::apply::cannot_plan::CannotPlan;
-use crate::sink::apply::carry::{Before, Carrier};
+use crate::sink::apply::carry::{Before, Carrier, RowToCarry};
 use crate::sink::apply::change::{Change, Changes};
 use crate::sink::merge::Credit;
-use crate::sink::step::{ConflictRecord, LockBy, LockRow, Overwritten, ReadRow, RowWrite, WriteOp};
+use crate::sink::step::{ConflictRecord, LockRow, Overwritten, ReadRow, RowWrite, WriteOp};
 use crate::version::Version;
 
 /// Every row must have a key: rows without one are all alike to what folds, locks and decides.
@@ -68,8 +68,8 @@ pub(super) struct Plan {
     pub named: Vec<Named>,
     pub evictions: Vec<Eviction>,
     pub carried: Vec<Carried>,
-    /// Those of them, by their index, whose rows are to be read at the target.
-    pub carried_to_read: Vec<(usize, LockRow)>,
+    /// These join them once they are read.
+    pub to_carry: Vec<RowToCarry>,
     pub credits: Vec<(KeyHash, Option<Credit>)>,
     /// Their `local` is the index into `to_read` until the rows are read.
     pub conflicts: Vec<ConflictRecord>,
@@ -344,10 +344,10 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
             };
             let carried = self.carrier.carry(change, before)?;
             if carried.is_some() && change.present && self.carrier.is_renamed {
-                let row = LockRow { by: LockBy::Reading, ..change.row_by_primary_key() };
-                self.plan.carried_to_read.push((self.plan.carried.len(), row));
+                self.plan.to_carry.push(RowToCarry::of(change, change.version()));
+            } else {
+                self.plan.carried.extend(carried);
             }
-            self.plan.carried.extend(carried);
         }
         Ok(())
     }

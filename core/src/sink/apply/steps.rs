@@ -339,8 +339,8 @@ impl Apply {
         self.config.rule == ConflictRule::LastWriteWins && !self.plan.inserted.is_empty()
     }
 
-    fn written(&mut self) -> Step {
-        if !self.plan.carried.is_empty() {
+    pub(super) fn written(&mut self) -> Step {
+        if !self.plan.carried.is_empty() || !self.plan.to_carry.is_empty() {
             return self.carry();
         }
         if !self.plan.credits.is_empty() {

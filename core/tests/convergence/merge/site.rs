@@ -225,7 +225,14 @@ impl Stored {
                     self.credits.extend(credit.map(|credit| (key, credit)));
                 }
             }
-            Step::WriteMark(mark) => self.events.extend(table::mark_event(&mark)),
+            Step::WriteMark(mark) => {
+                // Capture takes it in spite of the row's own event, where it cuts the transaction between the two.
+                for carried in &mark.carried {
+                    let stored = self.rows.values().find(|row| row.key() == carried.key).copied();
+                    assert_eq!(table::written_by(&carried.events), stored, "carried as it is not");
+                }
+                self.events.extend(table::mark_event(&mark));
+            }
             Step::Write(writes) => {
                 return writes.iter().find_map(|write| self.write(write).err()).unwrap_or(Outcome::Ok);
             }

@@ -143,6 +143,13 @@ pub fn event((before, after): Event) -> Vec<u8> {
     [&TABLE.map[..], &header.to_bytes(), &body].concat()
 }
 
+/// The row that the events in a mark write; None: they delete it.
+pub fn written_by(events: &[u8]) -> Option<Row> {
+    let image = &events[events.len() - Row { id: 0, p: 0, q: 0, a: 0, b: 0, n: 0 }.image().len()..];
+    let kind = EventHeader::parse(&events[TABLE.map.len()..]).expect("our own").kind;
+    (kind == EventType::WriteRowsV2).then(|| Row::read(image))
+}
+
 pub fn mark_event(mark: &Mark) -> Vec<u8> {
     let values =
         [b"orders".to_vec(), b"source".to_vec(), b"0".to_vec(), b"1".to_vec(), mark.encode()].map(Some);
