@@ -100,10 +100,26 @@ fn change(mut words: Words<'_>) -> Option<(&str, EditKind)> {
     Some((name, EditKind::Change { to, definition }))
 }
 
-/// Of a column's definition, from behind its name; in lower case.
+/// Of a column's definition, from behind its name; in lower case, and for a synonym the one that servers print.
 pub(super) fn type_name(mut definition: Words<'_>) -> Option<String> {
+    definition.accept(&["NATIONAL"]);
     let name = definition.name()?.to_lowercase();
     let character_set = definition.behind("SET").or(definition.behind("CHARSET"));
     let has_bytes = definition.has(&["BYTE"]) || character_set.is_some_and(|set| set.begins(&["BINARY"]));
-    Some(if name == "char" && has_bytes { "binary".to_owned() } else { name })
+    let printed = match name.as_str() {
+        "char" | "character" | "nchar" if definition.begins(&["VARYING", "VARCHAR"]) => "varchar",
+        "char" | "character" if has_bytes => "binary",
+        "character" | "nchar" => "char",
+        "nvarchar" => "varchar",
+        "bool" | "boolean" | "int1" => "tinyint",
+        "int2" => "smallint",
+        "int3" | "middleint" => "mediumint",
+        "int4" | "integer" => "int",
+        "int8" | "serial" => "bigint",
+        "dec" | "fixed" | "numeric" => "decimal",
+        "float4" => "float",
+        "float8" | "real" => "double",
+        other => other,
+    };
+    Some(printed.to_owned())
 }

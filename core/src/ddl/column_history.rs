@@ -68,9 +68,10 @@ pub fn is_dispensable(column: &Column) -> bool {
 pub struct ColumnHistory {
     /// The newest first. A target that lacks the column may have it under one of these: then NULL has to wait too.
     pub former_names: Vec<String>,
-    /// It has its type from an `ALTER`, and no later one made it anything but a string of any length. A target with another type
-    /// may have that `ALTER` before it, which is to give each value back as it was written.
-    pub is_retyped: bool,
+    /// The name of the type that it has from an `ALTER`, unless a later one made it anything but a string of any length. A target
+    /// with another type may have that `ALTER` before it, which is to give each value back as it was written. The rows do not tell
+    /// the type: those that a mark [carries](crate::mark::Mark::carried) have that of the site they came from.
+    pub retyped_to: Option<String>,
     /// The oldest first, but for those that another column has had too.
     pub later_names: Vec<String>,
     /// Its last `ALTER` came before the rows, and does not have it computed.
@@ -91,11 +92,12 @@ impl ColumnHistory {
             life.definitions.split_at(life.definitions.partition_point(|(scn, _)| *scn <= then));
         let keeps_all =
             |kind: &str| kind.starts_with("var") || kind.ends_with("text") || kind.ends_with("blob");
+        let retyping = before.last().filter(|_| since.iter().all(|(_, one)| keeps_all(&one.type_name)));
         let is_last = since.is_empty() && life.name().is_some();
         ColumnHistory {
             former_names: had.iter().rev().skip(1).filter_map(|(_, name)| name.clone()).collect(),
             later_names: later.iter().filter_map(|(_, name)| name.clone()).collect(),
-            is_retyped: !before.is_empty() && since.iter().all(|(_, one)| keeps_all(&one.type_name)),
+            retyped_to: retyping.map(|(_, one)| one.type_name.clone()),
             is_declared_plain: is_last && before.last().is_some_and(|(_, one)| !one.is_generated),
             ..ColumnHistory::default()
         }

@@ -241,16 +241,35 @@ fn a_column_tells_its_names_since_it_was_added_and_whether_a_target_may_get_its_
         "ALTER TABLE t MODIFY COLUMN c DATE",
     ]);
     let both = &["b */", "a"][..];
-    for (name, known, former, is_retyped) in
-        [("c", 7, both, true), ("c", 8, both, false), ("z", 8, &[], false)]
+    for (name, known, former, retyped_to) in
+        [("c", 7, both, Some("bigint")), ("c", 8, both, None), ("z", 8, &[], None)]
     {
         let mut column = crate::binlog::testing::column(name, 3, 0, 0);
         column.default = Some("' /* weft '".into());
         let lineage = Lineage::of(&history[..known], &table("t"), scn(6));
         ColumnHistory::of(lineage.column(name, scn(6)).expect("it was there"), scn(6)).tell(&mut column);
         let (default, told) = ColumnHistory::told(&column);
-        assert_eq!((default, told.is_retyped), (Some("' /* weft '"), is_retyped));
+        assert_eq!((default, told.retyped_to.as_deref()), (Some("' /* weft '"), retyped_to));
         assert_eq!(told.former_names, former);
+    }
+}
+
+#[test]
+fn a_column_tells_its_type_by_the_name_that_servers_print() {
+    for (written, printed) in [
+        ("INTEGER UNSIGNED", "int"),
+        ("Numeric(9, 2)", "decimal"),
+        ("DOUBLE PRECISION", "double"),
+        ("BOOL", "tinyint"),
+        ("CHARACTER(3) CHARACTER SET latin1", "char"),
+        ("CHAR(3) CHARACTER SET binary", "binary"),
+        ("CHAR VARYING(3)", "varchar"),
+        ("NATIONAL CHARACTER VARYING(3)", "varchar"),
+    ] {
+        let history = catalog(&[&format!("ALTER TABLE t MODIFY c {written}")]);
+        let lineage = Lineage::of(&history, &table("t"), scn(6));
+        let told = ColumnHistory::of(lineage.column("c", scn(6)).expect("it was there"), scn(6));
+        assert_eq!(told.retyped_to.as_deref(), Some(printed), "{written}");
     }
 }
 

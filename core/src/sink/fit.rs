@@ -108,7 +108,8 @@ impl ColumnFit {
             "longtext" => Keeps::Text(usize::MAX),
             _ => Keeps::All,
         };
-        let old_type = ColumnHistory::told(source).1.is_retyped.then(|| told.to_owned());
+        let to_come = ColumnHistory::told(source).1.retyped_to.filter(|name| name != kind.name);
+        let old_type = to_come.map(|_| told.to_owned());
         let is_wide =
             matches!(charset::of_collation(target.collation), Some("ucs2" | "utf16" | "utf16le" | "utf32"));
         let is_long = kind.name.ends_with("text") || kind.name.ends_with("blob");

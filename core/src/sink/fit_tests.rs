@@ -174,8 +174,12 @@ fn bytes_that_may_be_an_address_wait_where_texts_are_kept() {
 #[test]
 fn a_string_that_would_be_spelled_otherwise_waits_only_where_the_target_may_get_its_type() {
     let text = source("varchar(40)", VARCHAR, UTF8MB4);
-    let mut retyped = text.clone();
-    ColumnHistory { is_retyped: true, ..ColumnHistory::default() }.tell(&mut retyped);
+    let retyped_to = |name: &str| {
+        let mut column = text.clone();
+        ColumnHistory { retyped_to: Some(name.to_owned()), ..ColumnHistory::default() }.tell(&mut column);
+        column
+    };
+    let retyped = retyped_to("varchar");
     for (target, kept, other) in [
         ("int(11)", "-70", "007"),
         ("decimal(5,2)", "-0.50", "0.5"),
@@ -187,10 +191,13 @@ fn a_string_that_would_be_spelled_otherwise_waits_only_where_the_target_may_get_
         ("set('a','b')", "a,b", "b,a"),
         ("inet6", "::1", "0::1"),
     ] {
-        let flows = |value: &str, source| write(&Value::Bytes(value.as_bytes()), source, target).is_ok();
+        // From a site that has yet to run the `ALTER` that the source and the target have behind them.
+        let carried = retyped_to(SqlType::read(target).name);
+        let flows =
+            |value: &str, source: &Column| write(&Value::Bytes(value.as_bytes()), source, target).is_ok();
         assert_eq!(
-            [flows(kept, &retyped), flows(other, &retyped), flows(other, &text)],
-            [true, false, true],
+            [flows(kept, &retyped), flows(other, &retyped), flows(other, &text), flows(other, &carried)],
+            [true, false, true, true],
             "{target}"
         );
     }

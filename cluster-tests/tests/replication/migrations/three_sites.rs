@@ -1,12 +1,17 @@
 //! Values that three sites keep, and write again, while their tables differ.
 
 use cluster_tests::nodes::Deployment;
+use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server};
 
 use crate::ddl::support::weft;
 use crate::mesh::{SITES, mesh};
 use crate::pair::wait_rows;
 use crate::relay::{FAR, chain, servers, wait_quiet};
+
+on_both_flavours! {
+    a_row_that_the_middle_carries_in_its_old_types_reaches_a_far_end_that_has_the_new_ones
+}
 
 async fn assert_no_conflicts(servers: &[Server; 3]) {
     for server in servers {
@@ -38,6 +43,35 @@ async fn a_kept_value_that_the_middle_has_already_makes_no_conflict_of_the_next_
     gz.execute("UPDATE shop.t SET n = 2").await;
     wait_rows(sh, "SELECT * FROM shop.t", &["1|2|open"]).await;
     assert_no_conflicts(&servers).await;
+}
+
+/// The far end took the old types for those that the middle's `ALTER` had given, and waited for ever to get them too.
+async fn a_row_that_the_middle_carries_in_its_old_types_reaches_a_far_end_that_has_the_new_ones(
+    flavour: Flavour,
+) {
+    let create = "CREATE SCHEMA shop; \
+                  CREATE TABLE shop.t (id INT PRIMARY KEY, price VARCHAR(9), zip TEXT, code VARCHAR(9), \
+                  size ENUM('s', 'm'), day INT, old INT)";
+    let servers = servers([flavour; 3], create).await;
+    let [sh, bj, gz] = &servers;
+    let mut deployment = Deployment::new(&SITES, &servers.each_ref(), "", &chain());
+    deployment.start_all().await;
+    sh.execute("INSERT INTO shop.t VALUES (1, '100', '01067', 'a ', 'm', 20200102, 0)").await;
+    wait_rows(gz, "SELECT id FROM shop.t", &["1"]).await;
+    let alter = "ALTER TABLE shop.t MODIFY price DECIMAL(9,2), MODIFY zip INTEGER, MODIFY code CHAR(9), \
+                 MODIFY size INT, MODIFY day DATE, DROP old";
+    gz.execute(alter).await;
+    // Behind a row of the new types the far end is told of the old ones anew.
+    bj.execute(&format!("{alter}; INSERT INTO shop.t (id) VALUES (2)")).await;
+    // The update changes nothing at the middle, so it leaves no event there.
+    sh.execute("UPDATE shop.t SET old = 1; INSERT INTO shop.t (id) VALUES (3)").await;
+    for server in &servers {
+        wait_rows(server, "SELECT id FROM shop.t ORDER BY id", &["1", "2", "3"]).await;
+    }
+    sh.execute(&format!("{alter}; DELETE FROM shop.t WHERE id > 1")).await;
+    for server in &servers {
+        wait_rows(server, "SELECT * FROM shop.t", &["1|100.00|1067|a|2|2020-01-02"]).await;
+    }
 }
 
 /// Columns are dropped in turn. A table's name says which of them each site has dropped by now.

@@ -9,6 +9,7 @@ use cluster_tests::servers::Flavour;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use weft_actors::ports::Session;
+use weft_core::catalog::sql_type::SqlType;
 use weft_core::ddl::column_history::ColumnHistory;
 use weft_core::delivery::Delivery;
 use weft_core::sink::step::Outcome;
@@ -124,7 +125,9 @@ async fn write(session: &mut Box<dyn Session>, deliveries: &[Arc<Delivery>], wro
 /// As the source tells it where its column has its type from an `ALTER`.
 fn retyped(delivery: &Arc<Delivery>) -> Arc<Delivery> {
     let mut table = (*delivery.tables[0]).clone();
-    ColumnHistory { is_retyped: true, ..ColumnHistory::default() }.tell(&mut table.columns[1]);
+    let told = table.columns[1].column_type.as_deref().expect("the server was asked");
+    let retyped_to = Some(SqlType::read(told).name.to_owned());
+    ColumnHistory { retyped_to, ..ColumnHistory::default() }.tell(&mut table.columns[1]);
     Arc::new(Delivery { tables: vec![Arc::new(table)].into(), ..(**delivery).clone() })
 }
 
