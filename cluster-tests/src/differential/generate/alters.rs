@@ -17,6 +17,8 @@ const PHASES: usize = 3;
 const TRANSACTIONS_MAX: usize = 8;
 const COUNTS_MAX: usize = 50;
 const COLUMNS_MAX: usize = 3;
+/// Of a wide table. There are hundreds of pairs of types: one a case would hardly ever meet a rare way of a row.
+const MANY_COLUMNS: usize = 30;
 const PAUSES_MS: [u64; 4] = [0, 3, 8, 20];
 
 /// Types that a column may go between, each to each other, and values that all of them hold.
@@ -102,8 +104,10 @@ fn is_on(family: &ConvertibleTypes, flavours: [Flavour; 2]) -> bool {
 }
 
 fn column(dice: &mut Dice, name: String, flavours: [Flavour; 2]) -> CaseColumn {
-    let families: Vec<&ConvertibleTypes> = FAMILIES.iter().filter(|family| is_on(family, flavours)).collect();
-    let family = *dice.one(&families);
+    let families = FAMILIES.iter().filter(|family| is_on(family, flavours));
+    let types: Vec<(&ConvertibleTypes, &str)> =
+        families.flat_map(|family| family.types.iter().map(move |one| (family, *one))).collect();
+    let (family, definition) = *dice.one(&types);
     CaseColumn {
         part: dice.part(),
         // Each flavour has its own way with bytes that are no UTF-8; in latin1 all are characters.
@@ -111,7 +115,7 @@ fn column(dice: &mut Dice, name: String, flavours: [Flavour; 2]) -> CaseColumn {
             "IF(CHARSET({name}) = 'binary', CAST(CONVERT({name} USING latin1) AS CHAR), CAST({name} AS CHAR))"
         ),
         name,
-        definition: (*dice.one(family.types)).to_owned(),
+        definition: definition.to_owned(),
         values: family.values.iter().map(|value| (*value).to_owned()).collect(),
         phases: 0..usize::MAX,
         later: None,
@@ -134,7 +138,8 @@ pub fn altered(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case 
         integer(&mut dice, "id", "INT NOT NULL", 6),
         integer(&mut dice, "n", channel.definition_of_n(), 5),
     ];
-    for at in 0..dice.up_to(COLUMNS_MAX) {
+    let is_wide = !is_tight(seed) && dice.chance(25);
+    for at in 0..if is_wide { MANY_COLUMNS } else { dice.up_to(COLUMNS_MAX) } {
         columns.push(column(&mut dice, format!("c{at}"), flavours));
     }
     if is_tight(seed) {
@@ -251,6 +256,9 @@ fn migration(
     channel: Channel,
     flavours: [Flavour; 2],
 ) -> Vec<Ddl> {
+    if table.columns.len() > MANY_COLUMNS && dice.chance(70) {
+        return retyping(dice, table, phase);
+    }
     let Some(first) = ddl(dice, table, phase, flavours) else { return Vec::new() };
     let second = match first.change {
         // The target knows only a column's present default, and nobody sees it give a name away.
@@ -266,6 +274,17 @@ fn migration(
     [first].into_iter().chain(second.map(|change| Ddl { part: dice.part(), table: 0, change })).collect()
 }
 
+/// Drops a column, and gives most of the others another type.
+fn retyping(dice: &mut Dice, table: &mut Table, phase: usize) -> Vec<Ddl> {
+    let mut changes = vec![drop_one(dice, table, phase)];
+    for at in free_columns(table, phase) {
+        if dice.chance(70) {
+            changes.extend(modify(dice, table, at, phase));
+        }
+    }
+    changes.into_iter().map(|change| Ddl { part: dice.part(), table: 0, change }).collect()
+}
+
 /// What a side writes while its table is that of a phase.
 fn transactions(
     dice: &mut Dice,
@@ -274,11 +293,15 @@ fn transactions(
     side: Side,
     phase: usize,
 ) -> Vec<Transaction> {
-    if rows == CaseRows::Counted {
-        return (0..dice.up_to(COUNTS_MAX)).map(|_| writes::upserts(dice, &tables[0], phase)).collect();
+    let mut all: Vec<Transaction> = if rows == CaseRows::Counted {
+        (0..dice.up_to(COUNTS_MAX)).map(|_| writes::upserts(dice, &tables[0], phase)).collect()
+    } else {
+        (0..dice.up_to(TRANSACTIONS_MAX)).map(|_| writes::transaction(dice, tables, phase)).collect()
+    };
+    // Where the column is gone already this changes nothing: a mark carries the rows, in the types of this side.
+    if let Some(at) = tables[0].columns.iter().position(|column| column.phases.end == phase + 1) {
+        all.push(writes::set_alone(dice, &tables[0], at, phase));
     }
-    let mut all: Vec<Transaction> =
-        (0..dice.up_to(TRANSACTIONS_MAX)).map(|_| writes::transaction(dice, tables, phase)).collect();
     if rows == CaseRows::Own {
         all.extend((0..dice.up_to(COUNTS_MAX)).map(|_| writes::count_up(dice, phase)));
         all[1..].shuffle(&mut dice.random);
@@ -302,11 +325,7 @@ fn ddl(dice: &mut Dice, table: &mut Table, phase: usize, flavours: [Flavour; 2])
             let at = *dice.one(&free);
             modify(dice, table, at, phase)?
         }
-        45..65 if !free.is_empty() => {
-            let at = *dice.one(&free);
-            table.columns[at].phases.end = phase;
-            TableChange::DropColumn(at)
-        }
+        45..65 if !free.is_empty() => drop_one(dice, table, phase),
         65..77 if !free.is_empty() => {
             let at = *dice.one(&free);
             let column = table.columns.get_mut(at).filter(|column| column.renamed.is_none())?;
@@ -316,6 +335,12 @@ fn ddl(dice: &mut Dice, table: &mut Table, phase: usize, flavours: [Flavour; 2])
         _ => add(dice, table, format!("c{}", table.columns.len()), phase, flavours),
     };
     Some(Ddl { part: dice.part(), table: 0, change })
+}
+
+fn drop_one(dice: &mut Dice, table: &mut Table, phase: usize) -> TableChange {
+    let at = *dice.one(&free_columns(table, phase));
+    table.columns[at].phases.end = phase;
+    TableChange::DropColumn(at)
 }
 
 fn add(
@@ -371,6 +396,19 @@ fn modify(dice: &mut Dice, table: &mut Table, at: usize, phase: usize) -> Option
 mod tests {
     use super::*;
 
+    /// How many the columns go between in such phases.
+    fn pairs_of_types(cases: &[Case], counts: impl Fn(&CasePhase) -> bool) -> usize {
+        let mut pairs = std::collections::BTreeSet::new();
+        for case in cases {
+            for ddl in case.phases.iter().filter(|phase| counts(phase)).flat_map(|phase| &phase.ddl) {
+                if let TableChange::Modify(at, to) = &ddl.change {
+                    pairs.insert((&case.tables[0].columns[*at].definition, to));
+                }
+            }
+        }
+        pairs.len()
+    }
+
     #[test]
     fn sides_alter_apart_and_while_no_node_runs_and_columns_go_between_all_kinds_of_types() {
         let cases: Vec<Case> =
@@ -383,15 +421,21 @@ mod tests {
             let mut phases = cases.iter().flat_map(|case| &case.phases);
             assert!(phases.any(|phase| phase.lingers && phase.early == early), "{early}");
         }
-        let mut pairs = std::collections::BTreeSet::new();
-        for case in &cases {
-            let table = &case.tables[0];
-            for ddl in case.phases.iter().flat_map(|phase| &phase.ddl) {
-                if let TableChange::Modify(at, to) = &ddl.change {
-                    pairs.insert((table.columns[*at].definition.clone(), to.clone()));
-                }
-            }
-        }
-        assert!(pairs.len() > 150, "{}", pairs.len());
+        let pairs = pairs_of_types(&cases, |_| true);
+        assert!(pairs > 150, "{pairs}");
+    }
+
+    #[test]
+    fn the_middle_of_a_chain_has_a_column_less_and_another_type_than_an_end_with_all_kinds_of_types() {
+        let chain = &Channel::OF_THREE[..1];
+        assert_eq!(chain[0].ways, CaseWays::Chain);
+        let is_drop = |ddl: &Ddl| matches!(ddl.change, TableChange::DropColumn(_));
+        let is_ahead = |phase: &CasePhase| {
+            let (early, late) = phase.order.split_at(phase.early);
+            early.contains(&Side::Bj) && !late.is_empty() && phase.ddl.iter().any(is_drop)
+        };
+        let cases: Vec<Case> = (0..300).map(|seed| altered(seed, chain, [Flavour::MariaDb; 2])).collect();
+        let pairs = pairs_of_types(&cases, is_ahead);
+        assert!(pairs > 130, "{pairs}");
     }
 }

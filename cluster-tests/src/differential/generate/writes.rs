@@ -68,6 +68,16 @@ pub(super) fn old_rows(
 /// Counts up in some rows of the first table: a count that is lost stays so, where another write would be overwritten.
 pub(super) fn count_up(dice: &mut Dice, phase: usize) -> Transaction {
     let set = vec![Given { column: 1, value: "IFNULL(n, 0) + 1".to_owned() }];
+    update_some(dice, set, phase)
+}
+
+/// Sets one column of the first table, and no other, in some rows.
+pub(super) fn set_alone(dice: &mut Dice, of: &Table, column: usize, phase: usize) -> Transaction {
+    let set = vec![Given { column, value: value(dice, of, column, phase) }];
+    update_some(dice, set, phase)
+}
+
+fn update_some(dice: &mut Dice, set: Vec<Given>, phase: usize) -> Transaction {
     let condition = format!("id % 3 = {} ORDER BY id LIMIT 4", dice.random.random_range(0..3));
     let action = Action::Update { verb: "UPDATE", table: 0, set, condition };
     let statements = vec![CaseStatement { part: dice.part(), phase, action }];
