@@ -51,6 +51,11 @@ impl Version {
         self == Version::copied(self.origin)
     }
 
+    /// The least version of `origin` above this one. If that is another instance, it is below the next change of this one's.
+    pub fn least_above(self, origin: InstanceId) -> Version {
+        Version::new(self.time.plus((origin <= self.origin).into()), origin)
+    }
+
     /// The version of the same row once it is evicted.
     pub const fn evicted(self) -> Version {
         Version { removed: true, ..self }

@@ -27,8 +27,7 @@ impl AnswerVersions {
         changes: impl Iterator<Item = (KeyHash, Version)> + Clone,
         target: InstanceId,
     ) -> Vec<Named> {
-        let answers: Vec<_> =
-            changes.clone().map(|(key, version)| (key, least_above(version, target))).collect();
+        let answers: Vec<_> = changes.clone().map(|(key, change)| (key, answer_to(change, target))).collect();
         self.0.extend(answers.iter().copied());
         [by_version(answers.into_iter()), as_answered(changes, target)].concat()
     }
@@ -46,7 +45,7 @@ impl AnswerVersions {
 /// have it too.
 pub(super) fn may_answer(version: Option<Version>, change: Option<Version>) -> bool {
     version.zip(change).is_some_and(|(version, change)| {
-        version.origin != change.origin && version == least_above(change, version.origin)
+        version.origin != change.origin && version == change.least_above(version.origin)
     })
 }
 
@@ -87,8 +86,9 @@ pub fn is_relayed_answer(record: &ConflictRecord, target: &TableVersion) -> bool
     changed.peek().is_some() && changed.all(|(column, _)| target.column(&column.name).is_none())
 }
 
-fn least_above(version: Version, origin: InstanceId) -> Version {
-    Version::new(version.time.plus((origin <= version.origin).into()), origin)
+/// A [merged](super::merge) row has taken the target's only version before the source's next change: its answer shares that.
+fn answer_to(change: Version, target: InstanceId) -> Version {
+    if change.origin == target { change } else { change.least_above(target) }
 }
 
 fn by_version(keys: impl Iterator<Item = (KeyHash, Version)>) -> Vec<Named> {
@@ -106,8 +106,10 @@ mod tests {
     fn an_answer_stands_between_a_change_and_the_next_one_of_its_site() {
         let [change, next] = [7, 8].map(|time| Version::new(Micros(time), InstanceId(5)));
         for target in [4, 6].map(InstanceId) {
-            let answer = least_above(change, target);
-            assert!(change < answer && answer < next && answer.origin == target, "{answer:?}");
+            let merged = change.least_above(target);
+            for answer in [change, merged].map(|written| answer_to(written, target)) {
+                assert!(change < answer && answer < next && answer.origin == target, "{answer:?}");
+            }
         }
     }
 }

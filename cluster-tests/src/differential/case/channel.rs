@@ -63,7 +63,7 @@ pub struct Channel {
 }
 
 impl Channel {
-    /// Where a rule decides, sh does.
+    /// Where a rule decides, sh does, but in `merged`: of two versions of one time bj's is the greater.
     pub const OF_TWO: &[Channel] = &[
         Channel::new("one", CaseWays::One, "consistency = 'transaction'"),
         Channel::new("two", CaseWays::Two, "consistency = 'transaction'"),
@@ -71,7 +71,7 @@ impl Channel {
         Channel::new("two_by_row", CaseWays::Two, "consistency = 'row'"),
         Channel::new("one_in_lines", CaseWays::One, "ddl = 'ignore'"),
         Channel::new("two_in_lines", CaseWays::Two, "ddl = 'ignore'"),
-        Channel::new("merged", CaseWays::Two, "conflict = 'merge'"),
+        Channel::new("merged", CaseWays::Two, "conflict = 'merge'\ndecides = 'bj'"),
         Channel::new("summed", CaseWays::Two, "conflict = 'merge'\nsums = ['summed.*.n']"),
         Channel::new("sh_first", CaseWays::Two, "conflict = 'site-priority'\nsite_priority = ['sh', 'bj']"),
         Channel::new("bj_first", CaseWays::Two, "conflict = 'site-priority'\nsite_priority = ['bj', 'sh']"),

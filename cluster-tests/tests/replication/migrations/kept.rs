@@ -90,6 +90,26 @@ async fn no_increment_is_lost_where_the_site_that_drops_it_later_has_priority() 
     }
 }
 
+/// The row is merged, as its old and its new type cannot be compared. It came back with a version above the next increment's.
+#[tokio::test]
+async fn no_increment_is_lost_where_the_merging_site_has_other_types() {
+    let table = "CREATE TABLE t (id INT PRIMARY KEY, v INT, at TIMESTAMP NULL, old INT); \
+                 INSERT INTO t VALUES (1, 0, '2020-01-02', 7), (2, 0, '2020-01-02', NULL)";
+    let alter = "ALTER TABLE shop.t MODIFY at DATETIME, DROP old";
+    let counting = "; UPDATE shop.t SET v = v + 1; DO SLEEP(0.005)".repeat(500);
+    for site in ["sh", "bj"] {
+        let channel = format!("{BOTH_WAYS}conflict = 'merge'\ndecides = '{site}'\n");
+        let pair = Pair::of([Flavour::MariaDb; 2], table, &channel).await;
+        let (merging, writing) = if site == "sh" { (&pair.sh, &pair.bj) } else { (&pair.bj, &pair.sh) };
+        writing.execute(&format!("{alter}{counting}")).await;
+        assert_eq!(writing.text("SELECT v FROM shop.t").await, ["500"; 2], "{site} merges");
+        wait_rows(merging, "SELECT v, old FROM shop.t", &["500|7", "500|NULL"]).await;
+        merging.execute(alter).await;
+        wait_both(&pair, "t", &["1|500|2020-01-02 00:00:00", "2|500|2020-01-02 00:00:00"]).await;
+        assert_eq!(merging.text("SELECT COUNT(*) FROM weft.conflict").await, ["0"]);
+    }
+}
+
 async fn count_without_a_column(flavour: Flavour, channel: &str) {
     let table = "CREATE TABLE t (id INT PRIMARY KEY, v INT, old INT); INSERT INTO t VALUES (1, 0, 7)";
     let pair = Pair::of([flavour; 2], table, channel).await;

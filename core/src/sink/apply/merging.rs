@@ -25,7 +25,7 @@ use crate::mark::{Carried, Named};
 use crate::sink::apply::carry::{RowToCarry, row_events};
 use crate::sink::merge::{
     Credit, HeldRow, HeldTable, IncomingChange, MergeAccount, MergeError, MergingRow, MergingTable,
-    Restraint, RowStands, Sums, compose,
+    Restraint, RowProgress, RowStands, Sums, compose,
 };
 use crate::stamp::{self, scan::push_unique};
 use crate::transaction::{Body, RowKind, RowStamp, Rows, Span, TableUse, Transaction, TransactionHeader};
@@ -38,8 +38,8 @@ pub(super) struct MergeFacts {
     pub held: KeyMap<HeldRow>,
     pub credits: KeyMap<Option<Credit>>,
     pub restraints: KeyMap<Restraint>,
-    /// Rows whose changes met others in earlier parts, each with the version of its last change.
-    pub taken: KeyMap<Version>,
+    /// Rows whose changes met others in earlier parts.
+    pub taken: KeyMap<RowProgress>,
 }
 
 /// The rows whose changes are not all made upon what they find, in the order of their keys; of each its changes, by index.
@@ -61,7 +61,7 @@ pub(super) struct Merged {
     planned: u64,
     /// What the parts behind this one must know: entries for the ledger, and for [`MergeFacts::taken`].
     pub versions: Vec<(KeyHash, Version)>,
-    pub taken: Vec<(KeyHash, Version)>,
+    pub taken: Vec<(KeyHash, RowProgress)>,
     /// Rows that several changes were merged into.
     pub of_several: Vec<KeyHash>,
 }
@@ -187,7 +187,7 @@ impl MergeFacts {
         let mut row = MergingRow::new(table, (key, origin), images, ledger).map_err(unreadable)?;
         let credit = self.credits.get(&key).cloned().flatten();
         (row.credit, row.restraint) = (credit.clone(), self.restraints.get(&key).copied());
-        row.last_taken = self.taken.get(&key).copied();
+        row.progress = self.taken.get(&key).copied().unwrap_or_default();
         for &change in changes {
             let taken = row.take(&incoming(change)).map_err(|error| match error {
                 MergeError::TooOld => CannotPlan::TooOld(change.scn(), change.table().name.clone()),
@@ -203,7 +203,7 @@ impl MergeFacts {
         }
         merged.named.extend(&row.named);
         merged.versions.extend(&row.named);
-        merged.taken.extend(row.last_taken.map(|version| (key, version)));
+        merged.taken.push((key, row.progress));
         merged.credits.extend((row.credit != credit).then(|| (key, row.credit.clone())));
         merged.of_several.extend((changes.len() > 1).then_some(key));
         let change = match row.stands {

@@ -29,7 +29,7 @@ use std::sync::Arc;
 pub use account::{ColumnGiven, Loss, LossCause, MergeAccount, MergeSide};
 pub(super) use cell::compose;
 pub use derivations::Derivations;
-pub(super) use row::{IncomingChange, MergeError, MergingRow, Restraint, RowStands};
+pub(super) use row::{IncomingChange, MergeError, MergingRow, Restraint, RowProgress, RowStands};
 pub(super) use table::MergingTable;
 pub use table::{Sums, is_exact_number};
 

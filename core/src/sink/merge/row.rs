@@ -62,6 +62,15 @@ pub(in crate::sink) enum RowStands {
     Merged(Version),
 }
 
+/// What the changes of a row so far tell the next, which may be in a later part of the transaction.
+#[derive(Debug, Clone, Copy, Default)]
+pub(in crate::sink) struct RowProgress {
+    /// The version of the last one.
+    last_taken: Option<Version>,
+    /// What the row was merged to. No other site has seen it yet, so it serves for further changes below it.
+    merged_as: Option<Version>,
+}
+
 /// What differences leave out, as the row would break a CHECK. They are tried in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::sink) enum Restraint {
@@ -108,8 +117,7 @@ pub(in crate::sink) struct MergingRow<'a> {
     deleted: Option<Version>,
     pub credit: Option<Credit>,
     pub restraint: Option<Restraint>,
-    /// Of the change before, which may be in an earlier part of the transaction.
-    pub last_taken: Option<Version>,
+    pub progress: RowProgress,
     count: usize,
     /// For the mark.
     pub named: Vec<(KeyHash, Version)>,
@@ -147,7 +155,7 @@ impl<'a> MergingRow<'a> {
             deleted,
             credit: None,
             restraint: None,
-            last_taken: None,
+            progress: RowProgress::default(),
             count: 0,
             named: Vec::new(),
             account: MergeAccount::default(),
@@ -163,12 +171,12 @@ impl<'a> MergingRow<'a> {
         let IncomingChange { version, base, .. } = *change;
         let goes_on = base == Some(version);
         // What a repair restates is its own base too, with nothing before it.
-        let is_restated = goes_on && self.last_taken != Some(version);
+        let is_restated = goes_on && self.progress.last_taken != Some(version);
         let is_repeat = !goes_on && self.version == Some(version);
         // Two rows whose versions are forgotten may differ.
         let is_known = base.is_some() || before.is_none();
         let is_upon_this = is_known && base == self.version && before.is_some() == self.cells.is_some();
-        (self.last_taken, self.count) = (Some(version), self.count + 1);
+        (self.progress.last_taken, self.count) = (Some(version), self.count + 1);
         let action = decide(ConflictRule::LastWriteWins, version, base, self.version, self.horizon).action;
         if action == Action::RefuseTooOld {
             return Err(MergeError::TooOld);
@@ -263,10 +271,16 @@ impl<'a> MergingRow<'a> {
         (self.cells, self.version, self.stands) = (cells, Some(version), RowStands::AsChange(self.count - 1));
     }
 
-    /// With the least version above the change's and the row's.
+    /// With the least version above the change's and the row's. One step more may be above the next change of the source,
+    /// whose applications would see that undone, and write upon it.
     fn stand_merged(&mut self, version: Version, cells: Option<Vec<Cell<'a>>>) {
-        let top = self.version.map_or(version.time, |own| own.time.max(version.time)).max(self.floor);
-        let above = Version::new(top.plus(1), self.origin);
+        let least = version.least_above(self.origin).max(Version::new(self.floor.plus(1), self.origin));
+        let above = match self.version {
+            Some(own) if Some(own) == self.progress.merged_as => least.max(own),
+            Some(own) => least.max(own.least_above(self.origin)),
+            None => least,
+        };
+        self.progress.merged_as = Some(above);
         (self.cells, self.version, self.stands) = (cells, Some(above), RowStands::Merged(above));
     }
 

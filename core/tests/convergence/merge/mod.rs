@@ -7,7 +7,7 @@ mod table;
 mod world;
 
 use rand::rngs::StdRng;
-use rand::seq::IndexedRandom;
+use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 
 use site::Stored;
@@ -106,8 +106,13 @@ fn run(seed: u64, sites: usize, also: &[Also]) -> usize {
     let rng = &mut StdRng::seed_from_u64(seed);
     let table =
         if also.contains(&Also::ComputedKey) { table::with_computed_key() } else { TABLE.version.clone() };
-    let mut world =
-        World::of(&table, sites, &[Row { b: if also.contains(&Also::Bounds) { 5 } else { 15 }, ..FIRST }]);
+    let mut instances = Vec::from_iter(1..=sites as u32);
+    instances.shuffle(rng);
+    let mut world = World::with_ids(
+        &table,
+        &instances,
+        &[Row { b: if also.contains(&Also::Bounds) { 5 } else { 15 }, ..FIRST }],
+    );
     if also.contains(&Also::Parts) {
         world.part_rows = rng.random_range(1..5);
     }

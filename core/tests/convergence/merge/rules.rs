@@ -4,7 +4,7 @@ use weft_core::filter::verdict::Verdict;
 use weft_core::sink::merge::{LossCause, MergeSide};
 
 use super::FIRST;
-use super::table::{Row, with_computed_key};
+use super::table::{Row, TABLE, with_computed_key};
 use super::world::World;
 
 const D: usize = 0;
@@ -99,6 +99,27 @@ fn a_merged_column_is_as_old_as_its_write_and_not_as_the_merge() {
         world.bring(first, D);
         world.sites[D].fail_over();
         assert_eq!(world.settle(), [Row { a: 3, n: 1_001, ..FIRST }]);
+    }
+}
+
+/// Where commits have no fractions of a second, the next change is but one step above.
+#[test]
+fn a_merged_row_does_not_set_back_what_its_last_writer_has_written_next() {
+    for ids in [[1, 2], [2, 1]] {
+        for (changes, part_rows) in [(1, 9), (3, 9), (3, 1)] {
+            let mut world = World::with_ids(&TABLE.version, &ids, &[FIRST]);
+            world.part_rows = part_rows;
+            world.update(D, |row| row.b = 20);
+            world.pass_ms(1_000);
+            let count = |n| Some(Row { n: FIRST.n + n, ..FIRST });
+            world.write(X, &Vec::from_iter((0..changes).map(|n| (count(n), count(n + 1)))));
+            world.bring(X, D);
+            world.update_at_once(X, |row| row.a += 1);
+            world.bring(D, X);
+            world.update_at_once(X, |row| row.a += 1);
+            let row = Row { a: FIRST.a + 2, b: 20, n: FIRST.n + changes, ..FIRST };
+            assert_eq!(world.settle(), [row], "ids {ids:?}, {changes} changes in parts of {part_rows}");
+        }
     }
 }
 

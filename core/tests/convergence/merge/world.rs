@@ -40,11 +40,15 @@ impl World {
     }
 
     pub fn of(table: &Arc<TableVersion>, sites: usize, first: &[Row]) -> World {
+        World::with_ids(table, &Vec::from_iter(1..=sites as u32), first)
+    }
+
+    /// The ids of the sites order their versions of one time.
+    pub fn with_ids(table: &Arc<TableVersion>, ids: &[u32], first: &[Row]) -> World {
+        let sites = ids.len();
         let lines = (0..sites).flat_map(|from| (0..sites).map(move |to| (from, to)));
         let mut world = World {
-            sites: (0..sites)
-                .map(|site| Site::new(InstanceId(site as u32 + 1), site == 0, table, first))
-                .collect(),
+            sites: (0..sites).map(|site| Site::new(InstanceId(ids[site]), site == 0, table, first)).collect(),
             first: first.to_vec(),
             now_ms: 1_700_000_000_000,
             skew_s: vec![0; sites],
