@@ -184,7 +184,15 @@ impl Case {
     pub fn alters(&self, phase: usize, side: Side, out: &LeftOut, tables: &[String]) -> Vec<String> {
         let CasePhase { ddl, order, .. } = &self.phases[phase];
         let is_reversed = self.is_reversed(if self.channel.replicates_ddl() { order[0] } else { side });
-        ddl.iter().filter_map(|ddl| ddl.sql(&self.tables, phase, tables, is_reversed, out)).collect()
+        // Replicated, each statement that changes a type is held for seconds: so there is one for all columns.
+        let retypes = |ddl: &Ddl| matches!(ddl.change, TableChange::Modify(..));
+        let statement = |together: &[Ddl]| {
+            let mut all =
+                together.iter().filter_map(|ddl| ddl.sql(&self.tables, phase, tables, is_reversed, out));
+            let head = format!("ALTER TABLE {}", tables[together[0].table]);
+            all.next().map(|first| all.fold(first, |sql, next| sql + &next.replacen(&head, ",", 1)))
+        };
+        ddl.chunk_by(|a, b| a.table == b.table && retypes(a) && retypes(b)).filter_map(statement).collect()
     }
 
     /// Those of them that the side runs [ahead](CasePhase::ahead).
