@@ -26,7 +26,7 @@ impl Bench {
         loop {
             self.exchange(run.case.channel).await?;
             exchanges += 1;
-            self.ruled().await?;
+            self.ruled(run.case.channel.decider()).await?;
             match self.alike(run, phases).await {
                 // An eviction may be on its way back.
                 Err(_) if run.case.channel.ways != CaseWays::One && exchanges < EXCHANGES_MAX => {}
@@ -49,12 +49,12 @@ impl Bench {
     }
 
     /// Waits until the deciding side has no open conflict.
-    async fn ruled(&mut self) -> Result<(), Difference> {
+    async fn ruled(&mut self, decider: Side) -> Result<(), Difference> {
         let began = Instant::now();
         loop {
             let sql = "SELECT table_name FROM weft.conflict WHERE ruling = 'open' LIMIT 1";
             let open: Option<String> =
-                self.conns[Side::Sh as usize].query_first(sql).await.expect("the nodes have made it");
+                self.conns[decider as usize].query_first(sql).await.expect("the nodes have made it");
             let Some(table) = open else { return Ok(()) };
             if began.elapsed() > self.waits.arrival {
                 return Err(Difference::Stopped(format!("a conflict of {table} stays open")));
@@ -184,8 +184,8 @@ impl Bench {
         all
     }
 
-    /// Whether sh has merged an answer ahead of its change: bj's row from gz or gz's from bj, just above another side's
-    /// version. The writer has then seen its row as it was before, and what it wrote meanwhile hangs on that.
+    /// Whether the deciding side has merged an answer ahead of its change: one side's row from the third, just above another
+    /// side's version. The writer has then seen its row as it was before, and what it wrote meanwhile hangs on that.
     pub(super) async fn has_set_rows_back(&mut self, run: &Run<'_>) -> bool {
         let writer = match run.case.writer() {
             _ if !run.case.may_answer_beside_a_merge() => return false,
@@ -193,14 +193,19 @@ impl Bench {
             None if run.case.rows == CaseRows::Own => "JSON_VALUE(incoming, '$.owner')".to_owned(),
             None => return false,
         };
-        // No answer overtakes a change of sh itself.
+        let decider = run.case.channel.decider();
+        let others: Vec<Side> = Side::ALL.into_iter().filter(|side| *side != decider).collect();
+        let third = |of: usize| format!("WHEN {} THEN '{}.main'", others[of] as usize, others[1 - of].name());
+        // No answer overtakes a change of the deciding side itself.
         let sql = format!(
             "SELECT 1 FROM weft.conflict WHERE table_name = '{}' AND verdict = 'merged' AND incoming_origin <> base_origin AND \
-             incoming_time <= base_time + 1 AND source = ELT({writer}, 'gz.main', 'bj.main')",
-            run.names[0]
+             incoming_time <= base_time + 1 AND source = CASE {writer} {} {} END",
+            run.names[0],
+            third(0),
+            third(1)
         );
         let found: Option<u8> =
-            self.conns[Side::Sh as usize].query_first(sql).await.expect("the nodes have made it");
+            self.conns[decider as usize].query_first(sql).await.expect("the nodes have made it");
         found.is_some()
     }
 

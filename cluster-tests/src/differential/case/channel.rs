@@ -60,10 +60,13 @@ pub struct Channel {
     pub ways: CaseWays,
     /// More lines of its configuration.
     settings: &'static str,
+    /// The side that its configuration names to decide by its rule.
+    decides: Option<Side>,
 }
 
 impl Channel {
-    /// Where a rule decides, sh does, but in `merged`: of two versions of one time bj's is the greater.
+    /// Of versions of one time sh's is the least, gz's the next and bj's the greatest. Each of them decides in some channel, for
+    /// what a ruling needs to beat both rows differs with that.
     pub const OF_TWO: &[Channel] = &[
         Channel::new("one", CaseWays::One, "consistency = 'transaction'"),
         Channel::new("two", CaseWays::Two, "consistency = 'transaction'"),
@@ -71,9 +74,10 @@ impl Channel {
         Channel::new("two_by_row", CaseWays::Two, "consistency = 'row'"),
         Channel::new("one_in_lines", CaseWays::One, "ddl = 'ignore'"),
         Channel::new("two_in_lines", CaseWays::Two, "ddl = 'ignore'"),
-        Channel::new("merged", CaseWays::Two, "conflict = 'merge'\ndecides = 'bj'"),
+        Channel::new("merged", CaseWays::Two, "conflict = 'merge'").decided_by(Side::Bj),
         Channel::new("summed", CaseWays::Two, "conflict = 'merge'\nsums = ['summed.*.n']"),
-        Channel::new("sh_first", CaseWays::Two, "conflict = 'site-priority'\nsite_priority = ['sh', 'bj']"),
+        Channel::new("sh_first", CaseWays::Two, "conflict = 'site-priority'\nsite_priority = ['sh', 'bj']")
+            .decided_by(Side::Bj),
         Channel::new("bj_first", CaseWays::Two, "conflict = 'site-priority'\nsite_priority = ['bj', 'sh']"),
         Channel::new("one_with_ddl", CaseWays::One, "ddl = 'replicate'"),
         Channel::new("two_with_ddl", CaseWays::Two, "ddl = 'replicate'"),
@@ -88,16 +92,27 @@ impl Channel {
         Channel::new("mesh", CaseWays::Mesh, ""),
         Channel::new("chain_with_ddl", CaseWays::Chain, "ddl = 'replicate'"),
         Channel::new("mesh_with_ddl", CaseWays::Mesh, "ddl = 'replicate'"),
-        Channel::new("summed_mesh", CaseWays::Mesh, "conflict = 'merge'\nsums = ['summed_mesh.*.n']"),
+        Channel::new("summed_mesh", CaseWays::Mesh, "conflict = 'merge'\nsums = ['summed_mesh.*.n']")
+            .decided_by(Side::Gz),
         Channel::new(
             "gz_first",
             CaseWays::Mesh,
             "conflict = 'site-priority'\nsite_priority = ['gz', 'sh', 'bj']",
-        ),
+        )
+        .decided_by(Side::Gz),
     ];
 
     const fn new(name: &'static str, ways: CaseWays, settings: &'static str) -> Channel {
-        Channel { name, ways, settings }
+        Channel { name, ways, settings, decides: None }
+    }
+
+    const fn decided_by(self, side: Side) -> Channel {
+        Channel { decides: Some(side), ..self }
+    }
+
+    /// The side that decides, where a rule does.
+    pub fn decider(self) -> Side {
+        self.decides.unwrap_or(self.ways.sides()[0])
     }
 
     /// Whether the column `n` of its tables adds up.
@@ -133,6 +148,7 @@ impl Channel {
 
     /// Its part of the configuration.
     pub fn toml(self) -> String {
+        let decides = self.decides.map_or(String::new(), |side| format!("decides = '{}'\n", side.name()));
         let section = |CaseDirection { name, from, to }| {
             let (from, to) = (from.name(), to.name());
             let ways = if self.ways == CaseWays::One {
@@ -140,7 +156,7 @@ impl Channel {
             } else {
                 format!("between = ['{from}.main', '{to}.main']")
             };
-            format!("[channels.{name}]\n{ways}\ntables = ['{}.*']\n{}\n", self.name, self.settings)
+            format!("[channels.{name}]\n{ways}\ntables = ['{}.*']\n{}\n{decides}", self.name, self.settings)
         };
         self.forth().map(section).collect()
     }
