@@ -90,6 +90,9 @@ pub fn case(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case {
     let mut altered: Vec<_> =
         (1..phases).map(|phase| tables::ddl(&mut dice, &mut tables, phase, flavours)).collect();
     altered.insert(0, Vec::new());
+    for ddl in altered.iter().flatten() {
+        tables::distrust_index(&mut tables[ddl.table], flavours);
+    }
     let writers =
         if dice.chance(30) { std::slice::from_ref(dice.one(ways.sources())) } else { ways.sources() };
     let phases = altered.into_iter().enumerate().map(|(phase, ddl)| {
@@ -194,6 +197,11 @@ mod tests {
         assert!(cases.iter().any(|case| case.phases[0].killed.is_some()));
         let large = |table: &Table| table.columns.iter().any(|column| column.name == tables::LARGE);
         assert!(cases.iter().any(|case| case.tables.iter().any(large)));
+        let searched = |table: &Table| table.columns.iter().any(|column| column.shown.contains("MATCH"));
+        let alters_searched = |case: &Case| {
+            case.phases.iter().flat_map(|phase| &phase.ddl).any(|ddl| searched(&case.tables[ddl.table]))
+        };
+        assert!(cases.iter().any(alters_searched));
         assert!(cases.iter().any(|case| case.writer() == Some(Side::Bj)));
         assert!(cases.iter().any(|case| case.writer().is_none()));
         assert!(cases.iter().any(Case::is_tight) && cases.iter().any(|case| case.has_own_column));

@@ -191,6 +191,17 @@ fn words(dice: &mut Dice) -> CaseColumn {
     }
 }
 
+/// MariaDB damages the FULLTEXT index of a table with a virtual column where it alters that in place: new rows get the numbers
+/// of deleted ones, and are not found. So such a table is compared without what its index finds.
+pub(super) fn distrust_index(altered: &mut Table, flavours: [Flavour; 2]) {
+    if flavours != [Flavour::MySql; 2]
+        && altered.columns.iter().any(CaseColumn::is_virtual)
+        && let Some(words) = altered.columns.iter_mut().find(|column| column.name == WORDS)
+    {
+        WORDS.clone_into(&mut words.shown);
+    }
+}
+
 /// A limit of `n` or of the code: each side's change may keep it, and both together break it.
 fn check(dice: &mut Dice, columns: &mut Vec<CaseColumn>) -> CaseKey {
     let limited = columns.iter().position(|column| column.name == CODE).filter(|_| dice.chance(50));
