@@ -49,6 +49,10 @@ impl ColumnLife {
     pub fn name(&self) -> Option<&str> {
         self.names.last()?.1.as_deref()
     }
+
+    fn named_at(&self) -> Scn {
+        self.names.last().map_or(Scn::ZERO, |(since, _)| *since)
+    }
 }
 
 impl Lineage {
@@ -91,6 +95,16 @@ impl Lineage {
     pub fn filling(&self, name: &str) -> Option<(Scn, Filling)> {
         let column = &self.columns[self.holder(name)?];
         Some((column.names[0].0, column.filling.clone()?))
+    }
+
+    /// Since when the column of this name has it; zero for one that is older than the history.
+    pub fn named_at(&self, name: &str) -> Scn {
+        self.holder(name).map_or(Scn::ZERO, |column| self.columns[column].named_at())
+    }
+
+    /// When a column got or gave up a name last.
+    pub fn last_named_at(&self) -> Scn {
+        self.columns.iter().map(ColumnLife::named_at).max().unwrap_or(Scn::ZERO)
     }
 
     /// The column that had the name `then`.

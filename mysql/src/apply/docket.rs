@@ -25,6 +25,7 @@ use held::{HeldRow, LocatedRow};
 
 use super::ahead::Ahead;
 use super::errors::StepFailure;
+use super::history::TargetHistory;
 use super::shape::Shapes;
 use super::{TargetOptions, json, known, recover, run_all, sql};
 use crate::ask::Ask;
@@ -45,6 +46,7 @@ pub struct ServerDocket {
     instance: String,
     /// Shared with the capture, which finds the primary among them.
     servers: Arc<Servers>,
+    history: TargetHistory,
     idle: Idle,
 }
 
@@ -69,13 +71,25 @@ type Idle = Arc<Mutex<Vec<Seat>>>;
 impl ServerDocket {
     /// Of the instance with this full name.
     pub fn new(servers: Arc<Servers>, instance: &str) -> ServerDocket {
-        ServerDocket { instance: instance.to_owned(), servers, idle: Idle::default() }
+        ServerDocket {
+            instance: instance.to_owned(),
+            servers,
+            history: TargetHistory::default(),
+            idle: Idle::default(),
+        }
+    }
+
+    /// For one that writes rows: the instance's history tells whether their columns are still those of their names.
+    #[must_use]
+    pub fn with_history(self, history: TargetHistory) -> ServerDocket {
+        ServerDocket { history, ..self }
     }
 
     /// The primary as it was found last.
     fn options(&self) -> Result<Arc<TargetOptions>, TargetError> {
         let endpoint = known(&self.servers, &self.instance)?.endpoint;
-        Ok(Arc::new(TargetOptions::new(endpoint, &self.instance, "", "")))
+        let history = self.history.clone();
+        Ok(Arc::new(TargetOptions { history, ..TargetOptions::new(endpoint, &self.instance, "", "") }))
     }
 
     /// A session there. Those at another server than the primary are dropped.

@@ -17,6 +17,7 @@ use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
 use weft_mysql::apply::docket::ServerDocket;
 use weft_mysql::apply::docket::log::{ConflictEntry, ConflictSelection, RecordedSide};
+use weft_mysql::apply::history::TargetHistory;
 
 /// A list waits no longer for the rows as they are now; a replay looks again in any case.
 const ROWS_WITHIN: Duration = Duration::from_secs(2);
@@ -189,7 +190,7 @@ async fn write_other(runtime: &Runtime, instance: &str, id: u64) -> Result<(), C
             "its changes go nowhere, so that nobody knows which row is newer; change the row there yourself";
         return Err(refused(format!("{instance}: {why}")));
     };
-    let docket = docket(runtime, instance)?;
+    let docket = docket(runtime, instance)?.with_history(TargetHistory::of(captured.args.buffer.clone()));
     let done = replay(&docket, &captured.args.ledger, captured.args.id, id).await;
     done.map_err(|error| refused(format!("conflict {id} of {instance}: {error}")))?;
     tracing::info!(instance, conflict = id, "an operator had the other row written");

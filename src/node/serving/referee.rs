@@ -17,6 +17,7 @@ use crate::node::error::NodeError;
 use crate::node::serving::instance::LocalInstance;
 use crate::node::serving::webhook::HttpArbiter;
 use weft_mysql::apply::docket::ServerDocket;
+use weft_mysql::apply::history::TargetHistory;
 
 /// The referee of the instance as the supervisor starts it; None where no conflicts are decided there.
 ///
@@ -35,10 +36,11 @@ fn plan(deployment: &Deployment, here: &LocalInstance) -> Result<Arc<RefereeArgs
     }
     let asking = rules.iter().filter(|(_, rule)| rule.asking.is_some()).map(|(name, _)| name.as_str());
     let metrics = RefereeMetrics::new(&instance.name, asking);
+    let history = TargetHistory::of(here.captured.args.buffer.clone());
     Ok(Arc::new(RefereeArgs {
         instance: instance.name.clone(),
         id: instance.id,
-        docket: Arc::new(ServerDocket::new(here.servers.clone(), &instance.name)),
+        docket: Arc::new(ServerDocket::new(here.servers.clone(), &instance.name).with_history(history)),
         ledger: here.captured.args.ledger.clone(),
         rules,
         metrics,

@@ -8,5 +8,6 @@ mod large;
 mod merge;
 mod mesh;
 mod operator;
+mod retyped;
 mod support;
 mod webhook;

@@ -15,12 +15,14 @@
 //! |---|---|
 //! | `case` | the open conflicts of one key, and what follows from them |
 //! | `case::line` | which change is a successor of which |
+//! | `kept` | whether a row that was kept as SQL still means what it did |
 //! | `replay` | an operator wants the other row |
 //! | `rule` | the rules that need nothing but both rows and their versions |
 //! | `column` | how two values of a user's column compare |
 
 pub mod case;
 mod column;
+mod kept;
 mod replay;
 mod rule;
 mod why;
@@ -29,6 +31,7 @@ pub use case::{
     Answers, Case, Close, ConflictingRow, Entry, Hearing, Ruled, Ruling, WebhookAnswer, hear, opens,
 };
 pub use column::is_comparable;
+pub use kept::{KeptColumns, Literals};
 pub use replay::Objection;
 pub use rule::{Claim, Contest, PureRule, Rule, Winner};
 pub use why::Why;

@@ -18,7 +18,7 @@ use weft_core::version::Version;
 use super::{ENTRIES_MAX, Idle, Seat, keep, limited, position, unreadable};
 use crate::apply::ahead::fits_packet;
 use crate::apply::errors::StepFailure;
-use crate::apply::exact::{self, Literals};
+use crate::apply::exact;
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KeyColumn};
 use crate::apply::{TargetOptions, recover};
@@ -81,7 +81,10 @@ impl HeldRow {
 
     async fn carry_out(&mut self, ruled: &Ruled) -> Result<Result<(), Why>, TargetError> {
         let statement = match ruled.write {
-            Some(entry) => self.statement(entry).await?,
+            Some(entry) => match self.statement(entry).await? {
+                Ok(statement) => statement,
+                Err(why) => return Ok(Err(why)),
+            },
             None => None,
         };
         if let Some(statement) = statement {
@@ -116,19 +119,23 @@ impl HeldRow {
     }
 
     /// Writes the losing row of an entry; None: the table is as it should be.
-    async fn statement(&mut self, entry: u64) -> Result<Option<String>, TargetError> {
+    async fn statement(&mut self, entry: u64) -> Result<Result<Option<String>, Why>, TargetError> {
         let kept = "SELECT loser FROM weft.conflict WHERE id = ?";
         let kept: Option<Option<String>> =
             self.seat.conn.exec_first(kept, (entry,)).await.map_err(|error| self.failed(&error))?;
-        let (Some(found), Some(loser)) = (&self.found, kept) else { return Ok(None) };
+        let (Some(found), Some(loser)) = (&self.found, kept) else { return Ok(Ok(None)) };
         let table = &self.case.table;
         let rows = std::slice::from_ref(&found.values);
         let Some(loser) = loser else {
             let delete = || sql::delete(self.seat.conn.dialect(), table, &found.key, rows);
-            return Ok(self.row.is_some().then(delete));
+            return Ok(Ok(self.row.is_some().then(delete)));
         };
-        let literals: Literals =
-            serde_json::from_str(&loser).map_err(|_| self.unreadable("the row that lost"))?;
+        let (literals, kept_for) =
+            exact::read_kept(&loser).map_err(|_| self.unreadable("the row that lost"))?;
+        let lineage = self.options.history.lineage(table);
+        if kept_for.is_some_and(|columns| !columns.fit(&literals, &found.shape.table, &lineage)) {
+            return Ok(Err(Why::DoesNotFit));
+        }
         // Columns that went meanwhile went with their values; those that came keep what they have.
         let stored = |name: &String| {
             found.shape.table.column(name).is_some_and(|at| !found.shape.table.columns[at].generated)
@@ -138,10 +145,10 @@ impl HeldRow {
             .filter(|(name, _)| stored(name))
             .map(|(name, literal)| (name, exact::from_log(literal)))
             .unzip();
-        Ok(Some(match self.row {
+        Ok(Ok(Some(match self.row {
             Some(_) => sql::update(table, &found.key, &found.values, &columns, &values),
             None => sql::insert(table, &columns, std::slice::from_ref(&values)),
-        }))
+        })))
     }
 
     /// # Errors

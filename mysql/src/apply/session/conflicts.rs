@@ -4,7 +4,7 @@
 use mysql_async::{Error, Value as Sql};
 use weft_core::binlog::value::Value;
 use weft_core::catalog::TableVersion;
-use weft_core::filter::referee::{Ruling, opens};
+use weft_core::filter::referee::{KeptColumns, Ruling, opens};
 use weft_core::filter::verdict::Verdict;
 use weft_core::sink::answers::is_relayed_answer;
 use weft_core::sink::merge::MergeAccount;
@@ -158,7 +158,7 @@ fn fields(session: &mut TargetSession, record: &ConflictRecord) -> Result<[Sql; 
             &local,
         ),
         // It has no row that lost, and is known by its key all the same.
-        false if record.merged.is_some() => LosingRow::key_only(table, &image(record.image)?),
+        false if record.merged.is_some() => LosingRow::key_only(session, table, &image(record.image)?),
         false => None,
     };
     // What cannot be written as SQL cannot be written again later.
@@ -206,21 +206,23 @@ impl LosingRow {
         verdict: Verdict,
         local: &RowRead,
     ) -> Option<LosingRow> {
-        let text = |literals| serde_json::to_string(&literals).expect("texts are JSON");
+        let target = &session.shapes.proved(&table.name).table;
+        let columns = KeptColumns::of(target, &session.options.history.lineage(&table.name));
         let loser = match verdict {
-            Verdict::LocalWon => {
-                incoming.map(|values| exact::of_values(table, values).map(text)).transpose().ok()?
-            }
+            Verdict::LocalWon => incoming
+                .map(|values| exact::kept_of_values(table, values, target, columns))
+                .transpose()
+                .ok()?,
             _ if local.json.is_some() && local.exact.is_none() => return None,
-            _ => local.exact.clone(),
+            _ => local.exact.as_deref().map(|literals| exact::kept(literals, &columns)),
         };
         let is_long = loser.as_ref().is_some_and(|text| text.len() > 2 * find::KEPT_BYTES_MAX);
-        let key = LosingRow::key_only(table, key_row)?;
+        let key = LosingRow::key_only(session, table, key_row)?;
         (session.options.decides || !is_long).then_some(LosingRow { loser, ..key })
     }
 
-    fn key_only(table: &TableVersion, key_row: &[Value<'_>]) -> Option<LosingRow> {
-        let row_key = exact::key_of(table, key_row).ok()?;
+    fn key_only(session: &TargetSession, table: &TableVersion, key_row: &[Value<'_>]) -> Option<LosingRow> {
+        let row_key = exact::key_of(table, key_row, &session.shapes.proved(&table.name).table).ok()?;
         Some(LosingRow { row_key: serde_json::to_string(&row_key).expect("texts are JSON"), loser: None })
     }
 }

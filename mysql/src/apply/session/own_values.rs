@@ -1,11 +1,12 @@
 //! Reads what rows hold in columns that only the target has, so that it can be written again.
 
 use weft_core::catalog::Column;
+use weft_core::filter::referee::Literals;
 use weft_core::tables::TableName;
 
 use super::TargetSession;
 use crate::apply::errors::StepFailure;
-use crate::apply::exact::{self, Literals};
+use crate::apply::exact;
 use crate::apply::mapping::Mapping;
 use crate::apply::sql::{self, KEYS_MAX};
 use crate::apply::values::row_number;

@@ -1,0 +1,198 @@
+//! Whether a row that was kept as SQL still means what it did.
+//!
+//! A literal is for a column of one type. Another reads it in its own way, and without an error: the number of a label as
+//! that of another, a moment in another zone, a UUID as sixteen characters. And a name may have gone to another column.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::catalog::sql_type::SqlType;
+use crate::catalog::{Column, TableVersion, is_same_column};
+use crate::ddl::lineage::Lineage;
+use crate::scn::Scn;
+
+/// A row's literals by column name; None: NULL. Generated columns are left out.
+pub type Literals = BTreeMap<String, Option<String>>;
+
+/// The columns that a kept row is for, and the others that its table had then.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeptColumns {
+    /// By name.
+    types: BTreeMap<String, String>,
+    /// A column that got its name later is none of them.
+    named_at: Scn,
+}
+
+impl KeptColumns {
+    pub fn of(table: &TableVersion, lineage: &Lineage) -> KeptColumns {
+        let types = stored(table).map(|column| (column.name.clone(), type_of(column).to_owned())).collect();
+        KeptColumns { types, named_at: lineage.last_named_at() }
+    }
+
+    /// The literal under this name is for a column like that one.
+    pub fn set(&mut self, name: &str, column: &Column) {
+        self.types.insert(name.to_owned(), type_of(column).to_owned());
+    }
+
+    /// Whether the table as it is now holds each value as it was, or refuses it. Columns that went took their values along,
+    /// unless another came: that may be the same one. The lineage lacks what was not logged.
+    pub fn fit(&self, row: &Literals, now: &TableVersion, lineage: &Lineage) -> bool {
+        let is_new = |column: &Column| {
+            lineage.named_at(&column.name) > self.named_at
+                || !self.types.keys().any(|name| is_same_column(name, &column.name))
+        };
+        row.iter().all(|(name, literal)| match (now.column(name).map(|at| &now.columns[at]), literal) {
+            (None, _) => !stored(now).any(is_new),
+            (Some(column), _) if column.generated => true,
+            (Some(column), _) if is_new(column) => false,
+            (Some(column), None) => column.nullable,
+            (Some(column), Some(_)) => {
+                self.types.get(name).is_some_and(|then| reads_alike(then, type_of(column)))
+            }
+        })
+    }
+}
+
+fn stored(table: &TableVersion) -> impl Iterator<Item = &Column> {
+    table.columns.iter().filter(|column| !column.generated)
+}
+
+fn type_of(column: &Column) -> &str {
+    column.column_type.as_deref().unwrap_or_default()
+}
+
+/// A strict server refuses what is out of range or too long, but for spaces at the end of a text.
+fn reads_alike(then: &str, now: &str) -> bool {
+    if then == now {
+        return true;
+    }
+    let (then, now) = (SqlType::read(then), SqlType::read(now));
+    let is_integer = |name| matches!(name, "tinyint" | "smallint" | "mediumint" | "int" | "bigint");
+    let is_bytes = |name: &str| name == "varbinary" || name.ends_with("blob");
+    let keeps_digits = |place| now.number(place).unwrap_or(0) >= then.number(place).unwrap_or(0);
+    match (then.name, now.name) {
+        (from, to) if is_integer(from) => is_integer(to) || to == "decimal",
+        ("decimal", "decimal") => keeps_digits(1),
+        ("float" | "double", "double") => now.number(1).is_none(),
+        ("bit", "bit") => true,
+        ("time", "time") | ("datetime", "datetime") | ("timestamp", "timestamp") => keeps_digits(0),
+        ("enum", "enum") | ("set", "set") => now.labels().starts_with(&then.labels()),
+        (from, to) if is_bytes(to) => is_bytes(from) || from == "binary",
+        (from, "char") if from != "char" => false,
+        _ => characters(&then).zip(characters(&now)).is_some_and(|(then, now)| now >= then),
+    }
+}
+
+/// How many of one byte each a column of texts holds.
+fn characters(kind: &SqlType<'_>) -> Option<usize> {
+    match kind.name {
+        "char" | "varchar" => kind.number(0),
+        "tinytext" => Some(0xFF),
+        "text" => Some(0xFFFF),
+        "mediumtext" => Some(0xFF_FFFF),
+        "longtext" => Some(usize::MAX),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::binlog::testing::column;
+    use crate::catalog::{CatalogEntry, CatalogId, CatalogItem};
+    use crate::tables::TableName;
+
+    fn table(columns: &[(&str, &str)]) -> TableVersion {
+        let typed = |(name, kind): &(&str, &str)| Column {
+            column_type: Some(kind.trim_end_matches(" not null").to_owned()),
+            nullable: !kind.ends_with(" not null"),
+            ..column(name, 0, 0, 0)
+        };
+        TableVersion {
+            name: TableName::new("shop", "t"),
+            columns: columns.iter().map(typed).collect(),
+            primary_key: Vec::new(),
+            unique_keys: Vec::new(),
+            foreign_keys: Vec::new(),
+            exact: true,
+        }
+    }
+
+    /// A row with this in its column `v`.
+    fn fits(literal: Option<&str>, then: &[(&str, &str)], now: &[(&str, &str)]) -> bool {
+        let row = Literals::from([("v".to_owned(), literal.map(str::to_owned))]);
+        let lineage = Lineage::default();
+        KeptColumns::of(&table(then), &lineage).fit(&row, &table(now), &lineage)
+    }
+
+    #[test]
+    fn a_value_fits_a_type_that_was_widened_and_not_the_way_back() {
+        for (narrow, wide) in [
+            ("int(11)", "decimal(12,2)"),
+            ("decimal(10,2)", "decimal(12,4)"),
+            ("float", "double"),
+            ("double(6,2)", "double"),
+            ("datetime", "datetime(6)"),
+            ("enum('a','b')", "enum('a','b','c')"),
+            ("binary(4)", "blob"),
+            ("char(9)", "varchar(9)"),
+            ("varchar(9)", "varchar(20)"),
+            ("varchar(9)", "text"),
+        ] {
+            let fits = |then, now| fits(Some("1"), &[("v", then)], &[("v", now)]);
+            assert_eq!((fits(narrow, wide), fits(wide, narrow)), (true, false), "{narrow} and {wide}");
+        }
+    }
+
+    #[test]
+    fn a_value_does_not_fit_a_type_that_reads_its_literal_otherwise() {
+        for (one, other) in [
+            ("enum('a','b')", "enum('b','a')"),
+            ("enum('a','b')", "varchar(9)"),
+            ("uuid", "char(36)"),
+            ("timestamp", "datetime"),
+            ("bigint", "double"),
+            ("varbinary(9)", "varchar(9)"),
+            ("", "int"),
+        ] {
+            for (then, now) in [(one, other), (other, one)] {
+                assert!(!fits(Some("1"), &[("v", then)], &[("v", now)]), "{then} to {now}");
+                assert!(fits(None, &[("v", then)], &[("v", now)]), "NULL of {then} to {now}");
+            }
+        }
+        assert!(!fits(None, &[("v", "timestamp")], &[("v", "timestamp not null")]));
+    }
+
+    #[test]
+    fn a_column_may_go_or_come_but_not_both_as_when_it_is_renamed() {
+        let fits = |now| fits(Some("1"), &[("id", "int"), ("v", "int")], now);
+        assert!(fits(&[("Id", "int")]));
+        assert!(fits(&[("id", "int"), ("V", "bigint"), ("w", "int")]));
+        assert!(!fits(&[("id", "int"), ("w", "int")]));
+    }
+
+    #[test]
+    fn a_value_does_not_fit_another_column_that_has_got_its_name_since() {
+        let both = table(&[("v", "int"), ("w", "int")]);
+        let lineage = |clauses: &[&str]| {
+            let entry = |(at, clause)| CatalogEntry {
+                id: CatalogId(at),
+                began: Scn::of_transaction(1, 1, u64::from(at)),
+                what: CatalogItem::Ddl {
+                    schema: "shop".to_owned(),
+                    statement: format!("ALTER TABLE t {clause}"),
+                },
+            };
+            Lineage::of(&Vec::from_iter((1..).zip(clauses).map(entry)), &both.name, Scn::ZERO)
+        };
+        let row = Literals::from([("v".to_owned(), Some("1".to_owned()))]);
+        let fits = |before: &[&str], since: &[&str]| {
+            KeptColumns::of(&both, &lineage(before)).fit(&row, &both, &lineage(&[before, since].concat()))
+        };
+        let again = ["DROP v", "ADD v INT"];
+        assert!(fits(&again, &["MODIFY v INT", "DROP w", "ADD w INT"]));
+        assert!(!fits(&[], &again) && !fits(&again, &again));
+        assert!(!fits(&[], &["RENAME COLUMN v TO w, RENAME COLUMN w TO v"]));
+    }
+}
