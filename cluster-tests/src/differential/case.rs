@@ -132,6 +132,8 @@ pub struct Case {
     /// Inserts that all sides run first, unlogged: like most rows of a real table, theirs have no version. By the [`Side`]
     /// whose own they count as.
     pub old_rows: [Vec<CaseStatement>; 3],
+    /// It has one table, whose columns hold their [values](schema::CaseColumn::values) as they are spelled.
+    pub has_plain_values: bool,
     /// One way: bj's tables have one more column, in which its old rows have values.
     pub has_own_column: bool,
     pub phases: Vec<CasePhase>,

@@ -19,6 +19,8 @@ pub enum Difference {
     Sums { table: String, added: BTreeMap<i64, i64>, has: BTreeMap<i64, i64> },
     /// The rows with these ids have lost what they had in this column.
     Emptied { table: String, column: String, ids: Vec<i64> },
+    /// All sides have these values in the column, which no statement has.
+    Unwritten { table: String, column: String, values: Vec<String> },
     /// No row was written by both sides, and there are conflicts.
     Conflicts(Vec<String>),
     /// The same rows by `SELECT`, but not by `CHECKSUM TABLE`. By [`Side`].
@@ -45,6 +47,7 @@ impl Difference {
             Difference::OwnRows { .. } => "own rows".to_owned(),
             Difference::Sums { .. } => "sums".to_owned(),
             Difference::Emptied { .. } => "emptied".to_owned(),
+            Difference::Unwritten { .. } => "unwritten".to_owned(),
             Difference::Conflicts(_) => "conflicts".to_owned(),
             Difference::Checksums { .. } => "checksums".to_owned(),
             Difference::Verify(_) => "verify".to_owned(),
@@ -91,6 +94,9 @@ impl fmt::Display for Difference {
             }
             Difference::Emptied { table, column, ids } => {
                 writeln!(f, "{table} has lost its values of {column} in the rows {ids:?}")
+            }
+            Difference::Unwritten { table, column, values } => {
+                writeln!(f, "{table} has in {column} what nobody wrote: {}", values.join(", "))
             }
             Difference::Conflicts(conflicts) => {
                 writeln!(f, "conflicts of rows that one side alone wrote:")?;

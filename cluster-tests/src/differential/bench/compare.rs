@@ -30,7 +30,8 @@ impl Bench {
             match self.alike(run, phases).await {
                 // An eviction may be on its way back.
                 Err(_) if run.case.channel.ways != CaseWays::One && exchanges < EXCHANGES_MAX => {}
-                found => return found,
+                Err(difference) => return Err(difference),
+                Ok(rows) => return self.only_written_values(run, phases).await.map(|()| rows),
             }
         }
     }

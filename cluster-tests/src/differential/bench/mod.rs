@@ -8,6 +8,7 @@ mod journal;
 mod linger;
 mod own_column;
 mod packets;
+mod written;
 
 use std::fs;
 use std::ops::AddAssign;

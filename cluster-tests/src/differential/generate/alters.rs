@@ -211,7 +211,19 @@ pub fn altered(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case 
         phases.iter_mut().flat_map(|phase| &mut phase.writes).for_each(|all| all.truncate(TRANSACTIONS_MAX));
     }
     let (zone, has_own_column) = (zone(seed), dice.has_own_column(channel));
-    Case { seed, zone, channel, path, rows, tables, old_rows, has_own_column, phases, parts: dice.parts }
+    Case {
+        seed,
+        zone,
+        channel,
+        path,
+        rows,
+        tables,
+        old_rows,
+        has_plain_values: true,
+        has_own_column,
+        phases,
+        parts: dice.parts,
+    }
 }
 
 /// A last phase, in which each side writes when it has dropped some of several columns; None: there are not several.

@@ -129,7 +129,19 @@ pub fn case(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case {
     // Elsewhere the ends of a TIMESTAMP are out of range, and MariaDB keeps their fraction: a time that no MySQL holds.
     let zone = if flavours[0] == flavours[1] { zone(seed) } else { zone(0) };
     let (rows, has_own_column) = (CaseRows::Shared, dice.has_own_column(channel));
-    Case { seed, zone, channel, path, rows, tables, old_rows, has_own_column, phases, parts: dice.parts }
+    Case {
+        seed,
+        zone,
+        channel,
+        path,
+        rows,
+        tables,
+        old_rows,
+        has_plain_values: false,
+        has_own_column,
+        phases,
+        parts: dice.parts,
+    }
 }
 
 #[cfg(test)]

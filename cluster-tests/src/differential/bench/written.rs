@@ -1,0 +1,52 @@
+//! Sides that are given the same wrong value are equal. Where they write the same rows nobody knows which write is to stay, but
+//! each value is one that some statement has.
+
+use mysql_async::prelude::Queryable;
+
+use super::{Bench, Run};
+use crate::differential::case::Side;
+use crate::differential::case::schema::{TableChange, VAST};
+use crate::differential::report::Difference;
+
+impl Bench {
+    /// Of the first table, at the end of so many phases.
+    pub(super) async fn only_written_values(
+        &mut self,
+        run: &Run<'_>,
+        phases: usize,
+    ) -> Result<(), Difference> {
+        let Run { case, out, names } = run;
+        let (table, last) = (&case.tables[0], phases - 1);
+        if !case.has_plain_values || out.contains(&table.part) {
+            return Ok(());
+        }
+        // The server itself rounds what was meant for the type that such a column does not get.
+        let keeps_its_type = |at: usize| {
+            let mut left_out =
+                case.phases.iter().flat_map(|phase| &phase.ddl).filter(|ddl| out.contains(&ddl.part));
+            left_out.any(|ddl| matches!(ddl.change, TableChange::Modify(column, _) if column == at))
+        };
+        for (at, column) in table.columns.iter().enumerate().skip(2) {
+            let is_other = table.primary_key.contains(&at) || column.name == VAST;
+            if is_other || !column.in_phase(last, out) || keeps_its_type(at) {
+                continue;
+            }
+            let (name, written) = (column.name_in(last), column.values_in(last).join(", "));
+            // A SET shows its members in the order of its type.
+            let written = written.replace("'a,b'", "'a,b', 'b,a'");
+            let sql =
+                format!("SELECT DISTINCT QUOTE({name}) FROM {} WHERE {name} NOT IN ({written})", names[0]);
+            let found: Result<Vec<Vec<u8>>, _> = self.conns[Side::Sh as usize].query(&sql).await;
+            let found = found.unwrap_or_else(|error| panic!("{sql}: {error}"));
+            if !found.is_empty() {
+                let values = found.iter().map(|value| value.escape_ascii().to_string()).collect();
+                return Err(Difference::Unwritten {
+                    table: names[0].clone(),
+                    column: name.to_owned(),
+                    values,
+                });
+            }
+        }
+        Ok(())
+    }
+}
