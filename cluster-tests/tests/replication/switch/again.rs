@@ -49,9 +49,11 @@ impl Sites {
         wait_rows(&self.bj, "SELECT COUNT(*) FROM shop.stock WHERE id = 2", &["1"]).await;
     }
 
+    /// Once each time that the direction begins, which it does anew where the link cuts a large transaction off.
     fn assert_told_of_repeats(&self) {
         let log = self.deployment.log(BJ);
-        assert_eq!(log.matches("transactions come again from another server").count(), 1, "{log}");
+        let told = |life: &str| life.matches("transactions come again from another server").count();
+        assert_eq!(log.split("recovered; pulling").map(told).max(), Some(1), "{log}");
     }
 }
 
