@@ -3,6 +3,7 @@
 use cluster_tests::nodes::wait_equal;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
+use cluster_tests::types::unknown_types;
 
 use crate::pair::wait_rows;
 use crate::rules::operator::replay;
@@ -26,7 +27,7 @@ async fn a_row_that_a_rule_wants_is_converted_for_the_deciding_site_and_never_ro
                   INSERT INTO t (id) VALUES (1), (2); SET GLOBAL time_zone = '+05:00'";
     let rule = "conflict = 'site-priority'\nsite_priority = ['bj', 'sh']";
     let mut pair = Pair::of(flavour, create, &["shop.t"], rule).await;
-    let uuid = if flavour == Flavour::MySql { "CHAR(36)" } else { "UUID" };
+    let uuid = if unknown_types(&pair.bj).await.contains(&"UUID") { "CHAR(36)" } else { "UUID" };
     let retype =
         format!("ALTER TABLE shop.t MODIFY u {uuid}, MODIFY at TIMESTAMP NULL, MODIFY price DECIMAL(12,4)");
     let fits = format!(
