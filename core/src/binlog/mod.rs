@@ -7,6 +7,7 @@ pub mod address;
 mod assembled;
 pub mod assembler;
 pub mod begin;
+pub(crate) mod bytes_form;
 pub(crate) mod characters;
 pub mod classify;
 pub mod decimal;

@@ -2,7 +2,7 @@
 
 use serde_json::{Value as Json, json};
 
-use super::value::BytesForm;
+use crate::binlog::bytes_form::BytesForm;
 use crate::binlog::image::{self, real_type};
 use crate::catalog::Column;
 

@@ -6,50 +6,17 @@ use base64::engine::general_purpose::STANDARD;
 use base64::write::EncoderWriter;
 
 use crate::binlog::address;
-use crate::binlog::image::{self, real_type, string_max_bytes};
+use crate::binlog::bytes_form::BytesForm;
+use crate::binlog::image;
 use crate::binlog::value::Value;
 use crate::binlog::{characters, decimal, json};
 use crate::catalog::Column;
-use crate::catalog::sql_type::SqlType;
 use crate::cursor::Malformed;
 use crate::sink::literal::{civil_date, unpack_column};
 use crate::sink::printed;
 
 const WRITTEN: &str = "writing to memory does not fail";
 const SECONDS_A_DAY: i64 = 86_400;
-
-/// What the bytes of a column stand for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum BytesForm {
-    Text(u16),
-    /// With the zero bytes that BINARY(n) is filled up with, to so many.
-    Binary(usize),
-    Document,
-    Geometry,
-    /// Has its coordinates too.
-    Point,
-    Vector,
-    /// With the name of its type.
-    Address(&'static str),
-}
-
-impl BytesForm {
-    pub fn of(column: &Column) -> BytesForm {
-        let name = SqlType::read(column.column_type.as_deref().unwrap_or_default()).name;
-        match (real_type(column.type_code, column.meta), name, column.text_collation()) {
-            (image::JSON, ..) => BytesForm::Document,
-            (image::GEOMETRY, "point", _) => BytesForm::Point,
-            (image::GEOMETRY, ..) => BytesForm::Geometry,
-            (image::VECTOR, ..) | (_, "vector", _) => BytesForm::Vector,
-            (_, "uuid", _) => BytesForm::Address("uuid"),
-            (_, "inet4", _) => BytesForm::Address("inet4"),
-            (_, "inet6", _) => BytesForm::Address("inet6"),
-            (.., Some(collation)) => BytesForm::Text(collation),
-            (image::STRING, ..) => BytesForm::Binary(string_max_bytes(column.meta)),
-            _ => BytesForm::Binary(0),
-        }
-    }
-}
 
 pub(super) fn number(out: &mut Vec<u8>, number: impl itoa::Integer) {
     out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());

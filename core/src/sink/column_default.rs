@@ -54,7 +54,7 @@ impl ColumnDefault {
             Value::Bytes(bytes) => match column.text_collation() {
                 Some(collation) => charset::text(collation, bytes).as_ref() == Some(constant),
                 // As MySQL prints bytes.
-                None if column.default.as_ref() == Some(constant) => printed == *constant,
+                None if column.default.as_ref() == Some(constant) => printed::hex(bytes) == *constant,
                 None => *bytes == constant.as_bytes(),
             },
             _ => printed == *constant,

@@ -1,9 +1,13 @@
 //! Values as people read them.
 
+use std::borrow::Cow;
+
+use crate::binlog::bytes_form::BytesForm;
+use crate::binlog::image::{BLOB_COMPRESSED, VARCHAR_COMPRESSED};
 use crate::binlog::value::Value;
+use crate::binlog::{address, characters, json};
 use crate::catalog::Column;
-use crate::charset::BINARY;
-use crate::sink::literal::write_literal;
+use crate::sink::literal::{unpack_column, write_literal};
 
 /// The value as the server prints it; None for NULL.
 pub fn text(value: &Value<'_>, column: &Column) -> Option<String> {
@@ -27,10 +31,10 @@ pub fn text(value: &Value<'_>, column: &Column) -> Option<String> {
         Value::Bit(bytes) => {
             bytes.iter().take(8).fold(0u64, |sum, byte| sum << 8 | u64::from(*byte)).to_string()
         }
-        Value::Bytes(bytes) => match std::str::from_utf8(bytes) {
-            Ok(text) if column.collation != BINARY && column.collation != 0 => text.to_owned(),
-            _ => hex(bytes),
-        },
+        Value::Bytes(packed) if matches!(column.type_code, BLOB_COMPRESSED | VARCHAR_COMPRESSED) => {
+            of_bytes(unpack_column(packed).as_deref().unwrap_or(packed), column)
+        }
+        Value::Bytes(bytes) => of_bytes(bytes, column),
         // The literal is the quoted text.
         Value::Decimal { .. }
         | Value::Date { .. }
@@ -44,7 +48,19 @@ pub fn text(value: &Value<'_>, column: &Column) -> Option<String> {
     })
 }
 
-fn hex(bytes: &[u8]) -> String {
+/// In hexadecimal what is no text, or has a character that is not sure.
+fn of_bytes(bytes: &[u8], column: &Column) -> String {
+    let text = match BytesForm::of(column) {
+        BytesForm::Text(collation) => characters::of_value(collation, bytes).map(Cow::into_owned),
+        BytesForm::Document => json::text(bytes).ok(),
+        BytesForm::Address(kind) => address::text(kind, bytes),
+        BytesForm::Binary(length) => Some(hex(bytes) + &"00".repeat(length.saturating_sub(bytes.len()))),
+        BytesForm::Geometry | BytesForm::Point | BytesForm::Vector => None,
+    };
+    text.unwrap_or_else(|| hex(bytes))
+}
+
+pub(super) fn hex(bytes: &[u8]) -> String {
     use std::fmt::Write as _;
     let mut text = String::with_capacity(bytes.len() * 2 + 2);
     text.push_str("0x");

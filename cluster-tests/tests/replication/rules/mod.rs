@@ -8,6 +8,7 @@ mod large;
 mod merge;
 mod mesh;
 mod operator;
+mod printed;
 mod retyped;
 mod support;
 mod webhook;

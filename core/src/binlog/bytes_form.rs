@@ -1,0 +1,37 @@
+//! What the bytes of a column stand for.
+
+use super::image::{self, real_type, string_max_bytes};
+use crate::catalog::Column;
+use crate::catalog::sql_type::SqlType;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BytesForm {
+    Text(u16),
+    /// With the zero bytes that BINARY(n) is filled up with, to so many.
+    Binary(usize),
+    Document,
+    Geometry,
+    /// Has its coordinates too.
+    Point,
+    Vector,
+    /// With the name of its type.
+    Address(&'static str),
+}
+
+impl BytesForm {
+    pub fn of(column: &Column) -> BytesForm {
+        let name = SqlType::read(column.column_type.as_deref().unwrap_or_default()).name;
+        match (real_type(column.type_code, column.meta), name, column.text_collation()) {
+            (image::JSON, ..) => BytesForm::Document,
+            (image::GEOMETRY, "point", _) => BytesForm::Point,
+            (image::GEOMETRY, ..) => BytesForm::Geometry,
+            (image::VECTOR, ..) | (_, "vector", _) => BytesForm::Vector,
+            (_, "uuid", _) => BytesForm::Address("uuid"),
+            (_, "inet4", _) => BytesForm::Address("inet4"),
+            (_, "inet6", _) => BytesForm::Address("inet6"),
+            (.., Some(collation)) => BytesForm::Text(collation),
+            (image::STRING, ..) => BytesForm::Binary(string_max_bytes(column.meta)),
+            _ => BytesForm::Binary(0),
+        }
+    }
+}
