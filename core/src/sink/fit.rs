@@ -190,19 +190,31 @@ impl ColumnFit {
                 out.push_str("_binary ");
                 write_literal(out, value, source)?;
             }
-            // A moment without a zone is one in the server's.
+            _ => match self.zones(value, source) {
+                Some(zones) => in_zone(out, value, source, zones)?,
+                None => write_literal(out, value, source)?,
+            },
+        }
+        Ok(())
+    }
+
+    /// Whether the value is a moment that the target's column has in another zone: only its server can say as what.
+    pub fn changes_zone(&self, value: &Value<'_>, source: &Column) -> bool {
+        self.zones(value, source).is_some()
+    }
+
+    /// From which zone to which, as SQL. A moment without a zone is one in the server's.
+    fn zones(&self, value: &Value<'_>, source: &Column) -> Option<(&'static str, &'static str)> {
+        match (value, &self.keeps) {
             (
                 Value::Timestamp { seconds: 1.., .. },
                 Keeps::Time { zoned: false, .. } | Keeps::Date | Keeps::Text(_) | Keeps::Bytes,
-            ) => {
-                in_zone(out, value, source, ("'+00:00'", "@@global.time_zone"))?;
-            }
+            ) => Some(("'+00:00'", "@@global.time_zone")),
             (_, Keeps::Time { zoned: true, .. }) if is_local_moment(value, source) => {
-                in_zone(out, value, source, ("@@global.time_zone", "'+00:00'"))?;
+                Some(("@@global.time_zone", "'+00:00'"))
             }
-            _ => write_literal(out, value, source)?,
+            _ => None,
         }
-        Ok(())
     }
 
     /// What would be lost of the value; None: nothing, or the server says so.

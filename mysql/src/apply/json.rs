@@ -3,6 +3,8 @@
 
 use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion};
+use weft_core::filter::referee::Row;
+use weft_core::sink::fit::ColumnFit;
 use weft_core::sink::printed::text;
 use weft_core::tables::quote;
 
@@ -86,16 +88,28 @@ pub(super) fn key_in(table: &TableVersion, row: &str) -> Option<String> {
     Some(serde_json::Value::Object(key.collect::<Option<_>>()?).to_string())
 }
 
-/// The decoded row as a JSON object of texts.
-pub(super) fn object(table: &TableVersion, values: &[Value<'_>]) -> String {
+/// A JSON object, as SQL, of those values of a decoded row that the target's columns have in another zone; None: there are none.
+pub(super) fn moments(source: &TableVersion, values: &[Value<'_>], target: &TableVersion) -> Option<String> {
+    let field = |(column, value): (&Column, &Value<'_>)| {
+        let fit = ColumnFit::new(column, &target.columns[target.column(&column.name)?]);
+        let mut literal = String::new();
+        fit.changes_zone(value, column).then(|| fit.write_key(&mut literal, value, column))?.ok()?;
+        Some(format!("{},CAST({literal} AS CHAR)", text_literal(&column.name)))
+    };
+    let fields: Vec<String> = source.columns.iter().zip(values).filter_map(field).collect();
+    (!fields.is_empty()).then(|| format!("JSON_OBJECT({})", fields.join(",")))
+}
+
+/// The decoded row as a JSON object of texts, with its [`moments`] as far as the server could read them.
+pub(super) fn object(table: &TableVersion, values: &[Value<'_>], mut moments: Row) -> String {
     let fields: serde_json::Map<String, serde_json::Value> = table
         .columns
         .iter()
         .zip(values)
         .filter(|(column, _)| !column.is_system())
         .map(|(column, value)| {
-            let text = text(value, column).map_or(serde_json::Value::Null, serde_json::Value::String);
-            (column.name.clone(), text)
+            let text = moments.remove(&column.name).flatten().or_else(|| text(value, column));
+            (column.name.clone(), text.into())
         })
         .collect();
     serde_json::Value::Object(fields).to_string()

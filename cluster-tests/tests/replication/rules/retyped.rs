@@ -1,4 +1,4 @@
-//! A row that lost is written again, and its table has other types than it had.
+//! A row that lost is judged or written again, and its table has other types than it had.
 
 use cluster_tests::nodes::wait_equal;
 use cluster_tests::on_both_flavours;
@@ -10,6 +10,7 @@ use crate::rules::operator::replay;
 use crate::rules::support::{Pair, wait_closed};
 
 on_both_flavours! {
+    the_later_moment_wins_while_one_site_has_it_with_a_zone_and_the_other_without
     a_row_that_a_rule_wants_is_converted_for_the_deciding_site_and_never_rounded
     a_row_is_replayed_into_columns_that_were_widened_and_not_into_those_that_read_it_otherwise
 }
@@ -19,6 +20,38 @@ const UUID: &str = "00000000-0000-0000-0000-000000000001";
 /// The newest conflict of the table.
 async fn conflict_of(pair: &Pair, table: &str) -> u64 {
     pair.sh.query(&format!("SELECT MAX(id) FROM weft.conflict WHERE table_name = '{table}'")).await[0]
+}
+
+/// A TIMESTAMP was compared in UTC with a DATETIME in the server's zone: an older row won, at all sites.
+async fn the_later_moment_wins_while_one_site_has_it_with_a_zone_and_the_other_without(flavour: Flavour) {
+    let tables =
+        [("plain", "DATETIME(3)", "TIMESTAMP(3) NULL"), ("zoned", "TIMESTAMP(3) NULL", "DATETIME(3)")];
+    let create = tables.map(|(table, kind, _)| {
+        format!(
+            "CREATE TABLE {table} (id INT PRIMARY KEY, at {kind}); INSERT INTO {table} (id) VALUES (1), (2)"
+        )
+    });
+    let create = format!("{}; SET GLOBAL time_zone = '+05:00'", create.join(";"));
+    let mut pair = Pair::of(flavour, &create, &[], "conflict = 'column'\ncolumn = 'at'").await;
+    let retype = tables.map(|(table, _, kind)| format!("ALTER TABLE {table} MODIFY at {kind}")).join(";");
+    let set = |first: &str, second: &str| {
+        let at = format!("IF(id = 1, '2026-01-02 {first}', '2026-01-02 {second}')");
+        format!("SET time_zone = '+05:00'; UPDATE plain SET at = {at}; UPDATE zoned SET at = {at}")
+    };
+    pair.apart(
+        &[(50, &set("12:00:00", "12:00:00"))],
+        &[(5, &retype), (10, &set("12:00:00.001", "11:59:59.999"))],
+    )
+    .await;
+    pair.deployment.start_all().await;
+    wait_rows(&pair.sh, "SELECT COUNT(*) FROM weft.conflict", &["4"]).await;
+    wait_closed(&pair.sh).await;
+    for (table, ..) in tables {
+        let times = format!("SELECT TIME_FORMAT(at, '%T.%f') FROM shop.{table} ORDER BY id");
+        for server in [&pair.sh, &pair.bj] {
+            wait_rows(server, &times, &["12:00:00.001000", "12:00:00.000000"]).await;
+        }
+    }
 }
 
 /// A UUID was written as its bytes, a moment in another zone, a price rounded: at all sites.

@@ -4,7 +4,7 @@
 use mysql_async::{Error, Value as Sql};
 use weft_core::binlog::value::Value;
 use weft_core::catalog::TableVersion;
-use weft_core::filter::referee::{KeptColumns, Ruling, opens};
+use weft_core::filter::referee::{KeptColumns, Row, Ruling, opens};
 use weft_core::filter::verdict::Verdict;
 use weft_core::sink::answers::is_relayed_answer;
 use weft_core::sink::merge::MergeAccount;
@@ -70,7 +70,8 @@ pub(super) async fn record(
 ) -> Result<(), StepFailure> {
     let (mut rows, mut bytes) = (Vec::new(), 0);
     for record in records {
-        let row = fields(session, record)?;
+        let moments = moments_here(session, record).await?;
+        let row = fields(session, record, moments)?;
         let lengths = row.iter().map(|field| if let Sql::Bytes(text) = field { text.len() } else { 0 });
         let (length, longest) = (lengths.clone().sum::<usize>(), lengths.max().unwrap_or_default());
         let packet = if length > SENT_TOGETHER_BYTES_MAX { longest } else { length };
@@ -117,7 +118,25 @@ async fn insert(conn: &mut Conn, columns: &[&str], rows: &[[Sql; WIDTH]]) -> Res
     conn.exec_drop(statement, params).await
 }
 
-fn fields(session: &mut TargetSession, record: &ConflictRecord) -> Result<[Sql; WIDTH], StepFailure> {
+/// The moments of the incoming row that their columns here have in another zone, as they would have them: a rule compares them
+/// with the local row's. The server is asked only between the `ALTER`s that turn a TIMESTAMP into something else, or the reverse.
+async fn moments_here(session: &mut TargetSession, record: &ConflictRecord) -> Result<Row, StepFailure> {
+    let table = &record.delivery.tables[usize::from(record.table)];
+    let Some(incoming) = record.incoming else { return Ok(Row::new()) };
+    let values = values::decode(&session.options, table, record.delivery.transaction.bytes(incoming))?;
+    let Some(object) = json::moments(table, &values, &session.shapes.proved(&table.name).table) else {
+        return Ok(Row::new());
+    };
+    let rows = session.rows(&format!("SELECT {object}"), "recording conflicts").await?;
+    let text = rows.first().and_then(|row| row.get_opt::<String, _>(0)?.ok());
+    Ok(text.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default())
+}
+
+fn fields(
+    session: &mut TargetSession,
+    record: &ConflictRecord,
+    moments: Row,
+) -> Result<[Sql; WIDTH], StepFailure> {
     let table = &record.delivery.tables[usize::from(record.table)];
     let image = |span| values::decode(&session.options, table, record.delivery.transaction.bytes(span));
     let incoming = record.incoming.map(image).transpose()?;
@@ -172,7 +191,7 @@ fn fields(session: &mut TargetSession, record: &ConflictRecord) -> Result<[Sql; 
         table.name.schema.as_str().into(),
         table.name.table.as_str().into(),
         format!("{:?}", record.key).into(),
-        incoming.map(|values| json::object(table, &values)).into(),
+        incoming.map(|values| json::object(table, &values, moments)).into(),
         local.json.into(),
         record.incoming_version.time.0.into(),
         record.incoming_version.origin.0.into(),
