@@ -78,6 +78,17 @@ pub async fn unknown_types(server: &Server) -> Vec<&'static str> {
     unknown
 }
 
+/// Whether a column of this definition is generated, and has a unique key.
+pub fn is_generated_key(definition: &str) -> bool {
+    definition.contains(" AS (") && definition.contains(" UNIQUE")
+}
+
+/// Whether its updates have no value of [such a key](is_generated_key), so that the table is refused two ways. The flavour
+/// does not tell: `WEFT_MARIADB` may name any version.
+pub async fn leaves_generated_out(server: &Server) -> bool {
+    server.text("SELECT VERSION() REGEXP '^1[1-9][.].*MariaDB'").await == ["1"]
+}
+
 impl TypeColumn {
     const fn only(self, flavour: Flavour) -> TypeColumn {
         TypeColumn { only: Some(flavour), ..self }

@@ -5,7 +5,9 @@ use cluster_tests::nodes::{PATIENCE, run_program, tail};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, has_mysql};
 use cluster_tests::thrift::is_thrifty;
-use cluster_tests::types::{KeyUse, TypeColumn, columns, unknown_types};
+use cluster_tests::types::{
+    KeyUse, TypeColumn, columns, is_generated_key, leaves_generated_out, unknown_types,
+};
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
@@ -189,11 +191,8 @@ async fn all_go_there_and_back(flavours: [Flavour; 2], mut tables: Vec<Table>) {
     let mut pair = Pair::bare(flavours, BOTH_WAYS).await;
     let unknown = unknown_types(&pair.sh).await;
     tables.retain(|table| !unknown.iter().any(|kind| table.column.definition.starts_with(kind)));
-    // Updates there have no value of such a key's: two ways `weft check` refuses it.
-    if pair.sh.text("SELECT VERSION() REGEXP '^1[1-9][.].*MariaDB'").await == ["1"] {
-        let in_unique_key =
-            |definition: &str| definition.contains(" AS (") && definition.ends_with(" UNIQUE");
-        tables.retain(|table| !in_unique_key(table.column.definition));
+    if leaves_generated_out(&pair.sh).await {
+        tables.retain(|table| !is_generated_key(table.column.definition));
     }
     futures::join!(create_all(&pair.sh, &tables, false), create_all(&pair.bj, &tables, true));
     pair.deployment.start_all().await;

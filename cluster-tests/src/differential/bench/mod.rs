@@ -26,7 +26,7 @@ use super::case::{Case, CaseDirection, CaseRows, Channel, LeftOut, Side, Victim}
 use super::report::Difference;
 use crate::nodes::{Deployment, PATIENCE, tail};
 use crate::servers::{Flavour, Server, ServerOptions, kill_sessions};
-use crate::types::unknown_types;
+use crate::types::{is_generated_key, leaves_generated_out, unknown_types};
 use crate::wait::wait_until;
 
 const SESSION: &str = "SET NAMES utf8mb4; SET sql_mode = 'ALLOW_INVALID_DATES', innodb_lock_wait_timeout = 2";
@@ -43,6 +43,8 @@ pub struct Bench {
     channels: Vec<Channel>,
     /// Of one of the servers.
     unknown_types: Vec<&'static str>,
+    /// One of the servers does.
+    leaves_generated_out: bool,
     /// Cases that ran.
     runs: u32,
     /// Those of them with vast values.
@@ -106,6 +108,7 @@ impl Bench {
         let options = |side: &Side| ServerOptions::of(flavours[*side as usize % 2], 11 + *side as u32);
         let servers = join_all(sides.iter().map(options).map(Server::start)).await;
         let unknown_types = join_all(servers.iter().map(unknown_types)).await.concat();
+        let leaves_generated_out = join_all(servers.iter().map(leaves_generated_out)).await.contains(&true);
         let conns = join_all(servers.iter().map(|server| set_up(server, channels))).await;
         let names: Vec<&str> = sides.iter().map(|side| side.name()).collect();
         let toml: String = channels.iter().map(|channel| channel.toml()).collect();
@@ -121,6 +124,7 @@ impl Bench {
             servers,
             channels: channels.to_vec(),
             unknown_types,
+            leaves_generated_out,
             runs: 0,
             vast_runs: 0,
             fences: 0,
@@ -157,14 +161,17 @@ impl Bench {
         self.runs >= 250 || self.vast_runs >= 10
     }
 
-    /// Whether the servers have all types of the case.
+    /// Whether the servers have all types of the case, and log all its keys.
     pub fn can_run(&self, case: &Case) -> bool {
         let columns = case.tables.iter().flat_map(|table| &table.columns).map(|column| &column.definition);
         let later = case.phases.iter().flat_map(|phase| &phase.ddl).filter_map(|ddl| match &ddl.change {
             TableChange::Modify(_, definition) => Some(definition),
             _ => None,
         });
-        !columns.chain(later).any(|kind| self.unknown_types.iter().any(|unknown| kind.starts_with(unknown)))
+        let is_unknown = |kind: &str| self.unknown_types.iter().any(|unknown| kind.starts_with(unknown));
+        !columns
+            .chain(later)
+            .any(|kind| is_unknown(kind) || self.leaves_generated_out && is_generated_key(kind))
     }
 
     /// Runs a case on fresh tables.

@@ -39,9 +39,7 @@ fn pool(flavours: [Flavour; 2], keyed: bool) -> Vec<&'static types::TypeColumn> 
         |of: &types::TypeColumn| across && (of.definition == "JSON" || of.values.contains(&"-0e0"));
     // Two ways such a table is refused there.
     let unlogged_key = |of: &types::TypeColumn| {
-        flavours.contains(&Flavour::MariaDb11)
-            && of.definition.contains(" AS (")
-            && of.definition.contains("UNIQUE")
+        flavours.contains(&Flavour::MariaDb11) && types::is_generated_key(of.definition)
     };
     types::columns(flavours)
         .map(|(_, column)| column)
