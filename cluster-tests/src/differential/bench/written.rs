@@ -4,8 +4,8 @@
 use mysql_async::prelude::Queryable;
 
 use super::{Bench, Run};
-use crate::differential::case::Side;
 use crate::differential::case::schema::{TableChange, VAST};
+use crate::differential::case::{Case, Side};
 use crate::differential::report::Difference;
 
 impl Bench {
@@ -28,7 +28,11 @@ impl Bench {
         };
         for (at, column) in table.columns.iter().enumerate().skip(2) {
             let is_other = table.primary_key.contains(&at) || column.name == VAST;
-            if is_other || !column.in_phase(last, out) || keeps_its_type(at) {
+            if is_other
+                || !column.in_phase(last, out)
+                || keeps_its_type(at)
+                || gets_stray_writes(case, at, last)
+            {
                 continue;
             }
             let (name, written) = (column.name_in(last), column.values_in(last).join(", "));
@@ -49,4 +53,17 @@ impl Bench {
         }
         Ok(())
     }
+}
+
+/// Whether the channel may give the column its name at a side that still writes to the one that had it before.
+fn gets_stray_writes(case: &Case, at: usize, last: usize) -> bool {
+    let columns = &case.tables[0].columns;
+    let is_apart = |phase: &usize| case.phases[*phase].early < case.phases[*phase].order.len();
+    let takes_a_name = |phase: usize| {
+        let others = columns.iter().enumerate().filter(|(other, _)| *other != at);
+        let mut there_before = others.filter(|(_, other)| other.phases.contains(&(phase - 1)));
+        columns[at].phases.contains(&phase)
+            && there_before.any(|(_, other)| other.name_in(phase - 1) == columns[at].name_in(phase))
+    };
+    case.channel.replicates_ddl() && (1..=last).filter(is_apart).any(takes_a_name)
 }
