@@ -29,6 +29,18 @@ impl<'a> SqlType<'a> {
         matches!(self.name, "enum" | "set")
     }
 
+    /// How many of one byte each a column of texts holds.
+    pub fn characters(&self) -> Option<usize> {
+        match self.name {
+            "char" | "varchar" => self.number(0),
+            "tinytext" => Some(0xFF),
+            "text" => Some(0xFFFF),
+            "mediumtext" => Some(0xFF_FFFF),
+            "longtext" => Some(usize::MAX),
+            _ => None,
+        }
+    }
+
     /// The labels of an ENUM or SET, in order; empty for other types.
     pub fn labels(&self) -> Vec<String> {
         let mut labels = Vec::new();

@@ -101,11 +101,9 @@ impl ColumnFit {
             "datetime" => time(true, false),
             "timestamp" => time(true, true),
             "enum" | "set" => Keeps::Labels(kind.labels()),
-            "char" | "varchar" => Keeps::Text(kind.number(0).unwrap_or(0)),
-            "tinytext" => Keeps::Text(0xFF),
-            "text" => Keeps::Text(0xFFFF),
-            "mediumtext" => Keeps::Text(0xFF_FFFF),
-            "longtext" => Keeps::Text(usize::MAX),
+            "char" | "varchar" | "tinytext" | "text" | "mediumtext" | "longtext" => {
+                Keeps::Text(kind.characters().unwrap_or(0))
+            }
             _ => Keeps::All,
         };
         let to_come = ColumnHistory::told(source).1.retyped_to.filter(|name| name != kind.name);

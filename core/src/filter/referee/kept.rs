@@ -80,19 +80,7 @@ fn reads_alike(then: &str, now: &str) -> bool {
         ("enum", "enum") | ("set", "set") => now.labels().starts_with(&then.labels()),
         (from, to) if is_bytes(to) => is_bytes(from) || from == "binary",
         (from, "char") if from != "char" => false,
-        _ => characters(&then).zip(characters(&now)).is_some_and(|(then, now)| now >= then),
-    }
-}
-
-/// How many of one byte each a column of texts holds.
-fn characters(kind: &SqlType<'_>) -> Option<usize> {
-    match kind.name {
-        "char" | "varchar" => kind.number(0),
-        "tinytext" => Some(0xFF),
-        "text" => Some(0xFFFF),
-        "mediumtext" => Some(0xFF_FFFF),
-        "longtext" => Some(usize::MAX),
-        _ => None,
+        _ => then.characters().zip(now.characters()).is_some_and(|(then, now)| now >= then),
     }
 }
 
