@@ -32,6 +32,11 @@ pub fn answered(row: KeyHash, by: InstanceId) -> KeyHash {
     KeyHash(about(row, 2 + u64::from(by.0)))
 }
 
+/// The key that has the version with which a [verdict](crate::filter::referee) wrote the row last.
+pub fn last_verdict(row: KeyHash) -> KeyHash {
+    KeyHash(about(row, u64::MAX))
+}
+
 /// For a key that says something of a row, as those of [its columns](crate::ledger::columns) do.
 pub(crate) fn about(row: KeyHash, what: u64) -> u128 {
     let mut bytes = [0; 24];

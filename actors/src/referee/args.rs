@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 use weft_core::filter::referee::Rule;
-use weft_core::instance::InstanceId;
 
 use super::metrics::RefereeMetrics;
 use super::ports::{Arbiter, Docket};
@@ -15,7 +14,6 @@ use crate::binlog::ledger::SharedLedger;
 pub struct RefereeArgs {
     /// Full name of the instance that decides.
     pub instance: String,
-    pub id: InstanceId,
     pub docket: Arc<dyn Docket>,
     /// Of the same instance.
     pub ledger: Arc<SharedLedger>,

@@ -5,7 +5,8 @@ use std::time::Duration;
 use weft_core::filter::referee::{
     Answers, Case, Close, Contest, Hearing, PureRule, Rule, Ruled, Ruling, WebhookAnswer, Why, hear,
 };
-use weft_core::key_hash::KeyHash;
+use weft_core::key_hash::{KeyHash, last_verdict};
+use weft_core::ledger::LedgerView;
 use weft_core::sink::answers::stands_for;
 use weft_core::version::Version;
 
@@ -49,10 +50,7 @@ pub async fn hear_case(
             held.release().await;
             return Ok(Heard::Later);
         }
-        let entries = held.entries().await?;
-        let newest = args.ledger.newest(&case.key);
-        let written = newest.map(|newest| stands_for(case.key, newest, &*args.ledger.read()));
-        let facts = Case { decider: args.id, newest: written, row: held.row(), entries };
+        let (facts, newest) = facts_of(&args.ledger, case.key, &mut *held).await?;
         let hearing = if held.fits() {
             hear(&facts, &channel.rule, answers)
         } else {
@@ -73,6 +71,20 @@ pub async fn hear_case(
         }
     }
     Ok(Heard::Later)
+}
+
+/// What is known of a row that is held, and its version. The ledger has passed the hold's position.
+pub(super) async fn facts_of(
+    ledger: &SharedLedger,
+    key: KeyHash,
+    held: &mut dyn RowHold,
+) -> Result<(Case, Option<Version>), TargetError> {
+    let entries = held.entries().await?;
+    let ledger = ledger.read();
+    let newest = ledger.newest(&key);
+    let written = newest.map(|newest| stands_for(key, newest, &*ledger));
+    let last_verdict = ledger.newest(&last_verdict(key));
+    Ok((Case { entries, newest: written, last_verdict, row: held.row() }, newest))
 }
 
 /// Writes, looks once more, and commits.

@@ -3,11 +3,9 @@
 //! It is done as a referee does it: an ordinary change of the instance, which is newer than everything known of its
 //! key, and so wins at all sites.
 
-use weft_core::filter::referee::{Case, Objection, Why};
-use weft_core::instance::InstanceId;
-use weft_core::sink::answers::stands_for;
+use weft_core::filter::referee::{Objection, Why};
 
-use super::hearing::{FENCE_TIMEOUT, commit_unless_changed};
+use super::hearing::{FENCE_TIMEOUT, commit_unless_changed, facts_of};
 use super::ports::Docket;
 use crate::binlog::ledger::SharedLedger;
 use crate::ports::TargetError;
@@ -32,16 +30,11 @@ pub enum ReplayError {
     Target(#[from] TargetError),
 }
 
-/// Writes the row that lost conflict `id` of the instance `of`, whose ledger this is.
+/// Writes the row that lost conflict `id` of the instance whose ledger this is.
 ///
 /// # Errors
 /// Why it was not written.
-pub async fn replay(
-    docket: &dyn Docket,
-    ledger: &SharedLedger,
-    of: InstanceId,
-    id: u64,
-) -> Result<(), ReplayError> {
+pub async fn replay(docket: &dyn Docket, ledger: &SharedLedger, id: u64) -> Result<(), ReplayError> {
     let case = docket.recorded(id).await?.ok_or(ReplayError::NotKept)?;
     for _ in 0..TRIES_MAX {
         let mut held = docket.hold(&case).await?;
@@ -53,9 +46,7 @@ pub async fn replay(
             held.release().await;
             continue;
         }
-        let newest = ledger.newest(&case.key);
-        let written = newest.map(|newest| stands_for(case.key, newest, &*ledger.read()));
-        let facts = Case { decider: of, newest: written, row: held.row(), entries: held.entries().await? };
+        let (facts, newest) = facts_of(ledger, case.key, &mut *held).await?;
         let ruled = match facts.replay(id) {
             Ok(ruled) => ruled,
             Err(objection) => {

@@ -59,7 +59,6 @@ async fn a_conflict_does_not_wait_at_a_referee_that_has_ended() {
     let _recording = ::metrics::set_default_local_recorder(&recorder);
     let args = RefereeArgs {
         instance: "sh.main".to_owned(),
-        id: InstanceId(1),
         docket: Arc::new(Waiting),
         ledger: Arc::new(SharedLedger::new(Ledger::default())),
         rules: BTreeMap::new(),
@@ -205,7 +204,6 @@ async fn hearings_and_questions(ledger: Arc<SharedLedger>, refusals: usize) -> (
     let rule = Rule::Webhook { fallback: PureRule::LastWriteWins };
     let args = RefereeArgs {
         instance: "sh.main".to_owned(),
-        id: InstanceId(1),
         docket: Arc::new(Crowded { ruling: Ruling::Open, refusals, hearings: hearings.clone() }),
         ledger,
         rules: BTreeMap::from([("orders".to_owned(), ChannelRule { rule, asking: Some(asking) })]),
@@ -243,6 +241,6 @@ async fn a_later_write_ends_a_conflict_unasked_and_a_kept_value_does_not() {
 async fn a_later_write_forbids_a_replay_and_a_kept_value_does_not() {
     let docket = Crowded { ruling: Ruling::Upheld, refusals: 0, hearings: Arc::default() };
     let [written, answered] = written_and_answered();
-    assert_eq!(replay(&docket, &written, InstanceId(1), 1).await, Err(Objection::Changed.into()));
-    assert_eq!(replay(&docket, &answered, InstanceId(1), 1).await, Ok(()));
+    assert_eq!(replay(&docket, &written, 1).await, Err(Objection::Changed.into()));
+    assert_eq!(replay(&docket, &answered, 1).await, Ok(()));
 }

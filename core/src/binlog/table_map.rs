@@ -173,7 +173,7 @@ impl<'a> TableMap<'a> {
     }
 
     /// The columns as far as images of them can be measured: types and metadata only.
-    pub(super) fn bare_columns(&self) -> Result<Vec<Column>, TableMapError> {
+    pub(crate) fn bare_columns(&self) -> Result<Vec<Column>, TableMapError> {
         let bare = |(index, &(type_code, meta)): (usize, &(u8, u16))| {
             column(index, type_code, meta, true, &Metadata::default(), None)
         };

@@ -14,7 +14,7 @@ use crate::version::Version;
 pub(super) struct FirstPass {
     naming: Naming,
     max_known: Option<Micros>,
-    /// The last chunk that has rows or marks.
+    /// The last chunk that has rows, marks, or a verdict of an earlier row.
     last: Option<u32>,
 }
 
@@ -26,11 +26,11 @@ impl FirstPass {
         memory: &impl CaptureMemory,
         effects: &mut EffectQueue,
     ) {
-        let Scanned { rows, marks, passing, .. } = scanned;
+        let Scanned { rows, marks, passing, overturned, .. } = scanned;
         passing.into_iter().for_each(|mark| effects.push(CaptureEffect::MarkSeen(mark)));
         self.max_known =
             self.max_known.max(stamp::max_known(&rows, &marks, &mut self.naming, &*memory.ledger()));
-        if !marks.is_empty() || !rows.rows.is_empty() {
+        if !marks.is_empty() || !rows.rows.is_empty() || self.last.is_some() && !overturned.is_empty() {
             self.last = Some(index);
         }
     }
@@ -79,7 +79,7 @@ impl SecondPass {
         memory: &impl CaptureMemory,
         effects: &mut EffectQueue,
     ) {
-        let Scanned { mut rows, raw, marks, merged, fed, .. } = scanned;
+        let Scanned { mut rows, raw, marks, overturned, merged, fed, .. } = scanned;
         let count = rows.rows.len() as u32;
         {
             let mut ledger = memory.ledger_mut();
@@ -91,6 +91,7 @@ impl SecondPass {
                 self.local,
                 (&merged, &raw),
             );
+            stamp::note_verdicts(&mut rows, &overturned, &mut ledger, self.local);
             stamp::drop_copied(&mut rows, self.local, &fed);
             if index == self.last {
                 stamp::finish(&mut rows, &mut self.naming, &mut ledger);

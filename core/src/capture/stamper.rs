@@ -72,7 +72,7 @@ impl Stamper {
         memory: &impl CaptureMemory,
         effects: &mut EffectQueue,
     ) {
-        let Scanned { mut rows, raw, marks, passing, heartbeat, merged, fed } = scanned;
+        let Scanned { mut rows, raw, marks, passing, heartbeat, overturned, merged, fed } = scanned;
         passing.into_iter().for_each(|mark| effects.push(CaptureEffect::MarkSeen(mark)));
         let max_known = |ledger: &Ledger| stamp::max_known(&rows, &marks, &mut Naming::default(), ledger);
         let time = self.time(head, max_known, memory, effects);
@@ -80,6 +80,7 @@ impl Stamper {
             let (mut naming, mut ledger) = (Naming::default(), memory.ledger_mut());
             let local = Version::new(time.time, self.origin);
             stamp::stamp_merging(&mut rows, &marks, &mut naming, &mut ledger, local, (&merged, &raw));
+            stamp::note_verdicts(&mut rows, &overturned, &mut ledger, local);
             stamp::drop_copied(&mut rows, local, &fed);
             stamp::finish(&mut rows, &mut naming, &mut ledger);
             if let Some(written) = heartbeat {

@@ -14,6 +14,7 @@
 //! - All other rows are local changes: one version for all of them, whose time is the commit time (on MariaDB, the last write's),
 //!   raised above every version that the ledger knows of any of their keys. Where the instance merges their table, the
 //!   [`columns`] that they wrote get it as well; those of foreign rows are named by the marks.
+//! - A local change that a rule or an operator has made of the row that lost a conflict is [noted](note_verdicts) as such.
 //!
 //! Whoever stamps also tells the ledger of heartbeats that come by, and that it has reached the
 //! transaction's SCN, also where the transaction holds no rows: [`Ledger::note_heartbeat`],
@@ -29,6 +30,7 @@ mod present;
 pub mod scan;
 mod time;
 mod undo;
+mod verdicts;
 
 #[cfg(test)]
 mod tests;
@@ -45,6 +47,8 @@ pub use passing::{Passing, ScanError};
 pub use scan::{Resolved, Scanned, Scanner, UNSTAMPED};
 pub use time::{ClockQuestion, StampTime, heartbeat_time, max_known, stamp_time};
 pub use undo::Undo;
+pub(crate) use verdicts::OVERTURNED;
+pub use verdicts::note_verdicts;
 
 use crate::instance::InstanceId;
 use crate::key_hash::KeyHash;

@@ -1,7 +1,7 @@
 //! The first step of stamping: from canonical events to the rows of a transaction, without versions.
 //!
 //! Every later stage works on what is found here; nobody walks the events again. Rows of the
-//! server's and Weft's own tables are left out, but what the mark and the heartbeat say is kept.
+//! server's and Weft's own tables are left out, but what the mark, the heartbeat and the conflict log say is kept.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,6 +15,7 @@ use super::carried::{self, CarriedChange};
 use super::fed::{FedIndexes, FedScan};
 use super::own::{OwnRow, OwnTable};
 use super::present::PresentRows;
+use super::verdicts::ConflictLog;
 use super::{MergedTables, PlacedMark};
 use crate::binlog::event::{EventHeader, EventType, HEADER_BYTES};
 use crate::binlog::format::Format;
@@ -67,6 +68,8 @@ pub struct Scanned {
     pub passing: Vec<Passing>,
     /// The instance's own heartbeat, if it is in the transaction.
     pub heartbeat: Option<Micros>,
+    /// The keys of the rows whose conflicts it closes as overturned.
+    pub overturned: Vec<KeyHash>,
     pub merged: MergedTables,
     /// The tables that feeds have, as indexes into `rows.tables`.
     pub fed: FedIndexes,
@@ -145,12 +148,13 @@ impl Scanner {
             marks: Vec::new(),
             passing: Vec::new(),
             heartbeat: None,
+            overturned: Vec::new(),
             versions: SmallVec::new(),
         };
         let statement_bytes = query::leading(events).map_or(0, <[u8]>::len);
         scan.events(&events[statement_bytes..], statement_bytes, format)?;
         let raw = scan.append_carried(events)?;
-        let Scan { mut rows, marks, passing, heartbeat, versions, .. } = scan;
+        let Scan { mut rows, marks, passing, heartbeat, overturned, versions, .. } = scan;
         let mut merged = MergedTables::default();
         for ((index, used), version) in
             (0..).zip(&rows.tables).zip(versions).filter(|_| !self.merges.is_empty())
@@ -161,7 +165,7 @@ impl Scanner {
             }
         }
         let fed = self.fed.take(&mut rows);
-        Ok(Scanned { rows, raw, marks, passing, heartbeat, merged, fed })
+        Ok(Scanned { rows, raw, marks, passing, heartbeat, overturned, merged, fed })
     }
 }
 
@@ -174,6 +178,7 @@ enum Mapped {
         version: Arc<TableVersion>,
     },
     Own(Box<OwnTable>),
+    Conflicts(ConflictLog),
     /// Of the server, or of Weft but silent, or not wanted.
     PassedOver,
 }
@@ -202,6 +207,7 @@ struct Scan<'a, 'r> {
     marks: Vec<PlacedMark>,
     passing: Vec<Passing>,
     heartbeat: Option<Micros>,
+    overturned: Vec<KeyHash>,
     /// Parallel to `rows.tables`.
     versions: SmallVec<[Arc<TableVersion>; 2]>,
 }
@@ -231,7 +237,7 @@ impl Scan<'_, '_> {
         let mapped = if let Some(own) = OwnTable::of(&map)? {
             Mapped::Own(Box::new(own))
         } else if map.is_internal() {
-            Mapped::PassedOver
+            ConflictLog::of(&map).map_or(Mapped::PassedOver, Mapped::Conflicts)
         } else {
             match (self.resolve)(&map) {
                 Resolved::Wanted(id, version) if version.columns.len() == map.column_count() => {
@@ -306,6 +312,7 @@ impl Scan<'_, '_> {
                     }
                 }
             }
+            Some(Mapped::Conflicts(log)) => self.overturned.extend(log.overturned(&rows, event)),
             Some(Mapped::PassedOver) => {}
             // The server's dummy event at a statement's end names no table and has no rows.
             None if rows.rows_at == event.len() => {}

@@ -5,6 +5,7 @@ use crate::binlog::format::tests::mariadb;
 use crate::catalog::{Column, ForeignKey, UniqueKey};
 use crate::flavour::Flavour;
 use crate::key::KeyHasher;
+use crate::key_hash::last_verdict;
 use crate::ledger::{Ledger, LedgerView};
 use crate::mark::{Carried, Eviction, Mark, Named};
 use crate::scn::Scn;
@@ -82,6 +83,20 @@ fn heartbeat_events(instance: &str, written: u64) -> Vec<u8> {
     image.extend([1, 0, b'n']);
     let map = table_map(8, "weft", "heartbeat", &[15, 8, 15], &[8, 2, 0, 1]);
     [map, rows(8, EventType::WriteRowsV1, 3, &[image])].concat()
+}
+
+/// An update of `weft.conflict` up to its `ruling`, with texts for all columns.
+fn ruling_events(row: KeyHash, ruling: &str) -> Vec<u8> {
+    let image = |ruling: &str| {
+        let mut texts = vec![String::new(); 16];
+        (texts[7], texts[15]) = (format!("{row:?}"), ruling.to_owned());
+        let values = texts.iter().flat_map(|text| [text.len() as u8].into_iter().chain(text.bytes()));
+        [0, 0].into_iter().chain(values).collect::<Vec<u8>>()
+    };
+    let mut map = table_map(6, "weft", "conflict", &[15; 16], &[64, 0].repeat(16));
+    map.push(0xff);
+    let body = [&[6, 0, 0, 0, 0, 0, 1, 0, 16][..], &[0xff; 4], &image("open"), &image(ruling)].concat();
+    [event(EventType::TableMap, &map[HEADER_BYTES..]), event(EventType::UpdateRowsV1, &body)].concat()
 }
 
 fn version() -> Arc<TableVersion> {
@@ -193,6 +208,36 @@ fn the_mark_and_the_heartbeat_are_heard_and_their_rows_left_out() {
     assert_eq!(versions, [there, Version::new(Micros(60), HERE)]);
     let other = scan(heartbeat_events("bj.main", 50)).expect("readable");
     assert_eq!(other.heartbeat, None);
+}
+
+#[test]
+fn a_row_is_a_verdict_where_its_transaction_overturns_a_conflict_of_it() {
+    let insert = rows(9, EventType::WriteRowsV1, 2, &[image(1, None), image(2, None), image(3, None)]);
+    // The last one found its row as it wanted it.
+    let closed =
+        [(1, "overturned"), (2, "upheld"), (4, "overturned")].map(|(id, how)| ruling_events(key(id), how));
+    let Scanned { mut rows, overturned, .. } =
+        scan([shop(), insert, closed.concat()].concat()).expect("readable");
+    let (mut ledger, mut follower, local) =
+        (Ledger::default(), Ledger::default(), Version::new(Micros(60), HERE));
+    stamp::stamp(&mut rows, &[], &mut ledger, HERE, local.time);
+    stamp::note_verdicts(&mut rows, &overturned, &mut ledger, local);
+    stamp::record_stamped(&rows, &mut follower);
+    for ledger in [ledger, follower] {
+        assert_eq!(
+            [1, 2, 3, 4].map(|id| ledger.newest(&last_verdict(key(id)))),
+            [Some(local), None, None, None]
+        );
+    }
+}
+
+#[test]
+fn a_conflict_log_that_cannot_be_read_stops_nothing() {
+    let update = rows(6, EventType::UpdateRowsV1, 1, &[vec![0, 1], vec![0, 2]]);
+    for (types, meta) in [(&[1][..], &[][..]), (&[15], &[64, 0]), (&[200], &[]), (&[1, 1], &[])] {
+        let scanned = scan([table_map(6, "weft", "conflict", types, meta), update.clone()].concat());
+        assert_eq!(scanned.map(|scanned| scanned.overturned), Ok(Vec::new()), "{types:?}");
+    }
 }
 
 #[test]

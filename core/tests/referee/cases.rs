@@ -46,8 +46,10 @@ fn met(id: u64, incoming: ConflictingRow, base: Option<Version>, local: Conflict
     }
 }
 
+/// Where a conflict was overturned, its verdict has the time 21.
 fn case(entries: Vec<Entry>, newest: Version, row: Option<Row>) -> Case {
-    Case { decider: InstanceId(D), entries, newest: Some(newest), row }
+    let is_overturned = entries.iter().any(|entry| entry.ruling == Ruling::Overturned);
+    Case { entries, newest: Some(newest), last_verdict: is_overturned.then_some(v(21, D)), row }
 }
 
 fn column() -> Rule {
@@ -137,8 +139,8 @@ fn a_row_that_a_verdict_chose_keeps_the_rank_of_the_site_it_came_from() {
     let late = met(2, side(v(30, B), 4), Some(v(1, D)), side(v(21, D), 9));
     let got = ruled(&case(vec![decided.clone(), late], v(30, B), row(4)), &sites());
     assert_eq!((got.write, rulings(&got)), (Some(2), vec![(2, Ruling::Overturned, Why::SitePriority)]));
-    // Once an application of the deciding site changed the row, it is its own.
-    let late = met(2, side(v(30, B), 4), Some(v(1, D)), side(v(25, D), 6));
+    // Once an application of the deciding site changed the row, it is its own, be it with the same values again.
+    let late = met(2, side(v(30, B), 4), Some(v(1, D)), side(v(25, D), 9));
     let got = ruled(&case(vec![decided, late], v(30, B), row(4)), &sites());
     assert_eq!((got.write, rulings(&got)), (None, vec![(2, Ruling::Upheld, Why::SitePriority)]));
 }

@@ -3,13 +3,28 @@
 mod cases;
 mod model;
 
-use model::{Rules, run};
+use model::{Rules, run, run_apart};
 
 /// Whatever the order of writes, deliveries, hearings, lost answers and crashes: in the end all sites
 /// have the same row, it is the one that the deciding site has, no conflict is open, and there were no
 /// more verdicts than conflicts.
 #[test]
 fn any_interleaving_ends_equal_and_the_verdict_stands() {
+    run_worlds(run, &[Rules::Column, Rules::SitePriority, Rules::Webhook]);
+}
+
+/// Sites that are given the wrong row are equal too.
+#[test]
+fn the_last_write_of_the_first_site_stays_whatever_was_decided_before() {
+    run_worlds(run_apart, &[Rules::SitePriority]);
+}
+
+#[test]
+fn no_verdict_keeps_a_row_that_its_own_site_has_changed_since() {
+    run_worlds(run_apart, &[Rules::Column, Rules::Webhook]);
+}
+
+fn run_worlds(run: fn(u64, usize, Rules) -> usize, rules: &[Rules]) {
     let seeds = match std::env::var("WEFT_SEED") {
         Ok(seed) => {
             let seed: u64 = seed.parse().expect("WEFT_SEED is a number");
@@ -20,9 +35,7 @@ fn any_interleaving_ends_equal_and_the_verdict_stands() {
     let mut overturned = 0;
     for seed in seeds.clone() {
         for sites in [2, 3] {
-            for rules in [Rules::Column, Rules::SitePriority, Rules::Webhook] {
-                overturned += run(seed, sites, rules);
-            }
+            overturned += rules.iter().map(|rules| run(seed, sites, *rules)).sum::<usize>();
         }
     }
     assert!(seeds.end - seeds.start == 1 || overturned > 1_000, "only {overturned} verdicts show nothing");

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 use weft_core::filter::decide::{Action, ConflictRule, decide};
 use weft_core::filter::referee::{
@@ -24,9 +25,8 @@ pub enum Rules {
 }
 
 impl Rules {
-    fn rule(self, sites: usize) -> Rule {
-        // The deciding site, which is the first, comes last.
-        let ranks = (0..sites).map(|site| (id(site), (sites - site) as u32)).collect();
+    fn rule(self, by_rank: &[usize]) -> Rule {
+        let ranks = by_rank.iter().map(|site| id(*site)).zip(0..).collect();
         match self {
             Rules::Column => Rule::Pure(PureRule::Column("n".to_owned())),
             Rules::SitePriority => Rule::Pure(PureRule::SitePriority(ranks)),
@@ -54,7 +54,13 @@ struct Site {
 
 struct World {
     random: StdRng,
+    /// What a failure is told by.
+    name: String,
     rule: Rule,
+    /// The sites, as `site_priority` names them.
+    by_rank: Vec<usize>,
+    /// The record has an incoming row in other words than the deciding server prints it in: a FLOAT's digits, a column more.
+    is_printed_otherwise: bool,
     sites: Vec<Site>,
     /// By sender and receiver.
     queues: BTreeMap<(usize, usize), VecDeque<Change>>,
@@ -64,45 +70,98 @@ struct World {
     asked: Option<Contest>,
     clock: u64,
     verdicts: usize,
+    last_verdict: Option<Version>,
 }
+
+/// What only the record of an incoming row has.
+const DIGITS: &str = "digits";
 
 /// Runs one world to its end; how many verdicts were written.
 pub fn run(seed: u64, sites: usize, rules: Rules) -> usize {
-    let mut world = World {
-        random: StdRng::seed_from_u64(seed),
-        rule: rules.rule(sites),
-        sites: (0..sites).map(|_| Site::default()).collect(),
-        queues: BTreeMap::new(),
-        entries: Vec::new(),
-        answers: Answers::new(),
-        asked: None,
-        clock: 100,
-        verdicts: 0,
-    };
+    let mut world = World::new(seed, sites, rules);
     for _ in 0..world.random.random_range(4..60) {
         world.step();
     }
-    let what = format!("WEFT_SEED={seed}, {sites} sites, {rules:?}");
-    // Every delivery and every hearing that is left; a model that goes on for ever fails here.
-    for round in 0.. {
-        assert!(round < 1_000, "{what}: it does not come to an end");
-        let quiet = world.queues.values().all(VecDeque::is_empty);
-        if quiet && world.entries.iter().all(|entry| entry.ruling != Ruling::Open) {
-            break;
-        }
-        world.deliver();
-        world.answer();
-        world.hear(quiet);
+    world.settle();
+    world.verdicts
+}
+
+/// Runs one whose sites are cut off from each other several times, so that it is known which row is to stay. Rows come again, as
+/// the states of an order do.
+pub fn run_apart(seed: u64, sites: usize, rules: Rules) -> usize {
+    let mut world = World::new(seed, sites, rules);
+    for _ in 0..4 {
+        let last_writes = world.write_apart();
+        world.settle();
+        let stays = &world.sites[0].row;
+        let is_right = match rules {
+            Rules::SitePriority => last_writes.first().is_none_or(|first| first == stays),
+            // Which site's it is hangs on when each of their changes is heard, as their values may fall.
+            Rules::Column | Rules::Webhook => last_writes.is_empty() || last_writes.contains(stays),
+        };
+        assert!(is_right, "{}: {stays:?} stays of {last_writes:?}", world.name);
     }
-    let first = &world.sites[0];
-    for site in &world.sites {
-        assert_eq!((site.newest, &site.row), (first.newest, &first.row), "{what}");
-    }
-    assert!(world.verdicts <= world.entries.len(), "{what}: {} verdicts", world.verdicts);
     world.verdicts
 }
 
 impl World {
+    fn new(seed: u64, sites: usize, rules: Rules) -> World {
+        let mut random = StdRng::seed_from_u64(seed);
+        let mut by_rank: Vec<usize> = (0..sites).collect();
+        by_rank.shuffle(&mut random);
+        World {
+            is_printed_otherwise: random.random(),
+            random,
+            name: format!("WEFT_SEED={seed}, {sites} sites, {rules:?}"),
+            rule: rules.rule(&by_rank),
+            by_rank,
+            sites: (0..sites).map(|_| Site::default()).collect(),
+            queues: BTreeMap::new(),
+            entries: Vec::new(),
+            answers: Answers::new(),
+            asked: None,
+            clock: 100,
+            verdicts: 0,
+            last_verdict: None,
+        }
+    }
+
+    /// Every delivery and every hearing that is left; a model that goes on for ever fails here.
+    fn settle(&mut self) {
+        for round in 0.. {
+            assert!(round < 1_000, "{}: it does not come to an end", self.name);
+            let quiet = self.queues.values().all(VecDeque::is_empty);
+            if quiet && self.entries.iter().all(|entry| entry.ruling != Ruling::Open) {
+                break;
+            }
+            self.deliver();
+            if self.random.random() {
+                self.answer();
+                self.hear(quiet);
+            }
+        }
+        let first = &self.sites[0];
+        for site in &self.sites {
+            assert_eq!((site.newest, &site.row), (first.newest, &first.row), "{}", self.name);
+        }
+        assert!(self.verdicts <= self.entries.len(), "{}: {} verdicts", self.name, self.verdicts);
+    }
+
+    /// Writes at some sites, never a row that another one writes too; the last of each that did, by their rank.
+    fn write_apart(&mut self) -> Vec<Option<Row>> {
+        let row = |n: u8| Some(Row::from([("n".to_owned(), Some(n.to_string()))]));
+        let mut rows: Vec<Option<Row>> = (0..5).map(row).chain([None]).collect();
+        rows.retain(|row| *row != self.sites[0].row);
+        rows.shuffle(&mut self.random);
+        let mut last = BTreeMap::new();
+        for row in rows.into_iter().take(self.random.random_range(2..=5)) {
+            let rank = self.random.random_range(0..self.sites.len());
+            self.write(self.by_rank[rank], row.clone());
+            last.insert(rank, row);
+        }
+        last.into_values().collect()
+    }
+
     fn step(&mut self) {
         match self.random.random_range(0..10) {
             0..4 => {
@@ -155,11 +214,15 @@ impl World {
             decide(ConflictRule::LastWriteWins, change.version, change.base, to.newest, Micros::ZERO);
         if let (Some(verdict), Some(local), 0) = (decision.conflict, to.newest, link.1) {
             let opened = opens(verdict, change.version, Some(local));
+            let mut row = change.row.clone();
+            if let Some(row) = row.as_mut().filter(|_| self.is_printed_otherwise) {
+                row.insert(DIGITS.to_owned(), None);
+            }
             self.entries.push(Entry {
                 id: self.entries.len() as u64 + 1,
                 scn: Scn::ZERO,
                 age_us: 0,
-                incoming: ConflictingRow { version: change.version, row: change.row.clone() },
+                incoming: ConflictingRow { version: change.version, row },
                 base: change.base,
                 local: ConflictingRow { version: local, row: to.row.clone() },
                 verdict,
@@ -188,9 +251,9 @@ impl World {
             self.entries.iter_mut().for_each(|entry| entry.age_us = u64::MAX);
         }
         let case = Case {
-            decider: id(0),
             entries: self.entries.clone(),
             newest: self.sites[0].newest,
+            last_verdict: self.last_verdict,
             row: self.sites[0].row.clone(),
         };
         match hear(&case, &self.rule, &self.answers) {
@@ -203,13 +266,17 @@ impl World {
     fn rule(&mut self, ruled: &Ruled) {
         if let Some(written) = ruled.write {
             let entry = &self.entries[written as usize - 1];
-            let row = match entry.verdict {
+            let mut row = match entry.verdict {
                 weft_core::filter::verdict::Verdict::IncomingWon => entry.local.row.clone(),
                 _ => entry.incoming.row.clone(),
             };
+            if let Some(row) = &mut row {
+                row.remove(DIGITS);
+            }
             // A row that is the same leaves no event, and so no version.
             if row != self.sites[0].row {
                 self.write(0, row);
+                self.last_verdict = self.sites[0].newest;
             }
             self.verdicts += 1;
         }

@@ -191,7 +191,7 @@ async fn write_other(runtime: &Runtime, instance: &str, id: u64) -> Result<(), C
         return Err(refused(format!("{instance}: {why}")));
     };
     let docket = docket(runtime, instance)?.with_history(TargetHistory::of(captured.args.buffer.clone()));
-    let done = replay(&docket, &captured.args.ledger, captured.args.id, id).await;
+    let done = replay(&docket, &captured.args.ledger, id).await;
     done.map_err(|error| refused(format!("conflict {id} of {instance}: {error}")))?;
     tracing::info!(instance, conflict = id, "an operator had the other row written");
     Ok(())

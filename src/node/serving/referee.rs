@@ -39,7 +39,6 @@ fn plan(deployment: &Deployment, here: &LocalInstance) -> Result<Arc<RefereeArgs
     let history = TargetHistory::of(here.captured.args.buffer.clone());
     Ok(Arc::new(RefereeArgs {
         instance: instance.name.clone(),
-        id: instance.id,
         docket: Arc::new(ServerDocket::new(here.servers.clone(), &instance.name).with_history(history)),
         ledger: here.captured.args.ledger.clone(),
         rules,

@@ -11,4 +11,5 @@ mod operator;
 mod printed;
 mod retyped;
 mod support;
+mod verdicts;
 mod webhook;

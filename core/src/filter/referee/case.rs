@@ -8,8 +8,8 @@ use super::Row;
 use super::rule::{Claim, Contest, Rule, Winner};
 use crate::filter::referee::why::Why;
 use crate::filter::verdict::Verdict;
-use crate::instance::InstanceId;
 use crate::scn::Scn;
+use crate::stamp::OVERTURNED;
 use crate::version::Version;
 
 /// How long a conflict waits, in microseconds, for a change that its incoming change was made upon and
@@ -84,7 +84,7 @@ impl Ruling {
             Ruling::None => "",
             Ruling::Open => "open",
             Ruling::Upheld => "upheld",
-            Ruling::Overturned => "overturned",
+            Ruling::Overturned => OVERTURNED,
             Ruling::Superseded => "superseded",
             Ruling::Abandoned => "abandoned",
         }
@@ -100,12 +100,12 @@ impl Ruling {
 /// All that is on record of one key, and what is in the table, read while the row is held.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Case {
-    /// The instance that decides.
-    pub decider: InstanceId,
     /// By rising id; closed ones too, as far back as they are kept.
     pub entries: Vec<Entry>,
     /// The ledger's newest version of the key, or what that [stands for](crate::sink::answers::stands_for); None: not changed within the conflict window.
     pub newest: Option<Version>,
+    /// The version with which a verdict wrote the row last; None: none did within the conflict window.
+    pub last_verdict: Option<Version>,
     /// The row; None: there is none.
     pub row: Option<Row>,
 }

@@ -73,7 +73,7 @@ mod tests {
             ruling: Ruling::None,
             stands_for: None,
         };
-        Case { decider: InstanceId(1), entries: vec![entry], newest: Some(at(20, 2)), row: row("new") }
+        Case { entries: vec![entry], newest: Some(at(20, 2)), last_verdict: None, row: row("new") }
     }
 
     #[test]

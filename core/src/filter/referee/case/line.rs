@@ -2,8 +2,8 @@
 //!
 //! Changes of one origin follow each other. A change follows its base, and what that followed. Where
 //! a verdict wrote a row again, the deciding instance's version of it stands for the change that the
-//! row came with, known by the row itself: no record has to learn which version the verdict got, so a
-//! crash behind its commit loses nothing.
+//! row came with. Which version that is the ledger has [from the binlog](crate::stamp::note_verdicts), so
+//! a crash behind the verdict's commit loses nothing.
 
 use super::{Case, Entry, Ruling};
 use crate::filter::referee::Row;
@@ -13,16 +13,15 @@ use crate::version::Version;
 impl Case {
     /// A side of an entry, or the row in the table, as a claim.
     pub(super) fn claim(&self, version: Version, row: Option<&Row>) -> Claim {
-        Claim { version, stands_for: self.stands_for(version, row), row: row.cloned() }
+        Claim { version, stands_for: self.stands_for(version), row: row.cloned() }
     }
 
-    fn stands_for(&self, version: Version, row: Option<&Row>) -> Version {
-        if version.origin != self.decider {
+    fn stands_for(&self, version: Version) -> Version {
+        if Some(version) != self.last_verdict {
             return version;
         }
         let last = self.entries.iter().rev().find(|entry| entry.ruling == Ruling::Overturned);
-        let written = last.filter(|entry| entry.loser().row.as_ref() == row);
-        written.and_then(|entry| entry.stands_for).unwrap_or(version)
+        last.and_then(|entry| entry.stands_for).unwrap_or(version)
     }
 
     /// Whether `later` was made by someone who had `earlier` before him.

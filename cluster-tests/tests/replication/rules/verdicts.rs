@@ -1,0 +1,54 @@
+//! A row that a verdict has written meets the next change. It is told from an application's by the binlog, not by its values.
+
+use cluster_tests::on_both_flavours;
+use cluster_tests::servers::Flavour;
+
+use crate::copy::weft;
+use crate::pair::wait_rows;
+use crate::rules::support::{BJ, Pair, SH};
+
+on_both_flavours! {
+    the_first_site_wins_again_with_a_row_that_a_verdict_gave_it_before
+    a_change_upon_the_row_that_a_verdict_chose_stays_however_that_is_printed
+}
+
+/// The application's write was taken for the verdict of long ago, which the other site had seen: so that one won.
+async fn the_first_site_wins_again_with_a_row_that_a_verdict_gave_it_before(flavour: Flavour) {
+    let create = "CREATE TABLE t (id INT PRIMARY KEY, state VARCHAR(20))";
+    let rule = "conflict = 'site-priority'\nsite_priority = ['sh', 'bj']";
+    let mut pair = Pair::of(flavour, create, &["shop.t"], rule).await;
+    let rows = "SELECT CONCAT(id, ' ', state) FROM shop.t ORDER BY id";
+    for ruled in ["2", "4"] {
+        pair.sh.execute("REPLACE INTO shop.t VALUES (1, 'open'), (2, 'open')").await;
+        wait_rows(&pair.bj, rows, &["1 open", "2 open"]).await;
+        let at_sh = "UPDATE t SET state = 'blocked' WHERE id = 1; DELETE FROM t WHERE id = 2";
+        pair.apart(&[(110, at_sh)], &[(120, "UPDATE t SET state = 'paid'")]).await;
+        pair.deployment.start_all().await;
+        wait_rows(&pair.sh, "SELECT COUNT(ruled_by) FROM weft.conflict", &[ruled]).await;
+        pair.settled().await;
+        assert_eq!(pair.bj.text(rows).await, ["1 blocked"], "{:?}", pair.rulings().await);
+    }
+}
+
+/// The record has all digits of a FLOAT, and the server prints six. The verdict was taken for an application's write then, and
+/// beat what bj had made of that very row: a deleted row came back, a paid one was open again.
+async fn a_change_upon_the_row_that_a_verdict_chose_stays_however_that_is_printed(flavour: Flavour) {
+    let create = "CREATE TABLE t (id INT PRIMARY KEY, n INT, state VARCHAR(20), latitude FLOAT, note LONGBLOB); \
+                  INSERT INTO t (id) VALUES (1), (2), (3)";
+    let mut pair = Pair::of(flavour, create, &["shop.t"], "conflict = 'column'\ncolumn = 'n'").await;
+    weft(&pair.deployment, "channel pause orders --to bj.main", 0).await;
+    // The verdict of the last row is captured in parts.
+    let first = "UPDATE t SET n = 9, state = 'open', latitude = 31.230416, note = IF(id = 3, REPEAT('x', 2 << 20), NULL)";
+    pair.apart(&[(50, "UPDATE t SET n = 5")], &[(10, first)]).await;
+    [SH, BJ].into_iter().for_each(|site| pair.deployment.start(site));
+    let ruled = "SELECT COUNT(ruled_by) FROM weft.conflict";
+    wait_rows(&pair.sh, ruled, &["3"]).await;
+    pair.bj
+        .execute("UPDATE shop.t SET n = 8, state = 'paid' WHERE id = 1; DELETE FROM shop.t WHERE id > 1")
+        .await;
+    wait_rows(&pair.sh, ruled, &["6"]).await;
+    weft(&pair.deployment, "channel resume orders --to bj.main", 0).await;
+    pair.settled().await;
+    let rows = pair.bj.text("SELECT CONCAT(id, ' ', state) FROM shop.t ORDER BY id").await;
+    assert_eq!(rows, ["1 paid"], "{:?}", pair.rulings().await);
+}
