@@ -161,6 +161,7 @@ fn decide(rule: ConflictRule, units: Vec<Unit>, ledger: &Ledger) {
         source: SOURCE,
         target: TARGET,
         began_apart: false,
+        decides: false,
         merging: Merging::No,
         passes_on: false,
         row_events,

@@ -37,6 +37,12 @@ pub fn last_verdict(row: KeyHash) -> KeyHash {
     KeyHash(about(row, u64::MAX))
 }
 
+/// The key that has the version of the instance's last change of the row that is known to be
+/// [overwritten](crate::filter::referee::made_upon).
+pub fn overwritten(row: KeyHash, of: InstanceId) -> KeyHash {
+    KeyHash(about(row, 1 << 33 | u64::from(of.0)))
+}
+
 /// For a key that says something of a row, as those of [its columns](crate::ledger::columns) do.
 pub(crate) fn about(row: KeyHash, what: u64) -> u128 {
     let mut bytes = [0; 24];

@@ -176,6 +176,7 @@ pub(super) fn args_pulling(
             source: InstanceId(1),
             target: InstanceId(2),
             began_apart: false,
+            decides: false,
             merging: Merging::No,
             passes_on: false,
             row_events,

@@ -127,6 +127,7 @@ async fn start(
             source: InstanceId(1),
             target: InstanceId(2),
             began_apart: false,
+            decides: false,
             merging: Merging::No,
             passes_on: false,
             row_events,

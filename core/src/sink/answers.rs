@@ -91,7 +91,7 @@ fn answer_to(change: Version, target: InstanceId) -> Version {
     if change.origin == target { change } else { change.least_above(target) }
 }
 
-fn by_version(keys: impl Iterator<Item = (KeyHash, Version)>) -> Vec<Named> {
+pub(super) fn by_version(keys: impl Iterator<Item = (KeyHash, Version)>) -> Vec<Named> {
     let mut named: BTreeMap<Version, Vec<KeyHash>> = BTreeMap::new();
     keys.for_each(|(key, version)| named.entry(version).or_default().push(key));
     named.into_iter().map(|(version, keys)| Named { version, keys }).collect()

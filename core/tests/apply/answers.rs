@@ -5,14 +5,14 @@ use std::sync::Arc;
 use weft_core::delivery::Delivery;
 use weft_core::filter::verdict::Verdict::{IncomingWon, LocalWon};
 use weft_core::instance::InstanceId;
-use weft_core::key_hash::answered;
+use weft_core::key_hash::{answered, overwritten};
 use weft_core::sink::answers::stands_for;
 use weft_core::sink::step::{Overwritten, RowWrite, WriteOp};
 use weft_core::time::Micros;
 use weft_core::transaction::{Body, SilentKey, Span};
 use weft_core::version::Version;
 
-use crate::paths::{local, lww, relaying, update};
+use crate::paths::{deciding, local, lww, relaying, update};
 use crate::script::Script;
 use crate::support::{SOURCE, key, version};
 
@@ -100,6 +100,26 @@ fn the_ledger_learns_of_an_answer_that_is_applied_and_of_no_other() {
             named.find(|named| named.keys == [answered(key(1), SOURCE)]).map(|named| named.version),
             learnt
         );
+    }
+}
+
+#[test]
+fn a_deciding_ledger_learns_what_a_write_was_made_upon_and_not_what_an_answer_was() {
+    let write = || update(10, 1, 8, Some(third(5)));
+    for (case, batch, here, is_learnt) in [
+        ("over nothing", deciding(&[write()]), None, true),
+        ("over its own site's", deciding(&[write()]), Some(version(2)), true),
+        ("too late", deciding(&[write()]), Some(local(9)), true),
+        ("over its base", deciding(&[write()]), Some(third(5)), false),
+        ("again", deciding(&[write()]), Some(version(8)), false),
+        ("an answer", deciding(&[answer(third(5))]), Some(local(3)), false),
+        ("where nobody decides", lww(&[write()]), None, false),
+    ] {
+        let mut script = Script::new(&[1], &Vec::from_iter(here.map(|here| (1, here))));
+        script.run(batch);
+        let mut named = script.marks.iter().flat_map(|mark| &mark.named);
+        let learnt = named.find(|named| named.keys == [overwritten(key(1), third(5).origin)]);
+        assert_eq!(learnt.map(|named| named.version), is_learnt.then_some(third(5)), "{case}");
     }
 }
 

@@ -40,6 +40,7 @@ fn config(rule: ConflictRule, passes_on: bool) -> ApplyConfig {
         source: SOURCE,
         target: TARGET,
         began_apart: false,
+        decides: false,
         merging: Merging::No,
         passes_on,
         row_events: |delivery, _, image, _| Ok(delivery.transaction.bytes(image).to_vec()),
@@ -61,6 +62,11 @@ pub fn relaying(deliveries: &[Arc<Delivery>]) -> Apply {
 /// Between sites that began with different rows.
 pub fn begun_apart(deliveries: &[Arc<Delivery>]) -> Apply {
     batch_of(ApplyConfig { began_apart: true, ..config(ConflictRule::LastWriteWins, false) }, deliveries)
+}
+
+/// At a target that has a referee.
+pub fn deciding(deliveries: &[Arc<Delivery>]) -> Apply {
+    batch_of(ApplyConfig { decides: true, ..config(ConflictRule::LastWriteWins, false) }, deliveries)
 }
 
 pub fn lww(deliveries: &[Arc<Delivery>]) -> Apply {

@@ -151,6 +151,7 @@ impl World {
             source: SOURCE,
             target: TARGET,
             began_apart: false,
+            decides: false,
             merging: Merging::No,
             passes_on: false,
             row_events: |delivery, _, image, _| Ok(delivery.transaction.bytes(image).to_vec()),

@@ -49,7 +49,13 @@ fn met(id: u64, incoming: ConflictingRow, base: Option<Version>, local: Conflict
 /// Where a conflict was overturned, its verdict has the time 21.
 fn case(entries: Vec<Entry>, newest: Version, row: Option<Row>) -> Case {
     let is_overturned = entries.iter().any(|entry| entry.ruling == Ruling::Overturned);
-    Case { entries, newest: Some(newest), last_verdict: is_overturned.then_some(v(21, D)), row }
+    Case {
+        entries,
+        newest: Some(newest),
+        last_verdict: is_overturned.then_some(v(21, D)),
+        overwritten: Vec::new(),
+        row,
+    }
 }
 
 fn column() -> Rule {

@@ -3,7 +3,7 @@
 mod cases;
 mod model;
 
-use model::{Rules, run, run_apart};
+use model::{Rules, run, run_apart, run_in_turn};
 
 /// Whatever the order of writes, deliveries, hearings, lost answers and crashes: in the end all sites
 /// have the same row, it is the one that the deciding site has, no conflict is open, and there were no
@@ -24,6 +24,12 @@ fn no_verdict_keeps_a_row_that_its_own_site_has_changed_since() {
     run_worlds(run_apart, &[Rules::Column, Rules::Webhook]);
 }
 
+#[test]
+fn no_rule_undoes_a_write_that_has_seen_all_before_it() {
+    run_worlds(run_in_turn, &[Rules::Column, Rules::SitePriority, Rules::Webhook]);
+}
+
+/// `run` counts what its world has put to the test.
 fn run_worlds(run: fn(u64, usize, Rules) -> usize, rules: &[Rules]) {
     let seeds = match std::env::var("WEFT_SEED") {
         Ok(seed) => {
@@ -32,11 +38,11 @@ fn run_worlds(run: fn(u64, usize, Rules) -> usize, rules: &[Rules]) {
         }
         Err(_) => 0..2_000,
     };
-    let mut overturned = 0;
+    let mut tested = 0;
     for seed in seeds.clone() {
         for sites in [2, 3] {
-            overturned += rules.iter().map(|rules| run(seed, sites, *rules)).sum::<usize>();
+            tested += rules.iter().map(|rules| run(seed, sites, *rules)).sum::<usize>();
         }
     }
-    assert!(seeds.end - seeds.start == 1 || overturned > 1_000, "only {overturned} verdicts show nothing");
+    assert!(seeds.end - seeds.start == 1 || tested > 1_000, "only {tested} conflicts show nothing");
 }

@@ -10,7 +10,7 @@ use rand::{Rng, SeedableRng};
 use weft_core::filter::decide::{Action, ConflictRule, decide};
 use weft_core::filter::referee::{
     Answers, Case, ConflictingRow, Contest, Entry, Hearing, PureRule, Row, Rule, Ruled, Ruling,
-    WebhookAnswer, Winner, hear, opens,
+    WebhookAnswer, Winner, hear, made_upon, opens,
 };
 use weft_core::instance::InstanceId;
 use weft_core::scn::Scn;
@@ -71,6 +71,7 @@ struct World {
     clock: u64,
     verdicts: usize,
     last_verdict: Option<Version>,
+    overwritten: Vec<Version>,
 }
 
 /// What only the record of an incoming row has.
@@ -104,6 +105,31 @@ pub fn run_apart(seed: u64, sites: usize, rules: Rules) -> usize {
     world.verdicts
 }
 
+/// Runs one in which each writer has the write before his. Nothing is concurrent, in whatever order it comes to the deciding site.
+/// Gives the number of conflicts on record there.
+pub fn run_in_turn(seed: u64, sites: usize, rules: Rules) -> usize {
+    let mut world = World::new(seed, sites, rules);
+    let mut last = None;
+    for _ in 0..world.random.random_range(4..60) {
+        let site = world.random.random_range(0..sites);
+        match world.random.random_range(0..10) {
+            0..4 if world.sites[site].newest == last => {
+                let row = world.any_row();
+                world.write(site, row);
+                last = world.sites[site].newest;
+            }
+            0..8 => world.deliver(),
+            _ => {
+                world.answer();
+                world.hear(false);
+            }
+        }
+    }
+    world.settle();
+    assert_eq!(world.sites[0].newest, last, "{}", world.name);
+    world.entries.len()
+}
+
 impl World {
     fn new(seed: u64, sites: usize, rules: Rules) -> World {
         let mut random = StdRng::seed_from_u64(seed);
@@ -123,6 +149,7 @@ impl World {
             clock: 100,
             verdicts: 0,
             last_verdict: None,
+            overwritten: Vec::new(),
         }
     }
 
@@ -166,11 +193,8 @@ impl World {
         match self.random.random_range(0..10) {
             0..4 => {
                 let site = self.random.random_range(0..self.sites.len());
-                let value = self.random.random_range(0..9).to_string();
-                let gone = self.random.random_ratio(1, 6);
-                let unique = self.clock.to_string();
-                let row = Row::from([("n".to_owned(), Some(value)), ("u".to_owned(), Some(unique))]);
-                self.write(site, (!gone).then_some(row));
+                let row = self.any_row();
+                self.write(site, row);
             }
             4..8 => self.deliver(),
             8 => {
@@ -184,6 +208,12 @@ impl World {
                 self.asked = None;
             }
         }
+    }
+
+    fn any_row(&mut self) -> Option<Row> {
+        let value = self.random.random_range(0..9).to_string();
+        let row = Row::from([("n".to_owned(), Some(value)), ("u".to_owned(), Some(self.clock.to_string()))]);
+        self.random.random_ratio(5, 6).then_some(row)
     }
 
     /// A local change, stamped as the replicator does.
@@ -212,6 +242,9 @@ impl World {
         let to = &mut self.sites[link.1];
         let decision =
             decide(ConflictRule::LastWriteWins, change.version, change.base, to.newest, Micros::ZERO);
+        if link.1 == 0 {
+            self.overwritten.extend(made_upon(change.version, change.base, to.newest));
+        }
         if let (Some(verdict), Some(local), 0) = (decision.conflict, to.newest, link.1) {
             let opened = opens(verdict, change.version, Some(local));
             let mut row = change.row.clone();
@@ -254,6 +287,7 @@ impl World {
             entries: self.entries.clone(),
             newest: self.sites[0].newest,
             last_verdict: self.last_verdict,
+            overwritten: self.overwritten.clone(),
             row: self.sites[0].row.clone(),
         };
         match hear(&case, &self.rule, &self.answers) {

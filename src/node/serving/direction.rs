@@ -83,7 +83,8 @@ fn plan(
     let mut options =
         TargetOptions::new(servers.primary().endpoint, &direction.to, &channel.name, &direction.from);
     options.merges = channel.is_merged_at(&direction.to);
-    options.decides = channel.decider.as_deref() == Some(direction.to.as_str()) && !options.merges;
+    let decides = channel.decider.as_deref() == Some(direction.to.as_str()) && !options.merges;
+    options.decides = decides;
     options.alert_losses = channel.alert_losses_at(&direction.to);
     options.by_version = channel.rule == ConflictRule::LastWriteWins;
     options.transforms = channel.transforms(direction);
@@ -144,6 +145,7 @@ fn plan(
             source: source.id,
             target: deployment.instances[&direction.to].id,
             began_apart: channel.is_two_way() && deployment.group(channel).iter().any(|one| one.copies),
+            decides,
             passes_on: deployment.passes_on(channel, &direction.to),
             merging: merging(channel, &deployment.instances[&direction.to]),
             row_events: weft_core::sink::apply::row_events,

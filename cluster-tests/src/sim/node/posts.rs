@@ -200,6 +200,7 @@ impl NodeSetup {
                 source: source.id(),
                 target: place.id(),
                 began_apart: false,
+                decides: false,
                 merging: match (setup.merges, place.site) {
                     (false, _) => Merging::No,
                     (true, 0) => Merging::Here(place.id(), Arc::new(Sums::new(["shop.plain.value"]))),

@@ -3,23 +3,20 @@
 use cluster_tests::nodes::{Deployment, PATIENCE, wait_equal};
 use cluster_tests::servers::{Server, ServerOptions};
 use cluster_tests::wait::wait_until;
+use weft_actors::status::ChannelState;
 
+use crate::copy::weft;
+use crate::pair::wait_rows;
 use crate::rules::support::wait_closed;
 
 const SITES: [&str; 3] = ["sh", "bj", "gz"];
 const CHANNELS: [(&str, &str, &str); 3] = [("one", "sh", "bj"), ("two", "bj", "gz"), ("three", "gz", "sh")];
 
-/// bj and gz wrote while gz decides nothing and sh, the last in rank, decides: the verdict between two
-/// other sites' rows is written at sh and holds at both.
-#[tokio::test]
-async fn conflicts_of_two_other_sites_are_decided_at_the_one_that_decides() {
-    let servers = futures::join!(
-        Server::start(ServerOptions::new(11).gtid_domain(11)),
-        Server::start(ServerOptions::new(12).gtid_domain(12)),
-        Server::start(ServerOptions::new(13).gtid_domain(13)),
-    );
-    let servers = [&servers.0, &servers.1, &servers.2];
-    for server in servers {
+/// With rows 1 to 5 in `shop.t`. sh, the last in rank, decides.
+async fn start() -> ([Server; 3], Deployment) {
+    let start = |id| Server::start(ServerOptions::new(id).gtid_domain(id));
+    let servers: [Server; 3] = futures::join!(start(11), start(12), start(13)).into();
+    for server in &servers {
         server
             .execute(
                 "CREATE DATABASE shop; USE shop; CREATE TABLE shop.t (id INT PRIMARY KEY, v VARCHAR(20)); \
@@ -36,8 +33,16 @@ async fn conflicts_of_two_other_sites_are_decided_at_the_one_that_decides() {
             )
         })
         .collect();
-    let mut deployment = Deployment::new(&SITES, &servers, "", &channels);
+    let mut deployment = Deployment::new(&SITES, &servers.each_ref(), "", &channels);
     deployment.start_all().await;
+    (servers, deployment)
+}
+
+/// bj and gz wrote while gz decides nothing: the verdict between two other sites' rows is written at sh and holds at both.
+#[tokio::test]
+async fn conflicts_of_two_other_sites_are_decided_at_the_one_that_decides() {
+    let (servers, mut deployment) = start().await;
+    let servers = servers.each_ref();
     (0..3).for_each(|index| deployment.kill9(index));
     let now: Vec<u64> = servers[0].query("SELECT UNIX_TIMESTAMP()").await;
     // Rows 1 to 4: gz wrote first, then bj, then sh; row 5 was not touched by gz.
@@ -63,4 +68,29 @@ async fn conflicts_of_two_other_sites_are_decided_at_the_one_that_decides() {
         let ruled: Vec<u64> = server.query("SELECT COUNT(ruling) FROM weft.conflict").await;
         assert_eq!(ruled, [0], "only one site decides");
     }
+}
+
+/// Nobody writes at the same time as another. Only gz's changes come late to sh, which took them for concurrent with what bj had made
+/// of them, and brought them back at all sites.
+#[tokio::test]
+async fn a_change_that_another_site_has_overwritten_does_not_come_back_for_being_late() {
+    let (servers, deployment) = start().await;
+    let [sh, bj, gz] = &servers;
+    bj.execute("UPDATE shop.t SET v = 'known' WHERE id = 3").await;
+    for server in [sh, gz] {
+        wait_rows(server, "SELECT v FROM shop.t WHERE id = 3", &["known"]).await;
+    }
+    weft(&deployment, "channel pause three --to sh.main", 0).await;
+    deployment.wait_state(0, "three", "gz.main", ChannelState::Paused).await;
+    gz.execute("UPDATE shop.t SET v = 'open'; INSERT INTO shop.t VALUES (6, 'open')").await;
+    wait_rows(bj, "SELECT v FROM shop.t WHERE id = 6", &["open"]).await;
+    bj.execute("DELETE FROM shop.t WHERE id = 2; UPDATE shop.t SET v = 'paid' WHERE id <> 5").await;
+    wait_rows(sh, "SELECT v FROM shop.t WHERE id = 6", &["paid"]).await;
+    // It has not seen gz's change, and so is in conflict with it.
+    sh.execute("SET timestamp = UNIX_TIMESTAMP() + 5; UPDATE shop.t SET v = 'sh' WHERE id = 5").await;
+    weft(&deployment, "channel resume three --to sh.main", 0).await;
+    wait_rows(sh, "SELECT COUNT(ruled_by) FROM weft.conflict", &["6"]).await;
+    wait_equal(&servers.each_ref(), &["shop.t"]).await;
+    let rows = gz.text("SELECT CONCAT(id, ' ', v) FROM shop.t ORDER BY id").await;
+    assert_eq!(rows, ["1 paid", "3 paid", "4 paid", "5 open", "6 paid"]);
 }

@@ -106,6 +106,8 @@ pub struct Case {
     pub newest: Option<Version>,
     /// The version with which a verdict wrote the row last; None: none did within the conflict window.
     pub last_verdict: Option<Version>,
+    /// What the changes that came here were [made upon](made_upon): the last of each instance that the entries name.
+    pub overwritten: Vec<Version>,
     /// The row; None: there is none.
     pub row: Option<Row>,
 }
@@ -176,6 +178,14 @@ pub fn opens(verdict: Verdict, incoming: Version, local: Option<Version>) -> boo
     local.is_some_and(|local| won && !incoming.removed && !local.removed && incoming.origin != local.origin)
 }
 
+/// The base of a change that comes to the deciding instance, where that has something else or nothing. The base may be still on
+/// its way from a third site, or have lost here, and no rule is to bring it back. The records cannot tell: a change that
+/// meets nothing, or only its own site's, leaves none.
+pub fn made_upon(incoming: Version, base: Option<Version>, local: Option<Version>) -> Option<Version> {
+    let is_news = !incoming.removed && local != Some(incoming);
+    base.filter(|base| is_news && local != Some(*base) && *base != incoming)
+}
+
 /// Hears the case: what the rule makes of everything that is known.
 ///
 /// `answers` are the webhook's, given since the case was first heard. A contest that changed after
@@ -238,6 +248,8 @@ impl Case {
                     (Winner::Standing, Why::SameRow)
                 } else if self.follows(challenger, &standing) {
                     (Winner::Challenger, Why::Followed)
+                } else if self.is_overwritten(challenger) {
+                    (Winner::Standing, Why::Followed)
                 } else {
                     let contest = Contest {
                         entry: entry.id,

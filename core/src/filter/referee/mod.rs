@@ -28,7 +28,8 @@ mod rule;
 mod why;
 
 pub use case::{
-    Answers, Case, Close, ConflictingRow, Entry, Hearing, Ruled, Ruling, WebhookAnswer, hear, opens,
+    Answers, Case, Close, ConflictingRow, Entry, Hearing, Ruled, Ruling, WebhookAnswer, hear, made_upon,
+    opens,
 };
 pub use column::is_comparable;
 pub use kept::{KeptColumns, Literals};

@@ -73,7 +73,13 @@ mod tests {
             ruling: Ruling::None,
             stands_for: None,
         };
-        Case { entries: vec![entry], newest: Some(at(20, 2)), last_verdict: None, row: row("new") }
+        Case {
+            entries: vec![entry],
+            newest: Some(at(20, 2)),
+            last_verdict: None,
+            overwritten: Vec::new(),
+            row: row("new"),
+        }
     }
 
     #[test]

@@ -10,10 +10,10 @@ use super::plan::Plan;
 use crate::filter::decide::ConflictRule;
 use crate::filter::verdict::Verdict;
 use crate::instance::InstanceId;
-use crate::key_hash::KeyHash;
+use crate::key_hash::{KeyHash, overwritten};
 use crate::ledger::LedgerView;
 use crate::mark::Named;
-use crate::sink::answers::{answered_by, as_answered, may_answer};
+use crate::sink::answers::{answered_by, as_answered, by_version, may_answer};
 use crate::sink::merge::Merging;
 use crate::sink::step::Overwritten;
 use crate::transaction::Rows;
@@ -34,6 +34,15 @@ pub(super) fn see_through(plan: &mut Plan, changes: &Changes, config: &ApplyConf
         plan.named.extend(learnt);
         take_off_record(plan, &answers, ledger);
     }
+    if config.decides {
+        name_overwritten(plan, &answers);
+    }
+}
+
+/// Has the ledger learn what the changes were made upon, for the referee. An answer leaves its change in force.
+fn name_overwritten(plan: &mut Plan, answers: &AnsweredChanges) {
+    let writes = plan.made_upon.iter().filter(|(change, _)| !answers.contains_key(change));
+    plan.named.extend(by_version(writes.map(|((key, _), base)| (overwritten(*key, base.origin), *base))));
 }
 
 /// With what a mark names so that the ledger learns of those that are applied.

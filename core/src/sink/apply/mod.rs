@@ -88,6 +88,8 @@ pub struct ApplyConfig {
     pub passes_on: bool,
     /// The sites began with different rows: an insert that replaces a row which nobody changed is a conflict.
     pub began_apart: bool,
+    /// The target has a [referee](crate::filter::referee) for the channel.
+    pub decides: bool,
     pub merging: Merging,
     pub row_events: RowEvents,
 }

@@ -8,6 +8,7 @@ use hashbrown::hash_table::Entry;
 
 use crate::delivery::Unit;
 use crate::filter::decide::{Action, ConflictRule, decide};
+use crate::filter::referee::made_upon;
 use crate::filter::verdict::Verdict;
 use crate::key::exact::{Unweighed, unweighed};
 use crate::key_hash::{KeyHash, KeyMap, spread};
@@ -80,6 +81,8 @@ pub(super) struct Plan {
     pub postponed: Vec<Change>,
     /// Keys of which the first change in a transaction was a repeat, with its version.
     pub came_again: KeyMap<Version>,
+    /// By the key and the version of a change, what it was [made upon](made_upon).
+    pub made_upon: Vec<((KeyHash, Version), Version)>,
     pub applied: u64,
     pub skipped: u64,
     pub mended: u64,
@@ -194,6 +197,9 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
             return Ok(false);
         }
         let decision = decide(self.rule, change.version(), change.base(), local, self.ledger.horizon());
+        if let Some(base) = made_upon(change.version(), change.base(), local) {
+            self.plan.made_upon.push(((change.key, change.version()), base));
+        }
         if let Some(verdict) = decision.conflict {
             self.plan.record(change, verdict, local, change.row_by_primary_key());
             if let Some(asked) = self.plan.to_read.last_mut().filter(|_| verdict == Verdict::IncomingWon) {

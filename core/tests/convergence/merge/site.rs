@@ -142,6 +142,7 @@ impl Site {
             target: self.id,
             passes_on: false,
             began_apart: false,
+            decides: false,
             merging: self.merging.clone(),
             row_events,
         };

@@ -1,4 +1,4 @@
-//! Which change is a successor of which, as far as the records show it.
+//! Which change is a successor of which, as far as the records and the ledger show it.
 //!
 //! Changes of one origin follow each other. A change follows its base, and what that followed. Where
 //! a verdict wrote a row again, the deciding instance's version of it stands for the change that the
@@ -26,11 +26,12 @@ impl Case {
 
     /// Whether `later` was made by someone who had `earlier` before him.
     pub(super) fn follows(&self, later: &Claim, earlier: &Claim) -> bool {
-        let follows = |version: Version| {
-            let mut ancestors = self.ancestors(later).into_iter();
-            ancestors.any(|own| own.origin == version.origin && own >= version)
-        };
-        follows(earlier.version) || follows(earlier.stands_for)
+        reach(&self.ancestors(later), earlier)
+    }
+
+    /// Whether someone who had the change before him has changed the row, whatever became of that.
+    pub(super) fn is_overwritten(&self, claim: &Claim) -> bool {
+        reach(&self.overwritten, claim)
     }
 
     /// The change itself, and what it was made upon.
@@ -46,4 +47,11 @@ impl Case {
         }
         found
     }
+}
+
+/// Whether one of the versions is the claim's, or a later one of its origin.
+fn reach(versions: &[Version], claim: &Claim) -> bool {
+    let reaches =
+        |own: &Version| versions.iter().any(|version| version.origin == own.origin && version >= own);
+    [claim.version, claim.stands_for].iter().any(reaches)
 }
