@@ -37,8 +37,8 @@ pub fn last_verdict(row: KeyHash) -> KeyHash {
     KeyHash(about(row, u64::MAX))
 }
 
-/// The key that has the version of the instance's last change of the row that is known to be
-/// [overwritten](crate::filter::referee::made_upon).
+/// The key that has the version up to which the instance's changes of the row are
+/// [overwritten](crate::filter::referee::overwritten_by).
 pub fn overwritten(row: KeyHash, of: InstanceId) -> KeyHash {
     KeyHash(about(row, 1 << 33 | u64::from(of.0)))
 }

@@ -104,22 +104,27 @@ fn the_ledger_learns_of_an_answer_that_is_applied_and_of_no_other() {
 }
 
 #[test]
-fn a_deciding_ledger_learns_what_a_write_was_made_upon_and_not_what_an_answer_was() {
-    let write = || update(10, 1, 8, Some(third(5)));
-    for (case, batch, here, is_learnt) in [
-        ("over nothing", deciding(&[write()]), None, true),
-        ("over its own site's", deciding(&[write()]), Some(version(2)), true),
-        ("too late", deciding(&[write()]), Some(local(9)), true),
-        ("over its base", deciding(&[write()]), Some(third(5)), false),
-        ("again", deciding(&[write()]), Some(version(8)), false),
-        ("an answer", deciding(&[answer(third(5))]), Some(local(3)), false),
-        ("where nobody decides", lww(&[write()]), None, false),
+fn a_deciding_ledger_learns_what_a_write_has_overwritten_and_an_answer_overwrites_nothing() {
+    let write = |base| update(10, 1, 8, Some(base));
+    let both = &[third(5), version(7)][..];
+    for (case, batch, here, learnt) in [
+        ("over nothing", deciding(&[write(third(5))]), None, both),
+        ("over its own site's", deciding(&[write(third(5))]), Some(version(2)), both),
+        ("too late", deciding(&[write(third(5))]), Some(local(9)), both),
+        ("over its base", deciding(&[write(third(5))]), Some(third(5)), both),
+        ("over an answer to that", deciding(&[write(local(6))]), Some(local(6)), both),
+        ("beside its base", deciding(&[write(version(5))]), Some(third(6)), &[version(7)]),
+        ("it goes on", deciding(&[write(version(5))]), Some(version(5)), &[]),
+        ("again", deciding(&[write(third(5))]), Some(version(8)), &[]),
+        ("an answer", deciding(&[answer(third(5))]), Some(local(3)), &[]),
+        ("where nobody decides", lww(&[write(third(5))]), None, &[]),
     ] {
         let mut script = Script::new(&[1], &Vec::from_iter(here.map(|here| (1, here))));
+        script.ledger.0.insert(answered(key(1), local(6).origin), third(5));
         script.run(batch);
-        let mut named = script.marks.iter().flat_map(|mark| &mark.named);
-        let learnt = named.find(|named| named.keys == [overwritten(key(1), third(5).origin)]);
-        assert_eq!(learnt.map(|named| named.version), is_learnt.then_some(third(5)), "{case}");
+        let named = script.marks.iter().flat_map(|mark| &mark.named);
+        let gone = named.filter(|named| named.keys == [overwritten(key(1), named.version.origin)]);
+        assert_eq!(Vec::from_iter(gone.map(|named| named.version)), learnt, "{case}");
     }
 }
 

@@ -6,7 +6,7 @@ mod model;
 use model::{Rules, run, run_apart, run_in_turn};
 
 /// Whatever the order of writes, deliveries, hearings, lost answers and crashes: in the end all sites
-/// have the same row, it is the one that the deciding site has, no conflict is open, and there were no
+/// have the same row, it is the last that some site has written, no conflict is open, and there were no
 /// more verdicts than conflicts.
 #[test]
 fn any_interleaving_ends_equal_and_the_verdict_stands() {

@@ -10,7 +10,7 @@ use rand::{Rng, SeedableRng};
 use weft_core::filter::decide::{Action, ConflictRule, decide};
 use weft_core::filter::referee::{
     Answers, Case, ConflictingRow, Contest, Entry, Hearing, PureRule, Row, Rule, Ruled, Ruling,
-    WebhookAnswer, Winner, hear, made_upon, opens,
+    WebhookAnswer, Winner, hear, made_upon, opens, overwritten_by,
 };
 use weft_core::instance::InstanceId;
 use weft_core::scn::Scn;
@@ -50,6 +50,8 @@ struct Change {
 struct Site {
     newest: Option<Version>,
     row: Option<Row>,
+    /// Of its application.
+    last_write: Option<Option<Row>>,
 }
 
 struct World {
@@ -84,6 +86,13 @@ pub fn run(seed: u64, sites: usize, rules: Rules) -> usize {
         world.step();
     }
     world.settle();
+    let stays = &world.sites[0].row;
+    let last_writes: Vec<_> = world.sites.iter().filter_map(|site| site.last_write.as_ref()).collect();
+    assert!(
+        last_writes.is_empty() || last_writes.contains(&stays),
+        "{}: {stays:?} stays of {last_writes:?}",
+        world.name
+    );
     world.verdicts
 }
 
@@ -194,6 +203,7 @@ impl World {
             0..4 => {
                 let site = self.random.random_range(0..self.sites.len());
                 let row = self.any_row();
+                self.sites[site].last_write = Some(row.clone());
                 self.write(site, row);
             }
             4..8 => self.deliver(),
@@ -242,8 +252,8 @@ impl World {
         let to = &mut self.sites[link.1];
         let decision =
             decide(ConflictRule::LastWriteWins, change.version, change.base, to.newest, Micros::ZERO);
-        if link.1 == 0 {
-            self.overwritten.extend(made_upon(change.version, change.base, to.newest));
+        if let (Some(base), 0) = (made_upon(change.version, change.base, to.newest), link.1) {
+            self.overwritten.extend(overwritten_by(change.version, base));
         }
         if let (Some(verdict), Some(local), 0) = (decision.conflict, to.newest, link.1) {
             let opened = opens(verdict, change.version, Some(local));

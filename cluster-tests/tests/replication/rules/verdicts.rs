@@ -1,11 +1,11 @@
-//! A row that a verdict has written meets the next change. It is told from an application's by the binlog, not by its values.
+//! Verdicts on rows that have a past: an earlier verdict, or further writes since the conflict.
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 
 use crate::copy::weft;
 use crate::pair::wait_rows;
-use crate::rules::support::{BJ, Pair, SH};
+use crate::rules::support::{BJ, Pair, SH, wait_closed};
 
 on_both_flavours! {
     the_first_site_wins_again_with_a_row_that_a_verdict_gave_it_before
@@ -51,4 +51,24 @@ async fn a_change_upon_the_row_that_a_verdict_chose_stays_however_that_is_printe
     pair.settled().await;
     let rows = pair.bj.text("SELECT CONCAT(id, ' ', state) FROM shop.t ORDER BY id").await;
     assert_eq!(rows, ["1 paid"], "{:?}", pair.rulings().await);
+}
+
+/// After a cut many conflicts wait. Both sites went on with a row meanwhile, each upon the other's write, and the verdict undid that.
+#[tokio::test]
+async fn a_late_hearing_leaves_a_row_that_both_sites_have_changed_in_turn_since() {
+    let create =
+        "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20)); INSERT INTO t SELECT seq, '' FROM seq_1_to_1000";
+    let mut pair =
+        Pair::start(create, &["shop.t"], "conflict = 'site-priority'\nsite_priority = ['sh', 'bj']").await;
+    pair.apart(&[(10, "UPDATE t SET v = 'sh'")], &[(50, "UPDATE t SET v = 'bj'")]).await;
+    pair.deployment.start_all().await;
+    wait_rows(&pair.sh, "SELECT COUNT(*) FROM weft.conflict", &["1000"]).await;
+    let last = "SELECT v FROM shop.t WHERE id = 1000";
+    for (at, to, state) in [(&pair.sh, &pair.bj, "paid"), (&pair.bj, &pair.sh, "sent")] {
+        at.execute(&format!("UPDATE shop.t SET v = '{state}' WHERE id = 1000")).await;
+        wait_rows(to, last, &[state]).await;
+    }
+    wait_closed(&pair.sh).await;
+    pair.settled().await;
+    assert_eq!(pair.bj.text("SELECT v FROM shop.t WHERE id >= 999 ORDER BY id").await, ["sh", "sent"]);
 }

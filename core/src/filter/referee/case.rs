@@ -106,7 +106,7 @@ pub struct Case {
     pub newest: Option<Version>,
     /// The version with which a verdict wrote the row last; None: none did within the conflict window.
     pub last_verdict: Option<Version>,
-    /// What the changes that came here were [made upon](made_upon): the last of each instance that the entries name.
+    /// Of each instance that the entries name, up to which version its changes are [overwritten](super::overwritten_by).
     pub overwritten: Vec<Version>,
     /// The row; None: there is none.
     pub row: Option<Row>,
@@ -176,14 +176,6 @@ impl Ruled {
 pub fn opens(verdict: Verdict, incoming: Version, local: Option<Version>) -> bool {
     let won = matches!(verdict, Verdict::IncomingWon | Verdict::LocalWon);
     local.is_some_and(|local| won && !incoming.removed && !local.removed && incoming.origin != local.origin)
-}
-
-/// The base of a change that comes to the deciding instance, where that has something else or nothing. The base may be still on
-/// its way from a third site, or have lost here, and no rule is to bring it back. The records cannot tell: a change that
-/// meets nothing, or only its own site's, leaves none.
-pub fn made_upon(incoming: Version, base: Option<Version>, local: Option<Version>) -> Option<Version> {
-    let is_news = !incoming.removed && local != Some(incoming);
-    base.filter(|base| is_news && local != Some(*base) && *base != incoming)
 }
 
 /// Hears the case: what the rule makes of everything that is known.

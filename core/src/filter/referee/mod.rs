@@ -16,6 +16,7 @@
 //! | `case` | the open conflicts of one key, and what follows from them |
 //! | `case::line` | which change is a successor of which |
 //! | `kept` | whether a row that was kept as SQL still means what it did |
+//! | `overwritten` | which changes no rule is to bring back |
 //! | `replay` | an operator wants the other row |
 //! | `rule` | the rules that need nothing but both rows and their versions |
 //! | `column` | how two values of a user's column compare |
@@ -23,16 +24,17 @@
 pub mod case;
 mod column;
 mod kept;
+mod overwritten;
 mod replay;
 mod rule;
 mod why;
 
 pub use case::{
-    Answers, Case, Close, ConflictingRow, Entry, Hearing, Ruled, Ruling, WebhookAnswer, hear, made_upon,
-    opens,
+    Answers, Case, Close, ConflictingRow, Entry, Hearing, Ruled, Ruling, WebhookAnswer, hear, opens,
 };
 pub use column::is_comparable;
 pub use kept::{KeptColumns, Literals};
+pub use overwritten::{made_upon, overwritten_by};
 pub use replay::Objection;
 pub use rule::{Claim, Contest, PureRule, Rule, Winner};
 pub use why::Why;

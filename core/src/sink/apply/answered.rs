@@ -8,12 +8,13 @@ use super::ApplyConfig;
 use super::change::Changes;
 use super::plan::Plan;
 use crate::filter::decide::ConflictRule;
+use crate::filter::referee::overwritten_by;
 use crate::filter::verdict::Verdict;
 use crate::instance::InstanceId;
 use crate::key_hash::{KeyHash, overwritten};
 use crate::ledger::LedgerView;
 use crate::mark::Named;
-use crate::sink::answers::{answered_by, as_answered, by_version, may_answer};
+use crate::sink::answers::{answered_by, as_answered, by_version, may_answer, stands_for};
 use crate::sink::merge::Merging;
 use crate::sink::step::Overwritten;
 use crate::transaction::Rows;
@@ -35,14 +36,18 @@ pub(super) fn see_through(plan: &mut Plan, changes: &Changes, config: &ApplyConf
         take_off_record(plan, &answers, ledger);
     }
     if config.decides {
-        name_overwritten(plan, &answers);
+        name_overwritten(plan, &answers, ledger);
     }
 }
 
-/// Has the ledger learn what the changes were made upon, for the referee. An answer leaves its change in force.
-fn name_overwritten(plan: &mut Plan, answers: &AnsweredChanges) {
-    let writes = plan.made_upon.iter().filter(|(change, _)| !answers.contains_key(change));
-    plan.named.extend(by_version(writes.map(|((key, _), base)| (overwritten(*key, base.origin), *base))));
+/// Has the ledger learn what the changes have overwritten, for the referee. An answer leaves its change in force.
+fn name_overwritten(plan: &mut Plan, answers: &AnsweredChanges, ledger: &dyn LedgerView) {
+    let writes = plan.made_upon.iter().filter(|(key, version, _)| !answers.contains_key(&(*key, *version)));
+    let gone = writes.flat_map(|&(key, version, base)| {
+        overwritten_by(version, stands_for(key, base, ledger))
+            .map(move |gone| (overwritten(key, gone.origin), gone))
+    });
+    plan.named.extend(by_version(gone));
 }
 
 /// With what a mark names so that the ledger learns of those that are applied.

@@ -81,8 +81,8 @@ pub(super) struct Plan {
     pub postponed: Vec<Change>,
     /// Keys of which the first change in a transaction was a repeat, with its version.
     pub came_again: KeyMap<Version>,
-    /// By the key and the version of a change, what it was [made upon](made_upon).
-    pub made_upon: Vec<((KeyHash, Version), Version)>,
+    /// Key and version of a change, and what it was [made upon](made_upon).
+    pub made_upon: Vec<(KeyHash, Version, Version)>,
     pub applied: u64,
     pub skipped: u64,
     pub mended: u64,
@@ -198,7 +198,7 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
         }
         let decision = decide(self.rule, change.version(), change.base(), local, self.ledger.horizon());
         if let Some(base) = made_upon(change.version(), change.base(), local) {
-            self.plan.made_upon.push(((change.key, change.version()), base));
+            self.plan.made_upon.push((change.key, change.version(), base));
         }
         if let Some(verdict) = decision.conflict {
             self.plan.record(change, verdict, local, change.row_by_primary_key());
