@@ -177,9 +177,35 @@ fn a_change_whose_base_is_still_on_its_way_waits_for_it() {
     let got = ruled(&case(vec![early.clone(), late], v(12, A), row(3)), &column());
     assert_eq!(got.write, None);
     assert_eq!(rulings(&got), [(1, Ruling::Upheld, Why::Followed), (2, Ruling::Upheld, Why::Followed)]);
-    // If it never comes, what is known has to do.
-    let patient = Entry { age_us: u64::MAX, ..early };
-    assert_eq!(ruled(&case(vec![patient], v(12, A), row(3)), &column()).write, Some(1));
+}
+
+/// The link from B is cut. The row of before was written again after a minute, over both changes that had been made upon it.
+#[test]
+fn a_change_whose_base_stays_away_stands_and_is_heard_again_when_that_comes() {
+    let early = Entry { age_us: u64::MAX, ..met(1, side(v(12, A), 3), Some(v(11, B)), side(v(10, D), 8)) };
+    let got = ruled(&case(vec![early.clone()], v(12, A), row(3)), &column());
+    assert_eq!((got.write, rulings(&got)), (None, vec![(1, Ruling::Upheld, Why::BaseMissing)]));
+    for (seen_at_b, write, ruling, why) in
+        [(v(10, D), None, Ruling::Upheld, Why::Followed), (v(1, D), Some(1), Ruling::Overturned, Why::Column)]
+    {
+        let late = met(2, side(v(11, B), 9), Some(seen_at_b), side(v(12, A), 3));
+        let entries = vec![Entry { ruling: Ruling::Upheld, ..early.clone() }, late];
+        let got = ruled(&case(entries, v(12, A), row(3)), &column());
+        assert_eq!(got.write, write);
+        assert_eq!(rulings(&got), [(1, ruling, why), (2, Ruling::Upheld, Why::Followed)]);
+    }
+}
+
+/// While B's change was away, the deciding site wrote the row once more, and lost that to A's next change.
+#[test]
+fn a_row_is_not_heard_again_if_its_own_site_has_gone_on() {
+    let closed = |entry| Entry { ruling: Ruling::Upheld, ..entry };
+    let entries = vec![
+        closed(met(1, side(v(12, A), 3), Some(v(11, B)), side(v(10, D), 8))),
+        closed(met(2, side(v(14, A), 4), Some(v(12, A)), side(v(13, D), 2))),
+        met(3, side(v(11, B), 1), Some(v(1, D)), side(v(14, A), 4)),
+    ];
+    assert_eq!(ruled(&case(entries, v(14, A), row(4)), &column()).write, None);
 }
 
 /// Three sites changed one row at the same time.

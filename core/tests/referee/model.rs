@@ -2,7 +2,7 @@
 //! a write, a delivery of what one site sent to another, a hearing, an answer of the webhook, a crash
 //! of the deciding node.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
@@ -74,6 +74,8 @@ struct World {
     verdicts: usize,
     last_verdict: Option<Version>,
     overwritten: Vec<Version>,
+    /// Entries, and whether the base of their change had come behind it by then.
+    closed: BTreeSet<(u64, bool)>,
 }
 
 /// What only the record of an incoming row has.
@@ -129,8 +131,9 @@ pub fn run_in_turn(seed: u64, sites: usize, rules: Rules) -> usize {
             }
             0..8 => world.deliver(),
             _ => {
+                let patient = world.random.random_ratio(1, 4);
                 world.answer();
-                world.hear(false);
+                world.hear(patient);
             }
         }
     }
@@ -159,6 +162,7 @@ impl World {
             verdicts: 0,
             last_verdict: None,
             overwritten: Vec::new(),
+            closed: BTreeSet::new(),
         }
     }
 
@@ -325,8 +329,15 @@ impl World {
             self.verdicts += 1;
         }
         for close in &ruled.closes {
+            let base = self.entries[close.entry as usize - 1].base;
+            let is_base = |other: &Entry| Some(other.incoming.version) == base && other.id > close.entry;
+            let is_due = self.closed.insert((close.entry, self.entries.iter().any(is_base)));
+            assert!(
+                is_due,
+                "{}: a conflict is closed once, and once more if its base comes later",
+                self.name
+            );
             let entry = &mut self.entries[close.entry as usize - 1];
-            assert_eq!(entry.ruling, Ruling::Open, "a conflict is closed once");
             (entry.ruling, entry.stands_for) = (close.ruling, close.stands_for);
         }
         let open = self.entries.iter().filter(|entry| entry.ruling == Ruling::Open).count();

@@ -12,8 +12,10 @@ use crate::rules::support::wait_closed;
 const SITES: [&str; 3] = ["sh", "bj", "gz"];
 const CHANNELS: [(&str, &str, &str); 3] = [("one", "sh", "bj"), ("two", "bj", "gz"), ("three", "gz", "sh")];
 
-/// With rows 1 to 5 in `shop.t`. sh, the last in rank, decides.
-async fn start() -> ([Server; 3], Deployment) {
+const SH_LAST: &str = "['gz', 'bj', 'sh']";
+
+/// With rows 1 to 5 in `shop.t`; sh decides.
+async fn start(site_priority: &str) -> ([Server; 3], Deployment) {
     let start = |id| Server::start(ServerOptions::new(id).gtid_domain(id));
     let servers: [Server; 3] = futures::join!(start(11), start(12), start(13)).into();
     for server in &servers {
@@ -29,7 +31,7 @@ async fn start() -> ([Server; 3], Deployment) {
         .map(|(name, a, b)| {
             format!(
                 "[channels.{name}]\nbetween = [\"{a}.main\", \"{b}.main\"]\ntables = [\"shop.*\"]\ndecides = \"sh\"\n\
-                 conflict = \"site-priority\"\nsite_priority = [\"gz\", \"bj\", \"sh\"]\n"
+                 conflict = \"site-priority\"\nsite_priority = {site_priority}\n"
             )
         })
         .collect();
@@ -41,7 +43,7 @@ async fn start() -> ([Server; 3], Deployment) {
 /// bj and gz wrote while gz decides nothing: the verdict between two other sites' rows is written at sh and holds at both.
 #[tokio::test]
 async fn conflicts_of_two_other_sites_are_decided_at_the_one_that_decides() {
-    let (servers, mut deployment) = start().await;
+    let (servers, mut deployment) = start(SH_LAST).await;
     let servers = servers.each_ref();
     (0..3).for_each(|index| deployment.kill9(index));
     let now: Vec<u64> = servers[0].query("SELECT UNIX_TIMESTAMP()").await;
@@ -74,7 +76,7 @@ async fn conflicts_of_two_other_sites_are_decided_at_the_one_that_decides() {
 /// of them, and brought them back at all sites.
 #[tokio::test]
 async fn a_change_that_another_site_has_overwritten_does_not_come_back_for_being_late() {
-    let (servers, deployment) = start().await;
+    let (servers, deployment) = start(SH_LAST).await;
     let [sh, bj, gz] = &servers;
     bj.execute("UPDATE shop.t SET v = 'known' WHERE id = 3").await;
     for server in [sh, gz] {
@@ -93,4 +95,30 @@ async fn a_change_that_another_site_has_overwritten_does_not_come_back_for_being
     wait_equal(&servers.each_ref(), &["shop.t"]).await;
     let rows = gz.text("SELECT CONCAT(id, ' ', v) FROM shop.t ORDER BY id").await;
     assert_eq!(rows, ["1 paid", "3 paid", "4 paid", "5 open", "6 paid"]);
+}
+
+/// bj's change comes to sh, and gz's, which it was made upon, stays away. After a minute sh's row came back over both, seen or not.
+#[tokio::test]
+async fn a_change_whose_base_is_cut_off_stands_until_that_tells_whether_there_was_a_conflict() {
+    let (servers, deployment) = start("['sh', 'gz', 'bj']").await;
+    let [sh, bj, gz] = &servers;
+    let rows = "SELECT v FROM shop.t WHERE id < 3 ORDER BY id";
+    sh.execute("UPDATE shop.t SET v = 'seen' WHERE id = 1").await;
+    wait_rows(gz, rows, &["seen", "first"]).await;
+    for (node, from) in [(0, "gz"), (2, "sh")] {
+        weft(&deployment, &format!("channel pause three --to {}.main", SITES[node]), 0).await;
+        deployment.wait_state(node, "three", &format!("{from}.main"), ChannelState::Paused).await;
+    }
+    sh.execute("UPDATE shop.t SET v = 'unseen' WHERE id = 2").await;
+    gz.execute("SET timestamp = UNIX_TIMESTAMP() + 5; UPDATE shop.t SET v = 'open' WHERE id < 3").await;
+    wait_rows(bj, rows, &["open", "open"]).await;
+    bj.execute("UPDATE shop.t SET v = 'paid' WHERE id < 3").await;
+    wait_rows(sh, "SELECT COUNT(*) FROM weft.conflict", &["2"]).await;
+    sh.execute("UPDATE weft.conflict SET at = at - INTERVAL 1 MINUTE").await;
+    wait_closed(sh).await;
+    assert_eq!(sh.text(rows).await, ["paid", "paid"]);
+    weft(&deployment, "channel resume three", 0).await;
+    wait_rows(sh, "SELECT COUNT(ruled_by) FROM weft.conflict", &["4"]).await;
+    wait_equal(&servers.each_ref(), &["shop.t"]).await;
+    assert_eq!(gz.text(rows).await, ["paid", "unseen"]);
 }

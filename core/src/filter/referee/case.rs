@@ -13,7 +13,8 @@ use crate::stamp::OVERTURNED;
 use crate::version::Version;
 
 /// How long a conflict waits, in microseconds, for a change that its incoming change was made upon and
-/// that comes here by another channel. Without it nobody can tell whether there is a conflict at all.
+/// that comes here by another channel. Without it nobody can tell whether there is a conflict at all, so the
+/// last write stays then: open conflicts would keep the others of their channel from being heard.
 pub const BASE_WAIT_US: u64 = 60_000_000;
 
 /// One conflict on record.
@@ -50,6 +51,11 @@ impl Entry {
 
     pub(super) fn loser(&self) -> &ConflictingRow {
         if self.verdict == Verdict::IncomingWon { &self.local } else { &self.incoming }
+    }
+
+    /// The base of the incoming change, if that had not come before it.
+    fn overtaken(&self) -> Option<Version> {
+        self.base.filter(|base| *base > self.local.version && *base != self.incoming.version)
     }
 
     fn is_open(&self) -> bool {
@@ -183,7 +189,7 @@ pub fn opens(verdict: Verdict, incoming: Version, local: Option<Version>) -> boo
 /// `answers` are the webhook's, given since the case was first heard. A contest that changed after
 /// its answer is not asked again: then the newer change stands.
 pub fn hear(case: &Case, rule: &Rule, answers: &Answers) -> Hearing {
-    let open: Vec<&Entry> = case.entries.iter().filter(|entry| entry.is_open()).collect();
+    let open: Vec<&Entry> = case.entries.iter().filter(|entry| case.is_due(entry)).collect();
     let Some(left) = open.iter().map(|entry| entry.winner().version).max() else {
         return Hearing::Ruled(Ruled::default());
     };
@@ -197,7 +203,7 @@ pub fn hear(case: &Case, rule: &Rule, answers: &Answers) -> Hearing {
     if newest.removed || newest < left || newest.origin != left.origin {
         return void(Why::NewerChange);
     }
-    if open.iter().any(|entry| case.awaits_base(entry)) {
+    if open.iter().any(|entry| entry.age_us < BASE_WAIT_US && case.lacks_base(entry)) {
         return Hearing::Wait;
     }
     case.judge(&open, rule, answers, (newest, left))
@@ -205,12 +211,14 @@ pub fn hear(case: &Case, rule: &Rule, answers: &Answers) -> Hearing {
 
 impl Case {
     /// The incoming change was made upon one that has not come here, by its own channel.
-    fn awaits_base(&self, entry: &Entry) -> bool {
-        let on_its_way =
-            entry.base.filter(|base| *base > entry.local.version && *base != entry.incoming.version);
-        on_its_way.is_some_and(|base| {
-            entry.age_us < BASE_WAIT_US && !self.entries.iter().any(|other| other.incoming.version == base)
-        })
+    fn lacks_base(&self, entry: &Entry) -> bool {
+        entry.overtaken().is_some_and(|base| !self.entries.iter().any(|other| other.incoming.version == base))
+    }
+
+    /// It is open, or was closed for want of a change that has now come.
+    fn is_due(&self, entry: &Entry) -> bool {
+        let is_base = |other: &Entry| other.is_open() && entry.overtaken() == Some(other.incoming.version);
+        entry.is_open() || entry.ruling == Ruling::Upheld && self.entries.iter().any(is_base)
     }
 
     fn judge(
@@ -242,6 +250,8 @@ impl Case {
                     (Winner::Challenger, Why::Followed)
                 } else if self.is_overwritten(challenger) {
                     (Winner::Standing, Why::Followed)
+                } else if self.lacks_base(entry) {
+                    (Winner::Standing, Why::BaseMissing)
                 } else {
                     let contest = Contest {
                         entry: entry.id,

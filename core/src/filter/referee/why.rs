@@ -15,6 +15,8 @@ pub enum Why {
     SameRow,
     /// One of the changes was made upon the other.
     Followed,
+    /// The incoming change was made upon one that has not come. The conflict is heard again when it does.
+    BaseMissing,
     /// A newer change came before the verdict.
     NewerChange,
     /// The conflict is older than the conflict window.
@@ -39,6 +41,7 @@ impl Why {
             Why::Equal => "equal: last-write-wins",
             Why::SameRow => "both rows are the same",
             Why::Followed => "one change followed the other",
+            Why::BaseMissing => "a change between the two is missing",
             Why::NewerChange => "a newer change came first",
             Why::Expired => "older than the conflict window",
             Why::DuplicateKey => "another row has its unique value",

@@ -31,7 +31,9 @@ impl Case {
 
     /// Whether someone who had the change before him has changed the row, whatever became of that.
     pub(super) fn is_overwritten(&self, claim: &Claim) -> bool {
-        reach(&self.overwritten, claim)
+        // The ledger learns only from changes that come in. One made here may have come and gone.
+        let is_later = |local: Version| local.origin == claim.version.origin && local > claim.version;
+        reach(&self.overwritten, claim) || self.entries.iter().any(|entry| is_later(entry.local.version))
     }
 
     /// The change itself, and what it was made upon.
