@@ -85,15 +85,15 @@ async fn a_change_that_another_site_has_overwritten_does_not_come_back_for_being
     weft(&deployment, "channel pause three --to sh.main", 0).await;
     deployment.wait_state(0, "three", "gz.main", ChannelState::Paused).await;
     gz.execute("UPDATE shop.t SET v = 'open'; INSERT INTO shop.t VALUES (6, 'open')").await;
-    wait_rows(bj, "SELECT v FROM shop.t WHERE id = 6", &["open"]).await;
+    wait_rows(bj, "SELECT v FROM shop.t", &["open"; 6]).await;
     bj.execute("DELETE FROM shop.t WHERE id = 2; UPDATE shop.t SET v = 'paid' WHERE id <> 5").await;
-    wait_rows(sh, "SELECT v FROM shop.t WHERE id = 6", &["paid"]).await;
+    wait_rows(sh, "SELECT v FROM shop.t WHERE id <> 5", &["paid"; 4]).await;
     // It has not seen gz's change, and so is in conflict with it.
     sh.execute("SET timestamp = UNIX_TIMESTAMP() + 5; UPDATE shop.t SET v = 'sh' WHERE id = 5").await;
     weft(&deployment, "channel resume three --to sh.main", 0).await;
     wait_rows(sh, "SELECT COUNT(ruled_by) FROM weft.conflict", &["6"]).await;
     wait_equal(&servers.each_ref(), &["shop.t"]).await;
-    let rows = gz.text("SELECT CONCAT(id, ' ', v) FROM shop.t ORDER BY id").await;
+    let rows = sh.text("SELECT CONCAT(id, ' ', v) FROM shop.t ORDER BY id").await;
     assert_eq!(rows, ["1 paid", "3 paid", "4 paid", "5 open", "6 paid"]);
 }
 

@@ -49,7 +49,7 @@ async fn a_change_upon_the_row_that_a_verdict_chose_stays_however_that_is_printe
     wait_rows(&pair.sh, ruled, &["6"]).await;
     weft(&pair.deployment, "channel resume orders --to bj.main", 0).await;
     pair.settled().await;
-    let rows = pair.bj.text("SELECT CONCAT(id, ' ', state) FROM shop.t ORDER BY id").await;
+    let rows = pair.sh.text("SELECT CONCAT(id, ' ', state) FROM shop.t ORDER BY id").await;
     assert_eq!(rows, ["1 paid"], "{:?}", pair.rulings().await);
 }
 
