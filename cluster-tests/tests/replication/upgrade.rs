@@ -8,7 +8,7 @@ use std::path::Path;
 use cluster_tests::nodes::{program, released, wait_equal};
 use cluster_tests::oracle;
 
-use crate::pair::{BJ, SH};
+use crate::pair::{BJ, SH, wait_rows};
 use crate::support::{BOTH_WAYS, Pair, finish};
 
 impl Pair {
@@ -70,4 +70,37 @@ async fn two_sites_go_back_to_the_released_build_while_both_write_the_same_rows(
     pair.wait_ms(500, 1_500).await;
     let journals = finish(writers).await;
     pair.assert_equal(&journals).await;
+}
+
+/// This build's marks and frames name keys for the referee that the released one does not know.
+#[tokio::test]
+async fn a_rule_decides_whichever_build_each_site_has() {
+    let Some(released) = released("a_rule_decides_whichever_build_each_site_has") else { return };
+    let rule =
+        format!("{BOTH_WAYS}\nconflict = 'site-priority'\nsite_priority = ['bj', 'sh']\ndecides = 'sh'");
+    let mut pair = Pair::prepare(&rule, false).await;
+    for server in [&pair.sh, &pair.bj] {
+        server.execute("CREATE TABLE shop.ruled (id INT PRIMARY KEY, v VARCHAR(20))").await;
+    }
+    pair.deployment.sites.iter_mut().for_each(|site| site.program.clone_from(&released));
+    pair.deployment.start_all().await;
+    let this = program();
+    for (round, (site, build)) in (1..).zip([(SH, &this), (BJ, &this), (SH, &released), (SH, &this)]) {
+        for site in [SH, BJ] {
+            assert_eq!(pair.deployment.terminate(site), Some(0), "{}", pair.deployment.log(site));
+        }
+        // The last write is sh's.
+        for (server, name, ahead) in [(&pair.bj, "bj", 0), (&pair.sh, "sh", 5)] {
+            let second = format!("SET timestamp = UNIX_TIMESTAMP() + {}", 10 * round + ahead);
+            server.execute(&format!("{second}; REPLACE INTO shop.ruled VALUES (1, '{name} {round}')")).await;
+        }
+        pair.deployment.sites[site].program.clone_from(build);
+        pair.deployment.start_all().await;
+        let verdicts = "SELECT COUNT(*) FROM weft.conflict WHERE ruling = 'overturned'";
+        wait_rows(&pair.sh, verdicts, &[&round.to_string()]).await;
+        // It is the verdict that bj writes upon next.
+        pair.sh.execute(&format!("INSERT INTO shop.ruled VALUES (1 + {round}, 'behind it')")).await;
+        wait_equal(&[&pair.sh, &pair.bj], &["shop.ruled"]).await;
+        assert_eq!(pair.sh.text("SELECT v FROM shop.ruled WHERE id = 1").await, [format!("bj {round}")]);
+    }
 }
