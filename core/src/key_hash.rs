@@ -82,3 +82,18 @@ impl Hasher for AlreadyHashed {
         self.0 = spread(KeyHash(hash));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Ledgers and marks have them: with another hash, a later build would not find what an earlier one knew.
+    #[test]
+    fn the_keys_about_a_row_are_those_that_are_stored() {
+        let (row, site) = (KeyHash(7), InstanceId(1));
+        assert_eq!(
+            format!("{:?}", [answered(row, site), last_verdict(row), overwritten(row, site)]),
+            "[3d1e7f0b2f91a9e1134d1d67907bb244, 33c6199583e7ad16fbaf462c61e7277e, 2558a5921d13ef98743e7c4989605713]"
+        );
+    }
+}
