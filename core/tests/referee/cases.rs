@@ -121,6 +121,20 @@ fn of_two_changes_of_one_site_the_later_one_is_judged() {
     assert_eq!(rulings(&got), [(1, Ruling::Upheld, Why::Followed), (2, Ruling::Overturned, Why::Column)]);
 }
 
+/// All changes of a transaction share a version. The first was written again: a row that nobody had ever seen.
+#[test]
+fn of_the_changes_of_one_transaction_the_last_is_judged() {
+    let first = met(1, side(v(10, A), 9), Some(v(1, D)), side(v(20, D), 5));
+    let second = |local| met(2, side(v(10, A), 7), Some(v(10, A)), local);
+    let got = ruled(&case(vec![first.clone(), second(side(v(20, D), 5))], v(20, D), row(5)), &column());
+    assert_eq!(got.write, Some(2));
+    assert_eq!(rulings(&got), [(1, Ruling::Upheld, Why::Followed), (2, Ruling::Overturned, Why::Column)]);
+    // Row by row, a verdict may come between them.
+    let decided = Entry { ruling: Ruling::Overturned, stands_for: Some(v(10, A)), ..first };
+    let got = ruled(&case(vec![decided, second(side(v(21, D), 9))], v(21, D), row(9)), &column());
+    assert_eq!((got.write, rulings(&got)), (Some(2), vec![(2, Ruling::Overturned, Why::Followed)]));
+}
+
 /// The verdict wrote A's first change again, as the deciding instance's own. Then comes A's second one,
 /// made upon the first: the rule is not asked whether the first may stay.
 #[test]

@@ -74,8 +74,8 @@ struct World {
     verdicts: usize,
     last_verdict: Option<Version>,
     overwritten: Vec<Version>,
-    /// Entries, and whether the base of their change had come behind it by then.
-    closed: BTreeSet<(u64, bool)>,
+    /// Entries, and how many changes of their base had come behind it by then.
+    closed: BTreeSet<(u64, usize)>,
 }
 
 /// What only the record of an incoming row has.
@@ -124,9 +124,9 @@ pub fn run_in_turn(seed: u64, sites: usize, rules: Rules) -> usize {
     for _ in 0..world.random.random_range(4..60) {
         let site = world.random.random_range(0..sites);
         match world.random.random_range(0..10) {
-            0..4 if world.sites[site].newest == last => {
+            0..4 if world.has_whole(site, last) => {
                 let row = world.any_row();
-                world.write(site, row);
+                world.commit(site, row);
                 last = world.sites[site].newest;
             }
             0..8 => world.deliver(),
@@ -196,7 +196,7 @@ impl World {
         let mut last = BTreeMap::new();
         for row in rows.into_iter().take(self.random.random_range(2..=5)) {
             let rank = self.random.random_range(0..self.sites.len());
-            self.write(self.by_rank[rank], row.clone());
+            self.commit(self.by_rank[rank], row.clone());
             last.insert(rank, row);
         }
         last.into_values().collect()
@@ -208,7 +208,7 @@ impl World {
                 let site = self.random.random_range(0..self.sites.len());
                 let row = self.any_row();
                 self.sites[site].last_write = Some(row.clone());
-                self.write(site, row);
+                self.commit(site, row);
             }
             4..8 => self.deliver(),
             8 => {
@@ -230,17 +230,41 @@ impl World {
         self.random.random_ratio(5, 6).then_some(row)
     }
 
-    /// A local change, stamped as the replicator does.
-    fn write(&mut self, site: usize, row: Option<Row>) {
+    /// Whether the site's row is the last of this version's transaction.
+    fn has_whole(&self, site: usize, version: Option<Version>) -> bool {
+        let mut coming = self.queues.iter().filter(|((_, to), _)| *to == site).flat_map(|(_, queue)| queue);
+        self.sites[site].newest == version && coming.all(|change| Some(change.version) != version)
+    }
+
+    /// An application's transaction that leaves this row, at times by way of others that nobody else writes.
+    fn commit(&mut self, site: usize, row: Option<Row>) {
+        let mut rows = Vec::new();
+        while self.random.random_ratio(1, 4) {
+            let n = self.random.random_range(0..9);
+            let on_the_way = format!("{}, {site}, {}", self.clock, rows.len());
+            rows.push(Some(Row::from([
+                ("n".to_owned(), Some(n.to_string())),
+                ("u".to_owned(), Some(on_the_way)),
+            ])));
+        }
+        rows.push(row);
+        self.write(site, rows);
+    }
+
+    /// The changes of a local transaction, stamped as the replicator does. They travel one by one, as with `consistency = "row"`.
+    fn write(&mut self, site: usize, rows: Vec<Option<Row>>) {
         // Clocks that are apart, and that stand still at times.
         self.clock += self.random.random_range(0..3);
         let now = self.clock + 3 * site as u64;
         let base = self.sites[site].newest;
         let time = base.map_or(now, |base| now.max(base.time.0 + 1));
-        let change = Change { version: Version::new(Micros(time), id(site)), base, row };
-        (self.sites[site].newest, self.sites[site].row) = (Some(change.version), change.row.clone());
-        for other in (0..self.sites.len()).filter(|other| *other != site) {
-            self.queues.entry((site, other)).or_default().push_back(change.clone());
+        let version = Version::new(Micros(time), id(site));
+        for row in rows {
+            let change = Change { version, base: self.sites[site].newest.replace(version), row };
+            self.sites[site].row.clone_from(&change.row);
+            for other in (0..self.sites.len()).filter(|other| *other != site) {
+                self.queues.entry((site, other)).or_default().push_back(change.clone());
+            }
         }
     }
 
@@ -323,18 +347,18 @@ impl World {
             }
             // A row that is the same leaves no event, and so no version.
             if row != self.sites[0].row {
-                self.write(0, row);
+                self.write(0, vec![row]);
                 self.last_verdict = self.sites[0].newest;
             }
             self.verdicts += 1;
         }
         for close in &ruled.closes {
             let base = self.entries[close.entry as usize - 1].base;
-            let is_base = |other: &Entry| Some(other.incoming.version) == base && other.id > close.entry;
-            let is_due = self.closed.insert((close.entry, self.entries.iter().any(is_base)));
+            let is_base = |other: &&Entry| Some(other.incoming.version) == base && other.id > close.entry;
+            let is_due = self.closed.insert((close.entry, self.entries.iter().filter(is_base).count()));
             assert!(
                 is_due,
-                "{}: a conflict is closed once, and once more if its base comes later",
+                "{}: a conflict is closed once, and once more for each change of its base that comes later",
                 self.name
             );
             let entry = &mut self.entries[close.entry as usize - 1];

@@ -10,6 +10,7 @@ use crate::rules::support::{BJ, Pair, SH, wait_closed};
 on_both_flavours! {
     the_first_site_wins_again_with_a_row_that_a_verdict_gave_it_before
     a_change_upon_the_row_that_a_verdict_chose_stays_however_that_is_printed
+    a_transaction_that_wins_leaves_its_rows_as_it_committed_them
 }
 
 /// The application's write was taken for the verdict of long ago, which the other site had seen: so that one won.
@@ -51,6 +52,23 @@ async fn a_change_upon_the_row_that_a_verdict_chose_stays_however_that_is_printe
     pair.settled().await;
     let rows = pair.sh.text("SELECT CONCAT(id, ' ', state) FROM shop.t ORDER BY id").await;
     assert_eq!(rows, ["1 paid"], "{:?}", pair.rulings().await);
+}
+
+/// The verdict wrote the first state that the transaction gave a row: an order was open, and a row that was replaced was gone.
+async fn a_transaction_that_wins_leaves_its_rows_as_it_committed_them(flavour: Flavour) {
+    let create = "CREATE TABLE t (id INT PRIMARY KEY, state VARCHAR(20), note LONGBLOB); INSERT INTO t (id) VALUES (1), (2), (3)";
+    let rule = "conflict = 'site-priority'\nsite_priority = ['bj', 'sh']";
+    let mut pair = Pair::of(flavour, create, &["shop.t"], rule).await;
+    let small = "BEGIN; UPDATE t SET state = 'open' WHERE id = 1; UPDATE t SET state = 'paid' WHERE id = 1; \
+                 DELETE FROM t WHERE id = 2; INSERT INTO t (id, state) VALUES (2, 'new'); COMMIT";
+    let in_parts = "BEGIN; UPDATE t SET state = 'open', note = REPEAT('x', 2 << 20) WHERE id = 3; \
+                    UPDATE t SET state = 'sent', note = NULL WHERE id = 3; COMMIT";
+    pair.apart(&[(50, "UPDATE t SET state = 'blocked'")], &[(10, small), (11, in_parts)]).await;
+    pair.deployment.start_all().await;
+    wait_rows(&pair.sh, "SELECT COUNT(ruled_by) FROM weft.conflict", &["6"]).await;
+    pair.settled().await;
+    let rows = pair.bj.text("SELECT CONCAT(id, ' ', state) FROM shop.t ORDER BY id").await;
+    assert_eq!(rows, ["1 paid", "2 new", "3 sent"], "{:?}", pair.rulings().await);
 }
 
 /// After a cut many conflicts wait. Both sites went on with a row meanwhile, each upon the other's write, and the verdict undid that.

@@ -53,6 +53,10 @@ impl Entry {
         if self.verdict == Verdict::IncomingWon { &self.local } else { &self.incoming }
     }
 
+    fn came_in_and_lost(&self) -> bool {
+        self.verdict == Verdict::LocalWon
+    }
+
     /// The base of the incoming change, if that had not come before it.
     fn overtaken(&self) -> Option<Version> {
         self.base.filter(|base| *base > self.local.version && *base != self.incoming.version)
@@ -230,17 +234,15 @@ impl Case {
     ) -> Hearing {
         let mut standing = self.claim(newest, self.row.as_ref());
         let left = self.claim(left, self.row.as_ref());
-        let mut losers: Vec<(&Entry, Claim)> = open
-            .iter()
-            .map(|entry| (*entry, self.claim(entry.loser().version, entry.loser().row.as_ref())))
-            .collect();
+        let mut losers: Vec<(&Entry, Claim)> =
+            open.iter().map(|entry| (*entry, self.challenger(entry))).collect();
         losers.sort_by_key(|(entry, claim)| (claim.version, entry.id));
         let mut ruled = Ruled::default();
         let mut written: Option<usize> = None;
         for (entry, challenger) in &losers {
-            let gone_on = losers
-                .iter()
-                .any(|(_, other)| other.version != challenger.version && self.follows(other, challenger));
+            let is_other =
+                |other: &Claim| (other.version, other.lost_in) != (challenger.version, challenger.lost_in);
+            let gone_on = losers.iter().any(|(_, other)| is_other(other) && self.follows(other, challenger));
             let (winner, why) =
                 if gone_on || self.follows(&standing, challenger) || self.follows(&left, challenger) {
                     (Winner::Standing, Why::Followed)
@@ -256,7 +258,7 @@ impl Case {
                     let contest = Contest {
                         entry: entry.id,
                         scn: entry.scn,
-                        challenger_came_in: entry.verdict == Verdict::LocalWon,
+                        challenger_came_in: entry.came_in_and_lost(),
                         standing: standing.clone(),
                         challenger: challenger.clone(),
                     };

@@ -38,6 +38,9 @@ pub struct Claim {
     pub version: Version,
     /// The change whose row it is: another one than `version` where a verdict wrote it again.
     pub stands_for: Version,
+    /// Rises along the changes that one transaction makes of the row, which share their version: the record in which this one came
+    /// in and lost. None: it was applied, and so came before all of those.
+    pub lost_in: Option<u64>,
     /// None: deleted.
     pub row: Option<Row>,
 }
@@ -106,7 +109,7 @@ mod tests {
     fn claim(origin: u32, value: Option<&str>, there: bool) -> Claim {
         let version = Version::new(Micros(1), InstanceId(origin));
         let row = Row::from([("at".to_owned(), value.map(str::to_owned))]);
-        Claim { version, stands_for: version, row: there.then_some(row) }
+        Claim { version, stands_for: version, lost_in: None, row: there.then_some(row) }
     }
 
     fn winner(rule: &PureRule, standing: Claim, challenger: Claim) -> Winner {

@@ -1,7 +1,7 @@
 //! Which change is a successor of which, as far as the records and the ledger show it.
 //!
-//! Changes of one origin follow each other. A change follows its base, and what that followed. Where
-//! a verdict wrote a row again, the deciding instance's version of it stands for the change that the
+//! Changes of one origin follow each other: by version, and within a transaction by their records. A change follows its base, and
+//! what that followed. Where a verdict wrote a row again, the deciding instance's version of it stands for the change that the
 //! row came with. Which version that is the ledger has [from the binlog](crate::stamp::note_verdicts), so
 //! a crash behind the verdict's commit loses nothing.
 
@@ -11,9 +11,22 @@ use crate::filter::referee::rule::Claim;
 use crate::version::Version;
 
 impl Case {
-    /// A side of an entry, or the row in the table, as a claim.
+    /// A row that is in the table, or was, as a claim.
     pub(super) fn claim(&self, version: Version, row: Option<&Row>) -> Claim {
-        Claim { version, stands_for: self.stands_for(version), row: row.cloned() }
+        let stands_for = self.stands_for(version);
+        let wrote_it = |entry: &&Entry| {
+            entry.ruling == Ruling::Overturned
+                && entry.came_in_and_lost()
+                && entry.incoming.version == stands_for
+        };
+        let lost_in = self.entries.iter().rfind(wrote_it).map(|entry| entry.id);
+        Claim { version, stands_for, lost_in, row: row.cloned() }
+    }
+
+    /// The row that lost in an entry as a claim.
+    pub(super) fn challenger(&self, entry: &Entry) -> Claim {
+        let claim = self.claim(entry.loser().version, entry.loser().row.as_ref());
+        if entry.came_in_and_lost() { Claim { lost_in: Some(entry.id), ..claim } } else { claim }
     }
 
     fn stands_for(&self, version: Version) -> Version {
@@ -26,6 +39,9 @@ impl Case {
 
     /// Whether `later` was made by someone who had `earlier` before him.
     pub(super) fn follows(&self, later: &Claim, earlier: &Claim) -> bool {
+        if later.stands_for == earlier.stands_for {
+            return later.lost_in >= earlier.lost_in;
+        }
         reach(&self.ancestors(later), earlier)
     }
 
