@@ -374,13 +374,6 @@ impl From<StepFailure> for TargetError {
 /// The number of rows that a statement found or changed, and the rows it answered.
 type StatementResult = (u64, Vec<Row>);
 
-/// Runs statements separated by semicolons in one round trip.
-async fn run_all(conn: &mut Conn, sql: &str) -> Result<Vec<StatementResult>, mysql_async::Error> {
-    let mut answers = Vec::new();
-    conn.query_all(sql, &mut answers).await?;
-    Ok(answers)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -18,6 +18,7 @@ use weft_core::filter::referee::{Row, Ruling};
 use weft_core::filter::verdict::Verdict;
 use weft_core::key_hash::KeyHash;
 use weft_core::scn::LogPosition;
+use weft_core::sink::step::Isolation;
 use weft_core::stop::StopKind;
 use weft_core::tables::TableName;
 
@@ -26,8 +27,8 @@ use held::{HeldRow, LocatedRow};
 use super::ahead::Ahead;
 use super::errors::StepFailure;
 use super::history::TargetHistory;
-use super::shape::Shapes;
-use super::{TargetOptions, json, known, recover, run_all, sql};
+use super::shape::{KnownShapes, Shapes};
+use super::{TargetOptions, json, known, recover, sql};
 use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
@@ -47,6 +48,7 @@ pub struct ServerDocket {
     /// Shared with the capture, which finds the primary among them.
     servers: Arc<Servers>,
     history: TargetHistory,
+    shapes: Arc<KnownShapes>,
     idle: Idle,
 }
 
@@ -75,6 +77,7 @@ impl ServerDocket {
             instance: instance.to_owned(),
             servers,
             history: TargetHistory::default(),
+            shapes: Arc::default(),
             idle: Idle::default(),
         }
     }
@@ -178,24 +181,25 @@ impl ServerDocket {
         Ok(Backlog { open, oldest_age })
     }
 
-    /// REPEATABLE READ: its gap lock holds the place of a row that is not there.
+    /// REPEATABLE READ: its gap lock holds the place of a row that is not there. Nothing may be read without a lock until the row is
+    /// held, not even a [dictionary](super::dictionary): the snapshot would lack the records of a transaction that it has waited for.
     async fn begin(&self, options: &Arc<TargetOptions>, case: &OpenCase) -> Result<HeldRow, TargetError> {
         let mut seat = self.session(options).await?;
         options.refuse_partial_rows(&mut seat.conn).await?;
-        let begin = format!(
-            "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; START TRANSACTION; SELECT {TAKES_WRITES}"
-        );
-        let answers = run_all(&mut seat.conn, &begin).await.map_err(|error| failed(options, &error))?;
+        let (mut ahead, question) = (Ahead::default(), format!("SELECT {TAKES_WRITES}"));
+        ahead.begin(Isolation::RepeatableRead);
+        let answers = ahead.run(&mut seat.conn, options, &question, "reading the open conflicts").await?;
         let takes_writes: Option<u8> =
             answers.last().and_then(|(_, rows)| rows.first()).and_then(|row| row.get_opt(0)?.ok());
         if takes_writes != Some(1) {
             return Err(TargetError::Refused(recover::read_only(options)));
         }
-        let (found, row) = match find(options, &mut seat.conn, case, sql::select).await {
-            Ok((found, row)) => (Some(found), row),
-            Err(StepFailure::Refused { kind: StopKind::DoesNotFit, .. }) => (None, None),
-            Err(other) => return Err(other.into()),
-        };
+        let (found, row) =
+            match find(options, &mut seat.conn, &mut ahead, &self.shapes, case, sql::select).await {
+                Ok((found, row)) => (Some(found), row),
+                Err(StepFailure::Refused { kind: StopKind::DoesNotFit, .. }) => (None, None),
+                Err(other) => return Err(other.into()),
+            };
         let position = position(options, &mut seat.conn).await?;
         Ok(HeldRow {
             seat,
@@ -232,10 +236,12 @@ const BEGINNING_CHARS: usize = 256;
 async fn find(
     options: &TargetOptions,
     conn: &mut Conn,
+    ahead: &mut Ahead,
+    shapes: &Arc<KnownShapes>,
     case: &OpenCase,
     select: fn(Dialect, &str, &TableName, &[sql::KeyColumn], sql::LiteralRows<'_>) -> String,
 ) -> Result<(LocatedRow, Option<Row>), StepFailure> {
-    let shape = Shapes::default().prove(conn, &mut Ahead::default(), options, &case.table).await?;
+    let shape = Shapes::sharing(shapes.clone()).prove(conn, ahead, options, &case.table).await?;
     let names = case.row_key.iter().map(|(name, _)| name.as_str());
     let key = shape.key_columns(names).map_err(StepFailure::does_not_fit)?;
     let values: Vec<String> = case.row_key.iter().map(|(_, literal)| literal.clone()).collect();

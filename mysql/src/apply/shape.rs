@@ -105,7 +105,12 @@ impl Shapes {
     pub(super) fn new(known: Arc<KnownShapes>, options: &TargetOptions, flavour: Flavour) -> Shapes {
         // Where rows are decided by version, each batch waits for the target's binlog, which tells of triggers.
         let question = DefinitionQuestion { asks_for_copy: (!options.by_version).then_some(flavour) };
-        Shapes { known, question, proved: HashMap::new(), assumed: Assumed::default() }
+        Shapes { question, ..Shapes::sharing(known) }
+    }
+
+    /// Of a session that replays no rows.
+    pub(super) fn sharing(known: Arc<KnownShapes>) -> Shapes {
+        Shapes { known, ..Shapes::default() }
     }
 
     /// Forgets what the transaction proved: its metadata locks are gone.

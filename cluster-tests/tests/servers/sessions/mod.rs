@@ -1,5 +1,6 @@
 //! Real servers as target instances.
 
+mod docket;
 mod many_tables;
 mod neighbours;
 mod owner;

@@ -15,6 +15,7 @@ use weft_core::time::Micros;
 use weft_core::version::Version;
 
 use super::{ServerDocket, failed, find, keep, limited};
+use crate::apply::ahead::Ahead;
 use crate::apply::{TargetOptions, sql};
 use crate::ask::Ask;
 use crate::schema::UNKNOWN_COLUMN;
@@ -118,7 +119,8 @@ impl ServerDocket {
         let options = self.options()?;
         let reading = async {
             let mut seat = self.session(&options).await?;
-            let found = find(&options, &mut seat.conn, &winner.case, sql::read).await;
+            let ahead = &mut Ahead::default();
+            let found = find(&options, &mut seat.conn, ahead, &self.shapes, &winner.case, sql::read).await;
             seat.conn.query_drop("ROLLBACK").await.map_err(|error| failed(&options, &error))?;
             keep(&self.idle, seat);
             Ok(found.is_ok_and(|(_, row)| !winner.side.is_long && row != winner.side.row))
