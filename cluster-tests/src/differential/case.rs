@@ -7,7 +7,7 @@ pub mod statement;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-pub use channel::{CaseDirection, CaseWays, Channel};
+pub use channel::{CaseDirection, CaseWays, Channel, Precedence};
 use schema::{Ddl, KeyKind, Table, TableChange, VAST};
 use statement::CaseStatement;
 
@@ -62,6 +62,8 @@ pub enum CaseRows {
     Own,
     /// The same ones, and none goes or moves. `n` is a sum that only upserts add to: it ends as what all sides added.
     Counted,
+    /// Any, and in the last phase while no node runs: each ends as the side left it that the channel's rule prefers.
+    Contested,
 }
 
 /// A transaction, or statements that commit one by one.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use super::case::{Case, CaseWays, LeftOut, Path, Side};
+use super::case::{Case, CaseRows, CaseWays, LeftOut, Path, Side};
 
 /// Most rows of one table that are printed.
 const ROWS_SHOWN: usize = 8;
@@ -21,6 +21,8 @@ pub enum Difference {
     Emptied { table: String, column: String, ids: Vec<i64> },
     /// All sides have these values in the column, which no statement has.
     Unwritten { table: String, column: String, values: Vec<String> },
+    /// All sides have another row of this key than the rule chooses. The rows are named by when or where they were; None: no row.
+    Winner { table: String, key: String, rows: Vec<(&'static str, Option<String>)>, rulings: Vec<String> },
     /// No row was written by both sides, and there are conflicts.
     Conflicts(Vec<String>),
     /// The same rows by `SELECT`, but not by `CHECKSUM TABLE`. By [`Side`].
@@ -48,6 +50,7 @@ impl Difference {
             Difference::Sums { .. } => "sums".to_owned(),
             Difference::Emptied { .. } => "emptied".to_owned(),
             Difference::Unwritten { .. } => "unwritten".to_owned(),
+            Difference::Winner { .. } => "winner".to_owned(),
             Difference::Conflicts(_) => "conflicts".to_owned(),
             Difference::Checksums { .. } => "checksums".to_owned(),
             Difference::Verify(_) => "verify".to_owned(),
@@ -98,6 +101,13 @@ impl fmt::Display for Difference {
             Difference::Unwritten { table, column, values } => {
                 writeln!(f, "{table} has in {column} what nobody wrote: {}", values.join(", "))
             }
+            Difference::Winner { table, key, rows, rulings } => {
+                writeln!(f, "{table} has under {key} what its rule does not choose:")?;
+                for (name, row) in rows {
+                    writeln!(f, "  {name:6} {:.400}", row.as_deref().unwrap_or("no row"))?;
+                }
+                rulings.iter().try_for_each(|ruling| writeln!(f, "  {ruling}"))
+            }
             Difference::Conflicts(conflicts) => {
                 writeln!(f, "conflicts of rows that one side alone wrote:")?;
                 conflicts.iter().take(ROWS_SHOWN).try_for_each(|conflict| writeln!(f, "  {conflict}"))
@@ -146,6 +156,9 @@ pub fn script(case: &Case, out: &LeftOut, names: &[String]) -> String {
         text += "-- max_allowed_packet is 4 MiB, until a stop names another size\n";
     }
     for (number, phase) in case.phases.iter().enumerate() {
+        if case.rows == CaseRows::Contested && number + 1 == case.phases.len() {
+            text += "-- all has arrived\n";
+        }
         for sql in case.alters(number, Side::Sh, out, names) {
             let (early, late) = phase.order.split_at(phase.early);
             let when = if phase.quiet { "when all has arrived" } else { "now" };
@@ -171,7 +184,7 @@ pub fn script(case: &Case, out: &LeftOut, names: &[String]) -> String {
             text += &format!("-- killed at {}: {victim:?}\n", side.name());
         }
         if phase.lingers {
-            text += "-- the tables stay as they are until nobody writes to them\n";
+            text += "-- nodes run, and the tables stay as they are until nobody writes to them\n";
         }
     }
     text

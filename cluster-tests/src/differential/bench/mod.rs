@@ -8,6 +8,7 @@ mod journal;
 mod linger;
 mod own_column;
 mod packets;
+mod winner;
 mod written;
 
 use std::fs;
@@ -212,7 +213,11 @@ impl Bench {
             self.add_own_columns(run).await;
         }
         let mut ran = Ran { cases: 1, ..Ran::default() };
+        let mut contest = None;
         for (number, phase) in case.phases.iter().enumerate() {
+            if case.rows == CaseRows::Contested && number + 1 == case.phases.len() {
+                contest = Some(self.begin_contest(run).await?);
+            }
             let (early, late) = phase.order.split_at(phase.early);
             if early.is_empty() {
                 self.alter_ahead(run, number).await?;
@@ -224,10 +229,14 @@ impl Bench {
                 journal.write(conn, case.writes(number, side, out, names), phase.pause)
             });
             join_all(writing).await.into_iter().for_each(|more| ran += more);
+            if let Some(contest) = &mut contest {
+                self.note_what_is_left(run, contest).await;
+            }
             if let Some((side, victim)) = phase.killed {
                 self.kill(side, victim).await;
             }
             if phase.lingers {
+                self.nodes_run(true).await;
                 self.linger(run).await?;
             }
             self.alter(run, number, late).await?;
@@ -247,6 +256,9 @@ impl Bench {
         }
         if case.rows == CaseRows::Counted {
             self.added_up(run).await?;
+        }
+        if let Some(contest) = &contest {
+            self.winners_stayed(run, contest).await?;
         }
         if self.has_set_rows_back(run).await {
             eprintln!("seed {}: not judged as one writer's, as an answer came before its change", case.seed);

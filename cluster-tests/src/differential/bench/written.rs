@@ -4,7 +4,7 @@
 use mysql_async::prelude::Queryable;
 
 use super::{Bench, Run};
-use crate::differential::case::schema::{TableChange, VAST};
+use crate::differential::case::schema::{TableChange, VAST, WRITTEN_AT};
 use crate::differential::case::{Case, Side};
 use crate::differential::report::Difference;
 
@@ -27,7 +27,8 @@ impl Bench {
             left_out.any(|ddl| matches!(ddl.change, TableChange::Modify(column, _) if column == at))
         };
         for (at, column) in table.columns.iter().enumerate().skip(2) {
-            let is_other = table.primary_key.contains(&at) || column.name == VAST;
+            let is_other =
+                table.primary_key.contains(&at) || [VAST, WRITTEN_AT].contains(&column.name.as_str());
             if is_other
                 || !column.in_phase(last, out)
                 || keeps_its_type(at)

@@ -1,6 +1,7 @@
 //! The channels that cases run in.
 
 use super::Side;
+use super::schema::WRITTEN_AT;
 
 /// In which directions the case's tables are replicated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,6 +53,15 @@ pub struct CaseDirection {
     pub to: Side,
 }
 
+/// Whose row a rule chooses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Precedence {
+    /// That of the first of these.
+    Sides(&'static [Side]),
+    /// That with the greatest [`WRITTEN_AT`].
+    WrittenLast,
+}
+
 /// The channel that a case's tables are in; with three sides, one for each two neighbours.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Channel {
@@ -62,6 +72,7 @@ pub struct Channel {
     settings: &'static str,
     /// The side that its configuration names to decide by its rule.
     decides: Option<Side>,
+    precedence: Option<Precedence>,
 }
 
 impl Channel {
@@ -76,9 +87,13 @@ impl Channel {
         Channel::new("two_in_lines", CaseWays::Two, "ddl = 'ignore'"),
         Channel::new("merged", CaseWays::Two, "conflict = 'merge'").decided_by(Side::Bj),
         Channel::new("summed", CaseWays::Two, "conflict = 'merge'\nsums = ['summed.*.n']"),
-        Channel::new("sh_first", CaseWays::Two, "conflict = 'site-priority'\nsite_priority = ['sh', 'bj']")
+        Channel::new("sh_first", CaseWays::Two, "")
+            .choosing(Precedence::Sides(&[Side::Sh, Side::Bj]))
             .decided_by(Side::Bj),
-        Channel::new("bj_first", CaseWays::Two, "conflict = 'site-priority'\nsite_priority = ['bj', 'sh']"),
+        Channel::new("bj_first", CaseWays::Two, "").choosing(Precedence::Sides(&[Side::Bj, Side::Sh])),
+        Channel::new("first_by_row", CaseWays::Two, "consistency = 'row'")
+            .choosing(Precedence::Sides(&[Side::Bj, Side::Sh])),
+        Channel::new("latest", CaseWays::Two, "").choosing(Precedence::WrittenLast),
         Channel::new("one_with_ddl", CaseWays::One, "ddl = 'replicate'"),
         Channel::new("two_with_ddl", CaseWays::Two, "ddl = 'replicate'"),
         Channel::new(
@@ -94,20 +109,29 @@ impl Channel {
         Channel::new("mesh_with_ddl", CaseWays::Mesh, "ddl = 'replicate'"),
         Channel::new("summed_mesh", CaseWays::Mesh, "conflict = 'merge'\nsums = ['summed_mesh.*.n']")
             .decided_by(Side::Gz),
-        Channel::new(
-            "gz_first",
-            CaseWays::Mesh,
-            "conflict = 'site-priority'\nsite_priority = ['gz', 'sh', 'bj']",
-        )
-        .decided_by(Side::Gz),
+        Channel::new("gz_first", CaseWays::Mesh, "")
+            .choosing(Precedence::Sides(&[Side::Gz, Side::Sh, Side::Bj]))
+            .decided_by(Side::Gz),
+        Channel::new("latest_mesh", CaseWays::Mesh, "")
+            .choosing(Precedence::WrittenLast)
+            .decided_by(Side::Bj),
     ];
 
     const fn new(name: &'static str, ways: CaseWays, settings: &'static str) -> Channel {
-        Channel { name, ways, settings, decides: None }
+        Channel { name, ways, settings, decides: None, precedence: None }
     }
 
     const fn decided_by(self, side: Side) -> Channel {
         Channel { decides: Some(side), ..self }
+    }
+
+    const fn choosing(self, precedence: Precedence) -> Channel {
+        Channel { precedence: Some(precedence), ..self }
+    }
+
+    /// None: it has no rule that chooses a row.
+    pub fn precedence(self) -> Option<Precedence> {
+        self.precedence
     }
 
     /// The side that decides, where a rule does.
@@ -149,6 +173,14 @@ impl Channel {
     /// Its part of the configuration.
     pub fn toml(self) -> String {
         let decides = self.decides.map_or(String::new(), |side| format!("decides = '{}'\n", side.name()));
+        let rule = match self.precedence {
+            None => String::new(),
+            Some(Precedence::Sides(sides)) => {
+                let names = Vec::from_iter(sides.iter().map(|side| side.name()));
+                format!("conflict = 'site-priority'\nsite_priority = {names:?}\n")
+            }
+            Some(Precedence::WrittenLast) => format!("conflict = 'column'\ncolumn = '{WRITTEN_AT}'\n"),
+        };
         let section = |CaseDirection { name, from, to }| {
             let (from, to) = (from.name(), to.name());
             let ways = if self.ways == CaseWays::One {
@@ -156,7 +188,10 @@ impl Channel {
             } else {
                 format!("between = ['{from}.main', '{to}.main']")
             };
-            format!("[channels.{name}]\n{ways}\ntables = ['{}.*']\n{}\n{decides}", self.name, self.settings)
+            format!(
+                "[channels.{name}]\n{ways}\ntables = ['{}.*']\n{}\n{rule}{decides}",
+                self.name, self.settings
+            )
         };
         self.forth().map(section).collect()
     }

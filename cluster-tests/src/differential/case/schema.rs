@@ -5,6 +5,9 @@ use super::{CasePart, LeftOut};
 /// A column of values that the least packet holds only as they are, or one by one. No statement makes it NULL.
 pub const VAST: &str = "vast";
 
+/// A column in which the server keeps the microsecond of a row's last write.
+pub const WRITTEN_AT: &str = "written_at";
+
 /// A table. Its columns `id` and `n`, integers, are the first two and always there: the conditions of
 /// statements are about them.
 #[derive(Debug, Clone)]
@@ -80,6 +83,14 @@ pub enum TableChange {
     Truncate,
 }
 
+impl TableChange {
+    /// Whether it alters this column.
+    pub fn is_of(&self, column: usize) -> bool {
+        use TableChange::{AddColumn, DropColumn, Modify, Rename, SetDefault};
+        matches!(self, AddColumn(at) | DropColumn(at) | Rename(at) | Modify(at, _) | SetDefault(at, _) if *at == column)
+    }
+}
+
 impl CaseColumn {
     /// Whether statements may give it values.
     pub fn is_generated(&self) -> bool {
@@ -110,6 +121,11 @@ impl CaseColumn {
             Some((since, name)) if phase >= *since => name,
             _ => &self.name,
         }
+    }
+
+    /// [`shown`](Self::shown), by its name in the phase.
+    pub fn shown_in(&self, phase: usize) -> String {
+        self.shown.replace(&self.name, self.name_in(phase))
     }
 
     fn sql(&self) -> String {
@@ -181,8 +197,7 @@ impl Table {
         let last = phases - 1;
         // Left in the tables if the statement that drops it is left out; not looked at then.
         let shown = self.columns.iter().filter(|column| column.in_phase(last, out));
-        let shown: Vec<String> =
-            shown.map(|column| column.shown.replace(&column.name, column.name_in(last))).collect();
+        let shown: Vec<String> = shown.map(|column| column.shown_in(last)).collect();
         format!("SELECT {} FROM {name}", shown.join(", "))
     }
 }

@@ -5,11 +5,12 @@ use std::time::Duration;
 use rand::Rng;
 use rand::seq::SliceRandom;
 
+use super::contest::contest;
 use super::tables::{integer, vast};
 use super::{Dice, is_tight, strains, writes, zone};
 use crate::differential::case::schema::{CaseColumn, Ddl, Table, TableChange};
 use crate::differential::case::{
-    Case, CasePhase, CaseRows, CaseWays, Channel, LeftOut, Path, Side, Transaction,
+    Case, CasePhase, CaseRows, CaseWays, Channel, LeftOut, Path, Precedence, Side, Transaction,
 };
 use crate::servers::Flavour;
 
@@ -130,7 +131,7 @@ pub fn altered(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case 
     let rows = match channel.ways {
         CaseWays::One => CaseRows::Own,
         _ if channel.has_sums() && dice.chance(70) => CaseRows::Counted,
-        _ if dice.chance(50) => CaseRows::Shared,
+        _ if channel.precedence() == Some(Precedence::WrittenLast) || dice.chance(50) => CaseRows::Shared,
         _ => CaseRows::Own,
     };
     let path = *dice.one(&[Path::Replay, Path::Sql]);
@@ -211,7 +212,7 @@ pub fn altered(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case 
         phases.iter_mut().flat_map(|phase| &mut phase.writes).for_each(|all| all.truncate(TRANSACTIONS_MAX));
     }
     let (zone, has_own_column) = (zone(seed), dice.has_own_column(channel));
-    Case {
+    let case = Case {
         seed,
         zone,
         channel,
@@ -223,7 +224,8 @@ pub fn altered(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case 
         has_own_column,
         phases,
         parts: dice.parts,
-    }
+    };
+    contest(&mut dice, case)
 }
 
 /// A last phase, in which each side writes when it has dropped some of several columns; None: there are not several.

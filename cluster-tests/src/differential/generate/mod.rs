@@ -1,6 +1,7 @@
 //! Draws a case from a seed.
 
 mod alters;
+mod contest;
 mod strains;
 mod tables;
 mod writes;
@@ -129,7 +130,7 @@ pub fn case(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case {
     // Elsewhere the ends of a TIMESTAMP are out of range, and MariaDB keeps their fraction: a time that no MySQL holds.
     let zone = if flavours[0] == flavours[1] { zone(seed) } else { zone(0) };
     let (rows, has_own_column) = (CaseRows::Shared, dice.has_own_column(channel));
-    Case {
+    let case = Case {
         seed,
         zone,
         channel,
@@ -141,7 +142,8 @@ pub fn case(seed: u64, channels: &[Channel], flavours: [Flavour; 2]) -> Case {
         has_own_column,
         phases,
         parts: dice.parts,
-    }
+    };
+    contest::contest(&mut dice, case)
 }
 
 #[cfg(test)]
@@ -205,6 +207,9 @@ mod tests {
             for path in [Path::Replay, Path::Sql] {
                 assert!(cases.iter().any(|case| (case.channel, case.path) == (channel, path)));
             }
+        }
+        for channel in Channel::OF_TWO.iter().filter(|channel| channel.precedence().is_some()) {
+            assert!(cases.iter().any(|case| (case.channel, case.rows) == (*channel, CaseRows::Contested)));
         }
         assert!(cases.iter().any(|case| case.phases[0].killed.is_some()));
         let large = |table: &Table| table.columns.iter().any(|column| column.name == tables::LARGE);
