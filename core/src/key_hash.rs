@@ -7,6 +7,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::instance::InstanceId;
+use crate::version::Version;
 
 /// 128-bit hash over a table's name, which of its keys it is, and the key's values in the weights
 /// of their types and collations. Equal keys have equal hashes; unequal ones collide with
@@ -30,6 +31,26 @@ impl std::fmt::Debug for KeyHash {
 /// The key that has the version of the row's last change which the instance has [answered](crate::sink::answers).
 pub fn answered(row: KeyHash, by: InstanceId) -> KeyHash {
     KeyHash(about(row, 2 + u64::from(by.0)))
+}
+
+/// The key that has the version of the application's change which this answer to another answer stands for.
+pub fn first_answered(row: KeyHash, answer: Version) -> KeyHash {
+    KeyHash(about(KeyHash(about(row, 2 << 33 | u64::from(answer.origin.0))), answer.time.0))
+}
+
+/// The key by which a frame tells that its change of the row is made upon an answer, and which application's change that stands for.
+pub fn upon_answer(row: KeyHash) -> KeyHash {
+    KeyHash(about(row, u64::MAX - 1))
+}
+
+/// The key that has the version of the instance's last change of the row that an answer has brought ahead of it.
+pub fn brought_ahead(row: KeyHash, of: InstanceId) -> KeyHash {
+    KeyHash(about(row, 4 << 33 | u64::from(of.0)))
+}
+
+/// The key that has the version of the instance's last change of the row whose answer has won a conflict.
+pub fn awaited(row: KeyHash, of: InstanceId) -> KeyHash {
+    KeyHash(about(row, 3 << 33 | u64::from(of.0)))
 }
 
 /// The key that has the version with which a [verdict](crate::filter::referee) wrote the row last.
@@ -86,6 +107,7 @@ impl Hasher for AlreadyHashed {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::time::Micros;
 
     /// Ledgers and marks have them: with another hash, a later build would not find what an earlier one knew.
     #[test]
@@ -94,6 +116,15 @@ mod tests {
         assert_eq!(
             format!("{:?}", [answered(row, site), last_verdict(row), overwritten(row, site)]),
             "[3d1e7f0b2f91a9e1134d1d67907bb244, 33c6199583e7ad16fbaf462c61e7277e, 2558a5921d13ef98743e7c4989605713]"
+        );
+        let answer = Version::new(Micros(5), site);
+        assert_eq!(
+            format!(
+                "{:?}",
+                [first_answered(row, answer), upon_answer(row), brought_ahead(row, site), awaited(row, site)]
+            ),
+            "[becc8d600e0a1af3b2b0fea315ffe36e, 17a5a5f96ade575b415e03e2e7192f9e, 5209a851a4df0f5f854aa7693387665e, \
+             6058b8ddd86136c40521e816a73d446c]"
         );
     }
 }

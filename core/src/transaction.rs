@@ -16,7 +16,7 @@ use thin_vec::ThinVec;
 
 use crate::catalog::CatalogId;
 use crate::gtid::Gtid;
-use crate::key_hash::{KeyHash, answered};
+use crate::key_hash::{KeyHash, answered, upon_answer};
 use crate::scn::Scn;
 use crate::tables::{TableFilter, TableName, may_be_chosen};
 use crate::time::Micros;
@@ -251,13 +251,24 @@ impl Rows {
 
     /// Tells which change of a row the frame knows its origin to have [answered](crate::sink::answers).
     pub fn answered(&self) -> impl Fn(&RowStamp) -> Option<SilentKey> {
-        let silent =
-            LazyCell::new(|| self.silent.iter().map(|one| (one.key, *one)).collect::<HashMap<_, _>>());
+        let silent = self.silent_by_key();
         move |row| {
             row.base
                 .filter(|base| base.origin != row.version.origin && row.version.time <= base.time.plus(1))?;
-            silent.get(&answered(row.key, row.version.origin)).copied()
+            silent(answered(row.key, row.version.origin))
         }
+    }
+
+    /// Tells which application's change the instance's own first change of a row is made upon, where its base is an answer.
+    pub fn upon(&self) -> impl Fn(KeyHash) -> Option<SilentKey> {
+        let silent = self.silent_by_key();
+        move |row| if self.silent.is_empty() { None } else { silent(upon_answer(row)) }
+    }
+
+    fn silent_by_key(&self) -> impl Fn(KeyHash) -> Option<SilentKey> {
+        let silent =
+            LazyCell::new(|| self.silent.iter().map(|one| (one.key, *one)).collect::<HashMap<_, _>>());
+        move |key| silent.get(&key).copied()
     }
 
     /// The wanted rows with their unique stamps, tables and own silent keys, renumbered; spans still as they were.
@@ -267,7 +278,7 @@ impl Rows {
         let mut new_table: Vec<Option<u16>> = vec![None; self.tables.len()];
         let mut unique = self.unique.iter().peekable();
         let mut parents = self.parents.iter().peekable();
-        let (is_silent, answered) = (self.also_silent(), self.answered());
+        let (is_silent, answered, upon) = (self.also_silent(), self.answered(), self.upon());
         for (old_row, row) in self.rows.iter().enumerate() {
             let wanted = wanted(row);
             let new_row = kept.rows.len() as u32;
@@ -289,6 +300,7 @@ impl Rows {
                 kept.rows.push(RowStamp { table, ..row.clone() });
                 kept.silent.extend(is_silent(row).then(|| row.as_silent()));
                 kept.silent.extend(answered(row));
+                kept.silent.extend(row.keys().filter_map(&upon));
             }
         }
         kept

@@ -1,14 +1,12 @@
 //! One hearing: from holding the row to the commit that closes its conflicts.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use weft_core::filter::referee::{
     Answers, Case, Close, Contest, Hearing, PureRule, Rule, Ruled, Ruling, WebhookAnswer, Why, hear,
 };
-use weft_core::key_hash::{KeyHash, last_verdict, overwritten};
+use weft_core::key_hash::KeyHash;
 use weft_core::ledger::LedgerView;
-use weft_core::sink::answers::stands_for;
 use weft_core::version::Version;
 
 use super::args::{ChannelRule, RefereeArgs};
@@ -82,13 +80,7 @@ pub(super) async fn facts_of(
 ) -> Result<(Case, Option<Version>), TargetError> {
     let entries = held.entries().await?;
     let ledger = ledger.read();
-    let newest = ledger.newest(&key);
-    let written = newest.map(|newest| stands_for(key, newest, &*ledger));
-    let last_verdict = ledger.newest(&last_verdict(key));
-    let sides = entries.iter().flat_map(|entry| [entry.incoming.version, entry.local.version]);
-    let origins: BTreeSet<_> = sides.map(|version| version.origin).collect();
-    let overwritten = origins.iter().filter_map(|origin| ledger.newest(&overwritten(key, *origin))).collect();
-    Ok((Case { entries, newest: written, last_verdict, overwritten, row: held.row() }, newest))
+    Ok((Case::new(key, entries, held.row(), &*ledger), ledger.newest(&key)))
 }
 
 /// Writes, looks once more, and commits.

@@ -5,6 +5,7 @@
 //! horizon; an entry below the horizon does not exist for anyone, whether its memory is already
 //! free or not, so that the pace of the sweep shows in nothing but memory.
 
+pub mod answers;
 pub mod checkpoint;
 pub mod columns;
 pub mod leap;

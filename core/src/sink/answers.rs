@@ -11,7 +11,7 @@ use crate::catalog::TableVersion;
 use crate::filter::verdict::Verdict;
 use crate::instance::InstanceId;
 use crate::key_hash::{KeyHash, KeyMap, answered};
-use crate::ledger::LedgerView;
+use crate::ledger::answers::{LAST_ANSWERED, may_answer};
 use crate::mark::Named;
 use crate::transaction::{RowKind, RowStamp, Rows};
 use crate::version::Version;
@@ -41,14 +41,6 @@ impl AnswerVersions {
     }
 }
 
-/// Whether the version is that of an answer to `change`. Where commits have no fractions of a second, an application's write may
-/// have it too.
-pub(super) fn may_answer(version: Option<Version>, change: Option<Version>) -> bool {
-    version.zip(change).is_some_and(|(version, change)| {
-        version.origin != change.origin && version == change.least_above(version.origin)
-    })
-}
-
 /// Tells whether one of these rows is an answer. Only a frame from the row's origin [says so](crate::stamp).
 pub(crate) fn answers_among(rows: &Rows) -> impl Fn(&RowStamp) -> bool {
     let is_silent = rows.also_silent();
@@ -59,17 +51,9 @@ pub(crate) fn answers_among(rows: &Rows) -> impl Fn(&RowStamp) -> bool {
 
 /// What a mark names so that the ledger knows these changes to be answered.
 pub(super) fn as_answered(changes: impl Iterator<Item = (KeyHash, Version)>, by: InstanceId) -> Vec<Named> {
-    by_version(changes.map(|(key, version)| (answered(key, by), version)))
-}
-
-/// The change that this version of the row answers, which may be an answer too; None: it is none that the ledger knows of.
-pub(super) fn answered_by(key: KeyHash, version: Version, ledger: &dyn LedgerView) -> Option<Version> {
-    ledger.newest(&answered(key, version.origin)).filter(|change| may_answer(Some(version), Some(*change)))
-}
-
-/// The application's change that this version of the row is, or answers.
-pub fn stands_for(key: KeyHash, version: Version, ledger: &dyn LedgerView) -> Version {
-    answered_by(key, version, ledger).map_or(version, |change| stands_for(key, change, ledger))
+    let mut named = by_version(changes.map(|(key, version)| (answered(key, by), version)));
+    named.extend(named.last().map(|last| Named { version: last.version, keys: vec![LAST_ANSWERED] }));
+    named
 }
 
 /// Whether the change that lost is an answer that came by way of another site, so that no write is lost with it. Where the frame

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::delivery::Delivery;
+use crate::filter::referee::opens;
 use crate::filter::verdict::Verdict;
 use crate::key_hash::KeyHash;
 use crate::mark::Mark;
@@ -214,7 +215,7 @@ pub struct ConflictRecord {
     /// Index into the answer of the batch's `ReadRows`; None where no row was there.
     pub local: Option<u32>,
     pub incoming_version: Version,
-    /// What the incoming change overwrote at its origin.
+    /// What the incoming change overwrote at its origin. An answer has the version of the change that it stands for, here too.
     pub base: Option<Version>,
     pub local_version: Option<Version>,
     pub verdict: Verdict,
@@ -223,9 +224,21 @@ pub struct ConflictRecord {
 }
 
 impl ConflictRecord {
+    /// Whether a rule is to hear it.
+    pub fn opens(&self) -> bool {
+        opens(self.verdict, self.incoming_version, self.local_version)
+    }
+
+    /// The change has been here by way of an [answer](crate::sink::answers). It loses nothing, and is on record only as the answer's
+    /// conflict waits to learn what it was made upon.
+    fn is_repeat(&self) -> bool {
+        self.verdict == Verdict::LocalWon && self.local_version == Some(self.incoming_version)
+    }
+
     /// Whether a write is lost by it: two equal ones lose nothing. The target's row `was_there`, and was `as_incoming`.
     pub fn has_lost(&self, was_there: bool, as_incoming: bool) -> bool {
         match (&self.merged, self.incoming) {
+            _ if self.is_repeat() => false,
             (Some(account), _) => !account.lost.is_empty(),
             (None, None) => was_there,
             (None, Some(_)) => !as_incoming,
@@ -235,7 +248,9 @@ impl ConflictRecord {
     /// Whether both sites inserted the row: its origin knew nothing of the key when it took it. So two different rows
     /// have one key, and one of them is lost. The row that was there must be there.
     pub fn both_inserted(&self) -> bool {
-        self.base.is_none() && self.stamp().is_some_and(|row| row.kind == RowKind::Insert)
+        self.base.is_none()
+            && !self.is_repeat()
+            && self.stamp().is_some_and(|row| row.kind == RowKind::Insert)
     }
 
     /// Of the incoming change.

@@ -14,6 +14,7 @@
 //! - All other rows are local changes: one version for all of them, whose time is the commit time (on MariaDB, the last write's),
 //!   raised above every version that the ledger knows of any of their keys. Where the instance merges their table, the
 //!   [`columns`] that they wrote get it as well; those of foreign rows are named by the marks.
+//! - A row of this instance whose base is an answer has a silent key that says what that stands for: a reader may not have the answer.
 //! - A local change that a rule or an operator has made of the row that lost a conflict is [noted](note_verdicts) as such.
 //!
 //! Whoever stamps also tells the ledger of heartbeats that come by, and that it has reached the
@@ -51,8 +52,9 @@ pub(crate) use verdicts::OVERTURNED;
 pub use verdicts::note_verdicts;
 
 use crate::instance::InstanceId;
-use crate::key_hash::KeyHash;
+use crate::key_hash::{KeyHash, upon_answer};
 use crate::ledger::Ledger;
+use crate::ledger::answers::{may_be_an_answer, stands_for};
 use crate::ledger::columns::INSERTS_ARE_WHOLE;
 use crate::mark::Mark;
 use crate::time::Micros;
@@ -199,6 +201,9 @@ fn stamp_row(
     let newest = naming.record(row.key, row.version, ledger);
     let base = naming.base(row.key, row.version, newest);
     row.base = if is_restated { Some(row.version) } else { base };
+    if row.version.origin == local.origin {
+        note_answers_below(row, silent, naming, ledger);
+    }
     if let Some(old_key) = row.old_key() {
         match named_old {
             // Its own version: whoever reads the stamps back must find it.
@@ -207,6 +212,24 @@ fn stamp_row(
         }
     }
     is_local
+}
+
+fn note_answers_below(
+    row: &RowStamp,
+    silent: &mut ThinVec<SilentKey>,
+    naming: &mut Naming,
+    ledger: &mut Ledger,
+) {
+    let moved = row.moved.as_ref().map(|moved| (moved.key, moved.base));
+    for (key, base) in [(row.key, row.base)].into_iter().chain(moved) {
+        let Some(base) = base.filter(|base| *base != row.version && may_be_an_answer(*base, ledger)) else {
+            continue;
+        };
+        let written = stands_for(key, base, ledger);
+        if written != base {
+            note_silent(vec![SilentKey { key: upon_answer(key), version: written }], silent, naming, ledger);
+        }
+    }
 }
 
 /// The keys of a row, without the stand-in of rows that have none.

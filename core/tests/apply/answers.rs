@@ -5,8 +5,8 @@ use std::sync::Arc;
 use weft_core::delivery::Delivery;
 use weft_core::filter::verdict::Verdict::{IncomingWon, LocalWon};
 use weft_core::instance::InstanceId;
-use weft_core::key_hash::{answered, overwritten};
-use weft_core::sink::answers::stands_for;
+use weft_core::key_hash::{answered, overwritten, upon_answer};
+use weft_core::ledger::answers::stands_for;
 use weft_core::sink::step::{Overwritten, RowWrite, WriteOp};
 use weft_core::time::Micros;
 use weft_core::transaction::{Body, SilentKey, Span};
@@ -36,6 +36,23 @@ fn passed_on(change: Version, known: Version) -> Arc<Delivery> {
     rows.rows[0].version = third(5);
     rows.silent.push(SilentKey { key: answered(key(1), third(5).origin), version: known });
     *rows = rows.keeping(|_| true);
+    Arc::new(delivery)
+}
+
+/// The source's write of time 8 upon an answer, which stands for `written`.
+fn upon_an_answer(answer: Version, written: Version) -> Arc<Delivery> {
+    let mut delivery = Delivery::clone(&update(10, 1, 8, Some(answer)));
+    let Body::Rows(rows) = &mut delivery.transaction.header.body else { panic!("it has rows") };
+    rows.silent.push(SilentKey { key: upon_answer(key(1)), version: written });
+    *rows = rows.keeping(|_| true);
+    Arc::new(delivery)
+}
+
+/// A third site's write, which the source passes on.
+fn passed_on_at(time: u64, base: Version) -> Arc<Delivery> {
+    let mut delivery = Delivery::clone(&update(10, 1, time, Some(base)));
+    let Body::Rows(rows) = &mut delivery.transaction.header.body else { panic!("it has rows") };
+    rows.rows[0].version = third(time);
     Arc::new(delivery)
 }
 
@@ -77,7 +94,9 @@ fn an_answer_to_an_answer_stands_for_the_change_that_both_go_back_to() {
         ("the change itself", write(5, version(1)), None),
         ("the next write", write(8, version(5)), None),
         ("upon the first answer", write(8, third(5)), None),
-        ("upon another answer to that", write(8, version(6)), None),
+        ("upon another answer to that", upon_an_answer(version(6), version(5)), None),
+        ("the same, passed on", passed_on_at(8, version(6)), None),
+        ("the next write, which it beats", write(6, version(5)), Some(LocalWon)),
         ("beside all of them", write(8, version(1)), Some(IncomingWon)),
     ] {
         let mut script = Script::new(&[1], &[(1, local(6))]);

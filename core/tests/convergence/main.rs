@@ -3,8 +3,10 @@
 //! The sites are models with the real ledger, stamps and decisions; see [`model`]. A failure prints
 //! its seed; `WEFT_SEED=n cargo test -p weft-core --test convergence` repeats it alone.
 
+mod answers;
 mod copy;
 mod merge;
+mod mesh;
 mod model;
 mod repair;
 mod site;

@@ -1,13 +1,17 @@
 //! The open conflicts of one key, and what follows from them.
 
+mod answered;
 mod line;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Row;
 use super::rule::{Claim, Contest, Rule, Winner};
 use crate::filter::referee::why::Why;
 use crate::filter::verdict::Verdict;
+use crate::key_hash::{KeyHash, last_verdict, overwritten};
+use crate::ledger::LedgerView;
+use crate::ledger::answers::stands_for;
 use crate::scn::Scn;
 use crate::stamp::OVERTURNED;
 use crate::version::Version;
@@ -57,9 +61,10 @@ impl Entry {
         self.verdict == Verdict::LocalWon
     }
 
-    /// The base of the incoming change, if that had not come before it.
+    /// The base of what came in, if that had not come before it.
     fn overtaken(&self) -> Option<Version> {
-        self.base.filter(|base| *base > self.local.version && *base != self.incoming.version)
+        let goes_on = |base: Version| base == self.incoming.version && !self.is_of_answer();
+        self.base.filter(|base| *base > self.local.version && !goes_on(*base))
     }
 
     fn is_open(&self) -> bool {
@@ -112,7 +117,7 @@ impl Ruling {
 pub struct Case {
     /// By rising id; closed ones too, as far back as they are kept.
     pub entries: Vec<Entry>,
-    /// The ledger's newest version of the key, or what that [stands for](crate::sink::answers::stands_for); None: not changed within the conflict window.
+    /// The ledger's newest version of the key, or what that [`stands_for`]; None: not changed within the conflict window.
     pub newest: Option<Version>,
     /// The version with which a verdict wrote the row last; None: none did within the conflict window.
     pub last_verdict: Option<Version>,
@@ -164,11 +169,12 @@ pub struct Close {
 impl Ruled {
     /// Closes all that is open in the same way, and writes nothing.
     pub fn all(entries: &[Entry], ruling: Ruling, why: Why) -> Ruled {
-        let open = entries.iter().filter(|entry| entry.is_open());
-        Ruled {
-            write: None,
-            closes: open.map(|entry| Close { entry: entry.id, ruling, why, stands_for: None }).collect(),
-        }
+        Ruled::of(entries.iter().filter(|entry| entry.is_open()), ruling, why)
+    }
+
+    fn of<'a>(entries: impl IntoIterator<Item = &'a Entry>, ruling: Ruling, why: Why) -> Ruled {
+        let close = |entry: &Entry| Close { entry: entry.id, ruling, why, stands_for: None };
+        Ruled { write: None, closes: entries.into_iter().map(close).collect() }
     }
 
     /// The same, where the row could not be written: the table stays as last-write-wins left it.
@@ -182,10 +188,14 @@ impl Ruled {
 }
 
 /// Whether a conflict is one for the rule: two changes of applications at different places. Evictions
-/// stay decided by version, and of one place's changes the later one has seen the earlier.
+/// stay decided by version, and of one place's changes the later one has seen the earlier: it loses only to an answer.
 pub fn opens(verdict: Verdict, incoming: Version, local: Option<Version>) -> bool {
-    let won = matches!(verdict, Verdict::IncomingWon | Verdict::LocalWon);
-    local.is_some_and(|local| won && !incoming.removed && !local.removed && incoming.origin != local.origin)
+    let (winner, loser) = match (verdict, local) {
+        (Verdict::IncomingWon, Some(local)) => (incoming, local),
+        (Verdict::LocalWon, Some(local)) => (local, incoming),
+        _ => return false,
+    };
+    !winner.removed && !loser.removed && (winner.origin != loser.origin || winner <= loser)
 }
 
 /// Hears the case: what the rule makes of everything that is known.
@@ -194,15 +204,10 @@ pub fn opens(verdict: Verdict, incoming: Version, local: Option<Version>) -> boo
 /// its answer is not asked again: then the newer change stands.
 pub fn hear(case: &Case, rule: &Rule, answers: &Answers) -> Hearing {
     let open: Vec<&Entry> = case.entries.iter().filter(|entry| case.is_due(entry)).collect();
-    let Some(left) = open.iter().map(|entry| entry.winner().version).max() else {
-        return Hearing::Ruled(Ruled::default());
-    };
-    let void = |why| {
-        let close =
-            |entry: &&Entry| Close { entry: entry.id, ruling: Ruling::Superseded, why, stands_for: None };
-        Hearing::Ruled(Ruled { write: None, closes: open.iter().map(close).collect() })
-    };
+    let Some(last) = open.last() else { return Hearing::Ruled(Ruled::default()) };
+    let void = |why| Hearing::Ruled(Ruled::of(open.iter().copied(), Ruling::Superseded, why));
     let Some(newest) = case.newest else { return void(Why::Expired) };
+    let left = if last.is_repeat() { newest } else { last.winner().version };
     // A later change from where the standing one came goes on with its line, and saw no more than it.
     if newest.removed || newest < left || newest.origin != left.origin {
         return void(Why::NewerChange);
@@ -214,14 +219,32 @@ pub fn hear(case: &Case, rule: &Rule, answers: &Answers) -> Hearing {
 }
 
 impl Case {
+    /// Of a row that is held. The ledger has passed the hold's position.
+    pub fn new(key: KeyHash, entries: Vec<Entry>, row: Option<Row>, ledger: &dyn LedgerView) -> Case {
+        let sides = entries.iter().flat_map(|entry| [entry.incoming.version, entry.local.version]);
+        let origins: BTreeSet<_> = sides.map(|version| version.origin).collect();
+        Case {
+            entries,
+            newest: ledger.newest(&key).map(|newest| stands_for(key, newest, ledger)),
+            last_verdict: ledger.newest(&last_verdict(key)),
+            overwritten: origins
+                .iter()
+                .filter_map(|origin| ledger.newest(&overwritten(key, *origin)))
+                .collect(),
+            row,
+        }
+    }
+
     /// The incoming change was made upon one that has not come here, by its own channel.
     fn lacks_base(&self, entry: &Entry) -> bool {
-        entry.overtaken().is_some_and(|base| !self.entries.iter().any(|other| other.incoming.version == base))
+        entry.overtaken().is_some_and(|base| !self.has_come(base))
     }
 
     /// It is open, or was closed for want of a change that has now come.
     fn is_due(&self, entry: &Entry) -> bool {
-        let is_base = |other: &Entry| other.is_open() && entry.overtaken() == Some(other.incoming.version);
+        let is_base = |other: &Entry| {
+            other.is_open() && !other.is_of_answer() && entry.overtaken() == Some(other.incoming.version)
+        };
         entry.is_open() || entry.ruling == Ruling::Upheld && self.entries.iter().any(is_base)
     }
 
@@ -232,41 +255,46 @@ impl Case {
         answers: &Answers,
         (newest, left): (Version, Version),
     ) -> Hearing {
-        let mut standing = self.claim(newest, self.row.as_ref());
-        let left = self.claim(left, self.row.as_ref());
+        let in_table = self.claim(newest, self.row.as_ref());
+        let mut standing = in_table.clone();
+        let mut left = self.claim(left, self.row.as_ref());
+        let (void, claims): (Vec<&Entry>, Vec<&Entry>) =
+            open.iter().partition(|entry| self.has_no_claim(entry, open));
         let mut losers: Vec<(&Entry, Claim)> =
-            open.iter().map(|entry| (*entry, self.challenger(entry))).collect();
-        losers.sort_by_key(|(entry, claim)| (claim.version, entry.id));
-        let mut ruled = Ruled::default();
+            claims.into_iter().map(|entry| (entry, self.challenger(entry))).collect();
+        losers.sort_by_key(|(entry, claim)| (!entry.has_jumped(), claim.version, entry.id));
+        let mut ruled = Ruled::of(void, Ruling::Upheld, Why::Followed);
         let mut written: Option<usize> = None;
         for (entry, challenger) in &losers {
             let is_other =
                 |other: &Claim| (other.version, other.lost_in) != (challenger.version, challenger.lost_in);
             let gone_on = losers.iter().any(|(_, other)| is_other(other) && self.follows(other, challenger));
-            let (winner, why) =
-                if gone_on || self.follows(&standing, challenger) || self.follows(&left, challenger) {
-                    (Winner::Standing, Why::Followed)
-                } else if challenger.row == standing.row {
-                    (Winner::Standing, Why::SameRow)
-                } else if self.follows(challenger, &standing) {
-                    (Winner::Challenger, Why::Followed)
-                } else if self.is_overwritten(challenger) {
-                    (Winner::Standing, Why::Followed)
-                } else if self.lacks_base(entry) {
-                    (Winner::Standing, Why::BaseMissing)
-                } else {
-                    let contest = Contest {
-                        entry: entry.id,
-                        scn: entry.scn,
-                        challenger_came_in: entry.came_in_and_lost(),
-                        standing: standing.clone(),
-                        challenger: challenger.clone(),
-                    };
-                    match judge_by(rule, &contest, answers) {
-                        Some(judged) => judged,
-                        None => return Hearing::Ask(Box::new(contest)),
-                    }
+            let (winner, why) = if entry.has_jumped() && standing.version == entry.incoming.version {
+                left = challenger.clone();
+                (Winner::Challenger, Why::LastWriteWins)
+            } else if gone_on || self.follows(&standing, challenger) || self.follows(&left, challenger) {
+                (Winner::Standing, Why::Followed)
+            } else if challenger.row == standing.row {
+                (Winner::Standing, Why::SameRow)
+            } else if self.follows(challenger, &standing) {
+                (Winner::Challenger, Why::Followed)
+            } else if self.is_overwritten(challenger) {
+                (Winner::Standing, Why::Followed)
+            } else if self.lacks_base(entry) {
+                (Winner::Standing, Why::BaseMissing)
+            } else {
+                let contest = Contest {
+                    entry: entry.id,
+                    scn: entry.scn,
+                    challenger_came_in: entry.came_in_and_lost(),
+                    standing: standing.clone(),
+                    challenger: challenger.clone(),
                 };
+                match judge_by(rule, &contest, answers) {
+                    Some(judged) => judged,
+                    None => return Hearing::Ask(Box::new(contest)),
+                }
+            };
             if why == Why::NewerChange {
                 let ruling = Ruling::Superseded;
                 ruled.closes.push(Close { entry: entry.id, ruling, why, stands_for: None });
@@ -285,6 +313,11 @@ impl Case {
             }
             let stands_for = (ruling == Ruling::Overturned).then_some(challenger.stands_for);
             ruled.closes.push(Close { entry: entry.id, ruling, why, stands_for });
+        }
+        // An answer has jumped, and the rule wants its change after all.
+        let is_there = standing.stands_for == in_table.stands_for && self.follows(&in_table, &standing);
+        if let Some(close) = written.filter(|_| is_there).map(|at| &mut ruled.closes[at]) {
+            (close.ruling, close.stands_for, ruled.write) = (Ruling::Upheld, None, None);
         }
         Hearing::Ruled(ruled)
     }

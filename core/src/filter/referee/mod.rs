@@ -14,6 +14,7 @@
 //! | file | what |
 //! |---|---|
 //! | `case` | the open conflicts of one key, and what follows from them |
+//! | `case::answered` | records of rows that a site wrote again to keep a value |
 //! | `case::line` | which change is a successor of which |
 //! | `kept` | whether a row that was kept as SQL still means what it did |
 //! | `overwritten` | which changes no rule is to bring back |

@@ -39,7 +39,7 @@ pub struct Claim {
     /// The change whose row it is: another one than `version` where a verdict wrote it again.
     pub stands_for: Version,
     /// Rises along the changes that one transaction makes of the row, which share their version: the record in which this one came
-    /// in and lost. None: it was applied, and so came before all of those.
+    /// in and lost. None: it was applied, and so came before all of those. The greatest: an answer brought it, which has the last.
     pub lost_in: Option<u64>,
     /// None: deleted.
     pub row: Option<Row>,

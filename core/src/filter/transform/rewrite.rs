@@ -17,9 +17,11 @@ use crate::catalog::{CatalogId, TableVersion};
 use crate::cursor::Malformed;
 use crate::delivery::Delivery;
 use crate::key::TableKeys;
-use crate::key_hash::KeyHash;
+use crate::key_hash::{KeyHash, upon_answer};
 use crate::stamp::scan::push_unique;
-use crate::transaction::{Body, Moved, ParentSide, ParentStamp, RowKind, RowStamp, Rows, Span, UniqueStamp};
+use crate::transaction::{
+    Body, Moved, ParentSide, ParentStamp, RowKind, RowStamp, Rows, SilentKey, Span, UniqueStamp,
+};
 
 /// Bytes that a masked value takes in an image at most, its length in front included.
 const MASKED_BYTES_MAX: u64 = 65;
@@ -105,7 +107,7 @@ impl Transformer {
         }
         let mut unique = rows.unique.iter().peekable();
         let mut parents = rows.parents.iter().peekable();
-        let is_silent = rows.also_silent();
+        let (is_silent, upon) = (rows.also_silent(), rows.upon());
         for (index, row) in rows.rows.iter().enumerate() {
             let version = rows.tables[usize::from(row.table)].version;
             let known = self.known.get_mut(&version).expect("every table was fitted above");
@@ -120,6 +122,9 @@ impl Transformer {
             }
             if is_silent(row) {
                 out.rows.silent.extend(out.rows.rows.get(new_row as usize).map(RowStamp::as_silent));
+            }
+            if let Some((new, upon)) = out.rows.rows.get(new_row as usize).zip(upon(row.key)) {
+                out.rows.silent.push(SilentKey { key: upon_answer(new.key), ..upon });
             }
             while let Some(stamp) = parents.next_if(|stamp| stamp.row as usize <= index) {
                 if out.rows.rows.len() as u32 > new_row {

@@ -198,6 +198,17 @@ fn an_answer_stays_one_under_another_key_and_no_other_row_becomes_one() {
 }
 
 #[test]
+fn a_row_under_another_key_still_tells_what_the_answer_below_it_stands_for() {
+    let mut source =
+        Arc::into_inner(delivery(&[(Some((1, Some("a"))), Some((1, Some("b"))))])).expect("it is new");
+    let Body::Rows(stamped) = &mut source.transaction.header.body else { panic!("it has rows") };
+    stamped.silent.push(SilentKey { key: upon_answer(stamped.rows[0].key), version: BASE });
+    let rename_table = Some(TableName::new("other", "members"));
+    let out = transformed(TableTransform { rename_table, ..transform() }, source.into());
+    assert_eq!(rows(&out).upon()(rows(&out).rows[0].key).map(|upon| upon.version), Some(BASE));
+}
+
+#[test]
 fn masked_values_are_in_the_images_and_nulls_stay_null() {
     let masked = |mask| TableTransform { masks: [("v".to_owned(), mask)].into(), ..transform() };
     let changes = [(None, Some((1, Some("secret")))), (None, Some((2, None)))];

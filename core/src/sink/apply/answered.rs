@@ -5,125 +5,236 @@ use std::iter::successors;
 use std::sync::Arc;
 
 use super::ApplyConfig;
-use super::change::Changes;
+use super::cannot_plan::CannotPlan;
+use super::change::{Change, Changes};
 use super::plan::Plan;
 use crate::filter::decide::ConflictRule;
 use crate::filter::referee::overwritten_by;
 use crate::filter::verdict::Verdict;
 use crate::instance::InstanceId;
-use crate::key_hash::{KeyHash, overwritten};
+use crate::key_hash::{KeyHash, KeyMap, awaited, brought_ahead, first_answered, overwritten};
 use crate::ledger::LedgerView;
+use crate::ledger::answers::{answered_by, may_answer, stands_for};
 use crate::mark::Named;
-use crate::sink::answers::{answered_by, as_answered, by_version, may_answer, stands_for};
+use crate::scn::Scn;
+use crate::sink::answers::{as_answered, by_version};
 use crate::sink::merge::Merging;
-use crate::sink::step::Overwritten;
-use crate::transaction::Rows;
+use crate::sink::step::{ConflictRecord, Overwritten};
 use crate::version::Version;
 
-/// By the key and the version of each answer, the change that it answers.
-type AnsweredChanges = HashMap<(KeyHash, Version), Version>;
-
 /// Brings the answers among the changes into the plan.
-pub(super) fn see_through(plan: &mut Plan, changes: &Changes, config: &ApplyConfig, ledger: &dyn LedgerView) {
+///
+/// # Errors
+/// The batch is to be taken apart.
+pub(super) fn see_through(
+    plan: &mut Plan,
+    changes: &Changes,
+    config: &ApplyConfig,
+    ledger: &dyn LedgerView,
+) -> Result<(), CannotPlan> {
     // Where another site merges, its rows look like answers.
     if config.rule == ConflictRule::None || matches!(config.merging, Merging::Elsewhere) {
-        return;
+        return Ok(());
     }
-    let (answers, learnt) = answers_in(changes, config.source, ledger);
-    leave_unanswered(plan, &answers, config.target, ledger);
+    let answers = KnownAnswers::among(changes, config.source, ledger);
+    leave_unanswered(plan, &answers, config.target);
     if matches!(config.merging, Merging::No) {
-        plan.named.extend(learnt);
-        take_off_record(plan, &answers, ledger);
+        plan.named.extend(answers.learnt());
+        plan.keep_on_record(|conflict| answers.see_through(conflict));
     }
     if config.decides {
-        name_overwritten(plan, &answers, ledger);
+        require_losers_here(plan, changes, ledger)?;
+        name_overwritten(plan, &answers);
+        name_brought_ahead(plan, &answers);
+        name_awaited(plan, &answers);
+    }
+    Ok(())
+}
+
+/// What the frames of a batch and the ledger tell of answers.
+struct KnownAnswers<'a> {
+    /// By the key and the version of each answer in the batch, the change that it answers, which may be an answer too.
+    answered: HashMap<(KeyHash, Version), Version>,
+    /// Those that are applied.
+    applied: Vec<(KeyHash, Version)>,
+    /// By the key and the version of each answer that a change is made upon, the application's change that it stands for.
+    bases: HashMap<(KeyHash, Version), Version>,
+    /// Key, version and base of those changes.
+    made_upon: Vec<(KeyHash, Version, Version)>,
+    source: InstanceId,
+    ledger: &'a dyn LedgerView,
+}
+
+impl<'a> KnownAnswers<'a> {
+    fn among(changes: &Changes, source: InstanceId, ledger: &'a dyn LedgerView) -> KnownAnswers<'a> {
+        let (answered, applied, bases, made_upon) = Default::default();
+        let mut answers = KnownAnswers { answered, applied, bases, made_upon, source, ledger };
+        for of_one in changes.all.chunk_by(|one, next| Arc::ptr_eq(&one.delivery, &next.delivery)) {
+            let rows = of_one[0].delivery.transaction.rows();
+            let Some(rows) = rows.filter(|rows| !rows.silent.is_empty()) else { continue };
+            let (passed_on, upon) = (rows.answered(), rows.upon());
+            for change in of_one {
+                let (key, row) = (change.key, change.stamp());
+                let base = change.base().filter(|base| row.version.origin == source && *base != row.version);
+                if let Some((base, written)) = base.and_then(|base| Some((base, upon(key)?.version))) {
+                    answers.bases.insert((key, base), written);
+                    answers.made_upon.push((key, row.version, base));
+                }
+                let answered = if row.version.origin == source {
+                    row.base.filter(|_| change.is_answer)
+                } else {
+                    passed_on(row)
+                        .map(|one| one.version)
+                        .filter(|one| may_answer(Some(row.version), Some(*one)))
+                };
+                let Some(answered) = answered else { continue };
+                answers.answered.entry((row.key, row.version)).or_insert(answered);
+                if !row.goes_on() && Some(row.version) > ledger.newest(&row.key) {
+                    answers.applied.push((row.key, row.version));
+                }
+            }
+        }
+        answers
+    }
+
+    fn has(&self, key: KeyHash, version: Version) -> bool {
+        self.answered.contains_key(&(key, version))
+    }
+
+    /// The application's change that this version of the row is, or answers.
+    fn stands_for(&self, key: KeyHash, version: Version) -> Version {
+        let answered = self.answered.get(&(key, version)).filter(|change| **change < version);
+        let by_steps = || answered.map(|change| self.stands_for(key, *change));
+        let told = self.bases.get(&(key, version)).copied().or_else(by_steps);
+        told.unwrap_or_else(|| stands_for(key, version, self.ledger))
+    }
+
+    /// Whether the ledger has this change of the row, or a later one of its site, under such a key.
+    fn is_up_to(&self, known: fn(KeyHash, InstanceId) -> KeyHash, key: KeyHash, change: Version) -> bool {
+        !change.removed && self.ledger.newest(&known(key, change.origin)) >= Some(change)
+    }
+
+    /// What a mark names so that the ledger learns of those that are applied.
+    fn learnt(&self) -> Vec<Named> {
+        let mut by_site: BTreeMap<InstanceId, Vec<(KeyHash, Version)>> = BTreeMap::new();
+        let mut of_answers = Vec::new();
+        for &(key, version) in &self.applied {
+            let (answered, written) = (self.answered[&(key, version)], self.stands_for(key, version));
+            by_site.entry(version.origin).or_default().push((key, answered));
+            of_answers.extend((written != answered).then(|| (first_answered(key, version), written)));
+        }
+        let answered = by_site.into_iter().flat_map(|(by, changes)| as_answered(changes.into_iter(), by));
+        answered.chain(by_version(of_answers.into_iter())).collect()
+    }
+
+    /// Several sites may answer one change, each with a version of its own. Of a row that is passed on no frame tells whether its
+    /// base is one of them.
+    fn may_be_upon_another_answer(&self, conflict: &ConflictRecord, found: Version) -> bool {
+        let earlier = |version: &Version| {
+            let in_batch = self.answered.get(&(conflict.key, *version)).copied();
+            in_batch
+                .or_else(|| answered_by(conflict.key, *version, self.ledger))
+                .filter(|change| change < version)
+        };
+        conflict.incoming_version.origin != self.source
+            && successors(earlier(&found), earlier).any(|change| may_answer(conflict.base, Some(change)))
+    }
+
+    /// Has the record name applications' changes only. False: it was a conflict only because of an answer, and so is none.
+    fn see_through(&self, conflict: &mut ConflictRecord) -> bool {
+        let (key, Some(found)) = (conflict.key, conflict.local_version) else { return true };
+        let local = self.stands_for(key, found);
+        conflict.local_version = Some(local);
+        if !matches!(conflict.verdict, Verdict::IncomingWon | Verdict::LocalWon) {
+            return true;
+        }
+        let is_answer = self.has(key, conflict.incoming_version);
+        let is_upon_another = self.may_be_upon_another_answer(conflict, found);
+        let has_overtaken = conflict.base.is_some_and(|base| base.origin != local.origin && base > local);
+        conflict.base = conflict.base.map(|base| self.stands_for(key, base));
+        if is_answer {
+            conflict.incoming_version = self.stands_for(key, conflict.incoming_version);
+        }
+        // A site has seen its own changes. In a mesh one may overtake what a third site made of them, or be overtaken by that.
+        let incoming = conflict.incoming_version;
+        let is_of_one_site = local.origin == incoming.origin && !local.removed && !incoming.removed;
+        match conflict.verdict {
+            Verdict::LocalWon if is_answer => false,
+            Verdict::LocalWon
+                if is_of_one_site && local != found && incoming <= local
+                    || self.is_up_to(brought_ahead, key, incoming) =>
+            {
+                conflict.local_version = Some(incoming);
+                self.is_up_to(awaited, key, incoming)
+            }
+            Verdict::LocalWon => true,
+            _ if is_answer => !is_of_one_site || incoming < local,
+            _ => !(conflict.base == Some(local) || is_upon_another || is_of_one_site && has_overtaken),
+        }
+    }
+}
+
+/// The row that loses is read before the batch writes. An answer may beat one that came with the same batch: its site's own.
+fn require_losers_here(plan: &Plan, changes: &Changes, ledger: &dyn LedgerView) -> Result<(), CannotPlan> {
+    let beaten = plan.conflicts.iter().filter(|one| one.verdict == Verdict::IncomingWon && one.opens());
+    let beaten: KeyMap<Scn> = beaten.map(|conflict| (conflict.key, conflict.scn.transaction())).collect();
+    let comes_first = |change: &&Change| {
+        beaten.get(&change.key).is_some_and(|scn| change.scn().transaction() < *scn)
+            && Some(change.version()) > ledger.newest(&change.key)
+    };
+    match changes.all.iter().find(comes_first) {
+        Some(change) => Err(CannotPlan::LoserInBatch(change.table().name.clone())),
+        None => Ok(()),
     }
 }
 
 /// Has the ledger learn what the changes have overwritten, for the referee. An answer leaves its change in force.
-fn name_overwritten(plan: &mut Plan, answers: &AnsweredChanges, ledger: &dyn LedgerView) {
-    let writes = plan.made_upon.iter().filter(|(key, version, _)| !answers.contains_key(&(*key, *version)));
-    let gone = writes.flat_map(|&(key, version, base)| {
-        overwritten_by(version, stands_for(key, base, ledger))
-            .map(move |gone| (overwritten(key, gone.origin), gone))
-    });
+fn name_overwritten(plan: &mut Plan, answers: &KnownAnswers<'_>) {
+    let all = plan.made_upon.iter().chain(&answers.made_upon);
+    let gone =
+        all.filter(|(key, version, _)| !answers.has(*key, *version)).flat_map(|&(key, version, base)| {
+            overwritten_by(version, answers.stands_for(key, base))
+                .map(move |gone| (overwritten(key, gone.origin), gone))
+        });
     plan.named.extend(by_version(gone));
 }
 
-/// With what a mark names so that the ledger learns of those that are applied.
-fn answers_in(
-    changes: &Changes,
-    source: InstanceId,
-    ledger: &dyn LedgerView,
-) -> (AnsweredChanges, Vec<Named>) {
-    let mut answers = AnsweredChanges::new();
-    let mut applied: BTreeMap<InstanceId, Vec<(KeyHash, Version)>> = BTreeMap::new();
-    for of_one in changes.all.chunk_by(|one, next| Arc::ptr_eq(&one.delivery, &next.delivery)) {
-        let rows = of_one[0].delivery.transaction.rows();
-        let Some(passed_on) = rows.filter(|rows| !rows.silent.is_empty()).map(Rows::answered) else {
-            continue;
-        };
-        for change in of_one {
-            let row = change.stamp();
-            let answered = if row.version.origin == source {
-                row.base.filter(|_| change.is_answer)
-            } else {
-                passed_on(row).map(|one| one.version).filter(|one| may_answer(Some(row.version), Some(*one)))
-            };
-            let Some(answered) = answered else { continue };
-            answers.entry((row.key, row.version)).or_insert(answered);
-            if !row.goes_on() && Some(row.version) > ledger.newest(&row.key) {
-                applied.entry(row.version.origin).or_default().push((row.key, answered));
-            }
-        }
-    }
-    (answers, applied.into_iter().flat_map(|(by, changes)| as_answered(changes.into_iter(), by)).collect())
+/// Applications may write upon a change that only its answer has brought. When it comes itself, it has had its turn.
+fn name_brought_ahead(plan: &mut Plan, answers: &KnownAnswers<'_>) {
+    let changes = answers.applied.iter().filter_map(|&(key, answer)| {
+        let change = answers.stands_for(key, answer);
+        let local = answers.ledger.newest(&key).map(|local| answers.stands_for(key, local));
+        (Some(change) > local).then(|| (brought_ahead(key, change.origin), change))
+    });
+    plan.named.extend(by_version(changes));
 }
 
-/// What is a conflict only because of an answer is none.
-fn take_off_record(plan: &mut Plan, answers: &AnsweredChanges, ledger: &dyn LedgerView) {
-    plan.keep_on_record(|conflict| {
-        let (key, Some(found)) = (conflict.key, conflict.local_version) else { return true };
-        let answered = |version| answers.get(&(key, version)).copied();
-        // What was found answers the first of these, and each the next.
-        let earlier = |version: &Version| {
-            answered(*version)
-                .or_else(|| answered_by(key, *version, ledger))
-                .filter(|change| change < version)
-        };
-        let behind: Vec<Version> = successors(earlier(&found), earlier).collect();
-        let local = behind.last().copied().unwrap_or(found);
-        conflict.local_version = Some(local);
-        // A site has seen its own changes. In a mesh one may overtake what a third site made of them, or be overtaken by that.
-        let incoming = conflict.incoming_version;
-        let is_of_one_site = local.origin == incoming.origin && !local.removed && !incoming.removed;
-        let has_overtaken = conflict.base.is_some_and(|base| base.origin != local.origin && base > local);
-        match (conflict.verdict, answered(incoming)) {
-            (Verdict::LocalWon, None) if is_of_one_site && local != found => false,
-            (Verdict::IncomingWon, None) if is_of_one_site && has_overtaken => false,
-            (Verdict::LocalWon, Some(_)) => false,
-            (Verdict::IncomingWon, Some(change)) => {
-                behind.iter().chain([&local]).all(|one| one.origin != change.origin)
-            }
-            (Verdict::IncomingWon, None) if local != found => {
-                // Several sites may answer one change, each with a version of its own.
-                behind.iter().all(|one| conflict.base != Some(*one) && !may_answer(conflict.base, Some(*one)))
-            }
-            _ => true,
-        }
+/// Only the change itself tells what it was made upon. So where its answer is in a conflict, it is to be on record when it comes.
+fn name_awaited(plan: &mut Plan, answers: &KnownAnswers<'_>) {
+    let by_answers = plan.conflicts.iter().filter(|conflict| {
+        conflict.verdict == Verdict::IncomingWon
+            && conflict.base == Some(conflict.incoming_version)
+            && !answers.is_up_to(brought_ahead, conflict.key, conflict.incoming_version)
     });
+    let changes = by_answers.map(|one| (awaited(one.key, one.incoming_version.origin), one.incoming_version));
+    plan.named.extend(by_version(changes));
 }
 
 /// Sites that keep values in different columns would answer each other for ever. So an answer is answered only where the target has
 /// not had its change, or has answered that too and is beaten now: of those who answer at once, one at least is silent next.
-fn leave_unanswered(plan: &mut Plan, answers: &AnsweredChanges, target: InstanceId, ledger: &dyn LedgerView) {
-    if answers.is_empty() {
+fn leave_unanswered(
+    plan: &mut Plan,
+    KnownAnswers { answered, ledger, .. }: &KnownAnswers<'_>,
+    target: InstanceId,
+) {
+    if answered.is_empty() {
         return;
     }
     for write in &mut plan.writes {
-        let Some(&change) = answers.get(&(write.key, write.version)) else { continue };
+        let Some(&change) = answered.get(&(write.key, write.version)) else { continue };
         let has_change = |local: Version| {
-            local == change || local.origin != target && answered_by(write.key, local, ledger) == Some(change)
+            local == change
+                || local.origin != target && answered_by(write.key, local, *ledger) == Some(change)
         };
         if ledger.newest(&write.key).is_some_and(has_change) {
             write.replaces = Overwritten::Answered;

@@ -45,6 +45,9 @@ pub(super) enum CannotPlan {
     /// The shard then takes transactions one at a time, each of which has one version of a table.
     #[error("table {0} was altered between changes of one row that are to be merged; it goes on by itself")]
     AlteredMeanwhile(TableName),
+    /// The same, so that the row is in the table when it is beaten.
+    #[error("a row of {0} loses a conflict to one that comes with it; it goes on by itself")]
+    LoserInBatch(TableName),
     #[error("at SCN {0}: {1}")]
     Refused(Scn, String),
 }
@@ -62,7 +65,7 @@ impl CannotPlan {
     /// As the shard reports it.
     pub fn stop(&self) -> Stop {
         let (scn, kind) = match self {
-            CannotPlan::AlteredMeanwhile(_) => {
+            CannotPlan::AlteredMeanwhile(_) | CannotPlan::LoserInBatch(_) => {
                 return Stop { scn: None, reason: self.to_string(), kind: StopKind::DoesNotFit };
             }
             CannotPlan::TooOld(scn, _) => (*scn, StopKind::TooOld),

@@ -210,7 +210,9 @@ impl Apply {
         };
         self.came_again.extend(self.plan.came_again.drain());
         self.complete_plan(binlog);
-        answered::see_through(&mut self.plan, &self.changes, &self.config, binlog);
+        if let Err(cause) = answered::see_through(&mut self.plan, &self.changes, &self.config, binlog) {
+            return self.roll_back(Then::Stop(cause.stop()));
+        }
         unseen::record(&mut self.plan, &overwrites);
         if self.asks_for_more && !self.plan.evictions.is_empty() && !self.is_in_parts() {
             return self.roll_back(Then::Retry(RetryCause::Contested));

@@ -2,17 +2,14 @@
 
 mod promise;
 mod rules;
-mod site;
-mod table;
-mod world;
 
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 
-use site::Stored;
-use table::{Event, Row, TABLE};
-use world::World;
+use crate::mesh::site::Stored;
+use crate::mesh::table::{self, Event, Row, TABLE};
+use crate::mesh::world::{self, World};
 
 /// What happens beside updates, batches and nodes that fail over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

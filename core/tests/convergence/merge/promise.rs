@@ -6,24 +6,12 @@
 
 use weft_core::filter::verdict::Verdict;
 use weft_core::sink::merge::{Loss, LossCause};
-use weft_core::version::Version;
 
-use super::site::WINDOW_US;
-use super::table::{Event, Row};
-use super::world::World;
+use crate::mesh::site::WINDOW_US;
+use crate::mesh::table::Row;
+use crate::mesh::world::{World, Written};
 
-/// A transaction of an application.
-#[derive(Debug)]
-pub struct Written {
-    pub site: usize,
-    /// Its place among the frames of its site; and how many of each site had come there, itself included.
-    pub frame: usize,
-    pub seen: Vec<usize>,
-    pub version: Version,
-    pub events: Vec<Event>,
-}
-
-/// What one of them did to one key.
+/// What a transaction of an application did to one key.
 #[derive(Debug, Clone, Copy)]
 struct Op<'a> {
     of: &'a Written,

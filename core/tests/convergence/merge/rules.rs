@@ -4,8 +4,8 @@ use weft_core::filter::verdict::Verdict;
 use weft_core::sink::merge::{LossCause, MergeSide};
 
 use super::FIRST;
-use super::table::{Row, TABLE, with_computed_key};
-use super::world::World;
+use crate::mesh::table::{Row, TABLE, with_computed_key};
+use crate::mesh::world::World;
 
 const D: usize = 0;
 const X: usize = 1;

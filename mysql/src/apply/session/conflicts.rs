@@ -4,7 +4,7 @@
 use mysql_async::{Error, Value as Sql};
 use weft_core::binlog::value::Value;
 use weft_core::catalog::TableVersion;
-use weft_core::filter::referee::{KeptColumns, Row, Ruling, opens};
+use weft_core::filter::referee::{KeptColumns, Row, Ruling};
 use weft_core::filter::verdict::Verdict;
 use weft_core::sink::answers::is_relayed_answer;
 use weft_core::sink::merge::MergeAccount;
@@ -163,7 +163,7 @@ fn fields(
         };
         session.losses.watched.push((table.name.clone(), key));
     }
-    let is_contest = counts && opens(record.verdict, record.incoming_version, record.local_version);
+    let is_contest = counts && record.opens();
     let is_unread = record.verdict != Verdict::LocalWon && local.json.is_some() && local.exact.is_none();
     if is_contest && is_unread && session.options.decides {
         return Err(too_long(session, record));

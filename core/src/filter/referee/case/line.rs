@@ -19,7 +19,10 @@ impl Case {
                 && entry.came_in_and_lost()
                 && entry.incoming.version == stands_for
         };
+        let is_answered =
+            self.entries.iter().any(|entry| entry.is_of_answer() && entry.incoming.version == version);
         let lost_in = self.entries.iter().rfind(wrote_it).map(|entry| entry.id);
+        let lost_in = if is_answered { Some(u64::MAX) } else { lost_in };
         Claim { version, stands_for, lost_in, row: row.cloned() }
     }
 
@@ -48,13 +51,15 @@ impl Case {
     /// Whether someone who had the change before him has changed the row, whatever became of that.
     pub(super) fn is_overwritten(&self, claim: &Claim) -> bool {
         // The ledger learns only from changes that come in. One made here may have come and gone.
-        let is_later = |local: Version| local.origin == claim.version.origin && local > claim.version;
+        let is_later = |local: Version| {
+            local.origin == claim.version.origin && local > claim.version && Some(local) != self.last_verdict
+        };
         reach(&self.overwritten, claim) || self.entries.iter().any(|entry| is_later(entry.local.version))
     }
 
-    /// The change itself, and what it was made upon.
+    /// The change itself, and what it was made upon. A verdict has not seen what its instance wrote before: it only chooses.
     fn ancestors(&self, claim: &Claim) -> Vec<Version> {
-        let mut found = vec![claim.version, claim.stands_for];
+        let mut found = vec![claim.stands_for];
         let mut next = 0;
         while let Some(version) = found.get(next).copied() {
             next += 1;

@@ -8,6 +8,7 @@ use weft_core::catalog::{CatalogId, TableVersion};
 use weft_core::channel::runs::ShardRuns;
 use weft_core::delivery::Unit;
 use weft_core::filter::decide::ConflictRule;
+use weft_core::filter::referee::PureRule;
 use weft_core::instance::InstanceId;
 use weft_core::key_hash::KeyHash;
 use weft_core::ledger::{Ledger, LedgerView};
@@ -15,7 +16,7 @@ use weft_core::scn::{LogPosition, Scn};
 use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase, row_events};
 use weft_core::sink::merge::{Credit, Derivations, HeldRow, HeldTable, Merging, Sums};
 use weft_core::sink::step::{
-    ConflictRecord, Found, LockBy, LockRow, Outcome, RowSeen, RowWrite, Step, WriteOp,
+    ConflictRecord, Found, LockBy, LockRow, Outcome, Overwritten, RowSeen, RowWrite, Step, WriteOp,
 };
 use weft_core::stamp::{self, Naming, Resolved, Scanned, Scanner};
 use weft_core::stop::{Stop, StopKind};
@@ -24,6 +25,8 @@ use weft_core::time::Micros;
 use weft_core::transaction::{Body, Transaction, TransactionHeader};
 use weft_core::version::Version;
 
+use super::docket::Docket;
+use super::kept::Kept;
 use super::table::{self, Event, FLAVOUR, FORMAT, Row, TABLE};
 
 /// Longer than versions of columns are kept.
@@ -45,8 +48,13 @@ pub struct Stored {
     pub rows: BTreeMap<i64, Row>,
     credits: BTreeMap<KeyHash, Credit>,
     pub conflicts: Vec<ConflictRecord>,
+    /// Where it decides by a rule.
+    pub docket: Option<Docket>,
+    pub kept: Kept,
     /// Of the open transaction.
     events: Vec<u8>,
+    rows_read: Vec<Option<Row>>,
+    overturned: Vec<KeyHash>,
     /// Rows that it is yet to write, whose writers have not seen the version that is here.
     unseen: BTreeSet<KeyHash>,
 }
@@ -63,7 +71,11 @@ impl Site {
             table: table.clone(),
             credits: BTreeMap::new(),
             conflicts: Vec::new(),
+            docket: None,
+            kept: Kept::default(),
             events: Vec::new(),
+            rows_read: Vec::new(),
+            overturned: Vec::new(),
             unseen: BTreeSet::new(),
         };
         let mut ledger = Ledger::default();
@@ -83,6 +95,25 @@ impl Site {
         (self.merging, self.scanner) = (Merging::Elsewhere, Scanner::new("site"));
     }
 
+    /// Has it go by a rule that chooses a row.
+    pub fn go_by_rule(&mut self, decides: bool) {
+        (self.merging, self.scanner) = (Merging::No, Scanner::new("site"));
+        self.stored.docket = decides.then(Docket::default);
+    }
+
+    /// Hears the conflicts of the row with this one's key, and writes the verdict.
+    pub fn hear(&mut self, rule: &PureRule, of: Row, time: Micros) {
+        let Stored { docket: Some(docket), rows, kept, .. } = &mut self.stored else {
+            panic!("it does not decide")
+        };
+        let row = rows.get(&of.id).copied();
+        if let Some(wanted) = docket.hear(rule, (of.key(), row), kept.here, &self.ledger) {
+            self.stored.put((row, wanted));
+            self.stored.overturned.push(of.key());
+            self.commit(time);
+        }
+    }
+
     /// Commits what was written, and captures it. Gives the version of its local rows.
     pub fn commit(&mut self, time: Micros) -> Version {
         let events = Bytes::from(std::mem::take(&mut self.stored.events));
@@ -95,6 +126,12 @@ impl Site {
         let local = Version::new(stamp::stamp_time(time, None, known, &self.ledger).time, self.id);
         let mut naming = Naming::default();
         stamp::stamp_merging(&mut rows, &marks, &mut naming, &mut self.ledger, local, (&merged, &raw));
+        stamp::note_verdicts(
+            &mut rows,
+            &std::mem::take(&mut self.stored.overturned),
+            &mut self.ledger,
+            local,
+        );
         stamp::finish(&mut rows, &mut naming, &mut self.ledger);
         self.log(time, Body::Rows(rows), raw);
         let raised = self.frames.last().and_then(|frame| stamp::raised_time(frame, self.id));
@@ -142,7 +179,7 @@ impl Site {
             target: self.id,
             passes_on: false,
             began_apart: false,
-            decides: false,
+            decides: self.stored.docket.is_some(),
             merging: self.merging.clone(),
             row_events,
         };
@@ -158,6 +195,7 @@ impl Site {
                 Step::Done(_) => return Ok(()),
                 Step::Stop(stop) => return Err(stop),
                 Step::Commit => {
+                    self.stored.write_again(self.id);
                     self.commit(time);
                     Outcome::Ok
                 }
@@ -216,7 +254,11 @@ impl Stored {
                     .map_or_else(|broken| broken, Outcome::Locked);
             }
             Step::ReadPosition => return Outcome::Position(LogPosition::default()),
-            Step::ReadRows(rows) => return Outcome::RowsRead(vec![RowSeen::There; rows.len()]),
+            Step::ReadRows(rows) => {
+                let id = |row: &LockRow| Row::read(row.delivery.transaction.bytes(row.image)).id;
+                self.rows_read = rows.iter().map(|asked| self.rows.get(&id(&asked.row)).copied()).collect();
+                return Outcome::RowsRead(vec![RowSeen::There; rows.len()]);
+            }
             Step::ReadCredits(keys) => {
                 return Outcome::Credits(keys.iter().map(|key| self.credits.get(key).cloned()).collect());
             }
@@ -233,11 +275,21 @@ impl Stored {
                     assert_eq!(table::written_by(&carried.events), stored, "carried as it is not");
                 }
                 self.events.extend(table::mark_event(&mark));
+                self.kept.mark = Some(mark.unnamed());
             }
             Step::Write(writes) => {
-                return writes.iter().find_map(|write| self.write(write).err()).unwrap_or(Outcome::Ok);
+                return writes
+                    .iter()
+                    .find_map(|write| self.write(write, &writes).err())
+                    .unwrap_or(Outcome::Ok);
             }
-            Step::RecordConflicts(records) => self.conflicts.extend(records),
+            Step::RecordConflicts(records) => {
+                for record in &records {
+                    let local = record.local.and_then(|at| self.rows_read[at as usize]);
+                    self.docket.iter_mut().for_each(|docket| docket.record(record, local, &self.kept));
+                }
+                self.conflicts.extend(records);
+            }
             other => panic!("nothing races here: {other:?}"),
         }
         Outcome::Ok
@@ -277,9 +329,10 @@ impl Stored {
         self.rows.values().find(|other| key().all(|at| other.values()[at] == values[at])).copied()
     }
 
-    fn write(&mut self, write: &RowWrite) -> Result<(), Outcome> {
+    fn write(&mut self, write: &RowWrite, step: &[RowWrite]) -> Result<(), Outcome> {
         // The write that it beats may have set a column which only this site has, and loses at the others.
-        if self.unseen.remove(&write.key) && matches!(write.op, WriteOp::Update { .. }) {
+        let is_unseen = self.unseen.remove(&write.key) && write.replaces != Overwritten::Answered;
+        if is_unseen && matches!(write.op, WriteOp::Update { .. }) {
             assert!(write.is_to_answer(false, || false), "kept values would stay here alone: {write:?}");
         }
         let read = |span| Row::read(write.delivery.transaction.bytes(span));
@@ -301,8 +354,15 @@ impl Stored {
         if after.is_some_and(|row| !self.is_free(row)) {
             return Err(Outcome::DuplicateKey);
         }
+        let after = after.map(|row| self.kept.written(write, step, row));
         self.put((before, after));
         Ok(())
+    }
+
+    fn write_again(&mut self, target: InstanceId) {
+        let Some((mark, rows)) = self.kept.answers(target) else { return };
+        self.events.extend(table::mark_event(&mark));
+        rows.into_iter().for_each(|row| self.put((self.rows.get(&row.id).copied(), Some(row))));
     }
 
     /// A server logs no change of a row to what it is.

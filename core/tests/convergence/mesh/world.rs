@@ -1,4 +1,4 @@
-//! Sites in a mesh, of which the first merges; lines that are cut, and clocks that differ.
+//! Sites in a mesh, of which the first merges or decides; lines that are cut, and clocks that differ.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,18 +7,32 @@ use weft_core::buffer::row_filter::RowFilter;
 use weft_core::buffer::select::{Selection, select_unless};
 use weft_core::catalog::TableVersion;
 use weft_core::delivery::{Delivery, Unit};
+use weft_core::filter::referee::PureRule;
 use weft_core::instance::InstanceId;
+use weft_core::ledger::LedgerView;
 use weft_core::sink::step::ConflictRecord;
 use weft_core::tables::TableFilter;
 use weft_core::time::Micros;
 use weft_core::transaction::{Body, Part, RowStamp, Transaction};
+use weft_core::version::Version;
 
-use super::promise::Written;
+use super::docket::Docket;
 use super::site::{Site, WINDOW_US};
 use super::table::{Event, FORMAT, Row, TABLE};
 
 /// From one site to another.
 pub type Line = (usize, usize);
+
+/// A transaction of an application.
+#[derive(Debug)]
+pub struct Written {
+    pub site: usize,
+    /// Its place among the frames of its site; and how many of each site had come there, itself included.
+    pub frame: usize,
+    pub seen: Vec<usize>,
+    pub version: Version,
+    pub events: Vec<Event>,
+}
 
 pub struct World {
     pub sites: Vec<Site>,
@@ -124,9 +138,22 @@ impl World {
         for units in units.chunk_by(|a, b| a.sequence == b.sequence || a.part().or(b.part()).is_none()) {
             let (source, clock) = (self.sites[from].id, self.clock(to));
             let count = units.len();
+            self.sites[to].stored.kept.at_source = self.sites[from].stored.kept.here;
             self.sites[to].apply(source, units.to_vec(), clock);
-            tell(|| format!("  {count} from {from} to {to}: {:?}", self.sites[to].stored.rows.values()));
+            let Site { stored, ledger, .. } = &self.sites[to];
+            let rows = || Vec::from_iter(stored.rows.values().map(|row| (row, ledger.newest(&row.key()))));
+            tell(|| format!("  {count} from {from} to {to}: {:?}", rows()));
         }
+    }
+
+    pub fn docket(&mut self) -> &mut Docket {
+        self.sites[0].stored.docket.as_mut().expect("the first site decides by a rule")
+    }
+
+    /// The first site hears the conflicts of the row with this one's key.
+    pub fn hear(&mut self, rule: &PureRule, of: Row) {
+        let clock = self.clock(0);
+        self.sites[0].hear(rule, of, clock);
     }
 
     /// Everything arrives that no cut holds back.
@@ -168,18 +195,20 @@ impl World {
     }
 
     /// All lines heal, and everything arrives. Gives the rows that all sites have then.
-    pub fn settle(&mut self) -> Vec<Row> {
+    pub fn end_equal(&mut self) -> Vec<Row> {
         self.cut.clear();
         self.drain();
         let rows = &self.sites[0].stored.rows;
-        for site in &self.sites[1..] {
-            assert_eq!(site.stored.rows, *rows, "the sites differ");
-            assert!(
-                site.stored.conflicts.iter().all(|one| one.verdict.as_str().ends_with("evicted")),
-                "one site has them"
-            );
-        }
+        self.sites.iter().for_each(|site| assert_eq!(site.stored.rows, *rows, "the sites differ"));
         rows.values().copied().collect()
+    }
+
+    /// The same where rows are merged: only the first site has their conflicts.
+    pub fn settle(&mut self) -> Vec<Row> {
+        let rows = self.end_equal();
+        let mut elsewhere = self.sites[1..].iter().flat_map(|site| &site.stored.conflicts);
+        assert!(elsewhere.all(|one| one.verdict.as_str().ends_with("evicted")), "one site has them");
+        rows
     }
 }
 

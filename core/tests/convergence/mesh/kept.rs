@@ -1,0 +1,51 @@
+//! Tables that differ: a site keeps its values in columns that the source of a row lacks, and answers.
+//!
+//! All sites have the one table, so these columns are only thought of. The value that an answer takes away for a moment shows in `a`,
+//! as the number of its column.
+
+use weft_core::instance::InstanceId;
+use weft_core::key_hash::KeyHash;
+use weft_core::mark::Mark;
+use weft_core::sink::answers::AnswerVersions;
+use weft_core::sink::step::{RowWrite, WriteOp};
+use weft_core::version::Version;
+
+use super::table::Row;
+
+/// A bit for each further column that a site has.
+pub type Columns = u8;
+
+const TAKEN_AWAY: i64 = 100;
+
+/// Of the transaction under way at the target.
+#[derive(Debug, Clone, Default)]
+pub struct Kept {
+    pub here: Columns,
+    pub at_source: Columns,
+    pub mark: Option<Mark>,
+    again: Vec<(Row, (KeyHash, Version))>,
+}
+
+impl Kept {
+    /// The row as one of a step's writes leaves it.
+    pub fn written(&mut self, write: &RowWrite, step: &[RowWrite], row: Row) -> Row {
+        let only_here = self.here & !self.at_source;
+        let WriteOp::Update { before, .. } = write.op else { return row };
+        let of_row: Vec<&RowWrite> = step.iter().filter(|other| other.key == write.key).collect();
+        let before = Row::read(write.delivery.transaction.bytes(before));
+        let changes_table = || before.a < TAKEN_AWAY || self.here >> (before.a - TAKEN_AWAY) & 1 == 1;
+        let is_last = of_row.last().is_some_and(|last| std::ptr::eq(*last, write));
+        if only_here == 0 || !is_last || !write.is_to_answer(of_row.len() > 1, changes_table) {
+            return row;
+        }
+        self.again.push((row, (write.key, write.version)));
+        Row { a: TAKEN_AWAY + i64::from(only_here.trailing_zeros()), ..row }
+    }
+
+    /// The mark behind which rows are written again, and those.
+    pub fn answers(&mut self, target: InstanceId) -> Option<(Mark, Vec<Row>)> {
+        let (rows, changes): (Vec<Row>, Vec<_>) = std::mem::take(&mut self.again).into_iter().unzip();
+        let mark = self.mark.take().filter(|_| !rows.is_empty())?;
+        Some((Mark { named: AnswerVersions::default().answer(changes.into_iter(), target), ..mark }, rows))
+    }
+}
