@@ -9,13 +9,14 @@ use crate::copy::weft;
 use crate::pair::wait_rows;
 use crate::rules::support::wait_closed;
 
-const SITES: [&str; 3] = ["sh", "bj", "gz"];
-const CHANNELS: [(&str, &str, &str); 3] = [("one", "sh", "bj"), ("two", "bj", "gz"), ("three", "gz", "sh")];
+pub(super) const SITES: [&str; 3] = ["sh", "bj", "gz"];
+pub(super) const CHANNELS: [(&str, &str, &str); 3] =
+    [("one", "sh", "bj"), ("two", "bj", "gz"), ("three", "gz", "sh")];
 
-const SH_LAST: &str = "['gz', 'bj', 'sh']";
+pub(super) const SH_LAST: &str = "['gz', 'bj', 'sh']";
 
 /// With rows 1 to 5 in `shop.t`; sh decides.
-async fn start(site_priority: &str) -> ([Server; 3], Deployment) {
+pub(super) async fn start(site_priority: &str) -> ([Server; 3], Deployment) {
     let start = |id| Server::start(ServerOptions::new(id).gtid_domain(id));
     let servers: [Server; 3] = futures::join!(start(11), start(12), start(13)).into();
     for server in &servers {

@@ -1,6 +1,7 @@
 //! Rules that decide conflicts beyond the last write: real servers, real nodes, and a real little web
 //! server for the webhook.
 
+mod answers;
 mod column;
 mod fulltext;
 mod histories;

@@ -1,0 +1,109 @@
+//! A rule while a column is dropped site by site. gz has it last, and so writes the others' rows again; sh decides, and ranks last.
+
+use cluster_tests::nodes::{Deployment, wait_equal};
+use cluster_tests::servers::Server;
+use weft_actors::status::ChannelState;
+
+use super::mesh::{CHANNELS, SH_LAST, SITES, start};
+use super::support::wait_closed;
+use crate::copy::weft;
+use crate::pair::wait_rows;
+use crate::relay::wait_quiet;
+
+const ROW: &str = "SELECT v FROM shop.t WHERE id = 1";
+
+struct Migration {
+    deployment: Deployment,
+    servers: [Server; 3],
+}
+
+impl Migration {
+    async fn begin() -> Migration {
+        let (servers, deployment) = start(SH_LAST).await;
+        for server in &servers {
+            server.execute("ALTER TABLE shop.t ADD old INT").await;
+        }
+        servers[1].execute("UPDATE shop.t SET old = 7").await;
+        wait_equal(&servers.each_ref(), &["shop.t"]).await;
+        for server in &servers[..2] {
+            server.execute("ALTER TABLE shop.t DROP old").await;
+        }
+        Migration { deployment, servers }
+    }
+
+    /// Pauses or resumes one direction.
+    async fn tell(&self, verb: &str, from: &str, to: &str) {
+        let joins = |(_, a, b): &&(&str, &str, &str)| [(*a, *b), (*b, *a)].contains(&(from, to));
+        let (channel, ..) = CHANNELS.iter().find(joins).expect("it is a mesh");
+        weft(&self.deployment, &format!("channel {verb} {channel} --to {to}.main"), 0).await;
+        if verb == "pause" {
+            let node = SITES.iter().position(|site| *site == to).expect("one of them");
+            self.deployment.wait_state(node, channel, &format!("{from}.main"), ChannelState::Paused).await;
+        }
+    }
+
+    /// gz writes the row, and bj later without having seen that. gz has bj's row then, and has answered it.
+    async fn gz_and_bj_write_apart(&self) {
+        let [_, bj, gz] = &self.servers;
+        self.tell("pause", "gz", "sh").await;
+        self.tell("pause", "gz", "bj").await;
+        gz.execute("UPDATE shop.t SET v = 'gz' WHERE id = 1").await;
+        bj.execute("SET timestamp = UNIX_TIMESTAMP() + 5; UPDATE shop.t SET v = 'bj' WHERE id = 1").await;
+        wait_rows(gz, ROW, &["bj"]).await;
+    }
+
+    async fn ends_with(&self, value: &str) {
+        wait_quiet(&self.servers.each_ref()).await;
+        for server in &self.servers {
+            wait_rows(server, ROW, &[value]).await;
+        }
+    }
+}
+
+/// The answer has a version of gz's, so that bj's next write seemed to have seen all that gz wrote before.
+#[tokio::test]
+async fn a_write_upon_an_answer_has_not_seen_what_the_answering_site_wrote() {
+    let migration = Migration::begin().await;
+    let [sh, bj, _] = &migration.servers;
+    migration.gz_and_bj_write_apart().await;
+    migration.tell("resume", "gz", "bj").await;
+    wait_rows(bj, "SELECT COUNT(*) FROM weft.conflict", &["1"]).await;
+    wait_quiet(&migration.servers.each_ref()).await;
+    bj.execute("UPDATE shop.t SET v = 'bj again' WHERE id = 1").await;
+    wait_rows(sh, ROW, &["bj again"]).await;
+    migration.tell("resume", "gz", "sh").await;
+    wait_closed(sh).await;
+    migration.ends_with("gz").await;
+}
+
+/// gz's write and its answer come to sh together, and ahead of bj's change. They were taken for two writes of one site.
+#[tokio::test]
+async fn a_write_that_its_own_sites_answer_replaces_is_in_conflict_with_the_answered_change() {
+    let migration = Migration::begin().await;
+    let sh = &migration.servers[0];
+    migration.tell("pause", "bj", "sh").await;
+    migration.gz_and_bj_write_apart().await;
+    migration.tell("resume", "gz", "sh").await;
+    wait_rows(sh, ROW, &["bj"]).await;
+    migration.tell("resume", "bj", "sh").await;
+    migration.tell("resume", "gz", "bj").await;
+    migration.ends_with("gz").await;
+    let overturned = "SELECT JSON_VALUE(local, '$.v') FROM weft.conflict WHERE ruling = 'overturned'";
+    assert_eq!(sh.text(overturned).await, ["gz"]);
+}
+
+/// Nobody writes at the same time as another. sh had bj's change from gz, and took it for news when it came itself.
+#[tokio::test]
+async fn a_change_that_an_answer_has_brought_does_not_come_back_over_what_was_made_of_it() {
+    let migration = Migration::begin().await;
+    let [sh, bj, _] = &migration.servers;
+    migration.tell("pause", "bj", "sh").await;
+    bj.execute("UPDATE shop.t SET v = 'open' WHERE id = 1").await;
+    wait_rows(sh, ROW, &["open"]).await;
+    sh.execute("SET timestamp = UNIX_TIMESTAMP() + 5; UPDATE shop.t SET v = 'paid' WHERE id = 1").await;
+    migration.tell("resume", "bj", "sh").await;
+    bj.execute("INSERT INTO shop.t VALUES (6, 'behind it')").await;
+    wait_rows(sh, "SELECT COUNT(*) FROM shop.t", &["6"]).await;
+    migration.ends_with("paid").await;
+    assert_eq!(sh.text("SELECT verdict, ruling FROM weft.conflict").await, [""; 0]);
+}
