@@ -43,11 +43,14 @@ fn literal_of(column: &Column) -> String {
     if column.collation != 0 || is(&["json"]) {
         return hexadecimal("_utf8mb4 ", &format!("CONVERT({name} USING utf8mb4)"));
     }
-    if is(&["float"]) {
-        // A FLOAT prints fewer digits than it has; as a double it prints them all.
-        return format!("CAST({name}+0e0 AS CHAR)");
+    if is(&["float", "double"]) {
+        // A FLOAT prints fewer digits than it has; as a double it prints them all. A DOUBLE would lose some so: MySQL prints 22
+        // characters of an expression.
+        let digits = format!("CAST({name}{} AS CHAR)", if is(&["float"]) { "*1e0" } else { "" });
+        // An integer has no sign of zero.
+        return format!("IF({digits}='-0','-0e0',{digits})");
     }
-    if is(&["tinyint", "smallint", "mediumint", "int", "bigint", "decimal", "double", "year"]) {
+    if is(&["tinyint", "smallint", "mediumint", "int", "bigint", "decimal", "year"]) {
         return format!("CAST({name} AS CHAR)");
     }
     format!("IF(ISNULL({name}),NULL,QUOTE(CAST({name} AS CHAR)))")
