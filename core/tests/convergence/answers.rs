@@ -1,6 +1,6 @@
 //! A rule chooses the same row while the sites' tables differ, and they answer each other's rows.
 //!
-//! Beyond the usual seeds about one story of three sites in 50,000 ends otherwise, by the limit that `docs/conflicts.md` names.
+//! Beyond the usual seeds about one story of three sites in 80,000 ends otherwise, by the limit that `docs/conflicts.md` names.
 
 use rand::rngs::StdRng;
 use rand::seq::{IndexedMutRandom, IndexedRandom, SliceRandom};
