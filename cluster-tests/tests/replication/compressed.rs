@@ -5,7 +5,7 @@ use cluster_tests::nodes::{PATIENCE, run_program};
 use cluster_tests::servers::{Flavour, has_mysql};
 use cluster_tests::wait::wait_until;
 
-use crate::large::wait_half_way;
+use crate::large::{Obstacle, wait_half_way};
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, insert_many, wait_rows};
 
 /// MariaDB does not know them.
@@ -70,6 +70,7 @@ async fn passes_through_kills(flavours: [Flavour; 2], channels: &str) {
     pair.deployment.start_all().await;
     let wide = format!("seq, RPAD(seq, {ROW_BYTES}, 'wide ')");
     let insert = insert_many(flavours[0], "shop.t", &wide, ROWS);
+    let obstacle = Obstacle::at(&pair.bj, "shop.t", ROWS).await;
     let (_, before) = pair.sh.binlog_position().await;
     pair.sh.execute(&insert).await;
     let (_, after) = pair.sh.binlog_position().await;
@@ -79,6 +80,7 @@ async fn passes_through_kills(flavours: [Flavour; 2], channels: &str) {
     let watch = pair.deployment.process(SH).watch_memory();
     wait_half_way(&pair.bj, ROWS / 4).await;
     pair.deployment.kill9(BJ);
+    obstacle.remove().await;
     pair.deployment.start(BJ);
     pair.sh.execute("UPDATE shop.t SET v = 'last' WHERE id = 1").await;
     let sum = "SELECT COUNT(*), SUM(id), SUM(LENGTH(v)), MIN(v) FROM shop.t";

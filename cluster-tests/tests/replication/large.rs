@@ -8,6 +8,7 @@ use cluster_tests::process::MemoryWatch;
 use cluster_tests::servers::{Flavour, Server};
 use cluster_tests::thrift::is_thrifty;
 use cluster_tests::wait::{wait_until, watch_for};
+use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, insert_many, wait_rows};
@@ -27,6 +28,23 @@ fn assert_bounded(watches: &[MemoryWatch; 2]) {
     let held = watches.each_ref().map(MemoryWatch::most_mib);
     eprintln!("{held:?} MiB at most");
     assert!(held.iter().all(|held| *held < MEMORY_MAX_MIB), "{held:?} MiB");
+}
+
+/// A session of the target that holds a late row of the large transaction for a while, so that no machine is too fast.
+pub struct Obstacle(Conn);
+
+impl Obstacle {
+    pub async fn at(target: &Server, table: &str, id: u64) -> Obstacle {
+        let mut conn = target.conn().await;
+        conn.query_drop(format!("BEGIN; INSERT INTO {table} (id) VALUES ({id})"))
+            .await
+            .expect("the row is not there");
+        Obstacle(conn)
+    }
+
+    pub async fn remove(mut self) {
+        self.0.query_drop("ROLLBACK").await.expect("the session is there");
+    }
 }
 
 /// Waits until the large transaction is under way at the target, and has written more rows than this.
@@ -52,9 +70,11 @@ async fn passes_through_a_kill(flavour: Flavour, channels: &str) {
     let create = format!("{TABLE}; CREATE TABLE small (id INT PRIMARY KEY)");
     let mut pair = Pair::of([flavour; 2], &create, channels).await;
     let insert = insert_many(flavour, "shop.big", "seq, CONCAT('value ', seq), seq * 7", ROWS);
+    let obstacle = Obstacle::at(&pair.bj, "shop.big", ROWS).await;
     pair.sh.execute(&format!("USE shop; {insert}; INSERT INTO small VALUES (1)")).await;
     wait_half_way(&pair.bj, ROWS / 4).await;
     pair.deployment.kill9(BJ);
+    obstacle.remove().await;
     pair.sh.execute("INSERT INTO shop.small VALUES (2)").await;
     pair.deployment.start(BJ);
     let watches = [SH, BJ].map(|site| pair.deployment.process(site).watch_memory());
@@ -90,8 +110,10 @@ async fn the_other_site_writes_the_rows_of_a_large_transaction_while_it_is_appli
     let watches = [SH, BJ].map(|site| pair.deployment.process(site).watch_memory());
     let rows = "USE shop; REPLACE INTO big SELECT seq, CONCAT('value ', seq), seq * 7 FROM seq_1_to_300000";
     let small = "USE shop; INSERT INTO big SELECT seq * 500, 'before', 0 FROM seq_1_to_600";
+    let obstacle = Obstacle::at(&pair.bj, "shop.big", 299_999).await;
     futures::join!(pair.sh.execute(rows), pair.bj.execute(small));
     wait_half_way(&pair.bj, 50_000).await;
+    obstacle.remove().await;
     let (mut sh, mut bj) = (pair.sh.conn().await, pair.bj.conn().await);
     bj.query_drop("SET innodb_lock_wait_timeout = 1").await.expect("MariaDB has it");
     for step in 0..60 {
