@@ -38,6 +38,7 @@ mod filling;
 pub mod history;
 mod holding;
 mod json;
+mod lenient;
 mod lines;
 mod lock;
 mod mapping;

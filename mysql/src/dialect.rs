@@ -4,6 +4,9 @@ use weft_core::flavour::Flavour;
 
 use super::endpoint::SessionRole;
 
+/// The `sql_mode` in which rows take what the source's have.
+const AS_WRITTEN: &str = "ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO";
+
 /// The query of what a server says of itself. Neither its greeting, which may be that of a proxy before it, nor its
 /// number tells whose it is: MySQL went from 9.7 to 26.7.
 pub const VERSION: &str = "SELECT CONCAT_WS(' ', VERSION(), @@version_comment)";
@@ -121,6 +124,16 @@ impl Dialect {
         }
     }
 
+    /// An `INSERT`, `REPLACE` or `UPDATE` that is not strict, in a session that stays so however it ends.
+    pub(crate) fn lenient(self, statement: &str) -> String {
+        match self.flavour {
+            Flavour::MariaDb => format!("SET STATEMENT sql_mode = '{AS_WRITTEN}' FOR {statement}"),
+            Flavour::MySql => {
+                statement.replacen(' ', &format!(" /*+ SET_VAR(sql_mode = '{AS_WRITTEN}') */ "), 1)
+            }
+        }
+    }
+
     /// The session's settings: whatever a server's configuration may set for all sessions and would
     /// change what a statement of ours does, how many rows it gives or whether it commits.
     pub(super) fn settings(self, role: SessionRole) -> String {
@@ -128,7 +141,7 @@ impl Dialect {
             SessionRole::Control => ("", 1, 60),
             SessionRole::Compare => ("ALLOW_INVALID_DATES", 1, 60),
             SessionRole::Dump => ("", 1, 600),
-            SessionRole::Apply => ("STRICT_ALL_TABLES,ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO", 0, 60),
+            SessionRole::Apply => (&*format!("STRICT_ALL_TABLES,{AS_WRITTEN}"), 0, 60),
         };
         let statement_time = match self.flavour {
             Flavour::MariaDb => "max_statement_time",

@@ -120,7 +120,8 @@ const TIMES: &[TypeColumn] = &[
 
 const LABELS: &[TypeColumn] = &[
     keyed("ENUM('', 'a', 'æ', 'it''s', '3', 'B')", &["'a'", "'æ'", "'it''s'", "'3'", "1"]),
-    keyed("ENUM('x','ÿ') CHARACTER SET latin1", &["'x'", "'ÿ'"]),
+    keyed("ENUM('x','ÿ') CHARACTER SET latin1", &["'x'", "'ÿ'", "0"]),
+    plain("ENUM('', '0')", &["0", "1", "2"]),
     keyed("ENUM('я','ю') CHARACTER SET ucs2", &["'я'", "'ю'"]),
     keyed("SET('r', 'g', 'bl', 'ö')", &["''", "'r'", "'g,ö'", "'r,g,bl,ö'"]),
     keyed(
@@ -186,7 +187,7 @@ pub(super) const FAMILIES: &[TypeFamily] = &[
         types: "ENUM, SET up to 64 members",
         in_line: "the labels: `\"a,b\"`",
         as_key: "yes",
-        note: "an ENUM's error value (0) by replay alone",
+        note: "an ENUM's error value (0) too, by SQL a statement for each such row; beside the label `''` not in a key",
         columns: LABELS,
     },
     TypeFamily {

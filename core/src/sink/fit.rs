@@ -12,7 +12,7 @@ use crate::catalog::{ADDRESSES, Column};
 use crate::charset;
 use crate::charset::character_bytes_max;
 use crate::ddl::column_history::ColumnHistory;
-use crate::sink::literal::{LiteralError, hex, write_literal};
+use crate::sink::literal::{ERROR_VALUE, LiteralError, hex, write_literal};
 use crate::sink::{printed, spelling};
 
 /// Why a value cannot go into the target's column.
@@ -71,6 +71,7 @@ pub struct ColumnFit {
     is_wide: bool,
     /// A TEXT or a BLOB.
     is_long: bool,
+    is_enum: bool,
     /// Its type, where it may be about to get the source's.
     old_type: Option<String>,
 }
@@ -78,16 +79,18 @@ pub struct ColumnFit {
 impl ColumnFit {
     pub fn new(source: &Column, target: &Column) -> ColumnFit {
         let told = target.column_type.as_deref().unwrap_or_default();
+        let kind = SqlType::read(told);
+        let is_enum = kind.name == "enum";
         if source.column_type.as_deref() == Some(told) {
             return ColumnFit {
                 keeps: Keeps::All,
                 takes_null: target.nullable,
                 is_wide: false,
                 is_long: false,
+                is_enum,
                 old_type: None,
             };
         }
-        let kind = SqlType::read(told);
         let time = |dated, zoned| Keeps::Time { dated, zoned, decimals: kind.number(0).unwrap_or(0) };
         let keeps = match kind.name {
             "tinyint" | "smallint" | "mediumint" | "int" | "bigint" => Keeps::Decimals(0),
@@ -111,7 +114,7 @@ impl ColumnFit {
         let is_wide =
             matches!(charset::of_collation(target.collation), Some("ucs2" | "utf16" | "utf16le" | "utf32"));
         let is_long = kind.name.ends_with("text") || kind.name.ends_with("blob");
-        ColumnFit { keeps, takes_null: target.nullable, is_wide, is_long, old_type }
+        ColumnFit { keeps, takes_null: target.nullable, is_wide, is_long, is_enum, old_type }
     }
 
     /// Whether [`ColumnFit::write_key`] may give a value another literal than its own.
@@ -128,6 +131,10 @@ impl ColumnFit {
     /// # Errors
     /// The target's column would hold another value, or there is no literal.
     pub fn write(&self, out: &mut String, value: &Value<'_>, source: &Column) -> Result<(), Unfit> {
+        if self.is_enum && matches!(value, Value::Enum(0)) {
+            out.push_str(ERROR_VALUE);
+            return Ok(());
+        }
         let from = out.len();
         self.write_compared(out, value, source)?;
         if let (Value::Timestamp { seconds: 1.., .. }, Keeps::Date) = (value, &self.keeps) {

@@ -71,6 +71,15 @@ fn a_number_with_more_decimals_waits_for_a_column_that_keeps_them() {
 }
 
 #[test]
+fn an_error_value_stays_one_in_any_enum_and_is_an_empty_text_elsewhere() {
+    let state = source("enum('open','done')", ENUM, UTF8MB4);
+    for target in ["enum('open','done')", "enum('','open','done')"] {
+        assert_eq!(write(&Value::Enum(0), &state, target), Ok(ERROR_VALUE.into()), "{target}");
+    }
+    assert_eq!(write(&Value::Enum(0), &state, "varchar(9)"), Ok("''".into()));
+}
+
+#[test]
 fn labels_go_by_their_text_and_one_that_is_missing_waits() {
     let state = source("enum('open','done','2')", ENUM, UTF8MB4);
     let done = write(&Value::Enum(2), &state, "enum('new','open','done')");

@@ -4,7 +4,7 @@
 //! bytes are hexadecimal, with the character set in front, so that no quote or backslash can be read
 //! otherwise; floating-point numbers are written so that they come back bit by bit. Two things are
 //! up to the session: `time_zone = '+00:00'` for TIMESTAMP, and a `sql_mode` without NO_ZERO_DATE,
-//! NO_ZERO_IN_DATE and strict mode where zero dates and the empty ENUM value are to be stored.
+//! NO_ZERO_IN_DATE and strict mode where zero dates and an ENUM's [`ERROR_VALUE`] are to be stored.
 //!
 //! To find rows by index, put the literals into the derived list that [`key_list`] makes: its first,
 //! empty branch gives every column of the list the type and collation of the table's own. Without
@@ -21,6 +21,9 @@ use crate::charset;
 use crate::charset::BINARY;
 use crate::cursor::Malformed;
 use crate::tables::{TableName, quote};
+
+/// Stores what an ENUM holds where a session that is not strict gave it none of its labels. Conflict records keep it.
+pub const ERROR_VALUE: &str = "0/*no label*/";
 
 const SECONDS_A_DAY: u32 = 86_400;
 /// Longest value that a compressed column is unpacked to: a LONGBLOB's is bounded by the greatest

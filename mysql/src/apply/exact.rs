@@ -7,7 +7,7 @@ use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion};
 use weft_core::filter::referee::{KeptColumns, Literals};
 use weft_core::sink::fit::{ColumnFit, Unfit};
-use weft_core::sink::literal::{LiteralError, write_literal};
+use weft_core::sink::literal::{ERROR_VALUE, LiteralError, write_literal};
 use weft_core::tables::quote;
 
 use super::json::{BINARY, has_no_text, is_bit, object_of};
@@ -34,8 +34,9 @@ fn literal_of(column: &Column) -> String {
     let is = |names: &[&str]| names.iter().any(|name| kind.starts_with(name));
     let hexadecimal = |introducer: &str, value: &str| format!("CONCAT('{introducer}X''',HEX({value}),'''')");
     if is(&["enum", "set"]) || is_bit(column) {
-        // By number: also the value that is no label. To MySQL `+0` is a double, too short for a SET of 64.
-        return format!("CAST(CAST({name} AS UNSIGNED) AS CHAR)");
+        // To MySQL `+0` is a double, too short for a SET of 64.
+        let number = format!("CAST(CAST({name} AS UNSIGNED) AS CHAR)");
+        return if is(&["enum"]) { format!("IF({number}='0','{ERROR_VALUE}',{number})") } else { number };
     }
     if has_no_text(column) || column.collation == BINARY {
         return hexadecimal("", &name);

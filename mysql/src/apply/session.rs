@@ -51,7 +51,7 @@ use super::ahead::{self, Ahead};
 use super::errors::StepFailure;
 use super::shape::{Shape, Shapes};
 use super::sql::{bytes_literal, text_literal};
-use super::{OurConnections, StatementResult, TargetOptions, lock, recover, working};
+use super::{OurConnections, StatementResult, TargetOptions, lenient, lock, recover, working};
 use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::dialect::{Dialect, TAKES_WRITES};
@@ -302,6 +302,18 @@ impl TargetSession {
     pub(super) async fn ask(&mut self, sql: &str, doing: &str) -> Result<Vec<StatementResult>, StepFailure> {
         self.fits_packet(sql, doing)?;
         self.ahead.run(&mut self.conn, &self.options, sql, doing).await
+    }
+
+    /// [`TargetSession::ask`] for statements that write rows. One that has to be [lenient] comes alone.
+    async fn write_rows(&mut self, sql: &str, doing: &str) -> Result<Vec<StatementResult>, StepFailure> {
+        if !lenient::is_needed(sql) {
+            return self.ask(sql, doing).await;
+        }
+        let sql = self.dialect.lenient(sql);
+        self.fits_packet(&sql, doing)?;
+        self.send_ahead().await?;
+        let found = lenient::write(&mut self.conn, &sql).await;
+        Ok(vec![(found.map_err(|error| self.options.failure(&error, doing))?, Vec::new())])
     }
 
     /// Does what waits.

@@ -1,5 +1,6 @@
 //! Migrations that one site runs while the other goes on writing.
 
+mod error_values;
 mod kept;
 mod keys;
 mod moved;

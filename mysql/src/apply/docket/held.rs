@@ -21,7 +21,7 @@ use crate::apply::errors::StepFailure;
 use crate::apply::exact;
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KeyColumn};
-use crate::apply::{TargetOptions, recover};
+use crate::apply::{TargetOptions, lenient, recover};
 use crate::ask::Ask;
 use crate::dialect::TAKES_WRITES;
 
@@ -88,12 +88,17 @@ impl HeldRow {
             None => None,
         };
         if let Some(statement) = statement {
-            let doing = "writing the row that lost";
+            let (doing, is_lenient) = ("writing the row that lost", lenient::is_needed(&statement));
+            let statement = if is_lenient { self.seat.conn.dialect().lenient(&statement) } else { statement };
             fits_packet(&statement, self.seat.packet_bytes).map_err(|advice| {
                 TargetError::Refused(format!("{}: {doing}: {advice}", self.options.place()))
             })?;
             self.simple("SAVEPOINT weft").await?;
-            match self.seat.conn.query_drop(statement).await {
+            let written = match is_lenient {
+                true => lenient::write(&mut self.seat.conn, &statement).await.map(drop),
+                false => self.seat.conn.query_drop(statement).await,
+            };
+            match written {
                 Ok(()) => {}
                 Err(error) => {
                     let why = match self.options.failure(&error, doing) {

@@ -26,7 +26,7 @@ use crate::apply::errors::StepFailure;
 use crate::apply::mapping::Mapping;
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, text_literal};
-use crate::apply::values;
+use crate::apply::{lenient, values};
 
 /// What the transaction under way still owes.
 #[derive(Debug, Default)]
@@ -249,17 +249,22 @@ pub(super) async fn write_again(session: &mut TargetSession) -> Result<(), StepF
     mark.named = session.unsettled.answers.answer(again.iter().map(|(_, change)| *change), target);
     session.write_mark(&mark)?;
     let bytes_max = session.packet_bytes / 2;
-    let mut text = String::new();
+    let (mut text, mut goes_alone) = (String::new(), false);
     for (statement, _) in again {
-        if !text.is_empty() && text.len() + statement.len() > bytes_max {
-            session.ask(&std::mem::take(&mut text), "writing kept values").await?;
+        let follows_one_alone = std::mem::replace(&mut goes_alone, lenient::is_needed(&statement));
+        if !text.is_empty() && (text.len() + statement.len() > bytes_max || goes_alone || follows_one_alone) {
+            write_kept(session, &std::mem::take(&mut text)).await?;
         }
         if !text.is_empty() {
             text.push(';');
         }
         text.push_str(&statement);
     }
-    session.ask(&text, "writing kept values").await.map(drop).map_err(|failure| match failure {
+    write_kept(session, &text).await
+}
+
+async fn write_kept(session: &mut TargetSession, statements: &str) -> Result<(), StepFailure> {
+    session.write_rows(statements, "writing kept values").await.map(drop).map_err(|failure| match failure {
         // Whoever took the value meanwhile is seen at the next try.
         StepFailure::DuplicateKey | StepFailure::MissingRow | StepFailure::LockTimedOut => {
             StepFailure::Deadlock

@@ -42,7 +42,7 @@ async fn write(session: &mut TargetSession, row: &LockRow) -> Result<(), StepFai
     let (key, (mut literals, _)) = (mapping.key_literals(&values)?, mapping.row(&values)?);
     let doing = format!("writing {}", table.name);
     let update = sql::update(&table.name, &mapping.key, &key, &mapping.columns, &literals);
-    match session.ask(&update, &doing).await {
+    match session.write_rows(&update, &doing).await {
         Ok(answers) if answers.iter().all(|(found, _)| *found == 1) => return Ok(()),
         // Keys are looked at last.
         Err(StepFailure::DuplicateKey) if row.by != LockBy::Reading => return Ok(()),
@@ -51,5 +51,9 @@ async fn write(session: &mut TargetSession, row: &LockRow) -> Result<(), StepFai
     }
     literals.extend(mapping.filled.iter().map(|(_, literal)| literal.clone()));
     let replace = sql::replace(&table.name, &mapping.all_columns(), &[literals]);
-    session.ask(&replace, &doing).await.map(drop).map_err(|failure| failure.of_merged_row(&shape.table))
+    session
+        .write_rows(&replace, &doing)
+        .await
+        .map(drop)
+        .map_err(|failure| failure.of_merged_row(&shape.table))
 }

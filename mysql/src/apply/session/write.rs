@@ -17,7 +17,7 @@ use crate::apply::errors::StepFailure;
 use crate::apply::mapping::Mapping;
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KEYS_MAX};
-use crate::apply::values;
+use crate::apply::{lenient, values};
 use crate::dialect::Dialect;
 
 /// Bytes of one statement of the SQL path, about.
@@ -138,11 +138,13 @@ async fn by_sql(
         // Brackets, commas and numbers too.
         let row_bytes = literals.iter().map(|literal| literal.len() + 1).sum::<usize>() + 16;
         let has_other_columns = statements.last().is_some_and(|last| last.len() != literals.len());
-        if bytes + row_bytes > bytes_max || statements.len() >= KEYS_MAX || has_other_columns {
+        let goes_alone = literals.iter().any(|literal| lenient::is_needed(literal));
+        if bytes + row_bytes > bytes_max || statements.len() >= KEYS_MAX || has_other_columns || goes_alone {
             run_checked(session, run, &mapping, &std::mem::take(&mut statements), number).await?;
             bytes = 0;
         }
-        bytes += row_bytes;
+        // It leaves no room for the next one.
+        bytes += if goes_alone { bytes_max } else { row_bytes };
         statements.push(literals);
     }
     run_checked(session, run, &mapping, &statements, run.rows.len()).await
@@ -209,10 +211,11 @@ async fn run_literals(
         WriteOp::Update { .. } | WriteOp::DeleteHolder { .. } => (rows.concat().join(";"), 1),
     };
     let doing = format!("writing {table}");
-    let answers = session.ask(&text, &doing).await.map_err(|failure| match run.rows[0].delivery.merged {
-        true => failure.of_merged_row(&session.shapes.proved(table).table),
-        false => failure,
-    })?;
+    let answers =
+        session.write_rows(&text, &doing).await.map_err(|failure| match run.rows[0].delivery.merged {
+            true => failure.of_merged_row(&session.shapes.proved(table).table),
+            false => failure,
+        })?;
     // An update counts the rows it found, changed or not.
     if answers.iter().any(|(found, _)| *found != each) {
         return Err(StepFailure::MissingRow);

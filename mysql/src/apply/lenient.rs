@@ -1,0 +1,77 @@
+//! Writes rows that hold an ENUM's [error value](ERROR_VALUE), which a strict server takes from no statement.
+//!
+//! Such a statement alone is not strict. The server then warns where it would have refused, once of each error value: any
+//! warning beyond those is of a value that it has bent.
+
+use mysql_async::{Error, ServerError};
+use weft_core::sink::literal::ERROR_VALUE;
+
+use crate::ask::Ask;
+use crate::conn::Conn;
+
+/// What servers say of an error value, among others.
+const DATA_TRUNCATED: u16 = 1265;
+/// MySQL warns so of a character set that it means to give up.
+const DEPRECATED: u16 = 1287;
+
+/// Its level, code and message.
+type Warning = (String, u16, String);
+
+/// Whether a literal is an error value, or a statement writes one.
+pub(super) fn is_needed(sql: &str) -> bool {
+    sql.contains(ERROR_VALUE)
+}
+
+/// Runs a [lenient](crate::dialect::Dialect::lenient) statement that writes one row, and says how many rows it found or changed.
+///
+/// # Errors
+/// As from a strict server, but that the row may be written: the caller takes it back.
+pub(super) async fn write(conn: &mut Conn, statement: &str) -> Result<u64, Error> {
+    conn.query_drop(statement).await?;
+    let (found, warned) = (conn.affected_rows(), usize::from(conn.get_warnings()));
+    let expected = statement.matches(ERROR_VALUE).count();
+    if warned <= expected {
+        return Ok(found);
+    }
+    refusal(conn.query("SHOW WARNINGS").await?, warned, expected)
+        .map_or(Ok(found), |it| Err(Error::Server(it)))
+}
+
+/// None: a strict server lets the others pass too. It shows only so many of all that it has `warned` of.
+fn refusal(shown: Vec<Warning>, warned: usize, expected: usize) -> Option<ServerError> {
+    let is_harmless = |(level, code, _): &Warning| level == "Note" || *code == DEPRECATED;
+    let (harmless, warnings): (Vec<Warning>, Vec<Warning>) = shown.into_iter().partition(is_harmless);
+    if warned <= expected + harmless.len() {
+        return None;
+    }
+    let (code, message) = match warnings.iter().find(|(_, code, _)| *code != DATA_TRUNCATED) {
+        Some((_, code, message)) => (*code, message.clone()),
+        // Only their texts tell them apart, in whichever language.
+        None => {
+            let all = Vec::from_iter(warnings.iter().map(|(.., message)| message.as_str())).join(", ");
+            (
+                DATA_TRUNCATED,
+                format!("a value is cut, beside an ENUM's error value that arrives as it is: {all}"),
+            )
+        }
+    };
+    Some(ServerError { code, message, state: String::new() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_warning_beyond_those_of_error_values_refuses_the_row_also_where_it_is_not_shown() {
+        let code = |shown: &[(&str, u16)], warned| {
+            let shown = shown.iter().map(|(level, code)| ((*level).to_owned(), *code, String::new()));
+            refusal(shown.collect(), warned, 1).map(|error| error.code)
+        };
+        assert_eq!(code(&[("Warning", 1265), ("Note", 1265), ("Warning", 1287)], 3), None);
+        assert_eq!(code(&[("Warning", 1265), ("Warning", 1264)], 2), Some(1264));
+        assert_eq!(code(&[("Warning", 1265), ("Warning", 1265)], 2), Some(1265));
+        assert_eq!(code(&[("Note", 1265)], 3), Some(1265));
+        assert_eq!(code(&[], 2), Some(1265));
+    }
+}
