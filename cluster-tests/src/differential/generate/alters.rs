@@ -271,9 +271,9 @@ fn migration(
     flavours: [Flavour; 2],
 ) -> Vec<Ddl> {
     if table.columns.len() > MANY_COLUMNS && dice.chance(70) {
-        return retyping(dice, table, phase);
+        return retyping(dice, table, phase, channel);
     }
-    let Some(first) = ddl(dice, table, phase, flavours) else { return Vec::new() };
+    let Some(first) = ddl(dice, table, phase, channel, flavours) else { return Vec::new() };
     let second = match first.change {
         // The target knows only a column's present default, and nobody sees it give a name away.
         _ if channel.ways == CaseWays::One && !channel.orders_ddl() => None,
@@ -289,11 +289,11 @@ fn migration(
 }
 
 /// Drops a column, and gives most of the others another type.
-fn retyping(dice: &mut Dice, table: &mut Table, phase: usize) -> Vec<Ddl> {
+fn retyping(dice: &mut Dice, table: &mut Table, phase: usize, channel: Channel) -> Vec<Ddl> {
     let mut changes = vec![drop_one(dice, table, phase)];
     for at in free_columns(table, phase) {
         if dice.chance(70) {
-            changes.extend(modify(dice, table, at, phase));
+            changes.extend(modify(dice, table, at, phase, channel));
         }
     }
     changes.into_iter().map(|change| Ddl { part: dice.part(), table: 0, change }).collect()
@@ -332,12 +332,18 @@ fn free_columns(table: &Table, phase: usize) -> Vec<usize> {
         .collect()
 }
 
-fn ddl(dice: &mut Dice, table: &mut Table, phase: usize, flavours: [Flavour; 2]) -> Option<Ddl> {
+fn ddl(
+    dice: &mut Dice,
+    table: &mut Table,
+    phase: usize,
+    channel: Channel,
+    flavours: [Flavour; 2],
+) -> Option<Ddl> {
     let free = free_columns(table, phase);
     let change = match dice.random.random_range(0..100) {
         0..45 if !free.is_empty() => {
             let at = *dice.one(&free);
-            modify(dice, table, at, phase)?
+            modify(dice, table, at, phase, channel)?
         }
         45..65 if !free.is_empty() => drop_one(dice, table, phase),
         65..77 if !free.is_empty() => {
@@ -390,13 +396,23 @@ fn another_default(dice: &mut Dice, table: &Table, at: usize) -> Option<TableCha
     })
 }
 
-/// Another type of the column's family; once a column, so that what the new type alone holds stays.
-fn modify(dice: &mut Dice, table: &mut Table, at: usize, phase: usize) -> Option<TableChange> {
+/// Another type of the column's family; once a column, so that what the new type alone holds stays. None where the channel may
+/// have brought it under another's name, while a side wrote that one's values: they are of another family.
+fn modify(
+    dice: &mut Dice,
+    table: &mut Table,
+    at: usize,
+    phase: usize,
+    channel: Channel,
+) -> Option<TableChange> {
+    let has_taken_a_name = channel.replicates_ddl()
+        && channel.ways != CaseWays::One
+        && table.columns[..at].iter().any(|other| other.name == table.columns[at].name);
     let column = &mut table.columns[at];
     let family = FAMILIES.iter().find(|family| {
         family.types.contains(&column.definition.as_str()) && family.values[0] == column.values[0]
     })?;
-    if column.later.is_some() {
+    if column.later.is_some() || has_taken_a_name {
         return None;
     }
     let others: Vec<&str> = family.types.iter().copied().filter(|one| *one != column.definition).collect();
