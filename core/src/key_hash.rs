@@ -58,6 +58,11 @@ pub fn last_verdict(row: KeyHash) -> KeyHash {
     KeyHash(about(row, u64::MAX))
 }
 
+/// The key that has the version of the change whose row this verdict wrote again.
+pub fn verdict_for(row: KeyHash, verdict: Version) -> KeyHash {
+    KeyHash(about(KeyHash(about(row, 5 << 33 | u64::from(verdict.origin.0))), verdict.time.0))
+}
+
 /// The key that has the version up to which the instance's changes of the row are
 /// [overwritten](crate::filter::referee::overwritten_by).
 pub fn overwritten(row: KeyHash, of: InstanceId) -> KeyHash {
@@ -126,5 +131,6 @@ mod tests {
             "[becc8d600e0a1af3b2b0fea315ffe36e, 17a5a5f96ade575b415e03e2e7192f9e, 5209a851a4df0f5f854aa7693387665e, \
              6058b8ddd86136c40521e816a73d446c]"
         );
+        assert_eq!(format!("{:?}", verdict_for(row, answer)), "e1e08d0c8380e13489506323787c7620");
     }
 }

@@ -49,7 +49,7 @@ pub use scan::{Resolved, Scanned, Scanner, UNSTAMPED};
 pub use time::{ClockQuestion, StampTime, heartbeat_time, max_known, stamp_time};
 pub use undo::Undo;
 pub(crate) use verdicts::OVERTURNED;
-pub use verdicts::note_verdicts;
+pub use verdicts::{Overturn, note_verdicts};
 
 use crate::instance::InstanceId;
 use crate::key_hash::{KeyHash, upon_answer};

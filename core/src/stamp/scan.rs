@@ -15,7 +15,7 @@ use super::carried::{self, CarriedChange};
 use super::fed::{FedIndexes, FedScan};
 use super::own::{OwnRow, OwnTable};
 use super::present::PresentRows;
-use super::verdicts::ConflictLog;
+use super::verdicts::{ConflictLog, Overturn};
 use super::{MergedTables, PlacedMark};
 use crate::binlog::event::{EventHeader, EventType, HEADER_BYTES};
 use crate::binlog::format::Format;
@@ -68,8 +68,8 @@ pub struct Scanned {
     pub passing: Vec<Passing>,
     /// The instance's own heartbeat, if it is in the transaction.
     pub heartbeat: Option<Micros>,
-    /// The keys of the rows whose conflicts it closes as overturned.
-    pub overturned: Vec<KeyHash>,
+    /// The conflicts that it closes as overturned.
+    pub overturned: Vec<Overturn>,
     pub merged: MergedTables,
     /// The tables that feeds have, as indexes into `rows.tables`.
     pub fed: FedIndexes,
@@ -207,7 +207,7 @@ struct Scan<'a, 'r> {
     marks: Vec<PlacedMark>,
     passing: Vec<Passing>,
     heartbeat: Option<Micros>,
-    overturned: Vec<KeyHash>,
+    overturned: Vec<Overturn>,
     /// Parallel to `rows.tables`.
     versions: SmallVec<[Arc<TableVersion>; 2]>,
 }

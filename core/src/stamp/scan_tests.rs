@@ -5,7 +5,7 @@ use crate::binlog::format::tests::mariadb;
 use crate::catalog::{Column, ForeignKey, UniqueKey};
 use crate::flavour::Flavour;
 use crate::key::KeyHasher;
-use crate::key_hash::last_verdict;
+use crate::key_hash::{last_verdict, verdict_for};
 use crate::ledger::{Ledger, LedgerView};
 use crate::mark::{Carried, Eviction, Mark, Named};
 use crate::scn::Scn;
@@ -85,17 +85,21 @@ fn heartbeat_events(instance: &str, written: u64) -> Vec<u8> {
     [map, rows(8, EventType::WriteRowsV1, 3, &[image])].concat()
 }
 
+/// Its instance has a number that would be negative with a sign.
+const LOST: Version = Version::new(Micros(40), InstanceId(0xF000_0001));
+
 /// An update of `weft.conflict` up to its `ruling`, with texts for all columns.
 fn ruling_events(row: KeyHash, ruling: &str) -> Vec<u8> {
     let image = |ruling: &str| {
-        let mut texts = vec![String::new(); 16];
+        let mut texts = vec![String::new(); 20];
         (texts[7], texts[15]) = (format!("{row:?}"), ruling.to_owned());
         let values = texts.iter().flat_map(|text| [text.len() as u8].into_iter().chain(text.bytes()));
-        [0, 0].into_iter().chain(values).collect::<Vec<u8>>()
+        let change = LOST.time.0.to_le_bytes().into_iter().chain(LOST.origin.0.to_le_bytes());
+        [0; 3].into_iter().chain(values).chain(change).collect::<Vec<u8>>()
     };
-    let mut map = table_map(6, "weft", "conflict", &[15; 16], &[64, 0].repeat(16));
-    map.push(0xff);
-    let body = [&[6, 0, 0, 0, 0, 0, 1, 0, 16][..], &[0xff; 4], &image("open"), &image(ruling)].concat();
+    let mut map = table_map(6, "weft", "conflict", &[&[15; 20][..], &[8, 3]].concat(), &[64, 0].repeat(20));
+    map.extend([0xff; 2]);
+    let body = [&[6, 0, 0, 0, 0, 0, 1, 0, 22][..], &[0xff; 6], &image("open"), &image(ruling)].concat();
     [event(EventType::TableMap, &map[HEADER_BYTES..]), event(EventType::UpdateRowsV1, &body)].concat()
 }
 
@@ -228,6 +232,7 @@ fn a_row_is_a_verdict_where_its_transaction_overturns_a_conflict_of_it() {
             [1, 2, 3, 4].map(|id| ledger.newest(&last_verdict(key(id)))),
             [Some(local), None, None, None]
         );
+        assert_eq!([1, 2, 4].map(|id| ledger.newest(&verdict_for(key(id), local))), [Some(LOST), None, None]);
     }
 }
 

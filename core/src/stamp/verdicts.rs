@@ -8,17 +8,29 @@ use crate::binlog::rows::{RowImages, RowsEvent, RowsKind};
 use crate::binlog::table_map::TableMap;
 use crate::binlog::value::Value;
 use crate::catalog::Column;
-use crate::key_hash::{KeyHash, last_verdict};
+use crate::instance::InstanceId;
+use crate::key_hash::{KeyHash, last_verdict, verdict_for};
 use crate::ledger::{Ledger, LedgerView};
 use crate::tables::WEFT_SCHEMA;
+use crate::time::Micros;
 use crate::transaction::{Rows, SilentKey};
 use crate::version::Version;
 
 /// Places of columns in `weft.conflict`, which gets new ones at its end.
 const KEY_HASH: usize = 7;
 const RULING: usize = 15;
+const STANDS_FOR_TIME: usize = 20;
+const STANDS_FOR_ORIGIN: usize = 21;
 /// The ruling of a conflict whose other row was written.
 pub(crate) const OVERTURNED: &str = "overturned";
+
+/// A conflict that a transaction closes so.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Overturn {
+    pub row: KeyHash,
+    /// The change whose row is written again; None: the record does not say.
+    pub stands_for: Option<Version>,
+}
 
 /// `weft.conflict` in the binlog. What cannot be read of it is passed over: people may write to it and alter it, and that is no
 /// reason to stop.
@@ -31,30 +43,42 @@ impl ConflictLog {
         Some(ConflictLog(is_it.then(|| map.bare_columns())?.ok()?.into()))
     }
 
-    /// The keys of the rows whose conflicts the event closes as overturned.
-    pub(super) fn overturned(&self, rows: &RowsEvent<'_>, event: &[u8]) -> Vec<KeyHash> {
+    /// The conflicts that the event closes as overturned.
+    pub(super) fn overturned(&self, rows: &RowsEvent<'_>, event: &[u8]) -> Vec<Overturn> {
         let images = rows.images(&self.0).ok().filter(|_| rows.kind == RowsKind::Update);
-        let key = |RowImages { after, .. }| self.key_if_overturned(&event[after?]);
-        images.into_iter().flatten().map_while(Result::ok).filter_map(key).collect()
+        let overturn = |RowImages { after, .. }| self.overturn(&event[after?]);
+        images.into_iter().flatten().map_while(Result::ok).filter_map(overturn).collect()
     }
 
-    fn key_if_overturned(&self, image: &[u8]) -> Option<KeyHash> {
-        let text = |place| match Values::new(&self.0, image).nth(place)?.ok()? {
+    fn overturn(&self, image: &[u8]) -> Option<Overturn> {
+        let value = |place| Values::new(&self.0, image).nth(place)?.ok();
+        let text = |place| match value(place)? {
             Value::Bytes(bytes) => str::from_utf8(bytes).ok(),
             _ => None,
         };
         let key = text(KEY_HASH).filter(|_| text(RULING) == Some(OVERTURNED))?;
-        u128::from_str_radix(key, 16).ok().map(KeyHash)
+        // Bare columns are all signed.
+        let number = |place| match value(place)? {
+            Value::Int(number) => Some(number.cast_unsigned()),
+            _ => None,
+        };
+        let version = |(time, origin)| Version::new(Micros(time), InstanceId(origin as u32));
+        let stands_for = number(STANDS_FOR_TIME).zip(number(STANDS_FOR_ORIGIN)).map(version);
+        Some(Overturn { row: KeyHash(u128::from_str_radix(key, 16).ok()?), stands_for })
     }
 }
 
-/// Records the verdicts of these keys, behind their rows. One that wrote what was there already has left no row, and is none.
-pub fn note_verdicts(rows: &mut Rows, overturned: &[KeyHash], ledger: &mut Ledger, local: Version) {
-    for row in overturned {
-        if ledger.newest(row) == Some(local) {
-            let key = last_verdict(*row);
-            ledger.record(key, local);
-            rows.silent.push(SilentKey { key, version: local });
+/// Records the verdicts, behind their rows. One that wrote what was there already has left no row, and is none.
+pub fn note_verdicts(rows: &mut Rows, overturned: &[Overturn], ledger: &mut Ledger, local: Version) {
+    for &Overturn { row, stands_for } in overturned {
+        if ledger.newest(&row) == Some(local) {
+            // Whoever edits a record puts no time to come into the ledger.
+            let change =
+                stands_for.filter(|change| *change < local).map(|change| (verdict_for(row, local), change));
+            for (key, version) in [(last_verdict(row), local)].into_iter().chain(change) {
+                ledger.record(key, version);
+                rows.silent.push(SilentKey { key, version });
+            }
         }
     }
 }

@@ -1,6 +1,6 @@
 //! A rule chooses the same row while the sites' tables differ, and they answer each other's rows.
 //!
-//! Beyond the usual seeds about one story of three sites in 80,000 ends otherwise, by the limit that `docs/conflicts.md` names.
+//! Beyond the usual seeds about one story of three sites in 300,000 ends otherwise, by the limit that `docs/conflicts.md` names.
 
 use rand::rngs::StdRng;
 use rand::seq::{IndexedMutRandom, IndexedRandom, SliceRandom};
@@ -111,8 +111,14 @@ impl Story {
     }
 }
 
+/// Each has several verdicts of the row, or one for a later change than the one whose answer came first.
+const RARE_SEEDS: [u64; 3] = [7_797, 16_833, 33_545];
+
 fn holds(plot: fn(&mut Story)) {
-    let (seeds, mut conflicts) = (crate::seeds_of(1_000), 0);
+    let (mut seeds, mut conflicts) = (crate::seeds_of(1_000), 0);
+    if seeds.len() > 1 {
+        seeds.extend(RARE_SEEDS);
+    }
     for sites in [2, 3] {
         for &seed in &seeds {
             let told = std::panic::catch_unwind(|| {

@@ -53,6 +53,7 @@ fn case(entries: Vec<Entry>, newest: Version, row: Option<Row>) -> Case {
         entries,
         newest: Some(newest),
         last_verdict: is_overturned.then_some(v(21, D)),
+        verdicts: [].into(),
         overwritten: Vec::new(),
         row,
     }

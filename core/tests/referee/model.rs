@@ -73,6 +73,8 @@ struct World {
     clock: u64,
     verdicts: usize,
     last_verdict: Option<Version>,
+    /// Each verdict, and the change whose row it wrote.
+    written_again: BTreeMap<Version, Version>,
     overwritten: Vec<Version>,
     /// Entries, and how many changes of their base had come behind it by then.
     closed: BTreeSet<(u64, usize)>,
@@ -161,6 +163,7 @@ impl World {
             clock: 100,
             verdicts: 0,
             last_verdict: None,
+            written_again: BTreeMap::new(),
             overwritten: Vec::new(),
             closed: BTreeSet::new(),
         }
@@ -325,6 +328,7 @@ impl World {
             entries: self.entries.clone(),
             newest: self.sites[0].newest,
             last_verdict: self.last_verdict,
+            verdicts: self.written_again.clone(),
             overwritten: self.overwritten.clone(),
             row: self.sites[0].row.clone(),
         };
@@ -349,6 +353,8 @@ impl World {
             if row != self.sites[0].row {
                 self.write(0, vec![row]);
                 self.last_verdict = self.sites[0].newest;
+                let change = ruled.closes.iter().find_map(|close| close.stands_for);
+                self.written_again.extend(self.last_verdict.zip(change));
             }
             self.verdicts += 1;
         }

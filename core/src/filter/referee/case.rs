@@ -9,7 +9,7 @@ use super::Row;
 use super::rule::{Claim, Contest, Rule, Winner};
 use crate::filter::referee::why::Why;
 use crate::filter::verdict::Verdict;
-use crate::key_hash::{KeyHash, last_verdict, overwritten};
+use crate::key_hash::{KeyHash, last_verdict, overwritten, verdict_for};
 use crate::ledger::LedgerView;
 use crate::ledger::answers::stands_for;
 use crate::scn::Scn;
@@ -121,6 +121,8 @@ pub struct Case {
     pub newest: Option<Version>,
     /// The version with which a verdict wrote the row last; None: none did within the conflict window.
     pub last_verdict: Option<Version>,
+    /// Those of the versions here that are verdicts, each with the change whose row it wrote. The ledger forgets one with its change.
+    pub verdicts: BTreeMap<Version, Version>,
     /// Of each instance that the entries name, up to which version its changes are [overwritten](super::overwritten_by).
     pub overwritten: Vec<Version>,
     /// The row; None: there is none.
@@ -222,10 +224,13 @@ impl Case {
     /// Of a row that is held. The ledger has passed the hold's position.
     pub fn new(key: KeyHash, entries: Vec<Entry>, row: Option<Row>, ledger: &dyn LedgerView) -> Case {
         let sides = entries.iter().flat_map(|entry| [entry.incoming.version, entry.local.version]);
-        let origins: BTreeSet<_> = sides.map(|version| version.origin).collect();
+        let origins: BTreeSet<_> = sides.clone().map(|version| version.origin).collect();
+        let newest = ledger.newest(&key).map(|newest| stands_for(key, newest, ledger));
+        let as_verdict = |version| Some((version, ledger.newest(&verdict_for(key, version))?));
         Case {
+            verdicts: sides.chain(newest).filter_map(as_verdict).collect(),
             entries,
-            newest: ledger.newest(&key).map(|newest| stands_for(key, newest, ledger)),
+            newest,
             last_verdict: ledger.newest(&last_verdict(key)),
             overwritten: origins
                 .iter()

@@ -77,6 +77,7 @@ mod tests {
             entries: vec![entry],
             newest: Some(at(20, 2)),
             last_verdict: None,
+            verdicts: [].into(),
             overwritten: Vec::new(),
             row: row("new"),
         }

@@ -7,6 +7,7 @@ use weft_core::filter::verdict::Verdict;
 use weft_core::key_hash::KeyHash;
 use weft_core::ledger::Ledger;
 use weft_core::sink::step::ConflictRecord;
+use weft_core::version::Version;
 
 use super::kept::{Columns, Kept};
 use super::table::Row;
@@ -49,14 +50,14 @@ impl Docket {
         self.entries.iter_mut().for_each(|entry| entry.age_us = u64::MAX);
     }
 
-    /// Closes what can be judged. Gives what the row is to become, if the rule wants another.
+    /// Closes what can be judged. Gives what the row is to become, if the rule wants another, and by which change.
     pub fn hear(
         &mut self,
         rule: &PureRule,
         (key, row): (KeyHash, Option<Row>),
         columns: Columns,
         ledger: &Ledger,
-    ) -> Option<Option<Row>> {
+    ) -> Option<(Option<Row>, Option<Version>)> {
         let case = Case::new(key, self.entries.clone(), texts(row, columns), ledger);
         let Hearing::Ruled(ruled) = hear(&case, &Rule::Pure(rule.clone()), &Answers::new()) else {
             return None;
@@ -66,7 +67,7 @@ impl Docket {
             let entry = &mut self.entries[close.entry as usize];
             (entry.ruling, entry.stands_for) = (close.ruling, close.stands_for);
         }
-        ruled.write.map(|entry| self.losers[entry as usize])
+        ruled.write.map(|entry| (self.losers[entry as usize], self.entries[entry as usize].stands_for))
     }
 }
 

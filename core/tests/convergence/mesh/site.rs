@@ -54,7 +54,7 @@ pub struct Stored {
     /// Of the open transaction.
     events: Vec<u8>,
     rows_read: Vec<Option<Row>>,
-    overturned: Vec<KeyHash>,
+    overturned: Vec<stamp::Overturn>,
     /// Rows that it is yet to write, whose writers have not seen the version that is here.
     unseen: BTreeSet<KeyHash>,
 }
@@ -107,9 +107,9 @@ impl Site {
             panic!("it does not decide")
         };
         let row = rows.get(&of.id).copied();
-        if let Some(wanted) = docket.hear(rule, (of.key(), row), kept.here, &self.ledger) {
+        if let Some((wanted, stands_for)) = docket.hear(rule, (of.key(), row), kept.here, &self.ledger) {
             self.stored.put((row, wanted));
-            self.stored.overturned.push(of.key());
+            self.stored.overturned.push(stamp::Overturn { row: of.key(), stands_for });
             self.commit(time);
         }
     }

@@ -37,14 +37,17 @@ impl Case {
     /// Whether the change that lost here contests the row by another record, if at all.
     ///
     /// So does one that stood only by a jump. And a repeat has had its turn: what has replaced its answer was made upon that or is on
-    /// record, but for the undoing of a jump, and a verdict that could not wait.
+    /// record, but for the undoing of a jump, and a verdict for an earlier change that could not wait.
     pub(super) fn has_no_claim(&self, entry: &Entry, due: &[&Entry]) -> bool {
         let is_its_answer = |other: &&&Entry| {
             other.is_of_answer() && other.id < entry.id && other.incoming.version == entry.loser().version
         };
         let mut answers = due.iter().filter(is_its_answer);
         if entry.is_repeat() {
-            return !answers.any(|answer| answer.has_jumped() || self.newest == self.last_verdict);
+            let verdict = self.last_verdict.filter(|verdict| self.newest == Some(*verdict));
+            let is_overruled =
+                verdict.is_some_and(|verdict| self.stands_for(verdict) < entry.incoming.version);
+            return !answers.any(|answer| answer.has_jumped() || is_overruled);
         }
         !entry.came_in_and_lost() && answers.any(|answer| answer.has_jumped())
     }

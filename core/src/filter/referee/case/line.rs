@@ -32,12 +32,18 @@ impl Case {
         if entry.came_in_and_lost() { Claim { lost_in: Some(entry.id), ..claim } } else { claim }
     }
 
-    fn stands_for(&self, version: Version) -> Version {
-        if Some(version) != self.last_verdict {
+    pub(super) fn stands_for(&self, version: Version) -> Version {
+        if let Some(change) = self.verdicts.get(&version) {
+            return *change;
+        } else if Some(version) != self.last_verdict {
             return version;
         }
         let last = self.entries.iter().rev().find(|entry| entry.ruling == Ruling::Overturned);
         last.and_then(|entry| entry.stands_for).unwrap_or(version)
+    }
+
+    fn is_verdict(&self, version: Version) -> bool {
+        Some(version) == self.last_verdict || self.verdicts.contains_key(&version)
     }
 
     /// Whether `later` was made by someone who had `earlier` before him.
@@ -52,7 +58,7 @@ impl Case {
     pub(super) fn is_overwritten(&self, claim: &Claim) -> bool {
         // The ledger learns only from changes that come in. One made here may have come and gone.
         let is_later = |local: Version| {
-            local.origin == claim.version.origin && local > claim.version && Some(local) != self.last_verdict
+            local.origin == claim.version.origin && local > claim.version && !self.is_verdict(local)
         };
         reach(&self.overwritten, claim) || self.entries.iter().any(|entry| is_later(entry.local.version))
     }
