@@ -138,9 +138,9 @@ pub const CASES: &[Case] = &[
     },
     Case {
         name: "no_literal",
-        source: "CREATE TABLE t (id INT PRIMARY KEY, e ENUM('', 'a'))",
-        target: "CREATE TABLE t (e ENUM('', 'a'), id INT PRIMARY KEY)",
-        write: "SET sql_mode = ''; INSERT INTO t VALUES (1, 'none of them')",
+        source: "CREATE TABLE t (id INT, e ENUM('', 'a'), PRIMARY KEY (id, e))",
+        target: "CREATE TABLE t (e ENUM('', 'a'), id INT, PRIMARY KEY (id, e))",
+        write: "SET sql_mode = ''; INSERT INTO t VALUES (1, 'none of them'); UPDATE t SET id = 2",
         advice: &[("give the table the same shape", Words("ALTER TABLE t MODIFY id INT FIRST"))],
         columns: "id, e + 0",
         ..ONE_WAY
