@@ -166,6 +166,24 @@ fn a_row_that_a_verdict_chose_keeps_the_rank_of_the_site_it_came_from() {
     assert_eq!((got.write, rulings(&got)), (None, vec![(2, Ruling::Upheld, Why::SitePriority)]));
 }
 
+/// A went on from its row, and B's beat that. It was equal to the one in the table, so the binlog knows of the first verdict alone.
+#[test]
+fn a_verdict_that_found_its_row_in_the_table_is_followed_by_that_rows_next_change() {
+    let chosen = |entry: Entry| Entry {
+        ruling: Ruling::Overturned,
+        stands_for: Some(entry.incoming.version),
+        ..entry
+    };
+    let entries = vec![
+        chosen(met(1, side(v(10, A), 9), Some(v(1, D)), side(v(20, D), 5))),
+        Entry { ruling: Ruling::Superseded, ..met(2, side(v(11, A), 3), Some(v(10, A)), side(v(21, D), 9)) },
+        chosen(met(3, side(v(12, B), 9), Some(v(1, D)), side(v(21, D), 9))),
+        met(4, side(v(13, B), 1), Some(v(12, B)), side(v(21, D), 9)),
+    ];
+    let case = Case { verdicts: [(v(21, D), v(10, A))].into(), ..case(entries, v(21, D), row(9)) };
+    assert_eq!(rulings(&ruled(&case, &column())), [(4, Ruling::Overturned, Why::Followed)]);
+}
+
 #[test]
 fn a_newer_change_from_elsewhere_supersedes_and_one_of_the_same_site_is_judged() {
     let lost = || met(1, side(v(10, A), 9), Some(v(1, D)), side(v(20, D), 5));

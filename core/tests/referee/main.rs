@@ -31,12 +31,14 @@ fn no_rule_undoes_a_write_that_has_seen_all_before_it() {
 
 /// `run` counts what its world has put to the test.
 fn run_worlds(run: fn(u64, usize, Rules) -> usize, rules: &[Rules]) {
+    let count =
+        std::env::var("WEFT_SEEDS").map_or(2_000, |count| count.parse().expect("WEFT_SEEDS is a number"));
     let seeds = match std::env::var("WEFT_SEED") {
         Ok(seed) => {
             let seed: u64 = seed.parse().expect("WEFT_SEED is a number");
             seed..seed + 1
         }
-        Err(_) => 0..2_000,
+        Err(_) => 0..count,
     };
     let mut tested = 0;
     for seed in seeds.clone() {

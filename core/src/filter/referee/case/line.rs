@@ -32,14 +32,14 @@ impl Case {
         if entry.came_in_and_lost() { Claim { lost_in: Some(entry.id), ..claim } } else { claim }
     }
 
+    /// A conflict that met the last verdict and was overturned has found its row in the table: the binlog knows nothing of that.
     pub(super) fn stands_for(&self, version: Version) -> Version {
-        if let Some(change) = self.verdicts.get(&version) {
-            return *change;
-        } else if Some(version) != self.last_verdict {
-            return version;
-        }
-        let last = self.entries.iter().rev().find(|entry| entry.ruling == Ruling::Overturned);
-        last.and_then(|entry| entry.stands_for).unwrap_or(version)
+        let noted = self.verdicts.get(&version).copied();
+        let is_for_it = |entry: &&Entry| {
+            entry.ruling == Ruling::Overturned && (noted.is_none() || entry.local.version == version)
+        };
+        let last = self.entries.iter().rfind(is_for_it).filter(|_| Some(version) == self.last_verdict);
+        last.and_then(|entry| entry.stands_for).or(noted).unwrap_or(version)
     }
 
     fn is_verdict(&self, version: Version) -> bool {
