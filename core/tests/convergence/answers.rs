@@ -1,6 +1,4 @@
 //! A rule chooses the same row while the sites' tables differ, and they answer each other's rows.
-//!
-//! Beyond the usual seeds about one story of three sites in 300,000 ends otherwise, by the limit that `docs/conflicts.md` names.
 
 use rand::rngs::StdRng;
 use rand::seq::{IndexedMutRandom, IndexedRandom, SliceRandom};
@@ -111,8 +109,8 @@ impl Story {
     }
 }
 
-/// Each has several verdicts of the row, or one for a later change than the one whose answer came first.
-const RARE_SEEDS: [u64; 3] = [7_797, 16_833, 33_545];
+/// Each has several verdicts of the row, or one that is later than a change which is still under way.
+const RARE_SEEDS: [u64; 5] = [3_916, 7_797, 16_833, 33_545, 88_165];
 
 fn holds(plot: fn(&mut Story)) {
     let (mut seeds, mut conflicts) = (crate::seeds_of(1_000), 0);

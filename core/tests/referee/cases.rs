@@ -229,6 +229,25 @@ fn a_change_whose_base_stays_away_stands_and_is_heard_again_when_that_comes() {
     }
 }
 
+/// The deciding site's own row was written again. B had changed that row before the verdict, and A has changed B's.
+#[test]
+fn a_change_waits_for_a_base_that_is_older_than_the_verdict_which_it_meets() {
+    let decided = |origin| Entry {
+        ruling: Ruling::Overturned,
+        stands_for: Some(v(10, D)),
+        ..met(1, side(v(11, origin), 5), Some(v(1, D)), side(v(10, D), 9))
+    };
+    let early = met(2, side(v(30, A), 3), Some(v(15, B)), side(v(21, D), 9));
+    let waiting = case(vec![decided(A), early.clone()], v(30, A), row(3));
+    assert_eq!(hear(&waiting, &column(), &Answers::new()), Hearing::Wait);
+    let late = met(3, side(v(15, B), 4), Some(v(10, D)), side(v(30, A), 3));
+    let got = ruled(&case(vec![decided(A), early.clone(), late], v(30, A), row(3)), &column());
+    assert_eq!(got.write, None);
+    // Where B's row had won by time, its next change came without a record, and was not made upon the row of the verdict.
+    let got = ruled(&case(vec![decided(B), early], v(30, A), row(3)), &column());
+    assert_eq!((got.write, rulings(&got)), (Some(2), vec![(2, Ruling::Overturned, Why::Column)]));
+}
+
 /// While B's change was away, the deciding site wrote the row once more, and lost that to A's next change.
 #[test]
 fn a_row_is_not_heard_again_if_its_own_site_has_gone_on() {

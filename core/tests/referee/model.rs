@@ -10,7 +10,7 @@ use rand::{Rng, SeedableRng};
 use weft_core::filter::decide::{Action, ConflictRule, decide};
 use weft_core::filter::referee::{
     Answers, Case, ConflictingRow, Contest, Entry, Hearing, PureRule, Row, Rule, Ruled, Ruling,
-    WebhookAnswer, Winner, hear, made_upon, opens, overwritten_by,
+    WebhookAnswer, Why, Winner, hear, made_upon, opens, overwritten_by,
 };
 use weft_core::instance::InstanceId;
 use weft_core::scn::Scn;
@@ -332,7 +332,14 @@ impl World {
             overwritten: self.overwritten.clone(),
             row: self.sites[0].row.clone(),
         };
-        match hear(&case, &self.rule, &self.answers) {
+        let hearing = hear(&case, &self.rule, &self.answers);
+        let misses_base = match &hearing {
+            Hearing::Ruled(ruled) => ruled.closes.iter().any(|close| close.why == Why::BaseMissing),
+            other => *other == Hearing::Wait,
+        };
+        let is_under_way = self.queues.iter().any(|((_, to), queue)| *to == 0 && !queue.is_empty());
+        assert!(is_under_way || !misses_base, "{}: a change that has come is missed", self.name);
+        match hearing {
             Hearing::Wait => {}
             Hearing::Ask(contest) => self.asked = Some(*contest),
             Hearing::Ruled(ruled) => self.rule(&ruled),

@@ -61,12 +61,6 @@ impl Entry {
         self.verdict == Verdict::LocalWon
     }
 
-    /// The base of what came in, if that had not come before it.
-    fn overtaken(&self) -> Option<Version> {
-        let goes_on = |base: Version| base == self.incoming.version && !self.is_of_answer();
-        self.base.filter(|base| *base > self.local.version && !goes_on(*base))
-    }
-
     fn is_open(&self) -> bool {
         self.ruling == Ruling::Open
     }
@@ -240,15 +234,21 @@ impl Case {
         }
     }
 
+    /// The base of what came in, if that may not have come before it.
+    fn overtaken(&self, entry: &Entry) -> Option<Version> {
+        let base = entry.base.filter(|base| *base != entry.incoming.version || entry.is_of_answer())?;
+        (base > entry.local.version || self.may_follow_verdict(base, entry)).then_some(base)
+    }
+
     /// The incoming change was made upon one that has not come here, by its own channel.
     fn lacks_base(&self, entry: &Entry) -> bool {
-        entry.overtaken().is_some_and(|base| !self.has_come(base))
+        self.overtaken(entry).is_some_and(|base| !self.has_come(base))
     }
 
     /// It is open, or was closed for want of a change that has now come.
     fn is_due(&self, entry: &Entry) -> bool {
         let is_base = |other: &Entry| {
-            other.is_open() && !other.is_of_answer() && entry.overtaken() == Some(other.incoming.version)
+            other.is_open() && !other.is_of_answer() && self.overtaken(entry) == Some(other.incoming.version)
         };
         entry.is_open() || entry.ruling == Ruling::Upheld && self.entries.iter().any(is_base)
     }

@@ -54,6 +54,19 @@ impl Case {
         reach(&self.ancestors(later), earlier)
     }
 
+    /// Whether the entry's change met a verdict for a row of the deciding site, upon which a third site may have made `base` before that.
+    ///
+    /// A site whose row has beaten that one by time did not go on from it, and its next changes come without a record.
+    pub(super) fn may_follow_verdict(&self, base: Version, entry: &Entry) -> bool {
+        let (verdict, change) = (entry.local.version, self.stands_for(entry.local.version));
+        let is_between = |version: Version| change < version && version < verdict;
+        let mut winners = self.entries.iter().map(|other| other.winner().version);
+        is_between(base)
+            && change.origin == verdict.origin
+            && ![verdict.origin, entry.incoming.version.origin].contains(&base.origin)
+            && !winners.any(|winner| winner.origin == base.origin && is_between(winner))
+    }
+
     /// Whether someone who had the change before him has changed the row, whatever became of that.
     pub(super) fn is_overwritten(&self, claim: &Claim) -> bool {
         // The ledger learns only from changes that come in. One made here may have come and gone.
