@@ -15,6 +15,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use serde_json::Value;
+use tokio::time::{Instant, sleep};
 use weft_actors::node::fill::CopyError;
 use weft_actors::node::post::Role;
 use weft_actors::ports::Clock;
@@ -37,6 +38,9 @@ use chunks::{ChunkReaders, DirectionChunks};
 
 /// A list does not wait longer for a site.
 const LISTED_WITHIN: Duration = Duration::from_secs(3);
+/// Nodes and captures begin again with each new configuration, and a script gives its order right behind that.
+const BEGUN_WITHIN: Duration = Duration::from_secs(10);
+const PLAN_AGAIN_AFTER: Duration = Duration::from_millis(250);
 
 pub struct NodeCopies {
     nodes: Arc<ServingNodes>,
@@ -101,7 +105,15 @@ impl NodeCopies {
             ))
         })?;
         let planner = CopyPlanner { route, sites: self.sites() };
-        let planned = planner.of_order(&order, WallClock.now()).await?;
+        let asked = Instant::now();
+        let planned = loop {
+            match planner.of_order(&order, WallClock.now()).await {
+                Err(CopyError::Interrupted(_)) if asked.elapsed() < BEGUN_WITHIN => {
+                    sleep(PLAN_AGAIN_AFTER).await
+                }
+                planned => break planned?,
+            }
+        };
         let shown: Vec<PlannedTable> = planned.iter().map(|planned| planner.shown(planned)).collect();
         if order.dry_run {
             return Ok(shown);

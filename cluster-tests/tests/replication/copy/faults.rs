@@ -1,5 +1,7 @@
 //! Nodes and servers die under a copy, its tables change, and sessions are in its way.
 
+use std::time::Duration;
+
 use cluster_tests::nodes::{Deployment, PATIENCE, has_small_disks, wait_equal};
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use cluster_tests::thrift::is_thrifty;
@@ -188,4 +190,28 @@ async fn a_long_transaction_at_the_target_holds_up_the_copy_of_its_table_alone()
     for server in [sh, bj] {
         wait_rows(server, "SELECT COUNT(*), SUM(v = 'bj') FROM shop.users", &["1000|1"]).await;
     }
+}
+
+/// As a script gives it behind `weft apply`, which has the nodes begin again too.
+#[tokio::test]
+async fn an_order_waits_for_a_node_and_a_capture_that_are_just_beginning() {
+    let mut pair = one_side(Flavour::MariaDb, ONE_WAY, 10).await;
+    pair.deployment.start_all().await;
+    ended(&pair.deployment).await;
+    pair.deployment.kill9(SH);
+    let mut session = pair.sh.conn().await;
+    session.query_drop("LOCK TABLES weft.start WRITE").await.expect("it is free");
+    pair.deployment.start(SH);
+    let Pair { bj, deployment, .. } = &pair;
+    bj.execute("TRUNCATE shop.users").await;
+    let answers = async || {
+        let answer = deployment.client.get(format!("{}/v1/copies", deployment.admin_url(SH))).send().await;
+        answer.map(drop).map_err(|error| error.to_string())
+    };
+    wait_until(PATIENCE, "the node at sh answers", answers).await;
+    tokio::join!(weft(deployment, "copy start orders --to bj.main", 0), async {
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        session.query_drop("UNLOCK TABLES").await.expect("nobody has ended it");
+    });
+    wait_rows(bj, "SELECT COUNT(*) FROM shop.users", &["10"]).await;
 }
