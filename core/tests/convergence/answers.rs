@@ -112,7 +112,7 @@ impl Story {
 }
 
 /// Each has several verdicts of the row, or one that is later than a change which is still under way.
-const RARE_SEEDS: [u64; 5] = [3_916, 7_797, 16_833, 33_545, 88_165];
+const RARE_SEEDS: [u64; 6] = [3_916, 7_797, 16_833, 33_545, 88_165, 107_334];
 
 fn holds(plot: fn(&mut Story)) {
     let (mut seeds, mut conflicts) = (crate::seeds_of(1_000), 0);

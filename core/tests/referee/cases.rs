@@ -248,6 +248,20 @@ fn a_change_waits_for_a_base_that_is_older_than_the_verdict_which_it_meets() {
     assert_eq!((got.write, rulings(&got)), (Some(2), vec![(2, Ruling::Overturned, Why::Column)]));
 }
 
+/// As before, but the verdict is later than A's transaction too, and the minute is over before B's change comes.
+#[test]
+fn of_the_changes_that_lost_ahead_of_their_base_the_last_is_heard_again() {
+    let closed = |ruling, entry| Entry { ruling, stands_for: Some(v(10, D)), ..entry };
+    let verdict = || side(v(21, D), 9);
+    let entries = vec![
+        closed(Ruling::Overturned, met(1, side(v(11, A), 5), Some(v(1, D)), side(v(10, D), 9))),
+        closed(Ruling::Upheld, met(2, side(v(16, A), 3), Some(v(15, B)), verdict())),
+        closed(Ruling::Upheld, met(3, side(v(16, A), 2), Some(v(16, A)), verdict())),
+        met(4, side(v(15, B), 4), Some(v(10, D)), verdict()),
+    ];
+    assert_eq!(ruled(&case(entries, v(21, D), row(9)), &column()).write, Some(3));
+}
+
 /// While B's change was away, the deciding site wrote the row once more, and lost that to A's next change.
 #[test]
 fn a_row_is_not_heard_again_if_its_own_site_has_gone_on() {

@@ -366,9 +366,18 @@ impl World {
             self.verdicts += 1;
         }
         for close in &ruled.closes {
-            let base = self.entries[close.entry as usize - 1].base;
-            let is_base = |other: &&Entry| Some(other.incoming.version) == base && other.id > close.entry;
-            let is_due = self.closed.insert((close.entry, self.entries.iter().filter(is_base).count()));
+            let (before, later) = self.entries.split_at(close.entry as usize);
+            let own = &before[before.len() - 1];
+            // One that lost stands for its site's earlier ones.
+            let is_in_line = |entry: &&Entry| {
+                entry.id == own.id
+                    || own.incoming.version < own.local.version
+                        && entry.incoming.version.origin == own.incoming.version.origin
+            };
+            let is_base = |other: &&Entry| {
+                before.iter().filter(is_in_line).any(|entry| entry.base == Some(other.incoming.version))
+            };
+            let is_due = self.closed.insert((close.entry, later.iter().filter(is_base).count()));
             assert!(
                 is_due,
                 "{}: a conflict is closed once, and once more for each change of its base that comes later",

@@ -245,12 +245,26 @@ impl Case {
         self.overtaken(entry).is_some_and(|base| !self.has_come(base))
     }
 
-    /// It is open, or was closed for want of a change that has now come.
+    /// It is open, or was closed for want of a change that has now come. Of a site's changes that lost, the last stands for all.
     fn is_due(&self, entry: &Entry) -> bool {
-        let is_base = |other: &Entry| {
-            other.is_open() && !other.is_of_answer() && self.overtaken(entry) == Some(other.incoming.version)
+        let gets_base = |early: &Entry| {
+            let mut come = self.entries.iter().filter(|other| other.is_open() && !other.is_of_answer());
+            self.overtaken(early).is_some_and(|base| come.any(|other| other.incoming.version == base))
         };
-        entry.is_open() || entry.ruling == Ruling::Upheld && self.entries.iter().any(is_base)
+        let origin = entry.incoming.version.origin;
+        let mut line = self
+            .entries
+            .iter()
+            .filter(|other| other.incoming.version.origin == origin && !other.is_of_answer());
+        match entry.ruling {
+            Ruling::Open => true,
+            Ruling::Upheld if entry.came_in_and_lost() => {
+                line.clone().all(|other| other.id <= entry.id)
+                    && line.any(|early| early.came_in_and_lost() && gets_base(early))
+            }
+            Ruling::Upheld => gets_base(entry),
+            _ => false,
+        }
     }
 
     fn judge(
