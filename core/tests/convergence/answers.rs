@@ -1,6 +1,7 @@
 //! A rule chooses the same row while the sites' tables differ, and they answer each other's rows.
 //!
-//! Far beyond the usual seeds a story of three sites may end otherwise, by the limit that `docs/conflicts.md` names: 115444 does.
+//! Far beyond the usual seeds a story of three sites may end otherwise, by the limits that `docs/conflicts.md` names: 113667 and
+//! 115444 do.
 
 use rand::rngs::StdRng;
 use rand::seq::{IndexedMutRandom, IndexedRandom, SliceRandom};
