@@ -4,12 +4,49 @@
 //! between may never have come here: so it has a key of its own. Those are few, as they need three kinds of tables, or two that each
 //! have a column more.
 
-use super::LedgerView;
-use crate::key_hash::{KeyHash, answered, first_answered};
+use super::{Ledger, LedgerView};
+use crate::instance::InstanceId;
+use crate::key_hash::{KeyHash, about, answered, first_answered};
+use crate::mark::Mark;
+use crate::time::Micros;
+use crate::transaction::SilentKey;
 use crate::version::Version;
 
 /// Has the last change of any row that was answered: part of the formats of marks and checkpoints.
 pub const LAST_ANSWERED: KeyHash = KeyHash(2);
+
+/// How far a change stays above the one that it overwrites while there are answers. An answer to an answer may be a microsecond above
+/// that, and would else beat the next change of the same second.
+pub const ANSWERS_ROOM_US: u64 = 16;
+
+const DAY_US: u64 = 86_400_000_000;
+
+/// When the present day began by the heartbeats, and the one before. A short window has shorter days, so that no horizon reaches them.
+fn last_days(ledger: &Ledger) -> Option<[Micros; 2]> {
+    let day_us = ledger.window_us().map_or(DAY_US, |window_us| (window_us / 2).clamp(1, DAY_US));
+    let today = ledger.heartbeat().map(|heartbeat| heartbeat.minus(heartbeat.0 % day_us))?;
+    Some([today, today.minus(day_us)])
+}
+
+/// A key for each day on which a mark has told of an answer. [`LAST_ANSWERED`] would not do for stamps: who
+/// [undoes](crate::stamp::Undo) transactions cannot tell what it had before them.
+fn answers_on(day: Micros) -> KeyHash {
+    KeyHash(about(LAST_ANSWERED, day.0))
+}
+
+/// Today's key, if this mark is the first to need it.
+pub(crate) fn first_of_today(mark: &Mark, here: InstanceId, ledger: &Ledger) -> Option<SilentKey> {
+    mark.named.iter().find(|named| named.keys == [LAST_ANSWERED])?;
+    let [today, _] = last_days(ledger)?;
+    let key = answers_on(today);
+    ledger.newest(&key).is_none().then_some(SilentKey { key, version: Version::new(today, here) })
+}
+
+/// Whether changes leave [room](ANSWERS_ROOM_US). Not always: a node of a build without answers leaves none, and must give the same
+/// stamps when it takes over.
+pub(crate) fn has_answers_lately(ledger: &Ledger) -> bool {
+    last_days(ledger).into_iter().flatten().any(|day| ledger.newest(&answers_on(day)).is_some())
+}
 
 /// Whether the version is that of an answer to `change`. Where commits have no fractions of a second, an application's write may
 /// have it too.

@@ -54,7 +54,7 @@ pub use verdicts::{Overturn, note_verdicts};
 use crate::instance::InstanceId;
 use crate::key_hash::{KeyHash, upon_answer};
 use crate::ledger::Ledger;
-use crate::ledger::answers::{may_be_an_answer, stands_for};
+use crate::ledger::answers::{first_of_today, may_be_an_answer, stands_for};
 use crate::ledger::columns::INSERTS_ARE_WHOLE;
 use crate::mark::Mark;
 use crate::time::Micros;
@@ -109,7 +109,7 @@ pub fn stamp_merging(
     let mut ahead = marks.iter().peekable();
     for (index, row) in stamps.iter_mut().enumerate() {
         while let Some(placed) = ahead.next_if(|placed| placed.rows_before <= index) {
-            take_mark(&placed.mark, &carried, silent, naming, ledger);
+            take_mark(&placed.mark, &carried, silent, naming, ledger, local.origin);
         }
         if row.is_for_feeds_only() && row.version != UNSTAMPED {
             continue;
@@ -125,7 +125,7 @@ pub fn stamp_merging(
         }
     }
     for placed in ahead {
-        take_mark(&placed.mark, &carried, silent, naming, ledger);
+        take_mark(&placed.mark, &carried, silent, naming, ledger, local.origin);
     }
 }
 
@@ -150,7 +150,9 @@ fn take_mark(
     silent: &mut ThinVec<SilentKey>,
     naming: &mut Naming,
     ledger: &mut Ledger,
+    here: InstanceId,
 ) {
+    note_silent(Vec::from_iter(first_of_today(mark, here, ledger)), silent, naming, ledger);
     for key in naming.mark(mark, carried).into_iter().filter(|key| !key.version.is_copied()) {
         naming.record_rowless(key, ledger);
         silent.push(key);

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 
 use super::{Naming, PlacedMark, UNSTAMPED, real_keys};
+use crate::ledger::answers::{ANSWERS_ROOM_US, has_answers_lately};
 use crate::ledger::{Ledger, LedgerView};
 use crate::time::{JUMP_MAX_US, Micros};
 use crate::transaction::Rows;
@@ -92,7 +93,7 @@ pub fn max_known(
 ///   old as that. No horizon that heartbeats raise is above this, so that it does not show in the stamps how
 ///   far this node's horizon is;
 /// - not below the horizon, as an entry that was lost may have been as new as that;
-/// - above `max_known`, always, so that the versions of a key only rise.
+/// - above `max_known`, always, so that the versions of a key only rise; and while there are answers, above those to it as well.
 pub fn stamp_time(
     commit_time: Micros,
     clock: Option<Micros>,
@@ -104,7 +105,10 @@ pub fn stamp_time(
     let reached =
         |heartbeat| clock.filter(|clock| clock.since(heartbeat) > APART_MAX_US).unwrap_or(heartbeat);
     let latest = ledger.heartbeat().map_or(commit_time, |heartbeat| reached(heartbeat).plus(JUMP_MAX_US));
-    let above = max_known.map_or(Micros::ZERO, |known| known.plus(1));
-    let time = commit_time.min(latest).max(earliest).max(ledger.horizon()).max(above);
+    let time = commit_time.min(latest).max(earliest).max(ledger.horizon());
+    let needs_room =
+        |known: Micros| known >= earliest && time < known.plus(ANSWERS_ROOM_US) && has_answers_lately(ledger);
+    let above = |known: Micros| known.plus(if needs_room(known) { ANSWERS_ROOM_US } else { 1 });
+    let time = time.max(max_known.map_or(Micros::ZERO, above));
     StampTime { time, bumped: time != commit_time, jump_us: commit_time.since(latest) }
 }

@@ -1,7 +1,7 @@
 //! A rule chooses the same row while the sites' tables differ, and they answer each other's rows.
 //!
 //! Far beyond the usual seeds a story of three sites may end otherwise, by the limits that `docs/conflicts.md` names: 113667 and
-//! 115444 do.
+//! 115444 do where no site leaves room for answers.
 
 use rand::rngs::StdRng;
 use rand::seq::{IndexedMutRandom, IndexedRandom, SliceRandom};
@@ -116,21 +116,26 @@ impl Story {
 const RARE_SEEDS: [u64; 6] = [3_916, 7_797, 16_833, 33_545, 88_165, 107_334];
 
 fn holds(plot: fn(&mut Story)) {
-    let (mut seeds, mut conflicts) = (crate::seeds_of(1_000), 0);
+    let (mut seeds, mut conflicts, mut failed) = (crate::seeds_of(1_000), 0, Vec::new());
     if seeds.len() > 1 {
         seeds.extend(RARE_SEEDS);
     }
-    for sites in [2, 3] {
+    for (sites, leaves_room) in [(2, false), (2, true), (3, false), (3, true)] {
         for &seed in &seeds {
             let told = std::panic::catch_unwind(|| {
                 let mut story = Story::new(seed, sites);
+                story.world.sites.iter_mut().for_each(|site| site.leaves_room = leaves_room);
                 plot(&mut story);
                 story.world.docket().entries.len()
             });
-            conflicts += told.unwrap_or_else(|_| panic!("WEFT_SEED={seed}, {sites} sites"));
+            match told {
+                Ok(count) => conflicts += count,
+                Err(_) => failed.push(format!("WEFT_SEED={seed}, {sites} sites, room: {leaves_room}")),
+            }
         }
     }
-    assert!(seeds.len() == 1 || conflicts > seeds.len() / 2, "only {conflicts} conflicts show nothing");
+    assert!(failed.is_empty(), "{failed:#?}");
+    assert!(seeds.len() == 1 || conflicts > seeds.len(), "only {conflicts} conflicts show nothing");
 }
 
 #[test]
@@ -189,4 +194,35 @@ fn no_rule_and_no_answer_undoes_a_write_that_has_seen_all_before_it() {
         }
         assert_eq!(story.settle(), last);
     });
+}
+
+/// All within one second, and with no rule to put anything back.
+#[test]
+fn a_site_that_knows_of_answers_writes_above_all_answers_to_what_it_overwrites() {
+    for (sites, seed) in
+        (3..=5).flat_map(|sites| crate::seeds_of(300).into_iter().map(move |seed| (sites, seed)))
+    {
+        let Story { mut random, mut world, .. } = Story::new(seed, sites);
+        // More than three sites must alter in the same order.
+        for site in world.sites.iter_mut().filter(|_| sites > 3) {
+            site.stored.kept.here = (1 << site.stored.kept.here.count_ones()) - 1;
+        }
+        let mut last = FIRST;
+        let mut write = |world: &mut World, site| {
+            if world.row(site, FIRST.id) == Some(last) {
+                let before = last;
+                last.n += 1;
+                world.write(site, &[(Some(before), Some(last))]);
+            }
+        };
+        for site in 0..sites {
+            write(&mut world, site);
+            world.drain();
+        }
+        for _ in 0..100 {
+            let line = *world.lines().choose(&mut random).expect("some");
+            if random.random_ratio(1, 4) { write(&mut world, line.0) } else { world.take(line, 1) }
+        }
+        assert_eq!(world.end_equal(), [last], "WEFT_SEED={seed}, {sites} sites");
+    }
 }

@@ -4,7 +4,7 @@ use cluster_tests::nodes::{Deployment, wait_equal};
 use cluster_tests::servers::Server;
 use weft_actors::status::ChannelState;
 
-use super::mesh::{CHANNELS, SH_LAST, SITES, start};
+use super::mesh::{CHANNELS, SH_LAST, SITES, start, start_by};
 use super::support::wait_closed;
 use crate::copy::weft;
 use crate::pair::wait_rows;
@@ -106,4 +106,39 @@ async fn a_change_that_an_answer_has_brought_does_not_come_back_over_what_was_ma
     wait_rows(sh, "SELECT COUNT(*) FROM shop.t", &["6"]).await;
     migration.ends_with("paid").await;
     assert_eq!(sh.text("SELECT verdict, ruling FROM weft.conflict").await, [""; 0]);
+}
+
+/// Here bj has a column more, and gz two. gz's answer to bj's answer beat the next write of the same second, at all sites.
+#[tokio::test]
+async fn the_last_write_of_a_second_stays_while_all_three_tables_differ() {
+    let (servers, deployment) = start_by("conflict = \"last-write-wins\"").await;
+    let migration = Migration { deployment, servers };
+    let [sh, bj, gz] = &migration.servers;
+    for server in &migration.servers {
+        server.execute("ALTER TABLE shop.t ADD old INT, ADD older INT").await;
+    }
+    sh.execute("UPDATE shop.t SET old = 7, older = 8").await;
+    wait_equal(&migration.servers.each_ref(), &["shop.t"]).await;
+    sh.execute("ALTER TABLE shop.t DROP old, DROP older").await;
+    bj.execute("ALTER TABLE shop.t DROP older").await;
+    // The answers to this tell sh that the tables differ.
+    sh.execute("UPDATE shop.t SET v = 'other' WHERE id = 2").await;
+    wait_rows(bj, "SELECT v FROM shop.t WHERE id = 2", &["other"]).await;
+    bj.execute("INSERT INTO shop.t (id, v) VALUES (6, 'behind the answer')").await;
+    wait_rows(sh, "SELECT COUNT(*) FROM shop.t", &["6"]).await;
+
+    migration.tell("pause", "sh", "gz").await;
+    migration.tell("pause", "gz", "sh").await;
+    let second = &sh.text("SELECT UNIX_TIMESTAMP() + 5").await[0];
+    let write = |value| format!("SET timestamp = {second}; UPDATE shop.t SET v = '{value}' WHERE id = 1");
+    sh.execute(&write("open")).await;
+    wait_rows(gz, ROW, &["open"]).await;
+    gz.execute("INSERT INTO shop.t (id, v) VALUES (7, 'behind the answer')").await;
+    wait_rows(bj, "SELECT COUNT(*) FROM shop.t", &["7"]).await;
+    sh.execute(&write("paid")).await;
+    for (from, to) in [("gz", "sh"), ("sh", "gz")] {
+        migration.tell("resume", from, to).await;
+    }
+    migration.ends_with("paid").await;
+    assert_eq!(gz.text("SELECT CONCAT(old, older) FROM shop.t WHERE id = 1").await, ["78"]);
 }

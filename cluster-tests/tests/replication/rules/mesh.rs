@@ -17,6 +17,12 @@ pub(super) const SH_LAST: &str = "['gz', 'bj', 'sh']";
 
 /// With rows 1 to 5 in `shop.t`; sh decides.
 pub(super) async fn start(site_priority: &str) -> ([Server; 3], Deployment) {
+    start_by(&format!("decides = \"sh\"\nconflict = \"site-priority\"\nsite_priority = {site_priority}"))
+        .await
+}
+
+/// The same with these keys in each channel.
+pub(super) async fn start_by(rule: &str) -> ([Server; 3], Deployment) {
     let start = |id| Server::start(ServerOptions::new(id).gtid_domain(id));
     let servers: [Server; 3] = futures::join!(start(11), start(12), start(13)).into();
     for server in &servers {
@@ -31,8 +37,7 @@ pub(super) async fn start(site_priority: &str) -> ([Server; 3], Deployment) {
         .iter()
         .map(|(name, a, b)| {
             format!(
-                "[channels.{name}]\nbetween = [\"{a}.main\", \"{b}.main\"]\ntables = [\"shop.*\"]\ndecides = \"sh\"\n\
-                 conflict = \"site-priority\"\nsite_priority = {site_priority}\n"
+                "[channels.{name}]\nbetween = [\"{a}.main\", \"{b}.main\"]\ntables = [\"shop.*\"]\n{rule}\n"
             )
         })
         .collect();

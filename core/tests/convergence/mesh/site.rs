@@ -37,6 +37,8 @@ pub struct Site {
     merging: Merging,
     pub stored: Stored,
     pub ledger: Ledger,
+    /// False: it stamps as a site that no answer has come to yet.
+    pub leaves_room: bool,
     scanner: Scanner,
     pub frames: Vec<Transaction>,
 }
@@ -85,6 +87,7 @@ impl Site {
             merging,
             stored,
             ledger,
+            leaves_room: true,
             scanner: Scanner::new("site").merging(merges),
             frames: Vec::new(),
         }
@@ -123,7 +126,11 @@ impl Site {
         let Scanned { mut rows, raw, marks, merged, .. } =
             self.scanner.scan(&events, &FORMAT, 0, &mut resolve).expect("sound events");
         let known = stamp::max_known(&rows, &marks, &mut Naming::default(), &self.ledger);
-        let local = Version::new(stamp::stamp_time(time, None, known, &self.ledger).time, self.id);
+        let stamped = match known {
+            Some(known) if !self.leaves_room => time.max(known.plus(1)),
+            _ => stamp::stamp_time(time, None, known, &self.ledger).time,
+        };
+        let local = Version::new(stamped, self.id);
         let mut naming = Naming::default();
         stamp::stamp_merging(&mut rows, &marks, &mut naming, &mut self.ledger, local, (&merged, &raw));
         stamp::note_verdicts(
