@@ -36,8 +36,9 @@ pub fn waits_for_server(status: &DirectionStatus) -> bool {
 /// Looks at whoever serves one instance.
 #[derive(Default)]
 pub struct StopOracle {
-    /// By source: the change that the direction stood at, and why it stood.
-    seen: BTreeMap<String, (Option<Scn>, Option<String>)>,
+    /// By node and source: the change that the direction stood at, and why it stood. Two nodes may serve for a while, and one that
+    /// is shut out still names the change of its last stop.
+    seen: BTreeMap<(usize, String), (Option<Scn>, Option<String>)>,
     was_halted: bool,
     was_set_back: bool,
 }
@@ -64,7 +65,7 @@ impl StopOracle {
     ///
     /// # Errors
     /// Capture is halted though nothing was lost, or a change is refused.
-    pub fn look(&mut self, instance: &Instance, post: &Post) -> Result<Vec<String>, Failure> {
+    pub fn look(&mut self, instance: &Instance, node: usize, post: &Post) -> Result<Vec<String>, Failure> {
         let mut news = Vec::new();
         if let Some(why) = halted(post).filter(|_| !self.was_halted) {
             let what = format!("{} is not captured: {why}", instance.name);
@@ -77,7 +78,7 @@ impl StopOracle {
         }
         for direction in &post.directions {
             let status = direction.board.get();
-            let seen = self.seen.entry(direction.from.clone()).or_default();
+            let seen = self.seen.entry((node, direction.from.clone())).or_default();
             // A refusal of the source hides the change for a while.
             let now = (status.stopped_at.or(seen.0.filter(|_| status.is_refused)), status.reason.clone());
             let before = std::mem::replace(seen, now);

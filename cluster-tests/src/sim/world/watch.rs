@@ -77,17 +77,21 @@ impl World {
         for ModelSite { machines, instances, .. } in &mut self.sites {
             for (group, one) in instances.iter_mut().enumerate() {
                 one.binlog.look(&self.setup, &one.instance)?.iter().for_each(|news| self.journal.note(news));
-                for machine in machines.iter() {
+                for (node, machine) in machines.iter().enumerate() {
                     if let Some(frame) = machine.disk.instances[group].buffer.waiting()
                         && let Some(post) = machine.awake().and_then(|process| process.posts().get(group))
                         && let Some(captured) = &post.captured
                     {
                         frames::waits(&one.instance, &captured.args, frame)?;
                     }
+                    if let Some(process) = machine.awake().filter(|process| process.serves(group).is_some()) {
+                        for news in one.stops.look(&one.instance, node, &process.posts()[group])? {
+                            self.journal.note(news);
+                        }
+                    }
                 }
                 let process = one.serving.node().and_then(|node| machines[node].awake());
                 let Some(post) = process.and_then(|process| process.posts().get(group)) else { continue };
-                one.stops.look(&one.instance, post)?.iter().for_each(|news| self.journal.note(news));
                 if let Some(captured) = post.captured.as_ref().filter(|_| self.setup.scene == Scene::Window) {
                     let ledger = captured.args.ledger.read();
                     let (horizon, entries) =
