@@ -217,6 +217,17 @@ fn a_change_leaves_room_on_the_day_of_an_answer_and_the_next_or_for_a_shorter_wi
     }
 }
 
+/// Frames and checkpoints have it: with another hash, a later build would give other stamps than the node that it takes over from.
+#[test]
+fn the_key_of_a_day_with_answers_is_the_one_that_is_stored() {
+    let (mut ledger, mut rows, noon) = (Ledger::default(), Rows::default(), Micros::from_secs(36 * 3_600));
+    ledger.note_heartbeat(noon);
+    stamp(&mut rows, &[mark(&[(there(noon.0), &[LAST_ANSWERED.0])], &[])], &mut ledger, HERE, noon);
+    let key = KeyHash(0xc522_5368_fc89_99b5_98b5_4a7c_d9fe_7ebb);
+    let day = SilentKey { key, version: Version::new(Micros::from_secs(24 * 3_600), HERE) };
+    assert_eq!(rows.silent.first(), Some(&day));
+}
+
 /// The clock of a node was five hours ahead for a moment. All that its site wrote won over later changes of other
 /// sites for five hours.
 #[test]
