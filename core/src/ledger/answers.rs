@@ -5,7 +5,6 @@
 //! have a column more.
 
 use super::{Ledger, LedgerView};
-use crate::instance::InstanceId;
 use crate::key_hash::{KeyHash, about, answered, first_answered};
 use crate::mark::Mark;
 use crate::time::Micros;
@@ -21,11 +20,13 @@ pub const ANSWERS_ROOM_US: u64 = 16;
 
 const DAY_US: u64 = 86_400_000_000;
 
-/// When the present day began by the heartbeats, and the one before. A short window has shorter days, so that no horizon reaches them.
-fn last_days(ledger: &Ledger) -> Option<[Micros; 2]> {
+/// When the present day began, and the one before: by the heartbeats, or where there was none yet by the `time` of the transaction at
+/// hand. A short window has shorter days, so that no horizon reaches them.
+fn last_days(ledger: &Ledger, time: Micros) -> [Micros; 2] {
     let day_us = ledger.window_us().map_or(DAY_US, |window_us| (window_us / 2).clamp(1, DAY_US));
-    let today = ledger.heartbeat().map(|heartbeat| heartbeat.minus(heartbeat.0 % day_us))?;
-    Some([today, today.minus(day_us)])
+    let now = ledger.heartbeat().unwrap_or(time);
+    let today = now.minus(now.0 % day_us);
+    [today, today.minus(day_us)]
 }
 
 /// A key for each day on which a mark has told of an answer. [`LAST_ANSWERED`] would not do for stamps: who
@@ -35,17 +36,17 @@ fn answers_on(day: Micros) -> KeyHash {
 }
 
 /// Today's key, if this mark is the first to need it.
-pub(crate) fn first_of_today(mark: &Mark, here: InstanceId, ledger: &Ledger) -> Option<SilentKey> {
+pub(crate) fn first_of_today(mark: &Mark, local: Version, ledger: &Ledger) -> Option<SilentKey> {
     mark.named.iter().find(|named| named.keys == [LAST_ANSWERED])?;
-    let [today, _] = last_days(ledger)?;
+    let [today, _] = last_days(ledger, local.time);
     let key = answers_on(today);
-    ledger.newest(&key).is_none().then_some(SilentKey { key, version: Version::new(today, here) })
+    ledger.newest(&key).is_none().then_some(SilentKey { key, version: Version::new(today, local.origin) })
 }
 
 /// Whether changes leave [room](ANSWERS_ROOM_US). Not always: a node of a build without answers leaves none, and must give the same
 /// stamps when it takes over.
-pub(crate) fn has_answers_lately(ledger: &Ledger) -> bool {
-    last_days(ledger).into_iter().flatten().any(|day| ledger.newest(&answers_on(day)).is_some())
+pub(crate) fn has_answers_lately(ledger: &Ledger, time: Micros) -> bool {
+    last_days(ledger, time).into_iter().any(|day| ledger.newest(&answers_on(day)).is_some())
 }
 
 /// Whether the version is that of an answer to `change`. Where commits have no fractions of a second, an application's write may

@@ -109,7 +109,7 @@ pub fn stamp_merging(
     let mut ahead = marks.iter().peekable();
     for (index, row) in stamps.iter_mut().enumerate() {
         while let Some(placed) = ahead.next_if(|placed| placed.rows_before <= index) {
-            take_mark(&placed.mark, &carried, silent, naming, ledger, local.origin);
+            take_mark(&placed.mark, &carried, silent, naming, ledger, local);
         }
         if row.is_for_feeds_only() && row.version != UNSTAMPED {
             continue;
@@ -125,7 +125,7 @@ pub fn stamp_merging(
         }
     }
     for placed in ahead {
-        take_mark(&placed.mark, &carried, silent, naming, ledger, local.origin);
+        take_mark(&placed.mark, &carried, silent, naming, ledger, local);
     }
 }
 
@@ -150,9 +150,9 @@ fn take_mark(
     silent: &mut ThinVec<SilentKey>,
     naming: &mut Naming,
     ledger: &mut Ledger,
-    here: InstanceId,
+    local: Version,
 ) {
-    note_silent(Vec::from_iter(first_of_today(mark, here, ledger)), silent, naming, ledger);
+    note_silent(Vec::from_iter(first_of_today(mark, local, ledger)), silent, naming, ledger);
     for key in naming.mark(mark, carried).into_iter().filter(|key| !key.version.is_copied()) {
         naming.record_rowless(key, ledger);
         silent.push(key);

@@ -2,11 +2,12 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::ledger::LedgerView;
-use crate::ledger::answers::LAST_ANSWERED;
 use crate::mark::{Eviction, Mark, Named};
 use crate::scn::Scn;
 use crate::time::JUMP_MAX_US;
 use crate::transaction::{Moved, RowStamp, Span};
+
+mod room;
 
 const HERE: InstanceId = InstanceId(1);
 const THERE: InstanceId = InstanceId(2);
@@ -188,44 +189,6 @@ fn how_far_a_horizon_is_does_not_show_in_the_stamps() {
     };
     let furthest = Ledger::horizon_at(heartbeat, heartbeat, 60 * second);
     assert_eq!(stamped_at(Micros::ZERO), stamped_at(furthest));
-}
-
-/// Nodes of different builds must agree on stamps, whatever their horizons.
-#[test]
-fn a_change_leaves_room_on_the_day_of_an_answer_and_the_next_or_for_a_shorter_window() {
-    let at_hour = |hour: u64| Micros::from_secs(3_600 * (2_400 + hour));
-    for (answered, window_hours, now, raised_by) in [
-        (None, 168, 5, 1),
-        (Some(5), 168, 5, 16),
-        (Some(5), 168, 47, 16),
-        (Some(5), 168, 48, 1),
-        (Some(5), 4, 7, 16),
-        (Some(5), 4, 8, 1),
-    ] {
-        let (mut ledger, now, window_us) = (Ledger::default(), at_hour(now), window_hours * 3_600_000_000);
-        ledger.set_window(window_us);
-        if let Some(time) = answered.map(at_hour) {
-            ledger.note_heartbeat(time);
-            let marks = [mark(&[(there(time.0), &[LAST_ANSWERED.0])], &[])];
-            stamp(&mut Rows::default(), &marks, &mut ledger, HERE, time);
-        }
-        ledger.note_heartbeat(now);
-        ledger.raise_horizon(Ledger::horizon_at(now, now, window_us));
-        let stamped = |commit_time| stamp_time(commit_time, None, Some(now), &ledger).time;
-        assert_eq!(stamped(now), now.plus(raised_by), "{answered:?}, {window_hours}, {now:?}");
-        assert_eq!(stamped(now.plus(20)), now.plus(20), "a later commit keeps its time");
-    }
-}
-
-/// Frames and checkpoints have it: with another hash, a later build would give other stamps than the node that it takes over from.
-#[test]
-fn the_key_of_a_day_with_answers_is_the_one_that_is_stored() {
-    let (mut ledger, mut rows, noon) = (Ledger::default(), Rows::default(), Micros::from_secs(36 * 3_600));
-    ledger.note_heartbeat(noon);
-    stamp(&mut rows, &[mark(&[(there(noon.0), &[LAST_ANSWERED.0])], &[])], &mut ledger, HERE, noon);
-    let key = KeyHash(0xc522_5368_fc89_99b5_98b5_4a7c_d9fe_7ebb);
-    let day = SilentKey { key, version: Version::new(Micros::from_secs(24 * 3_600), HERE) };
-    assert_eq!(rows.silent.first(), Some(&day));
 }
 
 /// The clock of a node was five hours ahead for a moment. All that its site wrote won over later changes of other
@@ -459,11 +422,14 @@ proptest! {
     fn transactions_that_were_undone_are_stamped_as_before(
         log in prop::collection::vec((events(), 95..110_u64), 1..10),
         cut in any::<prop::sample::Index>(),
+        has_heartbeat: bool,
     ) {
         let (mut whole, mut undo, cut) = (Ledger::default(), Undo::default(), cut.index(log.len()));
-        // Among the keys that marks name is `LAST_ANSWERED`, which counts from here on. Days are 30 µs long.
+        // Among the keys that marks name is `LAST_ANSWERED`. Days are 30 µs long.
         whole.set_window(60);
-        whole.note_heartbeat(Micros(100));
+        if has_heartbeat {
+            whole.note_heartbeat(Micros(100));
+        }
         let first: Vec<Rows> = log.iter().map(|one| stamp_events(one, &mut whole)).collect();
         first[cut..].iter().for_each(|rows| undo.rows_go(rows));
         let mut ledger = undo.ledger_at(Scn::ZERO, &whole);

@@ -106,8 +106,9 @@ pub fn stamp_time(
         |heartbeat| clock.filter(|clock| clock.since(heartbeat) > APART_MAX_US).unwrap_or(heartbeat);
     let latest = ledger.heartbeat().map_or(commit_time, |heartbeat| reached(heartbeat).plus(JUMP_MAX_US));
     let time = commit_time.min(latest).max(earliest).max(ledger.horizon());
-    let needs_room =
-        |known: Micros| known >= earliest && time < known.plus(ANSWERS_ROOM_US) && has_answers_lately(ledger);
+    let needs_room = |known: Micros| {
+        known >= earliest && time < known.plus(ANSWERS_ROOM_US) && has_answers_lately(ledger, time)
+    };
     let above = |known: Micros| known.plus(if needs_room(known) { ANSWERS_ROOM_US } else { 1 });
     let time = time.max(max_known.map_or(Micros::ZERO, above));
     StampTime { time, bumped: time != commit_time, jump_us: commit_time.since(latest) }

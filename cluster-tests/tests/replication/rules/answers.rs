@@ -108,10 +108,20 @@ async fn a_change_that_an_answer_has_brought_does_not_come_back_over_what_was_ma
     assert_eq!(sh.text("SELECT verdict, ruling FROM weft.conflict").await, [""; 0]);
 }
 
-/// Here bj has a column more, and gz two. gz's answer to bj's answer beat the next write of the same second, at all sites.
 #[tokio::test]
 async fn the_last_write_of_a_second_stays_while_all_three_tables_differ() {
-    let (servers, deployment) = start_by("conflict = \"last-write-wins\"").await;
+    write_twice_in_a_second("heartbeat = \"100ms\"").await.ends_with("paid").await;
+}
+
+/// So it is with any instance until its first heartbeat.
+#[tokio::test]
+async fn the_last_write_of_a_second_stays_without_heartbeats_too() {
+    write_twice_in_a_second("heartbeat = \"off\"").await;
+}
+
+/// Here bj has a column more, and gz two. gz's answer to bj's answer beat the next write of the same second, at all sites.
+async fn write_twice_in_a_second(instance: &str) -> Migration {
+    let (servers, deployment) = start_by(instance, "conflict = \"last-write-wins\"").await;
     let migration = Migration { deployment, servers };
     let [sh, bj, gz] = &migration.servers;
     for server in &migration.servers {
@@ -139,6 +149,10 @@ async fn the_last_write_of_a_second_stays_while_all_three_tables_differ() {
     for (from, to) in [("gz", "sh"), ("sh", "gz")] {
         migration.tell("resume", from, to).await;
     }
-    migration.ends_with("paid").await;
+    // gz has its own answer by now, and takes the last write only if that is newer.
+    for server in [gz, bj, sh] {
+        wait_rows(server, ROW, &["paid"]).await;
+    }
     assert_eq!(gz.text("SELECT CONCAT(old, older) FROM shop.t WHERE id = 1").await, ["78"]);
+    migration
 }

@@ -17,12 +17,12 @@ pub(super) const SH_LAST: &str = "['gz', 'bj', 'sh']";
 
 /// With rows 1 to 5 in `shop.t`; sh decides.
 pub(super) async fn start(site_priority: &str) -> ([Server; 3], Deployment) {
-    start_by(&format!("decides = \"sh\"\nconflict = \"site-priority\"\nsite_priority = {site_priority}"))
-        .await
+    let rule = format!("decides = \"sh\"\nconflict = \"site-priority\"\nsite_priority = {site_priority}");
+    start_by("", &rule).await
 }
 
-/// The same with these keys in each channel.
-pub(super) async fn start_by(rule: &str) -> ([Server; 3], Deployment) {
+/// The same with these keys in each instance, and these in each channel.
+pub(super) async fn start_by(instance: &str, rule: &str) -> ([Server; 3], Deployment) {
     let start = |id| Server::start(ServerOptions::new(id).gtid_domain(id));
     let servers: [Server; 3] = futures::join!(start(11), start(12), start(13)).into();
     for server in &servers {
@@ -41,7 +41,7 @@ pub(super) async fn start_by(rule: &str) -> ([Server; 3], Deployment) {
             )
         })
         .collect();
-    let mut deployment = Deployment::new(&SITES, &servers.each_ref(), "", &channels);
+    let mut deployment = Deployment::new(&SITES, &servers.each_ref(), instance, &channels);
     deployment.start_all().await;
     (servers, deployment)
 }
