@@ -141,7 +141,7 @@ pub const KEYS: &[(&str, &str, &str)] = &[
     (
         "sites.NAME.instances.NAME.heartbeat",
         "\"1s\"",
-        "How often Weft writes a row of its own, by which the lag of a quiet database is known. `\"off\"`: never",
+        "How often Weft writes a row of its own, by which the lag of a quiet database is known. `\"off\"`: never, and no version is forgotten after `conflict_window`",
     ),
     (
         "sites.NAME.instances.NAME.binlog.keep",
