@@ -113,7 +113,9 @@ impl Bench {
         let conns = join_all(servers.iter().map(|server| set_up(server, channels))).await;
         let names: Vec<&str> = sides.iter().map(|side| side.name()).collect();
         let toml: String = channels.iter().map(|channel| channel.toml()).collect();
-        let mut deployment = Deployment::new(&names, &Vec::from_iter(&servers), "", &toml);
+        let heartbeat = std::env::var("WEFT_HEARTBEAT").map(|every| format!("heartbeat = \"{every}\""));
+        let mut deployment =
+            Deployment::new(&names, &Vec::from_iter(&servers), &heartbeat.unwrap_or_default(), &toml);
         let config = fs::read_to_string(deployment.config()).expect("written");
         fs::write(deployment.config(), config.replace("//root@", "//weft@")).expect("writable");
         deployment.start_all().await;
