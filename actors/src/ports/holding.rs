@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use weft_core::binlog::settings::SessionSettings;
 use weft_core::ddl::origin::StatementId;
-use weft_core::ddl::settlement::{Settlement, StatementRecord};
+use weft_core::ddl::settlement::{SettledStatement, Settlement, StatementRecord};
 use weft_core::ddl::zone::ServerZones;
 use weft_core::hold::line::{LineId, LineOrder};
 use weft_core::hold::regroup::Regroup;
@@ -77,8 +77,8 @@ pub trait StatementSession: Send {
         &mut self,
         ids: Vec<StatementId>,
     ) -> BoxFuture<'_, Result<BTreeSet<StatementId>, TargetError>>;
-    /// Whether any direction is done with it.
-    fn is_settled(&mut self, id: StatementId) -> BoxFuture<'_, Result<bool, TargetError>>;
+    /// None: no direction is done with it.
+    fn settled(&mut self, id: StatementId) -> BoxFuture<'_, Result<Option<SettledStatement>, TargetError>>;
     /// The server's id, and where its binlog is.
     fn position(&mut self) -> BoxFuture<'_, Result<(u32, LogPosition), TargetError>>;
     fn look<'a>(

@@ -16,7 +16,7 @@ use crate::support::finish;
 const MIDDLE: usize = 1;
 pub const FAR: usize = 2;
 
-fn channel(a: &str, b: &str) -> String {
+pub fn channel(a: &str, b: &str) -> String {
     format!("[channels.{a}-{b}]\nbetween = [\"{a}.main\", \"{b}.main\"]\ntables = [\"shop.*\"]\n")
 }
 

@@ -1,9 +1,9 @@
 //! What the target has run itself on a table, beside what its source knew of.
 //!
 //! The source's stream brings each statement of the target back, signed, once the source has run it. A statement of the
-//! target's history is *accounted for* when it has come by so, or was paired with one that did. Whatever stands behind
-//! the last of those was run without the source's knowledge: the same statement, where a script was run at both sites,
-//! or another one.
+//! target's history is *accounted for* when it has come by so, or was paired with one that did, be that a third site's.
+//! Whatever stands behind the last of those was run without the source's knowledge: the same statement, where a script was
+//! run at both sites, or another one.
 
 use std::borrow::Borrow;
 use std::collections::BTreeSet;

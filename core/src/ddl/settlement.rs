@@ -11,6 +11,13 @@ pub enum StatementRecord {
     Settled,
 }
 
+/// A statement that some direction into the target is done with.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SettledStatement {
+    /// See [`Settlement::twin`].
+    pub twin: Option<StatementId>,
+}
+
 /// What became of a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Settlement {
@@ -21,12 +28,31 @@ pub enum Settlement {
     DoneBy(StatementId),
     /// The target has run this one, which says the same.
     Twin(StatementId),
-    /// It only said that the source has run what came from here, or gets here by another way.
-    Echo,
+    /// It only said that the source has run what came from here, or gets here by another way; with the one of the target that
+    /// stands for it, where that very one is not run here.
+    Echo(Option<StatementId>),
     Skipped,
 }
 
 impl Settlement {
+    /// The statement of the target that stands for it: the source has done what that one does.
+    pub fn twin(self) -> Option<StatementId> {
+        match self {
+            Settlement::DoneBy(twin) | Settlement::Twin(twin) => Some(twin),
+            Settlement::Echo(twin) => twin,
+            Settlement::Ran | Settlement::Needless | Settlement::Skipped => None,
+        }
+    }
+
+    /// Of the echo of one that no direction is done with. It may never come: a site on its way that had done the same
+    /// passes on its own statement alone.
+    pub fn of_early_echo(precedent: &Precedent) -> Option<Settlement> {
+        match precedent {
+            Precedent::Twin(twin) => Some(Settlement::Echo(Some(*twin))),
+            Precedent::None | Precedent::Itself | Precedent::Rival(..) => None,
+        }
+    }
+
     /// Of one that the target's history has, in these or the same words.
     pub fn by_history(precedent: &Precedent) -> Option<Settlement> {
         match precedent {

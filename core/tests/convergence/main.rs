@@ -9,6 +9,7 @@ mod merge;
 mod mesh;
 mod model;
 mod repair;
+mod scripts;
 mod site;
 
 use model::{Faults, World};

@@ -10,7 +10,7 @@ use weft_actors::ports::TargetError;
 use weft_actors::ports::holding::{StatementEntry, StatementRefusal, StatementSession, TableLook};
 use weft_core::binlog::settings::SessionSettings;
 use weft_core::ddl::origin::StatementId;
-use weft_core::ddl::settlement::{Settlement, StatementRecord};
+use weft_core::ddl::settlement::{SettledStatement, Settlement, StatementRecord};
 use weft_core::hold::line::LineId;
 use weft_core::mark::Epoch;
 use weft_core::scn::{LogPosition, Scn};
@@ -208,11 +208,13 @@ impl StatementSession for DdlSession {
         .boxed()
     }
 
-    fn is_settled(&mut self, id: StatementId) -> BoxFuture<'_, Result<bool, TargetError>> {
+    fn settled(&mut self, id: StatementId) -> BoxFuture<'_, Result<Option<SettledStatement>, TargetError>> {
         async move {
-            let select = "SELECT 1 FROM weft.ddl WHERE origin = ? AND outcome <> ?";
-            let found = self.conn.exec_first::<u8, _, _>(select, (id.to_string(), BEGUN)).await;
-            Ok(found.map_err(|error| self.failed(&error))?.is_some())
+            let select =
+                "SELECT twin FROM weft.ddl WHERE origin = ? AND outcome <> ? ORDER BY twin IS NULL LIMIT 1";
+            let found = self.conn.exec_first::<Option<String>, _, _>(select, (id.to_string(), BEGUN)).await;
+            let found = found.map_err(|error| self.failed(&error))?;
+            Ok(found.map(|twin| SettledStatement { twin: twin.and_then(|twin| twin.parse().ok()) }))
         }
         .boxed()
     }
@@ -305,15 +307,14 @@ impl StatementSession for DdlSession {
         how: Settlement,
     ) -> BoxFuture<'a, Result<(), TargetError>> {
         async move {
-            let (outcome, twin) = match how {
-                Settlement::Ran => ("ran", None),
-                Settlement::Needless => ("needless", None),
-                Settlement::DoneBy(other) => ("needless", Some(other.to_string())),
-                Settlement::Twin(twin) => ("twin", Some(twin.to_string())),
-                Settlement::Echo => ("echo", None),
-                Settlement::Skipped => ("skipped", None),
+            let outcome = match how {
+                Settlement::Ran => "ran",
+                Settlement::Needless | Settlement::DoneBy(_) => "needless",
+                Settlement::Twin(_) => "twin",
+                Settlement::Echo(_) => "echo",
+                Settlement::Skipped => "skipped",
             };
-            self.write(entry, outcome, (twin, "")).await?;
+            self.write(entry, outcome, (how.twin().map(|twin| twin.to_string()), "")).await?;
             let trim = format!(
                 "DELETE FROM weft.ddl WHERE at < NOW() - INTERVAL {KEPT_DAYS} DAY ORDER BY at LIMIT 10"
             );

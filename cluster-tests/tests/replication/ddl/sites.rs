@@ -1,22 +1,27 @@
-//! Statements among three sites.
+//! Statements among three sites and more.
 
 use cluster_tests::nodes::Deployment;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
 
 use super::support::{Application, TABLES, logged, take, wait_alike, wait_held, wait_settled, weft};
 use crate::mesh::{SITES, mesh};
-use crate::relay::chain;
+use crate::relay::{chain, channel};
 
 pub async fn sites_of(flavour: Flavour, channels: &str) -> ([Server; 3], Deployment) {
     let start = |id| Server::start(ServerOptions::of(flavour, id));
     let servers: [Server; 3] = tokio::join!(start(11), start(12), start(13)).into();
-    for server in &servers {
+    let deployment = deploy(&SITES, &servers, channels).await;
+    (servers, deployment)
+}
+
+async fn deploy(sites: &[&str], servers: &[Server], channels: &str) -> Deployment {
+    for server in servers {
         server.execute(&format!("CREATE DATABASE shop; USE shop; {TABLES}; CREATE TABLE gone LIKE t")).await;
     }
     let channels = channels.replace("tables =", "ddl = 'replicate'\ntables =");
-    let mut deployment = Deployment::new(&SITES, &servers.each_ref(), "", &channels);
+    let mut deployment = Deployment::new(sites, &Vec::from_iter(servers), "", &channels);
     deployment.start_all().await;
-    (servers, deployment)
+    deployment
 }
 
 async fn assert_once_everywhere(
@@ -70,4 +75,68 @@ async fn in_a_mesh_a_statement_waits_for_the_one_that_it_was_made_upon() {
     }
     wait_settled(gz, "ADD second", "ran").await;
     assert_once_everywhere(&deployment, &servers, applications).await;
+}
+
+/// sh.main and gz.main each run a statement of their own, and bj.main gets that of gz.main first: it tells sh.main of no other.
+async fn alter_at_two(servers: &[Server; 3], deployment: &Deployment, [at_sh, at_gz]: [&str; 2]) {
+    let [sh, bj, gz] = servers;
+    let cut = ["sh-gz --to sh.main", "sh-gz --to gz.main", "sh-bj --to bj.main"];
+    for direction in cut {
+        weft(deployment, &format!("channel pause {direction}"), 0).await;
+    }
+    sh.execute(&format!("ALTER TABLE shop.t {at_sh}")).await;
+    gz.execute(&format!("ALTER TABLE shop.t {at_gz}")).await;
+    wait_settled(bj, at_gz, "ran").await;
+    for direction in cut {
+        weft(deployment, &format!("channel resume {direction}"), 0).await;
+    }
+    wait_settled(sh, at_gz, "echo").await;
+    wait_alike(deployment, &servers.each_ref()).await;
+}
+
+#[tokio::test]
+async fn in_a_mesh_what_two_sites_have_done_in_other_words_holds_no_statement_of_the_third() {
+    let (servers, deployment) = sites_of(Flavour::MariaDb, &mesh()).await;
+    let [sh, bj, _] = &servers;
+    alter_at_two(&servers, &deployment, ["ADD w INTEGER NULL", "ADD w INT"]).await;
+    bj.execute("ALTER TABLE shop.t ADD later INT").await;
+    wait_settled(sh, "ADD later", "ran").await;
+    wait_alike(&deployment, &servers.each_ref()).await;
+}
+
+#[tokio::test]
+async fn in_a_mesh_a_statement_is_not_taken_for_one_that_its_site_has_run_before() {
+    let (servers, deployment) = sites_of(Flavour::MariaDb, &mesh()).await;
+    let [sh, bj, _] = &servers;
+    alter_at_two(&servers, &deployment, ["ADD INDEX (v)"; 2]).await;
+    bj.execute("ALTER TABLE shop.t ADD INDEX (v)").await;
+    wait_settled(sh, "ADD INDEX", "ran").await;
+    wait_alike(&deployment, &servers.each_ref()).await;
+}
+
+/// What sh.main changes comes to sz.main by way of bj.main, which passes on its own statement alone, and as an echo by gz.main.
+#[tokio::test]
+async fn in_a_ring_nothing_waits_for_a_statement_that_the_site_between_had_run_itself() {
+    let start = |id| Server::start(ServerOptions::new(id));
+    let servers: [Server; 4] = tokio::join!(start(11), start(12), start(13), start(14)).into();
+    let [sh, bj, gz, sz] = &servers;
+    let ring = [("sh", "bj"), ("sh", "gz"), ("bj", "sz"), ("gz", "sz")].map(|(a, b)| channel(a, b)).concat();
+    let deployment = deploy(&["sh", "bj", "gz", "sz"], &servers, &ring).await;
+    let cut = ["sh-bj --to sh.main", "sh-bj --to bj.main", "bj-sz --to sz.main"];
+    for direction in cut {
+        weft(&deployment, &format!("channel pause {direction}"), 0).await;
+    }
+    for server in [sh, bj] {
+        server.execute("ALTER TABLE shop.t ADD w INT").await;
+    }
+    wait_settled(gz, "ADD w", "ran").await;
+    gz.execute("INSERT INTO shop.t VALUES (1, 1, 1)").await;
+    wait_held(&deployment, "sz.main", "for a third site").await;
+    for direction in cut {
+        weft(&deployment, &format!("channel resume {direction}"), 0).await;
+    }
+    wait_alike(&deployment, &servers.each_ref()).await;
+    gz.execute("ALTER TABLE shop.t ADD later INT").await;
+    wait_settled(sz, "ADD later", "ran").await;
+    wait_alike(&deployment, &servers.each_ref()).await;
 }

@@ -169,8 +169,13 @@ impl StatementCase<'_> {
 
     /// By all that the target has committed.
     async fn precedent(&self, session: &mut dyn StatementSession) -> Result<Precedent, TargetError> {
-        let StatementCase { args, holding, statement, .. } = *self;
         self.fence(session).await?;
+        self.known_precedent(session).await
+    }
+
+    /// By as much of the target's binlog as is read.
+    async fn known_precedent(&self, session: &mut dyn StatementSession) -> Result<Precedent, TargetError> {
+        let StatementCase { args, holding, statement, .. } = *self;
         let history = history_of(args, holding, &statement.tables, statement.time);
         let accounted = session.accounted(history.ids().collect()).await?;
         Ok(history.precedent((statement.id, &statement.change), &accounted))
@@ -196,14 +201,18 @@ impl StatementCase<'_> {
         })
     }
 
-    /// What follows it in the stream was written behind it, so it must have been run here too.
+    /// What follows it in the stream was written behind it, so it must have been run here too, or one that stands for it.
     async fn echo(
         &self,
         session: &mut dyn StatementSession,
     ) -> Result<Result<Settlement, Finding>, TargetError> {
         let StatementCase { holding, statement, .. } = *self;
-        if statement.id.origin == holding.filter.target || session.is_settled(statement.id).await? {
-            return Ok(Ok(Settlement::Echo));
+        if statement.id.origin == holding.filter.target {
+            return Ok(Ok(Settlement::Echo(None)));
+        } else if let Some(settled) = session.settled(statement.id).await? {
+            return Ok(Ok(Settlement::Echo(settled.twin)));
+        } else if let Some(how) = Settlement::of_early_echo(&self.known_precedent(session).await?) {
+            return Ok(Ok(how));
         }
         let why =
             format!("{} ran it for a third site, from which it has yet to be run here", self.args.source);
