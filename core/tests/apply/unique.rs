@@ -263,6 +263,38 @@ fn a_row_that_waited_for_a_later_part_ends_as_its_newest_change_left_it() {
     assert_eq!(script.report().rows_applied, 3);
 }
 
+/// An eviction that came before the last part, beside a duplicate, took its row without a record. One that was written in a gap was
+/// then in no log at all.
+#[test]
+fn what_another_site_evicted_is_on_record_once_in_whichever_part_it_comes() {
+    let row = |id, unique| Row { id, unique, value: 1 };
+    let insert = |id, unique| Change::of(None, Some(row(id, unique)), version(8), None);
+    let evict = |id, unique, time| {
+        let (evicted, base) = (version(time).evicted(), Some(version(time)));
+        let mut change = Change::of(Some(row(id, unique)), None, evicted, base);
+        change.evict = true;
+        change
+    };
+    // Row 8 has the 6 here. Row 9 has the 5, so that who wants it waits for the last part.
+    for (case, changes, on_record) in [
+        ("alone", vec![evict(8, 6, 3)], vec![Verdict::LocalEvicted]),
+        ("beside a row that waits", vec![evict(8, 6, 3), insert(1, 5)], vec![Verdict::LocalEvicted; 2]),
+        ("on its way", vec![insert(1, 5), evict(1, 5, 8)], vec![Verdict::IncomingEvicted]),
+    ] {
+        let part = |index, changes: Vec<Change>| {
+            let mut builder = Builder::new(10);
+            builder.has_unique = true;
+            part_of(2, index, changes.into_iter().fold(builder, Builder::change).build())
+        };
+        let mut script =
+            Script::new(&[8, 9], &[(8, version(3)), (9, local(3))]).answering("Write", Outcome::DuplicateKey);
+        script.holders.extend([(5, 9), (6, 8)]);
+        script.parts.push(part(1, vec![insert(2, 7)]));
+        script.run(lww(&[part(0, changes.into_iter().chain([insert(3, 8)]).collect())]));
+        assert_eq!(script.verdicts, on_record, "{case}");
+    }
+}
+
 /// Only a row's first change in a transaction shows that it met another. Where that waited for a unique value, and a later one took
 /// its place, the write that it replaced was on no record.
 #[test]

@@ -142,14 +142,15 @@ pub(super) fn plan<L: LedgerView + ?Sized>(
         for loser in settle(&claimants, &rivals, ledger.eviction_floor()) {
             careful.evict(loser, &claimants)?;
         }
-        careful.record_evicted();
-        careful.planner.record_evictions(changes);
     }
     let [postponed, standing] = [RowFate::Postponed, RowFate::Stands].map(|fate| {
         let has_it = |change: &&Change| careful.states[careful.of_key[&change.key]].fate == fate;
         winners.iter().map(|index| &changes.all[*index]).filter(has_it).collect::<Vec<&Change>>()
     });
     careful.planner.postpone(&postponed);
+    // Only now: such a record may stand under the key of a row that waits.
+    careful.record_evicted();
+    careful.planner.record_evictions(changes);
     careful.planner.name(&standing)?;
     careful.write();
     Ok(careful.planner.plan)
@@ -257,7 +258,8 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
     /// Rows that another site evicted while they were on their way here, for rows that are here too.
     fn record_evicted(&mut self) {
         let came = |change: &Change| self.planner.there.get(&change.key) == Some(&false);
-        let evicted = self.states.iter().filter_map(|state| state.evicted).filter(|(change, _)| came(change));
+        let decided = self.states.iter().filter(|state| state.fate != RowFate::Postponed);
+        let evicted = decided.filter_map(|state| state.evicted).filter(|(change, _)| came(change));
         for (change, holders) in evicted.collect::<Vec<_>>() {
             if let Some(holder) = holders.iter().find(|holder| holder.key != change.key) {
                 let version = self.planner.version_of(holder.key);

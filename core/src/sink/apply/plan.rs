@@ -277,6 +277,7 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
         let postponed: HashSet<(KeyHash, Scn)> =
             changes.iter().map(|change| (change.key, change.scn())).collect();
         self.plan.keep_on_record(|conflict| !postponed.contains(&(conflict.key, conflict.scn)));
+        self.evictions.retain(|(change, _)| !postponed.contains(&(change.key, change.scn())));
         self.plan.postponed.extend(changes.iter().copied().cloned());
     }
 
