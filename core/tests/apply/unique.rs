@@ -275,11 +275,15 @@ fn what_another_site_evicted_is_on_record_once_in_whichever_part_it_comes() {
         change.evict = true;
         change
     };
+    let again = Change::of(None, Some(row(8, 5)), version(8), Some(version(3).evicted()));
     // Row 8 has the 6 here. Row 9 has the 5, so that who wants it waits for the last part.
-    for (case, changes, on_record) in [
-        ("alone", vec![evict(8, 6, 3)], vec![Verdict::LocalEvicted]),
-        ("beside a row that waits", vec![evict(8, 6, 3), insert(1, 5)], vec![Verdict::LocalEvicted; 2]),
-        ("on its way", vec![insert(1, 5), evict(1, 5, 8)], vec![Verdict::IncomingEvicted]),
+    let (here, incoming) = (Verdict::LocalEvicted, Verdict::IncomingEvicted);
+    for (case, first, last, on_record) in [
+        ("alone", vec![evict(8, 6, 3)], None, vec![here]),
+        ("beside a row that waits", vec![evict(8, 6, 3), insert(1, 5)], None, vec![here; 2]),
+        ("of a row that comes again, and waits", vec![evict(8, 6, 3), again], None, vec![here; 2]),
+        ("on its way", vec![insert(1, 5), evict(1, 5, 8)], None, vec![incoming]),
+        ("while it waits", vec![insert(1, 5)], Some(evict(1, 5, 8)), vec![incoming]),
     ] {
         let part = |index, changes: Vec<Change>| {
             let mut builder = Builder::new(10);
@@ -289,8 +293,8 @@ fn what_another_site_evicted_is_on_record_once_in_whichever_part_it_comes() {
         let mut script =
             Script::new(&[8, 9], &[(8, version(3)), (9, local(3))]).answering("Write", Outcome::DuplicateKey);
         script.holders.extend([(5, 9), (6, 8)]);
-        script.parts.push(part(1, vec![insert(2, 7)]));
-        script.run(lww(&[part(0, changes.into_iter().chain([insert(3, 8)]).collect())]));
+        script.parts.push(part(1, last.into_iter().chain([insert(2, 7)]).collect()));
+        script.run(lww(&[part(0, first.into_iter().chain([insert(3, 8)]).collect())]));
         assert_eq!(script.verdicts, on_record, "{case}");
     }
 }

@@ -258,8 +258,8 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
     /// Rows that another site evicted while they were on their way here, for rows that are here too.
     fn record_evicted(&mut self) {
         let came = |change: &Change| self.planner.there.get(&change.key) == Some(&false);
-        let decided = self.states.iter().filter(|state| state.fate != RowFate::Postponed);
-        let evicted = decided.filter_map(|state| state.evicted).filter(|(change, _)| came(change));
+        // None of them is postponed: a row that goes wants no value.
+        let evicted = self.states.iter().filter_map(|state| state.evicted).filter(|(change, _)| came(change));
         for (change, holders) in evicted.collect::<Vec<_>>() {
             if let Some(holder) = holders.iter().find(|holder| holder.key != change.key) {
                 let version = self.planner.version_of(holder.key);
