@@ -43,8 +43,9 @@ async fn keep_loaded(kept: &Arc<KeptArchive>, rpc: &Rpc) {
         }
     };
     let listening = async {
-        if let Some(listener) = &kept.plan.listener {
-            listen(kept, listener).await;
+        match &kept.plan.listener {
+            Some(listener) => listen(kept, listener).await,
+            None => kept.is_open.set(true),
         }
     };
     tokio::join!(fill(kept, rpc), tidy(kept), sharing, listening);
@@ -105,6 +106,7 @@ async fn listen(kept: &KeptArchive, BinlogListener { address, accounts, .. }: &B
     loop {
         match TcpListener::bind((address.host.as_str(), address.port)).await {
             Ok(listener) => {
+                kept.is_open.set(true);
                 kept.complain(ArchiveTask::Listening, None);
                 server.serve(listener).await;
             }

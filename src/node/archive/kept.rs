@@ -47,6 +47,8 @@ pub(super) struct KeptArchive {
     pub copies: Board<ArchiveCopies>,
     pub stored_bytes: Board<u64>,
     pub server: OnceLock<BinlogServer>,
+    /// Its files are read, and its port, if it has one, takes clients.
+    pub is_open: Board<bool>,
     reasons: Board<BTreeMap<ArchiveTask, String>>,
 }
 
@@ -59,12 +61,18 @@ impl KeptArchive {
             copies: Board::default(),
             stored_bytes: Board::default(),
             server: OnceLock::new(),
+            is_open: Board::default(),
             reasons: Board::default(),
         }
     }
 
     pub fn archive(&self) -> &Arc<DiskArchive> {
         &self.plan.archive.0
+    }
+
+    /// Waiting helps. One that has a complaint may stay closed until a person comes.
+    pub fn is_opening(&self) -> bool {
+        !self.is_open.get() && self.reasons.get().is_empty()
     }
 
     /// None: it gets on again.

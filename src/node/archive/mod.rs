@@ -110,6 +110,14 @@ impl NodeArchives {
             .unwrap_or_default()
     }
 
+    /// The instances whose archives are not yet kept as the configuration says.
+    pub fn opening<'a>(&self, runtime: &'a Runtime) -> impl Iterator<Item = &'a String> {
+        let plans = runtime.archives.iter();
+        plans
+            .filter(|(name, plan)| self.of(name).is_none_or(|kept| kept.plan != **plan || kept.is_opening()))
+            .map(|(name, _)| name)
+    }
+
     pub fn status(&self) -> Vec<ArchiveStatus> {
         self.all().values().map(|running| running.kept.status()).collect()
     }

@@ -261,6 +261,9 @@ impl AdminState for NodeState {
         if !runtime.is_open && runtime.trouble.is_none() {
             reasons.push("the node is still opening what it keeps".to_owned());
         }
+        for instance in self.archives.opening(&runtime) {
+            reasons.push(format!("the node is still opening the archive of {instance}"));
+        }
         for post in &runtime.posts {
             reasons.extend(reasons::of_post(post));
             let directions = post.directions.iter().filter(|_| channels && post.is_served());

@@ -30,6 +30,8 @@ async fn clients_attach_once_the_port_is_freed() {
     let squatter = TcpListener::bind((Ipv4Addr::LOCALHOST, site.port(0))).expect("it is kept for this test");
     site.nodes.start(0);
     wait_reason(&site, Some("free the port")).await;
+    // Its channels and feeds do not wait for the port.
+    site.nodes.wait_ready(0).await;
     drop(squatter);
     wait_reason(&site, None).await;
     site.wait_archived(0, &server).await;

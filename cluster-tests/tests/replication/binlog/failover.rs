@@ -88,6 +88,8 @@ async fn replicas_by_position_and_by_gtid_end_equal_while_nodes_and_primaries_di
     first.execute("INSERT INTO shop.t VALUES (3, 'first again')").await;
     all_follow(&first).await;
     site.nodes.start(victim);
+    // It is ready once it has copied a heartbeat, and none is written to a read-only server.
+    site.nodes.wait_ready(victim).await;
     drop(writing);
     first.execute("SET GLOBAL read_only = ON").await;
     all_follow(&first).await;
@@ -104,6 +106,29 @@ async fn replicas_by_position_and_by_gtid_end_equal_while_nodes_and_primaries_di
         histories.push((files.pop().map(|newest| newest[..14].to_owned()), files));
     }
     assert!(histories.iter().all(|history| *history == histories[0]), "{histories:#?}");
+}
+
+/// Whoever restarts one node after the other, and a load balancer, go by `/readyz`.
+#[tokio::test]
+async fn a_node_is_not_ready_again_until_clients_can_attach() {
+    let server = primary(options(Flavour::MariaDb, 11)).await;
+    let mut site = Site::quiet(&server).await;
+    assert_eq!(site.nodes.terminate(0), Some(0));
+    // A pipe stands in for a slow disk. The node reads this file last before it listens.
+    let slow = site.nodes.sites[0].data.join("archive/sh.main/rights");
+    let _ = std::fs::remove_file(&slow);
+    super::site::output(std::process::Command::new("mkfifo").arg(&slow));
+    site.nodes.start(0);
+    wait_until(PATIENCE, "only the archive is waited for", async || {
+        let asked = site.nodes.client.get(format!("{}/readyz", site.nodes.admin_url(0))).send().await;
+        let said = asked.map_err(|error| error.to_string())?.text().await.unwrap_or_default();
+        let expected = r#"{"ready":false,"reasons":["the node is still opening the archive of sh.main"]}"#;
+        if said == expected { Ok(()) } else { Err(said) }
+    })
+    .await;
+    std::fs::write(&slow, "").expect("the node reads it");
+    site.nodes.wait_ready(0).await;
+    assert!(RawClient::connect(site.port(0)).query("SHOW BINARY LOGS").is_ok());
 }
 
 async fn wait_reason(site: &Site, said: &str) {
