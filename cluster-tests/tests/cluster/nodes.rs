@@ -43,6 +43,21 @@ async fn whichever_node_dies_another_takes_over_and_nothing_is_lost() {
     assert!(all[all.len() / 2] < 3 * TAKE_OVER_GOAL, "{all:?}");
 }
 
+/// Without heartbeats nothing is captured before the first write, so the others have no copy to go on from.
+#[tokio::test]
+async fn what_is_written_while_the_first_serving_node_is_dead_arrives_though_nobody_has_a_copy() {
+    let mut cluster = Cluster::prepare("heartbeat = 'off'").await;
+    (0..2 * NODES).for_each(|node| cluster.deployment.start(node));
+    let serving = [cluster.serving(0, 0).await, cluster.serving(NODES, 1).await];
+    for node in serving {
+        cluster.deployment.wait_ready(node).await;
+    }
+    cluster.deployment.kill9(serving[0]);
+    cluster.arrival().await;
+    cluster.deployment.start(serving[0]);
+    cluster.wait_ready().await;
+}
+
 /// The others stand still meanwhile, so that nobody misses it.
 #[tokio::test]
 async fn a_serving_node_that_is_back_at_once_with_an_empty_disk_yields_to_one_with_a_copy() {
