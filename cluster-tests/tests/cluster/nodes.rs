@@ -43,18 +43,23 @@ async fn whichever_node_dies_another_takes_over_and_nothing_is_lost() {
     assert!(all[all.len() / 2] < 3 * TAKE_OVER_GOAL, "{all:?}");
 }
 
-/// Without heartbeats nothing is captured before the first write, so the others have no copy to go on from.
+/// Without heartbeats a one-way channel has nothing captured before the first write, so there is no copy to go on from.
 #[tokio::test]
 async fn what_is_written_while_the_first_serving_node_is_dead_arrives_though_nobody_has_a_copy() {
     let mut cluster = Cluster::prepare("heartbeat = 'off'").await;
+    let config = std::fs::read_to_string(cluster.deployment.config()).expect("readable");
+    let one_way = "from = 'sh.main'\nto = 'bj.main'\nconflict = 'none'";
+    let config = config.replace(r#"between = ["sh.main", "bj.main"]"#, one_way);
+    std::fs::write(cluster.deployment.config(), config).expect("writable");
     (0..2 * NODES).for_each(|node| cluster.deployment.start(node));
-    let serving = [cluster.serving(0, 0).await, cluster.serving(NODES, 1).await];
-    for node in serving {
-        cluster.deployment.wait_ready(node).await;
-    }
-    cluster.deployment.kill9(serving[0]);
-    cluster.arrival().await;
-    cluster.deployment.start(serving[0]);
+    let serving = cluster.serving(0, 0).await;
+    cluster.deployment.wait_ready(serving).await;
+    cluster.deployment.kill9(serving);
+    let was_copied = cluster.deployment.log(serving).contains("a follower begins anew");
+    assert!(!was_copied, "{}", cluster.logs());
+    cluster.servers[0].execute("INSERT INTO shop.probe VALUES (1)").await;
+    wait_equal(&cluster.servers.iter().collect::<Vec<_>>(), &["shop.probe"]).await;
+    cluster.deployment.start(serving);
     cluster.wait_ready().await;
 }
 
