@@ -1,6 +1,10 @@
 //! What an operator reads and runs: status, metrics, uninstall.
 
+use std::path::Path;
+use std::time::Duration;
+
 use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
+use cluster_tests::process::Process;
 use cluster_tests::wait::wait_until;
 use weft::admin::ChannelView;
 
@@ -100,6 +104,33 @@ async fn channels_and_tokens_change_while_all_run() {
             "{err}"
         );
     }
+}
+
+/// How long the one thread that serves HTTP has had a processor.
+fn cpu_time_of_http(node: &Process) -> Duration {
+    let threads = std::fs::read_dir(format!("/proc/{}/task", node.id())).expect("it runs");
+    let read = |thread: &Path, file| std::fs::read_to_string(thread.join(file)).unwrap_or_default();
+    let mut threads = threads.flatten().map(|thread| thread.path());
+    let http = threads.find(|thread| read(thread, "comm").starts_with("actix-server wo")).expect("it serves");
+    let nanos = read(&http, "schedstat").split(' ').next().and_then(|nanos| nanos.parse().ok());
+    Duration::from_nanos(nanos.expect("the kernel counts it"))
+}
+
+/// `/healthz` waited for minutes. Processor time tells who does the work, however busy the machine is.
+#[tokio::test]
+async fn thousands_of_channels_are_tried_beside_the_thread_that_serves_http() {
+    let Pair { deployment, .. } = &Pair::start("CREATE TABLE t (id INT PRIMARY KEY)", BOTH_WAYS).await;
+    let channel = |n| format!("[channels.c{n}]\nbetween = ['sh.main', 'bj.main']\ntables = ['crm.t{n}']\n");
+    let text = std::fs::read_to_string(deployment.config()).expect("readable");
+    let text = text + &String::from_iter((0..3_000).map(channel));
+    let (node, url) =
+        (deployment.process(SH), format!("{}/v1/config?dry_run=true", deployment.admin_url(SH)));
+    let before = (cpu_time_of_http(node), node.cpu_time());
+    let answer = deployment.client.post(url).body(text).send().await.expect("it answers");
+    let (status, said) = (answer.status(), answer.text().await.expect("it is whole"));
+    assert!(status.is_success() && said.contains("c2999"), "{said}");
+    let (http, all) = (cpu_time_of_http(node) - before.0, node.cpu_time() - before.1);
+    assert!(http < all / 2, "{http:?} of {all:?}");
 }
 
 /// A channel was put for tables that one site alone had rows in: it ran, and nothing said that they were missing.
