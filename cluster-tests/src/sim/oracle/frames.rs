@@ -18,9 +18,6 @@ use crate::sim::database::Logged;
 use crate::sim::instance::Instance;
 use crate::sim::setup::{Scene, Setup};
 
-/// Over so many switches the guarantees have a direction know what it has applied.
-const SWITCHES_REMEMBERED: u32 = 16;
-
 /// What was captured of one instance, by any node.
 #[derive(Default)]
 pub struct FrameOracle {
@@ -123,11 +120,6 @@ impl FrameOracle {
         let may_differ =
             known[0].header.scn.epoch != scn.epoch || setup.scene == Scene::Window || self.may_lack_bases;
         if may_differ && stamps(&known) == stamps(&frames) {
-            let first = known[0].header.scn;
-            if scn.epoch > first.epoch + SWITCHES_REMEMBERED {
-                let what = format!("{first} of {} is read again as {scn}", instance.name);
-                return Err(Failure::new(Broken::AtLimit, what));
-            }
             return Ok(None);
         }
         let [now, before] =

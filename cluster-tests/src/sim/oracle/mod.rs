@@ -21,8 +21,7 @@ pub(super) mod versions;
 /// Which of the oracles saw something.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Broken {
-    /// No fault: a node has dropped its versions and said so, or reads again what directions may have forgotten. Nothing
-    /// is promised from here on.
+    /// No fault: a node has dropped its versions and said so, and nothing is promised from here on.
     AtLimit,
     /// A task of a node panicked.
     Panicked,
