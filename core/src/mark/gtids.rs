@@ -7,8 +7,12 @@ use crate::gtid::{Gtid, Interval, Intervals, NUMBER_MAX};
 use crate::time::Micros;
 use crate::transaction::TransactionHeader;
 
-/// So many epochs are remembered. Each server that ever was a primary would else stay in every mark.
+/// So many epochs are remembered however old they are. Each server that ever was a primary would else stay in every mark.
 const EPOCHS: u32 = 16;
+
+/// And any number that lie within a day. What a node loses, or lags by, is a stretch of time, and a primary that flaps is
+/// switched many times in it.
+const RECENT_US: u64 = 86_400_000_000;
 
 /// GTIDs whose numbers rise: those that one server gives in one domain, or under one UUID and tag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,6 +97,17 @@ impl AppliedGtids {
         }
     }
 
+    /// Old as seen from a commit at `time` in `epoch`. What a clock far ahead has dated is not recent either: it would keep
+    /// all that follows it.
+    fn forget_old(&mut self, epoch: u32, time: Micros) {
+        let recent = self.all.iter().filter(|one| one.newest.0.abs_diff(time.0) <= RECENT_US);
+        let kept = recent.map(|one| one.epoch).fold(epoch.saturating_sub(EPOCHS), u32::min);
+        // No further than what is known to be old: a shard that is ahead has yet to hear of the epochs between.
+        if let Some(old) = self.all.iter().map(|one| one.epoch).filter(|epoch| *epoch < kept).max() {
+            self.forget_before(old + 1);
+        }
+    }
+
     fn take(
         &mut self,
         epoch: u32,
@@ -100,7 +115,7 @@ impl AppliedGtids {
         time: Micros,
         numbers: impl IntoIterator<Item = Interval>,
     ) {
-        self.forget_before(epoch.saturating_sub(EPOCHS));
+        self.forget_old(epoch, time);
         if epoch < self.from_epoch {
             return;
         }
@@ -180,11 +195,47 @@ mod tests {
         assert!(other.all.is_empty() && forgot.all.is_empty());
     }
 
+    /// Transaction 5 of the server of this epoch, each of which is primary for so long.
+    fn of_primary(epoch: u32, term_us: u64) -> PulledGtid {
+        PulledGtid { commit_time: Micros(u64::from(epoch) * term_us), ..gtid(epoch, epoch.into(), 5) }
+    }
+
+    /// The epochs of 99 such servers whose transaction is known when it comes again, and the room that they take.
+    fn known_of(mut applied: AppliedGtids, term_us: u64) -> (Vec<u32>, usize) {
+        (1..100).for_each(|epoch| applied.add_up_to(&of_primary(epoch, term_us)));
+        let mut recovered = AppliedGtids::default();
+        recovered.unite(&applied);
+        assert_eq!(recovered, applied);
+        let is_known =
+            |epoch: &u32| applied.had_before(&PulledGtid { epoch: 100, ..of_primary(*epoch, term_us) });
+        ((1..100).filter(is_known).collect(), applied.all.len())
+    }
+
     #[test]
     fn servers_of_long_ago_take_no_room() {
+        assert_eq!(known_of(AppliedGtids::default(), 30 * RECENT_US), ((83..100).collect(), 17));
+    }
+
+    #[test]
+    fn all_servers_of_the_last_day_are_known_however_many() {
+        assert_eq!(known_of(AppliedGtids::default(), 500_000), ((1..100).collect(), 99));
+        assert_eq!(known_of(AppliedGtids::default(), RECENT_US / 48), ((51..100).collect(), 49));
+    }
+
+    #[test]
+    fn a_shard_that_is_many_epochs_ahead_has_nobody_forget_them() {
+        let mut ahead = AppliedGtids::default();
+        ahead.add(&gtid(40, 40, 5));
+        let mut other = applied();
+        other.unite(&ahead);
+        ahead.unite(&applied());
+        assert!(ahead.had_before(&gtid(41, 1, 7)) && other.had_before(&gtid(41, 1, 7)));
+    }
+
+    #[test]
+    fn a_server_whose_clock_was_years_ahead_keeps_none_from_being_forgotten() {
         let mut applied = AppliedGtids::default();
-        (1..100).for_each(|epoch| applied.add_up_to(&gtid(epoch, epoch.into(), 5)));
-        assert_eq!(applied.all.len(), EPOCHS as usize + 1);
-        assert!(applied.had_before(&gtid(100, 99 - u64::from(EPOCHS), 5)));
+        applied.add_up_to(&PulledGtid { commit_time: Micros(9_000 * RECENT_US), ..gtid(0, 0, 5) });
+        assert_eq!(known_of(applied, 30 * RECENT_US), ((83..100).collect(), 17));
     }
 }
