@@ -8,6 +8,7 @@ use cluster_tests::nodes::{PATIENCE, run_program};
 use cluster_tests::ports::Port;
 use cluster_tests::process::Process;
 use cluster_tests::wait::wait_until;
+use serde_json::Value;
 
 use crate::dashboards::{dashboards, grafana, installed, list};
 use crate::pair::{BJ, BOTH_WAYS, Pair, SH};
@@ -19,6 +20,7 @@ const FEED: &str =
 /// A Prometheus with the project's scrape configuration and alert rules, over the nodes of a test.
 struct Prometheus {
     port: Port,
+    client: reqwest::Client,
     _process: Process,
 }
 
@@ -42,26 +44,27 @@ impl Prometheus {
         std::fs::copy(grafana().join("alerts.yml"), directory.join("alerts.yml")).expect("writable");
         let port = Port::take();
         let process = Process::spawn(command(&directory, port.number()));
-        Some(Prometheus { port, _process: process })
+        Some(Prometheus { port, client: pair.deployment.client.clone(), _process: process })
     }
 
-    /// What promtool prints of the query's answer: a line for each series.
-    fn ask(&self, query: &str) -> String {
-        let url = format!("http://127.0.0.1:{}", self.port.number());
-        let output = Command::new("promtool")
-            .args(["query", "instant", &url, query])
-            .output()
-            .expect("it is there too");
-        let said = String::from_utf8_lossy(&output.stderr);
-        assert!(!said.contains("parse error"), "{query}: {said}");
-        String::from_utf8_lossy(&output.stdout).into_owned()
+    /// The series of the query's answer; none while Prometheus starts. Not by `promtool`: on a busy machine a process for each
+    /// of a hundred queries takes longer than a rate looks back.
+    async fn ask(&self, query: &str) -> Vec<Value> {
+        let url = format!("http://127.0.0.1:{}/api/v1/query", self.port.number());
+        let Ok(answer) = self.client.get(url).query(&[("query", query)]).send().await else {
+            return Vec::new();
+        };
+        let answer: Value = answer.json().await.unwrap_or_default();
+        assert_ne!(answer["errorType"], "bad_data", "{query}: {answer}");
+        answer["data"]["result"].as_array().cloned().unwrap_or_default()
     }
 
     /// Whether the answer has a number in it.
-    fn answers(&self, query: &str) -> bool {
-        let answer = self.ask(query);
-        let numbers = answer.lines().filter_map(|line| line.rsplit_once(" => "));
-        numbers.map(|(_, value)| value).any(|value| !value.starts_with("NaN"))
+    async fn answers(&self, query: &str) -> bool {
+        self.ask(query)
+            .await
+            .iter()
+            .any(|series| series["value"][1].as_str().is_some_and(|value| value != "NaN"))
     }
 }
 
@@ -113,9 +116,10 @@ fn queries() -> Vec<(String, String)> {
 /// A row is written past the binlog, so that the sites differ: that is found, told, and shown among what is wrong.
 #[tokio::test]
 async fn every_panel_has_an_answer_and_sites_that_differ_wake_somebody() {
-    // With a rule that asks, so that its metrics are there too; there is nothing to ask about.
+    // With a rule that asks, so that its metrics are there too; there is nothing to ask about. At the usual load, comparing
+    // rests for minutes behind a step that a busy machine has drawn out.
     let asking = format!(
-        "{BOTH_WAYS}conflict = \"webhook\"\nwebhook = {{ url = \"http://127.0.0.1:9/\" }}\nverify = {{ every = '20s' }}\n"
+        "{BOTH_WAYS}conflict = \"webhook\"\nwebhook = {{ url = \"http://127.0.0.1:9/\" }}\nverify = {{ every = '20s', load = '50%' }}\n"
     );
     let config = format!("{asking}{FEED}");
     let pair =
@@ -139,14 +143,22 @@ async fn every_panel_has_an_answer_and_sites_that_differ_wake_somebody() {
         written += 2;
         pair.sh.execute(&format!("INSERT INTO shop.t VALUES ({written}, 1)")).await;
         pair.bj.execute(&format!("INSERT INTO shop.t VALUES ({}, 2)", written + 1)).await;
-        open.retain(|(_, query)| !prometheus.answers(query));
+        let mut unanswered = Vec::new();
+        for asked in &open {
+            if !prometheus.answers(&asked.1).await {
+                unanswered.push(asked.clone());
+            }
+        }
+        open = unanswered;
         if open.is_empty() { Ok(()) } else { Err(format!("no answer to {open:#?}")) }
     })
     .await;
     wait_until(PATIENCE, "one alert by each who compares", async || {
-        let firing = prometheus.ask("ALERTS{alertstate=\"firing\"}");
-        let are_both = firing.contains("WeftSitesDiffer") && firing.contains("WeftTableDiffers");
-        if are_both && firing.lines().count() == 2 { Ok(()) } else { Err(firing) }
+        let firing = prometheus.ask("ALERTS{alertstate=\"firing\"}").await;
+        let mut names: Vec<&str> =
+            firing.iter().filter_map(|alert| alert["metric"]["alertname"].as_str()).collect();
+        names.sort_unstable();
+        if names == ["WeftSitesDiffer", "WeftTableDiffers"] { Ok(()) } else { Err(format!("{firing:?}")) }
     })
     .await;
 }
