@@ -9,12 +9,14 @@ use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};
 use cluster_tests::wait::wait_until;
 
 use super::stopped;
+use super::tables::copy_again;
 use crate::copy::weft;
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 
 on_both_flavours! {
     a_server_that_comes_back_with_a_binlog_filter_stops_its_directions_until_that_is_gone
     a_damaged_binlog_file_is_read_once_a_sound_copy_is_in_its_place
+    a_row_that_cannot_be_read_is_skipped_and_copied
 }
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20))";
@@ -62,6 +64,33 @@ async fn a_damaged_binlog_file_is_read_once_a_sound_copy_is_in_its_place(flavour
     stopped(&pair, "orders", "put a sound copy of a damaged file in its place").await;
     file.write_all_at(&sound, 0).expect("writable");
     wait_rows(&pair.bj, "SELECT * FROM shop.t", &["1|precious"]).await;
+}
+
+/// Without checksums a damaged value passes for sound, until a condition has to read it.
+async fn a_row_that_cannot_be_read_is_skipped_and_copied(flavour: Flavour) {
+    let channel = format!("{ONE_WAY}[[channels.orders.transform]]\ntable = \"shop.t\"\nwhere = \"v > 0\"\n");
+    let table = "CREATE TABLE t (id INT PRIMARY KEY, v DOUBLE)";
+    let mut pair = Pair::servers_of([flavour; 2], table, "", &channel).await;
+    restart(&mut pair.sh, "--binlog-checksum=NONE").await;
+    pair.deployment.start_all().await;
+    pair.sh.execute("INSERT INTO shop.t VALUES (1, 1)").await;
+    wait_rows(&pair.bj, IDS, &["1"]).await;
+    assert_eq!(pair.deployment.terminate(SH), Some(0));
+    let path = pair.sh.data_directory().join(pair.sh.binlog_position().await.0);
+    pair.sh
+        .execute("INSERT INTO shop.t VALUES (2, 1234.5); INSERT INTO shop.t VALUES (3, 3); FLUSH BINARY LOGS")
+        .await;
+    let sound = std::fs::read(&path).expect("the server's own");
+    let at = sound.windows(8).rposition(|bytes| bytes == 1234.5f64.to_le_bytes()).expect("the row is in it");
+    let file = File::options().write(true).open(&path).expect("the server's own");
+    file.write_all_at(&f64::NAN.to_le_bytes(), at as u64).expect("writable");
+    pair.deployment.start(SH);
+    let reason = stopped(&pair, "orders", "skip this change, then copy its table again").await;
+    assert!(reason.contains("cannot be read"), "{reason}");
+    pair.channel("skip");
+    wait_rows(&pair.bj, IDS, &["1", "3"]).await;
+    copy_again(&pair, "shop.t").await;
+    wait_rows(&pair.bj, "SELECT * FROM shop.t ORDER BY id", &["1|1", "2|1234.5", "3|3"]).await;
 }
 
 /// As when the binlog is named after a host. `weft check` had nothing to say, and the node kept that name for its beginning.
