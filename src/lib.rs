@@ -21,6 +21,7 @@ pub mod service;
 pub mod uninstall;
 pub mod verify;
 pub mod watch;
+pub mod wording;
 pub mod words;
 
 pub use weft_demo::process;
