@@ -76,7 +76,7 @@ async function trouble(page) {
   await world("down/bj");
   await recorded(page, "Database bj.main does not answer");
   await page.reload();
-  await expect(page.locator(".notice").first()).toContainText("bj.main does not list its tables");
+  await expect(page.locator(".notice").first()).toContainText("tables of bj.main cannot be listed");
   await page.getByLabel("Find a table").fill("goods");
   await expect(page.getByRole("row")).toHaveCount(2);
   await picture(page, "tables-down");

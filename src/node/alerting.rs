@@ -59,7 +59,7 @@ pub fn start(state: Arc<NodeState>, metrics: PrometheusHandle, data: &Path) -> J
     let teller = Mutex::new(Teller::new(&state.node.id, &state.node.site, load(&file).unwrap_or_default()));
     let (symptoms, courier) = (Board::default(), Board::default());
     let alerting = Alerting { state, began: Instant::now(), teller, symptoms, courier };
-    task::spawn(task::vital("looking for alerts", async move {
+    task::spawn(task::vital("checking for alerts", async move {
         tokio::join!(
             alerting.keep_judging(file),
             alerting.keep_measuring(metrics),
@@ -82,7 +82,10 @@ impl Alerting {
             if known.replace(deployment.clone()).is_none_or(|before| !Arc::ptr_eq(&before, &deployment)) {
                 match Courier::open(&deployment) {
                     Ok(courier) => self.courier.set(courier.map(Arc::new)),
-                    Err(problem) => tracing::error!("[alerts] cannot be used: {problem}"),
+                    Err(problem) => tracing::error!(
+                        "this node cannot send alerts, because the [alerts] section cannot be used: \
+                         {problem}"
+                    ),
                 }
             }
             let episodes = self.courier.get().map(|courier| self.judge(&deployment, &courier.receivers()));
@@ -202,7 +205,7 @@ impl Alerting {
             return None;
         };
         let pause = RETRY_MAX.min(retry.map_or(STEP, |retry| retry.pause) * 2);
-        tracing::warn!(%to, "alert not sent: {}; {error}; next try in {pause:?}", message.subject);
+        tracing::warn!(%to, "alert not sent: {}; {error}; retrying in {pause:?}", message.subject);
         Some(Retry { at: Instant::now() + pause, pause })
     }
 
@@ -213,7 +216,7 @@ impl Alerting {
                 continue;
             };
             if let Err(error) = courier.beat().await {
-                tracing::warn!("the heartbeat is not told: {error}");
+                tracing::warn!("the alert heartbeat could not be sent, and is retried in a minute: {error}");
             }
             sleep(BEAT_EVERY).await;
         }
@@ -236,7 +239,7 @@ fn save(file: &Path, episodes: &[Episode]) {
         write_atomically(file, &bytes)
     };
     if let Err(error) = write() {
-        tracing::warn!(path = %file.display(), %error, "what was told is not kept over a restart");
+        tracing::warn!(path = %file.display(), %error, "the list of sent alerts could not be saved, so they may be sent again after a restart");
     }
 }
 

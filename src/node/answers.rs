@@ -130,7 +130,7 @@ mod tests {
     #[tokio::test]
     async fn a_request_that_cannot_be_decoded_is_refused_as_its_kind_says() {
         let refusal = serve("sh-1", b"[", |_: ProposedConfiguration| ready(Ok(None))).await;
-        assert!(refusal.starts_with(br#"{"Err":"it is not understood: "#));
+        assert!(refusal.starts_with(br#"{"Err":"node sh-1 "#));
         assert!(serve("sh-1", b"[", |_: KnownEdition| ready(None)).await.is_empty());
         assert_eq!(RequestKind::split(b"?null"), None);
     }

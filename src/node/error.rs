@@ -37,7 +37,7 @@ pub enum NodeError {
     Broken(#[from] weft_actors::task::BrokenTask),
     #[error("{0}")]
     NotReady(String),
-    #[error("signals cannot be heard: {0}")]
+    #[error("the node cannot install its handlers for SIGTERM and SIGINT: {0}")]
     Signals(#[from] std::io::Error),
 }
 

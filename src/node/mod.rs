@@ -329,7 +329,10 @@ impl Site {
             };
             if let Some((looking, seat)) = at_work {
                 service::tell("STOPPING=1");
-                tracing::info!(node = node.id, "draining");
+                tracing::info!(
+                    node = node.id,
+                    "shutting down, and handing the node's work over to the other nodes of its site"
+                );
                 seat.leave(DRAIN_MAX).await;
                 looking.end().await;
             }
@@ -350,7 +353,11 @@ impl Site {
                 current.set(runtime);
                 let node = context.node.clone();
                 task::spawn(settings::propose_file(group.clone(), node, file.text().to_owned(), over));
-                tracing::info!(node = context.node.id, site, "running");
+                tracing::info!(
+                    node = context.node.id,
+                    site,
+                    "running with the configuration from the node's file"
+                );
                 Ok(file.text().to_owned())
             }
             Err(error) if file.nodes_of_site(site).count() == 1 => Err(error),
@@ -382,12 +389,16 @@ impl Site {
         };
         match opened {
             Ok(runtime) => {
-                tracing::info!(node = context.node.id, site = context.node.site, "running what was agreed");
+                tracing::info!(
+                    node = context.node.id,
+                    site = context.node.site,
+                    "running with the site's configuration"
+                );
                 current.set(runtime);
                 true
             }
             Err(error) => {
-                let trouble = settings::unusable(&context.node.site, &error);
+                let trouble = settings::unusable(&context.node, &error);
                 if told.as_ref() != Some(&trouble) {
                     tracing::error!("{trouble}");
                 }

@@ -42,7 +42,7 @@ impl Looking {
 
 /// Begins to look, and to see to copies, feeds, archives and comparisons.
 pub fn look_out(state: Arc<NodeState>, runtime: Arc<Runtime>) -> Looking {
-    Looking(task::spawn(task::vital("looking after databases, copies and feeds", async move {
+    Looking(task::spawn(task::vital("monitoring databases, copies and feeds", async move {
         let lookouts = runtime.posts.iter().map(|post| {
             let servers = runtime.servers[&post.instance].clone();
             let answered = Board::default();

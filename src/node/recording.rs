@@ -56,7 +56,7 @@ pub fn start(state: Arc<NodeState>) -> JoinHandle<()> {
         for (points, events, now_ms) in findings {
             let failure = store.append(&points, &events, now_ms).err();
             if let (false, Some(error)) = (std::mem::replace(&mut fails, failure.is_some()), failure) {
-                tracing::warn!(%error, "the console's history is not kept; replication goes on");
+                tracing::warn!(%error, "the console's history cannot be saved. Replication is not affected");
             }
         }
     });

@@ -117,8 +117,8 @@ pub trait NodeRequest: Payload {
     const IS_SLOW: bool = false;
     type Answer: Payload;
 
-    /// The answer of a node that cannot decode the request; None: an empty one.
-    fn not_understood(_node: &str, _cause: String) -> Option<Self::Answer> {
+    /// Wraps the message of a node that cannot decode the request. None sends an empty reply.
+    fn not_understood(_refusal: String) -> Option<Self::Answer> {
         None
     }
 }
@@ -130,7 +130,10 @@ pub enum RpcError {
     #[error(transparent)]
     Call(#[from] CallError),
     /// The node runs another release, or does not serve such requests.
-    #[error("node {node} answers something else")]
+    #[error(
+        "node {node} did not understand the request, or sent a reply that cannot be read. Run the same \
+         release of Weft on all nodes"
+    )]
     Unreadable { node: String },
 }
 
@@ -173,6 +176,12 @@ pub async fn serve<R: NodeRequest, F: Future<Output = R::Answer>>(
 ) -> Vec<u8> {
     match R::decode(payload) {
         Ok(request) => handler(request).await.encode(),
-        Err(cause) => R::not_understood(node, cause).map_or_else(Vec::new, |answer| answer.encode()),
+        Err(cause) => {
+            tracing::debug!(kind = ?R::KIND, %cause, "a request from another node cannot be decoded");
+            let refusal = format!(
+                "node {node} does not understand the request. Run the same release of Weft on all nodes"
+            );
+            R::not_understood(refusal).map_or_else(Vec::new, |answer| answer.encode())
+        }
     }
 }

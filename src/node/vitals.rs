@@ -32,7 +32,7 @@ impl Vitals {
                 metrics::NODE_DISK_SIZE.gauge(&[]).set((disk.f_blocks * disk.f_frsize) as f64);
             }
             Err(error) => {
-                tracing::warn!(path = %self.data.display(), %error, "cannot ask for the room on the disk");
+                tracing::warn!(path = %self.data.display(), %error, "the free space on the disk of the data directory could not be measured");
             }
         }
     }
@@ -50,7 +50,8 @@ pub fn show_compared(deployment: &Deployment, found: &[Compared], now: Micros) -
     };
     if let Some(Compared { channel, left, right, .. }) = found.iter().find(|one| !is_known(one)) {
         return Err(CommandError::NotFound(format!(
-            "this node knows no channel {channel} from {left} to {right}; verify with the configuration that it runs"
+            "this node has no channel {channel} from {left} to {right}. Run weft verify with the \
+             configuration that the node is running"
         )));
     }
     for one in found {

@@ -229,7 +229,9 @@ async fn a_new_configuration_is_applied_to_all_sites_while_they_run() {
     cluster.deployment.terminate(served);
     cluster.deployment.start(served);
     cluster.deployment.wait_ready(served).await;
-    assert!(cluster.deployment.log(served).contains("is not what the site runs"));
+    assert!(
+        cluster.deployment.log(served).contains("differs from the configuration that the site is running")
+    );
     cluster.servers[0].execute("INSERT INTO crm.t VALUES (3)").await;
     wait_equal(&cluster.servers.iter().collect::<Vec<_>>(), &["crm.t"]).await;
     cluster.assert_whole().await;

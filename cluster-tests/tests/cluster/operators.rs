@@ -69,9 +69,9 @@ async fn a_node_without_a_majority_does_what_it_can_and_its_site_hears_of_it_onc
     }
     // Nobody at the site writes to its database, so there is nothing to pause.
     let (status, _, err) = run_program(&["channel", "pause", "sh-bj", "--to", "sh.main", "--admin", &alone]);
-    assert!(status == Some(1) && err.contains("no node serves sh.main now"), "{status:?} {err}");
+    assert!(status == Some(1) && err.contains("no node serves sh.main"), "{status:?} {err}");
     let log = cluster.deployment.log(0);
-    assert!(log.contains("a change is not in the audit log yet"), "{log}");
+    assert!(log.contains("is not in the audit log yet"), "{log}");
 
     for lost in 1..NODES {
         cluster.deployment.start(lost);

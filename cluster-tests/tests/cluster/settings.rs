@@ -61,7 +61,7 @@ async fn of_two_configurations_that_were_applied_at_two_sites_the_later_one_hold
     assert_eq!((status, out.as_str()), (Some(0), "nothing changes\n"), "{err}");
     assert!(held != first && held == one_configuration(&deployment).await);
     let log = deployment.log(0);
-    assert!(log.contains("applied at site bj holds now"), "who looks after sh is not told: {log}");
+    assert!(log.contains("applied at site bj replaces"), "who looks after sh is not told: {log}");
 
     // And at the very same time.
     let (here, there) = std::thread::scope(|scope| {

@@ -257,7 +257,7 @@ async fn a_configuration_that_cannot_be_used_is_refused_and_one_that_cannot_any_
     wait_until(PATIENCE, "the node says what it cannot use", async || {
         let answer = pair.deployment.client.get(&url).send().await.map_err(|error| error.to_string())?;
         let text = answer.text().await.map_err(|error| error.to_string())?;
-        let says = text.contains("that site bj agreed on cannot be used here") && text.contains("read_only");
+        let says = text.contains("node bj-1 cannot use the configuration") && text.contains("read_only");
         if says { Ok(()) } else { Err(text) }
     })
     .await;
@@ -266,11 +266,11 @@ async fn a_configuration_that_cannot_be_used_is_refused_and_one_that_cannot_any_
 
     let wrong = with(&config, "//root@", "//root:wrong@");
     let said = apply(&pair, wrong.path(), Some(1));
-    assert!(said.contains("node sh-1 cannot use it") && said.contains("Access denied"), "{said}");
+    assert!(said.contains("node sh-1 cannot use") && said.contains("Access denied"), "{said}");
     let port = pair.deployment.peer_port(SH);
     let moved = with(&config, &format!("peer = \"127.0.0.1:{port}\""), "peer = \"127.0.0.1:1\"");
     let said = apply(&pair, moved.path(), Some(1));
-    assert!(said.contains("is read at a node's start only"), "{said}");
+    assert!(said.contains("takes effect only when a node starts"), "{said}");
     pair.sh.execute("INSERT INTO shop.t VALUES (1)").await;
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
     let rows: Vec<u64> = pair.bj.query("SELECT COUNT(*) FROM shop.t").await;

@@ -56,7 +56,7 @@ async fn a_paused_direction_applies_nothing_until_it_is_resumed() {
     let admin = pair.deployment.admin_url(0);
     let rewind = ["channel", "rewind", "orders", "--to", "bj.main", "--since", "1-1-4", "--admin", &admin];
     let (status, _, err) = run_program(&rewind);
-    assert!(status == Some(1) && err.contains("channel orders goes both ways"), "{err}");
+    assert!(status == Some(1) && err.contains("channel orders is two-way"), "{err}");
     channel(&pair, "resume");
     wait_equal(&[&pair.sh, &pair.bj], &["shop.log"]).await;
     let calm = async || {

@@ -90,7 +90,7 @@ async fn channels_and_tokens_change_while_all_run() {
     let (status, out, err) = run_program(&apply);
     assert_eq!((status, err.as_str()), (Some(0), ""), "{out}");
     assert!(out.contains("+ admin.tokens.oncall.role = \"viewer\"") && !out.contains("sha256"), "{out}");
-    assert!(out.contains("give Prometheus one of the role viewer"), "{out}");
+    assert!(out.contains("grafana/prometheus.yml"), "{out}");
     for admin in &admin {
         let (status, _, err) = run_program(&["status", "--admin", admin]);
         assert!(status == Some(1) && err.contains("this node asks for a token"), "{err}");

@@ -129,7 +129,7 @@ async fn what_was_skipped_is_found_by_its_version_and_no_rule_undoes_the_repair(
     pair.stopped().await;
     assert_says(
         &repair(deployment, "orders --apply", 3).await,
-        &["orders from sh.main to bj.main does not run"],
+        &["orders from sh.main to bj.main is not running"],
     );
     pair.channel("skip");
     pair.state(ChannelState::Running).await;
@@ -176,7 +176,7 @@ async fn a_write_that_meets_a_repair_is_kept_and_a_site_that_is_away_ends_it() {
     pair.deployment.kill9(BJ);
     assert_says(
         &repair(&pair.deployment, "orders --right sh.main --apply", 3).await,
-        &["node bj-1 did not answer"],
+        &["node bj-1 did not respond"],
     );
 }
 

@@ -66,7 +66,7 @@ impl Payload for ArchivePart {
     }
 
     fn decode(bytes: &[u8]) -> Result<ArchivePart, String> {
-        let end = bytes.iter().position(|byte| *byte == b'\n').ok_or("it has no head")?;
+        let end = bytes.iter().position(|byte| *byte == b'\n').ok_or("it has no header")?;
         Ok(ArchivePart(PartHead::decode(&bytes[..end])?, bytes[end + 1..].to_vec()))
     }
 }
@@ -106,7 +106,7 @@ pub(super) async fn answer(kept: &KeptArchive, request: ArchiveRequest) -> Archi
     match bytes.map(read).transpose() {
         Ok(part) => ArchivePart(PartHead { serves, end, parted, order }, part.unwrap_or_default()),
         Err(error) => {
-            tracing::error!(instance = request.instance, %error, "the archive cannot be read for another node");
+            tracing::error!(instance = request.instance, %error, "the binlog archive could not be read for another node that copies it");
             ArchivePart::default()
         }
     }
@@ -143,8 +143,10 @@ async fn copy_from(kept: &KeptArchive, rpc: &Rpc, other: &Member, follows: bool)
     let keeps_up_from = end.filter(|_| !archive.is_failing());
     let request =
         ArchiveRequest { instance, node, newest: archive.written(), end: keeps_up_from, parted, follows };
-    let asked =
-        rpc.ask(other, &request).await.map_err(|error| format!("node {} gives no copy: {error}", other.name));
+    let asked = rpc
+        .ask(other, &request)
+        .await
+        .map_err(|error| format!("the archive cannot be copied from node {}: {error}", other.name));
     let ArchivePart(PartHead { serves, end: theirs, parted, order }, bytes) = asked?;
     let is_master = serves && follows;
     // Also a node that is about to serve gives way to a history that has gone on into later files.
@@ -172,9 +174,11 @@ pub(super) async fn follow(kept: &KeptArchive, rpc: &Rpc) {
         };
         let failure = match copied {
             Ok(Copied::More | Copied::All(true)) => None,
-            Ok(Copied::All(false)) => {
-                Some("no node that serves the instance gives a copy; look at weft status".to_owned())
-            }
+            Ok(Copied::All(false)) => Some(format!(
+                "the archive cannot be copied, because no reachable node serves {}. Run weft status to see \
+                 why",
+                kept.plan.instance
+            )),
             Err(why) => Some(why),
         };
         failures = if failure.is_some() { failures + 1 } else { 0 };

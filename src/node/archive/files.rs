@@ -47,7 +47,8 @@ pub(super) fn read(
     let found = archive.listing().files.iter().find(|listed| listed.file.name() == name).cloned();
     let missing = || {
         CommandError::NotFound(format!(
-            "the archive has no file {name}; weft instance binlog {instance} lists them"
+            "the binlog archive of {instance} has no file {name}. To list its files, run weft instance \
+             binlog {instance}"
         ))
     };
     let (found, (out, bytes)) = (found.ok_or_else(missing)?, mpsc::channel(2));
@@ -64,7 +65,7 @@ pub(super) fn read(
             Ok(Err(error)) => error.to_string(),
             Err(panicked) => panicked.to_string(),
         };
-        tracing::error!(instance, %error, "a binlog is not given whole");
+        tracing::error!(instance, %error, "a binlog download ended early, because the archive could not be read");
         let _ = out.send(Err(error)).await;
     };
     threads::handle().spawn(reading.boxed());

@@ -25,7 +25,13 @@ const BROKEN_FOR: Duration = Duration::from_secs(10);
 pub(super) async fn keep(kept: Arc<KeptArchive>, rpc: Rpc) {
     // What an event breaks it breaks again after a restart: replication need not end for that.
     while let Err(panicked) = caught(keep_loaded(&kept, &rpc)).await {
-        kept.complain(ArchiveTask::Filling, Some(format!("keeping it broke: {panicked}; report this")));
+        kept.complain(
+            ArchiveTask::Filling,
+            Some(format!(
+                "an internal error interrupted archiving ({panicked}). Archiving restarts automatically. \
+                 Please report this bug"
+            )),
+        );
         sleep(BROKEN_FOR).await;
     }
 }
@@ -89,7 +95,7 @@ async fn listen(kept: &KeptArchive, BinlogListener { address, accounts, .. }: &B
     let granted = std::fs::read_to_string(&path).unwrap_or_default();
     let keep_rights = move |granted: &str| {
         if let Err(error) = write_atomically(&path, granted.as_bytes()) {
-            tracing::warn!(path = %path.display(), %error, "what the accounts may read is not kept");
+            tracing::warn!(path = %path.display(), %error, "the privileges of the binlog server's accounts could not be saved");
             // What it has may be too much.
             let _ = std::fs::remove_file(&path);
         }
@@ -113,7 +119,8 @@ async fn listen(kept: &KeptArchive, BinlogListener { address, accounts, .. }: &B
             }
             Err(error) => {
                 let why = format!(
-                    "nobody can attach at {address}: {error}; free the port, or name another in binlog.listen"
+                    "the binlog server cannot listen on {address}: {error}. Free the port, or set another \
+                     address in the instance's binlog.listen"
                 );
                 kept.complain(ArchiveTask::Listening, Some(why));
                 sleep(AGAIN_AFTER).await;

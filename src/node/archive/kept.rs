@@ -83,7 +83,7 @@ impl KeptArchive {
     pub fn complain(&self, task: ArchiveTask, reason: Option<String>) {
         self.reasons.update(|reasons| match reason {
             Some(reason) if reasons.get(&task) != Some(&reason) => {
-                tracing::warn!(instance = self.plan.instance, "the archive: {reason}");
+                tracing::warn!(instance = self.plan.instance, "the binlog archive has a problem: {reason}");
                 reasons.insert(task, reason);
             }
             Some(_) => {}

@@ -31,10 +31,11 @@ enum WriteError {
     Source(#[from] SourceError),
     #[error(transparent)]
     Store(#[from] StoreError),
-    #[error("the server's dump cannot be kept: {0}")]
+    #[error("the binlog that the server sent cannot be archived: {0}")]
     Intake(#[from] IntakeError),
     #[error(
-        "the server is not archived: {0}; if capture runs, stop the site's nodes and move the archive away"
+        "the server's binlog cannot be archived: {0}. If capture is running, stop the site's nodes and move \
+         the archive directory away"
     )]
     Order(#[from] OutOfOrder),
     /// It goes on when capture does.
@@ -112,7 +113,8 @@ impl ArchiveWriter<'_> {
             }
             tracing::warn!(
                 instance = self.kept.plan.instance,
-                "the server lacks what is archived, and capture goes on with it"
+                "the server lacks transactions that are already archived. Capture has accepted the server, \
+                 so the archive now follows it too"
             );
         }
         match ends {
@@ -227,7 +229,7 @@ impl ArchiveWriter<'_> {
             tracing::warn!(
                 instance = self.kept.plan.instance,
                 file = first,
-                "the archive begins anew, behind a gap"
+                "the binlog archive has a gap, and restarts with this file"
             );
         }
         let gap = Joint::Gap { epoch, purged: binlog.purged.clone() };
@@ -284,7 +286,11 @@ impl ArchiveWriter<'_> {
 }
 
 fn stands(duty: &ArchiveDuty, server: &str) -> WriteError {
-    let lacks =
-        || format!("{server} lacks transactions that are archived; the archive goes on when capture does");
+    let lacks = || {
+        format!(
+            "server {server} lacks transactions that are already archived. The archive resumes when capture \
+             does"
+        )
+    };
     WriteError::Stands(duty.standstill.clone().unwrap_or_else(lacks))
 }

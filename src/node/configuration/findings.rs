@@ -23,7 +23,7 @@ use crate::node::neighbours::heard::{ALIVE_MAX, Heard};
 use crate::node::rpc::{NodeRequest, RequestKind};
 use crate::node::wall_clock::WallClock;
 
-const OTHER_RELEASE: &str = "its node runs another release";
+const OTHER_RELEASE: &str = "the node at its site runs a different release of Weft";
 
 /// A question about an instance as a configuration has it that does not run yet.
 #[derive(Serialize, Deserialize)]
@@ -53,7 +53,8 @@ pub async fn answer(trial: &Trial, request: CheckRequest) -> Result<Value, Strin
 }
 
 async fn look_here(new: &Deployment, name: &str, question: Option<PlanQuestion>) -> Result<Value, String> {
-    let instance = new.instances.get(name).ok_or_else(|| format!("there is no instance {name}"))?;
+    let instance =
+        new.instances.get(name).ok_or_else(|| format!("the new configuration has no instance {name}"))?;
     match question {
         Some(question) => DirectSites(new).question(name, question).await.map_err(|error| error.to_string()),
         None => {
@@ -134,11 +135,12 @@ impl Examination<'_> {
             let node = self.node_of(site).ok_or_else(|| format!("no node of site {site} is reachable"))?;
             let request =
                 CheckRequest { text: self.new.text().to_owned(), instance: instance.to_owned(), question };
-            let unanswered =
-                |error| format!("node {}, which would do that, does not answer: {error}", node.name);
+            let unanswered = |error| {
+                format!("node {}, which runs the check at site {site}, does not respond: {error}", node.name)
+            };
             self.trial.rpc.ask(&node, &request).await.map_err(unanswered)?
         };
-        timeout(self.patience, asking).await.unwrap_or_else(|_| Err("its answers take too long".to_owned()))
+        timeout(self.patience, asking).await.unwrap_or_else(|_| Err("the check timed out".to_owned()))
     }
 
     /// One that lives; of a site that is new, the first that the configuration names.
@@ -171,13 +173,13 @@ impl CheckedSites for Examination<'_> {
 }
 
 fn not_looked_at(instance: &str, what: &str) -> Finding<String> {
-    let fix = "start a node of that site, and make sure that it reaches the database";
+    let fix = format!("start a node at the site of {instance}, and make sure that it can reach the database");
     Finding::warning(NOT_CHECKED, instance, what, fix).into()
 }
 
 fn first_tokens() -> Finding<String> {
-    let what =
-        "with tokens, nodes refuse every scrape that has none, and alerts say that their sites are down";
-    let fix = "give Prometheus one of the role viewer, as grafana/prometheus.yml shows";
+    let what = "this change adds the first access tokens. Nodes will then reject Prometheus scrapes without \
+                a token, and alerts will report their sites as down";
+    let fix = "give Prometheus a token with the role viewer, as shown in grafana/prometheus.yml";
     Finding { instance: None, ..Finding::warning("first-tokens", "", what, fix) }.into()
 }

@@ -33,8 +33,9 @@ pub fn refuse_site_without_nodes(running: &str, new: &str) -> Result<(), String>
     match emptied {
         None => Ok(()),
         Some(site) => Err(format!(
-            "the new configuration removes the last node of site {site}: name another node of it first, or \
-             take sites.{site} and its channels out of the file and weft apply that (docs/guides/remove-a-site.md)"
+            "the new configuration removes the last node of site {site}. Add another node to the site \
+             first. To remove the whole site, delete sites.{site} and its channels from the file, and run \
+             weft apply (see docs/guides/remove-a-site.md)"
         )),
     }
 }

@@ -69,7 +69,8 @@ pub async fn begin(file: &Deployment, node: &Node, group: &Group) -> Result<Begi
                 tracing::warn!(
                     differences = changes.len(),
                     first,
-                    "{} is not what the site runs, and the site rules: weft apply changes that",
+                    "{} differs from the configuration that the site is running, so the node uses the \
+                     site's configuration. To use the file, run weft apply",
                     file.file.display()
                 );
             }
@@ -122,16 +123,18 @@ pub async fn give_way(group: &Group, node: &str) -> Infallible {
 }
 
 /// Why a node cannot do what its site agreed on.
-pub fn unusable(site: &str, error: &NodeError) -> String {
+pub fn unusable(Node { id, site, .. }: &Node, error: &NodeError) -> String {
     let cause = match error {
-        NodeError::Buffer(_) | NodeError::Store(_) => return format!("{error}; this is tried again"),
+        NodeError::Buffer(_) | NodeError::Store(_) => {
+            return format!("{error}. Node {id} retries automatically");
+        }
         // Not the file that it names: that is the node's own, and may say something else.
         NodeError::Config(ConfigError { problem, .. }) => problem.to_string(),
         error => error.to_string(),
     };
     format!(
-        "the configuration that site {site} agreed on cannot be used here: {cause}; this is tried again, and weft apply \
-         changes the configuration"
+        "node {id} cannot use the configuration of site {site}: {cause}. The node retries automatically. To \
+         change the configuration, run weft apply"
     )
 }
 
@@ -155,8 +158,8 @@ impl NodeRequest for ProposedConfiguration {
     const KIND: RequestKind = RequestKind::Settings;
     type Answer = Result<Option<String>, String>;
 
-    fn not_understood(_: &str, cause: String) -> Option<Self::Answer> {
-        Some(Err(format!("it is not understood: {cause}; run the same release on all nodes")))
+    fn not_understood(refusal: String) -> Option<Self::Answer> {
+        Some(Err(refusal))
     }
 }
 
@@ -243,14 +246,16 @@ impl ClusterSettings {
         let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
         let says = |site: &str, node: &str, reason: Option<&String>| match reason {
             // One that was removed and is named again has yet to ask whether it belongs to its site.
-            Some(reason) => (format!("says: {reason}"), *reason != removed_line(site, node)),
-            None => ("does not run it yet".to_owned(), false),
+            Some(reason) => (format!("reports: {reason}"), *reason != removed_line(site, node)),
+            None => ("has not loaded the new configuration yet".to_owned(), false),
         };
         let late = |id: String| {
             let site = runtime.neighbours.site_of(&id).filter(|site| !missed_by(site))?;
             let report = heard.get(&id).filter(|(_, at)| at.elapsed() < ALIVE_MAX);
             let (why, is_hindered) = match report.and_then(|(report, _)| report.nodes.first()) {
-                None => ("does not answer, and goes over to it when it is back".to_owned(), true),
+                None => {
+                    ("does not respond, and will load the new configuration when it is back".to_owned(), true)
+                }
                 Some(node) if node.config.as_ref() == Some(&wanted) => return None,
                 Some(node) => says(&site, &id, node.reason.as_ref()),
             };
@@ -296,7 +301,7 @@ impl ClusterSettings {
             .into_iter()
             .map(|(name, peer)| self.tell_node(Member { name, peer, zone: String::new() }, &proposed))
             .collect();
-        let mut last = "it has no nodes".to_owned();
+        let mut last = "the site has no nodes".to_owned();
         while let Some(answer) = answers.next().await {
             match answer {
                 Ok(kept) => return Ok(kept),
@@ -333,7 +338,8 @@ impl ClusterSettings {
                     tracing::warn!(
                         differences,
                         first,
-                        "the configuration that was applied at site {site} holds now"
+                        "the configuration that was applied at site {site} replaces this site's \
+                         configuration"
                     );
                 }
             }
@@ -365,9 +371,9 @@ fn refuse_overruled(held: &Configured, published: &Published) -> Result<(), Comm
     if !held.overrules(published) {
         return Ok(());
     }
-    let by = held.edition.as_ref().map_or("another site", |edition| &edition.site);
+    let by = held.edition.as_ref().map_or("(unknown)", |edition| &edition.site);
     Err(CommandError::Conflict(format!(
-        "somebody applied another configuration at site {by} at the same time, and that one holds at all sites: look at \
-         the difference with weft apply --dry-run, and apply again what is still wanted"
+        "another configuration was applied at site {by} at the same time, and all sites use that one. Run \
+         weft apply --dry-run to see the differences, and apply again the changes that you still need"
     )))
 }

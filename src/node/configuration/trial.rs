@@ -45,8 +45,8 @@ impl NodeRequest for TrialRequest {
     const KIND: RequestKind = RequestKind::Trials;
     type Answer = Option<String>;
 
-    fn not_understood(_: &str, cause: String) -> Option<Self::Answer> {
-        Some(Some(cause))
+    fn not_understood(refusal: String) -> Option<Self::Answer> {
+        Some(Some(refusal))
     }
 }
 
@@ -65,7 +65,7 @@ impl Trial {
         let others = asked.into_iter().map(async |(name, peer)| {
             let to = Member { name, peer, zone: String::new() };
             let refusal = self.rpc.ask(&to, &request).await.ok()??;
-            Some(format!("node {} cannot use it: {refusal}", to.name))
+            Some(format!("node {} cannot use the new configuration: {refusal}", to.name))
         });
         let (own, others) = tokio::join!(self.look(new.text()), join_all(others));
         own.map_or(Ok(()), Err)?;
@@ -90,13 +90,13 @@ impl Trial {
         let new = match spawn_blocking(move || Deployment::parse(&reading.0, &reading.1)).await {
             Ok(Ok(new)) => new,
             Ok(Err(problem)) => return Some(problem.to_string()),
-            Err(error) => return Some(format!("it cannot be judged: {error}")),
+            Err(error) => return Some(format!("the configuration could not be validated: {error}")),
         };
         let present = self.current.get().neighbours.deployment.clone();
         if let Some(key) = present.changes_start(&new, &self.node.id, &self.file) {
             return Some(format!(
-                "config key {key} is read at a node's start only: write it into the file of node {}, restart it, then \
-                 apply",
+                "config key {key} takes effect only when a node starts. Change it in the file of node {}, \
+                 restart that node, and then run weft apply",
                 self.node.id
             ));
         }

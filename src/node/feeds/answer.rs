@@ -190,8 +190,10 @@ impl Answer {
         let from = match self.from.take() {
             Some(from) => from,
             None if self.is_midway() => {
-                return Err(FeedErrorKind::Unavailable
-                    .error("the transaction was cut, and comes again whole; ask again"));
+                return Err(FeedErrorKind::Unavailable.error(
+                    "the response was interrupted in the middle of a transaction. Repeat the request to \
+                     receive the whole transaction again",
+                ));
             }
             None => match self.open_here().await {
                 Err(error) if error.kind == FeedErrorKind::Elsewhere => {

@@ -84,7 +84,8 @@ impl FeedBoards {
     pub fn seat(self: &Arc<Self>, request: FeedRequest, since: Micros) -> Result<ReaderSeat, FeedError> {
         let mut all = self.lock();
         if all.readers.len() >= READERS_MAX {
-            let detail = format!("this node has {READERS_MAX} readers already; ask another one");
+            let detail =
+                format!("this node already has the maximum of {READERS_MAX} feed readers. Try another node");
             return Err(FeedErrorKind::Unavailable.error(detail));
         }
         all.began += 1;

@@ -121,7 +121,11 @@ impl TableReader {
         let (mut session, permit) = match self.session.take() {
             Some(session) => session,
             None => {
-                let busy = |_| CopyError::Interrupted(format!("{SESSIONS_MAX} readers are copying already"));
+                let busy = |_| {
+                    CopyError::Interrupted(format!(
+                        "the node already has the maximum of {SESSIONS_MAX} readers that copy existing rows"
+                    ))
+                };
                 let permit = SESSIONS.try_acquire().map_err(busy)?;
                 (TableSession::open(self.servers.primary().endpoint, &self.args.instance).await?, permit)
             }
@@ -133,7 +137,7 @@ impl TableReader {
 }
 
 fn not_captured() -> CopyError {
-    CopyError::Interrupted("its binlog is not read up to now".to_owned())
+    CopyError::Interrupted("capture has not reached the end of the binlog yet".to_owned())
 }
 
 impl ExistingRows for TableReader {
@@ -147,7 +151,7 @@ impl ExistingRows for TableReader {
             if is_altered {
                 (self.tables, self.reading) = (None, None);
             }
-            let silent = |_| Err(CopyError::Interrupted("it does not answer".to_owned()).into());
+            let silent = |_| Err(CopyError::Interrupted("the database does not respond".to_owned()).into());
             let read = timeout(SILENCE_MAX, self.read_in_session(view, cursor)).await.unwrap_or_else(silent);
             read.map_err(|error| match error {
                 NotRead::Obstacle(table, why) => FeedErrorKind::Unreadable
@@ -157,8 +161,9 @@ impl ExistingRows for TableReader {
                         ..at.clone()
                     }),
                 NotRead::Failed(error) => {
-                    tracing::warn!(feed = view.name, instance = view.instance, %error, "existing rows cannot be read");
-                    let detail = format!("the rows of {} cannot be read now: the node's log says why", view.instance);
+                    tracing::warn!(feed = view.name, instance = view.instance, %error, "a feed cannot read the existing rows of its tables");
+                    let detail = format!("the existing rows of {} cannot be read at the moment. Try again, \
+                                          or see the node's log for the cause", view.instance);
                     FeedErrorKind::Unavailable.error(detail)
                 }
             })

@@ -44,7 +44,7 @@ pub(super) async fn require_traceable(
     };
     let Ok(Ok(inspection)) = timeout(SILENCE_MAX, inspect).await else {
         let detail = format!(
-            "{instance} does not answer, so the masked and filtered tables cannot be checked. Ask again"
+            "{instance} does not respond, so the masked and filtered tables cannot be checked. Try again"
         );
         return Err(FeedErrorKind::Unavailable.error(detail));
     };

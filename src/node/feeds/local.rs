@@ -23,7 +23,8 @@ pub(super) struct LocalReader {
 pub(super) fn known<'a>(runtime: &'a Runtime, name: &str) -> Result<&'a Feed, FeedError> {
     let feed = runtime.neighbours.deployment.feeds.get(name);
     feed.ok_or_else(|| match runtime.is_open {
-        true => FeedErrorKind::NoSuchFeed.error(format!("there is no feed {name}; look at weft feed list")),
+        true => FeedErrorKind::NoSuchFeed
+            .error(format!("there is no feed {name}. To list the feeds, run weft feed list")),
         false => reconfigured(),
     })
 }
@@ -36,7 +37,7 @@ pub(super) fn capture<'a>(runtime: &'a Runtime, feed: &Feed) -> Option<&'a Arc<R
 
 pub(super) fn reconfigured() -> FeedError {
     FeedErrorKind::Elsewhere
-        .error("this node ends, or goes over to another configuration; ask again, or another node")
+        .error("this node is shutting down or loading a new configuration. Try again, or try another node")
 }
 
 pub(super) async fn open(

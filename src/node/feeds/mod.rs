@@ -92,7 +92,10 @@ impl Feeds for NodeFeeds {
         let (begun, has_begun) = oneshot::channel();
         let answer = Answer::new(request, self.current.clone(), self.relays.clone(), self.boards.clone());
         threads::handle().spawn(answer.run(begun).boxed());
-        let broke = |_| Err(FeedErrorKind::Unavailable.error("the answer broke off; look at the node's log"));
+        let broke = |_| {
+            Err(FeedErrorKind::Unavailable
+                .error("the request failed because of an internal error. See the node's log for the cause"))
+        };
         has_begun.map(move |begun| begun.unwrap_or_else(broke)).boxed()
     }
 

@@ -28,6 +28,7 @@ const NEXT_WITHIN: Duration = Duration::from_secs(2);
 const SILENCE_MAX: Duration = Duration::from_secs(8);
 /// A reader that nobody asks for so long is closed.
 const IDLE_MAX: Duration = Duration::from_secs(30);
+const READER_CLOSED: &str = "the node that serves the feed's instance has closed this reader";
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct RelayRequest {
@@ -53,7 +54,7 @@ impl Payload for RelayedPart {
     }
 
     fn decode(bytes: &[u8]) -> Result<RelayedPart, String> {
-        let end = bytes.iter().position(|byte| *byte == b'\n').ok_or("it has no head")?;
+        let end = bytes.iter().position(|byte| *byte == b'\n').ok_or("it has no header")?;
         let part = |(reached, records)| FeedPart {
             output: FeedOutput { bytes: bytes[end + 1..].to_vec(), records, lines: None },
             reached,
@@ -84,8 +85,7 @@ fn lock(open: &OpenRelays) -> MutexGuard<'_, HashMap<u64, (u64, RelayedParts)>> 
 }
 
 fn broken(why: &str) -> FeedError {
-    FeedErrorKind::Elsewhere
-        .error(format!("the node that serves the feed's instance {why}; ask again, or another node"))
+    FeedErrorKind::Elsewhere.error(format!("{why}. Try again, or try another node"))
 }
 
 impl Relays {
@@ -98,15 +98,17 @@ impl Relays {
         let known =
             lock(&self.open).remove(&reader).filter(|(next, _)| *next == turn).map(|(_, parts)| parts);
         let Some(mut parts) = opens.map(|request| self.begin(reader, request)).or(known) else {
-            return RelayedPart(Err(broken("has closed the reader")));
+            return RelayedPart(Err(broken(READER_CLOSED)));
         };
         let part = match timeout(NEXT_WITHIN, parts.recv()).await {
             Ok(Some(Ok(part))) if part.output.bytes.len() + (64 << 10) > CALL_BYTES_MAX as usize => {
-                Err(FeedErrorKind::Unavailable
-                    .error("a line has over 64 MiB; ask the node that serves the instance"))
+                Err(FeedErrorKind::Unavailable.error(
+                    "a line of the feed is larger than 64 MiB, which is too large to pass between nodes. \
+                     Read from the node that serves the instance, which weft feed list shows",
+                ))
             }
             Ok(Some(part)) => part.map(Some),
-            Ok(None) => Err(broken("has closed the reader")),
+            Ok(None) => Err(broken(READER_CLOSED)),
             Err(_) => Ok(None),
         };
         if part.is_ok() {
@@ -150,7 +152,10 @@ impl Relays {
         if runtime.serves(instance) {
             return Ok(None);
         }
-        let node = runtime.neighbours.toward(instance).ok_or_else(|| broken("is not heard of"))?;
+        let node = runtime
+            .neighbours
+            .toward(instance)
+            .ok_or_else(|| broken(&format!("no reachable node serves {instance}")))?;
         Ok(Some(RelayedReader {
             rpc: self.rpc.clone(),
             node,
@@ -178,7 +183,12 @@ impl RelayedReader {
                 Ok(Ok(RelayedPart(Ok(None)))) => {}
                 Ok(Ok(RelayedPart(Ok(Some(part))))) => return Ok(part),
                 Ok(Ok(RelayedPart(Err(error)))) => return Err(error),
-                Ok(Err(_)) | Err(_) => return Err(broken("does not answer")),
+                Ok(Err(_)) | Err(_) => {
+                    let node = &self.node.name;
+                    return Err(broken(&format!(
+                        "the feed is read through node {node}, which does not respond"
+                    )));
+                }
             }
         }
     }

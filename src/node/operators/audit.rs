@@ -49,18 +49,22 @@ impl AuditLog {
         let missed = match timeout(NOTED_WITHIN, self.keep(record.clone())).await {
             Ok(Ok(())) => return,
             Ok(Err(error)) => error,
-            Err(_) => format!("site {} has not agreed in time", self.site),
+            Err(_) => format!(
+                "the nodes of site {} did not confirm the entry in time. Check that a majority of them is \
+                 running",
+                self.site
+            ),
         };
         self.keep_late(record.clone());
         let Record { who, action, subject, detail, outcome, .. } = record;
-        let outcome = outcome.as_deref().unwrap_or("under way");
+        let outcome = outcome.as_deref().unwrap_or("in progress");
         tracing::warn!(
             who,
             action,
             subject,
             detail,
             outcome,
-            "a change is not in the audit log yet: {missed}"
+            "an operator's action is not in the audit log yet: {missed}"
         );
     }
 

@@ -15,7 +15,7 @@ use weft_core::tables::TableName;
 use crate::admin::CommandError;
 use crate::admin::conflicts::{Conflict, ConflictList, ConflictQuery, ConflictSide, Conflicts};
 use crate::config::Deployment;
-use crate::node::peers::forward::{self, InstanceRouter, other_release, refused};
+use crate::node::peers::forward::{self, InstanceRouter, not_open, other_release, refused};
 use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
 use weft_mysql::apply::docket::ServerDocket;
@@ -114,8 +114,7 @@ pub async fn keep_counting(runtime: &Runtime, post: &Post) {
 }
 
 fn docket(runtime: &Runtime, instance: &str) -> Result<ServerDocket, CommandError> {
-    let servers =
-        runtime.servers.get(instance).ok_or_else(|| refused(format!("{instance} is not open here")))?;
+    let servers = runtime.servers.get(instance).ok_or_else(|| not_open(runtime, instance))?;
     Ok(ServerDocket::new(servers.clone(), instance))
 }
 
@@ -226,13 +225,14 @@ fn shown(deployment: &Deployment, instance: &str, one: ConflictEntry) -> Conflic
 async fn write_other(runtime: &Runtime, instance: &str, id: u64) -> Result<(), CommandError> {
     let post = runtime.posts.iter().find(|post| post.instance == instance);
     let Some(captured) = post.and_then(|post| post.captured.as_ref()) else {
-        let why =
-            "its changes go nowhere, so that nobody knows which row is newer; change the row there yourself";
-        return Err(refused(format!("{instance}: {why}")));
+        return Err(refused(format!(
+            "conflict {id} cannot be replayed. No channel reads from {instance}, so Weft does not know \
+             which row is newer. Change the row at {instance} by hand"
+        )));
     };
     let docket = docket(runtime, instance)?.with_history(TargetHistory::of(captured.args.buffer.clone()));
     let done = replay(&docket, &captured.args.ledger, id).await;
-    done.map_err(|error| refused(format!("conflict {id} of {instance}: {error}")))?;
-    tracing::info!(instance, conflict = id, "an operator had the other row written");
+    done.map_err(|error| refused(format!("conflict {id} at {instance} cannot be replayed: {error}")))?;
+    tracing::info!(instance, conflict = id, "an operator restored the row that lost a conflict");
     Ok(())
 }

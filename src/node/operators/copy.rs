@@ -103,7 +103,7 @@ impl NodeCopies {
             let known: Vec<String> =
                 deployment.directions().map(|(of, one)| format!("{} --to {}", of.name, one.to)).collect();
             CommandError::NotFound(format!(
-                "no channel {} leads to {}; there are {}",
+                "there is no channel {} with the target {}. Choose one of these: {}",
                 order.channel,
                 order.to,
                 known.join(", ")
@@ -126,7 +126,7 @@ impl NodeCopies {
             return Ok(shown);
         }
         if let Some((table, why)) = shown.iter().find_map(|one| Some((&one.table, one.refused.as_ref()?))) {
-            return Err(refused(format!("nothing is copied, as {table} cannot be: {why}")));
+            return Err(refused(format!("no copy was started, because {table} cannot be copied: {why}")));
         }
         let jobs = planned.into_iter().map(|planned| planned.job).collect();
         self.sites().ask_direction::<()>(&route.name(), DirectionRequest::Order(jobs)).await?;
@@ -153,7 +153,7 @@ impl NodeCopies {
             changed += self.sites().ask_direction::<usize>(&direction, request.clone()).await?;
         }
         match changed {
-            0 => Err(CommandError::NotFound(format!("{none}; look at weft copy list"))),
+            0 => Err(CommandError::NotFound(format!("{none}. To list the copies, run weft copy list"))),
             _ => Ok(()),
         }
     }
@@ -164,7 +164,9 @@ impl NodeCopies {
             match tokio::time::timeout(LISTED_WITHIN, self.sites().ask(instance, CopyRequest::List)).await {
                 Ok(Ok(copies)) => return copies,
                 Ok(Err(error)) => error.to_string(),
-                Err(_) => format!("no node answers for {instance}; look at weft status"),
+                Err(_) => format!(
+                    "the node that serves {instance} did not respond in time. Check its site in weft status"
+                ),
             };
         let unknown = |DirectionName { channel, from, to }| DirectionCopy {
             channel,
@@ -198,7 +200,7 @@ impl Copies for NodeCopies {
 
     fn stop(&self, choice: CopyChoice) -> BoxFuture<'_, Result<(), CommandError>> {
         let request = DirectionRequest::Stop(choice.table.clone());
-        async move { self.change(&choice, request, "no such copy is under way").await }.boxed()
+        async move { self.change(&choice, request, "no such copy is in progress").await }.boxed()
     }
 
     fn approve(

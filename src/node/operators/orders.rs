@@ -52,10 +52,8 @@ impl NodeRequest for ForwardedCommand {
     const KIND: RequestKind = RequestKind::Orders;
     type Answer = Result<(), CommandError>;
 
-    fn not_understood(node: &str, cause: String) -> Option<Self::Answer> {
-        Some(Err(CommandError::Conflict(format!(
-            "node {node} does not understand the command: {cause}; run the same release on all nodes"
-        ))))
+    fn not_understood(refusal: String) -> Option<Self::Answer> {
+        Some(Err(CommandError::Conflict(refusal)))
     }
 }
 
@@ -91,8 +89,10 @@ impl Orders {
             }
             // What a person has seen at another node is known here a moment later.
             if began.elapsed() >= TOLD_WITHIN {
-                let line = "is not stopped at a change: there is nothing to skip; look at weft status";
-                return Err(CommandError::Conflict(format!("channel {channel} to {to} {line}")));
+                return Err(CommandError::Conflict(format!(
+                    "channel {channel} to {to} is not stopped at a change, so there is nothing to skip. \
+                     Check its state in weft status"
+                )));
             }
             sleep(LOOK_EVERY).await;
         }
@@ -125,12 +125,13 @@ impl Orders {
             meant.iter().copied().filter(|to| deployment.instances[*to].site == self.site).collect();
         match if here.is_empty() { meant.as_slice() } else { here.as_slice() } {
             [] => Err(CommandError::NotFound(format!(
-                "there is no channel {} with such a direction; weft status lists them",
-                command.channel
+                "there is no channel {}{}. To list the channels and their directions, run weft status",
+                command.channel,
+                named.map(|to| format!(" with the target {to}")).unwrap_or_default()
             ))),
             [one] => Ok((*one).to_owned()),
             several => Err(CommandError::Conflict(format!(
-                "channel {} has several directions; name one with --to: {}",
+                "channel {} has several directions. Choose a target with --to: {}",
                 command.channel,
                 several.join(", ")
             ))),
@@ -147,21 +148,25 @@ impl Orders {
             return self.carry_out(post, &command).await;
         }
         let nobody = |why: &str| {
-            Err(CommandError::Conflict(format!("no node serves {to} now: {why}; repeat the command later")))
+            Err(CommandError::Conflict(format!(
+                "no node serves {to} at the moment: {why}. Repeat the command later"
+            )))
         };
         if hops >= HOPS_MAX {
-            return nobody("it is being handed over");
+            return nobody("it is moving to another node");
         }
         let Some(next) = self.current.get().neighbours.toward(&to) else {
-            return nobody("none of its site is heard of");
+            return nobody("no node of its site is reachable");
         };
         match self.rpc.ask(&next, &ForwardedCommand { command, hops: hops + 1 }).await {
             Ok(done) => done,
-            Err(RpcError::Unreadable { .. }) => nobody("its node answers something else"),
-            Err(RpcError::Call(CallError::Unheard(cause))) => nobody(&format!("node {}: {cause}", next.name)),
+            Err(error @ RpcError::Unreadable { .. }) => Err(CommandError::Conflict(error.to_string())),
+            Err(RpcError::Call(CallError::Unheard(cause))) => {
+                nobody(&format!("node {} is unreachable ({cause})", next.name))
+            }
             Err(RpcError::Call(CallError::Unanswered(error))) => Err(CommandError::Conflict(format!(
-                "node {} did not say what became of the command: {error}; it may have been carried out: look at weft \
-                 status before you repeat it",
+                "node {} did not confirm the command ({error}), but it may have been carried out. Check \
+                 weft status before you repeat it",
                 next.name
             ))),
         }
@@ -172,19 +177,15 @@ impl Orders {
         let scn = command.scn.as_ref().map(|text| text.parse::<Scn>()).transpose();
         let scn = scn.map_err(|error| refused(&error))?;
         let meant = post.directions.iter().filter(|direction| direction.channel == command.channel);
-        let since = || refused(&"it does not say since when");
+        let required = |what: &str| scn.ok_or_else(|| refused(&format!("the command lacks the SCN {what}")));
         let verb = match command.verb {
             ChannelVerb::Pause => Command::Pause,
             ChannelVerb::Resume => Command::Resume(scn),
-            ChannelVerb::Skip => Command::Skip(scn.ok_or_else(|| refused(&"it does not say which change"))?),
-            ChannelVerb::SkipStatements => {
-                Command::SkipStatements(scn.ok_or_else(|| refused(&"it does not say up to where"))?)
-            }
-            ChannelVerb::Rewind => Command::Rewind(scn.ok_or_else(since)?),
-            ChannelVerb::MayRewind => Command::MayRewind(scn.ok_or_else(since)?),
-            ChannelVerb::RunUntil => {
-                Command::RunUntil(scn.ok_or_else(|| refused(&"it does not say until when"))?)
-            }
+            ChannelVerb::Skip => Command::Skip(required("of the change to skip")?),
+            ChannelVerb::SkipStatements => Command::SkipStatements(required("up to which to skip")?),
+            ChannelVerb::Rewind => Command::Rewind(required("to rewind to")?),
+            ChannelVerb::MayRewind => Command::MayRewind(required("to rewind to")?),
+            ChannelVerb::RunUntil => Command::RunUntil(required("at which to pause")?),
             ChannelVerb::PassHeld => Command::WayOut(command.held.unwrap_or_default(), WayOut::Pass),
             ChannelVerb::SkipHeld => Command::WayOut(command.held.unwrap_or_default(), WayOut::Skip),
         };
@@ -215,7 +216,11 @@ impl Orders {
                 direction.heed(&state);
                 Ok(())
             }
-            _ => Err(failed(&"the site agreed, but this node does not hear of it; look at weft status")),
+            _ => Err(failed(&format!(
+                "site {} accepted the command, but the node that serves {} has not received the \
+                 confirmation. Check the channel's state in weft status",
+                self.site, direction.to
+            ))),
         }
     }
 }

@@ -118,9 +118,11 @@ impl Repairs for NodeRepairs {
         let mut runs = self.lock();
         let last = runs.front().map(|last| last.run.get());
         if let Some(RepairRun { id, order, state: RepairState::Running, .. }) = &last {
-            let what = format!("this node repairs {} now", order.channel);
             return Err(CommandError::Conflict(format!(
-                "{what}; wait for its end, or DELETE /v1/repairs/{id}"
+                "node {} is already repairing channel {}. Wait until that repair has finished, or stop it \
+                 with DELETE /v1/repairs/{id}",
+                self.sites.router.current.get().neighbours.own,
+                order.channel
             )));
         }
         let id = last.map_or(1, |last| last.id + 1);
@@ -164,7 +166,7 @@ impl Repairs for NodeRepairs {
         let runs = self.lock();
         let kept = runs.iter().find(|kept| kept.run.get().id == id).ok_or_else(|| no_such_repair(id))?;
         if kept.run.get().state != RepairState::Running {
-            return Err(CommandError::Conflict(format!("repair {id} has ended already")));
+            return Err(CommandError::Conflict(format!("repair {id} has already ended")));
         }
         kept.task.abort();
         kept.run.update(|run| (run.state, run.ended_ms) = (RepairState::Stopped, Some(now_ms())));
@@ -175,9 +177,10 @@ impl Repairs for NodeRepairs {
 fn require_known(deployment: &Deployment, order: &RepairOrder) -> Result<(), CommandError> {
     let among = |kind: &str, name: &str, all: Vec<&str>| match all.contains(&name) {
         true => Ok(()),
-        false => {
-            Err(CommandError::NotFound(format!("there is no {kind} {name}; there are {}", all.join(", "))))
-        }
+        false => Err(CommandError::NotFound(format!(
+            "there is no {kind} {name}. Choose one of these: {}",
+            all.join(", ")
+        ))),
     };
     among("channel", &order.channel, deployment.channels.keys().map(String::as_str).collect())?;
     order.right.iter().try_for_each(|right| {
@@ -197,7 +200,11 @@ async fn work(
     let repair = Repair { deployment: &deployment, sites: &*sites, order: &order, who: &who, found: &found };
     let problem = match std::panic::AssertUnwindSafe(repair.run()).catch_unwind().await {
         Ok(ended) => ended.err().map(|error| error.to_string()),
-        Err(_) => Some("the repair broke on this node; report what its log says".to_owned()),
+        Err(_) => Some(
+            "the repair failed because of an internal error. Please report this bug, and include the node's \
+             log"
+            .to_owned(),
+        ),
     };
     let tables = found.get();
     let (state, repaired) =

@@ -14,7 +14,7 @@ use weft_mysql::apply::table_session::TableSession;
 use weft_mysql::apply::table_session::restate::RepairRecord;
 
 use crate::admin::CommandError;
-use crate::node::peers::forward::{InstanceRequest, refused};
+use crate::node::peers::forward::{InstanceRequest, capture_is_behind, refused};
 use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
 use crate::repair::sites::{RepairAnswer, RepairRequest, RestatedGroup, StoredRow};
@@ -40,7 +40,7 @@ impl InstanceRequest for RepairRequest {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(TargetError::Refused(why))) => Ok(RepairAnswer::Unfit(why)),
             Ok(Err(error)) => Err(refused(error.to_string())),
-            Err(_) => Err(refused(format!("{instance} does not answer"))),
+            Err(_) => Err(refused(format!("{instance} does not respond"))),
         }
     }
 }
@@ -122,16 +122,16 @@ fn watermark(
     let state = match direction.map(|direction| direction.board.get()) {
         Some(status) if table.is_some_and(|table| status.holds(table)) => {
             return Err(TargetError::Refused(format!(
-                "it is held on its way to {}; see weft held list",
+                "changes to the table are held at {}. To see why, run weft held list",
                 post.instance
             )));
         }
         Some(status) if unless_copying && is_copying && status.phase.runs() => "is copying existing rows",
         Some(status) if status.phase.runs() => return Ok(RepairAnswer::Scn(status.watermark)),
-        Some(status) if status.phase == Phase::Paused => "is paused; resume it",
-        _ => "does not run; look at weft status",
+        Some(status) if status.phase == Phase::Paused => "is paused. Resume it with weft channel resume",
+        _ => "is not running. Run weft status to see why",
     };
-    Err(TargetError::Unreachable(format!("{channel} from {from} to {} {state}", post.instance)))
+    Err(TargetError::Unreachable(format!("channel {channel} from {from} to {} {state}", post.instance)))
 }
 
 pub(super) async fn open(runtime: &Runtime, post: &Post) -> Result<TableSession, TargetError> {
@@ -153,10 +153,7 @@ async fn fence(session: &mut TableSession, capture: &ReplicatorArgs) -> Result<(
     let (server_id, position) = session.position().await?;
     match capture.ledger.passed(server_id, position, FENCE_TIMEOUT).await {
         true => Ok(()),
-        false => Err(TargetError::Unreachable(format!(
-            "the binlog of {} is not read up to now; look at weft status",
-            capture.instance
-        ))),
+        false => Err(TargetError::Unreachable(capture_is_behind(&capture.instance))),
     }
 }
 

@@ -22,21 +22,29 @@ pub async fn settle(
     let name = &command.channel;
     let mut directions = runtime.neighbours.deployment.directions();
     let found = directions.find(|(channel, direction)| channel.name == *name && direction.to == to);
-    let (channel, direction) = found.ok_or_else(|| refused(format!("channel {name} does not go to {to}")))?;
+    let (channel, direction) =
+        found.ok_or_else(|| refused(format!("channel {name} has no direction to {to}")))?;
     if channel.is_two_way() {
         return Err(refused(format!(
-            "channel {name} goes both ways, so {to} knows the newest version of every row and skips what it had: \
-             going back changes nothing; weft verify names rows that differ"
+            "channel {name} is two-way, so a rewind would change nothing: {to} knows the newest version of \
+             every row, and skips changes that it has already received. To find rows that differ, run weft \
+             verify"
         )));
     }
     if channel.transforms(direction).list.iter().any(|transform| transform.condition.is_some()) {
         return Err(refused(format!(
-            "channel {name} takes only some rows of a table (where), and nobody knows any more which of them left \
-             since; copy the table again"
+            "channel {name} cannot be rewound, because a transform filters rows with `where`, and Weft no \
+             longer knows which rows have stopped matching the filter. Copy the table again with weft copy \
+             start"
         )));
     }
     let since = command.since.clone();
-    let since = since.ok_or_else(|| refused("since when? Name an SCN or a time with since".to_owned()))?;
+    let since = since.ok_or_else(|| {
+        refused(
+            "a rewind needs a starting point. Give an SCN or a time with --since (over HTTP: since)"
+                .to_owned(),
+        )
+    })?;
     let scn = instances.begin_again(&direction.from, name, since).await?;
     Ok(ChannelCommand { to: Some(to), scn: Some(scn), since: None, ..command })
 }
@@ -53,7 +61,7 @@ pub async fn settle_end(
     let mut directions = runtime.neighbours.deployment.directions();
     let found = directions.find(|(channel, direction)| channel.name == command.channel && direction.to == to);
     let (_, direction) =
-        found.ok_or_else(|| refused(format!("channel {} does not go to {to}", command.channel)))?;
+        found.ok_or_else(|| refused(format!("channel {} has no direction to {to}", command.channel)))?;
     let before = instances.end_of(&direction.from, command.since.as_deref().unwrap_or_default()).await?;
     Ok(ChannelCommand { to: Some(to), scn: Some(before.to_string()), since: None, ..command })
 }

@@ -21,8 +21,8 @@ impl NodeRequest for NodeCommand {
     const KIND: RequestKind = RequestKind::Seats;
     type Answer = Result<(), CommandError>;
 
-    fn not_understood(_: &str, cause: String) -> Option<Self::Answer> {
-        Some(Err(CommandError::Conflict(format!("it is not understood: {cause}"))))
+    fn not_understood(refusal: String) -> Option<Self::Answer> {
+        Some(Err(CommandError::Conflict(refusal)))
     }
 }
 
@@ -32,7 +32,7 @@ impl Seats {
     pub async fn take(&self, command: NodeCommand) -> Result<(), CommandError> {
         let neighbours = self.current.get().neighbours.clone();
         let Some(site) = neighbours.site_of(&command.node) else {
-            let line = format!("there is no node {}; weft status lists them", command.node);
+            let line = format!("there is no node {}. To list the nodes, run weft status", command.node);
             return Err(CommandError::NotFound(line));
         };
         if site == self.site {
@@ -48,7 +48,7 @@ impl Seats {
             }
         }
         Err(CommandError::Conflict(format!(
-            "no node of site {site} answers; repeat the command at one of them"
+            "no node of site {site} responds. Send the command directly to one of its nodes with --admin"
         )))
     }
 
@@ -62,7 +62,8 @@ impl Seats {
                 if !members.iter().any(|other| other.name != node && !state.leaves(&other.name)) {
                     let site = &self.site;
                     return Err(refused(&format!(
-                        "no other node of site {site} could serve what {node} serves"
+                        "node {node} cannot be drained, because no other node of site {site} could take \
+                         over its work"
                     )));
                 }
                 SiteCommand::SetAside { node }

@@ -23,7 +23,11 @@ pub fn settle(
     let from = found.map(|(_, direction)| direction.from.clone()).unwrap_or_default();
     let newest =
         sources.into_iter().filter(|source| source.instance == from).filter_map(|source| source.scn).max();
-    let scn = newest
-        .ok_or_else(|| refused(format!("no node says how far {from} has come; look at weft status")))?;
+    let scn = newest.ok_or_else(|| {
+        refused(format!(
+            "no node reports the current position of {from}, so Weft cannot tell which statements to skip. \
+             Check its site in weft status"
+        ))
+    })?;
     Ok(ChannelCommand { to: Some(to), scn: Some(scn), ..command })
 }

@@ -86,7 +86,10 @@ impl Comparisons {
 fn channel_named<'a>(deployment: &'a Deployment, channel: &str) -> Result<&'a Channel, CommandError> {
     deployment.channels.get(channel).ok_or_else(|| {
         let names: Vec<&str> = deployment.channels.keys().map(String::as_str).collect();
-        CommandError::NotFound(format!("there is no channel {channel}; there are {}", names.join(", ")))
+        CommandError::NotFound(format!(
+            "there is no channel {channel}. Choose one of these: {}",
+            names.join(", ")
+        ))
     })
 }
 
@@ -96,8 +99,13 @@ impl Verifications for Comparisons {
         let compared = Arc::new(channel_named(&deployment, channel)?.clone());
         let mut runs = lock(&self.runs);
         if let Some((run, _)) = runs.iter().find(|(run, _)| run.state == RunState::Running) {
-            let what = format!("this node compares {} now (run {})", run.channel, run.id);
-            return Err(CommandError::Conflict(format!("{what}; wait for its end, or stop it")));
+            return Err(CommandError::Conflict(format!(
+                "node {} is already comparing channel {} (run {}). Wait until that comparison has finished, \
+                 or stop it",
+                self.current.get().neighbours.own,
+                run.channel,
+                run.id
+            )));
         }
         let id = runs.front().map_or(1, |(last, _)| last.id + 1);
         let run = Run {
@@ -134,7 +142,7 @@ impl Verifications for Comparisons {
         let mut runs = lock(&self.runs);
         let (run, task) = runs.iter_mut().find(|(run, _)| run.id == id).ok_or_else(|| no_such_run(id))?;
         if run.state != RunState::Running {
-            return Err(CommandError::Conflict(format!("run {id} has ended already")));
+            return Err(CommandError::Conflict(format!("comparison {id} has already ended")));
         }
         task.abort();
         (run.state, run.ended_ms) = (RunState::Stopped, Some(now_ms()));
@@ -165,12 +173,17 @@ impl Verifications for Comparisons {
             for instance in findings::instances(channel_named(&deployment, &channel)?) {
                 let request = RepairRequest::Dismiss { channel: channel.clone(), table: table.clone() };
                 let answer = self.sites.ask_once(instance, request).await.and_then(|answer| answer.handled());
-                dismissed += answer.map_err(|error| refused(format!("the marks at {instance} remain: {error}")))?;
+                dismissed += answer.map_err(|error| {
+                    refused(format!(
+                        "the unverified and differing tables at {instance} could not be dismissed: {error}"
+                    ))
+                })?;
             }
             if dismissed == 0 {
                 let what = table.map_or_else(|| "no table".to_owned(), |table| format!("no table {table}"));
                 return Err(CommandError::NotFound(format!(
-                    "channel {channel} has {what} that is unverified or known to differ; weft status lists those that are"
+                    "channel {channel} has {what} that is unverified or known to differ. To list such \
+                     tables, run weft status"
                 )));
             }
             Ok(dismissed as u64)
@@ -184,8 +197,13 @@ async fn work(deployment: Arc<Deployment>, pairs: Vec<PairToCompare>, mut progre
     let report = match caught(compare_for(pairs, Patience::default(), &mut progress)).await {
         Ok(report) => report,
         Err(panicked) => {
-            return progress
-                .end(RunState::Incomplete, Some(format!("comparing broke: {panicked}; report this")));
+            return progress.end(
+                RunState::Incomplete,
+                Some(format!(
+                    "the comparison failed because of an internal error ({panicked}). Please report this \
+                     bug"
+                )),
+            );
         }
     };
     let is_inconclusive = report.verdict() == Verdict::Different && progress.note_waiting_changes(None);
@@ -201,7 +219,7 @@ async fn work(deployment: Arc<Deployment>, pairs: Vec<PairToCompare>, mut progre
     }
     let found: Vec<Compared> = report.channels.iter().filter_map(compared).collect();
     if let Err(error) = show_compared(&deployment, &found, WallClock.now()) {
-        tracing::warn!(%error, "what a comparison found is not in the metrics");
+        tracing::warn!(%error, "the result of a comparison could not be added to the metrics");
     }
     let problems: Vec<&str> =
         report.channels.iter().flat_map(|channel| &channel.problems).map(String::as_str).collect();
@@ -210,7 +228,7 @@ async fn work(deployment: Arc<Deployment>, pairs: Vec<PairToCompare>, mut progre
         Verdict::Different => RunState::Different,
         Verdict::CouldNotCompare => RunState::Incomplete,
     };
-    tracing::info!(run = progress.id, ?state, "compared");
+    tracing::info!(run = progress.id, ?state, "a comparison has ended");
     progress.end(state, (!problems.is_empty()).then(|| problems.join("; ")));
 }
 

@@ -68,7 +68,12 @@ async fn watch(runtime: &Runtime, post: &Post, comparer: Comparer<'_>) -> Infall
 async fn keep_running<'a>(channel: &Channel, run: impl Fn() -> BoxFuture<'a, Infallible>) -> Infallible {
     loop {
         let Err(panicked) = caught(run()).await;
-        tracing::error!(channel = channel.name, %panicked, "comparing broke; report this");
+        tracing::error!(
+            channel = channel.name,
+            %panicked,
+            "an automatic comparison restarts in a minute, because of an internal error. Please report this \
+             bug"
+        );
         tokio::time::sleep(BROKEN_FOR).await;
     }
 }

@@ -23,7 +23,7 @@ pub fn tell(
     current: CurrentRuntime,
     site: watch::Receiver<Arc<SiteState>>,
 ) -> JoinHandle<()> {
-    task::spawn(task::vital("telling other nodes of this one", async move {
+    task::spawn(task::vital("announcing this node's state to other nodes", async move {
         let (mut looked, mut used, mut load_percent) = (Instant::now(), cpu_time(), 0);
         loop {
             if looked.elapsed() >= Duration::from_secs(5) {

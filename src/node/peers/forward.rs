@@ -49,8 +49,8 @@ impl<Q: InstanceRequest> NodeRequest for ForwardedRequest<Q> {
     const IS_SLOW: bool = Q::IS_SLOW;
     type Answer = Result<Q::Answer, CommandError>;
 
-    fn not_understood(_: &str, _: String) -> Option<Self::Answer> {
-        Some(Err(other_release()))
+    fn not_understood(refusal: String) -> Option<Self::Answer> {
+        Some(Err(refused(refusal)))
     }
 }
 
@@ -79,15 +79,14 @@ impl InstanceRouter {
             return question.answer(&runtime, &instance).await;
         }
         let next = runtime.neighbours.toward(&instance).filter(|_| hops < HOPS_MAX);
-        let next = next.ok_or_else(|| {
-            refused(format!("no node gets at {instance} now; look at weft status, and try again"))
-        })?;
+        let next = next.ok_or_else(|| refused(unserved(&instance)))?;
         let forwarded = ForwardedRequest { instance, question, hops: hops + 1 };
         match self.rpc.ask(&next, &forwarded).await {
             Ok(answer) => answer,
-            Err(RpcError::Unreadable { .. }) => Err(other_release()),
+            Err(error @ RpcError::Unreadable { .. }) => Err(refused(error.to_string())),
             Err(RpcError::Call(error)) => Err(refused(format!(
-                "node {} did not answer: {error}; look again before you repeat it",
+                "node {} did not respond ({error}). If the request changes something, check whether it took \
+                 effect before you repeat it",
                 next.name
             ))),
         }
@@ -103,8 +102,8 @@ fn known(runtime: &Runtime, instance: &str) -> Result<(), CommandError> {
     let names: Vec<&str> = known.keys().map(String::as_str).collect();
     let names = names.join(", ");
     Err(CommandError::NotFound(match instance {
-        "" => format!("name the instance whose conflicts you want, with instance=: {names}"),
-        _ => format!("there is no instance {instance}; there are {names}"),
+        "" => format!("the request needs the parameter instance. Choose one of these: {names}"),
+        _ => format!("there is no instance {instance}. Choose one of these: {names}"),
     }))
 }
 
@@ -112,6 +111,22 @@ pub fn refused(detail: String) -> CommandError {
     CommandError::Conflict(detail)
 }
 
+/// Why a request for the instance cannot be forwarded.
+pub fn unserved(instance: &str) -> String {
+    format!("no reachable node serves {instance} at the moment. Check its site in weft status, and try again")
+}
+
+/// Why a request cannot be answered that needs everything that the instance has committed.
+pub fn capture_is_behind(instance: &str) -> String {
+    format!("Weft has not yet read the binlog of {instance} to its end. If this persists, check weft status")
+}
+
+/// The runtime has no connection settings for the instance.
+pub fn not_open(runtime: &Runtime, instance: &str) -> CommandError {
+    let node = &runtime.neighbours.own;
+    refused(format!("node {node} has no connection to {instance}. Check the node in weft status"))
+}
+
 pub fn other_release() -> CommandError {
-    refused("another node does not understand the question; run the same release on all nodes".to_owned())
+    refused("another node sent an unexpected reply. Run the same release of Weft on all nodes".to_owned())
 }

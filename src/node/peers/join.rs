@@ -51,10 +51,13 @@ async fn resolve(address: &Address, key: &str) -> Result<SocketAddr, NodeError> 
     let found = lookup_host(address.to_string()).await;
     let unknown = |cause: &str| {
         NodeError::NotReady(format!(
-            "config key {key}: {address}: {cause}; choose an address of this machine"
+            "config key {key}: cannot resolve {address}: {cause}. Use an address of this machine"
         ))
     };
-    found.map_err(|cause| unknown(&cause.to_string()))?.next().ok_or_else(|| unknown("it has no address"))
+    found
+        .map_err(|cause| unknown(&cause.to_string()))?
+        .next()
+        .ok_or_else(|| unknown("the host name has no IP address"))
 }
 
 /// Takes part in the group of the node's site.

@@ -77,7 +77,7 @@ impl GossipKeys {
     pub fn exchange(&self, current: CurrentRuntime, rpc: Rpc) -> Option<JoinHandle<()>> {
         let GossipKeys::Learned(keys) = self else { return None };
         let keys = keys.clone();
-        Some(task::spawn(task::vital("exchanging keys", async move {
+        Some(task::spawn(task::vital("exchanging gossip keys", async move {
             loop {
                 let runtime = current.get();
                 let (own, all) = (&runtime.neighbours.own, runtime.neighbours.all().into_iter());

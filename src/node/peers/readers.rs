@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 use weft_actors::ports::Clock;
 use weft_actors::task;
 
+use crate::node::peers::forward::unserved;
 use crate::node::rpc::{NodeRequest, RequestKind, Rpc, RpcError};
 use crate::node::runtime::CurrentRuntime;
 use crate::node::wall_clock::WallClock;
@@ -63,8 +64,8 @@ impl NodeRequest for ForwardedRead {
     const KIND: RequestKind = RequestKind::Readers;
     type Answer = ReadAnswer;
 
-    fn not_understood(_: &str, _: String) -> Option<Self::Answer> {
-        Some(Err(other_release()))
+    fn not_understood(refusal: String) -> Option<Self::Answer> {
+        Some(Err(refusal))
     }
 }
 
@@ -122,7 +123,7 @@ impl Readers {
             if forwarded.at_replica { self.chosen_replica(&forwarded.instance).await } else { None };
         let (reply, answer) = oneshot::channel();
         let session = self.session(replica.unwrap_or(endpoint));
-        let gone = || "the session was closed; start again".to_owned();
+        let gone = || format!("the connection to {} was closed. Try again", forwarded.instance);
         session.send((forwarded.statement, reply)).await.map_err(|_| gone())?;
         answer.await.unwrap_or_else(|_| Err(gone()))
     }
@@ -143,13 +144,13 @@ impl Readers {
         let ForwardedRead { instance, hops, .. } = forwarded;
         let next = self.current.get().neighbours.toward(instance).filter(|_| *hops < HOPS_MAX);
         let Some(next) = next else {
-            return Err(format!("no node gets at {instance} now; look at weft status"));
+            return Err(unserved(instance));
         };
         let question = ForwardedRead { hops: hops + 1, ..forwarded.clone() };
         match self.rpc.ask(&next, &question).await {
             Ok(answer) => Ok(answer),
-            Err(RpcError::Unreadable { .. }) => Ok(Err(other_release())),
-            Err(RpcError::Call(error)) => Err(format!("node {} did not answer: {error}", next.name)),
+            Err(error @ RpcError::Unreadable { .. }) => Ok(Err(error.to_string())),
+            Err(RpcError::Call(error)) => Err(format!("node {} did not respond: {error}", next.name)),
         }
     }
 }
@@ -205,8 +206,4 @@ impl Elsewhere for Far {
         }
         .boxed()
     }
-}
-
-fn other_release() -> String {
-    "the other node does not understand the question; run the same release on all nodes".to_owned()
 }

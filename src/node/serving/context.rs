@@ -51,7 +51,7 @@ pub struct LateSources(pub OnceLock<Weak<dyn SourceTables>>);
 
 impl LateSources {
     fn asks(&self) -> Result<Arc<dyn SourceTables>, &'static str> {
-        self.0.get().and_then(Weak::upgrade).ok_or("the node ends")
+        self.0.get().and_then(Weak::upgrade).ok_or("the node is shutting down")
     }
 }
 

@@ -59,8 +59,9 @@ fn rule(deployment: &Deployment, decider: &str, kind: &RuleKind) -> Result<Chann
         webhook.url(&process_environment).map_err(|problem| NodeError::Config(deployment.error(problem)))?;
     let names: BTreeMap<InstanceId, String> =
         deployment.instances.values().map(|instance| (instance.id, instance.name.clone())).collect();
-    let arbiter = HttpArbiter::new(url, webhook.timeout, decider, names)
-        .map_err(|error| NodeError::NotReady(format!("no HTTP client for the webhook: {error}")))?;
+    let arbiter = HttpArbiter::new(url, webhook.timeout, decider, names).map_err(|error| {
+        NodeError::NotReady(format!("the HTTP client for the conflict webhook could not be created: {error}"))
+    })?;
     let permits = Arc::new(Semaphore::new(webhook.concurrency as usize));
     Ok(ChannelRule {
         rule: Rule::Webhook { fallback: pure(deployment, &webhook.fallback) },

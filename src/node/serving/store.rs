@@ -198,7 +198,11 @@ impl WatermarkFile {
     fn write<T>(&self, how: impl FnOnce(&mut watermarks::Watermarks) -> std::io::Result<T>) {
         let mut file = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Err(error) = how(&mut file) {
-            tracing::warn!(error = error.line(), "the watermarks were not written");
+            tracing::warn!(
+                error = error.line(),
+                "the watermarks could not be saved. After a restart, the node may read some transactions \
+                 again"
+            );
         }
     }
 }

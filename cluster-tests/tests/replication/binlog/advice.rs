@@ -29,7 +29,7 @@ async fn clients_attach_once_the_port_is_freed() {
     let mut site = Site::new(1, &[&server], "", BINLOG);
     let squatter = TcpListener::bind((Ipv4Addr::LOCALHOST, site.port(0))).expect("it is kept for this test");
     site.nodes.start(0);
-    wait_reason(&site, Some("free the port")).await;
+    wait_reason(&site, Some("binlog.listen")).await;
     // Its channels and feeds do not wait for the port.
     site.nodes.wait_ready(0).await;
     drop(squatter);
@@ -51,7 +51,7 @@ async fn an_archive_that_was_kept_from_an_earlier_installation_is_moved_away() {
     fs::remove_dir_all(&archive).and_then(|()| fs::rename(&kept, &archive)).expect("the nodes are down");
     let site = &mut sites[1];
     site.nodes.start_all().await;
-    wait_reason(site, Some("stop the site's nodes and move the archive away")).await;
+    wait_reason(site, Some("move the archive directory away")).await;
     assert_eq!(site.nodes.terminate(0), Some(0));
     fs::rename(&archive, &kept).expect("the node is down");
     site.nodes.start_all().await;

@@ -80,7 +80,7 @@ async fn rows_go_one_way_through_transforms_and_again_on_command(flavour: Flavou
     assert_eq!(bj.text(&format!("SELECT v FROM weft.{aside} WHERE id = 9999")).await, ["own"]);
     assert_says(&weft(deployment, "audit", 0).await, &["copy channel orders", "to bj.main; anew; people"]);
     for (words, why) in [
-        ("start orders --to sh.main", "there are orders --to bj.main"),
+        ("start orders --to sh.main", "orders --to bj.main"),
         ("start orders --to bj.main --table user", "user is not one table of orders"),
         ("start orders --to bj.main --right bj.main", "right may be sh.main"),
         ("stop orders", "no such copy"),
@@ -111,7 +111,7 @@ async fn between_flavours_the_operator_makes_the_table_with_the_statement_that_i
         .await;
     assert_says(
         &weft(deployment, "copy start orders --to bj.main", 1).await,
-        &["nothing is copied, as shop.heap"],
+        &["shop.heap cannot be copied"],
     );
     pair.state(ChannelState::Copying).await;
     bj.execute(statement).await;

@@ -87,7 +87,7 @@ async fn what_is_written_at_the_target_meanwhile_wins_and_what_it_replaces_is_on
     let churns = [Churn::start(sh, 3_000), Churn::start(bj, 3_000)];
     beyond(deployment, 3_500).await;
     futures::future::join_all(churns.map(Churn::finish)).await;
-    super::waits_for(deployment, "is paused; resume it").await;
+    super::waits_for(deployment, "is paused").await;
     let churns = [Churn::start(sh, 3_000), Churn::start(bj, 3_000)];
     bj.execute("UPDATE shop.users SET u = NULL WHERE id = 7000").await;
     weft(deployment, "channel resume orders --to sh.main", 0).await;

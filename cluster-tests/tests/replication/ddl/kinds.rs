@@ -97,7 +97,7 @@ async fn the_rest_is_held_two_ways_while_other_tables_go_on(flavour: Flavour) {
         &["TRUNCATE emptied", "takes 2 rows away at bj.main", &ways[0], &ways[1]],
     );
     assert_says(&weft(deployment, "status", 0).await, &["running", "see weft held list"]);
-    assert_says(&weft(deployment, "repair orders --table t", 3).await, &["it is held on its way to bj.main"]);
+    assert_says(&weft(deployment, "repair orders --table t", 3).await, &["are held at bj.main"]);
 
     for words in ["MODIFY v", "TRUNCATE", "dropped", "RENAME", "primary key", "DROP PARTITION"] {
         pass(deployment, words).await;

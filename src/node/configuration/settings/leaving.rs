@@ -49,7 +49,10 @@ impl ClusterSettings {
     /// None: no removed node is in this site's group any more.
     pub async fn what_keeps_removed(&self) -> Option<String> {
         match timeout(LEADER_MAX, self.group.what_keeps_removed()).await {
-            Err(_) => Some("its leader does not answer".to_owned()),
+            Err(_) => Some(
+                "the site's leader does not respond, so it is not known whether the removed nodes have left"
+                    .to_owned(),
+            ),
             Ok(said) => said.unwrap_or_else(|error| Some(error.to_string())),
         }
     }

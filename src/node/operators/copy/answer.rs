@@ -18,7 +18,7 @@ use crate::copy::book::CopyBook;
 use crate::copy::instance::ServedInstance;
 use crate::copy::route::CopyRoute;
 use crate::copy::sites::{CopyRequest, DirectionRequest};
-use crate::node::peers::forward::{InstanceRequest, refused};
+use crate::node::peers::forward::{InstanceRequest, capture_is_behind, refused};
 use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
 
@@ -35,7 +35,7 @@ impl InstanceRequest for CopyRequest {
     }
 
     async fn answer(self, runtime: &Runtime, instance: &str) -> Result<Self::Answer, CommandError> {
-        let silent = || refused(format!("{instance} does not answer"));
+        let silent = || refused(format!("{instance} does not respond"));
         let post = runtime.served(instance).ok_or_else(silent)?;
         tokio::time::timeout(SILENCE_MAX, carry_out(self, runtime, post).boxed()).await.map_err(|_| silent())
     }
@@ -117,12 +117,13 @@ pub fn require_captured(
 }
 
 pub fn not_captured(post: &Post) -> CopyError {
-    CopyError::Interrupted(format!(
-        "the binlog of {} is not read up to now; look at weft status",
-        post.instance
-    ))
+    CopyError::Interrupted(capture_is_behind(&post.instance))
 }
 
 fn disagrees(post: &Post) -> CopyError {
-    CopyError::Interrupted(format!("the node of {} runs another configuration; weft apply", post.instance))
+    CopyError::Interrupted(format!(
+        "the node that serves {} runs a different configuration. Run weft apply to give all sites the same \
+         one",
+        post.instance
+    ))
 }

@@ -103,15 +103,15 @@ impl ChunkReaders {
     async fn route(&self, request: ChunkRequest) -> Result<Vec<u8>, CopyError> {
         let (router, instance) = (&self.nodes.router, request.instance.clone());
         let (runtime, away) = (router.current.get(), |why: &str| {
-            CopyError::Interrupted(format!("{instance} is not read: {why}"))
+            CopyError::Interrupted(format!("the rows of {instance} cannot be read: {why}"))
         });
         if let Some(post) = runtime.served(&instance) {
             return timeout(SILENCE_MAX, self.read(&runtime, post, request))
                 .await
-                .map_err(|_| away("it does not answer"))?;
+                .map_err(|_| away("the database does not respond"))?;
         }
         let next = runtime.neighbours.toward(&instance).filter(|_| request.hops < HOPS_MAX);
-        let next = next.ok_or_else(|| away("no node gets at it now"))?;
+        let next = next.ok_or_else(|| away("no reachable node serves it at the moment"))?;
         // A machine that is gone leaves the call without an answer.
         let replaced = async {
             while runtime.neighbours.toward(&instance).is_some_and(|now| now.name == next.name) {
@@ -121,7 +121,7 @@ impl ChunkReaders {
         let onward = ChunkRequest { hops: request.hops + 1, ..request };
         tokio::select! {
             answer = router.rpc.ask(&next, &onward) => answer.map_err(|error| away(&error.to_string()))?.0,
-            () = replaced => Err(away("another node serves it now")),
+            () = replaced => Err(away("another node has taken it over")),
         }
     }
 
@@ -153,7 +153,9 @@ impl ChunkReaders {
         self.idle().push(IdleReader { instance, table: query.table, session, since: Instant::now() });
         if chunk.rows.events.len() + (1 << 20) > CALL_BYTES_MAX as usize {
             return Err(CopyError::Waits(
-                "a row has over 60 MiB; stop its copy, and bring the table by a dump".to_owned(),
+                "the table has a row larger than 60 MiB; stop the copy of this table, and load it from a \
+                 dump instead"
+                    .to_owned(),
             ));
         }
         Ok(chunk.pack())

@@ -53,7 +53,9 @@ impl InstanceRequest for TablesRequest {
 
     async fn answer(self, runtime: &Runtime, instance: &str) -> Result<InstanceTables, CommandError> {
         let deployment = &runtime.neighbours.deployment;
-        let unknown = || refused(format!("the site of {instance} runs another configuration; try again"));
+        let unknown = || {
+            refused(format!("the site of {instance} runs a different configuration at the moment. Try again"))
+        };
         let channel =
             self.channel.map(|name| deployment.channels.get(&name).ok_or_else(unknown)).transpose()?;
         let endpoint = match runtime.servers.get(instance) {
@@ -64,12 +66,12 @@ impl InstanceRequest for TablesRequest {
             }
         };
         let read = timeout(ANSWER_MAX, read(&endpoint, instance, channel)).await;
-        let read = read.unwrap_or_else(|_| Err("no answer in time".to_owned()));
+        let read = read.unwrap_or_else(|_| Err("the database did not respond in time".to_owned()));
         let mut tables =
-            read.map_err(|cause| refused(format!("{instance} does not list its tables: {cause}")))?;
+            read.map_err(|cause| refused(format!("the tables of {instance} cannot be listed: {cause}")))?;
         tables.sort_by(|a, b| a.table.cmp(&b.table));
         let problem = (tables.len() > TABLES_MAX).then(|| {
-            format!("{instance} has {} tables, of which the first {TABLES_MAX} are listed", tables.len())
+            format!("{instance} has {} tables. Only the first {TABLES_MAX} are listed", tables.len())
         });
         tables.truncate(TABLES_MAX);
         Ok(InstanceTables { instance: instance.to_owned(), tables, problem })
