@@ -24,7 +24,7 @@ test("a channel is added, rewound, changed and removed", async ({ page }) => {
   await picture(page, "settings");
   await show();
   await expect(changes).toContainText("channels.lists");
-  await expect(dialog(page).locator(".notice", { hasText: "1 table has rows already at sh.main" })).toContainText("lists.old");
+  await expect(dialog(page).locator(".notice", { hasText: "rows-already" })).toContainText("lists.old");
   await picture(page, "settings-changes");
   await dialog(page).getByRole("button", { name: "Apply" }).click();
   const into = page.getByRole("article", { name: "sh.main to bj.main" });

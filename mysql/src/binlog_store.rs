@@ -14,7 +14,11 @@ pub const FIX: &str =
 /// Why the binlog cannot be read there; None: it can. `engine` is the server's `binlog_storage_engine`.
 pub fn objection(engine: &str) -> Option<String> {
     let is_file = engine.is_empty() || engine.eq_ignore_ascii_case("file");
-    (!is_file).then(|| format!("the binlog is kept in {engine}, where Weft cannot read it"))
+    (!is_file).then(|| {
+        format!(
+            "the server stores its binlog in the storage engine {engine}, but Weft can read only binlog files"
+        )
+    })
 }
 
 /// The same, of a server that is asked.
@@ -26,13 +30,18 @@ pub(super) async fn refusal(conn: &mut Conn, place: &str) -> Result<Option<Strin
 }
 
 /// What mends a binlog that is [`unnumbered`].
-pub const FIX_NAME: &str = "start the server with a log_bin whose name has no dots, such as log_bin = binlog";
+pub const FIX_NAME: &str =
+    "restart the server with a log_bin name that has no dots, such as log_bin = binlog";
 
 /// Why the binlog cannot be read that is being written to this file; None: it can.
 pub fn unnumbered(file: &str) -> Option<String> {
     let is_numbered = split_log_name(file).is_some_and(|(base, index)| log_name(base, index) == file);
-    (!is_numbered)
-        .then(|| format!("the binlog is the one file {file}, which the server empties whenever it rotates"))
+    (!is_numbered).then(|| {
+        format!(
+            "the server writes its binlog to the single, unnumbered file {file}, and empties that file at \
+             every rotation"
+        )
+    })
 }
 
 #[cfg(test)]
@@ -41,10 +50,7 @@ mod tests {
 
     #[test]
     fn a_binlog_in_innodb_is_named_and_one_in_files_is_read() {
-        assert_eq!(
-            objection("innodb").as_deref(),
-            Some("the binlog is kept in innodb, where Weft cannot read it")
-        );
+        assert!(objection("innodb").is_some_and(|what| what.contains("innodb")));
         assert_eq!((objection(""), objection("FILE")), (None, None));
     }
 

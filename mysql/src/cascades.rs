@@ -43,18 +43,20 @@ impl Cascade {
     pub fn what(&self, table: &TableName) -> String {
         let Cascade { constraint, rule } = self;
         format!(
-            "foreign key {constraint} of table {table} is {rule}: the server does not log the rows that it changes, so \
-             the sites would differ"
+            "foreign key {constraint} of table {table} has {rule}, but the server does not log the rows \
+             that this changes, so the sites would differ"
         )
     }
 
     /// What to do then.
     pub fn fix(&self, table: &TableName, dialect: Dialect) -> String {
         if dialect.can_log_cascades() {
-            return "start the server with innodb_native_foreign_keys = OFF".to_owned();
+            return "restart the server with innodb_native_foreign_keys = OFF".to_owned();
         }
         let (table, constraint) = (table.quoted(), quote(&self.constraint));
-        format!("ALTER TABLE {table} DROP FOREIGN KEY {constraint}, and add it again with RESTRICT")
+        format!(
+            "ALTER TABLE {table} DROP FOREIGN KEY {constraint}; then add the foreign key again with RESTRICT"
+        )
     }
 }
 

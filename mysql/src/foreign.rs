@@ -20,9 +20,9 @@ pub struct ParentFacts {
 /// Why rows of the two tables have no hash in common, so that they are not kept in order.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, serde::Serialize, serde::Deserialize)]
 pub enum NoCommonKey {
-    #[error("it refers to columns that are no unique key")]
+    #[error("it refers to columns that are not a unique key")]
     NotUnique,
-    #[error("its column {0} has another type than the one it refers to")]
+    #[error("its column {0} has a different type from the column that it refers to")]
     Types(String),
 }
 

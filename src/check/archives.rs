@@ -12,23 +12,28 @@ pub(super) fn settings(instance: &Instance, facts: &InstanceFacts) -> Vec<Findin
     let Some(archive) = &instance.binlog else { return Vec::new() };
     let is_on = |names: [&'static str; 2]| names.into_iter().find(|name| facts.is_on(name));
     let encrypted = is_on(["encrypt_binlog", "binlog_encryption"]).map(|name| {
-        let what = format!("{name} is on, and the archive has the binlog in plain");
+        let what = format!(
+            "the server encrypts its binlog ({name} = ON), but Weft stores its binlog archive unencrypted"
+        );
         Finding::warning(
             "archive-plain",
             &instance.name,
             what,
-            "keep the nodes' data directories on encrypted disks",
+            "put the nodes' data directories on encrypted disks",
         )
     });
     let waits =
         is_on(["rpl_semi_sync_master_enabled", "rpl_semi_sync_source_enabled"]).filter(|_| archive.listens());
     let waits = waits.map(|name| {
-        let what = format!("{name} is on, and replicas that read from Weft acknowledge nothing");
+        let what = format!(
+            "the server uses semisynchronous replication ({name} = ON), but replicas that read from Weft's \
+             binlog server do not acknowledge commits"
+        );
         Finding::warning(
             "archive-semi-sync",
             &instance.name,
             what,
-            "leave those that are to count attached to the database",
+            "keep the replicas that must acknowledge commits connected directly to the database",
         )
     });
     encrypted.into_iter().chain(waits).collect()
@@ -40,25 +45,28 @@ pub(super) async fn accounts(instance: &Instance) -> Result<Vec<Finding>, Config
     for (user, password) in instance.binlog_accounts()? {
         for server in instance.servers()?.iter().map(ServerAccess::endpoint) {
             let (address, account) = (server.address(), format!("'{}'@'%'", user.replace('\'', "''")));
-            let (what, fix) = match rights_at(&Endpoint {
-                user: user.clone(),
-                password: password.clone(),
-                ..server
-            })
-            .await
-            {
-                Ok(Some(rights)) if !rights.contains(&BinlogRight::Dump) => (
-                    format!("{user} may not read the binlog at {address}, and so not from Weft"),
-                    format!("GRANT REPLICATION SLAVE ON *.* TO {account}"),
-                ),
-                Ok(_) => continue,
-                Err(why) => (
-                    format!("{address} refuses {user} from this machine: {why}"),
-                    format!(
-                        "its clients come from the nodes: let it in from each, as {account} is, with the password of its file"
+            let (what, fix) =
+                match rights_at(&Endpoint { user: user.clone(), password: password.clone(), ..server }).await
+                {
+                    Ok(Some(rights)) if !rights.contains(&BinlogRight::Dump) => (
+                        format!(
+                            "user {user} is not allowed to read the binlog of {address}, so Weft's binlog \
+                         server will reject this user too"
+                        ),
+                        format!("GRANT REPLICATION SLAVE ON *.* TO {account}"),
                     ),
-                ),
-            };
+                    Ok(_) => continue,
+                    Err(why) => (
+                        format!(
+                            "the server {address} rejected a login of user {user} from this machine: {why}"
+                        ),
+                        format!(
+                            "allow this user to log in from every node, for example as {account}, with the \
+                         password in its password_file. The nodes check each client of the binlog server \
+                         by logging in to the database"
+                        ),
+                    ),
+                };
             findings.push(Finding::error("archive-account", &instance.name, what, fix));
         }
     }

@@ -138,7 +138,8 @@ pub(super) async fn look(
     for route in routes.collect::<Vec<_>>() {
         let to = &route.direction.to;
         let error = |subject: String, why: &str| {
-            let (what, fix) = why.split_once("; ").unwrap_or((why, "see to that, and check again"));
+            let (what, fix) =
+                why.split_once("; ").unwrap_or((why, "fix this problem, then run weft check again"));
             Finding::error("copy-refused", to, subject + what, fix)
         };
         let note = |what: String| Finding::note("copy", to, what);
@@ -147,13 +148,15 @@ pub(super) async fn look(
             own.any(|one| one.table.as_ref() == Some(&table.table))
         };
         let of_table = |table: &PlannedTable| match &table.refused {
-            Some(why) => error(format!("the copy of {} is refused: ", table.table), why),
-            None if has_error(table) => note(format!("once its error is mended, {table}")),
+            Some(why) => error(format!("table {} cannot be copied: ", table.table), why),
+            None if has_error(table) => note(format!("after the table's error is fixed, {table}")),
             None if table.deletes.iter().any(|deleted| deleted.rows > 0) => {
                 let (channel, from) = (&route.channel.name, &route.direction.from);
-                let mut fix = format!("make sure that {from} has the right data");
+                let mut fix = format!("make sure that {from} has the correct rows");
                 if table.needs_approval {
-                    fix += &format!(", and once the copy waits, run: weft copy approve {channel} --to {to}");
+                    fix += &format!(
+                        ". When the copy waits for approval, run: weft copy approve {channel} --to {to}"
+                    );
                 }
                 Finding::warning("copy-deletes", to, table.to_string(), fix)
             }

@@ -24,11 +24,11 @@ pub struct Finding<Code = &'static str> {
     /// Full name of the instance to be changed.
     pub instance: Option<String>,
     pub channel: Option<String>,
-    /// The one whose rows cannot travel until it is mended.
+    /// The table that cannot be replicated until this is fixed.
     #[serde(skip)]
     pub table: Option<String>,
     pub what: String,
-    /// What to do: a statement where one does it.
+    /// What to do. Semicolons set each SQL statement apart from the words around it, so that it can be copied.
     pub fix: String,
 }
 
@@ -78,20 +78,21 @@ impl From<Finding> for Finding<String> {
     }
 }
 
-impl<Code> fmt::Display for Finding<Code> {
+impl<Code: fmt::Display> fmt::Display for Finding<Code> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let level = match self.level {
             Level::Error => "error",
             Level::Warning => "warning",
             Level::Note => "note",
         };
-        write!(f, "{level:<7}  {}", self.what)?;
-        if let Some(instance) = &self.instance {
-            write!(f, ", at {instance}")?;
+        write!(f, "{level:<7}  [{}]", self.code)?;
+        match (&self.instance, &self.channel) {
+            (Some(instance), Some(channel)) => write!(f, " at {instance}, channel {channel}:")?,
+            (Some(instance), None) => write!(f, " at {instance}:")?,
+            (None, Some(channel)) => write!(f, " channel {channel}:")?,
+            (None, None) => {}
         }
-        if let Some(channel) = &self.channel {
-            write!(f, ", channel {channel}")?;
-        }
+        write!(f, " {}", self.what)?;
         if self.level == Level::Note { Ok(()) } else { write!(f, "; fix: {}", self.fix) }
     }
 }
@@ -101,9 +102,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_finding_is_one_line_with_level_what_where_and_fix() {
+    fn a_finding_is_one_line_with_level_code_place_cause_and_fix() {
         let finding = Finding::error("binlog-off", "sh.main", "the binlog is off", "log_bin = binlog");
         let line = finding.of_channel("orders").to_string();
-        assert_eq!(line, "error    the binlog is off, at sh.main, channel orders; fix: log_bin = binlog");
+        assert_eq!(
+            line,
+            "error    [binlog-off] at sh.main, channel orders: the binlog is off; fix: log_bin = binlog"
+        );
     }
 }

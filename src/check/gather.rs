@@ -34,7 +34,7 @@ pub(super) async fn gather(
     filters: &[TableFilter],
 ) -> Result<InstanceFacts, Finding> {
     let unreachable = |cause: String| {
-        let what = format!("{}:{} cannot be reached: {cause}", server.host, server.port);
+        let what = format!("Weft cannot connect to {}:{}: {cause}", server.host, server.port);
         Finding::error("unreachable", instance, what, "start the server, or correct the instance's url")
     };
     let endpoint = server.endpoint();
@@ -42,30 +42,32 @@ pub(super) async fn gather(
         Ok(conn) => conn,
         Err(ConnectError::Unreachable { cause, .. }) => return Err(unreachable(cause)),
         Err(ConnectError::Busy { address, cause, relief }) => {
-            let what = format!("{address} gives no session now: {cause}");
+            let what = format!("the server {address} is not accepting connections at the moment: {cause}");
             return Err(Finding::error("no-session", instance, what, relief));
         }
         Err(ConnectError::AccessDenied { address, .. } | ConnectError::Refused { address, .. })
             if is_binlog_server(&endpoint).await =>
         {
-            let what = format!("{address} is Weft's own binlog server, and no database");
+            let what =
+                format!("the address {address} belongs to Weft's own binlog server, not to a database");
             return Err(Finding::error(
                 "own-listener",
                 instance,
                 what,
-                "name the database itself in the instance's url",
+                "put the address of the database server in the instance's url",
             ));
         }
         Err(ConnectError::AccessDenied { cause, .. }) => {
             return Err(access_denied(instance, server, &cause));
         }
         Err(ConnectError::ShutOut { address, user, cause, relief }) => {
-            let what = format!("{address} refuses user {user}: {cause}");
+            let what = format!("the server {address} rejected the login of user {user}: {cause}");
             return Err(Finding::error("access-denied", instance, what, relief));
         }
         Err(ConnectError::Refused { address, cause }) => {
-            let what = format!("{address} gives no session: {cause}");
-            let fix = "set the server up as docs/quick-start.md says, or correct the instance's url and tls";
+            let what = format!("the server {address} refused the connection: {cause}");
+            let fix = "configure the server as described in docs/quick-start.md, or correct the instance's url \
+                 and tls settings";
             return Err(Finding::error("no-session", instance, what, fix));
         }
     };
@@ -74,36 +76,50 @@ pub(super) async fn gather(
     drop(conn);
     match facts {
         // It needs no password; the rights that it lacks must not be advised for everybody.
-        Ok(Ok(facts)) if facts.grants.account.starts_with("''@") => {
-            Err(access_denied(instance, server, &format!("it is taken for {}", facts.grants.account)))
-        }
+        Ok(Ok(facts)) if facts.grants.account.starts_with("''@") => Err(access_denied(
+            instance,
+            server,
+            &format!("the login matched the anonymous account {}", facts.grants.account),
+        )),
         Ok(Ok(facts)) => Ok(facts),
         Ok(Err(Error::Server(error))) => {
-            let what = format!("{}:{} does not answer a query: {error}", server.host, server.port);
+            let what =
+                format!("a query of the check failed on the server {}:{}: {error}", server.host, server.port);
             Err(Finding::error(
                 "query-failed",
                 instance,
                 what,
-                "see the server's error log, then check again",
+                "look for the cause in the server's error log, then run weft check again",
             ))
         }
         Ok(Err(error)) => Err(unreachable(root_cause(&error))),
-        Err(_) => Err(unreachable("its answers take too long".to_owned())),
+        Err(_) => Err(unreachable(format!(
+            "the server did not answer the check's queries within {} s",
+            TIMEOUT.as_secs()
+        ))),
     }
 }
 
 fn access_denied(instance: &str, server: &ServerAccess, cause: &str) -> Finding {
-    let what = format!("{}:{} refuses user {}: {cause}", server.host, server.port, server.user);
+    let what = format!(
+        "the server {}:{} rejected the login of user {}: {cause}",
+        server.host, server.port, server.user
+    );
     let account = schema::account(&server.user);
     let anonymous = match cause.contains("localhost") {
         true => "DROP USER IF EXISTS ''@'localhost'; ",
         false => "",
     };
-    let because = if anonymous.is_empty() { "" } else { " (a new server's anonymous user goes before '%')" };
+    let because = if anonymous.is_empty() {
+        ""
+    } else {
+        " (first drop the anonymous user, which takes precedence over an account for '%')"
+    };
     let fix = format!(
-        "correct the password of the instance, or make the account{because}, and check again for its other rights: \
-         {anonymous}CREATE USER IF NOT EXISTS {account} IDENTIFIED BY '…'; GRANT REPLICATION SLAVE, REPLICATION CLIENT \
-         ON *.* TO {account}; GRANT ALL ON weft.* TO {account}"
+        "correct the instance's password. If the account does not exist, create it{because}, and run weft \
+         check again to see which other privileges it needs. The statements are: {anonymous}CREATE USER IF \
+         NOT EXISTS {account} IDENTIFIED BY '…'; GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO \
+         {account}; GRANT ALL ON weft.* TO {account}"
     );
     Finding::error("access-denied", instance, what, fix)
 }

@@ -185,10 +185,13 @@ async fn gather_all(instance: &str, servers: &[ServerAccess], filters: &[TableFi
         // Without it the instance works; it only has nothing to fall back on.
         gathered.unreachable.iter_mut().for_each(|finding| finding.level = Level::Warning);
     } else if gathered.unreachable.len() < servers.len() {
-        let what = "none of its servers that can be reached takes writes";
+        let what = "every server of the instance that can be reached is read-only, so Weft finds no primary";
         let flavour = gathered.standbys.first().map(|facts| Flavour::of_version(&facts.version));
         let leave = flavour.map_or("", Flavour::leave_replication);
-        let fix = format!("start the primary, or promote a replica: {leave}; SET GLOBAL read_only = OFF");
+        let fix = format!(
+            "start the primary, or promote a replica by running these statements on it: {leave}; SET \
+             GLOBAL read_only = OFF"
+        );
         gathered.unreachable.push(Finding::error("unreachable", instance, what, fix));
     }
     gathered

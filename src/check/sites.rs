@@ -11,18 +11,18 @@ pub(super) fn even(site: &str, nodes: usize) -> Option<Finding> {
     let (what, fix) = match nodes {
         2 => (
             format!(
-                "site {site} has 2 nodes: when either dies, the other cannot know whether it lives, and serves nothing"
+                "site {site} has 2 nodes. If either fails, the other has no majority and stops replicating"
             ),
-            "name a third node of the site, or only one".to_owned(),
+            format!("add a third node to site {site}, or run only one"),
         ),
         _ => (
             format!(
-                "site {site} has {nodes} nodes: it bears no more failures than with {}, and serves nothing when a cut \
-                 leaves {} on each side",
+                "site {site} has {nodes} nodes, which survive no more failures than {} would. The site \
+                 also stops replicating if a network partition leaves {} nodes on each side",
                 nodes - 1,
                 nodes / 2
             ),
-            format!("name {} or {} nodes of the site", nodes - 1, nodes + 1),
+            format!("run {} or {} nodes at site {site}", nodes - 1, nodes + 1),
         ),
     };
     Some(Finding {
@@ -43,12 +43,10 @@ mod tests {
     #[test]
     fn a_site_that_an_even_split_stops_is_named_with_what_to_do() {
         assert!([1, 3, 5].iter().all(|nodes| even("sh", *nodes).is_none()));
-        let two = even("sh", 2).expect("either stops the other").to_string();
-        assert!(
-            two.starts_with("warning  site sh has 2 nodes") && two.contains("fix: name a third"),
-            "{two}"
-        );
-        let four = even("sh", 4).expect("two and two").to_string();
-        assert!(four.contains("leaves 2 on each side") && four.contains("name 3 or 5 nodes"), "{four}");
+        let two = even("sh", 2).expect("either stops the other");
+        assert_eq!((two.level, two.code), (Level::Warning, "even-site"));
+        assert!(two.what.contains("site sh"), "{two}");
+        let four = even("sh", 4).expect("two and two");
+        assert!(four.what.contains("site sh") && four.fix.contains("3 or 5"), "{four}");
     }
 }

@@ -19,7 +19,7 @@ use weft_mysql::source::ServerSource;
 const SEARCH_MAX: Duration = Duration::from_secs(120);
 /// Whose dumps these are, in the eyes of the server: no node has this name.
 const READER: &str = "(weft check)";
-const COPY_INSTEAD: &str = "write start = \"copy\" instead (docs/guides/add-a-site.md)";
+const COPY_INSTEAD: &str = "use start = \"copy\" instead (see docs/guides/add-a-site.md)";
 
 /// What stands in the way of the channel's start at the instance that it reads from; None: nothing, or it
 /// is not told where to begin.
@@ -110,7 +110,8 @@ pub async fn refuse_captured_start(
 
 fn captured_beyond(instance: &str, start: &StartAt) -> String {
     format!(
-        "the channel cannot begin at {start}: a node reads {instance} already, and has passed that without it"
+        "the channel cannot start at {start}, because a node is already reading the binlog of {instance} \
+         and has passed that position"
     )
 }
 
@@ -137,8 +138,8 @@ pub(super) fn too_late(deployment: &Deployment, facts: &BTreeMap<String, Instanc
 }
 
 fn start_ignored(instance: &str, start: &StartAt) -> Finding {
-    let what = format!("the channel has begun already: its start {start} is ignored");
-    Finding::warning("start-passed", instance, what, "remove start from the channel")
+    let what = format!("the channel has already started, so the start position {start} is ignored");
+    Finding::warning("start-passed", instance, what, "remove the start setting from the channel")
 }
 
 async fn cannot_begin(source: &ServerSource, instance: &str, start: &StartAt) -> Option<Finding> {
@@ -148,8 +149,8 @@ async fn cannot_begin(source: &ServerSource, instance: &str, start: &StartAt) ->
     };
     let failed = tokio::time::timeout(SEARCH_MAX, search).await.unwrap_or_else(|_| {
         let limit = SEARCH_MAX.as_secs();
-        Err(SourceError::Unreachable(format!("the place was not found within {limit} s")))
+        Err(SourceError::Unreachable(format!("the position was not found in the binlog within {limit} s")))
     });
-    let what = format!("the channel cannot begin at {start}: {}", failed.err()?);
-    Some(Finding::error("start", instance, what, "correct start of the channel"))
+    let what = format!("the channel cannot start at {start}: {}", failed.err()?);
+    Some(Finding::error("start", instance, what, "correct the position in the channel's start setting"))
 }

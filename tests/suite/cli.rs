@@ -160,7 +160,9 @@ fn a_check_that_finds_errors_prints_them_and_ends_with_1() {
     let lines: Vec<&str> = ended.stdout.lines().collect();
     assert_eq!(lines.len(), 3, "{ended:?}");
     assert!(
-        lines[0].starts_with("error    127.0.0.1:") && lines[0].contains("at bj.main; fix: start"),
+        lines[0].starts_with("error    [unreachable] at bj.main: ")
+            && lines[0].contains("127.0.0.1:")
+            && lines[0].contains("; fix: "),
         "{ended:?}"
     );
     assert_eq!(lines[2], "not ready: 2 errors, 0 warnings");
@@ -178,7 +180,7 @@ fn an_error_that_is_accepted_is_shown_and_does_not_count() {
     let file = ConfigFile::new(&text);
     let ended = weft(&["check", "--config", file.name(), "--accept", "unreachable"]);
     assert_eq!(ended.status, 0, "{ended:?}");
-    assert!(ended.stdout.starts_with("warning  127.0.0.1:"), "{ended:?}");
+    assert!(ended.stdout.starts_with("warning  [unreachable] at "), "{ended:?}");
     assert!(ended.stdout.ends_with("ready, with 2 warnings\n"), "{ended:?}");
 }
 

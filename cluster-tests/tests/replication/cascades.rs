@@ -95,7 +95,9 @@ async fn a_cascade_that_is_not_logged_is_named_by_its_direction_for_as_long_as_i
     pair.sh.execute(&format!("ALTER TABLE shop.child {cascade}")).await;
     let said = reason(true).await;
     assert!(
-        said.starts_with("at sh.main, foreign key up of table shop.child is ON DELETE CASCADE"),
+        ["sh.main", "foreign key up", "shop.child", "ON DELETE CASCADE"]
+            .iter()
+            .all(|name| said.contains(name)),
         "{said}"
     );
     let (_, advice) = said.split_once("; ").expect("it says what to do");

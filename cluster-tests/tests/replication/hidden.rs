@@ -13,6 +13,11 @@ fn check(pair: &Pair) -> String {
     out + &err
 }
 
+/// Whether a line with this level and code names the object.
+fn has_finding(said: &str, level_and_code: &str, object: &str) -> bool {
+    said.lines().any(|line| line.starts_with(level_and_code) && line.contains(object))
+}
+
 /// The exit status of `weft verify`, and what it says.
 fn verify(pair: &Pair) -> (Option<i32>, String) {
     let config = pair.deployment.config();
@@ -183,7 +188,7 @@ async fn a_sequence_stays_out_and_what_it_numbers_arrives() {
         "CREATE SEQUENCE numbers; CREATE TABLE t (id INT PRIMARY KEY DEFAULT NEXTVAL(numbers), v INT)";
     let pair = Pair::of([Flavour::MariaDb; 2], create, ONE_WAY).await;
     let said = check(&pair);
-    assert!(said.contains("sequence shop.numbers is not replicated"), "{said}");
+    assert!(has_finding(&said, "warning  [sequence]", "shop.numbers"), "{said}");
     pair.sh.execute("INSERT INTO shop.t (v) VALUES (1), (2); SELECT NEXTVAL(shop.numbers)").await;
     wait_rows(&pair.bj, "SELECT id, v FROM shop.t", &["1|1", "2|2"]).await;
     assert_eq!(pair.bj.text("SELECT next_not_cached_value FROM shop.numbers").await, ["1"]);
@@ -207,7 +212,7 @@ async fn periods_that_must_not_overlap_arrive_in_order_one_way_and_are_refused_t
     wait_rows(&pair.bj, "SELECT a, b FROM shop.o", &["2020-10-27|2030-10-28"]).await;
     let two_ways = Pair::servers_of([Flavour::MariaDb; 2], create, "", BOTH_WAYS).await;
     let said = check(&two_ways);
-    assert!(said.contains("a key of table shop.o is over periods WITHOUT OVERLAPS"), "{said}");
+    assert!(has_finding(&said, "error    [period-key]", "shop.o"), "{said}");
 }
 
 /// The writer met a key without a column name, and panicked at every try.
@@ -224,7 +229,7 @@ async fn rows_of_a_table_with_a_unique_key_over_an_expression_arrive() {
     wait_rows(&pair.bj, "SELECT id, phone FROM shop.f", &["2|02345"]).await;
     let two_ways = Pair::servers_of([Flavour::MySql; 2], create, "", BOTH_WAYS).await;
     let said = check(&two_ways);
-    assert!(said.contains("key functional_index of table shop.f holds an expression"), "{said}");
+    assert!(has_finding(&said, "error    [prefix-key]", "functional_index of table shop.f"), "{said}");
 }
 
 #[tokio::test]
@@ -241,7 +246,7 @@ async fn a_primary_key_that_the_server_made_and_does_not_show_is_one() {
         server.execute(&format!("{apart}; CREATE DATABASE shop; CREATE TABLE shop.n (v INT)")).await;
     }
     let said = check(&pair);
-    assert!(!said.contains("has no primary key"), "{said}");
+    assert!(!said.contains("[no-primary-key]"), "{said}");
     pair.deployment.start_all().await;
     pair.sh.execute("INSERT INTO shop.n VALUES (1)").await;
     pair.bj.execute("INSERT INTO shop.n VALUES (2)").await;
@@ -262,9 +267,7 @@ async fn a_table_that_is_versioned_by_transactions_is_refused_by_name() {
     let create = "CREATE TABLE v (id INT PRIMARY KEY, s BIGINT UNSIGNED AS ROW START, e BIGINT UNSIGNED AS ROW END, \
                   PERIOD FOR SYSTEM_TIME (s, e)) WITH SYSTEM VERSIONING";
     let said = check(&Pair::servers(create, "", BOTH_WAYS).await);
-    let names_it =
-        |line: &str| line.starts_with("error") && line.contains("shop.v") && line.contains("transactions");
-    assert!(said.lines().any(names_it), "{said}");
+    assert!(has_finding(&said, "error    [versioned-by-transaction]", "shop.v"), "{said}");
 }
 
 /// Both were empty then, and so "identical".

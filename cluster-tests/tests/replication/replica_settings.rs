@@ -40,7 +40,10 @@ async fn no_row_is_lost_at_a_target_that_skips_errors(flavour: Flavour) {
     let setting = if flavour.is_mariadb() { "slave_skip_errors" } else { "replica_skip_errors" };
     let pair = started_with(flavour, &format!("--{setting}=1032,1062")).await;
     all_arrive_behind(&pair, "DO 0").await;
-    assert_says(&weft(&pair.deployment, "check", 0).await, &[&format!("{setting} is 1032,1062")]);
+    assert_says(
+        &weft(&pair.deployment, "check", 0).await,
+        &["warning  [no-replay] at bj.main", &format!("{setting} = 1032,1062")],
+    );
 }
 
 /// MySQL keeps this and the next to its replication channels.

@@ -143,7 +143,7 @@ pub fn begin_at(pair: &Pair, start: &str) {
 pub fn check(pair: &Pair) -> (Option<i32>, String) {
     let config = pair.deployment.config();
     let (status, out, err) = run_program(&["check", "--config", &config.display().to_string()]);
-    let said = out.lines().filter(|line| line.contains("begin") || line.contains("begun"));
+    let said = out.lines().filter(|line| line.contains("[start") || line.contains("[closes-ring]"));
     (status, said.collect::<Vec<_>>().join("\n") + &err)
 }
 

@@ -113,7 +113,7 @@ async fn a_channel_that_has_begun_passes_over_another_start_and_says_so(flavour:
     pair.sh.execute("INSERT INTO shop.t VALUES (2)").await;
     begin_at(&pair, &start(&format!("gtid:{later}")));
     let (status, said) = check(&pair);
-    assert!(status == Some(0) && said.contains("has begun already"), "{status:?} {said}");
+    assert!(status == Some(0) && said.starts_with("warning  [start-passed] at sh.main"), "{status:?} {said}");
     pair.deployment.start(SH);
     pair.sh.execute("INSERT INTO shop.t VALUES (3)").await;
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
@@ -169,5 +169,8 @@ async fn a_place_that_is_passed_is_refused_where_the_other_checks_outlast_their_
     let people =
         format!("[channels.people]\nfrom = 'sh.main'\nto = 'bj.main'\ntables = ['crm.*']\nstart = {start}");
     edit(&pair.deployment, "# more", &people);
-    assert_says(&weft(&pair.deployment, "apply", 1).await, &["a node reads sh.main already"]);
+    assert_says(
+        &weft(&pair.deployment, "apply", 1).await,
+        &["channels.people", "binlog of sh.main", "start = \"copy\""],
+    );
 }

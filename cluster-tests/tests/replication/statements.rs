@@ -291,7 +291,7 @@ async fn patterns_match_as_a_server_compares_names_that_ignores_case(flavour: Fl
     let (status, out, err) =
         run_program(&["check", "--config", &pair.deployment.config().display().to_string()]);
     assert_eq!(status, Some(0), "{out}{err}");
-    let unmatched: Vec<&str> = out.lines().filter(|line| line.contains("no table matches")).collect();
+    let unmatched: Vec<&str> = out.lines().filter(|line| line.contains("[no-match]")).collect();
     assert!(unmatched.len() == 1 && unmatched[0].contains("'shop.Missing'"), "{out}");
     pair.deployment.start_all().await;
     pair.sh.execute("INSERT INTO SHOP.audit VALUES (1); INSERT INTO Shop.ORDERS VALUES (1)").await;

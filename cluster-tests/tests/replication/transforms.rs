@@ -112,8 +112,11 @@ async fn a_transform_that_does_not_fit_stops_the_direction_in_one_line_and_is_fo
     let config = pair.deployment.config();
     let (status, out, err) = run_program(&["check", "--config", &config.display().to_string()]);
     assert_eq!(status, Some(1), "{out}{err}");
-    assert!(out.contains("where names column regio, which it does not have"), "{out}");
-    assert!(out.contains("column phone of crm.members does not bear its mask"), "{out}");
+    for (instance, column) in [("sh.main", "column regio"), ("bj.main", "column phone of table crm.members")]
+    {
+        let head = format!("error    [transform] at {instance}");
+        assert!(out.lines().any(|line| line.starts_with(&head) && line.contains(column)), "{out}");
+    }
     let mut pair = pair;
     pair.deployment.accept(&["transform"]);
     pair.deployment.start_all().await;

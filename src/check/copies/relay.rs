@@ -49,6 +49,9 @@ impl Elsewhere for RelayedServer {
         let (reply, rows) = oneshot::channel();
         // If nobody serves the relay any more, `reply` is dropped and the error follows.
         let _ = self.queries.unbounded_send((self.instance.clone(), statement, reply));
-        rows.map(|rows| rows.unwrap_or_else(|_| Err("the check has ended".to_owned()))).boxed()
+        rows.map(|rows| {
+            rows.unwrap_or_else(|_| Err("the check ended before the query was answered".to_owned()))
+        })
+        .boxed()
     }
 }

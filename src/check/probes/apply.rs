@@ -1,6 +1,6 @@
 //! What stands in the way of writing to a target.
 
-use super::Subject;
+use super::{PERSIST, Subject};
 use crate::check::finding::Finding;
 
 /// Least `max_allowed_packet` of a target in bytes: a batch must be worth its commit.
@@ -11,8 +11,10 @@ pub(super) fn read_only(subject: &Subject<'_>) -> Vec<Finding> {
     if !subject.is_target || facts.takes_writes() {
         return Vec::new();
     }
-    let what = "the server is read_only: Weft never writes to such a one, whatever its privileges";
-    let fix = "SET GLOBAL read_only = OFF; or, where it is a replica, name its primary in the instance's url";
+    let what = "the server is read-only. Weft does not write to a read-only server, even if its account has the \
+         privilege to do so";
+    let fix = "SET GLOBAL read_only = OFF; if this server is a replica, put its primary in the instance's url \
+         instead";
     vec![Finding::error("read-only", &facts.instance, what, fix)]
 }
 
@@ -24,16 +26,18 @@ pub(super) fn unfaithful_replay(subject: &Subject<'_>) -> Vec<Finding> {
         return findings;
     }
     if facts.variable("slave_exec_mode").eq_ignore_ascii_case("IDEMPOTENT") {
-        let what = "slave_exec_mode is IDEMPOTENT: rows in the way of a change are overwritten silently";
-        let fix = "SET GLOBAL slave_exec_mode = STRICT, and the same in the option file";
+        let what = "the server uses slave_exec_mode = IDEMPOTENT, so it would silently overwrite rows that \
+             conflict with a replicated change";
+        let fix = format!("SET GLOBAL slave_exec_mode = STRICT; {PERSIST}");
         findings.push(Finding::error("slave-exec-mode", &facts.instance, what, fix));
     }
     let triggers = facts.variable("slave_run_triggers_for_rbr");
     if !triggers.is_empty() && !triggers.eq_ignore_ascii_case("NO") {
         let what = format!(
-            "slave_run_triggers_for_rbr is {triggers}: triggers would do again what they did at the source"
+            "the server uses slave_run_triggers_for_rbr = {triggers}, so triggers that have already run at \
+             the source would run again"
         );
-        let fix = "SET GLOBAL slave_run_triggers_for_rbr = NO, and the same in the option file";
+        let fix = format!("SET GLOBAL slave_run_triggers_for_rbr = NO; {PERSIST}");
         findings.push(Finding::error("slave-triggers", &facts.instance, what, fix));
     }
     let skipped = if facts.variable("replica_skip_errors").is_empty() {
@@ -45,9 +49,10 @@ pub(super) fn unfaithful_replay(subject: &Subject<'_>) -> Vec<Finding> {
         let value = facts.variable(name);
         if !["", "OFF"].contains(&value) {
             let what = format!(
-                "{name} is {value}, which would lose replayed rows: they are written as SQL, which is slower and fires triggers"
+                "the server uses {name} = {value}, which could lose rows that are applied as row events. \
+                 Weft applies them as SQL statements instead, which is slower and fires triggers"
             );
-            let fix = format!("take {name} out of the option file, and restart the server");
+            let fix = format!("remove {name} from the option file, and restart the server");
             findings.push(Finding::warning("no-replay", &facts.instance, what, fix));
         }
     }
@@ -60,7 +65,10 @@ pub(super) fn small_packets(subject: &Subject<'_>) -> Vec<Finding> {
     if !subject.is_target || bytes >= PACKET_BYTES_MIN {
         return Vec::new();
     }
-    let what = format!("max_allowed_packet of {bytes} bytes is too small to write in batches");
-    let fix = "SET GLOBAL max_allowed_packet = 67108864, and the same in the option file";
+    let what = format!(
+        "the server's max_allowed_packet is {bytes} bytes, but Weft needs at least {PACKET_BYTES_MIN} to \
+         apply changes in batches"
+    );
+    let fix = format!("SET GLOBAL max_allowed_packet = 67108864; {PERSIST}");
     vec![Finding::error("max-allowed-packet", &facts.instance, what, fix)]
 }

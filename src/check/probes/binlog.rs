@@ -2,7 +2,7 @@
 
 use weft_core::tables::WEFT_SCHEMA;
 
-use super::Subject;
+use super::{PERSIST, Subject};
 use crate::check::finding::Finding;
 
 /// A source is read by its binlog; a target's own binlog tells where a lock stood.
@@ -12,17 +12,19 @@ pub(super) fn off_or_not_rows(subject: &Subject<'_>) -> Vec<Finding> {
         return Vec::new();
     }
     if !facts.is_on("log_bin") {
-        let fix = "start the server with log_bin = binlog and binlog_format = ROW";
-        return vec![Finding::error("binlog-off", &facts.instance, "the binlog is off", fix)];
+        let fix = "restart the server with log_bin = binlog and binlog_format = ROW";
+        return vec![Finding::error("binlog-off", &facts.instance, "binary logging is disabled", fix)];
     }
     let format = facts.variable("binlog_format");
     // Empty: a server that knows no other.
     if format.is_empty() || format.eq_ignore_ascii_case("ROW") {
         return Vec::new();
     }
-    let what = format!("binlog_format is {format}: changes are not logged as rows");
-    let fix =
-        "SET GLOBAL binlog_format = ROW, and the same in the option file; then reconnect the applications";
+    let what = format!(
+        "the server uses binlog_format = {format}, but Weft can replicate only changes that are logged as \
+         rows"
+    );
+    let fix = format!("SET GLOBAL binlog_format = ROW; {PERSIST}, and then reconnect the applications");
     vec![Finding::error("binlog-format", &facts.instance, what, fix)]
 }
 
@@ -32,8 +34,9 @@ pub(super) fn row_image_not_full(subject: &Subject<'_>) -> Vec<Finding> {
     if !subject.is_source || image.eq_ignore_ascii_case("FULL") {
         return Vec::new();
     }
-    let what = format!("binlog_row_image is {image}: rows are logged without some columns");
-    let fix = "SET GLOBAL binlog_row_image = FULL, and the same in the option file; then reconnect the applications";
+    let what =
+        format!("the server uses binlog_row_image = {image}, so the binlog omits columns that Weft needs");
+    let fix = format!("SET GLOBAL binlog_row_image = FULL; {PERSIST}, and then reconnect the applications");
     vec![Finding::error("row-image", &facts.instance, what, fix)]
 }
 
@@ -45,8 +48,9 @@ pub(super) fn native_changes_not_logged(subject: &Subject<'_>) -> Vec<Finding> {
     if !subject.is_source || !replica || logged {
         return Vec::new();
     }
-    let what = "it is a native replica with log_slave_updates off: what it replicates is not in its binlog";
-    let fix = "start the server with log_slave_updates = ON";
+    let what = "the server is a native replica with log_slave_updates = OFF, so the changes that it replicates \
+         are missing from its binlog";
+    let fix = "restart the server with log_slave_updates = ON";
     vec![Finding::error("log-slave-updates", &facts.instance, what, fix)]
 }
 
@@ -55,16 +59,20 @@ pub(super) fn filters(subject: &Subject<'_>) -> Vec<Finding> {
     let facts = subject.facts;
     let Some(filters) = &facts.binlog_filters else { return Vec::new() };
     let mut findings = Vec::new();
-    let fix = "start the server without binlog_do_db and binlog_ignore_db";
+    let fix = "restart the server without binlog_do_db and binlog_ignore_db";
     if filters.hide(WEFT_SCHEMA) {
-        let what = "a binlog filter hides weft.mark: Weft's own writes would come back as new changes";
+        let what = "a binlog filter excludes the table weft.mark, so Weft would mistake its own writes for new \
+             changes and send them back";
         findings.push(Finding::error("binlog-filter", &facts.instance, what, fix));
     }
     let mut schemas: Vec<&str> = facts.tables.iter().map(|table| table.name.schema.as_str()).collect();
     schemas.dedup();
     for schema in schemas {
         if subject.is_source && filters.hide(schema) {
-            let what = format!("a binlog filter hides the replicated schema {schema}");
+            let what = format!(
+                "a binlog filter excludes the replicated schema {schema}, so its changes would not be \
+                 replicated"
+            );
             findings.push(Finding::error("binlog-filter", &facts.instance, what, fix));
         }
     }
@@ -78,10 +86,10 @@ pub(super) fn metadata_not_full(subject: &Subject<'_>) -> Vec<Finding> {
         return Vec::new();
     }
     let what = format!(
-        "binlog_row_metadata is {metadata}: column names of past changes are taken from the tables as they are \
-         now, which is wrong across an ALTER TABLE"
+        "the server uses binlog_row_metadata = {metadata}, so the binlog has no column names. Weft takes \
+         them from the current table definitions, which can be wrong for rows written before an ALTER TABLE"
     );
-    let fix = "SET GLOBAL binlog_row_metadata = FULL, and the same in the option file";
+    let fix = format!("SET GLOBAL binlog_row_metadata = FULL; {PERSIST}");
     vec![Finding::warning("row-metadata", &facts.instance, what, fix)]
 }
 
@@ -93,8 +101,8 @@ pub(super) fn no_gtids(subject: &Subject<'_>) -> Vec<Finding> {
         return Vec::new();
     }
     let what = format!(
-        "gtid_mode is {mode}: capture cannot go on at another server of the instance, as only GTIDs find the place \
-         there"
+        "the server uses gtid_mode = {mode}. Without GTIDs, Weft cannot resume on another server of the \
+         instance after a failover"
     );
     let fix =
         "set gtid_mode = ON and enforce_gtid_consistency = ON in the option file and restart the server";
@@ -110,9 +118,9 @@ pub(super) fn short_retention(subject: &Subject<'_>) -> Vec<Finding> {
         return Vec::new();
     }
     let what = format!(
-        "binlogs are kept for {kept_s} s, less than the conflict window of {window_s} s: a node that was away for \
-         longer cannot read what it missed"
+        "binlogs expire after {kept_s} s, which is less than the conflict_window of {window_s} s. After an \
+         outage that outlasts the binlogs, Weft cannot read the changes that it missed"
     );
-    let fix = format!("SET GLOBAL binlog_expire_logs_seconds = {window_s}");
+    let fix = format!("SET GLOBAL binlog_expire_logs_seconds = {window_s}; {PERSIST}");
     vec![Finding::warning("retention", &facts.instance, what, fix)]
 }

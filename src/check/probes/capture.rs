@@ -50,8 +50,8 @@ pub(super) fn patterns_without_tables(subject: &Subject<'_>) -> Vec<Finding> {
         for glob in tables.globs.iter().filter(is_seen) {
             let alone = TableFilter::new([glob.clone()]);
             if facts.chosen(&alone).next().is_none() {
-                let what = format!("no table matches '{glob}'");
-                let fix = "create the table, or correct the channel's tables";
+                let what = format!("no table matches the pattern '{glob}'");
+                let fix = "create the table, or correct the pattern in the channel's list of tables";
                 let finding = Finding::warning("no-match", &facts.instance, what, fix);
                 findings.push(finding.of_channel(&channel.name));
             }

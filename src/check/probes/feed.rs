@@ -3,7 +3,7 @@
 use weft_core::tables::{TableFilter, quote};
 
 use super::Subject;
-use super::transform::at_source;
+use super::transform::{at_source, missing_table};
 use crate::check::finding::Finding;
 use crate::config::Feed;
 
@@ -19,14 +19,15 @@ fn of_feed(subject: &Subject<'_>, feed: &Feed) -> Vec<Finding> {
         if !schema.contains(['*', '?']) && !facts.grants.somewhere_in("SELECT", schema) {
             let account = &facts.grants.account;
             let what = named(format!(
-                "{account} lacks SELECT on the schema {schema}, so that a copy would have no rows"
+                "the account {account} needs SELECT on the schema {schema}. Otherwise a copy of the \
+                 existing rows would be empty"
             ));
             let fix = format!("GRANT SELECT ON {}.* TO {account}", quote(schema));
             findings.push(Finding::error("grant-feed", &facts.instance, what, fix));
         } else if facts.chosen(&TableFilter::new([glob.clone()])).next().is_none() {
             let (what, fix) = (
-                named(format!("no table matches '{glob}'")),
-                "create the table, or correct the feed's tables",
+                named(format!("no table matches the pattern '{glob}'")),
+                "create the table, or correct the pattern in the feed's list of tables",
             );
             findings.push(Finding::warning("no-match", &facts.instance, what, fix));
         }
@@ -34,14 +35,15 @@ fn of_feed(subject: &Subject<'_>, feed: &Feed) -> Vec<Finding> {
     for table in facts.chosen(&feed.tables) {
         if !table.keys.iter().any(|column| column.key == "PRIMARY") {
             let what = named(format!(
-                "table {} has no primary key: its lines have no key, and it cannot be copied",
+                "table {} has no primary key, so its changes have no key in the feed, and its existing \
+                 rows cannot be copied",
                 table.name
             ));
             findings.push(Finding::warning(
                 "feed-no-key",
                 &facts.instance,
                 what,
-                "add one, or take it out of the feed",
+                "add a primary key, or exclude the table from the feed",
             ));
         }
         for cascade in table.cascades.iter().filter(|_| !facts.logs_cascades()) {
@@ -51,7 +53,7 @@ fn of_feed(subject: &Subject<'_>, feed: &Feed) -> Vec<Finding> {
     }
     for transform in &feed.transforms.list {
         // Its table would go out as it is, with all that was to be masked.
-        let missing = || vec![format!("the transform of {} finds no such table", transform.table)];
+        let missing = || vec![missing_table(transform)];
         let misfits = facts.table(&transform.table).map_or_else(missing, |table| at_source(transform, table));
         let fix = "correct the transform, or alter the table";
         findings.extend(

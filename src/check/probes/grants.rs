@@ -50,7 +50,8 @@ fn reading(subject: &Subject<'_>) -> Option<Finding> {
     if lacking.is_empty() {
         return None;
     }
-    let what = format!("{} lacks {} to read the binlog", facts.grants.account, lacking.join(" and "));
+    let what =
+        format!("the account {} needs {} to read the binlog", facts.grants.account, lacking.join(" and "));
     Some(Finding::error("grant-binlog", &facts.instance, what, grant(&lacking, "*.*", facts)))
 }
 
@@ -59,16 +60,21 @@ fn own_schema(facts: &InstanceFacts) -> Option<Finding> {
     if lacking.is_empty() {
         return None;
     }
-    let what = format!("{} lacks {} on Weft's own schema", facts.grants.account, lacking.join(", "));
+    let what = format!(
+        "the account {} needs {} on Weft's own schema, weft",
+        facts.grants.account,
+        lacking.join(", ")
+    );
     let mut fix = grant(&lacking, "`weft`.*", facts);
     if facts.has_weft_schema && lacking.iter().all(|privilege| ["CREATE", "DROP"].contains(privilege)) {
         let what = format!(
-            "{what}: a channel stops where a table lacks there, as after an upgrade; weft check --print-schema has them all"
+            "{what}. A channel will stop if one of Weft's tables is missing, for example after an upgrade. \
+             weft check --print-schema prints the statements that create them"
         );
         return Some(Finding::warning("grant-schema", &facts.instance, what, fix));
     }
     if lacking.contains(&"CREATE") && !facts.has_weft_schema {
-        fix.push_str("; or, without CREATE, run what weft check --print-schema prints");
+        fix.push_str("; to avoid granting CREATE, run the statements that weft check --print-schema prints");
     }
     Some(Finding::error("grant-schema", &facts.instance, what, fix))
 }
@@ -78,20 +84,21 @@ fn upgrading(facts: &InstanceFacts) -> Option<Finding> {
         return None;
     }
     let without = [
-        ("weft.capture.", "a node that missed two switches of the primary can leave out changes"),
+        ("weft.capture.", "a node that was down during two changes of the primary can miss transactions"),
         (
             "weft.conflict.",
-            "the conflict log does not say which rows both sites inserted, nor what a merge lost",
+            "the conflict log does not record which rows were inserted at both sites, or which values a \
+             merge discarded",
         ),
     ];
     let lacks = |table| facts.lacks_own_columns.iter().any(|column| column.starts_with(table));
     let costs: Vec<_> =
         without.into_iter().filter_map(|(table, cost)| lacks(table).then_some(cost)).collect();
     let what = format!(
-        "{} lacks ALTER to add {}: {}",
+        "the account {} needs ALTER on the schema weft to add {}. Until then, {}",
         facts.grants.account,
         facts.lacks_own_columns.join(" and "),
-        costs.join("; ")
+        costs.join(", and ")
     );
     let fix = grant(&["ALTER"], "`weft`.*", facts) + "; then restart the node";
     Some(Finding::warning("grant-upgrade", &facts.instance, what, fix))
@@ -106,8 +113,8 @@ fn replaying(subject: &Subject<'_>) -> Option<Finding> {
     }
     let firing = facts.tables.iter().filter(|table| !table.triggers.is_empty()).count();
     let what = format!(
-        "{} lacks {} for replay: rows of every table would be written by SQL, which is slower and fires triggers ({} \
-         of {} tables have some)",
+        "the account {} needs {} to apply row events. Otherwise all rows are applied as SQL statements, \
+         which is slower and fires triggers (tables with triggers: {} of {})",
         facts.grants.account,
         lacking.join(" and "),
         firing,
@@ -124,7 +131,11 @@ fn tables(subject: &Subject<'_>) -> Vec<Finding> {
         subject.channels.iter().flat_map(|channel| named_schemas(channel, &subject.facts.instance)).collect();
     schemas.retain(|schema| !facts.grants.somewhere_in("SELECT", schema));
     let whole = schemas.iter().map(|schema| {
-        let what = format!("{} lacks {} on the schema {schema}", facts.grants.account, wanted.join(", "));
+        let what = format!(
+            "the account {} needs {} on the schema {schema}",
+            facts.grants.account,
+            wanted.join(", ")
+        );
         let on = format!("{}.*", weft_core::tables::quote(schema));
         Finding::error("grant-sql", &facts.instance, what, grant(wanted, &on, facts))
     });
@@ -134,10 +145,17 @@ fn tables(subject: &Subject<'_>) -> Vec<Finding> {
         if lacking.is_empty() {
             return None;
         }
-        let use_of =
-            if subject.is_target { "lock its rows, or write them by SQL" } else { "compare its rows" };
-        let what =
-            format!("{} lacks {} on {} to {use_of}", facts.grants.account, lacking.join(", "), table.name);
+        let use_of = if subject.is_target {
+            "lock its rows and apply changes as SQL statements"
+        } else {
+            "compare its rows"
+        };
+        let what = format!(
+            "the account {} needs {} on table {} to {use_of}",
+            facts.grants.account,
+            lacking.join(", "),
+            table.name
+        );
         let fix = grant(&lacking, &table.name.quoted(), facts);
         Some(Finding::error("grant-sql", &facts.instance, what, fix))
     });
@@ -155,7 +173,8 @@ fn altering(subject: &Subject<'_>) -> Vec<Finding> {
     let found = BTreeSet::from_iter(named).into_iter().filter_map(|schema| {
         let lacking = lacking(&DDL, |privilege| facts.grants.on_schema(privilege, &schema));
         let what = format!(
-            "{} lacks {} on the schema {schema} to run statements",
+            "the account {} needs {} on the schema {schema} to replicate schema changes (ddl = \
+             \"replicate\")",
             facts.grants.account,
             lacking.join(", ")
         );
@@ -179,8 +198,8 @@ fn seeing_triggers(subject: &Subject<'_>) -> Vec<Finding> {
         BTreeSet::from_iter(named).into_iter().filter(|schema| !facts.grants.on_schema("TRIGGER", schema));
     let found = hidden.map(|schema| {
         let what = format!(
-            "{} does not see triggers in the schema {schema}: pt-online-schema-change with --new-table-name would lose the \
-             rows that arrive meanwhile",
+            "the account {} cannot see the triggers in schema {schema}. If you run pt-online-schema-change \
+             with --new-table-name, rows that are replicated during the migration would be lost",
             facts.grants.account
         );
         let fix = grant(&["TRIGGER"], &format!("{}.*", weft_core::tables::quote(&schema)), facts);
@@ -204,8 +223,11 @@ fn seeing_native_replication(facts: &InstanceFacts) -> Option<Finding> {
     if facts.native_sources.is_some() {
         return None;
     }
-    let what =
-        format!("{} may not see native replication, so a circle with it stays unseen", facts.grants.account);
+    let what = format!(
+        "the account {} cannot see the server's replica status, so Weft cannot check whether native \
+             replication duplicates a channel",
+        facts.grants.account
+    );
     let fix = grant(&[facts.dialect().replica_privilege()], "*.*", facts);
     Some(Finding::warning("grant-slave-monitor", &facts.instance, what, fix))
 }

@@ -7,9 +7,10 @@ use weft_core::filter::transform::TableTransform;
 use weft_core::key::exact::values_meet;
 use weft_core::tables::quote;
 
-use super::{CheckedDirection, transform};
+use super::{CheckedDirection, PERSIST, transform};
 use crate::check::facts::{ColumnFacts, InstanceFacts, TableFacts};
 use crate::check::finding::Finding;
+use crate::words::counted;
 
 /// Clocks further apart than this are told, in microseconds. MariaDB's event times are whole seconds.
 const CLOCKS_APART_US: i64 = 1_000_000;
@@ -25,7 +26,8 @@ pub(super) fn native_circle(link: &CheckedDirection<'_>) -> Vec<Finding> {
     let circles = ends.into_iter().filter(|(replica, other)| replicates_from(replica, other));
     let found = circles.map(|(replica, other)| {
         let what = format!(
-            "it replicates natively from {}, in a circle with the channel: changes would come twice",
+            "the server is a native replica of {}, and the channel connects the same two instances, so \
+             changes would be applied twice",
             other.instance
         );
         let fix = replica.dialect().leave_replication();
@@ -50,11 +52,12 @@ pub(super) fn clocks_apart(link: &CheckedDirection<'_>) -> Vec<Finding> {
         return Vec::new();
     }
     let what = format!(
-        "its clock is {} ms apart from that of {}: the later of two changes is judged wrongly within that",
+        "the server's clock differs by {} ms from the clock of {}. If a row is changed at both sites \
+         within that time, the earlier change can win",
         apart / 1_000,
         link.to.instance
     );
-    let fix = "synchronise both machines with NTP";
+    let fix = "synchronize the clocks of both machines with NTP";
     let finding = Finding::warning("clocks", &link.from.instance, what, fix);
     vec![finding.of_channel(&link.channel.name)]
 }
@@ -69,10 +72,11 @@ pub(super) fn packets(link: &CheckedDirection<'_>) -> Vec<Finding> {
         return Vec::new();
     }
     let what = format!(
-        "max_allowed_packet of {to} bytes is less than the {from} of {}, whose rows may not fit",
+        "the server's max_allowed_packet is {to} bytes, but it is {from} bytes at {}, so large rows from \
+         that instance may not fit",
         largest.instance
     );
-    let fix = format!("SET GLOBAL max_allowed_packet = {from}, and the same in the option file");
+    let fix = format!("SET GLOBAL max_allowed_packet = {from}; {PERSIST}");
     let finding = Finding::error("max-allowed-packet", &link.to.instance, what, fix);
     vec![finding.of_channel(&link.channel.name)]
 }
@@ -86,11 +90,13 @@ pub(super) fn schemas_that_differ(link: &CheckedDirection<'_>) -> Vec<Finding> {
     let chosen = from.chosen(&channel.tables_at(&from.instance));
     let schemas = BTreeSet::from_iter(chosen.map(|table| &*table.name.schema));
     let differing = schemas.into_iter().filter_map(|schema| {
-        let of = |facts: &InstanceFacts| Some(facts.schema_collations.get(schema)?.replace("utf8_", "utf8mb3_"));
+        let of =
+            |facts: &InstanceFacts| Some(facts.schema_collations.get(schema)?.replace("utf8_", "utf8mb3_"));
         let (theirs, own) = of(from).zip(of(to)).filter(|(theirs, own)| theirs != own)?;
         let what = format!(
-            "new tables of schema {schema} get {own} here and {theirs} at {}: they would differ, and their rows may be held",
-            from.instance
+            "the default collation of schema {schema} is {own} at {} but {theirs} at {}. New tables would \
+             differ between the sites, and Weft may have to hold them",
+            to.instance, from.instance
         );
         let set = |collation: &str| {
             let charset = collation.split('_').next().unwrap_or(collation);
@@ -98,7 +104,10 @@ pub(super) fn schemas_that_differ(link: &CheckedDirection<'_>) -> Vec<Finding> {
         };
         let is_of_one_flavour = theirs.contains("_0900_") || theirs.contains("_uca1400_");
         let fix = match is_of_one_flavour && from.dialect().flavour() != to.dialect().flavour() {
-            true => format!("{}, at both, or another collation that both have", set("utf8mb4_general_ci")),
+            true => format!(
+                "{}; run this at both sites, or choose another collation that both servers support",
+                set("utf8mb4_general_ci")
+            ),
             false => set(&theirs),
         };
         Some(Finding::warning("schema-differs", &to.instance, what, fix).of_channel(&channel.name))
@@ -118,7 +127,7 @@ pub(super) fn tables_that_differ(link: &CheckedDirection<'_>) -> Vec<Finding> {
     let more = findings.len().saturating_sub(NAMED_MAX);
     findings.truncate(NAMED_MAX);
     if let (true, Some(last)) = (more > 0, findings.last_mut()) {
-        last.what = format!("{} (and {more} more tables differ)", last.what);
+        last.what = format!("{} (tables that also differ but are not listed: {more})", last.what);
     }
     findings
 }
@@ -133,14 +142,14 @@ fn differing(
     let table = renamed.as_ref().unwrap_or(table);
     let name = &table.name;
     let Some(there) = link.to.table(name) else {
-        let what = format!("table {name} of {} is not there", link.from.instance);
+        let what = format!("table {name} exists at {} but not at {instance}", link.from.instance);
         let waits = match link.channel.ddl {
-            DdlPolicy::Stop => "stops the channel, and all its tables wait",
-            DdlPolicy::Replicate | DdlPolicy::Ignore => "has it held",
+            DdlPolicy::Stop => "stop the direction, and all its other tables will wait",
+            DdlPolicy::Replicate | DdlPolicy::Ignore => "put the table on hold",
         };
         let fix = format!(
-            "create it as SHOW CREATE TABLE {} says at {}, or take it out of the channel with \"!{name}\": its first row \
-             {waits}",
+            "create the table with the definition that SHOW CREATE TABLE {} returns at {}, or add \
+             \"!{name}\" to the channel's tables. Otherwise the first change to the table will {waits}",
             name.quoted(),
             link.from.instance
         );
@@ -149,18 +158,27 @@ fn differing(
     };
     if let Some(column) = compared_otherwise(table, there).filter(|_| link.channel.is_two_way()) {
         let what = format!(
-            "column {column} in the primary key of table {name} is compared otherwise than at {}: versions of one row \
-             would pass each other by",
+            "primary key column {column} of table {name} has a different type or collation at {} and \
+             {instance}, so the sites would disagree about which changes affect the same row",
             link.from.instance
         );
-        let fix = format!("ALTER TABLE {} to give it the same type and collation at both", name.quoted());
+        let fix = format!(
+            "use ALTER TABLE {} to give the column the same type and collation at both sites",
+            name.quoted()
+        );
         return Some(Finding::error("key-differs", instance, what, fix).of_channel(&link.channel.name));
     }
     if link.from.dialect().flavour() != link.to.dialect().flavour() {
         // Rows go by SQL whatever the tables look like; what counts is that values meet by name.
         return same_names(there, table).err().map(|column| {
-            let what = format!("table {name} differs from that of {} ({column})", link.from.instance);
-            let fix = format!("ALTER TABLE {} to have the same columns at both", name.quoted());
+            let what = format!(
+                "the definition of table {name} differs between {} and {instance} ({column})",
+                link.from.instance
+            );
+            let fix = format!(
+                "use ALTER TABLE {} to give the table the same columns and primary key at both sites",
+                name.quoted()
+            );
             Finding::warning("table-differs", instance, what, fix).of_channel(&link.channel.name)
         });
     }
@@ -175,10 +193,12 @@ fn differing(
     }
     let column = differing_column(table, there);
     let what = format!(
-        "table {name} differs from that of {} ({column}): its rows go by SQL, which is slower and fires triggers",
+        "the definition of table {name} differs between {} and {instance} ({column}). Its rows are applied \
+         as SQL statements, which is slower and fires triggers",
         link.from.instance
     );
-    let fix = format!("ALTER TABLE {} to be alike at both", name.quoted());
+    let fix =
+        format!("use ALTER TABLE {} to give the table the same definition at both sites", name.quoted());
     Some(Finding::warning("table-differs", instance, what, fix).of_channel(&link.channel.name))
 }
 
@@ -207,9 +227,9 @@ fn same_names(a: &TableFacts, b: &TableFacts) -> Result<(), String> {
         one.columns.iter().map(|column| &column.name).find(|name| lacks(other, name))
     });
     match alone {
-        Some(name) => Err(format!("column {name}")),
+        Some(name) => Err(format!("column {name} exists at only one of them")),
         None if same_primary_key(a, b) => Ok(()),
-        None => Err("its primary key".to_owned()),
+        None => Err("the primary keys differ".to_owned()),
     }
 }
 
@@ -221,11 +241,15 @@ pub(super) fn flavours(link: &CheckedDirection<'_>) -> Vec<Finding> {
     let firing: Vec<&TableFacts> = chosen.filter(|table| !table.triggers.is_empty()).collect();
     let Some(first) = firing.first().filter(|_| from != to) else { return Vec::new() };
     let what = format!(
-        "rows from {from} go into {to} by SQL, which fires triggers ({} tables have some, such as {})",
-        firing.len(),
+        "rows from {from} are applied to {to} as SQL statements, which fires triggers. This affects {}, \
+         such as {}",
+        counted(firing.len(), "table"),
         first.name
     );
-    let fix = "drop the triggers here, or take what they write out of the channel";
+    let fix = format!(
+        "drop the triggers at {}, or exclude the tables that they write to from the channel",
+        link.to.instance
+    );
     vec![Finding::warning("flavours", &link.to.instance, what, fix).of_channel(&link.channel.name)]
 }
 
@@ -241,11 +265,11 @@ fn same_primary_key(a: &TableFacts, b: &TableFacts) -> bool {
 fn differing_column(a: &TableFacts, b: &TableFacts) -> String {
     let pair = a.columns.iter().zip(&b.columns).find(|(x, y)| x != y);
     match pair {
-        Some((x, y)) if x.name == y.name => format!("column {}", x.name),
-        Some((x, y)) => format!("column {} in place of {}", y.name, x.name),
+        Some((x, y)) if x.name == y.name => format!("column {} is defined differently", x.name),
+        Some((x, y)) => format!("the target has column {} where the source has {}", y.name, x.name),
         None if a.columns.len() != b.columns.len() => {
-            format!("{} columns, not {}", b.columns.len(), a.columns.len())
+            format!("the target has {} columns and the source has {}", b.columns.len(), a.columns.len())
         }
-        None => "its primary key".to_owned(),
+        None => "the primary keys differ".to_owned(),
     }
 }

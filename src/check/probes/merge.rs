@@ -33,15 +33,16 @@ pub(super) fn sums(subject: &Subject<'_>) -> Vec<Finding> {
         for glob in globs.iter().filter(|glob| !glob.starts_with('!')) {
             let sum = Sums::new([glob]);
             if !columns().any(|(table, column)| sum.names(&table.name, &column.name)) {
-                let what = format!("sums names {glob}, and no table of the channel has such a column");
-                let fix = "write it as schema.table.column, or create the table first";
+                let what =
+                    format!("the channel lists {glob} in sums, but none of its tables has such a column");
+                let fix = "write the entry as schema.table.column, or create the table first";
                 findings.push(Finding::error("no-such-sum", instance, what, fix).of_channel(&channel.name));
             }
         }
         let sums = Sums::new(globs);
         for (table, column) in columns().filter(|(table, column)| sums.names(&table.name, &column.name)) {
             let Some((code, why, fix)) = unfit(table, column) else { continue };
-            let what = format!("column {} of table {} is named as a sum, and {why}", column.name, table.name);
+            let what = format!("column {} of table {} is listed in sums, but {why}", column.name, table.name);
             let finding = Finding::error(code, instance, what, fix).of_channel(&channel.name);
             findings.push(Finding { table: Some(table.name.to_string()), ..finding });
         }
@@ -53,25 +54,33 @@ pub(super) fn sums(subject: &Subject<'_>) -> Vec<Finding> {
 fn unfit(table: &TableFacts, column: &ColumnFacts) -> Option<(&'static str, String, String)> {
     let modify = |how: &str| {
         format!(
-            "ALTER TABLE {} MODIFY {} {how}, or take it out of sums",
+            "ALTER TABLE {} MODIFY {} {how}; alternatively, remove the column from sums",
             table.name.quoted(),
             quote(&column.name)
         )
     };
     if let Some(key) = table.keys.iter().find(|key| is_same_column(&key.column, &column.name)) {
-        let why = format!("stands in key {}: the later write counts, and nothing adds up", key.key);
-        Some(("sum-in-key", why, "take it out of sums, or out of the key".to_owned()))
+        let why = format!(
+            "it is part of the key {}. Concurrent changes to a key are not added up, and the later write \
+             wins",
+            key.key
+        );
+        Some(("sum-in-key", why, "remove the column from sums, or from the key".to_owned()))
     } else if column.generated {
         Some((
             "sum-generated",
-            "is computed by the server".to_owned(),
-            "name those that it is computed from".to_owned(),
+            "it is a generated column".to_owned(),
+            "in sums, list the columns from which this column is computed".to_owned(),
         ))
     } else if !is_exact_number(&column.column_type) {
-        let why = format!("is {}: only integers and DECIMAL add up exactly", column.column_type);
+        let why = format!(
+            "its type is {}. Only integer and DECIMAL columns can be added up exactly",
+            column.column_type
+        );
         Some(("sum-type", why, modify("DECIMAL(…) NOT NULL")))
     } else if column.nullable {
-        let why = "may be NULL: a change from or to NULL counts as a write, and adds nothing".to_owned();
+        let why =
+            "it allows NULL. A change from or to NULL replaces the value instead of adding to it".to_owned();
         Some(("sum-nullable", why, modify(&format!("{} NOT NULL DEFAULT 0", column.column_type))))
     } else {
         None
@@ -86,11 +95,13 @@ pub(super) fn triggers(subject: &Subject<'_>) -> Vec<Finding> {
     let found = decided_here.flat_map(|(channel, _, tables)| {
         tables.into_iter().filter(|table| !table.triggers.is_empty()).map(move |table| {
             let what = format!(
-                "table {} has triggers ({}): they fire twice for a change that is merged, at its site and here",
+                "table {} has triggers ({}). They fire twice for a merged change: once at the site that \
+                 made the change, and again at {instance}",
                 table.name,
                 table.triggers.join(", ")
             );
-            let fix = "have them do nothing for Weft's account, by USER(), or give the table a channel with another rule";
+            let fix = "make the triggers do nothing when USER() is Weft's account, or move the table to a \
+                 channel with another conflict rule";
             let finding = Finding::warning("merge-triggers", instance, what, fix).of_channel(&channel.name);
             Finding { table: Some(table.name.to_string()), ..finding }
         })

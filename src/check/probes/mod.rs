@@ -23,6 +23,11 @@ use super::finding::Finding;
 use crate::config::{Channel, Direction, Feed};
 pub use numbers::auto_increment;
 
+/// Follows `SET GLOBAL` in a fix, because a restart undoes that statement.
+const PERSIST: &str = "make the same change in the server's option file";
+/// The alternative to fixing a table.
+const EXCLUDE: &str = "exclude the table from the channel with a pattern that starts with \"!\"";
+
 /// An instance and what the deployment wants of it.
 #[derive(Debug, Clone)]
 pub struct Subject<'a> {

@@ -46,7 +46,8 @@ fn collision(
     let shared = Vec::from_iter(channels.iter().map(|name| &deployment.channels[*name]));
     let [one, other] = meeting(&shared, facts)?;
     let what = format!(
-        "AUTO_INCREMENT of {one} and {other} gives the same numbers ({}, such as {})",
+        "the instances {one} and {other} can generate the same AUTO_INCREMENT values, so new rows would \
+         overwrite each other. This affects {}, such as {}",
         counted(tables.len(), "table"),
         tables[0]
     );
@@ -57,9 +58,9 @@ fn collision(
         )
     };
     let fix = format!(
-        "{}and the same in the option files, as a restart forgets them; then reconnect the applications, \
-         because open connections keep the old values; if only one site inserts into these tables, \
-         accept this error with --accept auto-increment",
+        "{}add the same settings to the option files, so that they survive a restart. Then reconnect the \
+         applications, because open connections keep the old values. If only one site inserts into these \
+         tables, suppress this error with --accept auto-increment",
         String::from_iter(interleave(&joined(one, &two_way), facts).into_iter().map(set))
     );
     let has_it = |name: &&str| deployment.channels[*name].instances().any(|instance| instance == other);

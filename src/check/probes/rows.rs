@@ -31,10 +31,11 @@ pub(super) fn left_behind(link: &CheckedDirection<'_>) -> Vec<Finding> {
     }
     let named = &left[..left.len().min(NAMED_MAX)];
     let what = format!(
-        "{} {} rows already at {}, and none here: {}{}",
+        "{} {} rows at {} but none at {}, and the channel does not copy existing rows: {}{}",
         counted(left.len(), "table"),
         if left.len() == 1 { "has" } else { "have" },
         from.instance,
+        to.instance,
         named.join(", "),
         if left.len() > named.len() {
             format!(" and {} more", left.len() - named.len())
@@ -44,10 +45,10 @@ pub(super) fn left_behind(link: &CheckedDirection<'_>) -> Vec<Finding> {
     );
     let copy = format!("weft copy start {} --to {}", channel.name, to.instance);
     let fix = match from.begun.contains_key(&channel.name) {
-        true => format!("unless they are on their way, {copy}"),
-        false => format!(
-            "only what is written from now on arrives: give the channel start = \"copy\", or once it runs, {copy}"
-        ),
+        true => format!("unless the rows are still being replicated, run: {copy}"),
+        false => {
+            format!("set start = \"copy\" in the channel, or run this after the channel has started: {copy}")
+        }
     };
     vec![Finding::warning("rows-already", &to.instance, what, fix).of_channel(&channel.name)]
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use weft_core::flavour::Flavour;
 
-use super::Subject;
+use super::{PERSIST, Subject};
 use crate::check::facts::InstanceFacts;
 use crate::check::finding::Finding;
 
@@ -36,19 +36,19 @@ pub(super) fn settings_to_know(subject: &Subject<'_>) -> Vec<Finding> {
     let flush = facts.number("innodb_flush_log_at_trx_commit");
     if sync != Some(1) || flush != Some(1) {
         let what = format!(
-            "durability is relaxed (sync_binlog = {}, innodb_flush_log_at_trx_commit = {}): a crash of the \
-             machine can lose changes that other sites already have",
+            "commits are not flushed to disk (sync_binlog = {}, innodb_flush_log_at_trx_commit = {}). If \
+             the machine crashes, this server can lose changes that other sites already have",
             facts.variable("sync_binlog"),
             facts.variable("innodb_flush_log_at_trx_commit")
         );
-        let fix = "SET GLOBAL sync_binlog = 1, GLOBAL innodb_flush_log_at_trx_commit = 1";
+        let fix = format!("SET GLOBAL sync_binlog = 1, GLOBAL innodb_flush_log_at_trx_commit = 1; {PERSIST}");
         findings.push(Finding::warning("durability", &facts.instance, what, fix));
     }
     // MySQL keeps the time of the commit besides, which nobody can set.
     if subject.is_source && facts.variable("secure_timestamp").eq_ignore_ascii_case("NO") {
-        let what =
-            "users may SET timestamp: it becomes the time of their changes, by which conflicts are decided";
-        let fix = "start the server with secure_timestamp = SUPER";
+        let what = "any user can change the recorded time of a write with SET timestamp, and Weft uses that time \
+             to resolve conflicts";
+        let fix = "restart the server with secure_timestamp = SUPER";
         findings.push(Finding::warning("set-timestamp", &facts.instance, what, fix));
     }
     findings
@@ -61,21 +61,28 @@ pub(super) fn standby(facts: &InstanceFacts) -> Vec<Finding> {
     let mut findings = Vec::new();
     let logs_replicated = facts.is_on("log_slave_updates") || facts.is_on("log_replica_updates");
     if !facts.is_on("log_bin") || !logs_replicated {
-        let what = format!("{place} does not log what it replicates: it cannot take the primary's place");
-        let fix = "start that server with log_bin = binlog and log_slave_updates = ON";
+        let what = format!(
+            "the replica {place} does not write replicated changes to its own binlog, so Weft could not \
+             resume from it after a failover"
+        );
+        let fix = format!("restart {place} with log_bin = binlog and log_slave_updates = ON");
         findings.push(Finding::error("standby-binlog", &facts.instance, what, fix));
     }
     if facts.variable("secure_timestamp").eq_ignore_ascii_case("YES") {
         let what = format!(
-            "{place} logs what it replicates with times of its own: once it is promoted, changes that are read again there \
-             may count twice or win over later ones"
+            "the replica {place} logs replicated changes with its own timestamps (secure_timestamp = YES). \
+             After a failover to it, changes that Weft reads again could be applied twice, or win against \
+             later changes"
         );
-        let fix = "start that server with secure_timestamp = SUPER";
+        let fix = format!("restart {place} with secure_timestamp = SUPER");
         findings.push(Finding::warning("standby-timestamp", &facts.instance, what, fix));
     }
     if facts.takes_writes() {
-        let what = format!("{place} takes writes as the primary does: they would be lost or collide");
-        let fix = "SET GLOBAL read_only = ON on all servers of the instance but its primary";
+        let what = format!(
+            "the server {place} accepts writes, and so does the primary. Writes to a second server would \
+             be lost or would collide"
+        );
+        let fix = "on every server of the instance except the primary, run: SET GLOBAL read_only = ON";
         findings.push(Finding::warning("standby-writable", &facts.instance, what, fix));
     }
     findings
@@ -91,9 +98,9 @@ pub(super) fn equal_ids(facts: &BTreeMap<String, InstanceFacts>) -> Vec<Finding>
     let mut findings = Vec::new();
     for (id, same) in by_id {
         for later in same.iter().skip(1) {
-            let what = format!("its server_id {id} is that of {} too", same[0].instance);
+            let what = format!("the server has the same server_id ({id}) as {}", same[0].instance);
             let free = facts.values().filter_map(|one| one.number("server_id")).max().unwrap_or(0) + 1;
-            let fix = format!("SET GLOBAL server_id = {free}, and the same in its option file");
+            let fix = format!("SET GLOBAL server_id = {free}; {PERSIST}");
             findings.push(Finding::error("server-id", &later.instance, what, fix));
         }
     }

@@ -6,7 +6,7 @@ use weft_core::flavour::Flavour;
 use weft_core::key::collation::{supported, supported_names};
 use weft_core::tables::quote;
 
-use super::Subject;
+use super::{EXCLUDE, PERSIST, Subject};
 use crate::check::facts::{KeyColumnFacts, TableFacts, Unordered};
 use crate::check::finding::Finding;
 use crate::config::{Channel, PlainRule};
@@ -40,10 +40,11 @@ pub(super) fn more_than_stay_open(subject: &Subject<'_>) -> Vec<Finding> {
     let found = subject.channels.iter().filter(writes_here).filter_map(|channel| {
         let count = facts.chosen(&channel.tables_at(&facts.instance)).count() as u64;
         let what = format!(
-            "a session keeps {} tables open, and the channel writes {count}: the others are opened anew each time",
+            "the channel writes to {count} tables, but a connection can keep only {} open. The server must \
+             reopen the others for every batch, which is slow",
             room / instances
         );
-        let fix = format!("SET GLOBAL table_open_cache = {}, and the same in the option file", count * instances);
+        let fix = format!("SET GLOBAL table_open_cache = {}; {PERSIST}", count * instances);
         let finding = Finding::warning("open-tables", &facts.instance, what, fix).of_channel(&channel.name);
         (room / instances < count).then_some(finding)
     });
@@ -61,23 +62,26 @@ pub(super) fn keys_and_engines(subject: &Subject<'_>) -> Vec<Finding> {
         };
         let name = table.name.quoted();
         if !table.has_primary_key() {
-            let fix =
-                format!("ALTER TABLE {name} ADD PRIMARY KEY (…), or take it out of the channel with a !glob");
+            let fix = format!("ALTER TABLE {name} ADD PRIMARY KEY (…); alternatively, {EXCLUDE}");
             found("no-primary-key", format!("table {} has no primary key", table.name), fix);
         }
         if !table.transactional {
-            let what = format!("table {} is not transactional (engine {})", table.name, table.engine);
+            let what = format!(
+                "table {} uses the storage engine {}, which does not support transactions",
+                table.name, table.engine
+            );
             found("not-transactional", what, format!("ALTER TABLE {name} ENGINE = InnoDB"));
         }
         if channel.is_two_way() {
             for column in table.keys.iter().filter(|column| !is_weighed(table, column)) {
                 let collation = column.collation.as_ref().map_or("", |collation| collation.name.as_str());
                 let what = format!(
-                    "key {} of table {} holds {} with collation {collation}, which Weft cannot compare exactly",
+                    "key {} of table {} includes column {} with the collation {collation}, which Weft does \
+                     not support in the keys of a two-way channel",
                     column.key, table.name, column.column
                 );
                 let fix = format!(
-                    "ALTER TABLE {name} MODIFY {} … COLLATE one of: {}",
+                    "ALTER TABLE {name} MODIFY {} … COLLATE …; use one of these collations: {}",
                     weft_core::tables::quote(&column.column),
                     supported_like(collation)
                 );
@@ -86,13 +90,14 @@ pub(super) fn keys_and_engines(subject: &Subject<'_>) -> Vec<Finding> {
             for column in table.keys.iter().filter(|column| column.prefix) {
                 let part = match column.column.as_str() {
                     "" => "an expression".to_owned(),
-                    column => format!("only the beginning of {column}"),
+                    column => format!("a prefix of column {column}"),
                 };
                 let what = format!(
-                    "key {} of table {} holds {part}, and Weft compares whole values",
+                    "key {} of table {} includes {part}, but a two-way channel supports only keys on whole \
+                     columns",
                     column.key, table.name
                 );
-                found("prefix-key", what, format!("ALTER TABLE {name}: make the key over whole columns"));
+                found("prefix-key", what, format!("redefine the key of {name} on whole columns"));
             }
             let is_generated = |key: &&KeyColumnFacts| {
                 table.columns.iter().any(|column| column.generated && column.name == key.column)
@@ -100,21 +105,23 @@ pub(super) fn keys_and_engines(subject: &Subject<'_>) -> Vec<Finding> {
             let leaves_out = subject.facts.dialect().leaves_generated_out();
             for column in table.keys.iter().filter(|_| leaves_out).filter(is_generated) {
                 let what = format!(
-                    "key {} of table {} holds {}, which the server computes and leaves out of the updates in its binlog",
+                    "key {} of table {} includes the generated column {}, whose value this server does not \
+                     write to the binlog for updates",
                     column.key, table.name, column.column
                 );
                 let fix = format!(
-                    "ALTER TABLE {name}: make the key over columns that are written, or replicate the table one way"
+                    "redefine the key of {name} without generated columns, or replicate the table one way"
                 );
                 found("generated-key", what, fix);
             }
             if table.forbids_overlaps {
                 let what = format!(
-                    "a key of table {} is over periods WITHOUT OVERLAPS, which Weft does not compare",
+                    "table {} has a key with WITHOUT OVERLAPS, which Weft does not support in a two-way \
+                     channel",
                     table.name
                 );
                 let fix =
-                    format!("ALTER TABLE {name}: make the key over columns, or replicate the table one way");
+                    format!("redefine the key of {name} on ordinary columns, or replicate the table one way");
                 found("period-key", what, fix);
             }
         }
@@ -128,12 +135,13 @@ pub(super) fn left_out(subject: &Subject<'_>) -> Vec<Finding> {
     let by_transaction = chosen(subject).filter(|(_, table)| table.versioned_by_transaction);
     let by_transaction = by_transaction.map(|(channel, table)| {
         let what = format!(
-            "table {} is versioned by transactions (row start and end are BIGINT): the server writes its changes to the \
-             binlog as statements, not as rows",
+            "table {} is system-versioned by transaction id (its row start and row end columns are \
+             BIGINT), so the server logs its changes as statements instead of rows",
             table.name
         );
         let fix = format!(
-            "ALTER TABLE {} DROP SYSTEM VERSIONING, and add it again by time, or take it out of the channel with a !glob",
+            "ALTER TABLE {} DROP SYSTEM VERSIONING; then add versioning by timestamp. Alternatively, \
+             {EXCLUDE}",
             table.name.quoted()
         );
         Finding::error("versioned-by-transaction", instance, what, fix).of_channel(&channel.name)
@@ -143,11 +151,12 @@ pub(super) fn left_out(subject: &Subject<'_>) -> Vec<Finding> {
         let sequences = facts.sequences.iter().filter(move |name| filter.chooses(name));
         sequences.map(|name| {
             let what = format!(
-                "sequence {name} is not replicated: each instance gives out its values by itself, and two may give out one"
+                "sequence {name} is not replicated. Each instance generates its own values, so two \
+                 instances can generate the same value"
             );
             let fix = format!(
-                "ALTER SEQUENCE {} INCREMENT BY 0, which follows auto_increment_increment and auto_increment_offset; \
-                 take it out of the channel with a !glob to hear no more of it",
+                "ALTER SEQUENCE {} INCREMENT BY 0; this makes the sequence follow auto_increment_increment \
+                 and auto_increment_offset. To silence this warning, add \"!{name}\" to the channel's tables",
                 name.quoted()
             );
             Finding::warning("sequence", instance, what, fix).of_channel(&channel.name)
@@ -169,20 +178,25 @@ pub(super) fn deciding_columns(subject: &Subject<'_>) -> Vec<Finding> {
             // In two steps: in one, each site would give the rows that are there its own time.
             None => (
                 "no-deciding-column",
-                format!("table {} has no column {name}, by which its conflicts are decided", table.name),
                 format!(
-                    "ALTER TABLE {place} ADD COLUMN {0} TIMESTAMP(6) NULL; ALTER TABLE {place} MODIFY {0} TIMESTAMP(6) NULL \
-                     DEFAULT CURRENT_TIMESTAMP(6) ON UPDATE CURRENT_TIMESTAMP(6), or take it out of the channel with a !glob",
+                    "table {} has no column {name}, which the channel uses to resolve conflicts",
+                    table.name
+                ),
+                format!(
+                    "ALTER TABLE {place} ADD COLUMN {0} TIMESTAMP(6) NULL; ALTER TABLE {place} MODIFY {0} \
+                     TIMESTAMP(6) NULL DEFAULT CURRENT_TIMESTAMP(6) ON UPDATE CURRENT_TIMESTAMP(6); \
+                     alternatively, {EXCLUDE}",
                     quote(name)
                 ),
             ),
             Some(column) if !is_comparable(&column.column_type) => (
                 "deciding-column-type",
                 format!(
-                    "column {name} of table {} is {}: conflicts are decided by numbers, dates and times only",
+                    "column {name} of table {} has the type {}, but a column that resolves conflicts must \
+                     be a number, a date or a time",
                     table.name, column.column_type
                 ),
-                "name another column in the channel's column".to_owned(),
+                "choose a column of such a type in the channel's column setting".to_owned(),
             ),
             Some(_) => continue,
         };
@@ -229,11 +243,12 @@ pub(super) fn unordered(subject: &Subject<'_>) -> Vec<Finding> {
     for (channel, table) in sent(subject).filter(|(channel, _)| channel.consistency != Consistency::Ordered) {
         for Unordered { constraint, parent, why } in &table.unordered {
             let what = format!(
-                "foreign key {constraint} of table {}: {why}; its rows may arrive before those of {parent}, and be seen \
-                 without them",
+                "foreign key {constraint} of table {} cannot be used to order changes, because {why}. \
+                 Child rows may become visible at the target before their parent rows in {parent}",
                 table.name
             );
-            let fix = "let it refer to a unique key of the same types, or set consistency = \"ordered\"";
+            let fix = "make the foreign key refer to a unique key with the same column types, or set consistency \
+                 = \"ordered\" in the channel";
             let finding = Finding::warning("foreign-key", &subject.facts.instance, what, fix);
             findings.push(finding.of_channel(&channel.name));
         }
@@ -248,12 +263,17 @@ pub(super) fn triggers(subject: &Subject<'_>) -> Vec<Finding> {
     let firing = chosen(subject).filter(|(_, table)| !table.triggers.is_empty());
     let found = firing.map(|(channel, table)| {
         let what = format!(
-            "table {} has triggers ({}): they do not fire for replayed rows, as what they wrote at the source is \
-             replicated; they do where rows go by SQL",
+            "table {} has triggers ({}). They do not fire when Weft applies row events, because the rows \
+             that they wrote at the source are replicated instead. They do fire when Weft applies rows as \
+             SQL statements",
             table.name,
             table.triggers.join(", ")
         );
-        let fix = "let the channel have the tables that the triggers write too, or drop the triggers here";
+        let fix = format!(
+            "make sure that the channel includes the tables that the triggers write to, or drop the \
+             triggers at {}",
+            subject.facts.instance
+        );
         Finding::warning("triggers", &subject.facts.instance, what, fix).of_channel(&channel.name)
     });
     found.collect()

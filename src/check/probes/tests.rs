@@ -232,7 +232,7 @@ fn equal_server_ids_are_found_once_a_pair() {
     let findings = equal_server_ids(&BTreeMap::from(facts));
     assert_eq!(findings.len(), 1);
     assert_eq!(findings[0].instance.as_deref(), Some("sh.main"));
-    assert_eq!(findings[0].fix, "SET GLOBAL server_id = 8, and the same in its option file");
+    assert!(findings[0].fix.starts_with("SET GLOBAL server_id = 8;"), "{}", findings[0]);
 }
 
 #[test]
@@ -278,7 +278,7 @@ fn an_account_that_cannot_add_a_later_column_is_told_what_that_costs() {
         facts.lacks_own_columns = vec![column.to_owned()];
         let found = crate::check::probe(&deployment(), &BTreeMap::from([(facts.instance.clone(), facts)]));
         let finding = found.into_iter().find(|one| one.code == "grant-upgrade").expect("it is told");
-        ["switches", "conflict log"].map(|cost| finding.what.contains(cost))
+        ["primary", "conflict log"].map(|cost| finding.what.contains(cost))
     };
     assert_eq!(told("weft.capture.earlier"), [true, false]);
     assert_eq!(told("weft.conflict.kind"), [false, true]);

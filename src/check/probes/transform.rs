@@ -12,8 +12,8 @@ pub(super) fn misfits(link: &CheckedDirection<'_>) -> Vec<Finding> {
     let transforms = link.transforms();
     let found = transforms.list.iter().flat_map(|transform| {
         let Some(source) = link.from.table(&transform.table) else {
-            let what = format!("the transform of {} finds no such table", transform.table);
-            let fix = "create the table, or correct the transform's table";
+            let what = missing_table(transform);
+            let fix = "create the table, or correct the table name in the transform";
             return vec![Finding::error("transform", &link.from.instance, what, fix)];
         };
         let at_source = at_source(transform, source).into_iter().map(|what| (&link.from.instance, what));
@@ -24,6 +24,10 @@ pub(super) fn misfits(link: &CheckedDirection<'_>) -> Vec<Finding> {
         all.map(|(instance, what)| Finding::error("transform", instance, what, fix)).collect()
     });
     found.map(|finding| finding.of_channel(&link.channel.name)).collect()
+}
+
+pub(super) fn missing_table(transform: &TableTransform) -> String {
+    format!("there is a transform for table {}, but that table does not exist", transform.table)
 }
 
 fn find<'a>(table: &'a TableFacts, name: &str) -> Option<&'a ColumnFacts> {
@@ -46,7 +50,11 @@ pub(super) fn at_source(transform: &TableTransform, table: &TableFacts) -> Vec<S
         missing.push(("mask", name.clone()));
     }
     let missing = missing.into_iter().map(|(key, name)| {
-        format!("the transform of {}: {key} names column {name}, which it does not have", table.name)
+        format!(
+            "the transform of table {} uses column {name} in its {key} setting, but the table has no such \
+             column",
+            table.name
+        )
     });
     let in_key = |name: &&String| {
         renamed
@@ -54,17 +62,23 @@ pub(super) fn at_source(transform: &TableTransform, table: &TableFacts) -> Vec<S
             .iter()
             .any(|column| column.key == "PRIMARY" && column.column.to_lowercase() == name.to_lowercase())
     };
-    let masked =
-        transform.masks.keys().filter(in_key).map(|name| {
-            format!("the transform of {}: mask names column {name} of the primary key", table.name)
-        });
+    let masked = transform.masks.keys().filter(in_key).map(|name| {
+        format!(
+            "the transform of table {} masks column {name}, which is part of the primary key and \
+                 cannot be masked",
+            table.name
+        )
+    });
     missing.chain(masked).collect()
 }
 
 fn at_target(transform: &TableTransform, table: &TableFacts) -> Vec<String> {
     let misfit = |column: &ColumnFacts| {
         let cause = transform.mask(&column.name)?.fits(&column.column_type, column.nullable).err()?;
-        Some(format!("column {} of {} does not bear its mask: {cause}", column.name, table.name))
+        Some(format!(
+            "column {} of table {} cannot store the masked values: {cause}",
+            column.name, table.name
+        ))
     };
     table.columns.iter().filter_map(misfit).collect()
 }

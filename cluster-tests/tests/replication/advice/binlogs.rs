@@ -99,7 +99,7 @@ async fn a_mysql_server_whose_binlog_has_no_numbers_is_given_another_name_for_it
     if !has_mysql("a_mysql_server_whose_binlog_has_no_numbers_is_given_another_name_for_it") {
         return;
     }
-    let advised = "start the server with a log_bin whose name has no dots";
+    let advised = "log_bin = binlog";
     let mut pair = Pair::servers_of([Flavour::MySql; 2], TABLE, "", ONE_WAY).await;
     // A node that finds it so at its own start does not run at all.
     pair.sh.stop().await;
@@ -107,7 +107,8 @@ async fn a_mysql_server_whose_binlog_has_no_numbers_is_given_another_name_for_it
     wait_until(PATIENCE, "the node has checked", async || pair.deployment.status(SH).await).await;
     pair.sh.restart_with(ServerOptions::of(Flavour::MySql, 11).arg("--log-bin=db1.example.org")).await;
     stopped(&pair, "orders", advised).await;
-    assert!(weft(&pair.deployment, "check", 1).await.contains(advised));
+    let found = weft(&pair.deployment, "check", 1).await;
+    assert!(found.contains("error    [binlog-name] at sh.main") && found.contains(advised), "{found}");
     restart(&mut pair.sh, "--log-bin=db1").await;
     pair.deployment.wait_ready(SH).await;
     pair.sh.execute("INSERT INTO shop.t (id) VALUES (1)").await;

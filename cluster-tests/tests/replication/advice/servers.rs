@@ -210,7 +210,7 @@ async fn break_and_mend(pair: &Pair, settings: &[Setting]) {
             wait_until(PATIENCE, "weft check says the same", async || {
                 let (_, out, _) =
                     run_program(&["check", "--config", &pair.deployment.config().display().to_string()]);
-                if out.contains("gives no session now") && out.contains(words) { Ok(()) } else { Err(out) }
+                if out.contains("[no-session] at bj.main") && out.contains(words) { Ok(()) } else { Err(out) }
             })
             .await;
         }

@@ -95,11 +95,15 @@ async fn an_encrypted_binlog_is_kept_in_plain_at_the_same_positions_and_check_sa
         .execute("SET GLOBAL rpl_semi_sync_master_timeout = 1, GLOBAL rpl_semi_sync_master_enabled = ON")
         .await;
     let (_, out, _) = run_program(&["check", "--config", &site.nodes.config().display().to_string()]);
-    for said in ["encrypt_binlog is on", "acknowledge nothing", "GRANT REPLICATION SLAVE ON *.* TO 'app'@'%'"]
-    {
+    for said in [
+        "warning  [archive-plain]",
+        "warning  [archive-semi-sync]",
+        "error    [archive-account]",
+        "GRANT REPLICATION SLAVE ON *.* TO 'app'@'%'",
+    ] {
         assert!(out.contains(said), "{said} in {out}");
     }
-    assert!(!out.contains("repl may not"), "{out}");
+    assert!(!out.contains("TO 'repl'@'%'"), "{out}");
 }
 
 #[tokio::test]

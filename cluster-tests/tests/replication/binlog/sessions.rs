@@ -191,7 +191,7 @@ async fn half_handshakes_strange_commands_and_a_thousand_idle_connections_distur
         )
         .expect("writable");
         let (status, out, _) = run_program(&["check", "--config", &circle.display().to_string()]);
-        assert!(status == Some(1) && out.contains("binlog server"), "{out}");
+        assert!(status == Some(1) && out.contains("[own-listener]"), "{out}");
     }
 }
 

@@ -25,8 +25,11 @@ async fn a_copy_in_the_wrong_direction_deletes_nothing_without_approval(flavour:
     weft(deployment, "copy list --wait", 0).await;
 
     edit(deployment, "shop.first", "shop.*");
-    let preview =
-        ["warning  shop.users", "500 of the 500 rows at bj.main will be deleted", "will wait for approval"];
+    let preview = [
+        "warning  [copy-deletes] at bj.main, channel orders: shop.users",
+        "500 of the 500 rows at bj.main will be deleted",
+        "will wait for approval",
+    ];
     assert_says(&weft(deployment, "check", 0).await, &preview);
     for command in ["apply --dry-run", "apply"] {
         // On a busy machine the nodes run out of time, and give the servers' estimate.

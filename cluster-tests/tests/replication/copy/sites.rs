@@ -49,7 +49,7 @@ async fn a_third_site_joins_behind_one_and_is_meshed_while_changes_are_on_their_
     for command in ["check", "apply --dry-run", "apply"] {
         assert_says(
             &weft(deployment, command, 1).await,
-            &["a node reads bj.main already", "start = \"copy\""],
+            &["bj-gz", &format!("{file}:{position}"), "binlog of bj.main", "start = \"copy\""],
         );
     }
     edit(deployment, &dump, COPY);

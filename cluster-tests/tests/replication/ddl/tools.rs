@@ -70,7 +70,7 @@ async fn pt_online_schema_change_is_known_by_its_copy_where_mysql_hides_its_trig
     pair.deployment.start_all().await;
     assert_loses_no_row(&pair, &[]).await;
     let (_, out, err) = run_program(&["check", "--config", &pair.deployment.config().display().to_string()]);
-    assert_says(&(out + &err), &["--new-table-name would lose", "GRANT TRIGGER ON `shop`.*"]);
+    assert_says(&(out + &err), &["warning  [grant-trigger] at bj.main", "GRANT TRIGGER ON `shop`.*"]);
 }
 
 fn filled(flavour: Flavour) -> String {

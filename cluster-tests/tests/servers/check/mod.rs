@@ -59,9 +59,13 @@ impl Pair {
     }
 }
 
-/// The statement at the head of a fix.
-fn statement(fix: &str) -> &str {
-    fix.split(", and the same").next().and_then(|head| head.split("; or,").next()).expect("there is a head")
+/// The SQL statements of a fix, without the words around them.
+fn statement(fix: &str) -> String {
+    let verbs = ["SET ", "GRANT ", "ALTER ", "CREATE ", "DROP ", "STOP ", "RESET "];
+    let parts = fix.split("; ").filter_map(|part| part.rsplit(": ").next());
+    let statements = Vec::from_iter(parts.filter(|part| verbs.iter().any(|verb| part.starts_with(verb))));
+    assert!(!statements.is_empty(), "there is no statement in: {fix}");
+    statements.join("; ")
 }
 
 #[tokio::test]
@@ -84,7 +88,7 @@ async fn good_servers_are_ready_and_each_bad_setting_is_found_and_fixed_by_its_s
         let findings = pair.check().await;
         assert_eq!(findings.len(), 1, "{setting}: {findings:?}");
         assert_eq!((findings[0].code, findings[0].instance.as_deref()), (code, Some("sh.main")));
-        pair.sh.execute(statement(&findings[0].fix)).await;
+        pair.sh.execute(&statement(&findings[0].fix)).await;
         assert_eq!(pair.check().await, [], "after {}", findings[0].fix);
     }
 }
@@ -96,7 +100,7 @@ async fn small_packets_are_found_at_the_target_that_has_them() {
     let findings = pair.check().await;
     assert_eq!(findings.len(), 1, "{findings:?}");
     assert_eq!((findings[0].code, findings[0].instance.as_deref()), ("max-allowed-packet", Some("bj.main")));
-    pair.bj.execute(statement(&findings[0].fix)).await;
+    pair.bj.execute(&statement(&findings[0].fix)).await;
     assert_eq!(pair.check().await, []);
 }
 
@@ -117,7 +121,7 @@ async fn a_user_without_rights_is_told_the_grants_that_make_it_ready() {
     );
     for finding in pair.check().await {
         let server = if finding.instance.as_deref() == Some("sh.main") { &pair.sh } else { &pair.bj };
-        server.execute(statement(&finding.fix)).await;
+        server.execute(&statement(&finding.fix)).await;
     }
     assert_eq!(pair.check().await, []);
 }
@@ -129,7 +133,8 @@ async fn a_new_servers_anonymous_user_is_dropped_and_the_account_made_as_advised
     futures::join!(pair.sh.execute(anonymous), pair.bj.execute(anonymous));
     pair.login = "weft:p".to_owned();
     for finding in pair.check().await {
-        let (_, statements) = finding.fix.split_once("rights: ").expect("it has statements");
+        assert_eq!((finding.level, finding.code), (Level::Error, "access-denied"));
+        let statements = statement(&finding.fix);
         assert!(statements.contains("CREATE USER IF NOT EXISTS 'weft'@'%'"), "{finding}");
         let server = if finding.instance.as_deref() == Some("sh.main") { &pair.sh } else { &pair.bj };
         server.execute(&statements.replace('…', "p")).await;
@@ -147,7 +152,8 @@ async fn the_deciding_column_that_is_advised_fills_itself_and_leaves_old_rows_eq
     let deployment = Deployment::parse(Path::new("weft.toml"), &text).expect("it is sound");
     let findings = check::run(&deployment, Some("sh")).await.expect("nothing to resolve");
     let lacking = findings.iter().find(|finding| finding.what.contains("shop.ruled")).expect("it is named");
-    pair.sh.execute(lacking.fix.split(", or ").next().expect("the statements")).await;
+    assert_eq!((lacking.level, lacking.code), (Level::Error, "no-deciding-column"));
+    pair.sh.execute(&statement(&lacking.fix)).await;
     pair.sh.execute("UPDATE shop.ruled SET v = 0 WHERE id = 2; INSERT INTO shop.ruled (id) VALUES (3)").await;
     assert_eq!(pair.sh.text("SELECT id FROM shop.ruled WHERE changed IS NOT NULL").await, ["2", "3"]);
 }
@@ -162,7 +168,7 @@ async fn without_the_right_to_create_the_schema_its_statements_are_printed_and_w
     pair.login = "weft".to_owned();
     let findings = pair.check().await;
     assert_eq!(findings.iter().map(|f| f.code).collect::<Vec<_>>(), ["grant-schema", "grant-schema"]);
-    assert!(findings[0].fix.ends_with("run what weft check --print-schema prints"), "{}", findings[0]);
+    assert!(findings[0].fix.contains("weft check --print-schema"), "{}", findings[0]);
     let (_, statements, _) = cluster_tests::nodes::run_program(&["check", "--print-schema"]);
     pair.sh.execute(statements.trim_end()).await;
     assert_eq!(pair.sh.text("SELECT COUNT(*) FROM weft.mark").await, ["0"]);
@@ -296,7 +302,7 @@ async fn the_statements_for_auto_increment_interleave_the_sites() {
     let findings = pair.check().await;
     assert_eq!(findings.iter().map(|f| f.code).collect::<Vec<_>>(), ["auto-increment"]);
     // A restart forgets SET GLOBAL.
-    assert!(findings[0].fix.contains("and the same in the option files"), "{}", findings[0].fix);
+    assert!(findings[0].fix.contains("option file"), "{}", findings[0].fix);
     let guide = include_str!("../../../../docs/quick-start.md");
     for setting in ["auto_increment_increment", "auto_increment_offset"] {
         assert!(
@@ -328,6 +334,6 @@ async fn native_replication_in_a_circle_is_found_and_its_statement_ends_it() {
     let findings = pair.check().await;
     assert_eq!(findings.iter().map(|f| f.code).collect::<Vec<_>>(), ["native-circle"], "{findings:?}");
     assert_eq!(findings[0].instance.as_deref(), Some("bj.main"));
-    pair.bj.execute(statement(&findings[0].fix)).await;
+    pair.bj.execute(&statement(&findings[0].fix)).await;
     assert_eq!(pair.check().await, []);
 }

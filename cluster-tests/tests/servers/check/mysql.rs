@@ -35,13 +35,13 @@ async fn good_mysql_servers_are_ready_and_each_bad_setting_is_found_and_fixed_by
         let findings = pair.check().await;
         assert_eq!(codes(&findings), [code], "{setting}: {findings:?}");
         assert_eq!(findings[0].instance.as_deref(), Some("sh.main"));
-        pair.sh.execute(statement(&findings[0].fix)).await;
+        pair.sh.execute(&statement(&findings[0].fix)).await;
         assert_eq!(pair.check().await, [], "after {}", findings[0].fix);
     }
     pair.bj.execute("SET GLOBAL max_allowed_packet = 8388608").await;
     let findings = pair.check().await;
     assert_eq!(codes(&findings), ["max-allowed-packet"], "{findings:?}");
-    pair.bj.execute(statement(&findings[0].fix)).await;
+    pair.bj.execute(&statement(&findings[0].fix)).await;
     assert_eq!(pair.check().await, []);
     let circle = format!(
         "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = {}, SOURCE_USER = 'root', \
@@ -51,7 +51,7 @@ async fn good_mysql_servers_are_ready_and_each_bad_setting_is_found_and_fixed_by
     pair.bj.execute(&circle).await;
     let findings = pair.check().await;
     assert_eq!(codes(&findings), ["native-circle"], "{findings:?}");
-    pair.bj.execute(statement(&findings[0].fix)).await;
+    pair.bj.execute(&statement(&findings[0].fix)).await;
     assert_eq!(pair.check().await, []);
 }
 
@@ -75,7 +75,7 @@ async fn a_mysql_user_without_rights_is_told_the_grants_that_make_it_ready() {
         assert_eq!(asks_for_more, user == "weft", "{}", replay[0].fix);
         for finding in findings {
             let server = if finding.instance.as_deref() == Some("sh.main") { &pair.sh } else { &pair.bj };
-            server.execute(statement(&finding.fix)).await;
+            server.execute(&statement(&finding.fix)).await;
         }
         assert_eq!(pair.check().await, []);
     }

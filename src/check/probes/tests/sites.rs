@@ -35,8 +35,8 @@ fn auto_increment_is_mended_at_all_sites_in_one_round_and_offsets_stay() {
             .next()
             .map(|finding| finding.fix)
             .unwrap_or_default();
-        let statements = fix.split("; and the same").next().unwrap_or_default();
-        statements
+        Vec::from_iter(fix.split("; ").filter(|part| part.contains("SET GLOBAL")))
+            .join("; ")
             .replace(".main: SET GLOBAL auto_increment_increment =", "")
             .replace(", GLOBAL auto_increment_offset = ", "/")
     };
