@@ -44,7 +44,7 @@ pub(super) struct BlockFile {
 }
 
 fn damaged() -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, "it is damaged")
+    io::Error::new(io::ErrorKind::InvalidData, "the compressed archive file is damaged")
 }
 
 impl BlockFile {

@@ -114,7 +114,7 @@ impl DiskArchive {
             piece.resize((length - scanner.fed()).min(SCAN_BYTES) as usize, 0);
             file.read_exact_at(&mut piece, scanner.fed()).map_err(&failed)?;
             if let Err(error) = scanner.feed(&piece) {
-                tracing::warn!(file = about.name(), %error, "the end of the archive is damaged, and is read again");
+                tracing::warn!(file = about.name(), %error, "the end of the newest archive file is damaged and will be fetched again");
                 break;
             }
         }
@@ -161,7 +161,10 @@ impl DiskArchive {
         let GrowingFile { about, file, scanner } = growing;
         let written = file.write_all_at(bytes, scanner.fed()).map_err(self.shelf.failure(about.number));
         let written = written.inspect_err(|_| self.set_failing(true));
-        let damaged = |error| StoreError { path: about.name(), cause: format!("{error}; it is read again") };
+        let damaged = |error| StoreError {
+            path: about.name(),
+            cause: format!("{error}; this part of the file will be fetched again"),
+        };
         written.and_then(|()| scanner.feed(bytes).map_err(damaged)).inspect_err(|_| scanner.rewind())
     }
 

@@ -34,7 +34,8 @@ pub(super) struct Shelf {
 fn failed(path: &Path, error: &io::Error) -> StoreError {
     let cause = match error.kind() {
         io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof => format!(
-            "{error}; if it stays so, stop the node and delete this directory: it copies the archive of the site's other nodes"
+            "{error}; if the error persists, stop the node and delete this archive directory, and the node \
+             will copy the archive from the other nodes of its site"
         ),
         _ => error.line(),
     };
@@ -71,7 +72,7 @@ impl Shelf {
             match self.listed(number) {
                 Ok(listed) => files.push(listed),
                 Err(error) if is_of_the_content(&error) => {
-                    tracing::warn!(file = %self.path(number, PLAIN).display(), %error, "it is not whole, and is deleted");
+                    tracing::warn!(file = %self.path(number, PLAIN).display(), %error, "deleting an archive file that is incomplete or damaged");
                     self.remove(number)?;
                 }
                 Err(error) => return Err(self.failure(number)(error)),
@@ -84,7 +85,10 @@ impl Shelf {
         let text = fs::read(self.path(number, ABOUT))?;
         let Description::<serde::de::IgnoredAny> { format, .. } = serde_json::from_slice(&text)?;
         if format != FORMAT {
-            return Err(io::Error::other(format!("it has format {format} of another release: run that one")));
+            return Err(io::Error::other(format!(
+                "the file has format version {format} and was written by \
+                 another release of Weft; run that release"
+            )));
         }
         let Description::<ArchiveFile> { file, .. } = serde_json::from_slice(&text)?;
         let length = match fs::metadata(self.path(number, PLAIN)) {

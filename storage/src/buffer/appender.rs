@@ -15,7 +15,7 @@ use super::layout::{DATA_AT, SegmentHead};
 use super::ring::Ring;
 use super::segment::{Segment, SegmentWriter};
 use crate::data::room::with_room;
-use crate::data::trouble::BEGIN_ANEW;
+use crate::data::trouble::REBUILD_DATA;
 
 /// Memory that is kept from one frame to the next, in bytes.
 const SCRATCH_BYTES_KEPT: usize = 8 << 20;
@@ -88,9 +88,10 @@ impl Appender {
     /// `Write`; `Damaged` if something is held.
     pub fn begin_behind(&mut self, ring: &Ring, at: Scn, history: HistoryDigest) -> Result<(), BufferError> {
         if self.active.is_some() {
-            return Err(
-                ring.damaged(format!("it holds a history and cannot begin anew behind {at}; {BEGIN_ANEW}"))
-            );
+            return Err(ring.damaged(format!(
+                "it already contains transactions, so it cannot be restarted after SCN \
+                     {at}; {REBUILD_DATA}"
+            )));
         }
         let head = SegmentHead {
             instance: ring.options.instance.clone(),
@@ -119,12 +120,14 @@ impl Appender {
     /// `NotRising`, `Write`; `Damaged` for a transaction that cannot become a frame.
     pub fn append(&mut self, ring: &Ring, transaction: &Transaction) -> Result<(), BufferError> {
         let mut scratch = std::mem::take(&mut self.scratch);
-        let appended =
-            match frame::encode_into(transaction, &mut scratch) {
-                Ok(()) => self.append_frame(ring, &scratch),
-                Err(error) => Err(ring
-                    .damaged(format!("{} cannot be stored: {error}; report this", transaction.header.scn))),
-            };
+        let appended = match frame::encode_into(transaction, &mut scratch) {
+            Ok(()) => self.append_frame(ring, &scratch),
+            Err(error) => Err(ring.damaged(format!(
+                "the transaction at SCN {} cannot be stored: {error}; please report \
+                         this as a bug in Weft",
+                transaction.header.scn
+            ))),
+        };
         scratch.shrink_to(SCRATCH_BYTES_KEPT);
         self.scratch = scratch;
         appended

@@ -10,7 +10,7 @@ use weft_core::catalog::{CatalogEntry, CatalogId};
 
 use super::layout::{CATALOG_KIND, read_archive};
 use crate::data::records::{self, HEAD_BYTES, RecordReader};
-use crate::data::trouble::{BEGIN_ANEW, Trouble};
+use crate::data::trouble::{REBUILD_DATA, Trouble};
 
 /// The catalog of one instance.
 pub struct Catalog {
@@ -59,11 +59,15 @@ impl Catalog {
         let mut log = self.file.lock().expect("nothing panics while it holds the catalog's file");
         let next = self.len();
         if entry.id != CatalogId(next) {
-            let cause = format!("entry {} was given where {next} is the next; {BEGIN_ANEW}", entry.id.0);
+            let cause = format!(
+                "its catalog of table definitions received entry {} but expected entry \
+                 {next}; {REBUILD_DATA}",
+                entry.id.0
+            );
             return Err(BufferError::Damaged { path: path(), cause });
         }
         let archive = rkyv::to_bytes::<rkyv::rancor::Error>(&entry).map_err(|error| {
-            BufferError::Damaged { path: path(), cause: format!("{error}; {BEGIN_ANEW}") }
+            BufferError::Damaged { path: path(), cause: format!("{error}; {REBUILD_DATA}") }
         })?;
         log.append(&archive).map_err(|error| BufferError::Write { path: path(), cause: error.line() })?;
         self.entries.write().expect("nothing panics while it holds the entries").push(Arc::new(entry));

@@ -24,7 +24,7 @@ use crate::data::records;
 use crate::data::room::with_room;
 
 /// Of what other nodes sent.
-const COPIED_AGAIN: &str = "it is copied again";
+const COPIED_AGAIN: &str = "the transaction will be copied again";
 
 /// How far the disk has everything.
 #[derive(Debug, Clone, Copy, Default)]
@@ -142,12 +142,14 @@ impl EventBuffer for MmapBuffer {
         match frame::verify(frame) {
             Ok(prefix) if prefix.frame_bytes == frame.len() => {}
             Ok(_) => {
-                return Err(self
-                    .ring
-                    .damaged(format!("bytes follow a frame that was copied; {COPIED_AGAIN}")));
+                return Err(self.ring.damaged(format!(
+                    "a transaction copied from another node has extra bytes at its end; {COPIED_AGAIN}"
+                )));
             }
             Err(error) => {
-                return Err(self.ring.damaged(format!("a frame that was copied: {error}; {COPIED_AGAIN}")));
+                return Err(self.ring.damaged(format!(
+                    "a transaction copied from another node is invalid: {error}; {COPIED_AGAIN}"
+                )));
             }
         }
         let mut appender = self.appender.lock().expect("a panic while appending stops the replicator");

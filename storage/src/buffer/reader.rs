@@ -75,11 +75,12 @@ impl MmapReader {
     /// readers there are served from the source instead.
     fn report_damage(&self, segment: &Segment, at: u64, error: &FrameError) -> BufferError {
         let path = segment.path.display();
-        tracing::error!(%path, at, %error, "damaged frame: the buffer drops it and everything older");
+        tracing::error!(%path, at, %error, "a transaction in the event buffer is damaged; the buffer discards it and all older transactions");
         if self.ring.drop_through(segment.head.number, u64::MAX) {
             return self.ring.too_old(self.after);
         }
-        self.ring.damaged(format!("{path} at byte {at}: {error}; restart the node, which drops it"))
+        self.ring
+            .damaged(format!("{path} at byte {at}: {error}; restart the node to discard the damaged data"))
     }
 }
 

@@ -285,7 +285,7 @@ impl Recovery<'_> {
     fn drop(&mut self, number: u64) -> io::Result<()> {
         let path = self.directory.join(Segment::file_name(number));
         // There may be hundreds; what is lost by them is told once.
-        tracing::info!(path = %path.display(), "segment does not belong to the history kept: deleted");
+        tracing::info!(path = %path.display(), "deleted an event buffer segment that is not part of the recovered history");
         self.dropped_segments += 1;
         remove_if_there(&path.with_extension("index"))?;
         remove_if_there(&path)

@@ -213,7 +213,7 @@ pub fn delete(segment: &Segment) {
     for path in [segment.path.clone(), segment.index_path()] {
         match fs::remove_file(&path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                tracing::warn!(path = %path.display(), %error, "cannot delete a reclaimed segment");
+                tracing::warn!(path = %path.display(), %error, "cannot delete an event buffer segment that is no longer needed");
             }
             _ => {}
         }

@@ -120,8 +120,12 @@ impl Segment {
     }
 
     fn map(file: &File, path: PathBuf, head: SegmentHead) -> io::Result<Segment> {
-        let length = usize::try_from(head.file_bytes)
-            .map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "longer than the address space"))?;
+        let length = usize::try_from(head.file_bytes).map_err(|_| {
+            io::Error::new(
+                io::ErrorKind::InvalidInput,
+                "the event buffer segment is too large to be mapped into memory",
+            )
+        })?;
         let map = MmapOptions::new().len(length).map_raw_read_only(file)?;
         let notes = RwLock::new(Notes::default());
         let (end, verified) = (AtomicU64::new(DATA_AT), AtomicU64::new(u64::MAX));
@@ -309,7 +313,7 @@ fn with_need(error: io::Error, file_bytes: u64) -> io::Error {
     let mib = file_bytes.div_ceil(1 << 20);
     io::Error::new(
         error.kind(),
-        format!("{error}: the event buffer needs {mib} MiB at once, for its next segment"),
+        format!("{error}: the event buffer needs {mib} MiB of free space for its next segment"),
     )
 }
 
@@ -321,6 +325,6 @@ mod tests {
     #[test]
     fn a_segment_that_does_not_fit_says_how_much_it_needs() {
         let full = with_need(rustix::io::Errno::NOSPC.into(), 64 << 20).line();
-        assert!(full.contains("needs 64 MiB") && full.contains("free space there"), "{full}");
+        assert!(full.contains("needs 64 MiB") && full.contains("free space on that disk"), "{full}");
     }
 }

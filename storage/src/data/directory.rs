@@ -19,25 +19,28 @@ pub enum DataError {
     #[error("data directory {path} cannot be used: {cause}; {}", fix(.cause))]
     NotWritable { path: String, cause: io::Error },
     #[error(
-        "data directory {path} is in use by another process; stop that node or give this one a directory of its own"
+        "data directory {path} is in use by another process; stop that process, or give this node its own \
+         data directory"
     )]
     InUse { path: String },
     #[error(
-        "data directory {path} belongs to node {node} of cluster {cluster}; give this node a directory of its own"
+        "data directory {path} belongs to node {node} of cluster {cluster}; give this node its own data \
+         directory"
     )]
     OtherNode { path: String, cluster: String, node: String },
     #[error(
-        "data directory {path} has format {format} of another release; use that release, or a new directory"
+        "data directory {path} has format version {format} and was written by another release of Weft; run \
+         that release, or use a new directory"
     )]
     OtherRelease { path: String, format: u16 },
     #[error(
-        "the file identity in data directory {path} is damaged ({cause}); if the directory is this node's, delete \
-         that file and start the node, else give it a directory of its own"
+        "the file `identity` in data directory {path} is damaged ({cause}); if the directory belongs to \
+         this node, delete that file and start the node, otherwise give this node its own data directory"
     )]
     Damaged { path: String, cause: serde_json::Error },
     #[error(
-        "directory {path} holds files, and is no node's data directory; name an empty one, or one that is not there \
-         yet, in the node's `data`"
+        "directory {path} is not empty and is not a Weft data directory; set the node's `data` to an empty \
+         directory, or to one that does not exist yet"
     )]
     NotOurs { path: String },
 }
@@ -46,9 +49,11 @@ pub enum DataError {
 fn fix(cause: &io::Error) -> &'static str {
     match cause.kind() {
         io::ErrorKind::AlreadyExists | io::ErrorKind::NotADirectory => {
-            "it is no directory: name another place in the node's `data`"
+            "the path is not a directory, so set the node's `data` to another path"
         }
-        io::ErrorKind::NotFound => "it cannot be made there: name another place in the node's `data`",
+        io::ErrorKind::NotFound => {
+            "the directory cannot be created, so set the node's `data` to another path"
+        }
         _ => cause.fix(),
     }
 }
@@ -182,7 +187,10 @@ fn lock_file(path: &Path) -> io::Result<File> {
     let is_open = fs::metadata(path)?.permissions().mode() & ALL_BUT_THE_OWNER != 0;
     if is_open && let Err(cause) = fs::set_permissions(path, Permissions::from_mode(0o700)) {
         let path = path.display();
-        tracing::warn!("other users may read the data directory {path}: {cause}; chmod 700 {path}");
+        tracing::warn!(
+            "other users may be able to read data directory {path}, because its permissions cannot be \
+             changed ({cause}); run `chmod 700 {path}`"
+        );
     }
     Ok(lock)
 }
@@ -249,7 +257,7 @@ mod tests {
         let path = parent.path().join("file");
         fs::write(&path, b"").expect("writable");
         let refused = DataDir::open(&path, "sh-1", "shop").expect_err("a file").to_string();
-        assert!(refused.contains("cannot be used") && refused.contains("it is no directory"), "{refused}");
+        assert!(refused.contains("cannot be used") && refused.contains("set the node's `data`"), "{refused}");
     }
 
     #[test]
@@ -260,8 +268,8 @@ mod tests {
             ("", "delete that file"),
             ("{\"format\":1", "delete that file"),
             ("{\"format\":1,\"cluster\":\"shop\"}", "delete that file"),
-            ("{\"format\":2,\"cluster\":\"shop\",\"node\":\"sh-1\"}", "use that release"),
-            ("{\"format\":2,\"more\":true}", "use that release"),
+            ("{\"format\":2,\"cluster\":\"shop\",\"node\":\"sh-1\"}", "run that release"),
+            ("{\"format\":2,\"more\":true}", "run that release"),
         ] {
             fs::write(&identity, text).expect("writable");
             let refused = DataDir::open(parent.path(), "sh-1", "shop").expect_err("not readable").to_string();
@@ -279,7 +287,7 @@ mod tests {
         fs::write(&notes, "precious").expect("writable");
         fs::set_permissions(parent.path(), Permissions::from_mode(0o755)).expect("its own");
         let refused = DataDir::open(parent.path(), "sh-1", "shop").expect_err("not ours").to_string();
-        assert!(refused.contains("is no node's data directory; name an empty one"), "{refused}");
+        assert!(refused.contains("is not a Weft data directory"), "{refused}");
         assert_eq!(fs::read_dir(parent.path()).expect("readable").count(), 1);
         assert_eq!(fs::metadata(parent.path()).expect("there").permissions().mode() & 0o777, 0o755);
         fs::remove_file(&notes).expect("it is there");

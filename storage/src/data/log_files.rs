@@ -22,7 +22,7 @@ const KIND: FileKind = FileKind { magic: *b"WEFTBLOG", version: 1 };
 pub fn load(path: &Path) -> io::Result<LogFiles> {
     match fs::read(path) {
         Ok(bytes) => Ok(decode(&bytes).unwrap_or_else(|| {
-            tracing::warn!(path = %path.display(), "damaged list of binlog files: it begins anew");
+            tracing::warn!(path = %path.display(), "the stored list of binlog files is damaged; starting with an empty list");
             LogFiles::default()
         })),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(LogFiles::default()),

@@ -45,7 +45,7 @@ impl RaftFile {
         let path = path.display().to_string();
         // redb panics at pages that make no sense.
         let opened = panic::catch_unwind(AssertUnwindSafe(|| RaftFile::open_checked(path.clone(), open)));
-        opened.unwrap_or_else(|_| Err(damaged(&path, "its pages make no sense")))
+        opened.unwrap_or_else(|_| Err(damaged(&path, "its pages are corrupt")))
     }
 
     fn open_checked(path: String, open: Open) -> Result<RaftFile, StoreError> {
@@ -55,7 +55,7 @@ impl RaftFile {
         let file = RaftFile { path: path.clone(), open, database: RwLock::new(Some(database)) };
         match file.value(FORMAT)? {
             Some(format) if format == FORMAT_NOW => Ok(file),
-            Some(_) => Err(damaged(&path, "another release wrote it")),
+            Some(_) => Err(damaged(&path, "it was written by another release of Weft")),
             None if file.last_entry()?.is_none() => {
                 file.write(&DiskChange {
                     values: vec![(FORMAT, FORMAT_NOW.to_vec())],
@@ -63,7 +63,7 @@ impl RaftFile {
                 })?;
                 Ok(file)
             }
-            None => Err(damaged(&path, "it does not say its format")),
+            None => Err(damaged(&path, "it has no format version")),
         }
     }
 
@@ -86,21 +86,25 @@ impl RaftFile {
 /// What is wrong with the file, told from a disk that fails: what is on that is not to be deleted.
 fn unusable(path: &str, cause: impl Into<redb::Error>) -> StoreError {
     let cause = match cause.into() {
-        redb::Error::DatabaseAlreadyOpen => "in use by another process; stop it".to_owned(),
+        redb::Error::DatabaseAlreadyOpen => {
+            "the file is in use by another process; stop that process".to_owned()
+        }
         redb::Error::Io(cause)
             if !matches!(cause.kind(), ErrorKind::InvalidData | ErrorKind::UnexpectedEof) =>
         {
             cause.line()
         }
         // It was told when it happened; the file is opened anew for each try.
-        redb::Error::PreviousIo => "writing failed before; it is tried again by itself".to_owned(),
+        redb::Error::PreviousIo => {
+            "an earlier write to the file failed; the node retries automatically".to_owned()
+        }
         cause => return damaged(path, &cause.to_string()),
     };
     StoreError { path: path.to_owned(), cause }
 }
 
 fn damaged(path: &str, cause: &str) -> StoreError {
-    let cause = format!("not a log of a Raft group, or damaged ({cause}); {BEGIN_LOG_ANEW}");
+    let cause = format!("the file is damaged or is not a Raft log ({cause}); {BEGIN_LOG_ANEW}");
     StoreError { path: path.to_owned(), cause }
 }
 
@@ -256,7 +260,7 @@ mod tests {
         is_full.store(true, Ordering::Relaxed);
         for _ in 0..3 {
             let refused = write(3..5).expect_err("it is full").to_string();
-            assert!(refused.contains("free space there") && !refused.contains("delete"), "{refused}");
+            assert!(refused.contains("free space") && !refused.contains("delete"), "{refused}");
         }
         is_full.store(false, Ordering::Relaxed);
         write(3..6).expect("there is room again");

@@ -91,10 +91,10 @@ pub enum RecordError {
     #[error("{0}")]
     Io(#[from] io::Error),
     /// Another kind of file, or one of another release.
-    #[error("not a file of this kind and version")]
+    #[error("the file has an unexpected type or format version")]
     Kind,
     /// The bytes end within a record, or its checksum does not hold.
-    #[error("damaged {at} bytes from its start")]
+    #[error("the file is damaged at byte {at}")]
     Torn { at: u64 },
 }
 

@@ -36,11 +36,14 @@ pub struct RaisedStamp {
 pub enum StampError {
     #[error("{0}")]
     Io(#[from] io::Error),
-    #[error("not a stamp log of this release")]
+    #[error("the file is not a log of row versions in the format of this release")]
     Kind,
-    #[error("stamp of {new} does not rise above {newest}")]
+    #[error(
+        "cannot log the row versions of SCN {new}, because it is not greater than the last logged SCN \
+         {newest}"
+    )]
     NotRising { new: Scn, newest: Scn },
-    #[error("the record {0} of the stamp log is damaged")]
+    #[error("record {0} in the log of row versions is damaged")]
     Damaged(u64),
 }
 

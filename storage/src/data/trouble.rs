@@ -6,9 +6,10 @@ use std::io;
 use super::records::RecordError;
 use super::stamps::StampError;
 
-/// What mends files whose content cannot be used. The instances have all of it, while their binlogs last.
-pub const BEGIN_ANEW: &str = "stop the node, delete all of its data directory but archive and the files identity and raft, and start it: \
-     it gets the rest again, from the site's other nodes or from the database";
+/// The remedy for files whose content is unusable. Their content can be rebuilt while the binlogs exist.
+pub const REBUILD_DATA: &str = "stop the node, delete everything in its data directory except the directory \
+     `archive` and the files `identity` and `raft`, and start the node again; it will rebuild the deleted \
+     data from the other nodes of its site or from the database";
 
 /// What went wrong with a file, and what a person does about it.
 pub trait Trouble: Display {
@@ -26,19 +27,22 @@ impl Trouble for io::Error {
         const EMFILE: i32 = 24;
         const ENFILE: i32 = 23;
         match self.kind() {
-            StorageFull | QuotaExceeded => "free space there; a node that runs goes on by itself",
-            PermissionDenied => "give the node's user the right to write there",
+            StorageFull | QuotaExceeded => {
+                "free space on that disk, and a running node will resume automatically"
+            }
+            PermissionDenied => "give the node's operating system user permission to write to that path",
             ReadOnlyFilesystem => {
-                "the disk is mounted read-only: look at the system's log whether it fails, then mount it for writing"
+                "the file system is mounted read-only, so check the system log for disk errors, and then \
+                 remount it for writing"
             }
             NotFound | NotADirectory | IsADirectory => {
-                "somebody changed the data directory while the node used it: restart the node"
+                "the data directory was changed while the node was using it, so restart the node"
             }
-            InvalidData | UnexpectedEof => BEGIN_ANEW,
+            InvalidData | UnexpectedEof => REBUILD_DATA,
             _ if matches!(self.raw_os_error(), Some(EMFILE | ENFILE)) => {
-                "let the node have more open files (ulimit -n, or LimitNOFILE= of its systemd unit)"
+                "raise the node's limit of open files (`ulimit -n`, or `LimitNOFILE=` in its systemd unit)"
             }
-            _ => "look at the system's log whether the disk fails; once it works again, so does the node",
+            _ => "check the system log for disk errors; the node resumes when the disk works again",
         }
     }
 }
@@ -47,7 +51,7 @@ impl Trouble for RecordError {
     fn fix(&self) -> &'static str {
         match self {
             RecordError::Io(error) => error.fix(),
-            RecordError::Kind | RecordError::Torn { .. } => BEGIN_ANEW,
+            RecordError::Kind | RecordError::Torn { .. } => REBUILD_DATA,
         }
     }
 }
@@ -56,7 +60,7 @@ impl Trouble for StampError {
     fn fix(&self) -> &'static str {
         match self {
             StampError::Io(error) => error.fix(),
-            StampError::Kind | StampError::NotRising { .. } | StampError::Damaged(_) => BEGIN_ANEW,
+            StampError::Kind | StampError::NotRising { .. } | StampError::Damaged(_) => REBUILD_DATA,
         }
     }
 }
@@ -70,14 +74,11 @@ mod tests {
         let failed = |code| io::Error::from_raw_os_error(code).line();
         let (denied, failing, full, read_only, many) = (13, 5, 28, 30, 24);
         assert!(failed(full).contains("free space"), "{}", failed(full));
-        assert!(failed(denied).contains("the right to write there"), "{}", failed(denied));
+        assert!(failed(denied).contains("permission to write"), "{}", failed(denied));
         assert!(failed(read_only).contains("mount it for writing"), "{}", failed(read_only));
         assert!(failed(many).contains("ulimit -n"), "{}", failed(many));
-        assert!(failed(failing).contains("whether the disk fails"), "{}", failed(failing));
+        assert!(failed(failing).contains("disk errors"), "{}", failed(failing));
         let torn = RecordError::Torn { at: 16 }.line();
-        assert!(
-            torn.starts_with("damaged 16 bytes") && torn.contains("delete all of its data directory but"),
-            "{torn}"
-        );
+        assert!(torn.contains("at byte 16") && torn.contains(REBUILD_DATA), "{torn}");
     }
 }

@@ -56,7 +56,8 @@ impl Watermarks {
     pub fn open(path: &Path) -> io::Result<Watermarks> {
         let of = match fs::read(path) {
             Ok(file) => decode(&file).unwrap_or_else(|| {
-                tracing::warn!(path = %path.display(), "damaged watermarks: channels go on from their marks");
+                tracing::warn!(path = %path.display(), "the file of saved watermarks is damaged; channels \
+                     will resume from the positions in weft.mark at their targets");
                 BTreeMap::new()
             }),
             Err(error) if error.kind() == io::ErrorKind::NotFound => BTreeMap::new(),

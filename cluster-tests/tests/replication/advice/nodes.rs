@@ -42,7 +42,7 @@ async fn a_frame_that_is_damaged_under_a_node_is_read_from_the_source_again() {
         .expect("writable");
     pair.deployment.start(BJ);
     wait_rows(&pair.bj, ROWS, &["1|precious", "2|behind it"]).await;
-    assert!(pair.deployment.log(SH).contains("damaged frame"));
+    assert!(pair.deployment.log(SH).contains("a transaction in the event buffer is damaged"));
 
     assert_eq!(pair.deployment.terminate(SH), Some(0));
     pair.deployment.start(SH);

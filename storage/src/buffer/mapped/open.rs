@@ -16,7 +16,7 @@ use crate::buffer::recover::{Recovered, recover};
 use crate::buffer::ring::{BufferOptions, Ring};
 use crate::data::files::{remove_unfinished, write_atomically};
 use crate::data::records::{self, RecordReader};
-use crate::data::trouble::BEGIN_ANEW;
+use crate::data::trouble::REBUILD_DATA;
 
 /// What opening found and lost.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -33,14 +33,17 @@ pub struct RecoveryReport {
 impl fmt::Display for RecoveryReport {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (self.oldest, self.newest) {
-            (Some(oldest), Some(newest)) => write!(out, "it holds what came after {oldest} up to {newest}")?,
+            (Some(oldest), Some(newest)) => {
+                write!(out, "it contains the transactions after SCN {oldest} up to SCN {newest}")?
+            }
             _ => out.write_str("it is empty")?,
         }
         if self.cut_bytes > 0 || self.dropped_segments > 0 {
             let RecoveryReport { cut_bytes, dropped_segments, .. } = self;
             write!(
                 out,
-                "; {cut_bytes} unfinished bytes and {dropped_segments} damaged segments were dropped"
+                "; {cut_bytes} bytes of unfinished writes and {dropped_segments} damaged segments were \
+                 discarded"
             )?;
         }
         Ok(())
@@ -73,9 +76,9 @@ impl MmapBuffer {
         fs::create_dir_all(directory).and_then(|()| remove_unfinished(directory)).map_err(failed)?;
         check_meta(&ring)?;
         let catalog = Catalog::open(&directory.join("catalog")).map_err(|error| match error.kind() {
-            io::ErrorKind::InvalidData => {
-                ring.damaged(format!("its catalog is not of this release; {BEGIN_ANEW}"))
-            }
+            io::ErrorKind::InvalidData => ring.damaged(format!(
+                "its catalog of table definitions is not in the format of this release; {REBUILD_DATA}"
+            )),
             _ => failed(error),
         })?;
         let recovered = recover(directory, &ring.options.instance, catalog.len()).map_err(failed)?;
@@ -120,9 +123,11 @@ fn check_meta(ring: &Ring) -> Result<(), BufferError> {
     match record.and_then(|bytes| read_archive::<Meta>(&bytes)) {
         Some(meta) if meta == own => Ok(()),
         Some(meta) => {
-            let whose = format!("it is the buffer of {}, not of {}", meta.instance, own.instance);
-            Err(ring.damaged(format!("{whose}; {BEGIN_ANEW}")))
+            let whose = format!("it belongs to instance {}, not to {}", meta.instance, own.instance);
+            Err(ring.damaged(format!("{whose}; {REBUILD_DATA}")))
         }
-        None => Err(ring.damaged(format!("its meta file is not of this release; {BEGIN_ANEW}"))),
+        None => {
+            Err(ring.damaged(format!("its meta file is not in the format of this release; {REBUILD_DATA}")))
+        }
     }
 }

@@ -131,7 +131,7 @@ fn the_restart_that_is_advised_drops_a_damaged_frame_of_the_newest_segment() {
         "the older one goes first"
     );
     let said = read_after(&buffer, scn(2)).unwrap_err().to_string();
-    assert!(said.contains("restart the node, which drops it"), "{said}");
+    assert!(said.contains("restart the node"), "{said}");
     drop(buffer);
     let (buffer, report) = open(directory.path(), roomy());
     assert_eq!(report.newest, Some(scn(2)));
@@ -188,7 +188,7 @@ fn a_buffer_of_an_older_release_is_refused_by_what_to_do() {
     fs::write(directory.path().join("catalog"), older.head()).unwrap();
     let refused = MmapBuffer::open(directory.path(), roomy()).err().unwrap().to_string();
     assert!(
-        refused.contains("not of this release; stop the node, delete all of its data directory but"),
+        refused.contains("format of this release") && refused.contains(crate::data::trouble::REBUILD_DATA),
         "{refused}"
     );
 }
