@@ -75,14 +75,15 @@ impl Broker {
     /// The connection could not be made, or broke.
     pub fn lost(&self, cause: impl Display) -> SinkError {
         self.unreachable(format!(
-            "cannot be reached ({}): see that it runs, and listens there",
+            "cannot be reached ({}): check that it is running and listening on that address",
             self.quote(cause)
         ))
     }
 
     pub fn silent(&self, waited: Duration) -> SinkError {
         self.unreachable(format!(
-            "has not answered in {waited:?}: see whether it hangs, or the line to it is cut"
+            "did not respond within {waited:?}: check whether it hangs or the network connection to it is \
+             down"
         ))
     }
 
@@ -91,7 +92,10 @@ impl Broker {
     }
 
     pub fn wrong_login(&self, cause: impl Display) -> SinkError {
-        self.stopped(format!("refuses the login ({}): check the sink's user and password", self.quote(cause)))
+        self.stopped(format!(
+            "rejected the login ({}): check the sink's user and password",
+            self.quote(cause)
+        ))
     }
 
     pub fn refused(&self, index: Option<usize>, what: impl Display) -> SinkError {

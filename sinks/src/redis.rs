@@ -164,12 +164,15 @@ impl RedisPublisher {
             }
             "owner" => {
                 Err(broker
-                    .fenced(format!("has a later owner of this feed, with epoch {}", broker.quote(detail))))
+                    .fenced(format!("has a newer owner of this feed, with epoch {}", broker.quote(detail))))
             }
-            "type" => Err(broker
-                .stopped(format!("has a key {detail} that is no stream: delete it, or rename the stream"))),
-            _ => Err(broker
-                .fenced(format!("does not have in {hash} what was stored last: it may have lost writes"))),
+            "type" => Err(broker.stopped(format!(
+                "has a key {detail} that is not a stream: delete the key, or choose \
+                     another name for the stream"
+            ))),
+            _ => Err(broker.fenced(format!(
+                "no longer has the position that Weft last stored in {hash}: Redis may have lost writes"
+            ))),
         }
     }
 
@@ -228,26 +231,30 @@ fn failure(error: &RedisError, broker: &Broker, hash: &str, feed: &str) -> SinkE
         // Before the login, Redis takes only short commands.
         _ if detail.contains("unauthenticated") => return broker.wrong_login(said),
         _ if detail.contains("invalid bulk length") => {
-            return broker.refused(None, "refuses a message as too large: raise its proto-max-bulk-len");
+            return broker
+                .refused(None, "rejected a message as too large: raise proto-max-bulk-len in Redis");
         }
         (_, "LOADING" | "BUSY" | "TRYAGAIN" | "CLUSTERDOWN" | "MASTERDOWN" | "NOREPLICAS" | "ASK") => {
-            return broker.unreachable(format!("takes no writes just now ({said})"));
+            return broker.unreachable(format!("is temporarily not accepting writes ({said})"));
         }
         _ if detail.contains("max number of clients") => {
             return broker.unreachable(format!("is busy ({said})"));
         }
-        (ErrorKind::Parse, _) => "see that the url names a Redis, with rediss:// if it speaks TLS".to_owned(),
-        (_, "OOM") => "trim the streams (XTRIM), or raise its maxmemory".to_owned(),
-        (_, "READONLY") => "give the url of the primary".to_owned(),
-        (_, "MOVED") => format!("in a Redis Cluster give the url of the node that has {hash}"),
-        (_, "CROSSSLOT") => format!("in a Redis Cluster the name of each stream must have {{{feed}}} in it"),
-        (_, "WRONGTYPE") => format!("delete {hash}, which has to be a hash"),
+        (ErrorKind::Parse, _) => "check that the sink's url points to a Redis server, and use rediss:// if \
+             that server requires TLS"
+            .to_owned(),
+        (_, "OOM") => "trim the streams (XTRIM), or raise maxmemory in Redis".to_owned(),
+        (_, "READONLY") => "set the sink's url to the Redis primary".to_owned(),
+        (_, "MOVED") => format!("in a Redis Cluster, set the sink's url to the node that holds {hash}"),
+        (_, "CROSSSLOT") => format!("in a Redis Cluster, the name of each stream must contain {{{feed}}}"),
+        (_, "WRONGTYPE") => format!("delete the key {hash}, because Weft needs it to be a hash"),
         _ if error.code() == Some("NOPERM") || detail.contains("user executing the script") => {
             format!(
-                "allow the user +info +eval +hincrby +hset +hget +hmget +type +xadd +xdel on {hash} and the streams"
+                "grant the user +info +eval +hincrby +hset +hget +hmget +type +xadd +xdel on {hash} and the \
+                 streams"
             )
         }
-        _ => "see its log".to_owned(),
+        _ => "check the Redis log".to_owned(),
     };
-    broker.stopped(format!("refuses ({said}): {advice}"))
+    broker.stopped(format!("rejected a command ({said}): {advice}"))
 }

@@ -60,7 +60,9 @@ pub(crate) fn tls_config(ca: Option<&[u8]>, broker: &Broker) -> Result<ClientCon
         let certificates = CertificateDer::pem_slice_iter(ca).collect::<Result<Vec<_>, _>>();
         let (added, unreadable) = roots.add_parsable_certificates(certificates.unwrap_or_default());
         if added == 0 || unreadable > 0 {
-            return Err(broker.stopped("cannot be checked: the sink's `ca` must be certificates in PEM"));
+            return Err(
+                broker.stopped("cannot be verified: the sink's `ca` must contain certificates in PEM format")
+            );
         }
     }
     Ok(ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
@@ -83,10 +85,11 @@ pub(crate) fn failure(error: &(dyn Error + 'static), broker: &Broker) -> SinkErr
     }
     let advice = match cause.downcast_ref::<rustls::Error>() {
         Some(rustls::Error::InvalidCertificate(_)) => {
-            "give its authority as `ca`, and the host as its certificate has it"
+            "set the sink's `ca` to the authority that issued the server's certificate, and use a host name \
+             that the certificate contains"
         }
-        Some(_) => "see that this port speaks TLS, and asks for no client certificate",
+        Some(_) => "check that this port uses TLS and does not require a client certificate",
         None => return broker.lost(cause),
     };
-    broker.stopped(format!("fails in TLS ({}): {advice}", broker.quote(cause)))
+    broker.stopped(format!("could not establish a TLS connection ({}): {advice}", broker.quote(cause)))
 }

@@ -4,7 +4,7 @@ use percent_encoding::percent_decode_str;
 use reqwest::Url;
 
 const SCHEMES: &str = "must begin with kafka://, amqp://, amqps://, http://, https://, redis:// or rediss://";
-const ESCAPES: &str = "in a user or password write / as %2F, ? as %3F, # as %23 and % as %25";
+const ESCAPES: &str = "in a user name or password, write / as %2F, ? as %3F, # as %23 and % as %25";
 
 /// What a url names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,7 +21,7 @@ impl SinkKind {
     /// # Errors
     /// A clause that goes on from "the url", and never quotes it.
     pub fn of_url(url: &str) -> Result<SinkKind, String> {
-        SinkUrl::parse(url).map(|url| url.kind)
+        SinkUrl::parse(url).map(|url| url.kind).map_err(|why| format!("the URL {why}"))
     }
 }
 
@@ -44,7 +44,9 @@ impl SinkUrl {
         let (kind, tls, port) = match scheme.to_ascii_lowercase().as_str() {
             "kafka" if cfg!(feature = "kafka") => (SinkKind::Kafka, false, 9092),
             "kafka" => {
-                return Err("names Kafka, which this build lacks: build it with the feature `kafka`".into());
+                return Err("is a Kafka URL, but this build of Weft does not support Kafka: build it with \
+                     the feature `kafka`"
+                    .into());
             }
             "amqp" => (SinkKind::RabbitMq, false, 5672),
             "amqps" => (SinkKind::RabbitMq, true, 5671),
@@ -55,22 +57,22 @@ impl SinkUrl {
             _ => return Err(SCHEMES.into()),
         };
         if rest.chars().any(|c| c.is_whitespace() || c.is_control()) {
-            return Err("has a space or a line break in it".into());
+            return Err("contains a space or a line break".into());
         }
         let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
         // The paths of webhooks do have an @ at times.
         if path.contains('#') || (path.contains('@') && kind != SinkKind::Webhook) {
-            return Err(format!("has a # or an @ behind its host: {ESCAPES}"));
+            return Err(format!("contains a # or an @ after the host: {ESCAPES}"));
         }
         let (login, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
         let (user, password) = login.split_once(':').unwrap_or((login, ""));
         let hosts = hosts.split(',').map(|host| host_and_port(host, port)).collect::<Result<Vec<_>, _>>()?;
         if hosts.len() > 1 && kind != SinkKind::Kafka {
-            return Err("names several hosts, which only Kafka's may".into());
+            return Err("lists several hosts, which is allowed only for Kafka".into());
         }
         let (user, password) = (decoded(user)?, decoded(password)?);
         if kind == SinkKind::Kafka && user.is_none() && password.is_some() {
-            return Err("has a password and no user".into());
+            return Err("has a password but no user".into());
         }
         Ok(SinkUrl { kind, tls, user, password, hosts, path: checked_path(kind, path)? })
     }
@@ -86,10 +88,12 @@ fn host_and_port(text: &str, usual_port: u16) -> Result<(String, u16), String> {
         Some((host, port)) if !text.ends_with(']') => (host, port.parse().ok().filter(|port| *port != 0)),
         _ => (text, Some(usual_port)),
     };
-    let port = port.ok_or_else(|| format!("has a port that is no number from 1 to 65535; {ESCAPES}"))?;
+    let port = port.ok_or_else(|| format!("has a port that is not a number from 1 to 65535; {ESCAPES}"))?;
     let url = Url::parse(&format!("http://{host}:{port}")).ok().filter(|url| url.path() == "/");
-    let host =
-        url.as_ref().and_then(Url::host_str).ok_or("lacks a host, or has one that is no name or address")?;
+    let host = url
+        .as_ref()
+        .and_then(Url::host_str)
+        .ok_or("has no host, or its host is not a valid name or address")?;
     Ok((host.to_owned(), port))
 }
 
@@ -97,11 +101,11 @@ fn checked_path(kind: SinkKind, path: &str) -> Result<String, String> {
     let name = path.strip_prefix('/').unwrap_or(path);
     match kind {
         SinkKind::Webhook => Ok(path.to_owned()),
-        _ if path.contains('?') => Err("has options behind a ?, which only a webhook's may".into()),
+        _ if path.contains('?') => Err("has options after a ?, which is allowed only for a webhook".into()),
         _ if name.is_empty() => Ok(String::new()),
-        SinkKind::Kafka => Err("has a path: Kafka's is hosts and ports alone".into()),
+        SinkKind::Kafka => Err("has a path, but a Kafka URL may contain only hosts and ports".into()),
         SinkKind::Redis if name.parse::<u16>().is_ok() => Ok(name.to_owned()),
-        SinkKind::Redis => Err("has a path that is not the number of a database".into()),
+        SinkKind::Redis => Err("has a path that is not a Redis database number".into()),
         SinkKind::RabbitMq if name.contains('/') => {
             Err("has a / in its virtual host: write it as %2F".into())
         }
@@ -113,7 +117,7 @@ fn checked_path(kind: SinkKind, path: &str) -> Result<String, String> {
 fn decoded(text: &str) -> Result<Option<String>, String> {
     let plain = percent_decode_str(text)
         .decode_utf8()
-        .map_err(|_| format!("has escapes that are no UTF-8: {ESCAPES}"))?;
+        .map_err(|_| format!("has percent escapes that are not valid UTF-8: {ESCAPES}"))?;
     Ok(Some(plain.into_owned()).filter(|plain| !plain.is_empty()))
 }
 

@@ -36,12 +36,15 @@ impl WebhookPublisher {
         let feed = HeaderValue::from_str(&options.feed);
         headers.insert(
             "weft-feed",
-            feed.map_err(|_| broker.stopped("cannot be told this feed's name: rename it"))?,
+            feed.map_err(|_| broker.stopped("cannot be sent this feed's name, because it is not valid in an HTTP header: rename the feed"))?,
         );
         if let Some((scheme, credentials)) = authorization(url) {
             broker.hide(&credentials);
             let mut value = HeaderValue::from_str(&format!("{scheme} {credentials}")).map_err(|_| {
-                broker.stopped("cannot be sent the token: take the line break out of the password")
+                broker.stopped(
+                    "cannot be sent the token, because it is not valid in an HTTP header: remove \
+                     the line break from the sink's password",
+                )
             })?;
             value.set_sensitive(true);
             headers.insert(AUTHORIZATION, value);
@@ -106,22 +109,29 @@ impl WebhookPublisher {
             return Ok(());
         }
         let said = match broker.quote(answer) {
-            answer if answer.is_empty() => format!("answers {status}"),
-            answer => format!("answers {status} ({answer})"),
+            answer if answer.is_empty() => format!("returned {status}"),
+            answer => format!("returned {status} ({answer})"),
         };
         Err(match status.as_u16() {
             429 | 503 => {
-                broker.busy(format!("{said}: it is asked again later"), retry_after(response.headers()))
+                broker.busy(format!("{said}: Weft will retry later"), retry_after(response.headers()))
             }
-            408 | 500.. => broker.unreachable(format!("{said}: see its log if that goes on")),
+            408 | 500.. => {
+                broker.unreachable(format!("{said}: check the webhook's log if this keeps happening"))
+            }
             401 | 403 => broker.stopped(format!("{said}: check the sink's user and password, or token")),
             404 | 405 => {
-                broker.stopped(format!("{said}: check that the url's path is one that takes a POST"))
+                broker.stopped(format!("{said}: check that the path in the sink's url accepts POST requests"))
             }
-            ..=399 => broker
-                .stopped(format!("{said}: redirects are not followed, so give the url that it points to")),
-            413 => broker.refused(index, format!("{said}: raise its limit for a body above {bytes} bytes")),
-            _ => broker.refused(index, format!("{said}: make it take the message")),
+            ..=399 => broker.stopped(format!(
+                "{said}: Weft does not follow redirects, so set the sink's url to the \
+                     address that it redirects to"
+            )),
+            413 => broker.refused(
+                index,
+                format!("{said}: raise the webhook's limit on request bodies above {bytes} bytes"),
+            ),
+            _ => broker.refused(index, format!("{said}: change the webhook so that it accepts the message")),
         })
     }
 }

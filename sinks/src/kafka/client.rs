@@ -60,7 +60,11 @@ impl KafkaSettings {
                 common.set("sasl.username", user).set("sasl.password", password);
             }
             (None, None) => {}
-            _ => return Err(broker.stopped("needs both a user in the url and a password, or neither")),
+            _ => {
+                return Err(
+                    broker.stopped("needs both a user and a password: set both for the sink, or neither")
+                );
+            }
         }
         Ok(KafkaSettings {
             broker,
@@ -129,48 +133,52 @@ impl KafkaSettings {
         let (broker, id) = (&self.broker, &self.transactional_id);
         let said = broker.quote(words);
         let allow = |what: String| {
-            broker.stopped(format!("refuses ({said}): allow the user {what} with kafka-acls.sh"))
+            broker
+                .stopped(format!("denied access ({said}): use kafka-acls.sh to grant the sink's user {what}"))
         };
         match code {
             Code::Fenced | Code::ProducerFenced | Code::InvalidProducerEpoch if self.exactly_once => {
-                broker.fenced(format!("has a later producer with the transactional id {id} ({said})"))
+                broker.fenced(format!("has a newer producer with the transactional id {id} ({said})"))
             }
             Code::UnknownTopic | Code::UnknownTopicOrPartition => {
-                broker.stopped(format!("has no topic {topic}: make it with `{}`", self.creation_of(topic)))
+                broker.stopped(format!("has no topic {topic}: create it with `{}`", self.creation_of(topic)))
             }
             Code::InvalidTopic => {
-                broker.stopped(format!("takes no topic of the name {topic}: choose another"))
+                broker.stopped(format!("does not accept the topic name {topic}: choose another name"))
             }
             Code::Authentication | Code::SaslAuthenticationFailed => broker.wrong_login(said),
             Code::TopicAuthorizationFailed if topic == self.positions_topic => {
-                allow(format!("Read and Write on {topic}"))
+                allow(format!("Read and Write on the topic {topic}"))
             }
             Code::TopicAuthorizationFailed => allow(format!("Write on the topic {topic}")),
             Code::TransactionalIdAuthorizationFailed => allow(format!("Write on the transactional id {id}")),
             Code::ClusterAuthorizationFailed => allow("IdempotentWrite on the cluster".to_owned()),
             Code::InvalidTransactionTimeout => broker.stopped(format!(
-                "refuses ({said}): raise its transaction.max.timeout.ms to {}",
+                "rejected the transaction timeout ({said}): raise the broker's transaction.max.timeout.ms \
+                 to {}",
                 TRANSACTION_TIMEOUT.as_millis()
             )),
-            Code::InvalidRecord | Code::MessageSizeTooLarge => {
-                broker.stopped(format!("refuses ({said}): see the settings of the topic {topic}"))
-            }
+            Code::InvalidRecord | Code::MessageSizeTooLarge => broker
+                .stopped(format!("rejected the request ({said}): check the settings of the topic {topic}")),
             Code::NotImplemented | Code::BadCompression => broker.stopped(format!(
-                "sends what cannot be read ({said}): set compression.type=producer for {topic}"
+                "sent data that Weft cannot read ({said}): set compression.type=producer for the topic \
+                 {topic}"
             )),
-            Code::UnsupportedFeature | Code::UnsupportedVersion | Code::UnsupportedForMessageFormat => {
-                broker.stopped(format!("lacks what is needed ({said}): it has to have idempotent producers"))
-            }
-            _ => broker.unreachable(format!("fails ({said}): see whether all its brokers run")),
+            Code::UnsupportedFeature | Code::UnsupportedVersion | Code::UnsupportedForMessageFormat => broker
+                .stopped(format!(
+                    "lacks a required feature ({said}): the broker must support idempotent producers"
+                )),
+            _ => broker
+                .unreachable(format!("returned an error ({said}): check that all its brokers are running")),
         }
     }
 
     pub fn failure_of(&self, error: &KafkaError, topic: &str) -> SinkError {
         match error {
             // Its text has the value of the setting, which may be the password.
-            KafkaError::ClientConfig(_, _, key, _) => {
-                self.broker.stopped(format!("cannot be given this {key}"))
-            }
+            KafkaError::ClientConfig(_, _, key, _) => self
+                .broker
+                .stopped(format!("cannot be used, because the value of the client setting {key} is invalid")),
             KafkaError::Transaction(cause) => self.failure(cause.code(), cause, topic),
             _ => self.failure(error.rdkafka_error_code().unwrap_or(Code::Fail), error, topic),
         }

@@ -51,7 +51,11 @@ impl KafkaPublisher {
         thread::Builder::new()
             .name("kafka-sink".to_owned())
             .spawn(move || serve(settings, reply, &inbox))
-            .map_err(|error| broker.unreachable(format!("gets no thread on this node ({error})")))?;
+            .map_err(|error| {
+                broker.unreachable(format!(
+                    "cannot be used, because this node failed to start a thread for it ({error})"
+                ))
+            })?;
         let publisher = KafkaPublisher { broker, orders };
         publisher.outcome(answer).await?;
         Ok(publisher)
@@ -66,9 +70,9 @@ impl KafkaPublisher {
 
     /// Needs no timeout: each wait of the thread has one.
     async fn outcome<T>(&self, answer: oneshot::Receiver<Result<T, SinkError>>) -> Result<T, SinkError> {
-        answer
-            .await
-            .map_err(|_| self.broker.unreachable("was left after a batch that failed: connect again"))?
+        answer.await.map_err(|_| {
+            self.broker.unreachable("was disconnected after a batch failed: Weft will reconnect")
+        })?
     }
 }
 

@@ -137,7 +137,7 @@ impl PositionLog for PositionsTopic<'_> {
     fn pause(&mut self) -> Result<(), SinkError> {
         if self.is_late(self.began) {
             return Err(self.settings.broker.unreachable(format!(
-                "has an open transaction in the topic {}: see that nothing but this feed writes there",
+                "has an open transaction in the topic {}: make sure that only this feed writes to that topic",
                 self.settings.positions_topic
             )));
         }

@@ -65,7 +65,8 @@ impl FeedProducer {
         let partitions = self.partitions_of(&topic)?;
         if partitions != 1 {
             return Err(self.settings.broker.stopped(format!(
-                "has {partitions} partitions in the topic {topic}, which must have one: make it anew with `{}`",
+                "has {partitions} partitions in the topic {topic}, which must have exactly one: delete the \
+                 topic and create it again with `{}`",
                 self.settings.creation_of(&topic)
             )));
         }
@@ -165,7 +166,8 @@ impl FeedProducer {
                 }
                 Some(Code::MessageSizeTooLarge) if index != PROGRESS => {
                     let why = format!(
-                        "is sent no message above {MESSAGE_BYTES_MAX} bytes: leave out the large column"
+                        "cannot be sent a message larger than {MESSAGE_BYTES_MAX} bytes: remove the large \
+                         column from the feed"
                     );
                     return Err(broker.refused(Some(index), why));
                 }
@@ -240,14 +242,15 @@ impl FeedProducer {
         let index = (messages.len() == 1 || bytes > RECORD_BATCH_BYTES_MAX).then_some(index);
         let why = match code {
             Code::MessageSizeTooLarge | Code::MessageBatchTooLarge => format!(
-                "refuses {} as larger than the max.message.bytes of the topic {topic}: raise that with \
-                 `{} --alter --topic {topic} --add-config max.message.bytes={}`",
+                "rejected {} for exceeding max.message.bytes of the topic {topic}: raise the limit with `{} \
+                 --alter --topic {topic} --add-config max.message.bytes={}`",
                 index.map_or("messages".to_owned(), |_| format!("a message of {bytes} bytes")),
                 settings.tool("kafka-configs.sh"),
                 (bytes + RECORD_BATCH_BYTES_MAX).next_power_of_two(),
             ),
             Code::InvalidRecord | Code::InvalidTimestamp => format!(
-                "refuses a message for the topic {topic} ({code}): see its log; compacted ones take none without a key"
+                "rejected a message for the topic {topic} ({code}): check the broker's log, and note that a \
+                 compacted topic rejects messages without a key"
             ),
             _ => return settings.failure(code, code, topic),
         };

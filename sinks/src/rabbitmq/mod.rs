@@ -95,9 +95,9 @@ impl RabbitMqPublisher {
         }
         let broker = Broker::at(url);
         if options.exchange.len().max(login.vhost.len()) > SHORT_STRING_BYTES_MAX {
-            return Err(
-                broker.stopped("takes names of 255 bytes at most: shorten that of exchange or virtual host")
-            );
+            return Err(broker.stopped(
+                "allows names of at most 255 bytes: shorten the name of the exchange or virtual host",
+            ));
         }
         let exchange = Exchange {
             broker: broker.clone(),
@@ -197,7 +197,8 @@ impl RabbitMqPublisher {
                 outcome.turn_down(found.ok_or_else(|| error.clone())?, error);
             }
             if !is_taken {
-                let why = "did not take a message: see whether a queue is full, or its node is down";
+                let why =
+                    "did not accept a message: check whether a queue is full or its RabbitMQ node is down";
                 outcome.turn_down(index, self.exchange.broker.unreachable(why));
             }
         }
@@ -208,7 +209,8 @@ impl RabbitMqPublisher {
         let broker = &self.exchange.broker;
         broker.within(timeout, work).await.map_err(|silent| match &self.line {
             Some((connection, _)) if connection.status().blocked() => broker.unreachable(
-                "blocks publishers for lack of memory or disk: see `rabbitmq-diagnostics alarms`",
+                "is blocking publishers because it is short of memory or disk space: check \
+                 `rabbitmq-diagnostics alarms`",
             ),
             _ => silent,
         })
@@ -255,10 +257,13 @@ impl Exchange {
             if topic.len() > SHORT_STRING_BYTES_MAX {
                 return Err(self
                     .broker
-                    .stopped(format!("takes routing keys of 255 bytes at most: shorten {topic}")));
+                    .stopped(format!("allows routing keys of at most 255 bytes: shorten {topic}")));
             }
             if id.len() > SHORT_STRING_BYTES_MAX {
-                return Err(self.broker.refused(Some(index), "takes message ids of 255 bytes at most"));
+                return Err(self.broker.refused(
+                    Some(index),
+                    "allows message ids of at most 255 bytes, and the id of this message is longer",
+                ));
             }
         }
         Ok(())
@@ -269,7 +274,7 @@ impl Exchange {
         let declare = format!("rabbitmqadmin -V {virtual_host} declare");
         broker.stopped(if name.is_empty() {
             format!(
-                "has no queue for the routing key {routing_key} of the default exchange: make it with \
+                "has no queue for the routing key {routing_key} of the default exchange: create it with \
                  `{declare} queue name={routing_key} durable=true`"
             )
         } else {
@@ -287,21 +292,26 @@ impl Exchange {
         let said = broker.quote(text);
         match answer.get_id() {
             NOT_FOUND => broker.stopped(format!(
-                "has no exchange {name}: make it with \
-                 `rabbitmqadmin -V {virtual_host} declare exchange name={name} type=topic durable=true`"
+                "has no exchange {name}: create it with `rabbitmqadmin -V {virtual_host} declare exchange \
+                 name={name} type=topic durable=true`"
             )),
             ACCESS_REFUSED if text.contains("Login was refused") => broker.wrong_login(text),
             ACCESS_REFUSED | NOT_ALLOWED => broker.stopped(format!(
-                "refuses ({said}): see that the virtual host {virtual_host} is there, and that the user may write \
-                 to the exchange (`rabbitmqctl set_permissions`)"
+                "denied access ({said}): check that the virtual host {virtual_host} exists, and that the \
+                 user may write to the exchange (`rabbitmqctl set_permissions`)"
             )),
             PRECONDITION_FAILED if let Some(bytes) = size_refused(text) => {
-                let is_it = |message: &Message| message.value.as_ref().is_some_and(|value| value.len() == bytes);
-                let why = format!("refuses a message ({said}): raise max_message_size in rabbitmq.conf");
+                let is_it =
+                    |message: &Message| message.value.as_ref().is_some_and(|value| value.len() == bytes);
+                let why = format!("rejected a message ({said}): raise max_message_size in rabbitmq.conf");
                 broker.refused(messages.iter().position(is_it), why)
             }
-            PRECONDITION_FAILED => broker.refused(None, format!("refuses a message ({said}): see its log")),
-            _ => broker.unreachable(format!("has ended the connection ({said}): see its log if that goes on")),
+            PRECONDITION_FAILED => {
+                broker.refused(None, format!("rejected a message ({said}): check the broker's log"))
+            }
+            _ => broker.unreachable(format!(
+                "closed the connection ({said}): check the broker's log if this keeps happening"
+            )),
         }
     }
 }

@@ -112,7 +112,7 @@ async fn brokers_that_hang_are_unreachable_and_dropping_does_not_wait_for_them()
         let (kafka, options) = cluster(1, exactly_once);
         let mut publisher = impatient_once_served(&options, &rows("t", 0..1)).await;
         kafka.with(|cluster| cluster.broker_round_trip_time(-1, Duration::from_secs(600))).unwrap();
-        assert_fails(publisher.publish(&rows("t", 1..2), "b").await, "Unreachable", "has not answered");
+        assert_fails(publisher.publish(&rows("t", 1..2), "b").await, "Unreachable", "did not respond");
         let began = Instant::now();
         drop(publisher);
         assert!(began.elapsed() < Duration::from_secs(1));
@@ -126,7 +126,7 @@ async fn a_batch_that_nobody_waits_for_ends_its_publisher() {
     publisher.publish(&batch, "a").await.unwrap();
     kafka.kill();
     assert!(futures::poll!(publisher.publish(&batch, "b")).is_pending());
-    assert_fails(publisher.publish(&batch, "c").await, "Unreachable", "connect again");
+    assert_fails(publisher.publish(&batch, "c").await, "Unreachable", "reconnect");
 }
 
 #[tokio::test]

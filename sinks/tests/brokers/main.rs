@@ -124,7 +124,7 @@ impl Certificate {
 
     async fn is_needed_and_enough_for(&self, url: &str, messages: &[Message]) {
         let with = |ca: &str| SinkOptions { ca: Some(ca.into()), ..options(url) };
-        assert_fails(publish(&options(url), messages).await, "Stopped", "give its authority as `ca`");
+        assert_fails(publish(&options(url), messages).await, "Stopped", "`ca` to the authority");
         assert_fails(publish(&with("no PEM"), messages).await, "Stopped", "certificates in PEM");
         publish(&with(&self.made.cert.pem()), messages).await.unwrap();
     }

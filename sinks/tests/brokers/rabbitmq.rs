@@ -116,7 +116,7 @@ async fn a_full_queue_is_waited_for(server: &RabbitMqServer) {
 async fn a_broker_that_hangs_is_unreachable(server: &RabbitMqServer) {
     let mut publisher = impatient_once_served(&options(&server.url()), &[]).await;
     server.freeze();
-    assert_fails(publisher.publish(&rows("shop.a", 0..1), "").await, "Unreachable", "has not answered");
+    assert_fails(publisher.publish(&rows("shop.a", 0..1), "").await, "Unreachable", "did not respond");
     drop(publisher);
     server.thaw();
 }
@@ -143,10 +143,10 @@ async fn a_broker_that_is_short_of_memory_is_said_to_be() {
         let mut publisher = impatient_once_served(&options(&server.url()), &[]).await;
         let outcome = publisher.publish(&rows("a", 0..9), "").await;
         // On a busy machine the broker may take longer than the short timeout to say that it blocks.
-        let is_silent = outcome.as_ref().is_err_and(|error| error.to_string().contains("has not answered"));
+        let is_silent = outcome.as_ref().is_err_and(|error| error.to_string().contains("did not respond"));
         if !is_silent || began.elapsed() > PATIENCE {
             break outcome;
         }
     };
-    assert_fails(outcome, "Unreachable", "lack of memory or disk");
+    assert_fails(outcome, "Unreachable", "rabbitmq-diagnostics alarms");
 }

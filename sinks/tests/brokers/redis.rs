@@ -65,7 +65,7 @@ async fn a_batch_that_fails_midway_leaves_nothing() {
     let Some(server) = RedisServer::start() else { return };
     server.ask::<()>(&["SET", "text", "no stream"]);
     server.ask::<()>(&["XADD", "ended", &format!("{0}-{0}", u64::MAX), "a", "b"]);
-    for (stream, words) in [("text", "key text that is no stream"), ("ended", "exhausted")] {
+    for (stream, words) in [("text", "key text that is not a stream"), ("ended", "exhausted")] {
         let batch = [rows("a", 0..2), rows("b", 2..3), rows(stream, 3..4)].concat();
         assert_fails(publish(&options(&server.url()), &batch).await, "Stopped", words);
         assert_eq!((ids(&server, "a").len(), ids(&server, "b").len(), progress(&server)), (0, 0, None));
@@ -83,7 +83,7 @@ async fn a_batch_that_passes_maxmemory_is_whole_and_the_next_is_refused_whole() 
             outcome => break outcome,
         }
     };
-    assert_fails(outcome, "Stopped", "raise its maxmemory");
+    assert_fails(outcome, "Stopped", "XTRIM");
     assert_eq!((server.ask(&["XLEN", "a"]), progress(&server)), (batches * 200, Some(batches.to_string())));
 }
 
@@ -102,7 +102,7 @@ async fn a_batch_whose_answer_never_came_is_not_added_twice() {
     let options = options(&server.url());
     let (mut publisher, batch) = (impatient_once_served(&options, &[]).await, rows("a", 0..2));
     server.freeze();
-    assert_fails(publisher.publish(&batch, "sent").await, "Unreachable", "has not answered");
+    assert_fails(publisher.publish(&batch, "sent").await, "Unreachable", "did not respond");
     drop(publisher);
     server.thaw();
     let (mut publisher, found) = take_over(&options, 1).await.unwrap();
@@ -120,9 +120,9 @@ async fn a_user_needs_the_password_and_the_rights_that_the_error_names() {
     let right = SinkOptions { password: Some(PASSWORD.into()), ..options(&url) };
     server.ask::<()>(&["ACL", "SETUSER", "weft", "on", &format!(">{PASSWORD}"), "~*"]);
     assert_fails(publish(&options(&url), &batch).await, "Stopped", "user and password");
-    let error = assert_fails(publish(&right, &batch).await, "Stopped", "allow the user").to_string();
+    let error = assert_fails(publish(&right, &batch).await, "Stopped", "+xadd").to_string();
     for command in error.split(' ').filter(|word| word.starts_with('+') && *word != "+xdel") {
-        assert_fails(publish(&right, &batch).await, "Stopped", "allow the user");
+        assert_fails(publish(&right, &batch).await, "Stopped", "+xadd");
         assert!(ids(&server, "a").is_empty(), "without {command}");
         server.ask::<()>(&["ACL", "SETUSER", "weft", command]);
     }
@@ -145,7 +145,7 @@ async fn in_a_cluster_the_streams_need_the_feed_as_their_hash_tag() {
         assert!(began.elapsed() < Duration::from_secs(60), "{error}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    assert_fails(publish(&options, &rows("a", 0..1)).await, "Stopped", "must have {orders} in it");
+    assert_fails(publish(&options, &rows("a", 0..1)).await, "Stopped", "must contain {orders}");
     publish(&options, &[rows("{orders}.a", 0..1), rows("{orders}.b", 1..2)].concat()).await.unwrap();
 }
 

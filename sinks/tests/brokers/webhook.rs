@@ -98,7 +98,7 @@ async fn the_status_says_what_the_caller_does_next() {
     ] {
         for status in statuses {
             let outcome = answered(&format!("{status} So\r\nlocation: /elsewhere"), "", 2).await;
-            assert_fails(outcome, kind, &format!("answers {status}"));
+            assert_fails(outcome, kind, &format!("returned {status}"));
         }
     }
 }
