@@ -48,7 +48,8 @@ impl Checksum {
 pub async fn checksums(servers: &[DemoServer]) -> Result<Vec<Checksum>, DemoError> {
     let mut tables: BTreeMap<String, [Option<u64>; 2]> = BTreeMap::new();
     for (site, server) in servers.iter().enumerate() {
-        let failed = |cause| DemoError::Query { site: SITES[site], doing: "taking checksums", cause };
+        let failed =
+            |cause| DemoError::Query { site: SITES[site], doing: "computing table checksums", cause };
         let mut conn = server.conn().await?;
         let names: Vec<String> = conn.query("SHOW TABLES IN shop").await.map_err(failed)?;
         for name in names {

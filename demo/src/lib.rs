@@ -96,7 +96,7 @@ pub async fn run(options: &DemoOptions) -> Result<bool, DemoError> {
     };
     if !is_fine {
         for (node, log) in stage.nodes.iter().map(DemoNode::log_end) {
-            progress.step(&format!("end of the log of {node}: {log}"));
+            progress.step(&format!("the log of {node} ends with: {log}"));
         }
     }
     progress.step("stopping nodes and servers");
@@ -106,7 +106,7 @@ pub async fn run(options: &DemoOptions) -> Result<bool, DemoError> {
     progress::say(&format!("\n{}", report.render().trim_end()));
     cleared?;
     if let Some(kept) = directory.kept() {
-        progress::say(&format!("files: {}", kept.display()));
+        progress::say(&format!("the demo's files are in {}", kept.display()));
     }
     Ok(report.is_identical())
 }

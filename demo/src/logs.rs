@@ -12,7 +12,8 @@ pub fn log_file(path: &Path) -> Result<File, DemoError> {
 
 /// The end of a log, in one line.
 pub fn log_end(path: &Path) -> String {
-    fs::read(path).map_or_else(|error| format!("(no log: {error})"), |bytes| last_lines(&bytes, 5))
+    fs::read(path)
+        .map_or_else(|error| format!("(the log cannot be read: {error})"), |bytes| last_lines(&bytes, 5))
 }
 
 /// The last `count` lines that are not empty, as one.

@@ -130,7 +130,7 @@ fn direction_lines(snapshot: &Snapshot) -> impl Iterator<Item = String> {
     DIRECTIONS.iter().zip(&snapshot.channels).map(|((from, to), channel)| {
         let name = format!("{} to {}", SITES[*from], SITES[*to]);
         match channel {
-            None => format!("{name}: no answer"),
+            None => format!("{name}: no response from the node"),
             Some(channel) => format!(
                 "{name} {}: {} ms behind, {} conflicts{}",
                 channel.state.as_str(),

@@ -128,9 +128,11 @@ impl DemoReport {
         text(
             out,
             &format!(
-                "Applied is more than written: it also counts the {samples} rows that time the lag, and rows that conflicts\n\
-                 took away. Lag: from commit to visible at the other side. Servers, nodes and writers all share\n\
-                 this machine: where it is busy, the lag is mostly their wait for a processor.\n"
+                "The sites apply more than they write, because the counts include the {samples} rows that\n\
+                 measure the lag and the rows that conflicts deleted. Lag is the time from a commit until\n\
+                 it is visible at the other site. The servers, nodes and writers share this machine, so \
+                 if\n\
+                 it is busy, most of the lag is time spent waiting for a processor.\n"
             ),
         );
     }
@@ -154,8 +156,9 @@ impl DemoReport {
         }
         text(
             out,
-            "Evicted: the row gave way because the other took its unique value. MariaDB's commit times are\n\
-             whole seconds: of two changes in the same second one site's wins, everywhere the same.\n",
+            "An evicted row was deleted because a newer row needed its value in a unique key.\n\
+             MariaDB records commit times in whole seconds. If two changes fall in the same second, the\n\
+             same one wins at both sites.\n",
         );
     }
 
@@ -163,16 +166,19 @@ impl DemoReport {
         out.push('\n');
         match &self.settled {
             Ok(after) => {
-                text(out, &format!("All applied {} after the last write.\n", milliseconds(*after)));
+                text(
+                    out,
+                    &format!("All changes were applied {} after the last write.\n", milliseconds(*after)),
+                );
             }
-            Err(missing) => text(out, &format!("Not all was applied: {missing}\n")),
+            Err(missing) => text(out, &format!("Some changes were not applied: {missing}\n")),
         }
         let shown = if self.verified.identical { usize::MAX } else { DIFFERENCES_SHOWN };
         for found in self.verified.lines.iter().take(shown) {
             text(out, &format!("weft verify: {found}\n"));
         }
         if let Some(more) = self.verified.lines.len().checked_sub(shown).filter(|more| *more > 0) {
-            text(out, &format!("weft verify: and {more} lines more\n"));
+            text(out, &format!("weft verify: and {more} more lines\n"));
         }
         for checksum in &self.checksums {
             let [here, there] = checksum.values.map(|value| value.map_or("-".to_owned(), |n| n.to_string()));
@@ -274,7 +280,7 @@ mod tests {
         unequal.checksums[0].values[1] = Some(2);
         let mut unchecked = report();
         unchecked.checksums.clear();
-        assert!(unverified.render().contains("and 10 lines more"));
+        assert!(unverified.render().contains("and 10 more lines"));
         for report in [unsettled, unverified, unequal, unchecked] {
             assert!(!report.is_identical());
             assert!(report.render().ends_with("NOT identical\n"));

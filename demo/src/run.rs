@@ -39,19 +39,23 @@ pub async fn show(
         node.wait_until_ready().await?;
     }
 
-    progress.step(&format!("copying the tables and rows of {} to {}, which has none", SITES[0], SITES[1]));
+    progress
+        .step(&format!("copying the tables and rows of site {} to the empty site {}", SITES[0], SITES[1]));
     settle::settle(stage, SETTLE_WITHIN).await?.map_err(DemoError::NotCopied)?;
 
-    progress.step(&format!("writing on both sides for {} s", write_for.as_secs_f32()));
-    progress.step(&format!("follow them in another terminal: {}", stage.nodes[0].admin().curl()));
+    progress.step(&format!("writing at both sites for {} s", write_for.as_secs_f32()));
+    progress.step(&format!(
+        "to follow the changes, run this in another terminal: {}",
+        stage.nodes[0].admin().curl()
+    ));
     let counters = [Counters::default(), Counters::default()];
     let samples = [Samples::default(), Samples::default()];
     write(stage, write_for, &counters, &samples, progress).await?;
 
-    progress.step("waiting until all of it is applied");
+    progress.step("waiting until all changes are applied");
     let began = Instant::now();
     let settled = settle::settle(stage, SETTLE_WITHIN).await?.map(|()| began.elapsed());
-    progress.step("comparing both sides");
+    progress.step("comparing the two sites");
     let channels = channels(&admins(stage)).await;
     Ok(DemoReport {
         wrote_for: write_for,
@@ -84,7 +88,7 @@ async fn start_servers(
     for (site, ports) in SITES.into_iter().zip(ports) {
         stage.servers.push(DemoServer::start(directory, site, ports.server).await?);
     }
-    let failed = |cause| DemoError::Query { site: SITES[0], doing: "making the tables", cause };
+    let failed = |cause| DemoError::Query { site: SITES[0], doing: "creating the tables", cause };
     let mut conn = stage.servers[0].conn().await?;
     for statement in plan::schema() {
         conn.query_drop(statement).await.map_err(failed)?;

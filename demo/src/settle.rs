@@ -45,7 +45,7 @@ pub async fn settle(stage: &mut Stage, patience: Duration) -> Result<Result<(), 
 
 /// Where the server's binlog is now.
 async fn place(site: usize, server: &DemoServer) -> Result<FilePosition, DemoError> {
-    let failed = |cause| DemoError::Query { site: SITES[site], doing: "asking for its binlog", cause };
+    let failed = |cause| DemoError::Query { site: SITES[site], doing: "reading its binlog position", cause };
     let mut conn = server.conn().await?;
     let row: Option<(String, u64, String, String)> =
         conn.query_first("SHOW MASTER STATUS").await.map_err(failed)?;
@@ -57,24 +57,27 @@ async fn place(site: usize, server: &DemoServer) -> Result<FilePosition, DemoErr
 /// Whether the direction has applied everything before `place`; if not, what is missing.
 async fn is_applied(stage: &Stage, direction: (usize, usize), place: &FilePosition) -> Result<(), String> {
     let (from, to) = direction;
-    let unreachable = |error: reqwest::Error| format!("a node does not answer: {error}");
+    let unreachable = |error: reqwest::Error| format!("a node does not respond: {error}");
     let report = stage.nodes[from].admin().status().await.map_err(unreachable)?;
-    let source = source_of(&report, from).ok_or("the source is not in the status")?;
+    let source = source_of(&report, from).ok_or("the node's status does not list the source instance")?;
     let captured = source.file.as_deref().and_then(parse_place);
     if captured.as_ref().is_none_or(|captured| captured < place) {
         let at = source.file.as_deref().unwrap_or("nothing");
-        return Err(format!("{} has written {}:{}, captured is {at}", SITES[from], place.0, place.1));
+        return Err(format!(
+            "site {} has written its binlog up to {}:{}, but Weft has captured only up to {at}",
+            SITES[from], place.0, place.1
+        ));
     }
     // Read only now: the newest change of a report may be older than its place.
     let report = stage.nodes[from].admin().status().await.map_err(unreachable)?;
     let newest = source_of(&report, from).and_then(|source| source.scn.clone());
     let report = stage.nodes[to].admin().status().await.map_err(unreachable)?;
-    let channel = channel_of(&report, direction).ok_or("the channel is not in the status")?;
+    let channel = channel_of(&report, direction).ok_or("the node's status does not list the channel")?;
     if channel.state == ChannelState::Running && channel.watermark >= newest {
         return Ok(());
     }
     Err(format!(
-        "{} to {} is {}{}, applied up to {} of {}",
+        "the direction from {} to {} is {}{}, and has applied up to SCN {} of {}",
         SITES[from],
         SITES[to],
         channel.state.as_str(),

@@ -147,9 +147,11 @@ impl DemoNode {
             Ok(Some(status)) if status.success() => Ok(()),
             Ok(Some(status)) => Err(DemoError::NotDrained(
                 format!("node {}", self.id),
-                format!("{status}; the end of its log: {}", log_end(&self.log)),
+                format!("{status}; its log ends with: {}", log_end(&self.log)),
             )),
-            Ok(None) => Err(DemoError::NotDrained(format!("node {}", self.id), String::from("it still ran"))),
+            Ok(None) => {
+                Err(DemoError::NotDrained(format!("node {}", self.id), String::from("it was still running")))
+            }
             Err(cause) => Err(DemoError::NotDrained(format!("node {}", self.id), cause.to_string())),
         }
     }

@@ -64,7 +64,7 @@ def main(sbom_file, licences_file):
     for (name, version), used in linked(rustc["host"]).items():
         package = packages[name, version]
         if not package["license"]:
-            sys.exit(f"{name} {version} names no licence: look whether it may be given away")
+            sys.exit(f"{name} {version} declares no licence; check whether it may be redistributed")
         # Weft's own are not the crates of those names that others may have published.
         kind = "cargo" if package["source"] else "generic"
         components.append(component(kind, name, version, package["license"]))

@@ -12,8 +12,8 @@ License: Apache-2.0
 Requires(post): /usr/sbin/useradd, /usr/sbin/groupadd, coreutils
 
 %description
-Weft keeps databases in several data centres identical while every one of
-them takes writes, and gives their changes to programs and queues.
+Weft keeps databases in several data centres identical while all of them
+accept writes, and streams their changes to programs and message brokers.
 
 Only "weft demo" needs a MariaDB server on the same machine.
 

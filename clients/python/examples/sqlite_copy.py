@@ -54,7 +54,7 @@ class Copy:
     def change(self, change):
         table = quoted(f"{change.schema}.{change.table}")
         if change.op == "ddl":
-            logging.warning("not followed: %s", change.envelope["ddl"])
+            logging.warning("this schema change was not applied to the SQLite copy: %s", change.envelope["ddl"])
         elif change.op == "t":
             if self.columns(table):
                 self.db.execute(f"DELETE FROM {table}")

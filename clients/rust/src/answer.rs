@@ -70,7 +70,8 @@ impl Answer {
                     let waited = self.waiting_since.get_or_insert_with(Instant::now).elapsed();
                     let chunk = timeout(self.silence.saturating_sub(waited), response.chunk()).await;
                     let chunk = chunk.map_err(|_| silent(self.silence))??;
-                    self.lines.push(&chunk.ok_or_else(|| Ending::broken("the answer ended"))?);
+                    self.lines
+                        .push(&chunk.ok_or_else(|| Ending::broken("the node closed the response stream"))?);
                     self.waiting_since = None;
                 }
             }
@@ -79,7 +80,7 @@ impl Answer {
 }
 
 fn silent(silence: Duration) -> Ending {
-    Ending::broken(format!("silent for {silence:?}"))
+    Ending::broken(format!("the node sent nothing for {silence:?}"))
 }
 
 async fn ask(request: RequestBuilder) -> Result<Response, Ending> {

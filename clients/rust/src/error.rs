@@ -70,7 +70,8 @@ pub(crate) struct Problem {
 
 impl Problem {
     pub fn ending(self, status: u16, retry_after: Duration) -> Ending {
-        let (detail, position) = (self.detail.unwrap_or_else(|| format!("status {status}")), self.position);
+        let (detail, position) =
+            (self.detail.unwrap_or_else(|| format!("HTTP status {status}")), self.position);
         match status {
             // 408 and 429 are a load balancer's words for "not now". A 404 may be of a node that is a
             // moment behind.

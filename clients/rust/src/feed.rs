@@ -130,7 +130,7 @@ impl Feed {
             return Err(invalid("after", "must not be empty"));
         }
         if self.silence.is_zero() {
-            return Err(invalid("silence", "must be more than 0"));
+            return Err(invalid("silence", "must be greater than 0"));
         }
         let nodes = match &self.nodes {
             Some(nodes) => nodes,
@@ -162,7 +162,12 @@ impl Feed {
             Ending::Final(error) => return Err(error),
         };
         let node = self.nodes.as_mut().expect("an answer is of a node").rotate();
-        tracing::warn!(feed = self.settings.name, node, reason = failure.detail, "a node does not serve");
+        tracing::warn!(
+            feed = self.settings.name,
+            node,
+            reason = failure.detail,
+            "a node failed to serve the feed"
+        );
         if answer.has_served() {
             self.retries = None;
             return Ok(Duration::ZERO);

@@ -60,7 +60,12 @@ pub(crate) fn invalid(setting: &'static str, detail: impl ToString) -> Error {
 
 fn url(node: &str, settings: &Settings) -> Result<Url, Error> {
     // The url is not repeated: a wrong one may hold a password.
-    let wrong = || invalid("nodes", "a url is http://HOST:PORT or https://HOST:PORT, without user or query");
+    let wrong = || {
+        invalid(
+            "nodes",
+            "each URL must be http://HOST:PORT or https://HOST:PORT, without a user name or query string",
+        )
+    };
     let mut url = Url::parse(node).map_err(|_| wrong())?;
     let has_user = !url.username().is_empty() || url.password().is_some();
     if !matches!(url.scheme(), "http" | "https") || has_user || url.query().or(url.fragment()).is_some() {
@@ -77,8 +82,12 @@ fn url(node: &str, settings: &Settings) -> Result<Url, Error> {
 fn client(settings: &Settings) -> Result<Client, Error> {
     let mut headers = HeaderMap::from_iter([(ACCEPT, HeaderValue::from_static("application/x-ndjson"))]);
     if !settings.token.is_empty() {
-        let mut bearer = HeaderValue::try_from(format!("Bearer {}", settings.token))
-            .map_err(|_| invalid("token", "has a line break, or another character that no header takes"))?;
+        let mut bearer = HeaderValue::try_from(format!("Bearer {}", settings.token)).map_err(|_| {
+            invalid(
+                "token",
+                "contains a line break or another character that is not allowed in an HTTP header",
+            )
+        })?;
         bearer.set_sensitive(true);
         headers.insert(AUTHORIZATION, bearer);
     }
@@ -91,7 +100,7 @@ fn client(settings: &Settings) -> Result<Client, Error> {
     if let Some(pem) = &settings.ca_pem {
         let authorities = Certificate::from_pem_bundle(pem).unwrap_or_default();
         if authorities.is_empty() {
-            return Err(invalid("ca", "holds no certificate in PEM"));
+            return Err(invalid("ca", "contains no certificate in PEM format"));
         }
         builder = builder.tls_built_in_root_certs(false);
         for authority in authorities {

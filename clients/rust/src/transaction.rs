@@ -93,7 +93,7 @@ impl OpenTransaction {
     /// Gives a transaction for each `END` and `POSITION`.
     pub fn push(&mut self, text: &[u8]) -> Result<Option<Transaction>, Ending> {
         // Passing over such a line could lose a row. Its text stays out of the log: it may be somebody's data.
-        let garbled = || Ending::broken("a line is not of a feed");
+        let garbled = || Ending::broken("the node sent a line that is not a valid feed line");
         if text.trim_ascii().is_empty() {
             return Ok(None);
         }
@@ -105,7 +105,7 @@ impl OpenTransaction {
             }
             None => Err(garbled()),
             Some("POSITION") if !self.changes.is_empty() => {
-                Err(Ending::broken("a position came within a transaction"))
+                Err(Ending::broken("the node sent a position line in the middle of a transaction"))
             }
             Some("END" | "POSITION") => {
                 let position =

@@ -50,7 +50,7 @@ class NodeFailure(Exception):
 
 def error_of(status: int, problem: dict[str, Any], retry_after: float = 0) -> Exception:
     """What a status means, whether it came before the first line or as the last."""
-    detail = str(problem.get("detail") or f"status {status}")
+    detail = str(problem.get("detail") or f"HTTP status {status}")
     # 408 and 429 are a load balancer's words for "not now". A 404 may be of a node that is a moment behind.
     if status >= 500 or status in (404, 408, 429):
         return NodeFailure(detail, status, retry_after)

@@ -57,18 +57,18 @@ def feed(
     if not known or not name or not after:
         raise ValueError("nodes, name and after must not be empty")
     if silence <= 0:
-        raise ValueError("silence must be more than 0 seconds")
+        raise ValueError("silence must be greater than 0 seconds")
     target = f"/v1/feeds/{quote(name, safe='')}/changes?"
     if tables is not None:
         patterns = ",".join(_listed(tables))
         if not patterns:
-            raise ValueError("tables names no table: None reads all")
+            raise ValueError("tables must not be empty; pass None to read all tables")
         target += f"tables={quote(patterns, safe='')}&"
     headers = {"Accept": "application/x-ndjson"}
     if token:
         # `http.client` would refuse it too, but with the token in its message.
         if not re.fullmatch("[ -~]+", token):
-            raise ValueError("the token has a line break, or another character that no header takes")
+            raise ValueError("the token contains a line break or another character that HTTP headers forbid")
         headers["Authorization"] = f"Bearer {token}"
 
     def read() -> Generator[Transaction, None, None]:
@@ -83,7 +83,7 @@ def feed(
                         served, begun = begun, True
                         if progress.advance(transaction):
                             yield transaction
-                failure = NodeFailure("the answer ended")
+                failure = NodeFailure("the node closed the response stream")
             except NodeFailure as raised:
                 failure = raised
             _log.warning("feed %s at %s: %s", name, node.url, failure)

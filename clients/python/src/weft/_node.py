@@ -21,9 +21,9 @@ class Node:
     def __init__(self, url: str, ca: str | None) -> None:
         parts = urlsplit(url)
         if parts.username is not None:
-            raise ValueError("the url of a node takes no user or password: pass token=")
+            raise ValueError("the URL of a node must not contain a user or password; pass token= instead")
         if parts.scheme not in ("http", "https") or not parts.hostname or parts.query or parts.fragment:
-            raise ValueError(f"{url!r} is not the url of a node, such as http://HOST:PORT")
+            raise ValueError(f"{url!r} is not a valid node URL; use http://HOST:PORT or https://HOST:PORT")
         self.url = url
         self._tls = ssl.create_default_context(cafile=ca) if parts.scheme == "https" else None
         self._host = parts.hostname

@@ -55,11 +55,11 @@ def transactions(lines: Iterable[bytes]) -> Iterator[Transaction]:
             position = line["position"]
         except (ValueError, LookupError, AttributeError, TypeError) as error:
             # Passing over it could lose a row. Its text stays out of the log: it may be somebody's data.
-            raise NodeFailure(f"a line is not of a feed ({type(error).__name__})") from None
+            raise NodeFailure(f"the node sent an invalid feed line ({type(error).__name__})") from None
         if not isinstance(position, str) or not position:
-            raise NodeFailure(f"{status} came without a position")
+            raise NodeFailure(f"the node sent a line with the status {status} but no position")
         if changes and status == "POSITION":
-            raise NodeFailure("a position came within a transaction")
+            raise NodeFailure("the node sent a position line in the middle of a transaction")
         yield Transaction(changes, position, line.get("copying") is True)
         changes = []
 

@@ -48,7 +48,7 @@ async fn the_fifth_step_of_the_quick_start_reads_the_changes() {
 #[tokio::test]
 async fn the_demo_prints_a_command_that_follows_its_writes() {
     let mut demo = start(Command::new(program()).args(["demo", "--for", "3s"]));
-    let mut curl = typed(&behind(&mut demo, "follow them in another terminal: ").await);
+    let mut curl = typed(&behind(&mut demo, "in another terminal: ").await);
     behind(&mut curl, "\"origin\":\"bj.main\"").await;
     assert!(demo.wait_with_output().await.expect("it ends").status.success());
 }
