@@ -100,7 +100,7 @@ async fn a_cascade_that_is_not_logged_is_named_by_its_direction_for_as_long_as_i
             .all(|name| said.contains(name)),
         "{said}"
     );
-    let (_, advice) = said.split_once("; ").expect("it says what to do");
-    pair.sh.execute(advice.split(", and add").next().unwrap_or_default()).await;
+    let advice = said.split("; ").find(|part| part.starts_with("ALTER TABLE"));
+    pair.sh.execute(advice.expect("the reason has a statement")).await;
     reason(false).await;
 }
