@@ -12,9 +12,6 @@ pub enum Failure {
     /// The command line is not understood or asks for what is not there: exit status 2.
     #[error("{0}")]
     Usage(String),
-    /// A command that this build does not have: exit status 2.
-    #[error("{command} is not built yet; {instead}")]
-    NotBuilt { command: &'static str, instead: &'static str },
     /// It cannot be told whether both sides are identical: exit status 3.
     #[error("{0}")]
     NotCompared(String),
@@ -27,7 +24,7 @@ impl Failure {
     /// The exit status of the documented contract.
     pub fn exit_status(&self) -> u8 {
         match self {
-            Failure::Config(_) | Failure::Usage(_) | Failure::NotBuilt { .. } => 2,
+            Failure::Config(_) | Failure::Usage(_) => 2,
             Failure::NotCompared(_) => 3,
             Failure::Failed(_) => 1,
         }

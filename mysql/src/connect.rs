@@ -10,7 +10,7 @@ use weft_actors::ports::SourceError;
 use super::ask::Ask;
 use super::conn::Conn;
 use super::dialect::Dialect;
-pub use super::endpoint::{Endpoint, SessionRole};
+pub use super::endpoint::{ApplyAccount, Endpoint, SessionRole};
 use super::schema::account;
 use super::wire::{PACKET_BYTES_MAX, WireSession};
 

@@ -28,6 +28,27 @@ impl fmt::Debug for Endpoint {
     }
 }
 
+/// An instance's separate account for the sessions that write to replicated tables.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ApplyAccount {
+    pub user: String,
+    /// Empty: none.
+    pub password: String,
+}
+
+impl ApplyAccount {
+    /// The same server with the same TLS settings, logged in to with this account.
+    pub fn at(&self, endpoint: Endpoint) -> Endpoint {
+        Endpoint { user: self.user.clone(), password: self.password.clone(), ..endpoint }
+    }
+}
+
+impl fmt::Debug for ApplyAccount {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "ApplyAccount({}, password not shown)", self.user)
+    }
+}
+
 /// What a session is for: decides its settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SessionRole {

@@ -3,13 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::edit::{EditError, set_accepted};
+use super::raw::retired::BATCH_WAIT_MAX;
 
 /// Keys of a channel that affect neither which rows are replicated nor what is written.
 const TUNING_KEYS: [&str; 12] = [
     "accept",
     "alert_losses",
     "batch_rows_max",
-    "batch_wait_max",
+    // Deleting this key after an upgrade must not redefine the channel.
+    BATCH_WAIT_MAX,
     "delay",
     "fence_timeout",
     "fuse",
@@ -88,6 +90,12 @@ mod tests {
 
     const FILE: &str =
         "[channels.orders] # ours\ntables = ['shop.*']\n[[channels.orders.transform]]\ntable = 't'\n";
+
+    #[test]
+    fn deleting_a_retired_key_does_not_redefine_a_channel() {
+        let stored = FILE.replace("# ours", "\nbatch_wait_max = '0ms'");
+        assert_eq!(Changes::between(&stored, FILE).channels["orders"], Extent::Tuned);
+    }
 
     #[test]
     fn accepted_errors_survive_applying_the_same_file_again_but_not_a_redefinition() {

@@ -89,9 +89,9 @@ impl Channel {
         let transforms = transform::transforms(&key, listed, &tables, directions.len() == 2)?;
         let ruling = rule::check(&key, raw)?;
         if ruling.is_some() && !transforms.is_empty() {
-            return Err(ConfigProblem::NotBuiltHere {
+            return Err(ConfigProblem::Unsupported {
                 key: of("transform"),
-                what: "a table of two names under a rule that looks at rows".to_owned(),
+                what: "transforms together with a conflict rule other than last-write-wins".to_owned(),
                 fix: format!("remove {} or the transform", of("conflict")),
             });
         }

@@ -28,7 +28,6 @@ use super::raw::RawDeployment;
 use super::security::{AdminTlsFiles, Security, SecurityFiles};
 use super::sharing::Sharing;
 use super::template::{Secret, process_environment};
-use super::unbuilt::unbuilt_keys;
 
 /// Longest name of a cluster, site, instance, node or channel in bytes.
 pub const NAME_BYTES_MAX: usize = 64;
@@ -220,10 +219,6 @@ impl TryFrom<(&Path, &RawDeployment)> for Deployment {
     type Error = ConfigProblem;
 
     fn try_from((file, raw): (&Path, &RawDeployment)) -> Result<Deployment, ConfigProblem> {
-        let unbuilt = unbuilt_keys(raw);
-        if !unbuilt.is_empty() {
-            return Err(ConfigProblem::NotBuilt { keys: unbuilt });
-        }
         check_name("cluster", &raw.cluster)?;
         let mut deployment = Deployment {
             file: file.to_owned(),

@@ -30,11 +30,9 @@ pub enum ConfigProblem {
     OutOfRange { key: String, value: String, allowed: String },
     #[error("config key {key} is not valid: {cause}; write {allowed}")]
     Malformed { key: String, cause: String, allowed: String },
-    #[error("config key{} {} not built yet; remove {}", if keys.len() == 1 { "" } else { "s" }, list_are(keys),
-        if keys.len() == 1 { "it" } else { "them" })]
-    NotBuilt { keys: Vec<String> },
-    #[error("config key {key}: {what} is not built yet; {fix}")]
-    NotBuiltHere { key: String, what: String, fix: String },
+    /// Settings that are valid alone, in a combination that Weft cannot replicate correctly.
+    #[error("config key {key}: Weft does not support {what}; {fix}")]
+    Unsupported { key: String, what: String, fix: String },
     #[error("config key {key} needs the environment variable {name}, which is not set; set it")]
     VariableNotSet { key: String, name: String },
     #[error("config key {key} names {}, which cannot be read: {cause}; make it readable", path.display())]
@@ -67,10 +65,6 @@ pub enum ConfigProblem {
     RanBefore { name: String },
     #[error("there is no node {name} in it; known: {known}")]
     NoSuchNode { name: String, known: String },
-}
-
-fn list_are(keys: &[String]) -> String {
-    format!("{} {}", keys.join(", "), if keys.len() == 1 { "is" } else { "are" })
 }
 
 /// Names for an error text, or `none`.

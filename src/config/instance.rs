@@ -9,11 +9,12 @@ use weft_core::instance::InstanceId;
 
 use super::archive::{BinlogArchive, BinlogListener};
 use super::error::{ConfigError, ConfigProblem};
-use super::raw::{RawHeartbeat, RawInstance, RawInstanceTls, RawTlsMode};
+use super::raw::{RawApply, RawHeartbeat, RawInstance, RawInstanceTls, RawTlsMode};
+use super::security::named;
 use super::template::{Lookup, Secret, Template, process_environment, read_secret};
 use super::units::{ByteSize, Span, within};
 use super::url::ServerUrl;
-use weft_mysql::connect::Endpoint;
+use weft_mysql::connect::{ApplyAccount, Endpoint};
 use weft_mysql::tls::{Tls, TlsMode};
 
 /// An instance, checked.
@@ -38,6 +39,32 @@ pub struct Instance {
     /// Key and path; relative paths begin at the configuration file's directory.
     password_file: Option<(String, Template)>,
     tls: InstanceTls,
+    /// None: the account of the URLs also applies changes.
+    apply: Option<ApplySettings>,
+}
+
+/// The `apply` account of an instance, before its variables and its password file are read.
+#[derive(Debug, Clone)]
+struct ApplySettings {
+    user: Template,
+    password_file: Option<Template>,
+}
+
+impl ApplySettings {
+    fn check(key: &str, raw: &RawApply) -> Result<ApplySettings, ConfigProblem> {
+        let (user_key, file_key) = (format!("{key}.user"), format!("{key}.password_file"));
+        if raw.user.is_empty() {
+            return Err(ConfigProblem::Malformed {
+                key: user_key,
+                cause: "it is empty".to_owned(),
+                allowed: "the account's user name, without the host part".to_owned(),
+            });
+        }
+        Ok(ApplySettings {
+            user: Template::parse(&user_key, &raw.user)?,
+            password_file: raw.password_file.as_ref().map(|path| named(&file_key, path)).transpose()?,
+        })
+    }
 }
 
 /// TLS of an instance's sessions, before its variables are resolved.
@@ -54,17 +81,19 @@ impl InstanceTls {
         let mode = match raw.mode {
             RawTlsMode::Off => TlsMode::Off,
             RawTlsMode::Required => TlsMode::Required,
-            RawTlsMode::VerifyCa => {
-                return Err(ConfigProblem::NotBuilt { keys: vec![format!("{key}.mode")] });
-            }
+            RawTlsMode::VerifyCa => TlsMode::VerifyCa,
             RawTlsMode::VerifyIdentity => TlsMode::VerifyIdentity,
         };
+        // Anybody can get a certificate from a public CA for a name of their own, so it would prove nothing.
+        if raw.ca.is_none() && mode == TlsMode::VerifyCa {
+            return Err(ConfigProblem::Missing { key: format!("{key}.ca") });
+        }
         if raw.ca.is_some() && matches!(mode, TlsMode::Off | TlsMode::Required) {
             return Err(ConfigProblem::Clash {
                 key: format!("{key}.ca"),
                 other: format!("{key}.mode"),
-                what: "a certificate is given that this mode does not look at".to_owned(),
-                fix: "set mode to verify-identity, or take ca out".to_owned(),
+                what: "this mode does not verify the server's certificate".to_owned(),
+                fix: "set mode to verify-ca or verify-identity, or remove ca".to_owned(),
             });
         }
         let ca = raw.ca.as_ref().map(|path| Template::parse(&format!("{key}.ca"), path)).transpose()?;
@@ -153,6 +182,7 @@ impl Instance {
             urls,
             password_file,
             tls: InstanceTls::check(&of("tls"), raw.tls.as_ref())?,
+            apply: raw.apply.as_ref().map(|raw| ApplySettings::check(&of("apply"), raw)).transpose()?,
         })
     }
 
@@ -168,6 +198,22 @@ impl Instance {
     pub fn servers(&self) -> Result<Vec<ServerAccess>, ConfigError> {
         self.servers_with(&process_environment)
             .map_err(|problem| ConfigError { file: self.file.clone(), problem })
+    }
+
+    /// The account that writes to the replicated tables. None: the account of the URLs does.
+    ///
+    /// # Errors
+    /// A variable that is not set, or a password file that cannot be read.
+    pub fn apply_account(&self) -> Result<Option<ApplyAccount>, ConfigError> {
+        let resolve = |apply: &ApplySettings| -> Result<ApplyAccount, ConfigProblem> {
+            let password = match &apply.password_file {
+                Some(path) => read_secret(path.key(), &self.beside(&path.resolve(&process_environment)?))?,
+                None => String::new(),
+            };
+            Ok(ApplyAccount { user: apply.user.resolve(&process_environment)?, password })
+        };
+        let account = self.apply.as_ref().map(resolve).transpose();
+        account.map_err(|problem| ConfigError { file: self.file.clone(), problem })
     }
 
     /// How clients attach to the archive of its binlog; None: nobody does.

@@ -2,8 +2,8 @@
 //!
 //! It is read in three steps. [`raw`] has the file's own shape (unknown keys and wrong types are
 //! refused there, with the key's path). [`Deployment`] is what was checked: names refer to things
-//! that exist, every value is in its range, no key is set whose feature is not built. `${NAME}` and
-//! `*_file` values are resolved last, and only for what a node uses itself.
+//! that exist, and every value is in its range. `${NAME}` and `*_file` values are resolved last, and
+//! only for what a node uses itself.
 
 mod access;
 mod address;
@@ -28,7 +28,6 @@ mod security;
 mod sharing;
 mod template;
 mod transform;
-mod unbuilt;
 mod units;
 mod url;
 

@@ -1,7 +1,7 @@
-//! The file as it is written. Every key of the contract has its field, also those whose feature is
-//! not built yet: they are refused by name later, not as unknown.
+//! The file as it is written.
 
 pub mod alerts;
+pub(super) mod retired;
 pub mod verify;
 
 use std::collections::BTreeMap;
@@ -204,7 +204,6 @@ pub struct RawChannel {
     pub shards: Option<Count>,
     pub in_flight: Option<ByteSize>,
     pub batch_rows_max: Option<Count>,
-    pub batch_wait_max: Option<Span>,
     pub fence_timeout: Option<Span>,
     pub limit: Option<RawLimit>,
     pub replica_lag_max: Option<Span>,
@@ -231,6 +230,7 @@ pub enum RawConflict {
 #[serde(deny_unknown_fields)]
 pub struct RawWebhook {
     pub url: String,
+    pub ca: Option<String>,
     pub timeout: Option<Span>,
     pub retries: Option<Count>,
     pub concurrency: Option<Count>,
@@ -394,8 +394,9 @@ impl RawDeployment {
             let line = 1 + text.as_bytes()[..offset].iter().filter(|&&b| b == b'\n').count();
             ConfigProblem::Syntax { line, cause: one_line(error.message()) }
         };
-        let deserializer = toml::Deserializer::parse(text).map_err(syntax)?;
-        serde_path_to_error::deserialize(deserializer)
+        let mut document = toml::de::DeTable::parse(text).map_err(syntax)?;
+        retired::remove(document.get_mut());
+        serde_path_to_error::deserialize(toml::Deserializer::from(document))
             .map_err(|error| shape_problem(&error.path().to_string(), error.inner().message()))
     }
 }

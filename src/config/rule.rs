@@ -1,11 +1,13 @@
 //! Rules by which conflicts are decided beyond last-write-wins.
 
+use std::path::Path;
 use std::time::Duration;
 
 use weft_core::delivery::Consistency;
 
 use super::error::ConfigProblem;
 use super::raw::{RawChannel, RawConflict, RawFallback, RawWebhook};
+use super::security::{SecurityFile, named, resolve};
 use super::template::{Lookup, Secret, Template};
 use super::units::{Count, Span, within};
 
@@ -36,10 +38,11 @@ pub enum PlainRule {
 }
 
 /// A user's program that is asked.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Eq)]
 pub struct Webhook {
     /// There may be a password in it.
     url: Secret<Template>,
+    ca: Option<Template>,
     /// Of one try.
     pub timeout: Duration,
     /// Tries after the first.
@@ -50,14 +53,34 @@ pub struct Webhook {
     pub fallback: PlainRule,
 }
 
+/// Compares the settings as they are written. A template also holds its key, which differs between channels.
+impl PartialEq for Webhook {
+    fn eq(&self, other: &Webhook) -> bool {
+        let settings = |Webhook { url, ca, timeout, retries, concurrency, fallback }: &Webhook| {
+            let ca = ca.as_ref().map(Template::to_string);
+            (url.reveal().to_string(), ca, *timeout, *retries, *concurrency, fallback.clone())
+        };
+        settings(self) == settings(other)
+    }
+}
+
 impl Webhook {
     /// The address, with the variables' values in it.
     ///
     /// # Errors
-    /// A variable that is not set, or no http:// address.
+    /// A variable that is not set, or a URL that is neither http:// nor https://.
     pub fn url(&self, lookup: Lookup<'_>) -> Result<Secret<reqwest::Url>, ConfigProblem> {
         let template = self.url.reveal();
         http_url(template.key(), &template.resolve(lookup)?)
+    }
+
+    /// The file with the CA certificates that are trusted in addition to the public ones. A relative path starts at the
+    /// directory of the configuration `file`.
+    ///
+    /// # Errors
+    /// A variable that is not set.
+    pub fn ca(&self, file: &Path) -> Result<Option<SecurityFile>, ConfigProblem> {
+        self.ca.as_ref().map(|path| resolve(path, file)).transpose()
     }
 }
 
@@ -74,21 +97,12 @@ impl RuleKind {
 
 /// The text is not quoted: there may be a password in it.
 fn http_url(key: &str, text: &str) -> Result<Secret<reqwest::Url>, ConfigProblem> {
-    let malformed = |cause: &str| ConfigProblem::Malformed {
+    let url = reqwest::Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    url.map(Secret::new).ok_or_else(|| ConfigProblem::Malformed {
         key: key.to_owned(),
-        cause: cause.to_owned(),
-        allowed: "a http:// address, such as \"http://127.0.0.1:9000/conflict\"".to_owned(),
-    };
-    let url = reqwest::Url::parse(text).map_err(|_| malformed("it is no address"))?;
-    match url.scheme() {
-        "http" => Ok(Secret::new(url)),
-        "https" => Err(ConfigProblem::NotBuiltHere {
-            key: key.to_owned(),
-            what: "https".to_owned(),
-            fix: "use http:// to a program or proxy on the same machine".to_owned(),
-        }),
-        _ => Err(malformed("it is no http:// address")),
-    }
+        cause: "it is not an http:// or https:// URL".to_owned(),
+        allowed: "a URL such as \"https://rules.example.com/conflict\"".to_owned(),
+    })
 }
 
 /// The rule of a two-way channel; None: last-write-wins.
@@ -173,8 +187,14 @@ fn needs_decider(conflict: Option<RawConflict>) -> bool {
 fn webhook_of(key: &str, raw: &RawWebhook, fallback: PlainRule) -> Result<Webhook, ConfigProblem> {
     let of = |field: &str| format!("{key}.{field}");
     let url = Template::parse(&of("url"), &raw.url)?;
-    if let Some(literal) = url.literal() {
-        http_url(url.key(), literal)?;
+    let literal = url.literal().map(|literal| http_url(url.key(), literal)).transpose()?;
+    if raw.ca.is_some() && literal.is_some_and(|url| url.reveal().scheme() == "http") {
+        return Err(ConfigProblem::Clash {
+            key: of("ca"),
+            other: of("url"),
+            what: "an http:// URL does not use TLS, so no certificate is verified".to_owned(),
+            fix: "use an https:// URL, or remove ca".to_owned(),
+        });
     }
     let timeout = within(&of("timeout"), raw.timeout, Span::secs(2), Span::ms(10), Span::secs(60))?;
     let retries = within(&of("retries"), raw.retries, Count(3), Count(0), Count(20))?;
@@ -182,6 +202,7 @@ fn webhook_of(key: &str, raw: &RawWebhook, fallback: PlainRule) -> Result<Webhoo
     let small = |count: Count| u32::try_from(count.0).expect("within its range");
     Ok(Webhook {
         url: Secret::new(url),
+        ca: raw.ca.as_ref().map(|path| named(&of("ca"), path)).transpose()?,
         timeout: timeout.0,
         retries: small(retries),
         concurrency: small(concurrency),

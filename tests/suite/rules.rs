@@ -63,7 +63,8 @@ fn each_rule_is_read_with_its_keys() {
     let RuleKind::Webhook(hook) = hook else { panic!("a webhook") };
     let url = |value: &str| hook.url(&|_: &str| Some(value.to_owned())).map(|url| url.reveal().to_string());
     assert_eq!(url("http://h:1/x").expect("an address"), "http://h:1/x");
-    assert!(url("https://secret@h/x").expect_err("refused").to_string().contains("https is not built yet"));
+    assert_eq!(url("https://h/x").expect("an address"), "https://h/x");
+    assert!(matches!(url("ftp://h/x"), Err(ConfigProblem::Malformed { .. })));
     assert!(parse(&orders("")).expect("accepted").channels["orders"].decider.is_none());
 }
 
@@ -85,6 +86,24 @@ fn one_site_decides_for_all_channels_that_share_a_table() {
         refusal(&mesh([PRIORITY; 3]))
             .contains("each of these sites once, the first of them first: bj, gz, sh")
     );
+}
+
+/// The comparison once included each channel's own key, so no two channels could have the same webhook.
+#[test]
+fn channels_that_share_a_table_may_share_a_webhook_and_its_ca() {
+    let hook = "conflict = \"webhook\"\nwebhook = { url = \"https://h/x\", ca = \"ca.pem\" }";
+    let deployment = parse(&mesh([hook; 3])).expect("accepted");
+    let rule = deployment.channels["b"].ruling.as_ref().expect("a rule");
+    let RuleKind::Webhook(webhook) = &rule.kind else { panic!("a webhook") };
+    let ca = webhook.ca(Path::new("dir/weft.toml")).expect("resolved").expect("it is set");
+    assert_eq!((ca.key.as_str(), ca.path.as_path()), ("channels.b.webhook.ca", Path::new("dir/ca.pem")));
+    for other in [hook.replace("/x", "/y"), hook.replace("ca.pem", "other.pem")] {
+        let problem = parse(&mesh([hook, &other, hook])).expect_err("they differ");
+        assert!(
+            matches!(&problem, ConfigProblem::Clash { key, .. } if key == "channels.b.conflict"),
+            "{problem:?}"
+        );
+    }
 }
 
 #[test]
@@ -110,11 +129,12 @@ fn rules_that_lack_something_or_say_too_much_are_refused() {
         (hook("concurrency = 0"), "webhook.concurrency = 0 is out of range; allowed: 1 to 64"),
         (hook("fallback = \"column\""), "channels.orders.column is missing"),
         (hook("more = 1"), "unknown config key channels.orders.webhook.more"),
+        (hook("ca = \"ca.pem\""), "channels.orders.webhook.ca"),
         (
             "conflict = \"webhook\"\nwebhook = { url = \"ftp://secret\" }".to_owned(),
-            "it is no http:// address",
+            "channels.orders.webhook.url",
         ),
-        ("conflict = \"webhook\"\nwebhook = { url = \"secret\" }".to_owned(), "it is no address"),
+        ("conflict = \"webhook\"\nwebhook = { url = \"secret\" }".to_owned(), "channels.orders.webhook.url"),
     ] {
         let problem = refusal(&orders(&rule));
         assert!(problem.contains(expected), "{rule}: {problem}");
@@ -138,10 +158,7 @@ fn merging_is_refused_where_it_cannot_hold() {
     };
     let renamed = "[[channels.orders.transform]]\ntable = \"shop.a\"\nrename_table = \"shop.b\"";
     for (channels, expected) in [
-        (
-            whole[..whole.find("[channels.c]").expect("it is there")].to_owned(),
-            "give every two of the instances a channel",
-        ),
+        (whole[..whole.find("[channels.c]").expect("it is there")].to_owned(), "channels.a.conflict"),
         (
             whole.replacen("[\"shop.*\"]", "[\"shop.*\", \"crm.*\"]", 1),
             "must get every table from each of them",

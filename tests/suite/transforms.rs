@@ -73,11 +73,12 @@ fn names_alone_are_changed_both_ways_and_changed_back() {
 }
 
 #[test]
-fn rules_that_look_at_rows_and_tables_of_two_names_are_not_built_together() {
+fn transforms_are_refused_with_a_rule_other_than_last_write_wins() {
     let text = format!("conflict = \"site-priority\"\nsite_priority = [\"sh\", \"bj\"]\n{}", transform(""));
     let refused = parse(false, &format!("{text}rename_table = \"shop.members\""));
-    let refused = refused.map(|_| ()).expect_err("not built").to_string();
-    assert!(refused.contains("channels.orders.transform: a table of two names under a rule"), "{refused}");
+    let problem = refused.map(|_| ()).expect_err("refused");
+    let ConfigProblem::Unsupported { key, .. } = &problem else { panic!("{problem:?}") };
+    assert_eq!(key, "channels.orders.transform");
 }
 
 #[test]

@@ -116,10 +116,10 @@ fn decider(
             let sites = sites_of(deployment, &all);
             Err(ConfigProblem::NoSuch { key, name: site.clone(), known: known(&sites) })
         }
-        _ => Err(ConfigProblem::NotBuiltHere {
+        _ => Err(ConfigProblem::Unsupported {
             key,
-            what: format!("to decide at {site}, which has several instances of these channels,"),
-            fix: "name a site that has one".to_owned(),
+            what: format!("deciding conflicts at site {site}, where these channels have several instances"),
+            fix: "name a site where they have only one instance".to_owned(),
         }),
     }
 }

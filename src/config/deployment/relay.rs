@@ -77,25 +77,29 @@ pub(super) fn check(deployment: &Deployment) -> Result<(), ConfigProblem> {
         let mut instances = group.iter().flat_map(|channel| channel.instances());
         let Some(relay) = instances.find(|instance| routes.passes_on(instance)) else { continue };
         let refuse = |key: String, what: &str, fix: String| {
-            let what = format!("{what} where {relay} passes on what others change");
-            Err(ConfigProblem::NotBuiltHere { key, what, fix })
+            let what = format!("{what} in a topology where {relay} relays changes between other instances");
+            Err(ConfigProblem::Unsupported { key, what, fix })
         };
-        let mesh = "give every two of the instances a channel";
+        let mesh = "add a channel between every two of the instances";
         let key = |field: &str| format!("channels.{}.{field}", channel.name);
         if channel.ruling.is_some() {
-            let fix = format!("{mesh}, or remove it");
-            return refuse(key("conflict"), "a rule that looks at rows", fix);
+            let fix = format!("{mesh}, or remove this key");
+            return refuse(key("conflict"), "a conflict rule other than last-write-wins", fix);
         }
         if !channel.transforms(&channel.directions[0]).is_empty() {
-            return refuse(key("transform"), "a table of two names", format!("{mesh}, or remove it"));
+            return refuse(key("transform"), "transforms", format!("{mesh}, or remove the transforms"));
         }
         if let Some(other) = group.iter().find(|other| !same_tables(channel, other)) {
-            let what = format!("to share some tables with channels.{} and not all", other.name);
-            return refuse(key("tables"), &what, format!("{mesh}, or write the same tables in both"));
+            let what = format!("sharing only some of the tables with channels.{}", other.name);
+            return refuse(
+                key("tables"),
+                &what,
+                format!("{mesh}, or write the same tables in both channels"),
+            );
         }
         if let Some((from, to)) = routes.ring() {
-            let fix = "add channels across the ring, or leave one out".to_owned();
-            let what = format!("a ring over {from} and {to} that waits for itself,");
+            let fix = "add channels across the ring, or remove one of its channels".to_owned();
+            let what = format!("a ring of directions that wait for each other, such as {from} to {to},");
             return refuse(key("between"), &what, fix);
         }
     }
@@ -119,10 +123,13 @@ fn check_copies(deployment: &Deployment) -> Result<(), ConfigProblem> {
                     && shared_glob(&other.tables_at(&onward.to), &given).is_some()
             };
             if !deployment.sharing(&onward.to, &given).any(is_straight) {
-                return Err(ConfigProblem::NotBuiltHere {
+                return Err(ConfigProblem::Unsupported {
                     key: format!("channels.{}.tables", copying.name),
-                    what: format!("{glob} one way from {} to {} over {}", into.from, onward.to, into.to),
-                    fix: "use between".to_owned(),
+                    what: format!(
+                        "relaying the changes to {glob} from {} through {} to {} over a one-way channel",
+                        into.from, into.to, onward.to
+                    ),
+                    fix: format!("use between in channels.{}", copying.name),
                 });
             }
         }

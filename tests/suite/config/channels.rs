@@ -1,6 +1,6 @@
 //! Channels in configuration files: rules, tables, and what is passed on between more than two sites.
 
-use weft::config::Deployment;
+use weft::config::{ConfigProblem, Deployment};
 use weft_core::ddl::DdlPolicy;
 use weft_core::filter::decide::ConflictRule;
 use weft_core::hold::fuse::FuseLimit;
@@ -184,14 +184,17 @@ fn a_two_way_table_goes_by_way_of_a_site_between_where_there_is_no_channel() {
 #[test]
 fn what_cannot_be_passed_on_is_refused_with_what_would_help() {
     let of = |channels: &str| format!("{TWO_SITES}\n{}{channels}", more_sites());
+    let unsupported = |text: &str| match parse(text).expect_err("refused") {
+        ConfigProblem::Unsupported { key, what, fix } => (key, what, fix),
+        other => panic!("{other:?}"),
+    };
     let rule = of(&shop_between("bj", "gz"))
         .replace("tables = ", "conflict = \"column\"\ncolumn = \"at\"\ntables = ");
-    let refused = refusal(&rule);
-    let said = "a rule that looks at rows where bj.main passes on what others change is not built yet";
-    assert!(refused.contains(said) && refused.contains("give every two"), "{refused}");
+    let (key, what, _) = unsupported(&rule);
+    assert!(key == "channels.bj-gz.conflict" && what.contains("bj.main"), "{key}: {what}");
     let fewer = of(&shop_between("bj", "gz").replace("\"!shop.audit_*\"", "\"!shop.log_*\""));
-    let refused = refusal(&fewer);
-    assert!(refused.contains("write the same tables in both"), "{refused}");
+    let (key, what, _) = unsupported(&fewer);
+    assert!(key == "channels.bj-gz.tables" && what.contains("channels.orders"), "{key}: {what}");
     let renamed = "[[channels.bj-gz.transform]]\ntable = \"shop.users\"\nrename_table = \"shop.members\"\n";
     let refused = refusal(&of(&format!("{}{renamed}", shop_between("bj", "gz"))));
     assert!(
@@ -200,12 +203,13 @@ fn what_cannot_be_passed_on_is_refused_with_what_would_help() {
     );
     let copy = shop_between("bj", "gz")
         .replace("between = [\"bj.main\", \"gz.main\"]", "from = \"bj.main\"\nto = \"gz.main\"");
-    let refused = refusal(&of(&copy));
-    assert!(refused.contains("one way from sh.main to gz.main over bj.main"), "{refused}");
+    let (key, what, fix) = unsupported(&of(&copy));
+    assert!(key == "channels.bj-gz.tables" && fix.contains("between"), "{key}: {fix}");
+    assert!(["sh.main", "bj.main", "gz.main"].iter().all(|name| what.contains(name)), "{what}");
     let links = [("bj", "gz"), ("gz", "hk"), ("hk", "tj"), ("tj", "xm"), ("xm", "sh")];
     let ring: String = links.iter().map(|(a, b)| shop_between(a, b)).collect();
-    let refused = refusal(&of(&ring));
-    assert!(refused.contains("ring") && refused.contains("leave one out"), "{refused}");
+    let (key, what, _) = unsupported(&of(&ring));
+    assert!(key == "channels.bj-gz.between" && what.contains("ring"), "{key}: {what}");
 }
 
 #[test]

@@ -137,7 +137,7 @@ fn every_key_of_the_full_file_parses_when_its_comment_sign_is_taken_off() {
 }
 
 #[test]
-fn unbuilt_keys_at_their_default_are_let_be() {
+fn keys_at_their_default_are_accepted() {
     let text =
         with_channel("start = \"now\"\nddl = \"stop\"\nconflict = \"last-write-wins\"\ntransform = []");
     assert!(parse(&text).is_ok());
@@ -146,12 +146,22 @@ fn unbuilt_keys_at_their_default_are_let_be() {
     assert!(parse(&text).is_ok());
 }
 
+/// A site stores the text of its configuration, so whatever a release accepted can be in a data directory.
 #[test]
-fn unbuilt_settings_are_refused_by_name() {
-    assert_eq!(
-        refusal(&with_channel("batch_wait_max = \"5ms\"")),
-        "config key channels.orders.batch_wait_max is not built yet; remove it"
-    );
+fn batch_wait_max_is_ignored_at_zero_and_unknown_otherwise() {
+    let plain = parse(TWO_SITES).expect("accepted");
+    for zero in ["0ms", "0s"] {
+        let text = with_channel(&format!("batch_wait_max = \"{zero}\""));
+        let stored = parse(&text).expect("both releases accepted it");
+        assert_eq!(format!("{stored:?}"), format!("{plain:?}"));
+        assert_eq!(stored.text(), text);
+    }
+    for value in ["\"5ms\"", "0"] {
+        let problem = parse(&with_channel(&format!("batch_wait_max = {value}"))).expect_err("refused");
+        let ConfigProblem::UnknownKey { key, allowed } = &problem else { panic!("{problem:?}") };
+        assert_eq!(key, "channels.orders.batch_wait_max");
+        assert!(!allowed.contains("batch_wait_max"), "{allowed}");
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Addresses, tokens, certificates and passwords in configuration files.
 
-use weft::config::Deployment;
+use weft::config::{ConfigProblem, Deployment};
 use weft::peer::security::PeerSecurity;
 use weft_mysql::tls::TlsMode;
 
@@ -113,13 +113,38 @@ fn tls_of_an_instance_has_a_mode_and_an_authority_beside_the_file() {
     assert_eq!(of(&tls("mode = \"required\"")), (TlsMode::Required, None));
     let verified = of(&tls("mode = \"verify-identity\", ca = \"mysql-ca.pem\""));
     assert_eq!(verified, (TlsMode::VerifyIdentity, Some("dir/mysql-ca.pem".into())));
-    assert_eq!(
-        refusal(&tls("mode = \"required\", ca = \"mysql-ca.pem\"")),
-        "config keys sites.sh.instances.main.tls.ca and sites.sh.instances.main.tls.mode clash: a \
-         certificate is given that this mode does not look at; set mode to verify-identity, or take ca out"
-    );
-    let text = tls("mode = \"verify-ca\"");
-    assert_eq!(refusal(&text), "config key sites.sh.instances.main.tls.mode is not built yet; remove it");
+    let chain = of(&tls("mode = \"verify-ca\", ca = \"mysql-ca.pem\""));
+    assert_eq!(chain, (TlsMode::VerifyCa, Some("dir/mysql-ca.pem".into())));
+    let ca = "sites.sh.instances.main.tls.ca";
+    let problem = parse(&tls("mode = \"required\", ca = \"mysql-ca.pem\"")).expect_err("ca is not used");
+    assert!(matches!(&problem, ConfigProblem::Clash { key, .. } if key == ca), "{problem:?}");
+    let problem = parse(&tls("mode = \"verify-ca\"")).expect_err("public CAs would prove nothing");
+    assert_eq!(problem, ConfigProblem::Missing { key: ca.to_owned() });
+}
+
+#[test]
+fn the_password_of_the_apply_account_is_read_only_on_use_and_never_printed() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let url = "url = \"mysql://root@127.0.0.1:3311\"";
+    let apply = |keys: &str| with(url, &format!("{url}\napply = {{ {keys} }}"));
+    let text = apply("user = \"writer\", password_file = \"apply.password\"");
+    let deployment =
+        Deployment::parse(&dir.path().join("weft.toml"), &text).expect("accepted without the file");
+    let sh = &deployment.instances["sh.main"];
+    assert_eq!(sh.servers().expect("reading needs no apply password").remove(0).user, "root");
+    let problem = sh.apply_account().expect_err("there is no file").problem;
+    let file_key = "sites.sh.instances.main.apply.password_file";
+    assert!(matches!(&problem, ConfigProblem::FileUnreadable { key, .. } if key == file_key), "{problem:?}");
+
+    std::fs::write(dir.path().join("apply.password"), "hunter2\n").expect("written");
+    let account = sh.apply_account().expect("resolved").expect("it has one");
+    assert_eq!((account.user.as_str(), account.password.as_str()), ("writer", "hunter2"));
+    assert!(!format!("{deployment:?} {account:?} {}", deployment.text()).contains("hunter2"));
+    assert_eq!(deployment.instances["bj.main"].apply_account().expect("resolved"), None);
+
+    // The password cannot be written into the configuration, which is stored, exported and shown in the console.
+    assert!(!refusal(&apply("user = \"writer\", password = \"hunter2\"")).contains("hunter2"));
+    assert!(refusal(&apply("user = \"\"")).contains("sites.sh.instances.main.apply.user"));
 }
 
 #[test]

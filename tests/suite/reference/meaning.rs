@@ -100,18 +100,24 @@ pub const KEYS: &[(&str, &str, &str)] = &[
          [failover](guides/failover.md)",
     ),
     ("sites.NAME.instances.NAME.password_file", "", "A file with the password, if the URL has none"),
-    ("sites.NAME.instances.NAME.apply.user", "", "The user name of the account"),
-    ("sites.NAME.instances.NAME.apply.password_file", "", "A file with the account's password"),
+    ("sites.NAME.instances.NAME.apply.user", "", "The user name, without the host part"),
+    (
+        "sites.NAME.instances.NAME.apply.password_file",
+        "",
+        "A file with the account's password, if it has one",
+    ),
     (
         "sites.NAME.instances.NAME.tls.mode",
         "",
         "`required` encrypts the connection but does not verify the server's certificate. \
-         `verify-identity` verifies the certificate and the host name",
+         `verify-ca` verifies that a CA in `ca` has signed the certificate. `verify-identity` also verifies the \
+         host name",
     ),
     (
         "sites.NAME.instances.NAME.tls.ca",
         "",
-        "A PEM file with the CA certificates that sign the server's certificate",
+        "A PEM file with the CA certificates that sign the server's certificate. `verify-ca` requires it. \
+         Without it, `verify-identity` trusts the public CAs",
     ),
     (
         "sites.NAME.instances.NAME.buffer",
@@ -265,7 +271,6 @@ pub const KEYS: &[(&str, &str, &str)] = &[
          commit. A batch exceeds 10000 rows only if they belong to many tables. The default for a one-way \
          channel is 40000",
     ),
-    ("channels.NAME.batch_wait_max", "\"0ms\"", "How long a batch waits for more changes"),
     (
         "channels.NAME.fence_timeout",
         "\"200ms\"",
@@ -309,7 +314,13 @@ pub const KEYS: &[(&str, &str, &str)] = &[
     ),
     ("channels.NAME.limit.rows", "", "Rows per second"),
     ("channels.NAME.limit.bytes", "", "Bytes of row events per second"),
-    ("channels.NAME.webhook.url", "", "The `http://` URL of the program"),
+    ("channels.NAME.webhook.url", "", "The `http://` or `https://` URL of the program"),
+    (
+        "channels.NAME.webhook.ca",
+        "",
+        "A PEM file with the CA certificates that sign the program's certificate. The public CAs are trusted \
+         as well",
+    ),
     ("channels.NAME.webhook.timeout", "\"2s\"", "The time limit for one attempt"),
     ("channels.NAME.webhook.retries", "3", "The number of further attempts after the first has failed"),
     ("channels.NAME.webhook.concurrency", "8", "The most requests that are in progress at the same time"),
@@ -428,11 +439,4 @@ pub const KEYS: &[(&str, &str, &str)] = &[
         "For Kafka: commits the messages and the feed's position together in Kafka transactions",
     ),
     ("sinks.NAME.schema", "", "For Kafka: adds the schema that Kafka Connect expects to each message"),
-];
-
-/// The path and a value of each setting that parses but is refused as not implemented.
-pub const NOT_BUILT: &[(&str, &str)] = &[
-    ("sites.NAME.instances.NAME.apply", "{ user = \"weft_apply\" }"),
-    ("sites.NAME.instances.NAME.tls.mode", "\"verify-ca\""),
-    ("channels.NAME.batch_wait_max", "\"1ms\""),
 ];

@@ -11,7 +11,7 @@ use ask::{Section, Shape, join, sections, with};
 use toml::Value;
 use weft::config::ConfigProblem;
 
-use meaning::{KEYS, NOT_BUILT};
+use meaning::KEYS;
 use sections::SECTIONS;
 
 /// Set: the page is written, not compared.
@@ -85,13 +85,8 @@ fn write_section(page: &mut String, section: &Section) {
         Some(list) => format!("`[[{list}]]`"),
         None => format!("`[{path}]`"),
     };
-    let refused = NOT_BUILT.iter().any(|(of, _)| of == path);
-    let refused = if refused { " This section is not implemented, and is refused." } else { "" };
-    write!(
-        page,
-        "\n## {title}\n\n{about}{refused}\n\n| Key | Value | Default | Description |\n|---|---|---|---|\n"
-    )
-    .expect("a string takes everything");
+    write!(page, "\n## {title}\n\n{about}\n\n| Key | Value | Default | Description |\n|---|---|---|---|\n")
+        .expect("a string takes everything");
     page.extend(rows);
 }
 
@@ -108,13 +103,7 @@ fn row(section: &Section, (name, shape, required): &(String, Shape, bool)) -> Op
         (false, false) => format!("`{default}`"),
         (true, false) => panic!("{path} must be there, so it has no default"),
     };
-    let refused = NOT_BUILT.iter().filter(|(of, _)| *of == path).map(|(_, value)| format!("`{value}`"));
-    let refused: Vec<String> = refused.collect();
-    let refused = match refused.as_slice() {
-        [] => String::new(),
-        values => format!(". Not implemented, and therefore refused: {}", values.join(", ")),
-    };
-    Some(format!("| `{name}` | {value} | {default} | {meaning}{refused}. |\n"))
+    Some(format!("| `{name}` | {value} | {default} | {meaning}. |\n"))
 }
 
 fn value(path: &str, shape: &Shape) -> Option<String> {
@@ -144,7 +133,6 @@ fn in_range(path: &str, words: &str) -> String {
     let off = if words.contains("\"off\"") { "`\"off\"` or " } else { "" };
     match with(path, outside) {
         Err(ConfigProblem::OutOfRange { allowed, .. }) => format!("{off}{kind}, {allowed}"),
-        Err(ConfigProblem::NotBuilt { .. }) => kind.to_owned(),
         other => panic!("{path} has no range: {:?}", other.err()),
     }
 }
@@ -171,13 +159,5 @@ fn a_default_that_is_written_out_changes_nothing() {
         };
         let left_out = with(beside, parsed(value)).expect("accepted");
         assert_eq!(format!("{written:?}"), format!("{left_out:?}"), "{path} = {default} is not the default");
-    }
-}
-
-#[test]
-fn what_the_page_calls_not_built_is_refused_as_that() {
-    for (path, value) in NOT_BUILT {
-        let refused = with(path, parsed(value)).map(|_| ());
-        assert!(matches!(refused, Err(ConfigProblem::NotBuilt { .. })), "{path} = {value}: {refused:?}");
     }
 }

@@ -36,7 +36,11 @@ pub const SECTIONS: &[(&str, &str)] = &[
         "A database at the site: one server, or a primary with its replicas. Elsewhere the instance is \
          called `SITE.NAME`, for example `sh.main`.",
     ),
-    ("sites.NAME.instances.NAME.apply", "A separate database account for applying changes."),
+    (
+        "sites.NAME.instances.NAME.apply",
+        "A separate account for everything that writes to the replicated tables. The account in `url` then only \
+         needs to read them. See [Database requirements](reference/databases.md#a-separate-account-for-writing).",
+    ),
     (
         "sites.NAME.instances.NAME.binlog",
         "Keeps an archive of the instance's binlog on each node, and lets replicas connect to it. See \
