@@ -76,7 +76,7 @@ test("a site that is away is named, and so is a node that no longer answers", as
   await expect(page.locator(".headline .notice strong")).toHaveText(["Site bj is unreachable"]);
   await picture(page, "site-away");
   await page.goto("/#/node/bj-1");
-  await expect(page.getByRole("region", { name: "Machine" })).toContainText("node bj-1 does not answer");
+  await expect(page.getByRole("region", { name: "Machine" })).toContainText("node bj-1 does not respond");
   await expect(page.locator(".figure", { hasText: "role" })).toContainText("unknown");
   await picture(page, "node-away");
   await page.goto("/#/channel/orders");

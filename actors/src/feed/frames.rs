@@ -73,11 +73,14 @@ impl FeedFrames {
     pub fn too_old(&mut self, position: Scn) -> FeedError {
         let Some(oldest) = self.oldest() else { return self.not_captured() };
         let detail = format!(
-            "the changes of {} behind SCN {position} are gone: the feed has them since {oldest}, and the database has no \
-             older binlog; begin with after=copy",
+            "the changes of {} after SCN {position} are no longer available. The feed's history starts at \
+             SCN {oldest}, and the database has no older binlog",
             self.args.instance
         );
-        FeedErrorKind::TooOld.error(detail).going_on_at(self.at(oldest))
+        FeedErrorKind::TooOld
+            .error(detail)
+            .with_reader_advice("Start again with after=copy")
+            .going_on_at(self.at(oldest))
     }
 
     /// Only the node that captures may add to the schema history, and the others may have less of the frames.

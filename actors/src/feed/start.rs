@@ -29,8 +29,11 @@ const FRAMES_PER_TURN: u32 = 256;
 pub(super) async fn find(frames: &mut FeedFrames, start: FeedStart) -> Result<FeedPosition, FeedError> {
     let (mut newest, until) = (frames.args.newest.subscribe(), Instant::now() + BEHIND_MAX);
     if matches!(&start, FeedStart::After(at) if at.instance != frames.args.id) {
-        let detail = format!("the position is none of {}, whose changes the feed has", frames.args.instance);
-        return Err(FeedErrorKind::Foreign.error(format!("{detail}; begin with after=copy or after=now")));
+        let detail =
+            format!("the position does not belong to {}, the source of this feed", frames.args.instance);
+        return Err(FeedErrorKind::Foreign
+            .error(detail)
+            .with_reader_advice("Start again with after=copy or after=now"));
     }
     let wanted = if let FeedStart::After(at) = &start { at.scn } else { Scn::ZERO };
     let (oldest, tip) = loop {
@@ -75,11 +78,12 @@ async fn is_woken(newest: &mut watch::Receiver<Scn>, until: Instant) -> bool {
 pub(super) fn require_running(frames: &FeedFrames, at: &FeedPosition) -> Result<(), FeedError> {
     let (health, instance) = (frames.args.board.get(), &frames.args.instance);
     if health.standstill.as_deref().is_some_and(is_gap) {
-        return Err(FeedErrorKind::Lost.error(format!(
-            "{instance} has lost changes, so that nothing goes on behind {}; weft status says what to do, and then begin \
-             with after=copy",
+        let detail = format!(
+            "changes of {instance} were lost, so the feed cannot continue after {}. Run weft status to see \
+             how to restart capture",
             named(at)
-        )));
+        );
+        return Err(FeedErrorKind::Lost.error(detail).with_reader_advice("Then start again with after=copy"));
     }
     match health.standstill.is_some() || health.stands_still("").is_some() {
         true => {
@@ -119,19 +123,24 @@ async fn go_on(
     };
     match found {
         SearchResult::Found(scn) => Ok(FeedPosition { scn, ..at }),
-        SearchResult::Unordered { domain } => Err(FeedErrorKind::Lost.error(format!(
-            "{} was read from a former primary of {}. The new primary also has transactions of GTID domain {domain} and may \
-             have committed them in another order, so it is not known which of them were read. Start again with after=copy",
-            named(&at),
-            frames.args.instance
-        ))),
+        SearchResult::Unordered { domain } => Err(FeedErrorKind::Lost
+            .error(format!(
+                "{} was read from a former primary of {}. The new primary also has transactions of GTID \
+                 domain {domain} and may have committed them in another order, so it is not known which of \
+                 them were read",
+                named(&at),
+                frames.args.instance
+            ))
+            .with_reader_advice("Start again with after=copy")),
         SearchResult::Lost if is_older => Err(frames.too_old(at.scn)),
-        SearchResult::Lost => Err(FeedErrorKind::Lost.error(format!(
-            "{} does not have {}, which was read: it lost its last transactions, or a replica without them was promoted; \
-             begin with after=copy",
-            frames.args.instance,
-            named(&at)
-        ))),
+        SearchResult::Lost => Err(FeedErrorKind::Lost
+            .error(format!(
+                "{} no longer has {}, which was already read. The database lost its last transactions, or a \
+                 replica without them was promoted",
+                frames.args.instance,
+                named(&at)
+            ))
+            .with_reader_advice("Start again with after=copy")),
     }
 }
 

@@ -21,6 +21,13 @@ pub struct FeedStatus {
     pub state: ChannelState,
     /// Why it is stopped, and what to do.
     pub reason: Option<String>,
+    /// Whether `weft feed skip` would let the stopped feed continue.
+    #[serde(default)]
+    pub can_skip: bool,
+    /// Whether capture has stopped at lost changes, which a skip or a rewind of this feed gives up. It is false if a
+    /// channel reads from the instance, because that channel must be resynchronized instead.
+    #[serde(default)]
+    pub has_lost_changes: bool,
     /// Positions: from here on the event buffer has its changes, and up to here.
     pub oldest: Option<String>,
     pub newest: Option<String>,

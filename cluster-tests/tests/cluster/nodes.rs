@@ -178,7 +178,7 @@ async fn a_minority_serves_nothing_and_says_why() {
     let told = async || {
         let answer = client.get(&url).send().await.map_err(|error| error.to_string())?;
         let text = answer.text().await.map_err(|error| error.to_string())?;
-        if text.contains("a majority of its nodes must run") { Ok(()) } else { Err(text) }
+        if text.contains("not in contact with a majority") { Ok(()) } else { Err(text) }
     };
     wait_until(PATIENCE, "the last node says that it is alone", told).await;
     cluster.deployment.start(1);

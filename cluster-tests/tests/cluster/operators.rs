@@ -57,7 +57,11 @@ async fn a_node_without_a_majority_does_what_it_can_and_its_site_hears_of_it_onc
     // Its lease has ended.
     wait_until(PATIENCE, "the site has no majority", async || {
         let (status, out, err) = run_program(&["ready", "--admin", &alone]);
-        if err.contains("have not agreed yet") { Ok(()) } else { Err(format!("{status:?} {out}{err}")) }
+        if err.contains("not in contact with a majority") {
+            Ok(())
+        } else {
+            Err(format!("{status:?} {out}{err}"))
+        }
     })
     .await;
     for done in [

@@ -104,7 +104,7 @@ async fn refuses_what_cannot_be(pair: &Pair, since: &str) {
     // Who takes the direction over raises its epoch.
     let owner = "SELECT MAX(epoch) FROM weft.mark WHERE channel = 'orders'";
     let before = pair.bj.text(owner).await;
-    refused("2000-01-01T00:00:00Z", "does not reach back to 2000-01-01 00:00:00; the oldest SCN");
+    refused("2000-01-01T00:00:00Z", "does not reach back to 2000-01-01 00:00:00. Its oldest SCN");
     refused("2000-01-01T00:00:00Z", "had joined its site");
     refused("99-1-1", "has applied nothing behind");
     assert_eq!(pair.bj.text(owner).await, before, "the direction was interrupted");
@@ -113,5 +113,5 @@ async fn refuses_what_cannot_be(pair: &Pair, since: &str) {
     }
     pair.sh.execute("INSERT INTO shop.loaded VALUES (5, 5, 5)").await;
     wait_rows(&pair.bj, "SELECT w FROM shop.loaded WHERE id = 5", &["5"]).await;
-    refused(since, "altered a table of the channel at SCN");
+    refused(since, "was altered at sh.main at SCN");
 }

@@ -41,12 +41,12 @@ async fn goes_on(pair: &Pair, id: u32) {
 async fn a_direction_is_stopped_while_its_sources_node_is_not_there_yet_or_no_more() {
     let mut pair = Pair::servers(TABLE, "", ONE_WAY).await;
     pair.deployment.start(BJ);
-    stalls(&pair, "start a node of its site").await;
+    stalls(&pair, "Start a node at the site of sh.main").await;
     pair.deployment.start(SH);
     goes_on(&pair, 1).await;
 
     pair.deployment.kill9(SH);
-    stalls(&pair, "start a node of its site").await;
+    stalls(&pair, "Start a node at the site of sh.main").await;
     // A balancer must not take one site's nodes away for the loss of another site.
     pair.deployment.wait_ready(BJ).await;
     pair.deployment.start(SH);
@@ -62,7 +62,7 @@ async fn a_direction_is_stopped_while_its_source_is_down_or_hangs() {
     goes_on(&pair, 1).await;
 
     pair.sh.sigstop();
-    stalls(&pair, "sh.main is not read").await;
+    stalls(&pair, "sh.main is not being read").await;
     pair.sh.sigcont();
     goes_on(&pair, 2).await;
 }

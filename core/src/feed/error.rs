@@ -12,6 +12,9 @@ pub struct FeedError {
     pub detail: String,
     /// Where the reader could go on, at the price of what it misses.
     pub position: Option<Box<FeedPosition>>,
+    /// The `detail` without its advice for HTTP readers, if it has any. It is not sent to other nodes.
+    #[serde(skip)]
+    pub without_advice: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,7 +53,7 @@ impl FeedErrorKind {
     }
 
     pub fn error(self, detail: impl Into<String>) -> FeedError {
-        FeedError { kind: self, detail: detail.into(), position: None }
+        FeedError { kind: self, detail: detail.into(), position: None, without_advice: None }
     }
 }
 
@@ -58,5 +61,16 @@ impl FeedError {
     #[must_use]
     pub fn going_on_at(self, position: FeedPosition) -> FeedError {
         FeedError { position: Some(Box::new(position)), ..self }
+    }
+
+    /// Adds a sentence that only a reader over HTTP can follow.
+    #[must_use]
+    pub fn with_reader_advice(self, advice: &str) -> FeedError {
+        FeedError { detail: format!("{}. {advice}", self.detail), without_advice: Some(self.detail), ..self }
+    }
+
+    /// What happened, for a sink, whose operator needs other advice than a reader.
+    pub fn cause(&self) -> &str {
+        self.without_advice.as_deref().unwrap_or(&self.detail)
     }
 }

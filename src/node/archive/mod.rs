@@ -132,12 +132,21 @@ impl NodeArchives {
         self.of(instance).ok_or_else(|| {
             CommandError::NotFound(match self.current.get().neighbours.deployment.instances.get(instance) {
                 Some(known) if known.binlog.is_some() => {
-                    format!("ask a node of site {} for the binlog of {instance}", known.site)
+                    format!(
+                        "the binlog archive of {instance} is kept at site {}. Send the request to a node of \
+                         that site",
+                        known.site
+                    )
                 }
                 Some(_) => {
-                    format!("no binlog of {instance} is kept; the instance's key binlog has the nodes do so")
+                    format!(
+                        "{instance} has no binlog archive. To keep one, set the key binlog of the instance \
+                         in the configuration"
+                    )
                 }
-                None => format!("there is no instance {instance}; write its full name, such as sh.main"),
+                None => format!(
+                    "there is no instance {instance}. Use the full name of an instance, such as sh.main"
+                ),
             })
         })
     }

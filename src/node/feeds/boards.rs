@@ -45,11 +45,18 @@ pub(super) struct SinkStanding {
     pub state: ChannelState,
     pub reason: Option<String>,
     /// What `weft feed skip` would do.
-    pub skip: Option<SkipTo>,
+    pub skip: Option<Skippable>,
     pub position: Option<FeedPosition>,
     /// The sink has what was committed by then; None: not known.
     pub time: Option<Micros>,
     pub messages: u64,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Skippable {
+    pub to: SkipTo,
+    /// What stopped the feed, for the audit log.
+    pub cause: String,
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -21,13 +21,13 @@ use weft_core::site::SiteCommand;
 use weft_core::site::feed::FeedChange;
 use weft_core::stop::is_gap;
 
-use super::boards::{FeedBoards, SkipTo};
+use super::boards::{FeedBoards, SkipTo, Skippable};
 use super::local::{self, capture, known};
 use super::publish::progress_text;
 use crate::admin::CommandError;
 use crate::admin::feeds::{FeedColumn, FeedCommanded, FeedTable, FeedVerb};
 use crate::config::Feed;
-use crate::node::peers::forward::{HOPS_MAX, other_release, refused};
+use crate::node::peers::forward::{HOPS_MAX, other_release, refused, unserved};
 use crate::node::rpc::{NodeRequest, RequestKind, Rpc};
 use crate::node::runtime::{CurrentRuntime, Runtime};
 
@@ -99,12 +99,15 @@ impl FeedOrders {
                 }
             };
         }
-        let away = || {
-            refused(format!("no node gets at {} now; look at weft status before you try again", feed.from))
-        };
+        let away = || refused(unserved(&feed.from));
         let next =
             runtime.neighbours.toward(&feed.from).filter(|_| order.hops < HOPS_MAX).ok_or_else(away)?;
-        self.rpc.ask(&next, &FeedOrder { hops: order.hops + 1, ..order }).await.map_err(|_| away())?
+        self.rpc.ask(&next, &FeedOrder { hops: order.hops + 1, ..order }).await.map_err(|error| {
+            refused(format!(
+                "node {} did not confirm the request ({error}). Check weft feed list before you repeat it",
+                next.name
+            ))
+        })?
     }
 
     async fn carry_out(
@@ -118,43 +121,45 @@ impl FeedOrders {
         let gives_up = verb == FeedVerb::Skip || is_sent && matches!(verb, FeedVerb::Rewind(_));
         if gives_up && give_up_lost(runtime, args).await? && verb == FeedVerb::Skip {
             return Ok(format!(
-                "{} is captured from now on, without what it lost; readers begin with after=copy",
+                "capture of {} has restarted at the current position, without the lost changes. Readers \
+                 must start again with after=copy",
                 feed.from
             ));
         } else if !is_sent {
             return Err(refused(format!(
-                "feed {name} goes into no sink: its readers keep their own positions"
+                "feed {name} has no sink, so it cannot be paused, resumed, rewound or made to skip a \
+                 change. Its readers keep their own positions"
             )));
         }
         let moves = self.group.state().borrow().feeds.get(name).map_or(0, |state| state.moves);
         let move_to = |position: FeedPosition| {
-            let done = format!("{name} goes on behind {position}");
+            let done = format!("feed {name} continues after position {position}");
             let progress = progress_text(&SinkProgress { moves: moves + 1, position, partly: None });
             (FeedChange::Move { over: moves, progress }, done)
         };
         let (change, done) = match verb {
-            FeedVerb::Pause => (FeedChange::Pause(true), format!("{name} is paused")),
-            FeedVerb::Resume => (FeedChange::Pause(false), format!("{name} goes on")),
+            FeedVerb::Pause => (FeedChange::Pause(true), format!("feed {name} is paused")),
+            FeedVerb::Resume => (FeedChange::Pause(false), format!("feed {name} is resumed")),
             FeedVerb::Rewind(to) => {
                 let reader =
                     local::open(runtime, name, to, None).await.map_err(|error| refused(error.detail))?;
                 move_to(reader.position().clone())
             }
             FeedVerb::Skip => {
-                let standing = self.boards.sink(name).get();
                 let nothing = || {
                     refused(format!(
-                        "feed {name} stands at nothing that could be skipped; look at weft feed list"
+                        "feed {name} is not stopped at a change that can be skipped. Check its state with \
+                         weft feed list"
                     ))
                 };
-                let (change, done) = match standing.skip.ok_or_else(nothing)? {
+                let Skippable { to, cause } = self.boards.sink(name).get().skip.ok_or_else(nothing)?;
+                let (change, done) = match to {
                     SkipTo::Message(id) => {
-                        (FeedChange::Skip(id.clone()), format!("{name} goes on without message {id}"))
+                        (FeedChange::Skip(id.clone()), format!("feed {name} continues without message {id}"))
                     }
                     SkipTo::Position(position) => move_to(position),
                 };
-                let why = standing.reason.unwrap_or_default();
-                (change, format!("{done}: {}", why.split("; ").next().unwrap_or_default()))
+                (change, format!("{done}. It had stopped for this reason: {cause}"))
             }
         };
         let agreed = self.group.propose(SiteCommand::Feed(name.clone(), change)).await;
@@ -173,7 +178,10 @@ async fn give_up_lost(runtime: &Runtime, args: &ReplicatorArgs) -> Result<bool, 
     let until = Instant::now() + ANEW_WITHIN;
     while !args.board.get().running {
         if Instant::now() > until {
-            return Err(refused(format!("{} is not captured yet; look at weft status", args.instance)));
+            return Err(refused(format!(
+                "capture of {} has not restarted yet. Check its state in weft status",
+                args.instance
+            )));
         }
         sleep(Duration::from_millis(50)).await;
     }
@@ -189,7 +197,11 @@ async fn tables(
     let at = match at.as_deref().map(|at| (at.parse::<FeedStart>(), at.parse())) {
         None | Some((Ok(FeedStart::Now), _)) => args.tip(),
         Some((Ok(FeedStart::After(FeedPosition { scn, .. })), _) | (_, Ok(scn))) => scn.transaction(),
-        Some(_) => return Err(refused("at is no position, and no SCN of a line".to_owned())),
+        Some(_) => {
+            return Err(refused(
+                "the parameter at must be a feed position, the SCN of a line, or now".to_owned(),
+            ));
+        }
     };
     let view = as_compared(args, runtime.neighbours.deployment.view(feed, None)).await;
     let (view, catalog) = (view.map_err(|error| refused(error.detail))?, args.buffer.catalog());
@@ -202,7 +214,10 @@ async fn tables(
         Some(match view.transforms.follow(&table).ok()?.transform {
             Some(transform) => {
                 Fitted::new(&transform, &table).map(|fitted| shown(&fitted.target)).map_err(|error| {
-                    refused(format!("the transform of {} does not fit it: {error}", transform.target()))
+                    refused(format!(
+                        "the transform of {} does not match the table's definition: {error}",
+                        transform.target()
+                    ))
                 })
             }
             None => Ok(shown(&table)),

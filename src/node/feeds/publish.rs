@@ -26,7 +26,7 @@ use weft_core::site::feed::{FeedChange, FeedState};
 use weft_core::site::{SiteCommand, SiteState};
 use weft_sinks::{Message, Publisher, SinkError, SinkKind};
 
-use super::boards::{SinkStanding, SkipTo};
+use super::boards::{SinkStanding, SkipTo, Skippable};
 use super::local::{self, capture, reconfigured};
 use super::pace::PacedReader;
 use crate::config::{Feed, SinkAccess};
@@ -175,7 +175,10 @@ impl Sending {
             let ended = match caught(self.attempt()).await {
                 Ok(Err(Interruption::Narrowed)) => continue,
                 Ok(Err(ended)) => ended,
-                Err(panic) => Interruption::Other(format!("{panic}; report this, with the node's log")),
+                Err(panic) => Interruption::Other(format!(
+                    "an internal error interrupted the feed ({panic}). Please report this bug, and include \
+                     the node's log"
+                )),
             };
             if self.progress.get() != before
                 || self.board.get().state != ChannelState::Stopped && pause == AGAIN_FIRST
@@ -198,23 +201,27 @@ impl Sending {
 
     fn tell(&self, ended: &Interruption) {
         let name = &self.feed.name;
-        let anew = format!("weft feed rewind {name} --to copy sends all rows again");
+        let resend = format!("To send all rows again, run weft feed rewind {name} --to copy");
         let (reason, skip) = match ended {
             Interruption::Feed(error) => {
-                let what = error.detail.split("; begin with after=").next().unwrap_or_default();
-                let what = what.split(", and then begin with").next().unwrap_or_default();
-                let skip = error.position.as_deref().cloned().map(SkipTo::Position);
-                match (&skip, error.kind) {
-                    (Some(_), _) => {
-                        (format!("{what}; weft feed skip {name} goes on without that, {anew}"), skip)
+                let cause = error.cause();
+                match (error.position.as_deref(), error.kind) {
+                    (Some(position), _) => (
+                        format!(
+                            "{cause}. To continue without these changes, run weft feed skip {name}. \
+                             {resend}"
+                        ),
+                        Some(Skippable { to: SkipTo::Position(position.clone()), cause: cause.to_owned() }),
+                    ),
+                    (None, FeedErrorKind::Lost | FeedErrorKind::Foreign) => {
+                        (format!("{cause}. {resend}"), None)
                     }
-                    (None, FeedErrorKind::Lost | FeedErrorKind::Foreign) => (format!("{what}; {anew}"), None),
                     (None, _) => (error.detail.clone(), None),
                 }
             }
             Interruption::Refused { id, why } => (
-                format!("{why}; or go on without it: weft feed skip {name}"),
-                Some(SkipTo::Message(id.clone())),
+                format!("{why}. To continue without this message, run weft feed skip {name}"),
+                Some(Skippable { to: SkipTo::Message(id.clone()), cause: why.clone() }),
             ),
             Interruption::Sink(error) => (error.to_string(), None),
             Interruption::Narrowed => return,
@@ -222,7 +229,7 @@ impl Sending {
         };
         self.board.update(|standing| {
             if standing.reason.as_ref() != Some(&reason) {
-                tracing::warn!(feed = name, reason, "the feed stands; it is tried again");
+                tracing::warn!(feed = name, reason, "the feed is stopped, and Weft keeps retrying");
             }
             (standing.state, standing.reason, standing.skip) = (ChannelState::Stopped, Some(reason), skip);
         });
@@ -237,12 +244,20 @@ impl Sending {
         let state = self.group.read().await.map_err(|error| Interruption::Other(error.to_string()))?;
         let state = state.feeds.get(&self.feed.name).cloned().unwrap_or_default();
         if let Some(stored) = &state.progress {
-            let odd =
-                || Interruption::Other("its position was stored by a later release; run that".to_owned());
+            let odd = || {
+                Interruption::Other(
+                    "the feed's position was stored by a later release of Weft. Run that release on this \
+                     node"
+                        .to_owned(),
+                )
+            };
             return Ok((read_progress(stored).ok_or_else(odd)?, state.is_committed));
         }
         let args = capture(&self.runtime, &self.feed).ok_or_else(|| Interruption::Feed(reconfigured()))?;
-        let waits = || FeedErrorKind::Unavailable.error(format!("{} is not captured yet", self.feed.from));
+        let waits = || {
+            FeedErrorKind::Unavailable
+                .error(format!("Weft has not started to read the binlog of {} yet", self.feed.from))
+        };
         let scn =
             sent_since(&args.buffer.catalog(), &self.feed.name).ok_or_else(|| Interruption::Feed(waits()))?;
         let copy = self.feed.copies.then(CopyCursor::before_all);
@@ -262,8 +277,9 @@ impl Sending {
         let must_have = was_committed && self.sink().is_exact;
         let progress = agreed.clone().or_committed(committed, must_have).ok_or_else(|| {
             Interruption::Other(format!(
-                "the sink has lost how far the feed is, and maybe messages with that: weft feed rewind {} --to copy sends \
-                 all rows again, --to {} goes on where it was last",
+                "the sink has lost the feed's position, and may have lost messages too. To send all rows \
+                 again, run weft feed rewind {} --to copy. To continue from the last known position, use \
+                 --to {} instead",
                 self.feed.name, agreed.position
             ))
         })?;
@@ -429,8 +445,11 @@ impl Sending {
             let (schema, table) = (line["source"]["db"].as_str()?, line["source"]["table"].as_str()?);
             Some(format!(" of {schema}.{table} with the key {:.200}", line["key"].to_string()))
         };
-        let why =
-            format!("message {}{} is refused: {why}", meant.id, shown(&meant.value).unwrap_or_default());
+        let why = format!(
+            "the sink rejected message {}{}: {why}",
+            meant.id,
+            shown(&meant.value).unwrap_or_default()
+        );
         Interruption::Refused { id: meant.id.clone(), why }
     }
 }

@@ -47,7 +47,9 @@ pub(super) fn own(runtime: &Runtime, boards: &FeedBoards) -> Vec<FeedStatus> {
             to: feed.to.clone(),
             node: None,
             state: ChannelState::Stopped,
-            reason: Some(format!("no node is heard of that serves {}; look at weft status", feed.from)),
+            reason: Some(format!("no reachable node serves {}. Check its site in weft status", feed.from)),
+            can_skip: false,
+            has_lost_changes: false,
             oldest: None,
             newest: None,
             position: None,
@@ -71,12 +73,16 @@ fn add_served(status: &mut FeedStatus, runtime: &Runtime, feed: &Feed, boards: &
     status.state = if health.running { ChannelState::Running } else { ChannelState::Starting };
     if feed.to.is_some() {
         let sink = boards.sink(&feed.name).get();
+        status.can_skip = sink.skip.is_some();
         (status.state, status.reason, status.messages_sent) = (sink.state, sink.reason, sink.messages);
         (status.position, status.lag_ms) = (sink.position.map(|at| at.to_string()), sink.time.map(lag_ms));
     }
     let stands = health.stands_still("").filter(|why| !why.is_empty()).or(health.standstill);
     if let Some(mut why) = stands.filter(|_| status.state != ChannelState::Paused) {
-        if is_gap(&why) && !deployment.is_read_by_channel(&feed.from) {
+        status.has_lost_changes = is_gap(&why) && !deployment.is_read_by_channel(&feed.from);
+        // A sink is rewound instead, so that it receives all rows again.
+        status.can_skip = status.has_lost_changes && feed.to.is_none();
+        if status.has_lost_changes {
             let anew = match feed.to {
                 Some(_) => format!("begin anew: weft feed rewind {} --to copy", feed.name),
                 None => format!("begin anew: weft feed skip {}, then readers copy", feed.name),
@@ -84,7 +90,7 @@ fn add_served(status: &mut FeedStatus, runtime: &Runtime, feed: &Feed, boards: &
             why = why.replace(BEGIN_ANEW, &anew);
         }
         (status.state, status.reason) =
-            (ChannelState::Stopped, Some(format!("{} is not captured: {why}", feed.from)));
+            (ChannelState::Stopped, Some(format!("the binlog of {} is not being read: {why}", feed.from)));
     } else if status.reason.is_none() {
         status.reason = runtime.unlogged[&feed.from].get().remove(&format!("feed {}", feed.name));
     }

@@ -23,7 +23,7 @@ use crate::history::observer::ChannelPoint;
 use crate::history::report::{DAY_MS, HistoryEvent, HistoryEventKind, HistoryReport};
 use crate::history::store;
 use crate::node::neighbours::heard::Heard;
-use crate::node::peers::forward::{InstanceRouter, other_release, refused};
+use crate::node::peers::forward::{InstanceRouter, refused};
 use crate::node::rpc::{NodeRequest, RequestKind, RpcError};
 use crate::node::wall_clock::WallClock;
 pub use tables::TablesRequest;
@@ -97,13 +97,14 @@ impl NodeInsights {
         if node == neighbours.own {
             return Ok(self.answer(request));
         }
-        let missing = || CommandError::NotFound(format!("there is no node {node}; weft status lists them"));
+        let missing =
+            || CommandError::NotFound(format!("there is no node {node}. To list the nodes, run weft status"));
         let peer = neighbours.all().remove(node).ok_or_else(missing)?;
         let to = Member { name: node.to_owned(), peer, zone: String::new() };
         match timeout(ANSWER_MAX, self.router.rpc.ask(&to, &request)).await {
             Ok(Ok(answer)) => Ok(answer),
-            Ok(Err(RpcError::Unreadable { .. })) => Err(other_release()),
-            Ok(Err(RpcError::Call(_))) | Err(_) => Err(refused(format!("node {node} does not answer"))),
+            Ok(Err(error @ RpcError::Unreadable { .. })) => Err(refused(error.to_string())),
+            Ok(Err(RpcError::Call(_))) | Err(_) => Err(refused(format!("node {node} does not respond"))),
         }
     }
 
@@ -157,8 +158,11 @@ impl Insights for NodeInsights {
     fn tables_of_channel(&self, name: String) -> BoxFuture<'_, Result<ChannelTables, CommandError>> {
         async move {
             let deployment = self.router.current.get().neighbours.deployment.clone();
-            let missing =
-                || CommandError::NotFound(format!("there is no channel {name}; weft status lists them"));
+            let missing = || {
+                CommandError::NotFound(format!(
+                    "there is no channel {name}. To list the channels, run weft status"
+                ))
+            };
             let channel = deployment.channels.get(&name).ok_or_else(missing)?;
             let of = |instance: &str| {
                 let (instance, request) =

@@ -36,7 +36,9 @@ use crate::admin::instances::{
 use crate::config::{Deployment, Instance, ServerAccess, edit};
 use crate::copy::route::CopyRoute;
 use crate::copy::sites::{CopyRequest, DirectionRequest};
-use crate::node::peers::forward::{self, InstanceRouter, other_release, refused};
+use crate::node::peers::forward::{
+    self, InstanceRouter, capture_is_behind, not_open, other_release, refused,
+};
 use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
 use crate::watch::report::WatchedTable;
@@ -273,7 +275,10 @@ fn skip(runtime: &Runtime, instance: &str) -> Result<(), CommandError> {
     let lost = capture_of(runtime, instance)
         .and_then(|args| Some((args, args.board.get().standstill.filter(|why| is_gap(why))?)));
     let (args, why) = lost.ok_or_else(|| {
-        refused(format!("{instance} does not stand at changes that are lost; look at weft status"))
+        refused(format!(
+            "capture of {instance} is not stopped at lost changes, so there is nothing to skip. Check its \
+             state in weft status"
+        ))
     })?;
     if runtime.neighbours.deployment.is_read_by_channel(instance) {
         return Err(refused(why));
@@ -295,7 +300,7 @@ async fn altered_by(
 ) -> Result<Vec<u32>, CommandError> {
     /// Who asks does so again.
     const READ_WITHIN: Duration = Duration::from_secs(2);
-    let not_read = || refused(format!("the binlog of {instance} is not read up to now"));
+    let not_read = || refused(capture_is_behind(instance));
     let args = capture_of(runtime, instance).ok_or_else(not_read)?;
     let position = async {
         TableSession::open(runtime.servers[instance].primary().endpoint, instance).await?.position().await
@@ -311,13 +316,14 @@ async fn altered_by(
 /// Asks the server that an operator names, and those that the instance has.
 async fn successor(runtime: &Runtime, instance: &str, to: &str) -> Result<Vec<String>, CommandError> {
     let deployment = &runtime.neighbours.deployment;
-    let servers =
-        runtime.servers.get(instance).ok_or_else(|| refused(format!("{instance} is not open here")))?;
+    let servers = runtime.servers.get(instance).ok_or_else(|| not_open(runtime, instance))?;
     let text = edit::name_server(deployment.text(), instance, to, &[])?;
     let named = Deployment::parse(&deployment.file, &text).map_err(|problem| refused(problem.to_string()))?;
     let found = named.instances[instance].servers().map_err(|error| refused(error.to_string()))?;
-    let endpoint =
-        found.first().map(ServerAccess::endpoint).ok_or_else(|| refused(format!("{to} is no server")))?;
+    let endpoint = found
+        .first()
+        .map(ServerAccess::endpoint)
+        .ok_or_else(|| refused(format!("{to} does not name a database server")))?;
     let captured = capture_of(runtime, instance).and_then(|args| {
         let catalog = args.buffer.catalog();
         let CapturedServer { server_id, .. } = CapturedServer::newest_of(&catalog)?;
@@ -325,7 +331,8 @@ async fn successor(runtime: &Runtime, instance: &str, to: &str) -> Result<Vec<St
         Some(CapturedHistory { last, flavour: captured_flavour(&catalog) })
     });
     let stay = servers.successor(&endpoint, captured.as_ref()).await;
-    let stay = stay.map_err(|reason| refused(format!("{instance}: {reason}")))?;
+    let stay =
+        stay.map_err(|reason| refused(format!("{instance} cannot be switched to the new server: {reason}")))?;
     let places: Vec<String> = deployment.instances[instance].places().collect();
     Ok(stay.into_iter().filter_map(|index| places.get(index).cloned()).collect())
 }
@@ -333,8 +340,10 @@ async fn successor(runtime: &Runtime, instance: &str, to: &str) -> Result<Vec<St
 async fn schema(runtime: &Runtime, wanted: SchemaQuery) -> Result<SchemaView, CommandError> {
     let instance = wanted.instance;
     let nothing = || {
-        let line = "no channel reads from it, or nothing was captured yet";
-        refused(format!("{instance} has no schema history: {line}"))
+        refused(format!(
+            "{instance} has no schema history, because no channel reads from it, or nothing has been \
+             captured yet"
+        ))
     };
     let args = capture_of(runtime, &instance).ok_or_else(nothing)?.clone();
     let moment = wanted.at.map(|at| at.parse::<Moment>()).transpose();
@@ -350,7 +359,7 @@ async fn schema(runtime: &Runtime, wanted: SchemaQuery) -> Result<SchemaView, Co
     };
     if at > newest || at < begins {
         return Err(refused(format!(
-            "{instance}: {at} is not in the schema history, which goes from {begins} to {newest}"
+            "SCN {at} is outside the schema history of {instance}, which covers {begins} to {newest}"
         )));
     }
     let is_wanted = |table: &TableVersion| {
@@ -372,14 +381,17 @@ async fn scn_of(args: Arc<ReplicatorArgs>, moment: Moment) -> Result<Scn, Comman
         let scn = committed_by(args.buffer.as_ref(), moment)?;
         Ok::<_, BufferError>((scn, args.buffer.oldest()))
     });
-    let found = found.await.map_err(|error| refused(format!("{instance}: {error}")))?;
-    let (scn, oldest) = found.map_err(|error| refused(format!("{instance}: {error}")))?;
+    let found = found
+        .await
+        .map_err(|error| refused(format!("the event buffer of {instance} cannot be searched: {error}")))?;
+    let (scn, oldest) = found
+        .map_err(|error| refused(format!("the event buffer of {instance} cannot be searched: {error}")))?;
     scn.ok_or_else(|| {
         let oldest = oldest.map_or_else(|| "none".to_owned(), |oldest| oldest.to_string());
         refused(format!(
-            "the event buffer of {instance} does not reach back to {moment}; the oldest SCN that it reaches is {oldest}. \
-             Older changes made room for newer ones, or are from before the node that serves {instance} now had joined its \
-             site: a node does not copy those"
+            "the event buffer of {instance} does not reach back to {moment}. Its oldest SCN is {oldest}. \
+             Older changes were deleted to make room, or were made before the node that now serves \
+             {instance} had joined its site, in which case that node never received them"
         ))
     })
 }
@@ -401,8 +413,9 @@ async fn begin_again(
         let statement: String = statement.split_whitespace().collect::<Vec<_>>().join(" ");
         let statement: String = statement.chars().take(STATEMENT_MAX).collect();
         return Err(refused(format!(
-            "{instance} altered a table of the channel at SCN {altered} ({statement}), and rows from before that do not say \
-             what is in it now; go back to that SCN at most, or copy the table again"
+            "a table of channel {channel} was altered at {instance} at SCN {altered} ({statement}), so \
+             earlier row changes no longer match its contents. Rewind no further than that SCN, or copy the \
+             table again with weft copy start"
         )));
     }
     Ok(scn.to_string())

@@ -14,8 +14,12 @@ pub fn of_node(site: &str, node: &str, group: &Group, runtime: &Runtime) -> Vec<
     if group.view().borrow().is_removed {
         return vec![removed_line(site, node)];
     }
-    let others = "a majority of its nodes must run and reach each other";
-    let disagree = || format!("the nodes of site {site} have not agreed yet: {others}");
+    let disagree = || {
+        format!(
+            "node {node} is not in contact with a majority of the nodes of site {site}. A majority must be \
+             running and able to reach each other"
+        )
+    };
     let lost = group.view().borrow().lost_majority.clone();
     let disagree = (!group.has_lease()).then(|| lost.unwrap_or_else(disagree));
     disagree.into_iter().chain(runtime.trouble.clone()).collect()
@@ -23,7 +27,11 @@ pub fn of_node(site: &str, node: &str, group: &Group, runtime: &Runtime) -> Vec<
 
 /// Why no changes of the instance come into what this node keeps.
 pub fn of_source(post: &Post) -> Option<String> {
-    let meanwhile = if post.is_served() { "still connecting" } else { "still copying" };
+    let meanwhile = if post.is_served() {
+        "the node is still connecting to the database"
+    } else {
+        "the node is still copying the event buffer from the serving node"
+    };
     post.captured.as_ref()?.args.board.get().stands_still(meanwhile)
 }
 
@@ -33,11 +41,12 @@ pub fn of_post(post: &Post) -> Option<String> {
     let role = post.role.borrow().clone();
     match role {
         Role::Serve { .. } => {
-            of_source(post).map(|why| format!("the replicator of {instance} does not run: {why}"))
+            of_source(post).map(|why| format!("the binlog of {instance} is not being read: {why}"))
         }
-        Role::Follow => of_source(post).map(|why| format!("there is no copy of {instance} yet: {why}")),
-        Role::Rest => Some(format!("nobody was told yet to serve {instance}")),
-        Role::Leave => Some("the node ends".to_owned()),
+        Role::Follow => of_source(post)
+            .map(|why| format!("this node has no copy of the event buffer of {instance} yet: {why}")),
+        Role::Rest => Some(format!("no node has been assigned to serve {instance} yet")),
+        Role::Leave => Some("the node is shutting down".to_owned()),
     }
 }
 
@@ -53,8 +62,8 @@ pub fn of_direction(status: &DirectionStatus) -> Option<String> {
         return Some(reason);
     }
     Some(format!(
-        "{reason}. The channel's other tables wait too: with ddl = \"replicate\" or \"ignore\" in the channel they would \
-         go on"
+        "{reason}. The channel's other tables wait too. They would keep replicating with ddl = \
+         \"replicate\" or \"ignore\" in the channel"
     ))
 }
 
@@ -66,15 +75,15 @@ fn of_held(status: &DirectionStatus) -> Option<String> {
         - held.tables.len().min(NAMED_MAX);
     let more = if others > 0 { format!(" and {others} more") } else { String::new() };
     let tables = held.tables[..held.tables.len().min(NAMED_MAX)].join(", ");
-    Some(format!("held: {tables}{more}: {}; see weft held list", held.why))
+    Some(format!("changes to {tables}{more} are held: {}. For details, see weft held list", held.why))
 }
 
 /// Why a direction that this node serves does not run. A stalled one does: the node is ready while another site is away.
 pub fn of_standing(direction: &RunningDirection) -> Option<String> {
     let status = direction.board.get();
     let stands = matches!(status.phase, Phase::Starting | Phase::Stopped);
-    let why = of_direction(&status).unwrap_or_else(|| "still starting".to_owned());
-    stands.then(|| format!("channel {} does not run: {why}", direction.name()))
+    let why = of_direction(&status).unwrap_or_else(|| "it is still starting".to_owned());
+    stands.then(|| format!("channel {} is not running: {why}", direction.name()))
 }
 
 /// What the node says that reads the instance. What a dead node said is the reason of nothing.
@@ -86,8 +95,10 @@ pub(super) fn master<'a>(report: &'a StatusReport, instance: &str) -> Option<&'a
 fn down(report: &StatusReport, instance: &str) -> Option<Outage> {
     let instance =
         report.nodes.iter().flat_map(|node| &node.databases_down).find(|down| *down == instance)?;
-    let reason =
-        format!("{instance} does not answer, or takes no writes; bring it back, or promote a replica");
+    let reason = format!(
+        "{instance} does not answer, or does not accept writes. Bring the database back up, or promote a \
+         replica"
+    );
     Some(Outage { instance: instance.clone(), reason })
 }
 
@@ -95,7 +106,10 @@ fn unread(report: &StatusReport, instance: &str) -> Option<Outage> {
     let Some(why) = master(report, instance).and_then(|source| source.reason.as_ref()) else {
         return down(report, instance);
     };
-    Some(Outage { instance: instance.to_owned(), reason: format!("{instance} is not read: {why}") })
+    Some(Outage {
+        instance: instance.to_owned(),
+        reason: format!("the binlog of {instance} is not being read: {why}"),
+    })
 }
 
 /// What a direction of this node waits for.
@@ -108,9 +122,11 @@ pub fn outage(
     let unreached = || {
         // One that starts has a reason only while its source's node does not say where.
         let why = status.reason.as_ref().filter(|_| status.is_cut_off || status.phase == Phase::Starting)?;
-        let mend =
-            "start a node of its site, or open the way to that node's peer address; it goes on by itself";
-        Some(Outage { instance: from.clone(), reason: format!("{from} is not reached: {why}; {mend}") })
+        let reason = format!(
+            "the node that serves {from} cannot be reached: {why}. Start a node at the site of {from}, or \
+             allow connections to its peer address. Replication then resumes automatically"
+        );
+        Some(Outage { instance: from.clone(), reason })
     };
     down(report, &direction.to).or_else(|| unread(report, from)).or_else(unreached)
 }
@@ -187,7 +203,7 @@ mod tests {
         let mut of_dead = report.clone();
         pass_on(&mut report);
         let reasons: Vec<Option<&str>> = report.channels.iter().map(|one| one.reason.as_deref()).collect();
-        assert_eq!(reasons, [Some("sh.main is not read: disk full"), None, Some("slow")]);
+        assert_eq!(reasons, [Some("the binlog of sh.main is not being read: disk full"), None, Some("slow")]);
         let waits: Vec<Option<&str>> = report.channels.iter().map(|one| one.waits_for.as_deref()).collect();
         assert_eq!(waits, [Some("sh.main"), None, Some("sh.main")]);
 

@@ -282,13 +282,16 @@ impl AdminState for NodeState {
         }
         if self.group.has_lease() && self.group.state().borrow().config.is_none() {
             // Restarted now, the node would know its own file only, and end if it cannot use that.
-            reasons.push(format!("site {} has not agreed on the configuration yet", self.node.site));
+            reasons
+                .push(format!("the nodes of site {} have not agreed on a configuration yet", self.node.site));
         }
         if !runtime.is_open && runtime.trouble.is_none() {
-            reasons.push("the node is still opening what it keeps".to_owned());
+            reasons.push(
+                "the node is still loading its configuration and opening its data directory".to_owned(),
+            );
         }
         for instance in self.archives.opening(&runtime) {
-            reasons.push(format!("the node is still opening the archive of {instance}"));
+            reasons.push(format!("the node is still opening the binlog archive of {instance}"));
         }
         for post in &runtime.posts {
             reasons.extend(reasons::of_post(post));

@@ -55,7 +55,7 @@ async fn with_another_ddl_the_other_tables_go_on_and_what_does_not_fit_can_be_sk
          INSERT INTO new VALUES (1, 1); INSERT INTO new VALUES (2, 2); INSERT INTO free VALUES (1, 1)",
     )
     .await;
-    stopped(&pair, "orders", "with ddl = \"replicate\" or \"ignore\" in the channel they would go on").await;
+    stopped(&pair, "orders", "with ddl = \"replicate\" or \"ignore\" in the channel").await;
     edit(deployment, "[channels.orders]\n", "[channels.orders]\nddl = \"ignore\"\n");
     weft(deployment, "apply", 0).await;
     wait_rows(bj, "SELECT id FROM shop.free", &["1"]).await;

@@ -104,6 +104,7 @@ async fn a_feed_waits_for_its_sink_stands_at_what_is_refused_and_does_as_it_is_t
 
     site.server.execute("INSERT INTO shop.t VALUES (3, 'c'), (4, 'poison'), (5, 'e')").await;
     let stopped = state(ChannelState::Stopped).await;
+    assert!(stopped.can_skip && !stopped.has_lost_changes, "{stopped:?}");
     let (reason, sent_before) = (stopped.reason.expect("it says why"), stopped.messages_sent);
     assert!(
         reason.contains("shop.t with the key {\"id\":4}") && reason.ends_with("weft feed skip orders"),

@@ -8,15 +8,12 @@ import { live, lookNow } from "./live.js";
 
 const button = (name, onclick, isMain = false) => h("button", { key: name, type: "button", class: isMain ? "main" : "", onclick }, name);
 
-/** The status has no field for this. The reason names the command when there is something to skip. */
-const isSkippable = ({ name, state, reason }) => state === "stopped" && reason?.includes(`weft feed skip ${name}`);
-
 /** Changes of the instance are lost, and its capture waits until an operator accepts that. */
-const hasLost = ({ reason }) => reason?.includes("begin anew: weft feed ");
+const hasLost = (feed) => feed.has_lost_changes;
 
 export const verbs = (feed) =>
   [
-    isSkippable(feed) && button(hasLost(feed) ? "Skip the lost changes" : "Skip this change", () => skip(feed)),
+    feed.can_skip && button(hasLost(feed) ? "Skip the lost changes" : "Skip this change", () => skip(feed)),
     feed.to && (feed.state === "paused" ? button("Resume", () => resume(feed), true) : button("Pause", () => pause(feed))),
   ].filter(Boolean);
 
@@ -91,7 +88,7 @@ function rewind(feed, target) {
     title: `Rewind ${name} for ${to}?`,
     text: [outcomes.get(target) ?? after, hasLost(feed) && `This also skips the lost changes of ${from}, for all of its feeds.`, position && `The sink is now at ${position}.`].filter(Boolean),
     verb: "Rewind",
-    isGrave: Boolean(hasLost(feed)) || !["oldest", "copy"].includes(target),
+    isGrave: hasLost(feed) || !["oldest", "copy"].includes(target),
     run: () => command(feed, "rewind", { to: target }),
   });
 }
