@@ -1,6 +1,14 @@
-//! Why a direction stands still until somebody does something.
+//! Why a direction, a capture, a feed or an archive is stopped, or a table is held.
+//!
+//! Each such state has a [`Reason`]: a [`StopCode`] for decisions and for the manual, and a text for people.
+
+mod code;
+mod reason;
+mod tagged;
 
 use crate::scn::Scn;
+pub use code::StopCode;
+pub use reason::Reason;
 
 /// What is left to do where changes were lost and no server has them: the end of every reason that says so.
 /// `docs/operations.md` has the steps one by one.
