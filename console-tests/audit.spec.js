@@ -3,7 +3,7 @@ import { expect, picture, test } from "./support.js";
 const entry = (action, subject, detail, outcome) => ({ time_ms: Date.now(), who: "oncall", node: "sh-1", action, subject, detail, outcome });
 
 test("the audit log says who changed what, and is not offered by a node that keeps none", async ({ page }) => {
-  let answer = { status: 404, contentType: "application/problem+json", body: JSON.stringify({ detail: "not served here" }) };
+  let answer = { status: 404, contentType: "application/problem+json", body: JSON.stringify({ detail: "there is no route GET /v1/audit" }) };
   await page.route("**/v1/audit?*", (route) => route.fulfill(answer));
   await page.goto("/");
   await expect(page.locator(".badge").first()).toBeVisible();

@@ -42,11 +42,11 @@ test("a token is asked for, kept in the tab, and decides which buttons there are
 
   // The role is taken away while the page is open.
   role = "viewer";
-  await context.route("**/v1/channels/orders/pause", (route) => route.fulfill(answer(403, { title: "forbidden", detail: "oncall has the role viewer, and this takes operator" })));
+  await context.route("**/v1/channels/orders/pause", (route) => route.fulfill(answer(403, { title: "forbidden", detail: "this action requires the role operator, but oncall has the role viewer" })));
   await page.getByRole("button", { name: "Pause" }).first().click();
   const dialog = page.getByRole("dialog");
   await dialog.getByRole("button", { name: "Pause" }).click();
-  await expect(dialog.getByRole("alert")).toHaveText("Refused. oncall has the role viewer, and this takes operator");
+  await expect(dialog.getByRole("alert")).toHaveText("Refused. this action requires the role operator, but oncall has the role viewer");
   await dialog.getByRole("button", { name: "Close" }).click();
   await expect(page.getByRole("button", { name: "Pause" })).toHaveCount(0);
   await page.getByRole("button", { name: "Sign out" }).click();

@@ -84,8 +84,8 @@ test("the token of a reader is turned away in a sentence, and another one is ask
   await page.route("**/v1/**", (route) => {
     const token = route.request().headers().authorization;
     if (token === "Bearer looks") return route.continue({ headers: {} });
-    const detail = token ? "search has the role reader, and this takes viewer; admin.tokens says who is what" : "send a token";
-    return route.fulfill({ status: token ? 403 : 401, json: { detail } });
+    const detail = token ? "this action requires the role viewer, but search has the role reader" : "send a token";
+    return route.fulfill({ status: token ? 403 : 401, json: { detail, role: token && "reader" } });
   });
   await page.goto("/");
   const enter = async (token) => {

@@ -13,15 +13,15 @@ use super::problem::Refusal;
 use super::tls::CertificateNames;
 use crate::config::{Account, Role};
 
-/// Whoever asks.
+/// The identity and role of the caller.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Caller {
-    /// As `[admin] tokens` has it; null: no credentials are asked for.
+    /// The caller's name in `admin.tokens`. It is null if the node does not require credentials.
     pub name: Option<String>,
     pub role: Role,
-    /// Whether the node asks for credentials; if not, everybody on its machine is admin.
+    /// Whether the node requires credentials. If it does not, every user of its machine has the role `admin`.
     pub credentials: bool,
-    /// The feeds that its token names; an admin may read all.
+    /// The feeds that the caller's token may read. The role `admin` may read all feeds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub feeds: Vec<String>,
 }
@@ -100,7 +100,8 @@ impl Denied {
             Denied::NoCredentials | Denied::UnknownToken => (StatusCode::UNAUTHORIZED, "unauthorized"),
             _ => (StatusCode::FORBIDDEN, "forbidden"),
         };
-        Refusal::new(code, title, self.to_string())
+        let role = if let Denied::Role { has, .. } = self { Some(*has) } else { None };
+        Refusal { role, ..Refusal::new(code, title, self.to_string()) }
     }
 }
 
@@ -108,26 +109,29 @@ impl std::fmt::Display for Denied {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Denied::NoCredentials => f.write_str(
-                "this node asks for a token: name its file with --token-file, set WEFT_TOKEN, or send it as \
-                 Authorization: Bearer",
+                "this node requires a token; use --token-file, set WEFT_TOKEN, or send the header Authorization: \
+                 Bearer TOKEN",
             ),
             Denied::UnknownToken => {
-                f.write_str("the token is not one of admin.tokens: it was mistyped, or taken out meanwhile")
+                f.write_str("the token is not listed in admin.tokens; check whether it was mistyped or has been removed")
             }
             Denied::ForeignHost(host) => write!(
                 f,
-                "without a token the node is not served as {host:?}, as a page could come by that name: call it by its IP \
-                 address or as localhost, or set admin.tokens"
+                "a node without admin.tokens refuses the host name {host:?}, because a malicious web page could use \
+                 that name to reach it; use the node's IP address or localhost, or set admin.tokens"
             ),
             Denied::ForeignPage { origin, host } => write!(
                 f,
-                "requests of pages from {origin:?} are not taken at {host:?}; a proxy in between must pass Host on"
+                "the request comes from a web page at {origin:?}, which does not match the requested host {host:?}; \
+                 if you use a proxy, make it forward the Host header unchanged"
             ),
             Denied::Feed { who, feed } => {
-                write!(f, "{who} may not read the feed {feed}; feeds in admin.tokens says who may")
+                write!(f, "{who} may not read the feed {feed}; to allow it, add the feed to the key feeds of that token \
+                           in admin.tokens")
             }
             Denied::Role { who, has, needs } => {
-                write!(f, "{who} has the role {has}, and this takes {needs}; admin.tokens says who is what")
+                write!(f, "this action requires the role {needs}, but {who} has the role {has}; roles are assigned in \
+                           admin.tokens")
             }
         }
     }
@@ -277,9 +281,9 @@ mod tests {
         let asked = RequestIdentity { authorization: Some("Bearer act"), ..NOTHING };
         assert!(admit(&asked, &accounts(), false, Role::Operator).is_ok());
         let denied = admit(&asked, &accounts(), false, Role::Admin).expect_err("an operator");
-        assert!(
-            denied.to_string().starts_with("oncall has the role operator, and this takes admin"),
-            "{denied}"
+        assert_eq!(
+            denied,
+            Denied::Role { who: "oncall".to_owned(), has: Role::Operator, needs: Role::Admin }
         );
     }
 

@@ -6,30 +6,32 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use actix_web::http::StatusCode;
-use actix_web::{HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse, web};
 use serde::{Deserialize, Serialize};
 use weft_actors::task;
 use weft_core::site::audit::{RECORDS_MAX, Record};
 
 use super::access::Caller;
 use super::problem::Refusal;
-use super::{AdminState, Applied, CommandError, fresh};
+use super::{AdminState, Applied, CommandError, fresh, input};
 
-/// A change as the audit log tells it.
+/// An entry of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct AuditEntry {
-    /// When it began, in milliseconds since 1970 UTC.
+    /// When the action started, in milliseconds since 1970 UTC.
     pub time_ms: u64,
-    /// Name of the token, or `loopback` where none is asked for.
+    /// The name of the caller's token, or `loopback` if the node does not require tokens.
     pub who: String,
-    /// The node that was told.
+    /// The node that received the request.
     pub node: String,
-    /// What was done, such as `pause`.
+    /// The action, such as `pause`.
     pub action: String,
-    /// To what, such as `channel orders`.
+    /// The object of the action, such as `channel orders`.
     pub subject: String,
+    /// The action's arguments, or the configuration keys that it changed.
     pub detail: String,
-    /// `done`, why it was refused, or null while it is under way; it stays null if the node ended meanwhile.
+    /// `done`, or the reason why the action was refused or is incomplete. It is null while the action is running, and
+    /// stays null if the node stopped before it finished.
     pub outcome: Option<String>,
 }
 
@@ -68,7 +70,7 @@ impl Outcome for Applied {
     fn outcome(&self) -> String {
         match self.missed.as_slice() {
             [] => "done".to_owned(),
-            missed => format!("not everywhere: {}", missed.join("; ")),
+            missed => format!("not complete at all sites: {}", missed.join("; ")),
         }
     }
 }
@@ -132,7 +134,8 @@ where
         done
     });
     let broken = |_| {
-        let detail = "the change broke off; look at the node's log and at weft status";
+        let detail = "the action was interrupted by an internal error and may be incomplete; check the node's log and weft \
+                      status";
         Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, "failed", detail)
     };
     Ok(changing.await.map_err(broken)??)
@@ -143,7 +146,7 @@ where
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub(super) struct AuditQuery {
-    /// The newest so many changes; all that are kept are 1000.
+    /// How many entries to return. The newest 1000 are kept.
     #[serde(default = "limit_of_audit")]
     limit: usize,
 }
@@ -153,11 +156,10 @@ fn limit_of_audit() -> usize {
 }
 
 pub(super) async fn list(
-    query: Result<web::Query<AuditQuery>, actix_web::Error>,
+    request: HttpRequest,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
-    let query =
-        query.map_err(|error| Refusal::bad(format!("the query is not understood: {error}; use limit")))?;
+    let query: AuditQuery = input::query(&request)?;
     let records = state.audit(query.limit.min(RECORDS_MAX));
     Ok(fresh(StatusCode::OK, records.iter().map(AuditEntry::from).collect::<Vec<_>>()))
 }

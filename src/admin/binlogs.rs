@@ -2,7 +2,7 @@
 
 use actix_web::http::StatusCode;
 use actix_web::http::header::CACHE_CONTROL;
-use actix_web::{HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse, web};
 use bytes::Bytes;
 use futures::stream;
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ use weft_core::time::{Micros, Utc};
 
 use super::access::Caller;
 use super::problem::Refusal;
-use super::{AdminState, CommandError, fresh};
+use super::{AdminState, CommandError, fresh, input};
 
 /// Some bytes each, or why there are no more though more were due.
 pub type BinlogBytes = mpsc::Receiver<Result<Bytes, String>>;
@@ -28,17 +28,19 @@ pub trait Binlogs: Send + Sync {
     fn read(&self, instance: &str, file: &str, until: Option<Micros>) -> Result<BinlogBytes, CommandError>;
 }
 
-/// A file of an archive.
+/// A file in a node's binlog archive.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct BinlogFile {
-    /// As clients of the archive know it.
+    /// The file's name as clients of the binlog server see it.
     pub name: String,
+    /// The file's name on the database server that wrote it.
     pub name_at_server: String,
     pub server_id: u32,
     pub bytes: u64,
-    /// When the server made it, in milliseconds since 1970.
+    /// When the server created the file, in milliseconds since 1970.
     pub made_ms: u64,
-    /// A dump goes from it to the newest. Others lie before a gap, or have what a promoted replica lacked.
+    /// Whether a client can read continuously from this file to the newest. It is false for a file that lies before a
+    /// gap, or that contains transactions which a promoted replica lacked.
     pub is_served: bool,
 }
 
@@ -56,7 +58,7 @@ pub(super) async fn replicas(
         state.status().archives.into_iter().filter(|one| one.instance == *name).collect();
     if archives.is_empty() {
         let detail = format!(
-            "no node that is heard of keeps a binlog of {name}; the instance's key binlog has them do so"
+            "no reachable node keeps a binlog archive of {name}; to keep one, set the key binlog of that instance"
         );
         return Err(CommandError::NotFound(detail).into());
     }
@@ -73,16 +75,16 @@ pub(super) async fn files(
 pub(super) async fn read(
     caller: Caller,
     path: web::Path<(String, String)>,
-    query: Result<web::Query<BinlogQuery>, actix_web::Error>,
+    request: HttpRequest,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
-    let query =
-        query.map_err(|error| Refusal::bad(format!("the query is not understood: {error}; use until")))?;
+    let query: BinlogQuery = input::query(&request)?;
     let until = query.until.as_deref().map(str::parse::<Utc>).transpose();
-    let until = until.map_err(|error| Refusal::bad(format!("until: {error}")))?;
+    let until = until
+        .map_err(|error| Refusal::bad(format!("the query parameter \"until\" is not valid: {error}")))?;
     let (instance, file) = path.into_inner();
     let mut bytes = state.binlogs().read(&instance, &file, until.map(|Utc(time)| time))?;
-    tracing::info!(instance, file, who = caller.who(), "a binlog file is read");
+    tracing::info!(instance, file, who = caller.who(), "a binlog file is being downloaded");
     // An error breaks the answer off, so that nobody takes it for whole.
     let body = stream::poll_fn(move |context| {
         bytes.poll_recv(context).map_err(actix_web::error::ErrorInternalServerError)

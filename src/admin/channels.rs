@@ -12,17 +12,17 @@ use weft_actors::status::ChannelStatus;
 use super::access::Caller;
 use super::audit::{Change, carry_out, checked};
 use super::problem::Refusal;
-use super::state::{ApplyParameters, TOML, read_query, reconfigure};
-use super::{AdminState, ChannelCommand, ChannelVerb, CommandBody, CommandError, fresh};
+use super::state::{ApplyQuery, TOML, reconfigure};
+use super::{AdminState, ChannelCommand, ChannelVerb, CommandBody, CommandError, fresh, input};
 use crate::config::edit::{self, EditError};
 
-/// A channel's table in the configuration, by key. An address of a webhook is shown as `…`, and given back so it stays
-/// what it is.
+/// The keys of a channel's table in the configuration. A webhook's address is shown as `…`. Send `…` back to leave the
+/// address unchanged.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(transparent)]
 pub struct Settings(pub BTreeMap<String, serde_json::Value>);
 
-/// A channel, and how its directions do.
+/// A channel's settings, and the status of its directions.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ChannelView {
     pub name: String,
@@ -30,15 +30,15 @@ pub struct ChannelView {
     pub directions: Vec<ChannelStatus>,
 }
 
-/// What became of a command.
+/// The result of a channel command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Commanded {
-    /// False: with `dry_run`; it would be done.
+    /// False if the request was a dry run that would have succeeded.
     pub done: bool,
-    /// Full name of the target of the direction that was meant.
+    /// The full name of the target of the affected direction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
-    /// With `rewind`: behind this SCN the direction begins again.
+    /// For `rewind`: the SCN after which the direction restarts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub behind: Option<String>,
 }
@@ -65,7 +65,9 @@ pub(super) async fn show(
 ) -> Result<HttpResponse, Refusal> {
     let name = path.into_inner();
     let found = views(state.as_ref()).into_iter().find(|channel| channel.name == name);
-    let missing = || CommandError::NotFound(format!("there is no channel {name}; weft status lists them"));
+    let missing = || {
+        CommandError::NotFound(format!("there is no channel {name}; run weft status to list the channels"))
+    };
     let found = found.ok_or_else(missing)?;
     if request.headers().get(ACCEPT).is_none_or(|accepted| accepted.as_bytes() != TOML.as_bytes()) {
         return Ok(fresh(StatusCode::OK, found));
@@ -78,19 +80,17 @@ pub(super) async fn set(
     request: HttpRequest,
     caller: Caller,
     path: web::Path<String>,
-    query: ApplyParameters,
     body: String,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
     let name = path.into_inner();
     let kind = request.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
-    let read = match kind.starts_with("application/json") {
-        true => serde_json::from_str(&body).map_err(|error| EditError::Settings(error.to_string())),
-        false => edit::read_settings(&name, &body),
+    let settings: toml::Table = match kind.starts_with("application/json") {
+        true => input::json(body.as_bytes(), r#"{"between": ["sh.main", "bj.main"], "tables": ["shop.*"]}"#)?,
+        false => edit::read_settings(&name, &body).map_err(|error| Refusal::bad(error.to_string()))?,
     };
-    let settings: toml::Table = read.map_err(|error| Refusal::bad(error.to_string()))?;
     let subject = format!("channel {name}");
-    let mut query = read_query(query)?;
+    let mut query: ApplyQuery = input::query(&request)?;
     query.channel = Some(name.clone());
     let write = if query.create { edit::add_channel } else { edit::set_channel };
     let edit = move |text: &str| write(text, &name, settings.clone());
@@ -100,23 +100,23 @@ pub(super) async fn set(
 pub(super) async fn remove(
     caller: Caller,
     path: web::Path<String>,
-    query: ApplyParameters,
+    request: HttpRequest,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
     let name = path.into_inner();
     let subject = format!("channel {name}");
     let edit = move |text: &str| edit::remove_channel(text, &name);
-    reconfigure(&state, &caller, ("remove", subject), read_query(query)?, edit).await
+    reconfigure(&state, &caller, ("remove", subject), input::query(&request)?, edit).await
 }
 
 pub(super) async fn command(
     caller: Caller,
     path: web::Path<(String, String)>,
-    query: Result<web::Query<CommandBody>, actix_web::Error>,
+    request: HttpRequest,
     body: web::Bytes,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
-    let mut command = read_command(path.into_inner(), query, &body)?;
+    let mut command = read_command(path.into_inner(), &request, &body)?;
     let done = command.verb != ChannelVerb::MayRewind;
     let target = state.target_of(&command);
     let to = checked(state.as_ref(), &caller, done.then(|| change(&command)), target).await?;
@@ -146,10 +146,18 @@ fn change(command: &ChannelCommand) -> Change {
     }
 }
 
-/// The body has the last word over the query.
+/// Refuses an option that belongs to the command `owner`.
+fn misplaced(option: &str, owner: &str, verb: ChannelVerb) -> Refusal {
+    Refusal::bad(format!(
+        "the option {option:?} is allowed only for {owner}; remove it from this {} request",
+        verb.as_str()
+    ))
+}
+
+/// An option in the body overrides the same option in the query.
 fn read_command(
     (channel, verb): (String, String),
-    query: Result<web::Query<CommandBody>, actix_web::Error>,
+    request: &HttpRequest,
     body: &[u8],
 ) -> Result<ChannelCommand, Refusal> {
     let verb = match verb.as_str() {
@@ -158,38 +166,25 @@ fn read_command(
         "skip" => ChannelVerb::Skip,
         "rewind" => ChannelVerb::Rewind,
         _ => {
-            let detail = format!("{verb} is not a command; use pause, resume, skip or rewind");
+            let detail =
+                format!("{verb:?} is not a command for a channel; use pause, resume, skip or rewind");
             return Err(Refusal::new(StatusCode::NOT_FOUND, "no such command", detail));
         }
     };
-    let query = query.map_err(|error| {
-        Refusal::bad(format!(
-            "the query is not understood: {error}; use to, scn, statements, since, until and dry_run"
-        ))
-    })?;
-    let body = match body.is_empty() {
-        true => CommandBody::default(),
-        false => serde_json::from_slice(body).map_err(|error| {
-            Refusal::bad(format!(
-                "the body is not understood: {error}; send to, scn, statements, since, until and dry_run as JSON"
-            ))
-        })?,
-    };
-    let query = query.into_inner();
+    let query: CommandBody = input::query(request)?;
+    let body: CommandBody = input::optional_json(body, r#"{"to": "bj.main"}"#)?;
     let verb = match (verb, body.statements || query.statements) {
         (verb, false) => verb,
         (ChannelVerb::Skip, true) if body.scn.is_none() && query.scn.is_none() => ChannelVerb::SkipStatements,
         (verb, true) => {
-            let detail = format!("{} knows no statements; only skip does, without scn", verb.as_str());
-            return Err(Refusal::bad(detail));
+            return Err(misplaced("statements", "skip without \"scn\"", verb));
         }
     };
     let verb = match (verb, body.dry_run || query.dry_run) {
         (verb, false) => verb,
         (ChannelVerb::Rewind, true) => ChannelVerb::MayRewind,
         (verb, true) => {
-            let detail = format!("{} knows no dry_run; only rewind does", verb.as_str());
-            return Err(Refusal::bad(detail));
+            return Err(misplaced("dry_run", "rewind", verb));
         }
     };
     let (to, scn, since) = (body.to.or(query.to), body.scn.or(query.scn), body.since.or(query.since));
@@ -197,7 +192,7 @@ fn read_command(
         (verb, None) => (verb, since),
         (ChannelVerb::Resume, until) => (ChannelVerb::RunUntil, until),
         (verb, Some(_)) => {
-            return Err(Refusal::bad(format!("{} knows no until; only resume does", verb.as_str())));
+            return Err(misplaced("until", "resume", verb));
         }
     };
     Ok(ChannelCommand { channel, verb, to, scn, since, held: None })

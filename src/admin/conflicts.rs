@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use actix_web::http::StatusCode;
-use actix_web::{HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse, web};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use weft_core::filter::referee::Row;
@@ -13,7 +13,7 @@ use super::access::Caller;
 use super::audit::{Change, carry_out};
 use super::problem::Refusal;
 use super::state::Done;
-use super::{AdminState, CommandError, fresh};
+use super::{AdminState, CommandError, fresh, input};
 
 /// Conflicts of one answer, where the query does not say how many.
 const LIMIT: u32 = 50;
@@ -45,84 +45,92 @@ pub struct ConflictQuery {
     pub limit: Option<u32>,
 }
 
+/// A page of an instance's conflict log, newest first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ConflictList {
     pub instance: String,
     pub conflicts: Vec<Conflict>,
 }
 
-/// A change that met a row which its writer had not seen.
+/// An entry of the conflict log. Most entries describe a row that was changed at two sites at the same time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Conflict {
-    /// Rises with time; of this instance alone.
+    /// The entry's number. It increases over time, and is unique only within this instance.
     pub id: u64,
-    /// When it was decided, in milliseconds since 1970.
+    /// When the conflict was resolved, in milliseconds since 1970.
     pub time_ms: u64,
     pub channel: String,
-    /// Full name of the instance that the channel reads from.
+    /// The full name of the direction's source instance.
     pub source: String,
-    /// Of the incoming change.
+    /// The SCN of the incoming change.
     pub scn: String,
     pub table: String,
-    /// The primary key by column; empty where it was not kept.
+    /// The primary key's values by column. It is empty if the key was not recorded.
     pub key: Row,
     pub incoming: ConflictSide,
     pub local: ConflictSide,
-    /// Of last-write-wins: `incoming-won`, `local-won`, or another one of `weft.conflict`; or `merged`.
+    /// The result of last-write-wins, such as `incoming-won` or `local-won`, or `merged`. It is the column `verdict` of
+    /// the table `weft.conflict`.
     pub verdict: String,
-    /// What the channel's rule or an operator made of it: `open`, `upheld`, `overturned`, `superseded`, `abandoned`.
+    /// The later decision of the channel's rule or of an operator: `open`, `upheld`, `overturned`, `superseded` or
+    /// `abandoned`.
     pub ruling: Option<String>,
+    /// The rule or operator that made the decision in `ruling`.
     pub ruled_by: Option<String>,
-    /// `inserts`: both sites inserted a row under this key, or a new row met another in a unique key, and one of the two is
-    /// lost. `loss`: a merge did not keep every write.
+    /// `inserts` means that both sites inserted a row with the same primary key or unique value, and one of the rows
+    /// was lost. `loss` means that a merge did not keep every write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
-    /// The row that lost is kept, so that it can be written again as long as the other one stands.
+    /// Whether the row that lost can be restored. This requires that it was recorded, and that the row that won is
+    /// unchanged.
     pub replayable: bool,
-    /// The row that won stands no longer, so that the other is not `replayable` either.
+    /// True if the row that won has changed since the conflict. `replayable` is then false.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub changed_since: bool,
-    /// With `changed_since`: the current row equals the row that lost, so it was restored, here or at another site.
+    /// True if `changed_since` is true and the current row equals the row that lost. The row was then restored at one
+    /// of the sites.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restored: bool,
-    /// With the verdict `merged`.
+    /// The details of the merge, if the verdict is `merged`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub merged: Option<MergeView>,
-    /// With the verdicts `skipped` and `rewound`, which have neither table nor rows: what it was.
+    /// What was skipped or rewound, if the verdict is `skipped` or `rewound`. Such entries have no table or rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
 }
 
-/// What each side gave to a merged row.
+/// How the local row and the incoming changes were merged.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct MergeView {
-    /// How many incoming changes were merged at once; `incoming` is the last of them.
+    /// How many incoming changes were merged together. The conflict's field `incoming` shows the last of them.
     pub changes: u32,
-    /// Those in which the sides differed.
+    /// The columns in which the local and the incoming row differed.
     pub columns: Vec<MergedColumn>,
     pub lost: Vec<LostWrite>,
 }
 
+/// One column of a merged row.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct MergedColumn {
     pub column: String,
-    /// What the merged row holds, up to 200 characters.
+    /// The column's value in the merged row, truncated to 200 characters.
     pub value: Option<String>,
-    /// `incoming`, `local` or `both`.
+    /// Where the value came from: `incoming`, `local` or `both`.
     pub from: String,
-    /// Of a sum: what the incoming changes added.
+    /// For a summed column: the amount that the incoming changes added.
     pub added: Option<String>,
 }
 
-/// A write that is not in the merged row.
+/// A write that was left out of the merged row.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct LostWrite {
     pub column: String,
-    /// What was written; of a sum, what was to be added.
+    /// The value that was written. For a summed column, it is the amount that would have been added.
     pub value: Option<String>,
-    /// `incoming` or `local`.
+    /// Which write was lost: `incoming` or `local`.
     pub of: String,
-    /// `later-write`; `check`: the row would have broken one; `range`: the sum would have left it.
+    /// `later-write` if a later write replaced it, `check` if it would have violated a CHECK constraint, or `range` if
+    /// the sum would have been out of range.
     pub cause: String,
 }
 
@@ -148,33 +156,32 @@ impl From<MergeAccount> for MergeView {
     }
 }
 
-/// One of the two rows.
+/// One of the two rows of a conflict.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ConflictSide {
-    /// Texts by column; null: deleted, or never there.
+    /// The row's values as text, by column. It is null if the row was deleted or never existed.
     pub row: Option<Row>,
-    /// There is a row, and it is too long to be shown.
+    /// True if the row exists but is too long to be shown.
     pub too_long: bool,
-    /// When it was written, in milliseconds since 1970.
+    /// When the row was written, in milliseconds since 1970.
     pub time_ms: Option<u64>,
-    /// Where it was written.
+    /// The instance at which the row was written.
     pub instance: Option<String>,
     pub site: Option<String>,
 }
 
 pub(super) async fn list(
-    query: Result<web::Query<ConflictQuery>, actix_web::Error>,
+    request: HttpRequest,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
-    let wanted = query.map_err(|error| {
-        let known = "use instance, channel, table, key, before and limit";
-        Refusal::bad(format!("the query is not understood: {error}; {known}"))
-    })?;
+    let wanted: ConflictQuery = input::query(&request)?;
     let limit = wanted.limit.unwrap_or(LIMIT);
     if !(1..=LIMIT_MAX).contains(&limit) {
-        return Err(Refusal::bad(format!("limit is {limit}; use 1 to {LIMIT_MAX}")));
+        return Err(Refusal::bad(format!(
+            "the query parameter \"limit\" must be from 1 to {LIMIT_MAX}, but it is {limit}"
+        )));
     }
-    let wanted = ConflictQuery { limit: Some(limit), ..wanted.into_inner() };
+    let wanted = ConflictQuery { limit: Some(limit), ..wanted };
     Ok(fresh(StatusCode::OK, state.conflicts().list(wanted).await?))
 }
 

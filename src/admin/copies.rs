@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use actix_web::http::StatusCode;
-use actix_web::{HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse, web};
 use futures::future::BoxFuture;
 
 use super::access::Caller;
 use super::audit::{Change, Outcome, carry_out};
 use super::problem::Refusal;
 use super::state::Done;
-use super::{AdminState, CommandError, fresh};
+use super::{AdminState, CommandError, fresh, input};
 use crate::copy::report::{CopyApproval, CopyChoice, CopyOrder, DirectionCopy, PlannedTable};
 
 /// What the routes need of the node. Any node answers for all sites.
@@ -31,17 +31,13 @@ pub(super) async fn start(
     body: web::Bytes,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
-    let order: CopyOrder = serde_json::from_slice(&body).map_err(|error| {
-        Refusal::bad(format!(
-            "the body is not understood: {error}; send {{\"channel\": \"orders\", \"to\": \"bj.main\"}}"
-        ))
-    })?;
+    let order: CopyOrder = input::json(&body, r#"{"channel": "orders", "to": "bj.main"}"#)?;
     if order.dry_run {
         return Ok(fresh(StatusCode::OK, state.copies().start(order).await?));
     }
     let mut detail = vec![format!("to {}", order.to)];
-    detail.extend(order.right.iter().map(|right| format!("{right} is right")));
-    detail.extend(order.anew.then(|| "anew".to_owned()));
+    detail.extend(order.right.iter().map(|right| format!("{right} has the correct rows")));
+    detail.extend(order.anew.then(|| "recreate the target's tables".to_owned()));
     detail.extend(order.tables.clone());
     let change =
         Change { action: "copy", subject: format!("channel {}", order.channel), detail: detail.join("; ") };
@@ -55,10 +51,10 @@ pub(super) async fn list(state: web::Data<dyn AdminState>) -> HttpResponse {
 
 pub(super) async fn stop(
     caller: Caller,
-    choice: web::Query<CopyChoice>,
+    request: HttpRequest,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
-    let choice = choice.into_inner();
+    let choice: CopyChoice = input::query(&request)?;
     let detail: Vec<&str> =
         [&choice.channel, &choice.to, &choice.table].into_iter().filter_map(Option::as_deref).collect();
     let change = Change { action: "stop", subject: "copies".to_owned(), detail: detail.join("; ") };
@@ -71,11 +67,7 @@ pub(super) async fn approve(
     body: web::Bytes,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
-    let approval: CopyApproval = serde_json::from_slice(&body).map_err(|error| {
-        Refusal::bad(format!(
-            "the body is not understood: {error}; send {{\"channel\": \"orders\", \"table\": \"shop.users\"}}"
-        ))
-    })?;
+    let approval: CopyApproval = input::json(&body, r#"{"channel": "orders", "table": "shop.users"}"#)?;
     let detail: Vec<&str> =
         [&approval.to, &approval.table].into_iter().filter_map(Option::as_deref).collect();
     let subject = format!("copies of channel {}", approval.channel);

@@ -8,11 +8,13 @@ use crate::config::Address;
 #[derive(Debug, thiserror::Error)]
 pub enum AdminError {
     #[error(
-        "config key {key}: the address {address} is in use; stop what listens there or choose another port"
+        "config key {key}: the address {address} is in use; stop the program that uses it, or choose another port"
     )]
     InUse { key: String, address: Address },
-    #[error("config key {key}: cannot listen at {address}: {cause}; choose an address of this machine")]
+    #[error("config key {key}: cannot listen on {address}: {cause}; choose an address of this machine")]
     Bind { key: String, address: Address, cause: io::Error },
-    #[error("another metrics recorder is installed in this process; start the node in its own")]
+    #[error(
+        "another metrics recorder is already installed in this process; run the node in a process of its own"
+    )]
     OtherRecorder,
 }

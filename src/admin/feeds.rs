@@ -20,7 +20,7 @@ use weft_core::tables::TableFilter;
 use super::access::{Caller, Denied, of_request};
 use super::audit::{Change, Outcome, carry_out};
 use super::problem::Refusal;
-use super::{AdminState, CommandError, denials, fresh};
+use super::{AdminState, CommandError, denials, fresh, input};
 use crate::config::{Role, Span};
 
 /// An answer that is under way is held against the tokens so often.
@@ -57,9 +57,10 @@ pub enum FeedVerb {
     Rewind(FeedStart),
 }
 
+/// The result of a feed command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct FeedCommanded {
-    /// What was done, in a line.
+    /// One line that says what was done.
     pub done: String,
 }
 
@@ -69,27 +70,30 @@ impl Outcome for FeedCommanded {
     }
 }
 
+/// The options of a feed command.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FeedCommandBody {
-    /// With `rewind`: a position, `oldest`, `now`, or `copy`.
+    /// For `rewind`: a position, `oldest`, `now` or `copy`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
 }
 
-/// A table by the names that lines have.
+/// A table's definition, with the names that the feed's lines use.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct FeedTable {
-    /// `schema.table`.
+    /// The table's name, as `schema.table`.
     pub table: String,
     pub columns: Vec<FeedColumn>,
     pub primary_key: Vec<String>,
 }
 
+/// A column of a table in a feed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct FeedColumn {
     pub name: String,
-    /// As the server writes it; null: it is masked, or the server could not be asked in time.
+    /// The column's type as the server reports it. It is null if the column is masked, or if the server could not be
+    /// queried in time.
     pub column_type: Option<String>,
     pub nullable: bool,
 }
@@ -139,11 +143,12 @@ pub(super) async fn show(
         admit(&request, &name)?;
     }
     let feed = state.status().feeds.into_iter().find(|feed| feed.name == *name);
-    let mut feed = feed
-        .ok_or_else(|| CommandError::NotFound(format!("there is no feed {name}; look at weft feed list")))?;
+    let mut feed = feed.ok_or_else(|| {
+        CommandError::NotFound(format!("there is no feed {name}; run weft feed list to see the feeds"))
+    })?;
     if !may_look {
         feed.readers.retain(|reader| reader.who == caller.who());
-        feed.reason = feed.reason.map(|_| "why is only told to who may look".to_owned());
+        feed.reason = feed.reason.map(|_| "the reason is shown only to the role viewer or higher".to_owned());
     }
     Ok(fresh(StatusCode::OK, feed))
 }
@@ -151,26 +156,22 @@ pub(super) async fn show(
 pub(super) async fn tables(
     request: HttpRequest,
     name: web::Path<String>,
-    query: Result<web::Query<FeedTablesQuery>, actix_web::Error>,
+
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
     admit(&request, &name)?;
-    let query =
-        query.map_err(|error| Refusal::bad(format!("the query is not understood: {error}; use at")))?;
-    Ok(fresh(StatusCode::OK, state.feeds().tables(name.into_inner(), query.into_inner().at).await?))
+    let FeedTablesQuery { at } = input::query(&request)?;
+    Ok(fresh(StatusCode::OK, state.feeds().tables(name.into_inner(), at).await?))
 }
 
 pub(super) async fn changes(
     request: HttpRequest,
     name: web::Path<String>,
-    query: Result<web::Query<ChangesQuery>, actix_web::Error>,
+
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
     let (caller, feed) = (admit(&request, &name)?, name.into_inner());
-    let query = query.map_err(|error| {
-        Refusal::bad(format!("the query is not understood: {error}; use after, tables, limit and wait"))
-    })?;
-    let ChangesQuery { after, tables, limit, wait } = query.into_inner();
+    let ChangesQuery { after, tables, limit, wait } = input::query(&request)?;
     let asked = FeedRequest {
         feed: feed.clone(),
         after: after.as_deref().map(start).transpose()?.unwrap_or_default(),
@@ -218,7 +219,10 @@ fn start(text: &str) -> Result<FeedStart, Refusal> {
 fn narrowed(text: &str) -> Result<TableFilter, Refusal> {
     let mut globs: Vec<&str> = text.split(',').map(str::trim).collect();
     if let Some(odd) = globs.iter().find(|glob| !glob.contains(['.', '*'])) {
-        return Err(Refusal::bad(format!("tables: {odd:?} matches no table; write shop.orders,shop.item*")));
+        return Err(Refusal::bad(format!(
+            "the query parameter \"tables\" contains {odd:?}, which cannot match any table; include the schema, as \
+             in shop.orders,shop.item*"
+        )));
     }
     globs.extend(globs.iter().all(|glob| glob.starts_with('!')).then_some("*"));
     Ok(TableFilter::new(globs))
@@ -229,7 +233,9 @@ fn time_to_wait(text: &str) -> Result<Duration, Refusal> {
     let wait =
         text.parse().map(Duration::from_secs).ok().or_else(|| text.parse().ok().map(|span: Span| span.0));
     wait.filter(|wait| *wait <= WAIT_MAX).ok_or_else(|| {
-        Refusal::bad(format!("wait: {text:?} is no time of an hour or less; write 5s or 200ms"))
+        Refusal::bad(format!(
+            "the query parameter \"wait\" is {text:?}; use at most one hour, such as 5s or 200ms"
+        ))
     })
 }
 
@@ -240,9 +246,7 @@ pub(super) async fn command(
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
     let (feed, verb) = path.into_inner();
-    let body = if body.is_empty() { Ok(FeedCommandBody::default()) } else { serde_json::from_slice(&body) };
-    let FeedCommandBody { to } = body
-        .map_err(|error| Refusal::bad(format!("the body is not understood: {error}; send nothing, or to")))?;
+    let FeedCommandBody { to } = input::optional_json(&body, r#"{"to": "oldest"}, for rewind"#)?;
     let (action, verb) = match (verb.as_str(), &to) {
         ("pause", None) => ("pause", FeedVerb::Pause),
         ("resume", None) => ("resume", FeedVerb::Resume),
@@ -250,11 +254,12 @@ pub(super) async fn command(
         ("rewind", Some(to)) => ("rewind", FeedVerb::Rewind(start(to)?)),
         ("pause" | "resume" | "skip" | "rewind", _) => {
             return Err(Refusal::bad(
-                "rewind, and no other command, takes to: a position, oldest, now or copy",
+                "rewind requires the field \"to\" (a position, oldest, now or copy), and the other commands do not \
+                 accept it",
             ));
         }
         _ => {
-            let detail = format!("{verb} is not a command; use pause, resume, skip or rewind");
+            let detail = format!("{verb:?} is not a command for a feed; use pause, resume, skip or rewind");
             return Err(Refusal::new(StatusCode::NOT_FOUND, "no such command", detail));
         }
     };

@@ -23,12 +23,13 @@ const FOUND_ANEW_WITHIN: Duration = Duration::from_secs(5);
 const REFUSED_WITHIN: Duration = Duration::from_secs(10);
 const AGAIN_AFTER: Duration = Duration::from_millis(200);
 
-/// Tables that wait together, and their direction.
+/// A group of tables that are held together, and their direction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct HeldTables {
     pub channel: String,
-    /// Full names of the instances.
+    /// The full name of the source instance.
     pub from: String,
+    /// The full name of the target instance.
     pub to: String,
     #[serde(flatten)]
     pub held: HeldStatus,
@@ -61,7 +62,7 @@ pub(super) async fn command(
         Refusal::new(
             StatusCode::NOT_FOUND,
             "no such command",
-            format!("{verb} is not a command; use pass or skip"),
+            format!("{verb:?} is not a command for a held change; use pass or skip"),
         )
     })?;
     let mut one = find(state.as_ref(), &number).await?;
@@ -83,7 +84,7 @@ pub(super) async fn command(
         held: one.held.number,
     };
     let cannot = (way == WayOut::Pass && one.held.pass.is_none())
-        .then(|| CommandError::Conflict(format!("{number} cannot be passed: {}", one.held.why)));
+        .then(|| CommandError::Conflict(format!("held change {number} cannot be passed: {}", one.held.why)));
     let passes_statement = way == WayOut::Pass && one.held.statement.is_some();
     let passed = passes_statement.then(|| one.clone());
     let work = |state: Arc<dyn AdminState>| async move {
@@ -99,8 +100,9 @@ pub(super) async fn command(
     carry_out(&state, &caller, change, work).await?;
     if passes_statement && still_waiting(state.as_ref(), &one).is_some() {
         let outcome = one.held.pass.take();
-        one.held.pass =
-            outcome.map(|outcome| format!("{outcome}; it has not finished yet, see weft held list"));
+        one.held.pass = outcome.map(|outcome| {
+            format!("{outcome}; the statement has not finished yet, so check it with weft held list")
+        });
     }
     Ok(fresh(StatusCode::OK, one))
 }
@@ -147,11 +149,14 @@ async fn find(state: &dyn AdminState, number: &str) -> Result<HeldTables, Comman
         match (meant.pop(), meant.is_empty()) {
             (Some(one), true) => return Ok(one),
             (Some(_), false) => {
-                let line = "names two things by chance; have one of them done by hand at its target";
+                let line =
+                    "happens to be the number of two held changes; run one of them manually at its target";
                 return Err(CommandError::Conflict(format!("{number} {line}")));
             }
             (None, _) => sleep(AGAIN_AFTER).await,
         }
     }
-    Err(CommandError::NotFound(format!("nothing is held as {number}; look at weft held list")))
+    Err(CommandError::NotFound(format!(
+        "there is no held change {number}; run weft held list to see the current numbers"
+    )))
 }

@@ -1,12 +1,12 @@
 //! What people look at beyond the status: the last day, the tables of channels and instances, and nodes' machines.
 
 use actix_web::http::StatusCode;
-use actix_web::{HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse, web};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::problem::Refusal;
-use super::{AdminState, CommandError, fresh};
+use super::{AdminState, CommandError, fresh, input};
 use crate::history::report::HistoryReport;
 
 /// What the routes need of the node. Each refuses a name that there is not.
@@ -23,51 +23,54 @@ pub trait Insights: Send + Sync {
 /// The tables of a channel at both of its instances.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ChannelTables {
-    /// The source first. Tables have the names that they have there.
+    /// One entry for each instance, with the source first. Each table is listed under its name at that instance.
     pub instances: Vec<InstanceTables>,
 }
 
-/// Tables as a server has them now.
+/// The current tables of one instance.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct InstanceTables {
     pub instance: String,
-    /// By name.
+    /// The tables, sorted by name.
     pub tables: Vec<TableFigures>,
-    /// Why there are none, or not all.
+    /// Why the list is empty or incomplete.
     pub problem: Option<String>,
 }
 
+/// Statistics for one table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct TableFigures {
-    /// `schema.table`.
+    /// The table's name, as `schema.table`.
     pub table: String,
-    /// The server's estimate.
+    /// The number of rows, as estimated by the server.
     pub rows: u64,
-    /// Milliseconds since 1970; null: not since the server was started, or opened the table.
+    /// When the table last changed, in milliseconds since 1970. It is null if the table has not changed since the
+    /// server started or opened the table.
     pub changed_ms: Option<u64>,
-    /// Recorded at this instance for the channel. Repairs and skipped rows are not conflicts.
+    /// The channel's conflicts that this instance recorded for the table in the last 24 hours. Repairs and skipped rows
+    /// are not counted.
     pub conflicts_24h: u64,
-    /// Rows that repairs and copies replaced at other instances with the rows of this one.
+    /// The rows that repairs and copies replaced at other instances with this instance's rows in the last 24 hours.
     #[serde(default)]
     pub repairs_24h: u64,
 }
 
-/// A node's process and disk. What is null, the node did not say.
+/// A node's process and disk. A field is null if the node did not report it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct NodeMachine {
     pub version: Option<String>,
-    /// Milliseconds since 1970.
+    /// When the node started, in milliseconds since 1970.
     pub started_ms: Option<u64>,
-    /// Resident, without the files that are mapped, which the system takes back as it needs.
+    /// The resident memory. It excludes memory-mapped files, which the operating system can reclaim.
     pub memory_bytes: Option<u64>,
-    /// Of the disk of its data directory.
+    /// The free space on the disk that holds the node's data directory.
     pub disk_free_bytes: Option<u64>,
     pub disk_size_bytes: Option<u64>,
-    /// Why it did not.
+    /// Why the node did not report these figures.
     pub problem: Option<String>,
 }
 
-/// The end of a node's log since it was started, the oldest line first.
+/// The most recent lines that a node has logged since it started, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct LogLines {
     pub lines: Vec<String>,
@@ -81,13 +84,9 @@ pub(super) struct HistoryQuery {
 
 type Answered = Result<HttpResponse, Refusal>;
 
-pub(super) async fn history(
-    query: Result<web::Query<HistoryQuery>, actix_web::Error>,
-    state: web::Data<dyn AdminState>,
-) -> Answered {
-    let query =
-        query.map_err(|error| Refusal::bad(format!("the query is not understood: {error}; use channel")))?;
-    Ok(fresh(StatusCode::OK, state.insights().history(query.into_inner().channel).await?))
+pub(super) async fn history(request: HttpRequest, state: web::Data<dyn AdminState>) -> Answered {
+    let HistoryQuery { channel } = input::query(&request)?;
+    Ok(fresh(StatusCode::OK, state.insights().history(channel).await?))
 }
 
 pub(super) async fn of_channel(name: web::Path<String>, state: web::Data<dyn AdminState>) -> Answered {

@@ -1,7 +1,7 @@
 //! Instances: where they are and how they do, what their tables looked like, and which server is the primary.
 
 use actix_web::http::StatusCode;
-use actix_web::{HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse, web};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use weft_actors::status::{ChannelStatus, SourceStatus};
@@ -10,8 +10,8 @@ use weft_core::moment::Moment;
 use super::access::Caller;
 use super::audit::{Change, carry_out, checked};
 use super::problem::Refusal;
-use super::state::{ApplyParameters, Done, read_query, reconfigure};
-use super::{AdminState, CommandError, fresh};
+use super::state::{ApplyQuery, Done, reconfigure};
+use super::{AdminState, CommandError, fresh, input};
 use crate::config::edit;
 use crate::watch::report::WatchedTable;
 
@@ -39,35 +39,35 @@ pub trait Instances: Send + Sync {
     fn watched(&self) -> BoxFuture<'_, Result<Vec<WatchedTable>, CommandError>>;
 }
 
-/// Where an instance is.
+/// An instance, with its site and its servers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct InstancePlace {
-    /// Full name.
+    /// The instance's full name, such as `sh.main`.
     pub instance: String,
     pub site: String,
-    /// Host and port of every server, as the configuration has them.
+    /// The host and port of each server, as listed in the configuration.
     pub servers: Vec<String>,
 }
 
-/// What is known of an instance.
+/// The servers and the status of an instance.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct InstanceView {
-    /// Full name.
+    /// The instance's full name, such as `sh.main`.
     pub instance: String,
     pub site: String,
-    /// Host and port of every server, as the configuration has them.
+    /// The host and port of each server, as listed in the configuration.
     pub servers: Vec<String>,
-    /// Every node that holds its history: the one that serves it, and those that follow.
+    /// The instance's event buffer on the serving node and on each follower.
     pub sources: Vec<SourceStatus>,
-    /// The directions that write to it or read from it.
+    /// The directions that write to the instance or read from it.
     pub channels: Vec<ChannelStatus>,
 }
 
-/// The server that is to serve an instance.
+/// The new primary server of an instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SwitchBody {
-    /// `host:port` of a replica that was promoted. It has the accounts of the others.
+    /// The `host:port` of the promoted replica. It must have the same accounts as the instance's other servers.
     pub to: String,
 }
 
@@ -82,38 +82,41 @@ pub struct SchemaQuery {
     pub table: Option<String>,
 }
 
-/// Tables as they were.
+/// The table definitions of an instance at one point in its history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct SchemaView {
-    /// Full name.
+    /// The instance's full name, such as `sh.main`.
     pub instance: String,
-    /// Everything up to this SCN was committed then.
+    /// The SCN of the last transaction that was committed at that point.
     pub scn: String,
     pub tables: Vec<TableView>,
 }
 
+/// The definition of one table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct TableView {
-    /// `schema.table`.
+    /// The table's name, as `schema.table`.
     pub table: String,
-    /// The first change of a row that had this shape.
+    /// The SCN of the first row change that used this definition.
     pub seen: String,
     pub columns: Vec<ColumnView>,
-    /// Columns of the primary key, in its order.
+    /// The columns of the primary key, in key order.
     pub primary_key: Vec<String>,
     pub unique_keys: Vec<UniqueKeyView>,
     pub foreign_keys: Vec<ForeignKeyView>,
-    /// Names and signs came with the binlog (`binlog_row_metadata = FULL`), and were not read from the server later.
+    /// True if the column names and signedness came from the binlog (`binlog_row_metadata = FULL`). False if they were
+    /// read from the server later.
     pub exact: bool,
-    /// Statements before the moment asked for whose outcome no change of a row has shown: the table may have looked
-    /// otherwise, or been gone.
+    /// DDL statements that ran after the last row change and before the requested point. They may have altered or
+    /// dropped the table.
     pub since: Vec<StatementView>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ColumnView {
     pub name: String,
-    /// As the server writes it, such as `int(10) unsigned`; null: it could not be asked in time.
+    /// The column's type as the server reports it, such as `int(10) unsigned`. It is null if the server could not be
+    /// queried in time.
     pub column_type: Option<String>,
     pub nullable: bool,
     pub default: Option<String>,
@@ -129,8 +132,9 @@ pub struct UniqueKeyView {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ForeignKeyView {
     pub columns: Vec<String>,
-    /// The table that it refers to, and that one's key.
+    /// The referenced table.
     pub parent: String,
+    /// The referenced key of that table.
     pub parent_key: String,
 }
 
@@ -149,9 +153,8 @@ pub(super) async fn show(
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
     let name = path.into_inner();
-    let missing = || {
-        CommandError::NotFound(format!("there is no instance {name}; write its full name, such as sh.main"))
-    };
+    let missing =
+        || CommandError::NotFound(format!("there is no instance {name}; use the full name, such as sh.main"));
     let place = state.instances().places().into_iter().find(|one| one.instance == name);
     let InstancePlace { instance, site, servers } = place.ok_or_else(missing)?;
     let mut report = state.status();
@@ -164,16 +167,14 @@ pub(super) async fn show(
 pub(super) async fn switch(
     caller: Caller,
     path: web::Path<String>,
-    query: ApplyParameters,
+    request: HttpRequest,
     body: web::Bytes,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
     let instance = path.into_inner();
-    let SwitchBody { to } = serde_json::from_slice(&body).map_err(|error| {
-        Refusal::bad(format!("the body is not understood: {error}; send {{\"to\": \"db2:3306\"}}"))
-    })?;
+    let SwitchBody { to } = input::json(&body, r#"{"to": "db2:3306"}"#)?;
     edit::check_place(&to).map_err(|error| Refusal::bad(error.to_string()))?;
-    let query = read_query(query)?;
+    let query: ApplyQuery = input::query(&request)?;
     let subject = format!("instance {instance} to {to}");
     let stay = state.instances().successor(instance.clone(), to.clone()).await;
     let change = Change { action: "switch", subject: subject.clone(), detail: String::new() };
@@ -203,14 +204,12 @@ pub(super) struct SchemaParameters {
 
 pub(super) async fn schema(
     path: web::Path<String>,
-    query: Result<web::Query<SchemaParameters>, actix_web::Error>,
+    request: HttpRequest,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
-    let query = query
-        .map_err(|error| Refusal::bad(format!("the query is not understood: {error}; use at and table")))?;
-    let SchemaParameters { at, table } = query.into_inner();
+    let SchemaParameters { at, table } = input::query(&request)?;
     if let Some(Err(error)) = at.as_ref().map(|at| at.parse::<Moment>()) {
-        return Err(Refusal::bad(format!("at: {error}")));
+        return Err(Refusal::bad(format!("the query parameter \"at\" is not valid: {error}")));
     }
     let wanted = SchemaQuery { instance: path.into_inner(), at, table };
     Ok(fresh(StatusCode::OK, state.instances().schema(wanted).await?))

@@ -1,20 +1,20 @@
 //! What the node writes to its log.
 
 use actix_web::http::StatusCode;
-use actix_web::{HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse, web};
 use serde::{Deserialize, Serialize};
 
 use super::access::Caller;
 use super::audit::{Change, carry_out};
 use super::problem::Refusal;
-use super::{AdminState, CommandError, fresh};
+use super::{AdminState, CommandError, fresh, input};
 use crate::log;
 
-/// What the node logs.
+/// The log level of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LogLevel {
-    /// A level such as `debug`, or a filter such as `info,weft::peer=debug`. It holds until the node ends.
+    /// A level such as `debug`, or a filter such as `info,weft::peer=debug`. A change lasts until the node restarts.
     pub level: String,
 }
 
@@ -26,10 +26,12 @@ pub(super) async fn show() -> Result<HttpResponse, Refusal> {
 
 pub(super) async fn change(
     caller: Caller,
-    body: Result<web::Json<LogLevel>, actix_web::Error>,
+    request: HttpRequest,
+    body: web::Bytes,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
-    let level = body.map_err(|error| Refusal::of_body(&error, "send level as JSON"))?.into_inner();
+    input::require_json(&request)?;
+    let level: LogLevel = input::json(&body, r#"{"level": "debug"}"#)?;
     let node = state.name();
     let change =
         Change { action: "log", subject: format!("node {node}"), detail: format!("level {}", level.level) };

@@ -18,6 +18,7 @@
 //! | `insights` | the last day, tables, and the machines of nodes |
 //! | `console` | the files of the web console |
 //! | `log` | what the node writes to its log |
+//! | `input` | reads queries and JSON bodies, and says what is wrong with them |
 //! | `problem` | how a refusal is answered |
 //! | `server`, `tls`, `error` | the listening side |
 //! | `metrics` | the recorder behind `/metrics` |
@@ -33,6 +34,7 @@ mod denials;
 mod error;
 pub mod feeds;
 mod held;
+mod input;
 pub mod insights;
 pub mod instances;
 mod log;
@@ -184,26 +186,28 @@ impl Acceptance {
     }
 }
 
-/// What `weft verify` found between the two instances of a channel.
+/// The result of `weft verify` for two instances of a channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Compared {
     pub channel: String,
-    /// Full names of the instances.
+    /// The full name of the first instance.
     pub left: String,
+    /// The full name of the second instance.
     pub right: String,
-    /// Row keys, and tables and columns that one side alone has.
+    /// The number of keys that differ, plus the tables and columns that only one instance has.
     pub different: u64,
 }
 
-/// What became of a new configuration.
+/// The result of a configuration change, or of its dry run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Applied {
-    /// What it changes, a line a key.
+    /// The changes, with one line for each key.
     pub changes: Vec<String>,
-    /// Sites that did not take it, and run the one before, or where something is left to be done; each with why.
+    /// The sites that still run the previous configuration or have work left to do, each with the reason.
     pub missed: Vec<String>,
-    /// What `weft check` finds of it, as that prints it with `--json`; looked for where a channel or feed changes.
+    /// The findings of `weft check`, in the form of its `--json` output. The check runs only if a channel or a feed
+    /// changes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(value_type = Vec<Object>)]
     pub findings: Vec<Finding<String>>,
@@ -281,24 +285,28 @@ impl ChannelVerb {
     }
 }
 
-/// Body of a channel command's request; everything may be left out.
+/// The options of a channel command. All are optional.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CommandBody {
+    /// The full name of the direction's target. The default is the direction into this node's site, or the only
+    /// direction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
+    /// For `skip`: the SCN of the change to skip. The default is the change that stopped the direction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scn: Option<String>,
-    /// With `skip`: skip the statement that it stopped at and all that the source ran until now.
+    /// For `skip`: skip the statement that stopped the direction, and all statements that the source has run so far.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub statements: bool,
-    /// With `rewind`: an SCN, or a time in UTC such as 2026-12-17T13:45:07Z.
+    /// For `rewind`: where to start, as an SCN or a time in UTC such as 2026-12-17T13:45:07Z.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,
-    /// With `resume`: go on without any delay to just before this SCN, or up to this time in UTC, and pause there.
+    /// For `resume`: apply changes without the channel's delay until just before this SCN, or up to this time in UTC,
+    /// and then pause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
-    /// With `rewind`: only say whether it would be done, and from where.
+    /// For `rewind`: only report whether the rewind is possible, and where it would start.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dry_run: bool,
 }

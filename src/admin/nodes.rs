@@ -1,14 +1,14 @@
 //! Commands for nodes.
 
 use actix_web::http::StatusCode;
-use actix_web::{HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse, web};
 use serde::{Deserialize, Serialize};
 
 use super::access::Caller;
 use super::audit::{Change, carry_out};
 use super::problem::Refusal;
-use super::state::{ApplyParameters, Done, read_query, reconfigure};
-use super::{AdminState, fresh};
+use super::state::{Done, reconfigure};
+use super::{AdminState, fresh, input};
 use crate::config::edit;
 
 /// An operator's command for a node.
@@ -46,7 +46,7 @@ pub(super) async fn command(
         "drain" => NodeVerb::Drain,
         "undrain" => NodeVerb::Undrain,
         _ => {
-            let detail = format!("{verb} is not a command; use drain or undrain");
+            let detail = format!("{verb:?} is not a command for a node; use drain or undrain");
             return Err(Refusal::new(StatusCode::NOT_FOUND, "no such command", detail));
         }
     };
@@ -59,11 +59,11 @@ pub(super) async fn command(
 pub(super) async fn remove(
     caller: Caller,
     path: web::Path<String>,
-    query: ApplyParameters,
+    request: HttpRequest,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
     let id = path.into_inner();
     let subject = format!("node {id}");
     let edit = move |text: &str| edit::remove_node(text, &id);
-    reconfigure(&state, &caller, ("remove", subject), read_query(query)?, edit).await
+    reconfigure(&state, &caller, ("remove", subject), input::query(&request)?, edit).await
 }

@@ -11,22 +11,26 @@ use actix_web::{HttpRequest, HttpResponse, ResponseError};
 use serde::{Deserialize, Serialize};
 
 use super::CommandError;
+use crate::config::Role;
 
-/// Body of every answer that is not a success.
+/// The body of every error response, as defined in RFC 9457.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Problem {
-    /// Always `about:blank`: the status says what kind of problem it is.
+    /// Always `about:blank`. The HTTP status identifies the kind of error.
     #[serde(rename = "type")]
     pub kind: String,
-    /// What kind of problem it is, for people.
+    /// A short name for the kind of error.
     pub title: String,
-    /// The HTTP status once more.
+    /// The HTTP status of the response.
     pub status: u16,
-    /// One line: what, where and what to do.
+    /// A one-line message that says what happened and what to do.
     pub detail: String,
-    /// Of a feed: where its reader could go on, at the price of what it misses.
+    /// For a feed: a position from which the reader can resume, if it accepts missing the changes before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<String>,
+    /// The caller's role, if the request was refused because it requires a higher one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role: Option<Role>,
 }
 
 /// Media type of a [`Problem`].
@@ -39,25 +43,17 @@ pub(super) struct Refusal {
     pub title: &'static str,
     pub detail: String,
     pub position: Option<String>,
+    pub role: Option<Role>,
 }
 
 impl Refusal {
     pub fn new(code: StatusCode, title: &'static str, detail: impl Into<String>) -> Refusal {
-        Refusal { code, title, detail: detail.into(), position: None }
+        Refusal { code, title, detail: detail.into(), position: None, role: None }
     }
 
     /// The request itself is wrong.
     pub fn bad(detail: impl Into<String>) -> Refusal {
         Refusal::new(StatusCode::BAD_REQUEST, "bad request", detail)
-    }
-
-    /// The body is not what the route takes; `instead` says what to send.
-    pub fn of_body(error: &actix_web::Error, instead: &str) -> Refusal {
-        let code = match error.as_response_error().status_code() {
-            StatusCode::PAYLOAD_TOO_LARGE => StatusCode::PAYLOAD_TOO_LARGE,
-            _ => StatusCode::BAD_REQUEST,
-        };
-        Refusal::new(code, "bad request", format!("the body is not understood: {error}; {instead}"))
     }
 }
 
@@ -73,8 +69,8 @@ pub(super) async fn in_own_words(
     let refusal = match answered.response().error() {
         Some(_) if answered.status() == StatusCode::PAYLOAD_TOO_LARGE => too_large(length, body_max),
         Some(error) if error.as_error::<Refusal>().is_none() => {
-            let code = answered.status();
-            Refusal::new(code, code.canonical_reason().unwrap_or("refused"), error.to_string())
+            tracing::debug!(%error, "an HTTP request was rejected before it reached its route");
+            unreadable(answered.request(), answered.status())
         }
         _ => return Ok(answered),
     };
@@ -82,10 +78,28 @@ pub(super) async fn in_own_words(
     Ok(ServiceResponse::new(request, refusal.error_response()))
 }
 
+/// The framework reads only the parts of the path and the bytes of the body. The only part that it can reject is an `id`.
+fn unreadable(request: &HttpRequest, code: StatusCode) -> Refusal {
+    match (code, request.match_info().get("id")) {
+        (StatusCode::NOT_FOUND, Some(id)) => Refusal::new(
+            code,
+            "not found",
+            format!("the id in the path must be a whole number, but it is {id:?}"),
+        ),
+        _ if code.is_client_error() => Refusal::new(
+            code,
+            "bad request",
+            "the request body cannot be read; send it complete and encoded as UTF-8",
+        ),
+        _ => {
+            Refusal::new(code, "failed", "the node could not handle the request; please report this as a bug")
+        }
+    }
+}
+
 fn too_large(length: Option<usize>, body_max: usize) -> Refusal {
-    let has = length.map_or("more".to_owned(), |length| format!("{length} bytes"));
-    let detail =
-        format!("the request's body is too large: it has {has}, and this takes {body_max} bytes at most");
+    let size = length.map(|length| format!(" ({length} bytes)")).unwrap_or_default();
+    let detail = format!("the request body is too large{size}; the limit is {body_max} bytes");
     Refusal::new(StatusCode::PAYLOAD_TOO_LARGE, "too large", detail)
 }
 
@@ -113,6 +127,7 @@ impl ResponseError for Refusal {
             status: self.code.as_u16(),
             detail: self.detail.clone(),
             position: self.position.clone(),
+            role: self.role,
         })
     }
 }
@@ -128,6 +143,10 @@ impl From<CommandError> for Refusal {
 
 /// What a path that nobody answers at gets.
 pub(super) fn not_served(request: &HttpRequest) -> Refusal {
-    let detail = format!("{} {} is not served here", request.method(), request.path());
+    let detail = format!(
+        "there is no route {} {}; GET /v1/openapi.json lists all routes",
+        request.method(),
+        request.path()
+    );
     Refusal::new(StatusCode::NOT_FOUND, "not found", detail)
 }

@@ -10,7 +10,7 @@ use super::audit::{Change, carry_out};
 use super::problem::Refusal;
 use super::state::Done;
 use super::verify::Started;
-use super::{AdminState, CommandError, fresh};
+use super::{AdminState, CommandError, fresh, input};
 use crate::repair::report::{RepairOrder, RepairRun};
 
 /// What the routes need of the node. Nothing here waits: the repair goes on behind it.
@@ -34,14 +34,14 @@ pub(super) async fn start(
     body: web::Bytes,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
-    let order: RepairOrder = serde_json::from_slice(&body).map_err(|error| {
-        Refusal::bad(format!("the body is not understood: {error}; send {{\"channel\": \"orders\"}}"))
-    })?;
+    let order: RepairOrder = input::json(&body, r#"{"channel": "orders"}"#)?;
     if order.table.is_none() && !order.keys.is_empty() {
-        return Err(Refusal::bad("keys are of one table; name it in table".to_owned()));
+        return Err(Refusal::bad(
+            "the field \"keys\" requires the field \"table\"; name the table that has these keys",
+        ));
     }
     let mut detail = Vec::from_iter(order.table.clone());
-    detail.extend(order.right.iter().map(|right| format!("{right} is right")));
+    detail.extend(order.right.iter().map(|right| format!("{right} has the correct rows")));
     detail.extend((!order.apply).then(|| "dry run".to_owned()));
     detail.extend(order.keys.iter().map(|key| format!("key ({key})")));
     let change =

@@ -90,10 +90,11 @@ impl Served {
     /// It changes the configuration.
     fn applying(self) -> Served {
         self.giving(BodyShape::of::<Applied>()).with_query(&[
-            ("dry_run", "true: only say what would change"),
-            ("accept", "codes of errors of weft check to accept, separated by commas"),
-            ("version", "from a dry run: refuse the change if the configuration has changed since then"),
-            ("create", "true, for a channel: refuse the change if the name is taken"),
+            ("dry_run", "If true, only report what would change."),
+            ("accept", "The error codes of `weft check` to accept, separated by commas."),
+            ("version", "The `version` that a dry run returned. The change is refused if the configuration has changed \
+                         since then."),
+            ("create", "For a channel: if true, the change is refused if the name is taken."),
         ])
     }
 }
@@ -139,8 +140,9 @@ pub fn routes() -> Vec<Served> {
 /// Files that have no data in them.
 fn of_the_console() -> Vec<Served> {
     vec![
-        get("/", None, || web::to(console::index), "The web console").giving(BodyShape::text("text/html")),
-        get("/console/{name}", None, || web::to(console::file), "Its files")
+        get("/", None, || web::to(console::index), "Open the web console")
+            .giving(BodyShape::text("text/html")),
+        get("/console/{name}", None, || web::to(console::file), "Get a file of the web console")
             .giving(BodyShape::text("text/plain")),
     ]
 }
@@ -148,19 +150,28 @@ fn of_the_console() -> Vec<Served> {
 /// What the node says of itself.
 fn of_the_node() -> Vec<Served> {
     vec![
-        get("/healthz", None, || web::to(state::healthz), "Whether the process runs")
+        get("/healthz", None, || web::to(state::healthz), "Check that the node's process is running")
             .giving(BodyShape::of::<Alive>()),
-        get("/readyz", None, || web::to(state::readyz), "Whether the node does its part; status 503 if not")
-            .with_query(&[("exclude", "channels: whatever these say, such as that one is stopped")])
-            .giving(BodyShape::of::<Ready>()),
-        get("/metrics", Viewer, || web::to(state::metrics), "Metrics for Prometheus")
+        get(
+            "/readyz",
+            None,
+            || web::to(state::readyz),
+            "Check that the node is ready; returns status 503 if it is not",
+        )
+        .with_query(&[(
+            "exclude",
+            "Set it to `channels` to ignore problems of channels, such as a stopped direction.",
+        )])
+        .giving(BodyShape::of::<Ready>()),
+        get("/metrics", Viewer, || web::to(state::metrics), "Get the metrics in Prometheus format")
             .giving(BodyShape::text("text/plain")),
-        get("/v1/openapi.json", Viewer, || web::to(openapi::document), "This document")
+        get("/v1/openapi.json", Viewer, || web::to(openapi::document), "Get this OpenAPI document")
             .giving(BodyShape::foreign()),
-        get("/v1/session", Viewer, || web::to(state::session), "Who asks").giving(BodyShape::of::<Caller>()),
-        get("/v1/log", Viewer, || web::to(log::show), "What this node logs")
+        get("/v1/session", Viewer, || web::to(state::session), "Get the caller's name and role")
+            .giving(BodyShape::of::<Caller>()),
+        get("/v1/log", Viewer, || web::to(log::show), "Get this node's log level")
             .giving(BodyShape::of::<LogLevel>()),
-        put("/v1/log", Admin, || web::to(log::change), "Changes what this node logs, until it ends")
+        put("/v1/log", Admin, || web::to(log::change), "Change this node's log level until it restarts")
             .taking([BodyShape::of::<LogLevel>()])
             .giving(BodyShape::of::<LogLevel>()),
     ]
@@ -169,104 +180,116 @@ fn of_the_node() -> Vec<Served> {
 /// All sites, their nodes and instances.
 fn of_the_deployment() -> Vec<Served> {
     vec![
-        get("/v1/status", Viewer, || web::to(state::status), "The deployment as this node knows it")
+        get("/v1/status", Viewer, || web::to(state::status), "Get the status of the whole deployment")
             .giving(BodyShape::of::<StatusReport>()),
-        get("/v1/audit", Viewer, || web::to(audit::list), "Who had what changed, the newest first")
-            .with_query(&[("limit", "so many changes, 100 if left out; 1000 are kept")])
+        get("/v1/audit", Viewer, || web::to(audit::list), "List the audit log, newest first")
+            .with_query(&[(
+                "limit",
+                "How many entries to return. The default is 100, and the newest 1000 are kept.",
+            )])
             .giving(BodyShape::list_of::<AuditEntry>()),
-        get("/v1/config", Admin, || web::to(state::export), "The running configuration, without its secrets")
-            .giving(BodyShape::text("application/toml")),
-        post("/v1/config", Admin, || web::to(state::apply), "Has all sites run this configuration")
+        get(
+            "/v1/config",
+            Admin,
+            || web::to(state::export),
+            "Get the running configuration, without its secrets",
+        )
+        .giving(BodyShape::text("application/toml")),
+        post("/v1/config", Admin, || web::to(state::apply), "Apply a configuration at all sites")
             .applying()
             .taking([BodyShape::text("application/toml")])
             .up_to(CONFIG_BYTES_MAX),
-        get("/v1/instances", Viewer, || web::to(instances::list), "Every instance and its servers")
+        get("/v1/instances", Viewer, || web::to(instances::list), "List the instances and their servers")
             .giving(BodyShape::list_of::<InstancePlace>()),
         get(
             "/v1/instances/{name}",
             Viewer,
             || web::to(instances::show),
-            "Servers and positions of an instance",
+            "Get an instance's servers and positions",
         )
         .giving(BodyShape::of::<InstanceView>()),
         get(
             "/v1/instances/{name}/schema",
             Viewer,
             || web::to(instances::schema),
-            "What the tables of an instance looked like",
+            "Get an instance's current or past table definitions",
         )
         .with_query(&[
-            ("at", "an SCN, or a time in UTC such as 2026-12-17T13:45:07Z; now if left out"),
-            ("table", "only this table"),
+            ("at", "An SCN, or a time in UTC such as 2026-12-17T13:45:07Z. The default is now."),
+            ("table", "Return only this table."),
         ])
         .giving(BodyShape::of::<SchemaView>()),
         post(
             "/v1/instances/{name}/switch",
             Admin,
             || web::to(instances::switch),
-            "Names the server that is the primary of an instance now",
+            "Switch an instance to its new primary server",
         )
         .applying()
         .taking([BodyShape::of::<SwitchBody>()]),
-        delete("/v1/nodes/{name}", Admin, || web::to(nodes::remove), "Removes a node for good").applying(),
+        delete("/v1/nodes/{name}", Admin, || web::to(nodes::remove), "Remove a node permanently").applying(),
         post(
             "/v1/nodes/{name}/{verb}",
             Operator,
             || web::to(nodes::command),
-            "Has a node hand over what it serves, or take part again: drain, undrain",
+            "Move a node's work to other nodes (drain), or let it take work again (undrain)",
         ),
     ]
 }
 
 fn of_copies() -> Vec<Served> {
     vec![
-        get("/v1/copies", Viewer, || web::to(copies::list), "How far the copies of all sites are")
-            .giving(BodyShape::list_of::<DirectionCopy>()),
-        post(
+        get(
             "/v1/copies",
-            Operator,
-            || web::to(copies::start),
-            "Begins to copy tables, or to make them equal",
+            Viewer,
+            || web::to(copies::list),
+            "List the copies of all sites, with their progress",
         )
-        .taking([BodyShape::of::<CopyOrder>()])
-        .giving(BodyShape::list_of::<PlannedTable>()),
+        .giving(BodyShape::list_of::<DirectionCopy>()),
+        post("/v1/copies", Operator, || web::to(copies::start), "Start copying tables, or making them equal")
+            .taking([BodyShape::of::<CopyOrder>()])
+            .giving(BodyShape::list_of::<PlannedTable>()),
         post(
             "/v1/copies/approve",
             Operator,
             || web::to(copies::approve),
-            "Lets copies delete the rows that they have counted",
+            "Approve the deletes for which a copy is waiting",
         )
         .taking([BodyShape::of::<CopyApproval>()]),
-        delete("/v1/copies", Operator, || web::to(copies::stop), "Stops copies; what has arrived stays")
-            .with_query(&[
-                ("channel", "only of this channel"),
-                ("to", "only into this instance"),
-                ("table", "only of this table"),
-            ]),
+        delete(
+            "/v1/copies",
+            Operator,
+            || web::to(copies::stop),
+            "Stop copies, keeping the rows copied so far",
+        )
+        .with_query(&[
+            ("channel", "Stop only the copies of this channel."),
+            ("to", "Stop only the copies into this instance."),
+            ("table", "Stop only the copies of this table."),
+        ]),
     ]
 }
 
 fn of_channels() -> Vec<Served> {
     vec![
-        get("/v1/channels", Viewer, || web::to(channels::list), "Every channel")
+        get("/v1/channels", Viewer, || web::to(channels::list), "List the channels")
             .giving(BodyShape::list_of::<ChannelView>()),
-        get("/v1/channels/{name}", Viewer, || web::to(channels::show), "Settings and state of a channel")
+        get("/v1/channels/{name}", Viewer, || web::to(channels::show), "Get a channel's settings and status")
             .giving(BodyShape::of::<ChannelView>()),
         put(
             "/v1/channels/{name}",
             Admin,
             || web::to(channels::set),
-            "Adds a channel, or gives it these settings",
+            "Add a channel, or replace its settings",
         )
         .applying()
         .taking([BodyShape::text("application/toml"), BodyShape::of::<Settings>()]),
-        delete("/v1/channels/{name}", Admin, || web::to(channels::remove), "Removes a channel").applying(),
+        delete("/v1/channels/{name}", Admin, || web::to(channels::remove), "Remove a channel").applying(),
         post(
             "/v1/channels/{name}/{verb}",
             Operator,
             || web::to(channels::command),
-            "Pauses a direction, resumes it, skips the change that stopped it, or writes again what was changed \
-             since: pause, resume, skip, rewind",
+            "Control one direction of a channel; the verb is pause, resume, skip or rewind",
         )
         .taking([BodyShape::of::<CommandBody>()])
         .giving(BodyShape::of::<Commanded>()),
@@ -274,7 +297,7 @@ fn of_channels() -> Vec<Served> {
             "/v1/compared",
             Operator,
             || web::to(state::compared),
-            "Shows in the metrics what weft verify found",
+            "Publish the result of weft verify in the metrics",
         )
         .taking([BodyShape::list_of::<Compared>()])
         .up_to(COMPARED_BYTES_MAX),
@@ -284,39 +307,41 @@ fn of_channels() -> Vec<Served> {
 /// Rows and tables are only for an admin, and for tokens that name the feed.
 fn of_feeds() -> Vec<Served> {
     vec![
-        get("/v1/feeds", Viewer, || web::to(feeds::list), "Every feed")
+        get("/v1/feeds", Viewer, || web::to(feeds::list), "List the feeds")
             .giving(BodyShape::list_of::<FeedStatus>()),
         get(
             "/v1/feeds/{name}",
             Reader,
             || web::to(feeds::show),
-            "Positions of a feed, who reads it and how far behind",
+            "Get a feed's positions, and its readers with their lag",
         )
         .giving(BodyShape::of::<FeedStatus>()),
         get(
             "/v1/feeds/{name}/changes",
             Reader,
             || web::to(feeds::changes),
-            "Its changes, a line of JSON each",
+            "Read a feed's changes as lines of JSON",
         )
         .with_query(&[
             (
                 "after",
-                "a position, oldest, copy for the existing rows first, or now, which it is if left out",
+                "Where to start: a position, `oldest`, `now` (the default), or `copy` to receive the existing rows \
+                 first.",
             ),
-            ("tables", "only these, as globs with commas between"),
-            ("limit", "end with the transaction that brings so many rows"),
-            ("wait", "end when all is read that is there, or nothing has come for so long, such as 5s"),
+            ("tables", "Return only these tables. Separate the patterns with commas."),
+            ("limit", "End the response after the transaction that reaches this number of rows."),
+            ("wait", "End the response when all available changes have been sent, or when none has arrived within this \
+                      time, such as 5s."),
         ])
         .giving(BodyShape::text("application/x-ndjson")),
-        get("/v1/feeds/{name}/tables", Reader, || web::to(feeds::tables), "Its tables that have had changes")
-            .with_query(&[("at", "as they were at this position or SCN; now if left out")])
+        get("/v1/feeds/{name}/tables", Reader, || web::to(feeds::tables), "List a feed's tables that have had changes")
+            .with_query(&[("at", "Return the definitions at this position or SCN. The default is now.")])
             .giving(BodyShape::list_of::<FeedTable>()),
         post(
             "/v1/feeds/{name}/{verb}",
             Operator,
             || web::to(feeds::command),
-            "Commands a feed that goes into a sink: pause, resume, skip, rewind",
+            "Control a feed that goes to a sink; the verb is pause, resume, skip or rewind",
         )
         .taking([BodyShape::of::<FeedCommandBody>()])
         .giving(BodyShape::of::<FeedCommanded>()),
@@ -330,29 +355,32 @@ fn of_binlogs() -> Vec<Served> {
             "/v1/instances/{name}/replicas",
             Viewer,
             || web::to(binlogs::replicas),
-            "Each node's archive of its binlog, and who is attached",
+            "List each node's binlog archive of an instance, with its clients",
         )
         .giving(BodyShape::list_of::<ArchiveStatus>()),
         get(
             "/v1/instances/{name}/binlogs",
             Viewer,
             || web::to(binlogs::files),
-            "The files of this node's archive",
+            "List the files in this node's binlog archive",
         )
         .giving(BodyShape::list_of::<BinlogFile>()),
         get(
             "/v1/instances/{name}/binlogs/{file}",
             Admin,
             || web::to(binlogs::read),
-            "One of them, as its server wrote it",
+            "Download a binlog file as its server wrote it",
         )
-        .with_query(&[("until", "a time in UTC: with those behind it, as one binlog that ends before then")])
+        .with_query(&[(
+            "until",
+            "A time in UTC. Return this and the following files as one binlog that ends before it.",
+        )])
         .giving(BodyShape::text("application/octet-stream")),
         post(
             "/v1/instances/{name}/skip",
             Operator,
             || web::to(instances::skip),
-            "Has an instance that no channel reads go on behind changes that are lost",
+            "Resume an instance after lost transactions, if no channel reads it",
         ),
     ]
 }
@@ -363,14 +391,15 @@ fn of_held() -> Vec<Served> {
             "/v1/held",
             Viewer,
             || web::to(held::list),
-            "Tables that wait at all sites, why, and the ways out",
+            "List the held tables of all sites, with the reasons and the possible actions",
         )
         .giving(BodyShape::list_of::<HeldTables>()),
         post(
             "/v1/held/{number}/{verb}",
             Operator,
             || web::to(held::command),
-            "Has them go on: pass, skip. Only an admin may pass a statement that takes rows or tables away",
+            "Run a held change (pass) or discard it (skip); passing a change that deletes rows or drops tables \
+             requires the role admin",
         )
         .giving(BodyShape::of::<HeldTables>()),
     ]
@@ -379,60 +408,73 @@ fn of_held() -> Vec<Served> {
 /// What became of rows: conflicts, and whether both sides have the same.
 fn of_data() -> Vec<Served> {
     vec![
-        get("/v1/conflicts", Viewer, || web::to(conflicts::list), "Conflicts on record, the newest first")
-            .with_query(&[
-                ("instance", "full name of the instance that has them on record"),
-                ("channel", "only of this channel"),
-                ("table", "only of this table"),
-                ("key", "only where a row has this value, such as its primary key"),
-                ("before", "only those with a smaller id"),
-                ("limit", "so many, 50 if left out, 200 at most"),
-            ])
-            .giving(BodyShape::of::<ConflictList>()),
+        get(
+            "/v1/conflicts",
+            Viewer,
+            || web::to(conflicts::list),
+            "List an instance's conflict log, newest first",
+        )
+        .with_query(&[
+            ("instance", "The full name of the instance whose conflict log is read."),
+            ("channel", "Return only the conflicts of this channel."),
+            ("table", "Return only the conflicts of this table."),
+            (
+                "key",
+                "Return only conflicts in which a row contains this value, or has a key such as `id = 7`.",
+            ),
+            ("before", "Return only conflicts with a smaller id. Use it to get the next page."),
+            ("limit", "How many conflicts to return. The default is 50, and the maximum is 200."),
+        ])
+        .giving(BodyShape::of::<ConflictList>()),
         post(
             "/v1/conflicts/{instance}/{id}/replay",
             Operator,
             || web::to(conflicts::replay),
-            "Writes the row that lost, as an application would",
+            "Restore the row that lost a conflict, by writing it as an application would",
         ),
         get(
             "/v1/tables",
             Viewer,
             || web::to(instances::watched),
-            "When each table of the continuously compared channels was last found equal",
+            "List when continuous comparison last found each table equal",
         )
         .giving(BodyShape::list_of::<WatchedTable>()),
-        get("/v1/verify", Viewer, || web::to(verify::runs), "The last comparisons of this node")
+        get("/v1/verify", Viewer, || web::to(verify::runs), "List this node's recent comparisons")
             .giving(BodyShape::list_of::<Run>()),
-        post("/v1/verify", Operator, || web::to(verify::start), "Begins to compare both sides of a channel")
+        post("/v1/verify", Operator, || web::to(verify::start), "Start comparing the tables of a channel")
             .taking([BodyShape::of::<StartRun>()])
             .giving(BodyShape::of::<Started>()),
-        get("/v1/verify/{id}", Viewer, || web::to(verify::run), "How far a comparison is, and what it found")
+        get("/v1/verify/{id}", Viewer, || web::to(verify::run), "Get a comparison's progress and result")
             .giving(BodyShape::of::<Run>()),
-        delete("/v1/verify/{id}", Operator, || web::to(verify::stop), "Ends a comparison before its time"),
+        delete("/v1/verify/{id}", Operator, || web::to(verify::stop), "Stop a comparison"),
         post(
             "/v1/differences",
             Operator,
             || web::to(verify::report),
-            "Shows in the status what weft verify found",
+            "Store the result of weft verify in the status",
         )
         .taking([BodyShape::of::<ChannelFindings>()]),
         post(
             "/v1/unverified/dismiss",
             Operator,
             || web::to(verify::dismiss),
-            "Stops showing tables as unverified or different, without comparing them",
+            "Remove unverified or differing tables from the status without comparing them",
         )
         .taking([BodyShape::of::<Dismissal>()])
         .giving(BodyShape::of::<Dismissed>()),
-        get("/v1/repairs", Viewer, || web::to(repairs::runs), "The last repairs of this node")
+        get("/v1/repairs", Viewer, || web::to(repairs::runs), "List this node's recent repairs")
             .giving(BodyShape::list_of::<RepairRun>()),
-        post("/v1/repairs", Operator, || web::to(repairs::start), "Begins to find, or to mend, what differs")
-            .taking([BodyShape::of::<RepairOrder>()])
-            .giving(BodyShape::of::<Started>()),
-        get("/v1/repairs/{id}", Viewer, || web::to(repairs::run), "How far a repair is, and what it did")
+        post(
+            "/v1/repairs",
+            Operator,
+            || web::to(repairs::start),
+            "Start finding, and optionally repairing, rows that differ",
+        )
+        .taking([BodyShape::of::<RepairOrder>()])
+        .giving(BodyShape::of::<Started>()),
+        get("/v1/repairs/{id}", Viewer, || web::to(repairs::run), "Get a repair's progress and result")
             .giving(BodyShape::of::<RepairRun>()),
-        delete("/v1/repairs/{id}", Operator, || web::to(repairs::stop), "Ends a repair before its time"),
+        delete("/v1/repairs/{id}", Operator, || web::to(repairs::stop), "Stop a repair"),
     ]
 }
 
@@ -447,7 +489,6 @@ pub(super) fn configure(config: &mut web::ServiceConfig) {
         let resource = web::resource(path)
             .guard(guard::Method(method))
             .app_data(web::PayloadConfig::new(body_max))
-            .app_data(web::JsonConfig::default().limit(body_max))
             .route(answer())
             .wrap(guarded)
             .wrap(worded);

@@ -80,7 +80,7 @@ impl AdminServer {
         self.upkeep.abort();
         self.handle.stop(true).await;
         if let Ok(Err(error)) = self.serving.await {
-            tracing::warn!(%error, "admin HTTP ended with an error");
+            tracing::warn!(%error, "the admin HTTP server stopped with an error");
         }
     }
 }

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::access::{Caller, of_request};
 use super::audit::{Change, carry_out, checked};
 use super::problem::Refusal;
-use super::{Acceptance, AdminState, ApplyDepth, CommandError, Compared, Edit, fresh};
+use super::{Acceptance, AdminState, ApplyDepth, CommandError, Compared, Edit, fresh, input};
 use crate::config::edit::EditError;
 use crate::config::{Role, secrets};
 
@@ -21,14 +21,14 @@ const METRICS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// The media type of a configuration, or of the settings of a channel.
 pub(super) const TOML: &str = "application/toml";
 
-/// What was asked for is done.
+/// Confirms that the request was carried out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Done {
     /// Always true.
     pub done: bool,
 }
 
-/// The process runs.
+/// Confirms that the node's process is running.
 #[derive(Serialize, utoipa::ToSchema)]
 pub(super) struct Alive {
     /// Always true.
@@ -39,11 +39,11 @@ pub(super) async fn healthz() -> HttpResponse {
     fresh(StatusCode::OK, Alive { alive: true })
 }
 
-/// Whether the node does what it is there for.
+/// Whether the node is part of its site's majority and its assigned work is running.
 #[derive(Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Ready {
     pub ready: bool,
-    /// Why not, a line each.
+    /// The reasons why the node is not ready, one line each.
     pub reasons: Vec<String>,
 }
 
@@ -65,16 +65,14 @@ enum Excluded {
 /// Everybody is told whether, and only who may look is told why not: servers, accounts and values of rows are named.
 pub(super) async fn readyz(
     request: HttpRequest,
-    query: Result<web::Query<ReadyQuery>, actix_web::Error>,
+
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
-    let query = query.map_err(|error| {
-        Refusal::bad(format!("the query is not understood: {error}; use exclude=channels, or nothing"))
-    })?;
+    let query: ReadyQuery = input::query(&request)?;
     let mut reasons = state.ready(query.exclude.is_none()).err().unwrap_or_default();
     let ready = reasons.is_empty();
     if let (false, Err(denied)) = (ready, of_request(&request, Role::Viewer)) {
-        reasons = vec![format!("why is only told to who may look: {denied}")];
+        reasons = vec![format!("the reasons are shown only to the role viewer or higher: {denied}")];
     }
     let code = if ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
     Ok(fresh(code, Ready { ready, reasons }))
@@ -114,23 +112,17 @@ pub(super) struct ApplyQuery {
     pub channel: Option<String>,
 }
 
-pub(super) type ApplyParameters = Result<web::Query<ApplyQuery>, actix_web::Error>;
-
-pub(super) fn read_query(query: ApplyParameters) -> Result<ApplyQuery, Refusal> {
-    query.map(web::Query::into_inner).map_err(|error| {
-        Refusal::bad(format!("the query is not understood: {error}; use dry_run=true, accept or version"))
-    })
-}
-
 pub(super) async fn apply(
     caller: Caller,
-    query: ApplyParameters,
+    request: HttpRequest,
     text: String,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
     let of_all = ("apply", "configuration".to_owned());
-    reconfigure(&state, &caller, of_all, read_query(query)?, move |running| secrets::restore(&text, running))
-        .await
+    reconfigure(&state, &caller, of_all, input::query(&request)?, move |running| {
+        secrets::restore(&text, running)
+    })
+    .await
 }
 
 /// The running configuration, without its secrets.
@@ -167,10 +159,13 @@ pub(super) async fn reconfigure(
 
 pub(super) async fn compared(
     caller: Caller,
-    body: Result<web::Json<Vec<Compared>>, actix_web::Error>,
+    request: HttpRequest,
+    body: web::Bytes,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
-    let found = body.map_err(|error| Refusal::of_body(&error, "use weft verify --admin"))?;
+    input::require_json(&request)?;
+    let example = r#"[{"channel": "orders", "left": "sh.main", "right": "bj.main", "different": 0}]"#;
+    let found: Vec<Compared> = input::json(&body, example)?;
     let line = |one: &Compared| {
         format!("{} between {} and {}: {} differ", one.channel, one.left, one.right, one.different)
     };

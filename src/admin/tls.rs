@@ -70,7 +70,7 @@ impl AdminTls {
             .get()
             .verifier
             .clone()
-            .ok_or_else(|| Error::General("no certificate is taken".to_owned()))
+            .ok_or_else(|| Error::General("this node does not accept client certificates".to_owned()))
     }
 }
 
@@ -84,9 +84,10 @@ fn read(files: &AdminTlsFiles) -> Result<TlsMaterial, ConfigProblem> {
     let provider: Arc<CryptoProvider> = Arc::new(ring::default_provider());
     let (chain, key) = (pem::certificates(&files.cert)?, pem::private_key(&files.key)?);
     let key = CertifiedKey::from_der(chain, key, &provider).map_err(|error| match error {
-        Error::InconsistentKeys(_) => {
-            pem::unfit(&files.key, &format!("it is not the key of the certificate in {}", files.cert.key))
-        }
+        Error::InconsistentKeys(_) => pem::unfit(
+            &files.key,
+            &format!("the private key does not match the certificate in {}", files.cert.key),
+        ),
         other => pem::unfit(&files.cert, &other),
     })?;
     let verifier = files.ca.as_ref().map(|ca| {

@@ -12,7 +12,7 @@ use super::access::Caller;
 use super::audit::{Change, carry_out};
 use super::problem::Refusal;
 use super::state::Done;
-use super::{AdminState, CommandError, fresh};
+use super::{AdminState, CommandError, fresh, input};
 
 /// What the routes need of the node. No call waits for a comparison.
 pub trait Verifications: Send + Sync {
@@ -45,57 +45,60 @@ pub trait Verifications: Send + Sync {
 #[serde(deny_unknown_fields)]
 pub struct ChannelFindings {
     pub channel: String,
-    /// How long ago the comparison began. A difference that was found since then stays.
+    /// How long ago the comparison started. Differences that the nodes have found since then are kept.
     pub took_ms: u64,
     pub tables: Vec<TableFinding>,
 }
 
-/// The table is equal if no key differs and there is no problem.
+/// The result for one table. The table is equal if no key differs and `problem` is null.
 #[derive(Debug, Clone, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TableFinding {
-    /// Its name at the channel's first instance.
+    /// The table's schema at the channel's first instance.
     pub schema: String,
+    /// The table's name at the channel's first instance.
     pub table: String,
-    /// Keys that differ.
+    /// The number of keys that differ.
     pub different: u64,
     /// The table or column that only some instances have.
     pub problem: Option<String>,
 }
 
-/// Which marks to clear without a comparison.
+/// The unverified or differing tables to remove from the status without comparing them.
 #[derive(Debug, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Dismissal {
     pub channel: String,
-    /// As the status shows it; null means all tables of the channel.
+    /// The table as the status shows it. Null means all tables of the channel.
     pub table: Option<String>,
 }
 
 #[derive(Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Dismissed {
-    /// How many marks were cleared.
+    /// How many entries were removed from the status.
     pub marks: u64,
 }
 
-/// One comparison.
+/// One comparison of a channel's tables.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Run {
-    /// Rises from 1; of this node since it was started.
+    /// The comparison's number on this node. Numbers restart at 1 when the node restarts.
     pub id: u64,
     pub channel: String,
     pub state: RunState,
-    /// Milliseconds since 1970.
+    /// When the comparison started, in milliseconds since 1970.
     pub started_ms: u64,
     pub ended_ms: Option<u64>,
     pub pairs: Vec<RunPair>,
-    /// Why not all could be compared, beside what the tables say.
+    /// Why the comparison is incomplete. Problems with a single table are listed with that table.
     pub problem: Option<String>,
     /// Directions that did not apply changes during the comparison. Their waiting changes look like differences.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_applying: Vec<String>,
 }
 
+/// The state of a comparison. `incomplete` means that no difference was found but not everything could be compared.
+/// `stopped` means that an operator stopped it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum RunState {
@@ -108,13 +111,14 @@ pub enum RunState {
     Stopped,
 }
 
-/// Two instances of the channel.
+/// The results for two instances of the channel.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct RunPair {
-    /// Full names.
+    /// The full name of the first instance.
     pub left: String,
+    /// The full name of the second instance.
     pub right: String,
-    /// In the order in which they are compared.
+    /// The tables, in the order in which they are compared.
     pub tables: Vec<RunTable>,
 }
 
@@ -122,21 +126,21 @@ pub struct RunPair {
 pub struct RunTable {
     pub table: String,
     pub state: TableState,
-    /// Rows compared so far.
+    /// The number of rows compared so far.
     pub rows: u64,
-    /// Tables and columns that one side alone has.
+    /// The tables and columns that only one of the two instances has.
     pub shape: Vec<String>,
-    /// Keys that differ; a table is left at 1,000.
+    /// The number of keys that differ. The comparison of a table ends when it has found 1,000.
     pub different: u64,
-    /// The first 100 of them.
+    /// The first 100 keys that differ.
     pub keys: Vec<DifferentKey>,
     pub problems: Vec<String>,
-    /// A later repair on this node left the whole table equal.
+    /// Present if a later repair on this node left the whole table equal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resolved: Option<Resolution>,
 }
 
-/// How a difference ended.
+/// How a difference was resolved.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct Resolution {
     /// The instance whose rows were kept; null if the repair found the rows equal or used several instances.
@@ -152,30 +156,31 @@ pub enum TableState {
     Done,
 }
 
+/// A row that differs between two instances.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct DifferentKey {
-    /// Values of the primary key by column.
+    /// The primary key's values by column.
     pub key: BTreeMap<String, String>,
-    /// Full name of the instance that lacks the row; null: both have it.
+    /// The full name of the instance that lacks the row. It is null if both instances have the row.
     pub missing_at: Option<String>,
-    /// The columns that differ, where both have the row.
+    /// The columns that differ, if both instances have the row.
     pub columns: Vec<String>,
-    /// By instance and column, the beginning of each differing value. Empty if the channel masks any column.
+    /// The beginning of each differing value, by instance and column. It is empty if the channel masks any column.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub values: BTreeMap<String, BTreeMap<String, Option<String>>>,
-    /// A later repair on this node left the row equal.
+    /// Present if a later repair on this node left the row equal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resolved: Option<Resolution>,
 }
 
-/// What is to be compared.
+/// The channel to compare.
 #[derive(Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct StartRun {
     channel: String,
 }
 
-/// The run that was begun.
+/// The id of the comparison or repair that was started.
 #[derive(Serialize, utoipa::ToSchema)]
 pub(super) struct Started {
     pub id: u64,
@@ -186,9 +191,7 @@ pub(super) async fn start(
     body: web::Bytes,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
-    let StartRun { channel } = serde_json::from_slice(&body).map_err(|error| {
-        Refusal::bad(format!("the body is not understood: {error}; send {{\"channel\": \"orders\"}}"))
-    })?;
+    let StartRun { channel } = input::json(&body, r#"{"channel": "orders"}"#)?;
     let change = Change { action: "verify", subject: format!("channel {channel}"), detail: String::new() };
     let work = |state: Arc<dyn AdminState>| async move { state.verifications().start(&channel) };
     let id = carry_out(&state, &caller, change, work).await?;
@@ -200,9 +203,7 @@ pub(super) async fn dismiss(
     body: web::Bytes,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
-    let marks: Dismissal = serde_json::from_slice(&body).map_err(|error| {
-        Refusal::bad(format!("the body is not understood: {error}; send {{\"channel\": \"orders\"}}"))
-    })?;
+    let marks: Dismissal = input::json(&body, r#"{"channel": "orders"}"#)?;
     let detail = marks.table.clone().unwrap_or_else(|| "all tables".to_owned());
     let change = Change {
         action: "dismiss",
@@ -218,9 +219,8 @@ pub(super) async fn report(
     body: web::Bytes,
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
-    let findings: ChannelFindings = serde_json::from_slice(&body).map_err(|error| {
-        Refusal::bad(format!("the body is not understood: {error}; use weft verify --admin"))
-    })?;
+    let findings: ChannelFindings =
+        input::json(&body, r#"{"channel": "orders", "took_ms": 500, "tables": []}"#)?;
     let subject = format!("differences of channel {}", findings.channel);
     let change = Change { action: "report", subject, detail: String::new() };
     let work = |state: Arc<dyn AdminState>| async move { state.verifications().report(findings).await };
@@ -254,5 +254,7 @@ pub(super) async fn stop(
 
 /// The node was started anew, or many runs came after it.
 pub fn no_such_run(id: u64) -> CommandError {
-    CommandError::NotFound(format!("this node has no verify run {id}; GET /v1/verify lists its last ones"))
+    CommandError::NotFound(format!(
+        "this node has no verify run {id}; GET /v1/verify lists its recent comparisons"
+    ))
 }

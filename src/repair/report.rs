@@ -30,7 +30,7 @@ pub struct RepairOrder {
 
 /// The primary key of a row to repair.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
-#[serde(untagged)]
+#[serde(untagged, expecting = "expected a string such as \"id = 7\", or an object whose values are strings")]
 pub enum OrderedKey {
     /// As a person types it. This is ambiguous if a value contains the name of another key column.
     Text(String),

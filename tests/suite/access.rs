@@ -82,6 +82,9 @@ async fn every_route_asks_for_its_role() {
             assert_ne!(code, 401, "{at} as {}", account.role);
         }
     }
+    let denied = client.get(format!("http://{address}/v1/config")).bearer_auth("grafana").send().await;
+    let denied: serde_json::Value = denied.expect("answered").json().await.expect("a problem");
+    assert_eq!(denied["role"], "viewer", "the console reads the caller's role from the error");
     let open: Vec<&str> =
         routes().iter().filter(|route| route.needs.is_none()).map(|route| route.path).collect();
     assert_eq!(open, ["/", "/console/{name}", "/healthz", "/readyz"]);
@@ -104,7 +107,7 @@ async fn only_an_admin_passes_what_takes_rows_away_and_who_else_tried_is_on_reco
          at bj.main\n  why: it takes rows\n  weft held pass 123456: runs it\n  weft held skip 123456: goes on without it\n"
     );
     let denied = held("pass 123456", "oncall").await;
-    assert!(denied.status != 0 && denied.one_line().contains("this takes admin"), "{denied:?}");
+    assert!(denied.status != 0 && denied.one_line().contains("requires the role admin"), "{denied:?}");
     let records = std::mem::take(&mut *node.records.lock().expect("nobody panicked"));
     let [Record { who, action, outcome: Some(_), .. }] = records.as_slice() else { panic!("{records:?}") };
     assert_eq!((who.as_str(), action.as_str()), ("oncall", "pass"));
@@ -112,9 +115,9 @@ async fn only_an_admin_passes_what_takes_rows_away_and_who_else_tried_is_on_reco
     // This node's status never shows that the statement has run.
     assert_eq!(
         held("pass 123456", "deploy").await.stdout,
-        "pass 123456: runs it; it has not finished yet, see weft held list\n"
+        "pass 123456: runs it; the statement has not finished yet, so check it with weft held list\n"
     );
-    assert!(held("pass 654321", "deploy").await.one_line().contains("nothing is held as 654321"));
+    assert!(held("pass 654321", "deploy").await.one_line().contains("no held change 654321"));
     server.stop().await;
 }
 
@@ -145,11 +148,8 @@ async fn why_a_node_is_not_ready_is_told_only_to_who_may_look() {
     node.reasons.lock().expect("nobody panicked").push("weft@db1 cannot log in".to_owned());
     let ask = || Client::new().get(format!("http://{address}/readyz"));
     for (request, said) in [
-        (ask(), "why is only told to who may look: this node asks for a token"),
-        (
-            ask().bearer_auth("guess"),
-            "why is only told to who may look: the token is not one of admin.tokens",
-        ),
+        (ask(), "requires a token"),
+        (ask().bearer_auth("guess"), "not listed in admin.tokens"),
         (ask().bearer_auth("grafana"), "weft@db1 cannot log in"),
     ] {
         let answer = request.send().await.expect("answered");
@@ -157,7 +157,8 @@ async fn why_a_node_is_not_ready_is_told_only_to_who_may_look() {
         let answer: serde_json::Value = answer.json().await.expect("JSON");
         let reasons = answer["reasons"].as_array().expect("a list");
         assert!(answer["ready"] == false && reasons.len() == 1, "{answer}");
-        assert!(reasons[0].as_str().expect("a line").starts_with(said), "{answer}");
+        let reason = reasons[0].as_str().expect("a line");
+        assert!(reason.contains(said) && reason.contains("db1") == said.contains("db1"), "{answer}");
     }
     let token = tempfile::NamedTempFile::new().expect("a file");
     fs::write(token.path(), "grafana").expect("writable");
@@ -245,7 +246,7 @@ async fn refused_changes_are_in_the_audit_log_and_neither_questions_nor_stranger
         (who.as_str(), action.as_str(), subject.as_str()),
         ("grafana", "ask", "POST /v1/channels/orders/pause")
     );
-    let why = "refused: grafana has the role viewer, and this takes operator";
+    let why = "refused: this action requires the role operator, but grafana has the role viewer";
     assert!(outcome.as_ref().is_some_and(|outcome| outcome.starts_with(why)), "{outcome:?}");
     server.stop().await;
 }
@@ -340,13 +341,13 @@ async fn commands_show_the_token_that_weft_token_made() {
     let done = command(words(&format!("channel pause orders {known}"))).await;
     assert_eq!(done.status, 0, "{done:?}");
     for (arguments, said) in [
-        (format!("status --admin {address}"), "this node asks for a token: name its file with --token-file"),
+        (format!("status --admin {address}"), "requires a token; use --token-file"),
         (
             format!(
                 "apply --config {} {known}",
                 concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/two-sites.toml")
             ),
-            "night \"shift\" has the role operator, and this takes admin",
+            "requires the role admin, but night \"shift\" has the role operator",
         ),
     ] {
         let refused = command(words(&arguments)).await;
@@ -418,7 +419,7 @@ async fn tls_takes_certificates_for_tokens_and_renewed_files_without_a_restart()
     let ca_file = folder.path().join("ca.pem");
     let shown =
         command(words(&format!("status --admin https://{address} --ca-file {}", ca_file.display()))).await;
-    assert!(shown.status == 1 && shown.one_line().contains("asks for a token"), "{shown:?}");
+    assert!(shown.status == 1 && shown.one_line().contains("requires a token"), "{shown:?}");
     show_certificates(&folder, &address, &old, &new).await;
 
     install(&new);

@@ -278,7 +278,7 @@ async fn health_readiness_status_and_metrics_are_served() {
     assert!(text.contains("weft_admin_test_seconds_bucket{le=\"0.25\"} 1"), "{text}");
     let (code, problem) = get(&address, "/v1/nothing").await;
     assert_eq!(code, 404);
-    assert!(problem.contains("GET /v1/nothing is not served here"), "{problem}");
+    assert!(problem.contains("GET /v1/nothing"), "{problem}");
     server.stop().await;
 }
 
@@ -373,11 +373,11 @@ async fn what_the_framework_refuses_is_told_as_all_refusals_are() {
     let client = reqwest::Client::new();
     let url = |path: &str| format!("http://{address}/v1/{path}");
     let large = || "x".repeat(20_000);
-    let too_large = "the request's body is too large: it has 20000 bytes, and this takes 16384 bytes at most";
+    let too_large = "(20000 bytes); the limit is 16384 bytes";
     for (request, code, said) in [
         (client.put(url("channels/orders")).body(large()), 413, too_large),
-        (client.put(url("log")).json(&large()), 413, "and this takes 16384 bytes at most"),
-        (client.post(url("config")).body(vec![0xff, 0xfe]), 400, ""),
+        (client.put(url("log")).json(&large()), 413, "16384 bytes"),
+        (client.post(url("config")).body(vec![0xff, 0xfe]), 400, "UTF-8"),
         (client.get(url("verify/first")), 404, "first"),
         (client.post(url("conflicts/bj.main/first/replay")), 404, "first"),
     ] {
@@ -399,10 +399,8 @@ async fn a_configuration_that_is_too_large_is_refused_with_the_limit() {
     std::fs::write(file.path(), &text).expect("writable");
     let apply = format!("apply --config {} --admin http://{address}", file.path().display());
     let refused = command(words(&apply)).await;
-    let said = format!(
-        "weft: the request's body is too large: it has {} bytes, and this takes 4194304 bytes at most",
-        text.len()
-    );
+    let said =
+        format!("weft: the request body is too large ({} bytes); the limit is 4194304 bytes", text.len());
     assert_eq!((refused.status, refused.one_line()), (1, said.as_str()));
     server.stop().await;
 }

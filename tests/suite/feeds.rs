@@ -110,10 +110,10 @@ async fn a_query_is_taken_as_people_write_it_or_refused_with_what_to_write() {
     for (query, advice) in [
         ("after=yesterday", "write now, oldest, copy"),
         ("after=", "write now, oldest, copy"),
-        ("since=now", "use after, tables, limit and wait"),
-        ("limit=0", "use after, tables, limit and wait"),
-        ("tables=orders", "write shop.orders"),
-        ("wait=2d", "write 5s"),
+        ("since=now", "after, tables, limit, wait"),
+        ("limit=0", "1 or more"),
+        ("tables=orders", "as in shop.orders"),
+        ("wait=2d", "such as 5s"),
     ] {
         let (code, text) = ask(query).await;
         assert!(code == 400 && text.contains(advice), "{query}: {code} {text}");

@@ -11,6 +11,7 @@ mod demo;
 mod deploy;
 mod feeds;
 mod guide;
+mod input;
 mod insights;
 mod operations;
 mod program;

@@ -161,7 +161,8 @@ async fn conflicts_are_listed_as_asked_and_the_other_row_is_written_or_refused_w
     assert!(code == 200 && text.contains(r#"\"key\":\"4 2\",\"before\":9,\"limit\":50"#), "{text}");
     for query in ["limit=0", "limit=201", "before=x", "what=1"] {
         let (code, text) = get(&address, &format!("/v1/conflicts?instance=bj.main&{query}")).await;
-        assert!(code == 400 && text.contains("; use "), "{query}: {text}");
+        let (parameter, _) = query.split_once('=').expect("a parameter");
+        assert!(code == 400 && text.contains(parameter), "{query}: {text}");
     }
     for (path, code) in [("bj.main/7", 200), ("bj.main/8", 409), ("x.main/7", 404), ("bj.main/x", 404)] {
         let url = format!("http://{address}/v1/conflicts/{path}/replay");

@@ -93,16 +93,13 @@ async fn channels_and_tokens_change_while_all_run() {
     assert!(out.contains("grafana/prometheus.yml"), "{out}");
     for admin in &admin {
         let (status, _, err) = run_program(&["status", "--admin", admin]);
-        assert!(status == Some(1) && err.contains("this node asks for a token"), "{err}");
+        assert!(status == Some(1) && err.contains("requires a token"), "{err}");
         let known = ["--admin", admin, "--token-file", &file.display().to_string()];
         let (status, out, err) = run_program(&[&["audit"], &known[..]].concat());
         assert_eq!((status, err.as_str()), (Some(0), ""), "{out}");
         assert!(out.contains("set channel orders") && out.contains("apply configuration"), "{out}");
         let (status, _, err) = run_program(&[&["log", "debug"], &known[..]].concat());
-        assert!(
-            status == Some(1) && err.contains("oncall has the role viewer, and this takes admin"),
-            "{err}"
-        );
+        assert!(status == Some(1) && err.contains("role admin, but oncall has the role viewer"), "{err}");
     }
 }
 

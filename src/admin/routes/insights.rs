@@ -11,26 +11,34 @@ use crate::history::report::HistoryReport;
 /// Only an admin sees what reaches beyond the channels: other tables, and a log, which may have rows of any.
 pub(super) fn routes() -> Vec<Served> {
     vec![
-        get("/v1/history", Viewer, || web::to(insights::history), "The last day as this node saw it")
-            .with_query(&[("channel", "with lag, rows and conflicts of this channel, and only its events")])
+        get("/v1/history", Viewer, || web::to(insights::history), "Get this node's history of the last day")
+            .with_query(&[(
+                "channel",
+                "Return this channel's lag, rows and conflicts, and only the events that concern it.",
+            )])
             .giving(BodyShape::of::<HistoryReport>()),
         get(
             "/v1/channels/{name}/tables",
             Viewer,
             || web::to(insights::of_channel),
-            "The tables of a channel",
+            "List the tables of a channel",
         )
         .giving(BodyShape::of::<ChannelTables>()),
         get(
             "/v1/instances/{name}/tables",
             Admin,
             || web::to(insights::of_instance),
-            "All tables of an instance",
+            "List all tables of an instance",
         )
         .giving(BodyShape::of::<InstanceTables>()),
-        get("/v1/nodes/{name}", Viewer, || web::to(insights::machine), "Version, memory and disk of a node")
-            .giving(BodyShape::of::<NodeMachine>()),
-        get("/v1/nodes/{name}/log", Admin, || web::to(insights::log), "The last lines of a node's log")
+        get(
+            "/v1/nodes/{name}",
+            Viewer,
+            || web::to(insights::machine),
+            "Get a node's version, memory and disk",
+        )
+        .giving(BodyShape::of::<NodeMachine>()),
+        get("/v1/nodes/{name}/log", Admin, || web::to(insights::log), "Get a node's recent log lines")
             .giving(BodyShape::of::<LogLines>()),
     ]
 }

@@ -66,10 +66,10 @@ fn describe(routes: Vec<Served>) -> OpenApi {
     let mut paths: BTreeMap<&'static str, PathItemBuilder> = BTreeMap::new();
     for route in routes {
         let refused = ResponseBuilder::new()
-            .description("Refused, and why")
+            .description("The request failed. The field `detail` says why.")
             .content(PROBLEM_JSON, ContentBuilder::new().schema(Some(problem.schema.clone())).build());
         let done = ResponseBuilder::new()
-            .description("Done")
+            .description("The request succeeded.")
             .content(route.answers.media, ContentBuilder::new().schema(Some(route.answers.schema)).build());
         let mut operation = OperationBuilder::new()
             .summary(Some(route.about))
@@ -78,7 +78,7 @@ fn describe(routes: Vec<Served>) -> OpenApi {
             .response("default", refused.build());
         if let Some(role) = route.needs {
             operation = operation
-                .description(Some(format!("Takes the role {role}.")))
+                .description(Some(format!("Requires the role `{role}`.")))
                 .security(SecurityRequirement::new(TOKEN, [""; 0]));
         }
         let parameter = |name: &str| ParameterBuilder::new().name(name).schema(Some(text()));
@@ -104,9 +104,9 @@ fn describe(routes: Vec<Served>) -> OpenApi {
         paths.insert(route.path, item.operation(method(route.method.as_str()), operation));
     }
     let paths = paths.into_iter().fold(PathsBuilder::new(), |all, (path, item)| all.path(path, item.build()));
-    let token = HttpBuilder::new()
-        .scheme(HttpAuthScheme::Bearer)
-        .description(Some("What weft token prints. Needed where the configuration has admin.tokens."));
+    let token = HttpBuilder::new().scheme(HttpAuthScheme::Bearer).description(Some(
+        "A token created with `weft token`. It is required if the configuration sets `admin.tokens`.",
+    ));
     let components = ComponentsBuilder::new()
         .schemas_from_iter(parts)
         .security_scheme(TOKEN, SecurityScheme::Http(token.build()));

@@ -78,7 +78,10 @@ async fn rows_go_one_way_through_transforms_and_again_on_command(flavour: Flavou
     wait_rows(bj, "SELECT id, v, code FROM crm.people ORDER BY id", &wanted).await;
     let aside = bj.text("SHOW TABLES FROM weft LIKE 'old%'").await.join(" and ");
     assert_eq!(bj.text(&format!("SELECT v FROM weft.{aside} WHERE id = 9999")).await, ["own"]);
-    assert_says(&weft(deployment, "audit", 0).await, &["copy channel orders", "to bj.main; anew; people"]);
+    assert_says(
+        &weft(deployment, "audit", 0).await,
+        &["copy channel orders", "to bj.main; recreate the target's tables; people"],
+    );
     for (words, why) in [
         ("start orders --to sh.main", "orders --to bj.main"),
         ("start orders --to bj.main --table user", "user is not one table of orders"),

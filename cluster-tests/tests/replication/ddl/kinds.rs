@@ -110,7 +110,7 @@ async fn the_rest_is_held_two_ways_while_other_tables_go_on(flavour: Flavour) {
         application.finish(&[sh, bj]).await;
     }
     wait_alike(deployment, &[sh, bj]).await;
-    assert_says(&weft(deployment, &format!("held pass {number}"), 1).await, &["nothing is held as"]);
+    assert_says(&weft(deployment, &format!("held pass {number}"), 1).await, &["no held change"]);
     assert_says(&weft(deployment, "audit", 0).await, &[&format!("pass held {number}"), "TRUNCATE emptied"]);
     for words in ["MODIFY v", "TRUNCATE", "RENAME", "DROP PARTITION"] {
         assert_eq!([logged(sh, words).await, logged(bj, words).await], [1, 1], "{words}");

@@ -17,6 +17,7 @@ export class Refused extends Objection {
   constructor(status, problem) {
     super("Refused.", problem?.detail ?? `The node returned HTTP status ${status}.`);
     this.status = status;
+    this.role = problem?.role;
   }
 }
 
@@ -53,7 +54,7 @@ export async function ask(path, { method = "GET", body, accept, within = method 
     if (answer.ok) return accept ? answer.text() : answer.json();
     const refused = new Refused(answer.status, await answer.json().catch(() => null));
     // A reader may not request its session, so only the error reveals the role.
-    const isReader = answer.status === 403 && /has the role `?reader\b/.test(refused.message);
+    const isReader = refused.role === "reader";
     // The role of the token may have changed, and with it the buttons to offer.
     if (answer.status === 403 && !isReader && path !== SESSION) greet().catch(() => {});
     if (answer.status !== 401 && !isReader) throw refused;
