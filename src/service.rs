@@ -13,7 +13,7 @@ const SOCKET: &str = "NOTIFY_SOCKET";
 pub fn tell(message: &str) {
     let Some(socket) = std::env::var_os(SOCKET).filter(|socket| !socket.is_empty()) else { return };
     if let Err(error) = send(&socket, message) {
-        tracing::warn!(socket = %socket.display(), %error, "the service manager cannot be told {message}");
+        tracing::warn!(socket = %socket.display(), %error, "cannot send {message} to the service manager");
     }
 }
 

@@ -34,23 +34,24 @@ pub enum UninstallError {
     #[error(transparent)]
     Connect(#[from] ConnectError),
     #[error(
-        "Weft is still at work at {address}: {what}; take the instance out of the configuration or stop its \
-         nodes first"
+        "Weft is still using {address}: {what}; first remove the instance from the configuration, or stop \
+         its nodes"
     )]
     Alive { address: String, what: String },
     #[error(
-        "mark of channel {channel} from {source_instance}, shard {shard}, at {address}: {cause}; use the weft \
-         that wrote it, or drop the schema weft by hand"
+        "cannot read the position of channel {channel} from {source_instance} (shard {shard}) in weft.mark \
+         at {address}: {cause}; use the release of Weft that wrote it, or drop the schema weft yourself"
     )]
     Mark { address: String, channel: String, source_instance: String, shard: u16, cause: String },
     #[error(
-        "channel {channel} holds tables at {address}, so that no one position says what they have; start its nodes and \
-         see to weft held list first, or drop the schema weft by hand"
+        "channel {channel} has held tables at {address}, so no single binlog position is valid for all \
+         tables; start the nodes and resolve the tables in weft held list first, or drop the schema weft \
+         yourself"
     )]
     Held { address: String, channel: String },
-    #[error("{what} at {address}: {cause}{fix}")]
+    #[error("{what} failed at {address}: {cause}{fix}")]
     Statement { address: String, what: &'static str, cause: String, fix: String },
-    #[error("{what} at {address}: no answer within {} s; try again", STATEMENT_TIMEOUT.as_secs())]
+    #[error("{address} did not respond within {} s while Weft was {what}; try again", STATEMENT_TIMEOUT.as_secs())]
     Silent { address: String, what: &'static str },
 }
 
@@ -119,7 +120,7 @@ impl UninstallSession {
     async fn marks(&mut self) -> Result<Vec<MarkRow>, UninstallError> {
         let select = "SELECT `channel`, `source`, `shard`, `body` FROM `weft`.`mark` ORDER BY `channel`, `source`, `shard`";
         let rows: Vec<(String, String, u16, Vec<u8>)> =
-            self.run("reading the marks", async |conn| if_there(conn.query(select).await)).await?;
+            self.run("reading weft.mark", async |conn| if_there(conn.query(select).await)).await?;
         let mark = |(channel, source, shard, body)| MarkRow { channel, source, shard, body };
         Ok(rows.into_iter().map(mark).collect())
     }
@@ -129,13 +130,13 @@ impl UninstallSession {
         for mark in marks {
             let name = owner_lock(&mark.channel, &mark.source, mark.shard);
             let taken: Option<Option<u8>> = self
-                .run("taking the shards' locks", async |conn| {
+                .run("acquiring the locks of the applier connections", async |conn| {
                     conn.exec_first("SELECT GET_LOCK(?, 0)", (&name,)).await
                 })
                 .await?;
             if taken.flatten() != Some(1) {
                 let what = format!(
-                    "channel {} from {} applies there (shard {})",
+                    "channel {} is applying changes from {} (shard {})",
                     mark.channel, mark.source, mark.shard
                 );
                 return Err(UninstallError::Alive { address: self.address.clone(), what });
@@ -152,7 +153,7 @@ impl UninstallSession {
         match after.iter().find(|beat| !before.contains(beat)) {
             None => Ok(()),
             Some((instance, _, node)) => {
-                let what = format!("node {node} writes the heartbeat of {instance}");
+                let what = format!("node {node} is writing the heartbeat of {instance}");
                 Err(UninstallError::Alive { address: self.address.clone(), what })
             }
         }
@@ -160,7 +161,7 @@ impl UninstallSession {
 
     async fn heartbeats(&mut self) -> Result<Vec<(String, u64, String)>, UninstallError> {
         let select = "SELECT `instance`, `written`, `node` FROM `weft`.`heartbeat`";
-        self.run("reading the heartbeat", async |conn| if_there(conn.query(select).await)).await
+        self.run("reading weft.heartbeat", async |conn| if_there(conn.query(select).await)).await
     }
 
     /// What each channel has applied, over all its shards.

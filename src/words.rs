@@ -1,4 +1,4 @@
-//! How lines for people say things.
+//! Phrases that several messages share.
 
 use std::fmt::Display;
 
@@ -15,6 +15,14 @@ pub fn time(seconds: u64) -> String {
         120..10_800 => format!("{} min", (seconds + 30) / 60),
         _ => format!("{} h", (seconds + 1_800) / 3_600),
     }
+}
+
+/// The message for an id that is not in an instance's conflict log.
+pub fn no_such_conflict(instance: &str, id: u64) -> String {
+    format!(
+        "the conflict log of {instance} has no conflict {id}; each instance has its own ids, and old \
+         conflicts are purged, so look the id up with weft conflicts list {instance}"
+    )
 }
 
 /// `40 s left`.

@@ -17,7 +17,8 @@ pub async fn run(AlertsArgs { verb: AlertsVerbArgs::Test(args) }: &AlertsArgs) -
         .map_err(|problem| ConfigError { file: deployment.file.clone(), problem })?;
     let Some(courier) = courier.filter(|courier| !courier.receivers().is_empty()) else {
         return Err(Failure::Usage(format!(
-            "{} names no receiver of alerts. Set alerts.webhook, or add an [alerts.email] section",
+            "{} does not configure any receiver for alerts. Set alerts.webhook, or add an [alerts.email] \
+             section",
             deployment.file.display()
         )));
     };

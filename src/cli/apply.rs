@@ -44,7 +44,7 @@ pub async fn change(client: &AdminClient, request: RequestBuilder, dry_run: bool
     }
     let missed = applied.missed.join("; ");
     Err(Failure::Failed(format!(
-        "it is not done everywhere: {missed}; repeat the command once that is fixed"
+        "the change did not reach every site: {missed}; fix the cause, and then repeat the command"
     )))
 }
 

@@ -32,11 +32,11 @@ pub use instance::{BinlogArgs, InstanceArgs, InstanceVerbArgs, SchemaArgs, ShowI
 pub use node::{NodeArgs, NodeVerbArgs, RunNodeArgs};
 pub use verify::{RepairArgs, StartVerifyArgs, VerifyArgs, VerifyHereArgs, VerifyVerbArgs};
 
-/// Headings of what many commands take alike; help has them behind a command's own flags.
-const OF_NODE: &str = "The node to ask";
-const OF_LOG: &str = "Log";
+/// Headings for the options that many commands share. Help lists them after a command's own options.
+const OF_NODE: &str = "Connection options";
+const OF_LOG: &str = "Logging options";
 
-/// Keeps MySQL and MariaDB databases in several data centres identical while every one of them takes writes.
+/// Keeps MySQL and MariaDB databases in several data centres identical while all of them accept writes.
 #[derive(Debug, Parser)]
 #[command(
     name = "weft",
@@ -48,7 +48,7 @@ pub struct Args {
     /// Log level (error, warn, info, debug, trace) or filter (info,weft::peer=debug)
     #[arg(long, global = true, env = "WEFT_LOG", value_name = "LEVEL", help_heading = OF_LOG)]
     pub log: Option<String>,
-    /// How log lines look
+    /// Format of the log lines
     #[arg(long, global = true, value_enum, default_value_t = LogFormat::Human, value_name = "FORMAT", help_heading = OF_LOG)]
     pub log_format: LogFormat,
     #[command(subcommand)]
@@ -57,52 +57,52 @@ pub struct Args {
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run one node until SIGTERM or SIGINT; list or remove nodes
+    /// Run a node until it receives SIGTERM or SIGINT, or list or remove nodes
     Node(NodeArgs),
-    /// Look at every instance and channel before (or while) Weft runs, and say what to fix
+    /// Check every instance and channel, before or while Weft runs, and report what to fix
     Check(CheckArgs),
-    /// Show what a node knows of the deployment
+    /// Show the state of the nodes, instances, channels and feeds at all sites
     Status(StatusArgs),
-    /// Ask a node whether it does its part, and wait for that if need be
+    /// Check whether a node is ready, or wait until it is
     Ready(ReadyArgs),
-    /// Change the configuration that all nodes run, without restarting any
+    /// Change the configuration of all nodes, without a restart
     Apply(ApplyArgs),
-    /// Print the configuration that the nodes run, for use with weft apply
+    /// Print the running configuration, for use with weft apply
     Export(ExportArgs),
-    /// Show, add, change or remove a channel; pause, resume or skip one direction of it
+    /// Show, add, change, remove, pause or resume channels, or skip a change
     Channel(ChannelArgs),
-    /// Read the changes of tables, and see to the feeds that go into queues
+    /// Read row changes as JSON, and control the feeds that send them to sinks
     Feed(FeedArgs),
-    /// Show tables that wait for an operator, and have them go on
+    /// List held tables, and run or skip the changes that hold them
     Held(HeldArgs),
-    /// Show the instances, what their tables looked like, or name another primary
+    /// Show instances, their table definitions and archived binlogs, or switch to a new primary
     Instance(InstanceArgs),
-    /// Show rows that met, and write the one that lost
+    /// Show rows that were changed at two sites at the same time, or restore a row that lost
     Conflicts(ConflictsArgs),
-    /// Have a node hand over what it serves, before work on its machine
+    /// Move a node's work to the other nodes of its site, before maintenance
     Drain(DrainArgs),
-    /// Have a drained node take part again
+    /// Allow a drained node to serve instances again
     #[command(after_help = "Example:\n  weft undrain sh-1 --admin http://127.0.0.1:7481")]
     Undrain(DrainArgs),
     /// Check that alerts reach the webhook and the email recipients
     Alerts(AlertsArgs),
-    /// Show who had what changed
+    /// Show the audit log, which records who changed what
     Audit(AuditArgs),
-    /// Show or change what a node writes to its log, while it runs
+    /// Show or change the log level of a running node
     Log(LogArgs),
-    /// Copy the rows that tables have, or make both sides equal, while they are live
+    /// Copy existing rows to an instance, or resynchronize it, while applications write
     Copy(CopyArgs),
-    /// Compare the tables of channels on both sides, also while they are live; have a node do it
+    /// Compare the replicated tables between the sites, even while applications write
     Verify(VerifyArgs),
-    /// Show which rows differ, who is right and why; with --apply, mend them at all sites
+    /// List the rows that differ and the instance with the correct row, and repair them with --apply
     Repair(RepairArgs),
-    /// Make a token for a node's admin address
+    /// Create an access token for the nodes' admin addresses
     Token(TokenArgs),
-    /// Take Weft out of an instance: print positions to go on from, then drop its schema
+    /// Print an instance's positions for native replication, and then drop its schema weft
     Uninstall(UninstallArgs),
-    /// Start two MariaDB servers and two sites, write on both, and show that they end identical
+    /// Start two sites with a MariaDB server each, write to both, and show that they end up identical
     Demo(DemoArgs),
-    /// Print the script by which a shell completes commands and flags
+    /// Print a shell script that completes commands and options
     Completions(CompletionsArgs),
     /// Write a man page for each command
     Man(ManArgs),
@@ -110,21 +110,22 @@ pub enum Command {
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft check --config weft.toml --site sh\n\n\
-                        Exit status: 0 ready (warnings allowed), 1 an error stands, 2 bad configuration")]
+                        Exit status: 0 if there are no errors (warnings are allowed), 1 if there is an \
+                        error, 2 if the configuration is invalid.")]
 pub struct CheckArgs {
-    /// The deployment
+    /// The configuration file
     #[arg(long, value_name = "FILE", required_unless_present = "print_schema")]
     pub config: Option<PathBuf>,
-    /// Only print the statements that make Weft's own schema
+    /// Print the statements that create the schema weft, and check nothing
     #[arg(long)]
     pub print_schema: bool,
-    /// Only the instances of this site
+    /// Check only the instances of this site
     #[arg(long, value_name = "SITE")]
     pub site: Option<String>,
-    /// Take errors of this kind for warnings, by the `code` that --json shows
+    /// Treat errors with this code as warnings (--json shows the codes); can be repeated
     #[arg(long, value_name = "CODE")]
     pub accept: Vec<String>,
-    /// Print a JSON array
+    /// Print the findings as a JSON array
     #[arg(long)]
     pub json: bool,
 }
@@ -138,37 +139,37 @@ pub struct AdminArgs {
     pub credentials: Credentials,
 }
 
-/// What a node that has `[admin] tokens` or `tls` asks for.
+/// Credentials for a node that has `admin.tokens` or `admin.tls`.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Credentials {
-    /// File with the token for the node; without it, the token is what WEFT_TOKEN holds
+    /// File that contains the access token; by default, the token is read from WEFT_TOKEN
     #[arg(long, value_name = "FILE", help_heading = OF_NODE)]
     pub token_file: Option<PathBuf>,
-    /// Certificate to show in place of a token, as PEM
+    /// PEM file with a client certificate, to use instead of a token
     #[arg(long, value_name = "FILE", env = "WEFT_CERT_FILE", help_heading = OF_NODE)]
     pub cert_file: Option<PathBuf>,
-    /// Private key of that certificate, as PEM
+    /// PEM file with the private key of the client certificate
     #[arg(long, value_name = "FILE", env = "WEFT_KEY_FILE", help_heading = OF_NODE)]
     pub key_file: Option<PathBuf>,
-    /// Certificates of who signed the node's, as PEM; without it, one of the public authorities
+    /// PEM file with the CA that signed the node's certificate; by default, the public CAs are trusted
     #[arg(long, value_name = "FILE", env = "WEFT_CA_FILE", help_heading = OF_NODE)]
     pub ca_file: Option<PathBuf>,
 }
 
-/// Of commands that show something.
+/// Options of the commands that show something.
 #[derive(Debug, Clone, clap::Args)]
 pub struct LookArgs {
-    /// Print the node's JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
     #[command(flatten)]
     pub admin: AdminArgs,
 }
 
-/// Of commands that change the configuration of all sites.
+/// Options of the commands that change the configuration of all sites.
 #[derive(Debug, Clone, clap::Args)]
 pub struct ChangeArgs {
-    /// Only say what would change
+    /// Show what would change, without changing anything
     #[arg(long)]
     pub dry_run: bool,
     #[command(flatten)]
@@ -180,19 +181,20 @@ pub struct ChangeArgs {
 pub struct StatusArgs {
     #[command(flatten)]
     pub admin: AdminArgs,
-    /// Print the node's JSON as it is
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
-    /// Show only when each table was last found equal, of the channels that have verify
+    /// Show only when the continuous comparison last found each table equal
     #[arg(long)]
     pub tables: bool,
 }
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft ready --wait 2m --admin http://127.0.0.1:7481\n\n\
-                        Exit status: 0 ready, 1 not, with the reasons")]
+                        Exit status: 0 if the node is ready, 1 if it is not. In that case, the reasons are \
+                        printed.")]
 pub struct ReadyArgs {
-    /// Wait for it at most so long (ms, s, m)
+    /// Maximum time to wait for the node to become ready, such as 500ms, 30s or 2m
     #[arg(long, value_name = "TIME", default_value = "0s", value_parser = span)]
     pub wait: Duration,
     #[command(flatten)]
@@ -200,18 +202,18 @@ pub struct ReadyArgs {
 }
 
 #[derive(Debug, clap::Args)]
-#[command(
-    after_help = "Example:\n  weft apply --config weft.toml --dry-run --admin http://127.0.0.1:7481\n\n\
-                        Exit status: 0 all sites run it, 1 refused or not reached, 2 bad configuration"
-)]
+#[command(after_help = "Example:\n  weft apply --config weft.toml --dry-run --admin \
+                        http://127.0.0.1:7481\n\n\
+                        Exit status: 0 if all sites run the new configuration, 1 if it was refused or a \
+                        site was unreachable, 2 if the configuration is invalid.")]
 pub struct ApplyArgs {
-    /// The new configuration, whole: a node that is not in it any more is removed for good
+    /// The complete new configuration file; a node that it no longer lists is removed permanently
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
-    /// Only say what would change
+    /// Show what would change, without changing anything
     #[arg(long)]
     pub dry_run: bool,
-    /// Apply a channel although weft check reports errors with this code; repeat it for each code
+    /// Apply a channel even if weft check reports errors with this code; can be repeated
     #[arg(long, value_name = "CODE")]
     pub accept: Vec<String>,
     #[command(flatten)]
@@ -228,9 +230,10 @@ pub struct ExportArgs {
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft drain sh-1 --admin http://127.0.0.1:7481\n\n\
-                        It goes on as a node that follows, also after a restart, until weft undrain.")]
+                        The node keeps running as a follower. It stays drained, even after a restart, until \
+                        you run weft undrain.")]
 pub struct DrainArgs {
-    /// The node, of any site
+    /// Name of the node, which can be at any site
     pub node: String,
     #[command(flatten)]
     pub admin: AdminArgs,
@@ -239,10 +242,10 @@ pub struct DrainArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft audit --limit 20 --admin http://127.0.0.1:7481")]
 pub struct AuditArgs {
-    /// The newest so many changes, of the 1000 that are kept
+    /// Number of entries to show; the newest 1000 are kept
     #[arg(long, value_name = "COUNT", default_value_t = 100)]
     pub limit: usize,
-    /// Print the node's JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
     #[command(flatten)]
@@ -251,9 +254,10 @@ pub struct AuditArgs {
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft log info,weft::peer=debug --admin http://127.0.0.1:7481\n\n\
-                        It holds for that node, until it ends.")]
+                        The new level applies only to the node that --admin names, and only until that node \
+                        exits.")]
 pub struct LogArgs {
-    /// Level (error, warn, info, debug, trace) or filter; without it, only what holds now is printed
+    /// New level (error, warn, info, debug, trace) or filter; omit it to print the current one
     #[arg(value_name = "LEVEL")]
     pub level: Option<String>,
     #[command(flatten)]
@@ -262,16 +266,16 @@ pub struct LogArgs {
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft token --name oncall --role operator\n\n\
-                        The first line is the token: for whoever is to have it, and kept nowhere else. The second \
-                        belongs in admin.tokens of the configuration.")]
+                        The first line of the output is the token. Give it to its owner, because Weft does \
+                        not store it. Add the second line to admin.tokens in the configuration file.")]
 pub struct TokenArgs {
-    /// Who is to have it, as the audit log will say
+    /// Name of the token's owner, which appears in the audit log
     #[arg(long, value_name = "NAME")]
     pub name: String,
-    /// reader reads its feeds and nothing else, viewer looks, operator acts on what runs, admin changes what runs
+    /// The role, which determines what the token is allowed to do
     #[arg(long, value_enum, value_name = "ROLE")]
     pub role: Role,
-    /// A feed that it may read; once for each
+    /// A feed that the token is allowed to read; can be repeated
     #[arg(long = "feed", value_name = "FEED", required_if_eq("role", "reader"))]
     pub feeds: Vec<String>,
 }
@@ -279,35 +283,35 @@ pub struct TokenArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft uninstall --config weft.toml --instance sh.main")]
 pub struct UninstallArgs {
-    /// The deployment
+    /// The configuration file
     #[arg(long, value_name = "FILE")]
     pub config: PathBuf,
-    /// Full name of the instance
+    /// Full name of the instance, such as sh.main
     #[arg(long, value_name = "INSTANCE")]
     pub instance: String,
 }
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft demo --for 20s --dir /tmp/weft-demo\n\n\
-                        Exit status: 0 identical, 1 not")]
+                        Exit status: 0 if both databases end up identical, 1 if they do not.")]
 pub struct DemoArgs {
-    /// How long to write (ms, s, m)
+    /// How long to write to the databases, such as 20s or 2m
     #[arg(long = "for", value_name = "TIME", default_value = "20s", value_parser = span)]
     pub duration: Duration,
-    /// Where its files go and stay, an empty or new directory; a temporary one if left out
+    /// Empty or new directory in which to keep the demo's files; by default, a temporary one is used
     #[arg(long, value_name = "DIR")]
     pub dir: Option<PathBuf>,
 }
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft completions bash > /etc/bash_completion.d/weft\n\n\
-                        zsh reads it as _weft from a directory in fpath, fish from \
+                        For zsh, save the script as _weft in a directory of fpath. For fish, save it as \
                         ~/.config/fish/completions/weft.fish.")]
 pub struct CompletionsArgs {
-    /// Whose script
+    /// The shell to print the script for
     #[arg(value_enum, value_name = "SHELL")]
     pub shell: clap_complete::Shell,
-    /// For the scripts: the words before the cursor. The names that may follow them are printed
+    /// Used by the scripts: given the words before the cursor, print the names that can follow
     #[arg(last = true, hide = true)]
     pub typed: Vec<String>,
 }
@@ -315,7 +319,7 @@ pub struct CompletionsArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft man --dir /usr/local/share/man/man1")]
 pub struct ManArgs {
-    /// Where the pages go; made if it is not there
+    /// Directory for the pages; it is created if it does not exist
     #[arg(long, value_name = "DIR")]
     pub dir: PathBuf,
 }

@@ -19,11 +19,11 @@ pub async fn run(args: &AuditArgs) -> Result<u8, Failure> {
 fn render(entries: &[AuditEntry]) -> Lines {
     let mut lines = Lines::default();
     let rows = entries.iter().map(|entry| {
-        let outcome = entry.outcome.clone().unwrap_or_else(|| "under way, or broken off".to_owned());
+        let outcome = entry.outcome.clone().unwrap_or_else(|| "in progress or interrupted".to_owned());
         let what = format!("{} {}", entry.action, entry.subject);
         let AuditEntry { who, node, detail, .. } = entry.clone();
         vec![utc(entry.time_ms), who, node, what, detail, outcome]
     });
-    lines.table(&["TIME (UTC)", "WHO", "NODE", "WHAT", "DETAIL", "OUTCOME"], rows);
+    lines.table(&["TIME (UTC)", "WHO", "NODE", "ACTION", "DETAIL", "OUTCOME"], rows);
     lines
 }

@@ -17,6 +17,8 @@ use crate::error::Failure;
 /// Whoever takes the bytes may take days over them; the node never takes long for the next.
 const WHOLE_MAX: Duration = Duration::from_secs(365 * 86_400);
 const SILENCE_MAX: Duration = Duration::from_secs(60);
+const REPLICA_HEADS: [&str; 9] =
+    ["CLIENT", "SERVER ID", "USER", "NODE", "MODE", "SENT UP TO", "ORIGINAL POSITION", "BEHIND", "LAG"];
 
 pub async fn replicas(ShowInstanceArgs { name, look }: &ShowInstanceArgs) -> Result<u8, Failure> {
     check_instance(name)?;
@@ -29,11 +31,8 @@ pub async fn replicas(ShowInstanceArgs { name, look }: &ShowInstanceArgs) -> Res
         let rows =
             all.iter().flat_map(|archive| archive.replicas.iter().map(|one| replica(&archive.node, one)));
         match all.iter().map(|archive| archive.attached).sum::<u64>() {
-            0 => text.add("nobody is attached"),
-            _ => text.table(
-                &["CLIENT", "SERVER ID", "USER", "NODE", "BY", "SENT TO", "AT ITS SERVER", "BEHIND", "LAG"],
-                rows,
-            ),
+            0 => text.add("no clients are connected"),
+            _ => text.table(&REPLICA_HEADS, rows),
         }
         for archive in all.iter().filter(|archive| archive.replicas.iter().any(|one| !one.is_behind_known)) {
             text.add(format!(
@@ -44,7 +43,7 @@ pub async fn replicas(ShowInstanceArgs { name, look }: &ShowInstanceArgs) -> Res
         }
         for archive in all.iter().filter(|archive| archive.attached > archive.replicas.len() as u64) {
             text.add(format!(
-                "{} has {} clients; those furthest behind are shown",
+                "{} has {} clients; only those that are furthest behind are shown",
                 archive.node, archive.attached
             ));
         }
@@ -68,7 +67,7 @@ pub(super) fn archives(text: &mut Lines, all: &[ArchiveStatus]) {
             one.attached.to_string(),
         ]
     };
-    text.table(&["ARCHIVE", "NODE", "LISTENS", "FROM", "TO", "ON DISK", "CLIENTS"], all.iter().map(row));
+    text.table(&["ARCHIVE", "NODE", "ADDRESS", "FROM", "TO", "ON DISK", "CLIENTS"], all.iter().map(row));
     for ArchiveStatus { instance, node, reason, .. } in all {
         reason.iter().for_each(|reason| text.add(format!("the archive of {instance} at {node}: {reason}")));
     }
@@ -76,9 +75,9 @@ pub(super) fn archives(text: &mut Lines, all: &[ArchiveStatus]) {
 
 fn replica(node: &str, one: &ReplicaStatus) -> Vec<String> {
     let at_server =
-        one.place_at_server.as_ref().zip(one.of_server).map(|(place, id)| format!("{place} of {id}"));
+        one.place_at_server.as_ref().zip(one.of_server).map(|(place, id)| format!("{place} on server {id}"));
     let behind = match one.behind_bytes {
-        _ if one.place.is_none() => "ahead, waits".to_owned(),
+        _ if one.place.is_none() => "ahead of the archive".to_owned(),
         0 if !one.is_behind_known => "unknown".to_owned(),
         count if !one.is_behind_known => format!("unknown, at least {}", bytes(count)),
         0 => "nothing".to_owned(),
@@ -105,7 +104,10 @@ pub async fn binlog(BinlogArgs { name, file, until, look }: &BinlogArgs) -> Resu
         return out::answer(&all, look.json, |all| files(all)).map(|()| 0);
     };
     if std::io::stdout().is_terminal() {
-        return Err(Failure::Usage(format!("a binlog is no text; add > {file}, or | mariadb-binlog -")));
+        return Err(Failure::Usage(format!(
+            "a binlog is binary and cannot be shown in a terminal; redirect it with > {file}, or pipe it to \
+             mariadb-binlog -"
+        )));
     }
     // As a dump's head has it, or as the server's index does.
     let file = file.rsplit('/').next().unwrap_or(file);
@@ -114,13 +116,14 @@ pub async fn binlog(BinlogArgs { name, file, until, look }: &BinlogArgs) -> Resu
     let request = client.get(&format!("{path}/{file}")).query(&query).timeout(WHOLE_MAX);
     let broke = || {
         Failure::Failed(format!(
-            "{} broke off, and what was written is not whole; look at its log",
+            "the download from {} was interrupted, so the output is incomplete; check the node's log",
             client.base()
         ))
     };
     let mut answer = timeout(SILENCE_MAX, client.granted(request)).await.map_err(|_| broke())??;
-    let unwritten =
-        |error| Failure::Failed(format!("standard output: {error}; what was written is not whole"));
+    let unwritten = |error| {
+        Failure::Failed(format!("cannot write to standard output: {error}; the output is incomplete"))
+    };
     while let Some(piece) =
         timeout(SILENCE_MAX, answer.chunk()).await.map_err(|_| broke())?.map_err(|_| broke())?
     {
@@ -132,10 +135,10 @@ pub async fn binlog(BinlogArgs { name, file, until, look }: &BinlogArgs) -> Resu
 fn files(all: &[BinlogFile]) -> Lines {
     let row = |file: &BinlogFile| {
         let served = if file.is_served { "yes" } else { "no" }.to_owned();
-        let at_server = format!("{} of {}", file.name_at_server, file.server_id);
+        let at_server = format!("{} on server {}", file.name_at_server, file.server_id);
         vec![file.name.clone(), utc(file.made_ms), bytes(file.bytes), at_server, served]
     };
     let mut text = Lines::default();
-    text.table(&["FILE", "BEGUN", "SIZE", "AT ITS SERVER", "SERVED"], all.iter().map(row));
+    text.table(&["FILE", "CREATED (UTC)", "SIZE", "ORIGINAL NAME", "SERVED"], all.iter().map(row));
     text
 }

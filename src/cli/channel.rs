@@ -55,7 +55,7 @@ async fn list(look: &LookArgs) -> Result<u8, Failure> {
         status::channels(&mut text, &directions);
         status::reasons_of_channels(&mut text, &directions);
         for channel in channels.iter().filter(|channel| channel.directions.is_empty()) {
-            text.add(format!("{}: no node says how it does", channel.name));
+            text.add(format!("{}: no node has reported the state of this channel", channel.name));
         }
         text
     })?;
@@ -66,8 +66,9 @@ async fn show(args: &ShowChannelArgs) -> Result<u8, Failure> {
     check_name("channel", &args.name)?;
     let client = AdminClient::new(&args.look.admin)?;
     let channel: ChannelView = client.ask(client.get(&format!("/v1/channels/{}", args.name))).await?;
-    let settings = toml::to_string(&channel.settings)
-        .map_err(|error| Failure::Failed(format!("the settings of {} are no TOML: {error}", args.name)))?;
+    let settings = toml::to_string(&channel.settings).map_err(|error| {
+        Failure::Failed(format!("cannot print the settings of channel {} as TOML: {error}", args.name))
+    })?;
     if args.toml && !args.look.json {
         out::raw(&settings)?;
         return Ok(0);
@@ -87,7 +88,9 @@ async fn put(args: &PutChannelArgs) -> Result<u8, Failure> {
     let settings = read(&args.file)?;
     if let Err(cause) = read_settings(&args.name, &settings) {
         let file = args.file.display();
-        return Err(Failure::Usage(format!("{file}: {cause}; write what weft channel show --toml prints")));
+        return Err(Failure::Usage(format!(
+            "{file}: {cause}; use the format that weft channel show --toml prints"
+        )));
     }
     let client = AdminClient::new(&args.change.admin)?;
     let request = client.put(&format!("/v1/channels/{}", args.name)).body(settings);
@@ -102,7 +105,7 @@ fn read(file: &Path) -> Result<String, Failure> {
     } else {
         std::fs::read_to_string(file)
     };
-    read.map_err(|error| Failure::Usage(format!("--file {}: {error}; name a readable file", file.display())))
+    read.map_err(|error| Failure::Usage(format!("cannot read --file {}: {error}", file.display())))
 }
 
 async fn remove(args: &RemoveChannelArgs) -> Result<u8, Failure> {
@@ -136,7 +139,8 @@ async fn way_back(client: &AdminClient, verb: ChannelVerb, name: &str, done: &st
         let is_stopped = channel.directions.iter().any(|one| one.to == to && one.stopped_at.is_some());
         if verb == ChannelVerb::Resume && is_stopped {
             let line = format!(
-                "{command}: left as it is, stopped at a change; see weft status, and name it with --to"
+                "{command}: not resumed, because this direction stopped at a change; read the reason in \
+                 weft status, and then resume it with --to {to}"
             );
             out::print(&Lines::of(line))?;
             continue;
@@ -158,9 +162,9 @@ async fn send(
     let Commanded { done, to, behind } = client.ask(request.timeout(COMMAND_MAX)).await?;
     let into = to.as_ref().or(body.to.as_ref()).map(|to| format!(" to {to}")).unwrap_or_default();
     let became = match behind {
-        Some(scn) if !done => format!("would begin again behind SCN {scn}; nothing was changed"),
+        Some(scn) if !done => format!("would restart after SCN {scn}; nothing was changed"),
         Some(scn) if verb == ChannelVerb::Resume => {
-            format!("goes on to just before SCN {scn}, and pauses there")
+            format!("will apply the changes before SCN {scn}, and then pause")
         }
         _ => "done".to_owned(),
     };

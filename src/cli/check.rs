@@ -20,7 +20,7 @@ pub async fn run(args: &CheckArgs) -> Result<u8, Failure> {
     {
         let known = deployment.sites.join(", ");
         let file = deployment.file.display();
-        return Err(Failure::Usage(format!("{file}: there is no site {site} in it; known: {known}")));
+        return Err(Failure::Usage(format!("{file} has no site {site}; its sites are {known}")));
     }
     let mut findings = check::run(&deployment, args.site.as_deref()).await?;
     let accepted = findings.iter_mut().filter(|finding| args.accept.iter().any(|code| code == finding.code));

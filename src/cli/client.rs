@@ -16,7 +16,7 @@ use crate::error::Failure;
 const TIMEOUT: Duration = Duration::from_secs(10);
 const ASKED_AGAIN_MAX: usize = 2;
 const CERTIFICATE_ADVICE: &str =
-    "--cert-file must be signed by an authority in admin.tls.ca, and not have expired";
+    "the certificate in --cert-file must be signed by a CA in admin.tls.ca, and must not have expired";
 
 /// A client of one node.
 pub struct AdminClient {
@@ -37,7 +37,7 @@ impl AdminClient {
         let base = if base.contains("://") { base.to_owned() } else { format!("http://{base}") };
         if !base.starts_with("http://") && !base.starts_with("https://") {
             return Err(Failure::Usage(format!(
-                "--admin {url} is not a http:// or https:// address; write http://host:port"
+                "--admin {url} is not an http:// or https:// address; use the form http://host:port"
             )));
         }
         // Admin addresses are local: a proxy of the environment has no business there.
@@ -55,7 +55,7 @@ impl AdminClient {
         let http = http.default_headers(headers.unwrap_or_default()).build();
         let http = http.map_err(|error| match (&credentials.cert_file, root_cause(&error)) {
             (Some(_), cause) => unfit_identity(credentials, &cause),
-            (None, cause) => Failure::Failed(format!("no HTTP client: {cause}")),
+            (None, cause) => Failure::Failed(format!("cannot create an HTTP client: {cause}")),
         })?;
         let shows_certificate = credentials.cert_file.is_some() && base.starts_with("https://");
         Ok(AdminClient { http, base, shows_certificate })
@@ -82,14 +82,14 @@ impl AdminClient {
         request.send().await.map_err(|error| {
             if error.is_builder() {
                 return Failure::Usage(format!(
-                    "--admin {} is not an address; write http://host:port",
+                    "--admin {} is not a valid address; use the form http://host:port",
                     self.base
                 ));
             }
             if error.is_timeout() && !error.is_connect() {
                 return Failure::Failed(format!(
-                    "{} did not answer in time; a command may have been carried out all the same: look at weft status \
-                     before you repeat it",
+                    "{} did not respond in time; the command may still have been carried out, so check weft \
+                     status before you repeat it",
                     self.base
                 ));
             }
@@ -101,20 +101,21 @@ impl AdminClient {
             // before the request goes out, or is overtaken by a reset.
             if self.shows_certificate && !error.is_connect() {
                 return Failure::Failed(format!(
-                    "{} ended the connection without an answer: {cause}; it has stopped, or does not take the certificate \
-                     that it is shown: {CERTIFICATE_ADVICE}",
+                    "{} closed the connection without a response: {cause}; either the node has stopped, or \
+                     it rejected the client certificate: {CERTIFICATE_ADVICE}",
                     self.base
                 ));
             }
             if !error.is_connect() {
                 return Failure::Failed(format!(
-                    "{} ended the connection without an answer: {cause}; look at its log, and whether that is a node's admin \
-                     address",
+                    "{} closed the connection without a response: {cause}; check the node's log, and that \
+                     this is its admin address",
                     self.base
                 ));
             }
             Failure::Failed(format!(
-                "no node answers at {}: {cause}; start it, or name its admin address with --admin or WEFT_ADMIN",
+                "cannot connect to a node at {}: {cause}; start the node, or give its admin address with \
+                 --admin or WEFT_ADMIN",
                 self.base
             ))
         })
@@ -140,8 +141,12 @@ impl AdminClient {
         self.ask(self.get(path)).await
     }
 
-    fn odd(&self, status: StatusCode) -> String {
-        format!("{} answered {status}; is it the admin address of a node?", self.base)
+    /// The message for a response that does not look like a node's.
+    pub fn odd(&self, status: StatusCode) -> String {
+        format!(
+            "{} returned an unexpected response ({status}); check that --admin is the admin address of a node",
+            self.base
+        )
     }
 
     /// Sends the request; only a success is `Ok`.
@@ -153,7 +158,7 @@ impl AdminClient {
                 Ok(problem) => problem.detail,
                 // Also of a proxy, or a node of an older release.
                 Err(_) if status == StatusCode::PAYLOAD_TOO_LARGE => {
-                    format!("{} answered {status}: it takes no request as large as this one", self.base)
+                    format!("{} rejected the request because it is too large ({status})", self.base)
                 }
                 Err(_) => self.odd(status),
             };
@@ -180,7 +185,9 @@ fn token(credentials: &Credentials) -> Result<Option<HeaderValue>, Failure> {
     let token = token.trim_start_matches('\u{feff}').trim().lines().next().unwrap_or_default().trim();
     let header = HeaderValue::from_str(&format!("Bearer {token}"));
     let mut header = header.ok().filter(|_| !token.is_empty()).ok_or_else(|| {
-        Failure::Usage(format!("{place} holds no token; write the first line there that weft token prints"))
+        Failure::Usage(format!(
+            "{place} does not contain a token; it must contain the first line that weft token printed"
+        ))
     })?;
     header.set_sensitive(true);
     Ok(Some(header))
@@ -192,11 +199,13 @@ fn identity(credentials: &Credentials) -> Result<Option<Identity>, Failure> {
         (None, None) => return Ok(None),
         (Some(certificate), Some(key)) => (read("--cert-file", certificate)?, read("--key-file", key)?),
         (Some(_), None) => {
-            return Err(Failure::Usage("--cert-file is nothing without its key; add --key-file".to_owned()));
+            return Err(Failure::Usage(
+                "--cert-file requires the certificate's private key; add --key-file".to_owned(),
+            ));
         }
         (None, Some(_)) => {
             return Err(Failure::Usage(
-                "--key-file is nothing without its certificate; add --cert-file".to_owned(),
+                "--key-file requires the key's certificate; add --cert-file".to_owned(),
             ));
         }
     };
@@ -208,7 +217,8 @@ fn unfit_identity(credentials: &Credentials, cause: &str) -> Failure {
     let name = |file: &Option<PathBuf>| file.as_deref().unwrap_or(Path::new("")).display().to_string();
     let (certificate, key) = (name(&credentials.cert_file), name(&credentials.key_file));
     Failure::Usage(format!(
-        "--cert-file {certificate} and --key-file {key} are not a certificate and its private key as PEM: {cause}"
+        "--cert-file {certificate} and --key-file {key} are not a certificate and its private key in PEM \
+         format: {cause}"
     ))
 }
 
@@ -217,28 +227,28 @@ fn authorities(path: &Path) -> Result<Vec<Certificate>, Failure> {
     let found = Certificate::from_pem_bundle(read("--ca-file", path)?.as_bytes()).unwrap_or_default();
     if found.is_empty() {
         let path = path.display();
-        return Err(Failure::Usage(format!("--ca-file {path} has no certificate; write them there as PEM")));
+        return Err(Failure::Usage(format!("--ca-file {path} contains no certificate in PEM format")));
     }
     Ok(found)
 }
 
 fn read(flag: &str, path: &Path) -> Result<String, Failure> {
-    let unreadable =
-        |error| Failure::Usage(format!("{flag} {}: {error}; name a readable file", path.display()));
+    let unreadable = |error| Failure::Usage(format!("cannot read {flag} {}: {error}", path.display()));
     std::fs::read_to_string(path).map_err(unreadable)
 }
 
 fn refused_by_tls(base: &str, cause: &rustls::Error) -> String {
     match cause {
         rustls::Error::InvalidCertificate(_) => format!(
-            "{base} shows a certificate that is not taken: {cause}; name with --ca-file who signed it, and call the node \
-             by a name that is in it"
+            "the certificate of {base} is not trusted: {cause}; give the CA that signed it with --ca-file, \
+             and use a host name in --admin that the certificate lists"
         ),
         rustls::Error::AlertReceived(_) => {
-            format!("{base} does not take the certificate that it is shown: {cause}; {CERTIFICATE_ADVICE}")
+            format!("{base} rejected the client certificate: {cause}; {CERTIFICATE_ADVICE}")
         }
         _ => format!(
-            "{base} does not speak TLS as expected: {cause}; is it the admin address of a node with admin.tls?"
+            "the TLS handshake with {base} failed: {cause}; check that this is the admin address of a node \
+             that has admin.tls"
         ),
     }
 }

@@ -36,8 +36,8 @@ pub async fn run(verb: &VerifyVerbArgs) -> Result<u8, Failure> {
             let dismissed: Dismissed = client.ask(client.post("/v1/unverified/dismiss").json(&marks)).await?;
             out::answer(&dismissed, args.look.json, |Dismissed { marks }| {
                 Lines::of(format!(
-                    "cleared {} of channel {} without a comparison",
-                    counted(*marks, "mark"),
+                    "dismissed {} about unverified or differing tables of channel {}, without comparing them",
+                    counted(*marks, "warning"),
                     args.channel
                 ))
             })?;
@@ -68,7 +68,10 @@ async fn start(args: &StartVerifyArgs) -> Result<u8, Failure> {
     }
     let started: StartedRun = started?;
     out::answer(&started, args.look.json, |StartedRun { id }| {
-        Lines::of(format!("comparison {id} of {} has begun; weft verify show {id}", args.channel))
+        Lines::of(format!(
+            "started comparison {id} of {}; to see the result, run weft verify show {id}",
+            args.channel
+        ))
     })?;
     Ok(0)
 }
@@ -100,7 +103,9 @@ pub(super) fn not_compared(failure: Failure) -> Failure {
 
 fn render(runs: &[Run]) -> Lines {
     if runs.is_empty() {
-        return Lines::of("this node has compared nothing since it was started; weft verify start");
+        return Lines::of(
+            "this node has run no comparison since it started; to run one, use weft verify start",
+        );
     }
     let row = |run: &Run| {
         let tables = run.pairs.iter().flat_map(|pair| &pair.tables);
@@ -116,7 +121,7 @@ fn render(runs: &[Run]) -> Lines {
         ]
     };
     let mut text = Lines::default();
-    text.table(&["ID", "CHANNEL", "STATE", "BEGAN (UTC)", "ENDED (UTC)", "TABLES"], runs.iter().map(row));
+    text.table(&["ID", "CHANNEL", "STATE", "STARTED (UTC)", "ENDED (UTC)", "TABLES"], runs.iter().map(row));
     text
 }
 
@@ -143,7 +148,7 @@ fn render_one(run: &Run) -> Lines {
             vec![one.table.clone(), state.to_owned(), one.rows.to_string(), one.different.to_string()]
         };
         text.gap();
-        text.add(format!("{} with {}", pair.left, pair.right));
+        text.add(format!("{} compared with {}", pair.left, pair.right));
         text.table(&["TABLE", "STATE", "ROWS", "DIFFERENT KEYS"], pair.tables.iter().map(row));
         for table in &pair.tables {
             let keys = table.keys.iter().map(different);

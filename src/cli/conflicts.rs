@@ -12,6 +12,7 @@ use super::{check_instance, out};
 use crate::admin::ChannelView;
 use crate::admin::conflicts::{Conflict, ConflictList, ConflictQuery, ConflictSide, LostWrite, MergeView};
 use crate::error::Failure;
+use crate::words::no_such_conflict;
 
 /// A question may go from node to node, and rows may be long.
 const ANSWER_MAX: Duration = Duration::from_secs(30);
@@ -38,13 +39,8 @@ pub async fn run(args: &ConflictsArgs) -> Result<u8, Failure> {
             };
             let found = ask(&AdminClient::new(&args.look.admin)?, &wanted).await?;
             let found = found.conflicts.into_iter().find(|conflict| conflict.id == id);
-            let missing = || {
-                let instance = &args.instance;
-                Failure::Failed(format!(
-                    "{instance} has no conflict {id} on record; weft conflicts list {instance}"
-                ))
-            };
-            out::answer(&found.ok_or_else(missing)?, args.look.json, render_one)?;
+            let missing = || Failure::Failed(no_such_conflict(&args.instance, id));
+            out::answer(&found.ok_or_else(missing)?, args.look.json, |one| render_one(&args.instance, one))?;
         }
         ConflictsVerbArgs::Replay(args) => {
             check_instance(&args.instance)?;
@@ -69,7 +65,7 @@ async fn list_all(client: &AdminClient, wanted: &ConflictQuery, json: bool) -> R
     for instance in BTreeSet::from_iter(targets.filter_map(serde_json::Value::as_str)) {
         match ask(client, &ConflictQuery { instance: instance.to_owned(), ..wanted.clone() }).await {
             Ok(list) => lists.push(list),
-            Err(why) => missed.push(format!("{instance} is left out: {why}")),
+            Err(why) => missed.push(format!("cannot read the conflict log of {instance}: {why}")),
         }
     }
     out::answer(&lists, json, |lists| {
@@ -79,7 +75,7 @@ async fn list_all(client: &AdminClient, wanted: &ConflictQuery, json: bool) -> R
                 text.gap();
             }
             if !list.conflicts.is_empty() {
-                text.add(format!("on record at {}", list.instance));
+                text.add(format!("conflict log of {}", list.instance));
             }
             render(list).as_str().lines().for_each(|line| text.add(line));
         }
@@ -95,7 +91,7 @@ async fn ask(client: &AdminClient, wanted: &ConflictQuery) -> Result<ConflictLis
 
 fn render(found: &ConflictList) -> Lines {
     if found.conflicts.is_empty() {
-        return Lines::of(format!("no conflict on record at {}", found.instance));
+        return Lines::of(format!("no conflicts found in the conflict log of {}", found.instance));
     }
     let heads = ["ID", "TIME (UTC)", "CHANNEL", "FROM", "TABLE", "KEY", "VERDICT", "RULING"];
     let row = |one: &Conflict| {
@@ -119,7 +115,7 @@ fn render(found: &ConflictList) -> Lines {
 /// What an operator had done; None: it is a conflict of rows.
 fn noted(one: &Conflict) -> Option<String> {
     let note = one.note.as_ref()?;
-    Some(format!("{}: {} at change {} of {}: {note}", one.id, one.verdict, one.scn, one.source))
+    Some(format!("{}: {} at change {} from {}: {note}", one.id, one.verdict, one.scn, one.source))
 }
 
 /// With a word for two different rows that have one key.
@@ -140,7 +136,7 @@ fn key(conflict: &Conflict) -> String {
 }
 
 /// Both rows beside each other, a line a column; `*` marks what differs.
-fn render_one(one: &Conflict) -> Lines {
+fn render_one(instance: &str, one: &Conflict) -> Lines {
     if let Some(line) = noted(one) {
         return Lines::of(line);
     }
@@ -151,7 +147,7 @@ fn render_one(one: &Conflict) -> Lines {
     };
     let what = format!("conflict {} of {}: {}, {}{ruling}", one.id, one.table, key(one), verdict(one));
     let mut text = Lines::of(what);
-    text.add(format!("change {} of {}, by channel {}", one.scn, one.source, one.channel));
+    text.add(format!("change {} from {}, through channel {}", one.scn, one.source, one.channel));
     let (incoming, local) = (&one.incoming, &one.local);
     let columns =
         || [incoming, local].into_iter().filter_map(|side| side.row.as_ref()).flat_map(|row| row.keys());
@@ -177,18 +173,20 @@ fn render_one(one: &Conflict) -> Lines {
     }
     if one.kind.as_deref() == Some("inserts") {
         text.add(if one.verdict.ends_with("evicted") {
-            "a new row met another in a unique key; to keep both, insert the one that lost once more, with another value there"
+            "two rows had the same value in a unique key; to keep both, insert the losing row again with a \
+             different value in that key"
         } else {
-            "both sites inserted a row under this key; to keep both, insert the one that lost once more, under a key of its own"
+            "both sites inserted a row with this primary key; to keep both, insert the losing row again \
+             with a new key"
         });
     }
     if one.restored {
-        text.add("the row that lost was restored, and is the current row");
+        text.add("the losing row was restored, and is the current row");
     } else if one.changed_since {
-        text.add("the row was changed since: neither of the two stands now");
+        text.add("the row has changed since this conflict, so neither of these rows is current");
     }
     if one.replayable {
-        text.add("the row that lost can be written with weft conflicts replay");
+        text.add(format!("to restore the losing row, run weft conflicts replay {instance} {}", one.id));
     }
     text
 }
@@ -214,9 +212,9 @@ fn tell_merged(text: &mut Lines, merged: &MergeView) {
     }
     for LostWrite { column, value, of, cause } in &merged.lost {
         let why = match cause.as_str() {
-            "check" => "the row would have broken a CHECK",
-            "range" => "the sum would have left its range",
-            _ => "the other side wrote it later",
+            "check" => "the merged row would have violated a CHECK constraint",
+            "range" => "the sum would have been out of range",
+            _ => "the other site changed the column later",
         };
         text.add(format!("lost: {} in {column} ({of}): {why}", value.as_deref().unwrap_or("NULL")));
     }
@@ -228,7 +226,7 @@ fn state(incoming: &ConflictSide, local: &ConflictSide) -> Vec<String> {
         let written = side.time_ms.map_or_else(none, |time_ms| format!("{} UTC", utc(time_ms)));
         let at = side.instance.as_ref().map(|instance| format!(" at {instance}")).unwrap_or_default();
         let what = match (&side.row, side.too_long) {
-            (None, true) => ", too long to be shown",
+            (None, true) => ", row too large to show",
             (None, false) => ", no row",
             (Some(_), _) => "",
         };

@@ -42,7 +42,10 @@ pub async fn run(args: &CopyArgs) -> Result<u8, Failure> {
                 table: args.table.clone(),
             };
             client.ask::<serde_json::Value>(client.delete("/v1/copies").query(&choice)).await?;
-            out::print(&Lines::of("stopped: the tables may differ until weft copy start")).map(|()| 0)
+            out::print(&Lines::of(
+                "stopped; the tables may differ until you finish the copy with weft copy start",
+            ))
+            .map(|()| 0)
         }
         CopyVerbArgs::Approve(args) => {
             let client = AdminClient::new(&args.admin)?;
@@ -103,9 +106,9 @@ fn render_plan(planned: &[PlannedTable], dry_run: bool) -> Lines {
     planned.iter().for_each(|table| text.add(table));
     let tables = counted(planned.len(), "table");
     text.add(if dry_run {
-        format!("{tables}; nothing is changed")
+        format!("{tables}; nothing was changed, because this is a dry run")
     } else {
-        format!("{tables}; weft copy list says how far it is")
+        format!("{tables}; weft copy list shows the progress")
     });
     text
 }
@@ -113,7 +116,12 @@ fn render_plan(planned: &[PlannedTable], dry_run: bool) -> Lines {
 fn render(copies: &[DirectionCopy]) -> Lines {
     let mut text = if copies.is_empty() { Lines::of("no copies") } else { Lines::default() };
     for copy in copies {
-        text.add(format!("{} from {} to {}: {}", copy.channel, copy.from, copy.to, copy.line()));
+        let summary = copy.line();
+        text.add(format!("{} from {} to {}: {summary}", copy.channel, copy.from, copy.to));
+        // The summary has room for one problem only, and prefers that of a table.
+        if let Some(problem) = copy.problem.as_ref().filter(|problem| !summary.contains(problem.as_str())) {
+            text.add(format!("  {problem}"));
+        }
         copy.tables.iter().for_each(|table| text.add(format!("  {}", line(table))));
     }
     text

@@ -59,8 +59,11 @@ async fn read(args: &ReadFeedArgs) -> Result<u8, Failure> {
     ];
     let request = client.get(&format!("/v1/feeds/{}/changes", args.feed)).query(&query).timeout(FOR_EVER);
     let broke = || {
-        let line = "what stands behind the last position counts for nothing; go on with --after and that";
-        Failure::Failed(format!("the answer of {} broke off: {line}", client.base()))
+        Failure::Failed(format!(
+            "the stream from {} was interrupted; discard the lines after the last position, and continue by \
+             passing that position to --after",
+            client.base()
+        ))
     };
     let mut answer = timeout(SILENCE_MAX, client.granted(request)).await.map_err(|_| broke())??;
     let mut last_line = Vec::new();
@@ -70,7 +73,8 @@ async fn read(args: &ReadFeedArgs) -> Result<u8, Failure> {
         let mut stdout = std::io::stdout().lock();
         match stdout.write_all(&bytes).and_then(|()| stdout.flush()) {
             Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(0),
-            written => written.map_err(|error| Failure::Failed(format!("standard output: {error}")))?,
+            written => written
+                .map_err(|error| Failure::Failed(format!("cannot write to standard output: {error}")))?,
         }
         last_line.extend_from_slice(&bytes);
         let whole = last_line.strip_suffix(b"\n").unwrap_or(&last_line);
@@ -104,14 +108,16 @@ pub(super) fn feeds(out: &mut Lines, feeds: &[FeedStatus]) {
 
 fn listed(all: &[FeedStatus]) -> Lines {
     if all.is_empty() {
-        return Lines::of("there is no feed; [feeds.NAME] with from and tables makes one");
+        return Lines::of(
+            "there are no feeds; to create one, add a [feeds.NAME] section with the keys from and tables",
+        );
     }
     let mut out = Lines::default();
     feeds(&mut out, all);
     let readers = all.iter().flat_map(|feed| feed.readers.iter().map(move |reader| (feed, reader)));
     let mut rows = readers
         .map(|(feed, reader)| {
-            let does = if reader.copying { "copies" } else { "follows" };
+            let does = if reader.copying { "copying" } else { "streaming" };
             let cells =
                 [&feed.name, &reader.who, &reader.address, &reader.node, does, &lag(Some(reader.lag_ms))];
             cells.map(str::to_owned).into_iter().chain([reader.records.to_string()]).collect()
@@ -119,7 +125,7 @@ fn listed(all: &[FeedStatus]) -> Lines {
         .peekable();
     if rows.peek().is_some() {
         out.gap();
-        out.table(&["FEED", "READER", "ADDRESS", "NODE", "DOES", "LAG", "ROWS"], rows);
+        out.table(&["FEED", "READER", "ADDRESS", "NODE", "ACTIVITY", "LAG", "ROWS"], rows);
     }
     out
 }

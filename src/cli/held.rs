@@ -55,8 +55,8 @@ fn render(all: &[HeldTables]) -> Lines {
         };
         let lines = [
             statement,
-            held.rows.map(|rows| format!("takes {} away at {to}", counted(rows, "row"))),
-            Some(format!("why: {}", held.why)),
+            held.rows.map(|rows| format!("would delete {} at {to}", counted(rows, "row"))),
+            Some(format!("reason: {}", held.why)),
             way("pass", &held.pass),
             way("skip", &held.skip),
         ];

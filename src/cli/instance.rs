@@ -43,14 +43,14 @@ async fn show(name: &str, look: &LookArgs) -> Result<u8, Failure> {
     let instance: InstanceView = client.ask(client.get(&format!("/v1/instances/{name}"))).await?;
     out::answer(&instance, look.json, |instance| {
         let InstanceView { instance: name, site, servers, sources, channels } = instance;
-        let mut text = Lines::of(format!("{name} of site {site}: {}", servers.join(", ")));
+        let mut text = Lines::of(format!("{name} at site {site}: {}", servers.join(", ")));
         status::sources(&mut text, sources);
         for source in sources.iter().filter(|source| !source.gtid.is_empty()) {
             text.add(format!("{} captured GTIDs {}", source.node, source.gtid));
         }
         for source in sources {
             if let Some(oldest) = &source.oldest_scn {
-                text.add(format!("{} holds changes from SCN {oldest} on", source.node));
+                text.add(format!("the event buffer of {} starts at SCN {oldest}", source.node));
             }
         }
         status::reasons_of_sources(&mut text, sources);
@@ -74,7 +74,10 @@ async fn skip(name: &str, admin: &AdminArgs) -> Result<u8, Failure> {
     check_instance(name)?;
     let client = AdminClient::new(admin)?;
     client.granted(client.post(&format!("/v1/instances/{name}/skip"))).await?;
-    out::print(&Lines::of(format!("{name} goes on within some seconds, without what was lost"))).map(|()| 0)
+    out::print(&Lines::of(format!(
+        "Weft will resume reading {name} within a few seconds, without the lost changes"
+    )))
+    .map(|()| 0)
 }
 
 async fn schema(args: &SchemaArgs) -> Result<u8, Failure> {
@@ -89,7 +92,7 @@ async fn schema(args: &SchemaArgs) -> Result<u8, Failure> {
         schema.tables.iter().for_each(|table| render_table(&mut text, table));
         if schema.tables.is_empty() {
             text.gap();
-            text.add("no such table was changed in that time");
+            text.add("no definition is known, because no matching table had a row change by that time");
         }
         text
     })?;
@@ -118,9 +121,9 @@ fn render_table(text: &mut Lines, one: &TableView) {
     }
     for key in &one.foreign_keys {
         let columns = key.columns.join(", ");
-        text.add(format!("foreign key ({columns}) to {} of {}", key.parent_key, key.parent));
+        text.add(format!("foreign key ({columns}) references key {} of {}", key.parent_key, key.parent));
     }
     for StatementView { scn, statement } in &one.since {
-        text.add(format!("since then, without a change of rows: {statement} at SCN {scn}"));
+        text.add(format!("a later statement may have changed this definition: {statement} at SCN {scn}"));
     }
 }

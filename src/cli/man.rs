@@ -15,12 +15,14 @@ use crate::error::Failure;
 pub fn run(args: &ManArgs) -> Result<u8, Failure> {
     let count = write_all(&args.dir).map_err(|error| {
         Failure::Failed(format!(
-            "{}: {error}; name a directory that can be written with --dir",
+            "cannot write man pages to {}: {error}; give a writable directory with --dir",
             args.dir.display()
         ))
     })?;
     let dir = args.dir.display();
-    out::print(&Lines::of(format!("{count} pages are in {dir}; read one: man -l {dir}/weft.1")))?;
+    out::print(&Lines::of(format!(
+        "wrote {count} man pages to {dir}; to read one, run man -l {dir}/weft.1"
+    )))?;
     Ok(0)
 }
 

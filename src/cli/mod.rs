@@ -51,8 +51,9 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     };
     let run = || crate::log::install(args.log.as_deref(), args.log_format).and_then(|()| run(args.command));
     // What was unforeseen ends with 1, as documented, and not with the runtime's own status.
-    let ended = panic::catch_unwind(AssertUnwindSafe(run))
-        .unwrap_or_else(|_| Err(Failure::Failed("an invariant is broken; report the line above".to_owned())));
+    let ended = panic::catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| {
+        Err(Failure::Failed("internal error; please report this bug, with the message above".to_owned()))
+    });
     match ended {
         Ok(status) => ExitCode::from(status),
         Err(failure) => {
@@ -64,10 +65,9 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
 
 /// Runs the command on a runtime of its own. `Ok` holds the exit status.
 fn run(command: Command) -> Result<u8, Failure> {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| Failure::Failed(format!("no threads or sockets to run with: {error}")))?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().map_err(|error| {
+        Failure::Failed(format!("cannot create the threads or sockets that weft needs: {error}"))
+    })?;
     runtime.block_on(async {
         match command {
             Command::Node(args) => node::run(&args).await,
@@ -115,16 +115,18 @@ fn check_name(kind: &str, name: &str) -> Result<(), Failure> {
     if !name.is_empty() && name.chars().all(fits) {
         return Ok(());
     }
-    Err(Failure::Usage(format!("{name:?} is not a {kind}'s name; names have letters, digits, - and _")))
+    Err(Failure::Usage(format!(
+        "{name:?} is not a valid {kind} name; a name can contain only letters, digits, - and _"
+    )))
 }
 
 /// Refuses what cannot be the full name of an instance, before it becomes a part of a url.
 fn check_instance(name: &str) -> Result<(), Failure> {
     match name.split_once('.') {
         Some((site, short)) if check_name("site", site).and(check_name("instance", short)).is_ok() => Ok(()),
-        _ => {
-            Err(Failure::Usage(format!("{name:?} is not an instance; write its full name, such as sh.main")))
-        }
+        _ => Err(Failure::Usage(format!(
+            "{name:?} is not an instance name; give the full name, such as sh.main"
+        ))),
     }
 }
 
@@ -135,7 +137,7 @@ fn known_instance<'a>(deployment: &'a Deployment, name: &str) -> Result<&'a Inst
     }
     let known: Vec<&str> = deployment.instances.keys().map(String::as_str).collect();
     Err(Failure::Usage(format!(
-        "{}: there is no instance {name} in it; known: {}",
+        "{} has no instance {name}; its instances are {}",
         deployment.file.display(),
         known.join(", ")
     )))

@@ -26,7 +26,7 @@ pub async fn run(args: &NodeArgs) -> Result<u8, Failure> {
 
 async fn serve(args: &RunNodeArgs) -> Result<u8, Failure> {
     let (Some(config), Some(id)) = (&args.config, &args.node) else {
-        return Err(Failure::Usage("weft node takes --config and --node".to_owned()));
+        return Err(Failure::Usage("weft node requires --config and --node".to_owned()));
     };
     let deployment = Deployment::load(config)?;
     deployment.node(id)?;

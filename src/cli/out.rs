@@ -18,7 +18,7 @@ pub fn raw(text: &str) -> Result<(), Failure> {
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-            Err(Failure::Failed(format!("standard output: {error}; redirect it elsewhere")))
+            Err(Failure::Failed(format!("cannot write to standard output: {error}; redirect it elsewhere")))
         }
         _ => Ok(()),
     }

@@ -39,9 +39,6 @@ async fn ask(client: &AdminClient) -> Result<(), Failure> {
             client.base(),
             reasons.join("; ")
         ))),
-        Err(_) => Err(Failure::Failed(format!(
-            "{} answered {status}; name the admin address of a node with --admin",
-            client.base()
-        ))),
+        Err(_) => Err(Failure::Failed(client.odd(status))),
     }
 }

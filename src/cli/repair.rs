@@ -65,7 +65,7 @@ async fn watch(client: &AdminClient, path: &str) -> Result<RepairRun, Failure> {
         if let Some(table) = run.tables.iter().find(|table| !table.done) {
             let pace = run
                 .seconds_left
-                .map(|left| format!("{} a second, {}; ", run.rows_per_second, time_left(left)));
+                .map(|left| format!("{} rows per second, {}; ", run.rows_per_second, time_left(left)));
             bar.set_message(
                 Lines::of(pace.unwrap_or_default() + &counts(table)).as_str().trim_end().to_owned(),
             );
@@ -105,7 +105,7 @@ fn render(run: &RepairRun) -> Lines {
     text.add(match (run.order.apply, run.state) {
         (true, _) => format!("{state}: {} of {keys} repaired in {compared}", sum(|table| table.repaired)),
         (false, RepairState::Different) => {
-            format!("{state}: {keys} in {compared}; nothing is changed without --apply")
+            format!("{state}: {keys} in {compared}; nothing was changed; add --apply to repair the rows")
         }
         (false, _) => format!("{state}: {compared}"),
     });
@@ -119,7 +119,11 @@ fn line(one: &RepairKey) -> String {
         .into_iter()
         .flatten()
         .collect();
-    let how = if how.is_empty() { "is where it should not be".to_owned() } else { how.join(" and ") };
+    let how = if how.is_empty() {
+        "is present at an instance that should not have it".to_owned()
+    } else {
+        how.join(" and ")
+    };
     let deletes = one.right.as_ref().is_some_and(|right| one.missing_at.contains(right));
     let deed = format!(
         "; {}{} at",

@@ -23,10 +23,7 @@ pub async fn run(args: &StatusArgs) -> Result<u8, Failure> {
     }
     let answer = client.send(client.get("/v1/status")).await?;
     let code = answer.status();
-    let odd = || {
-        let base = client.base();
-        Failure::Failed(format!("{base} answered {code} and no status; is it the admin address of a node?"))
-    };
+    let odd = || Failure::Failed(client.odd(code));
     if !code.is_success() {
         return Err(answer
             .json::<Problem>()
@@ -108,7 +105,7 @@ fn without_repeats(report: &StatusReport) -> Vec<ChannelStatus> {
     };
     let shown = |channel: &ChannelStatus| {
         let short =
-            channel.waits_for.as_ref().filter(is_told).map(|instance| format!("waits for {instance}"));
+            channel.waits_for.as_ref().filter(is_told).map(|instance| format!("waiting for {instance}"));
         ChannelStatus { reason: short.or_else(|| channel.reason.clone()), ..channel.clone() }
     };
     report.channels.iter().map(shown).collect()
@@ -134,7 +131,7 @@ pub(super) fn nodes(out: &mut Lines, nodes: &[NodeStatus]) {
         vec![node.id.clone(), node.site.clone(), alive.to_owned(), leads.to_owned()]
     };
     out.gap();
-    out.table(&["NODE", "SITE", "ALIVE", "LEADS"], nodes.iter().map(row));
+    out.table(&["NODE", "SITE", "ALIVE", "LEADER"], nodes.iter().map(row));
 }
 
 pub(super) fn reasons_of_nodes(out: &mut Lines, nodes: &[NodeStatus]) {
@@ -144,7 +141,10 @@ pub(super) fn reasons_of_nodes(out: &mut Lines, nodes: &[NodeStatus]) {
         }
     }
     for node in nodes.iter().filter(|node| node.drained) {
-        out.add(format!("{}: drained; weft undrain {} has it serve again", node.id, node.id));
+        out.add(format!(
+            "{}: drained; to let it serve instances again, run weft undrain {}",
+            node.id, node.id
+        ));
     }
 }
 
@@ -235,10 +235,11 @@ fn compared(verify: &VerifyStatus) -> String {
     let round = verify
         .round_rows
         .zip(verify.round_ms)
-        .map(|(rows, ms)| format!("a round of {}: {}", counted(rows, "row"), time(ms / 1_000)));
-    let needed =
-        verify.load_needed.map(|percent| format!("longer than every, which needs load = \"{percent}%\""));
-    let problem = verify.problem.as_ref().map(|why| format!("comparing waits: {why}"));
+        .map(|(rows, ms)| format!("one pass over {} takes {}", counted(rows, "row"), time(ms / 1_000)));
+    let needed = verify.load_needed.map(|percent| {
+        format!("that is longer than verify.every, which would require load = \"{percent}%\"")
+    });
+    let problem = verify.problem.as_ref().map(|why| format!("the comparison is waiting: {why}"));
     [Some(found), round, needed, problem].into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
 
@@ -256,7 +257,11 @@ fn tables(all: &[WatchedTable]) -> Lines {
     out.table(&["CHANNEL", "TABLE", "ROWS", "LAST FOUND EQUAL (UTC)", "DIFFERENT"], all.iter().map(row));
     for one in all {
         let differs = (one.different > 0).then(|| {
-            format!("weft repair {} --table {} lists the keys", one.channel, shell_word(&one.table))
+            format!(
+                "to list the rows that differ, run weft repair {} --table {}",
+                one.channel,
+                shell_word(&one.table)
+            )
         });
         one.problem.iter().chain(&differs).for_each(|line| out.add(format!("{}: {line}", one.table)));
     }
@@ -279,7 +284,13 @@ mod tests {
         let lines = render(&report);
         let text = lines.as_str();
         assert!(text.contains("orders   sh.main  bj.main  bj-1  stopped  12 s  2.0 KiB  1"), "{text}");
-        assert!(text.ends_with("sh-1: no password\nsh-1: drained; weft undrain sh-1 has it serve again\norders sh.main to bj.main: create the table\n"), "{text}");
+        assert!(
+            text.ends_with(
+                "sh-1: no password\nsh-1: drained; to let it serve instances again, run weft undrain \
+                 sh-1\norders sh.main to bj.main: create the table\n"
+            ),
+            "{text}"
+        );
     }
 
     #[test]
@@ -332,8 +343,8 @@ mod tests {
             text.contains("bj-1  waiting ") && text.contains("bj-1  last heard 3 min ago: running"),
             "{text}"
         );
-        let reasons = "sh.main at sh-1: refused\norders sh.main to bj.main: waits for sh.main\n\
-                       orders sh.main to bj.main: last heard 3 min ago: slow\n";
+        let reasons = "sh.main at sh-1: refused\norders sh.main to bj.main: waiting for sh.main\norders \
+                       sh.main to bj.main: last heard 3 min ago: slow\n";
         assert!(text.ends_with(reasons), "{text}");
     }
 }

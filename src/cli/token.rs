@@ -16,7 +16,11 @@ const PREFIX: &str = "weft_";
 pub fn run(args: &TokenArgs) -> Result<u8, Failure> {
     let mut secret = [0_u8; 32];
     let random = ring::default_provider().secure_random;
-    random.fill(&mut secret).map_err(|_| Failure::Failed("the system has no random numbers".to_owned()))?;
+    random.fill(&mut secret).map_err(|_| {
+        Failure::Failed(
+            "cannot create a token, because the operating system's random number generator failed".to_owned(),
+        )
+    })?;
     let mut token = PREFIX.to_owned();
     secret.iter().for_each(|byte| write!(token, "{byte:02x}").expect("a string takes everything"));
     let name = toml::Value::String(args.name.clone());

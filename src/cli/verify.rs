@@ -31,13 +31,13 @@ pub async fn run(args: &VerifyArgs) -> Result<u8, Failure> {
 
 /// Compares what each channel keeps equal, every pair of instances once. `Ok` holds the exit status.
 async fn compare(args: &VerifyHereArgs) -> Result<u8, Failure> {
-    let missing = || Failure::Usage("weft verify takes --config".to_owned());
+    let missing = || Failure::Usage("weft verify requires --config".to_owned());
     let deployment = Deployment::load(args.config.as_ref().ok_or_else(missing)?)?;
     let node = args.admin.as_deref().map(|url| AdminClient::at(url, &args.credentials)).transpose()?;
     if let Some(name) = args.channel.as_ref().filter(|name| !deployment.channels.contains_key(*name)) {
         let known: Vec<&str> = deployment.channels.keys().map(String::as_str).collect();
         return Err(Failure::Usage(format!(
-            "{}: there is no channel {name} in it; known: {}",
+            "{} has no channel {name}; its channels are {}",
             deployment.file.display(),
             known.join(", ")
         )));
@@ -53,9 +53,9 @@ async fn compare(args: &VerifyHereArgs) -> Result<u8, Failure> {
     // The exit status says what was found, whether or not the node can be told.
     if let Some(node) = node {
         if let Err(failure) = tell(&node, &report).await {
-            out::complain(format!("the result is not in the metrics: {failure}"));
+            out::complain(format!("the result could not be added to the node's metrics: {failure}"));
         } else if let Err(failure) = report_tables(&node, &deployment, &report, began).await {
-            out::complain(format!("the result is not in the status: {failure}"));
+            out::complain(format!("the result could not be added to weft status: {failure}"));
         }
     }
     shown?;
@@ -83,7 +83,7 @@ impl Listener for Printer<'_> {
         let differs =
             |channel: &&ChannelReport| channel.tables.iter().any(|table| !table.differences.is_empty());
         for channel in report.channels.iter().filter(differs) {
-            let values = if self.args.show { "" } else { "--show shows the values; " };
+            let values = if self.args.show { "" } else { "add --show to see the values; " };
             self.line(format!("{values}{}", next_step(&channel.channel)));
         }
     }

@@ -22,7 +22,7 @@ use weft_mysql::apply::table_session::jobs::StoredJob;
 use super::report::{CopiedTable, CopyState, DeletedRows, DirectionCopy};
 use super::route::CopyRoute;
 
-const UNPLANNED: &str = "looking which tables are to be copied";
+const UNPLANNED: &str = "determining which tables to copy";
 
 pub struct CopyBook {
     pub direction: Arc<RunningDirection>,
@@ -213,7 +213,7 @@ impl CopyBook {
         let mut pages = self.pages();
         let Some(entry) = pages.entries.get_mut(table) else { return };
         if entry.problem.as_ref().is_none_or(|(told, _)| *told != why) {
-            tracing::warn!(direction = %self.direction.name(), %table, reason = why, "the copy of a table waits");
+            tracing::warn!(direction = %self.direction.name(), %table, reason = why, "the copy of a table is waiting");
         }
         entry.problem = Some((why, Instant::now() + pause));
     }

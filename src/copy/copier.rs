@@ -84,7 +84,11 @@ impl Copier<'_> {
 
     async fn pass_and_rest(self) {
         let (book, signals) = (self.book, &self.book.direction.copy);
-        let broke = |why| CopyError::Interrupted(format!("the copy broke on this node: {why}; report this"));
+        let broke = |why| {
+            CopyError::Interrupted(format!(
+                "the copy failed with an internal error: {why}; please report this bug"
+            ))
+        };
         let ended = caught(self.pass().boxed()).await.unwrap_or_else(|why| Err(broke(why)));
         book.signal_stale(self.route);
         book.interrupted(ended.as_ref().err().map(CopyError::to_string));
@@ -193,6 +197,11 @@ impl CopyPass<'_> {
 }
 
 async fn in_time<T, E: Into<CopyError>>(asked: impl Future<Output = Result<T, E>>) -> Result<T, CopyError> {
-    let silent = |_| CopyError::Interrupted("the target does not answer".to_owned());
+    let silent = |_| {
+        CopyError::Interrupted(format!(
+            "the copy's target did not respond within {} s",
+            SILENCE_MAX.as_secs()
+        ))
+    };
     timeout(SILENCE_MAX, asked).await.map_err(silent)?.map_err(E::into)
 }

@@ -25,8 +25,11 @@ impl ServedInstance<'_> {
             true => self.servers.reached().await,
             false => Some(self.servers.primary().endpoint),
         };
-        let unknown =
-            || CopyError::Interrupted(format!("{instance} has no primary now; look at weft status"));
+        let unknown = || {
+            CopyError::Interrupted(format!(
+                "the primary of {instance} is not known at the moment; run weft status to see why"
+            ))
+        };
         Ok(TableSession::open(endpoint.ok_or_else(unknown)?, instance).await?)
     }
 }

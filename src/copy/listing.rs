@@ -44,7 +44,10 @@ impl CopyPlanner<'_> {
             |tables: &[TableName], name| tables.iter().filter(|table| route.is_called(table, name)).count();
         if let Some(name) = names.iter().find(|name| count(&copied, name.as_str()) != 1) {
             return Err(CopyError::Waits(match count(&helpers, name) {
-                0 => format!("{name} is not one table of {channel} at {from}; name it as schema.table"),
+                0 => format!(
+                    "{name} does not match exactly one table of channel {channel} at {from}; give the name \
+                     as schema.table"
+                ),
                 _ => format!(
                     "{name} at {from} is a helper table of gh-ost or pt-online-schema-change, and those are never copied; \
                      if it is a table of your own, add its full name to the channel's tables"

@@ -18,10 +18,10 @@ use super::sites::{CopyRequest, CopySites, DirectionRequest, TableQuestion, move
 /// Tables of one request: a node answers within seconds.
 pub const INSPECTED_AT_ONCE: usize = 100;
 
-const UNTRANSLATED: &str = "Weft does not translate its definition";
-const UNREADABLE: &str = "Weft cannot read the definition that SHOW CREATE TABLE prints for it";
-const GARBLED: &str =
-    "the server prints ? in its definition for emoji and other bytes, which you must put back";
+const UNTRANSLATED: &str = "Weft does not translate table definitions between MySQL and MariaDB";
+const UNREADABLE: &str = "Weft cannot read the definition that SHOW CREATE TABLE prints for this table";
+const GARBLED: &str = "SHOW CREATE TABLE prints ? in place of emoji and some other bytes in this table's \
+                       definition, and you must restore them";
 
 /// A table at both ends.
 pub struct TablePair {
@@ -49,7 +49,7 @@ impl TablePair {
                 false => statement,
             };
             let schema = sql_line(&format!("CREATE DATABASE IF NOT EXISTS {}", quote(&self.into.schema)));
-            format!("{why}; create it at {to}, like this: {schema}; {statement}")
+            format!("{why}; create the table at {to}, like this: {schema}; {statement}")
         };
         self.source.obstacle.clone().or_else(|| match &self.target {
             Some(target) => target.obstacle.clone(),
@@ -126,16 +126,21 @@ impl CopyPlanner<'_> {
         let channel = self.route.channel;
         let sources: Vec<&str> = channel.directions.iter().map(|one| one.from.as_str()).collect();
         if bridges && !order.tables.is_empty() {
-            Some("changes were lost, of any table; leave out --table".to_owned())
+            Some(
+                "changes were lost, and they may affect any table of the channel; omit --table to \
+                 resynchronize all of them"
+                    .to_owned(),
+            )
         } else if order.anew && channel.is_two_way() {
             Some(format!(
-                "--anew would drop what is written at {} meanwhile; use --right {}",
+                "--anew is not allowed in a two-way channel, because writes made at {} during the copy \
+                 would be lost; use --right {} instead",
                 order.to, self.route.direction.from
             ))
         } else {
             let right = order.right.as_deref().filter(|right| !sources.contains(right))?;
             Some(format!(
-                "no rows of {} travel from {right}; right may be {}",
+                "channel {} does not replicate from {right}; --right must be {}",
                 channel.name,
                 sources.join(" or ")
             ))
@@ -152,12 +157,18 @@ impl CopyPlanner<'_> {
         let (to, into) = (&order.to, pair.into.clone());
         let is_empty = pair.target.as_ref().is_none_or(|target| target.rows == 0);
         Ok(if terms.source_yields && is_empty && pair.source.rows > 0 {
-            Some(format!("{to} has no rows of it, so that all would be deleted; leave out --right"))
+            Some(format!(
+                "the table has no rows at {to}, so all its rows at the other sites would be deleted; omit \
+                 --right"
+            ))
         } else if order.anew && terms.is_fan_in {
-            Some(format!("{to} has rows of other sources in it; leave out --anew"))
+            Some(format!(
+                "the table at {to} also receives rows from other sources, which it would lose; omit --anew"
+            ))
         } else if order.anew && self.look(to, TableQuestion::IsTied(into)).await? {
             Some(format!(
-                "its triggers and foreign keys would go aside with it; empty it at {to}, and leave out --anew"
+                "the table's triggers and foreign keys would stay with the renamed old table; empty the \
+                 table at {to}, and omit --anew"
             ))
         } else {
             None
@@ -228,12 +239,17 @@ impl CopyPlanner<'_> {
     pub fn shown(self, PlannedJob { job, refused, deletes, .. }: &PlannedJob) -> PlannedTable {
         let from = &self.route.direction.from;
         let compared = match job.right.as_ref().or((!self.route.channel.is_two_way()).then_some(from)) {
-            Some(right) => format!("compared: {right} is right, and what it lacks is deleted"),
-            None => format!("compared: {from} is right, and rows of one side alone come to the other"),
+            Some(right) => format!(
+                "compared: {right} has the correct rows, and rows that it does not have will be deleted"
+            ),
+            None => format!(
+                "compared: rows that only one site has will be copied to the other, and {from} wins if the \
+                 newer row is unknown"
+            ),
         };
         let steps = [
             job.aside.as_ref().map(|aside| format!("renamed to {aside}")),
-            (job.makes || job.aside.is_some()).then(|| "made".to_owned()),
+            (job.makes || job.aside.is_some()).then(|| "created".to_owned()),
             job.fills.then(|| "copied".to_owned()),
             job.compares.then_some(compared),
         ];

@@ -95,7 +95,7 @@ pub struct PlannedTable {
     pub table: String,
     /// The source's estimate.
     pub rows: u64,
-    /// Such as `made and copied`.
+    /// Such as `created and copied`.
     pub what: String,
     /// Why not, and what to do.
     pub refused: Option<String>,
@@ -110,7 +110,7 @@ pub struct PlannedTable {
 impl fmt::Display for PlannedTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(why) = &self.refused {
-            return write!(f, "{} is refused: {why}", self.table);
+            return write!(f, "{} cannot be copied: {why}", self.table);
         }
         write!(f, "{} (about {}) will be {}", self.table, counted(self.rows, "row"), self.what)?;
         self.deletes.iter().try_for_each(|deleted| write!(f, "; {deleted}"))?;
@@ -210,10 +210,10 @@ impl DirectionCopy {
         let mut line =
             format!("{done} of {} done, {}", counted(self.tables.len(), "table"), counted(self.rows, "row"));
         if let Some(left) = self.seconds_left {
-            line += &format!(", {} a second, {}", self.rows_per_second, time_left(left));
+            line += &format!(", {} rows per second, {}", self.rows_per_second, time_left(left));
         }
         let of_table = |one: &CopiedTable| {
-            let verb = if one.state == CopyState::Stopped { "is stopped" } else { "waits" };
+            let verb = if one.state == CopyState::Stopped { "is stopped" } else { "is waiting" };
             Some(format!("{} {verb}: {}", one.table, one.problem.as_ref()?))
         };
         // A stopped table is named last, so that it does not hide why the others wait.

@@ -116,7 +116,9 @@ impl dyn CopySites + '_ {
 }
 
 pub fn other_release() -> CopyError {
-    CopyError::Interrupted("another node answers something else; run the same release on all".to_owned())
+    CopyError::Interrupted(
+        "another node sent an unexpected reply; run the same release of Weft on all nodes".to_owned(),
+    )
 }
 
 /// Ends a pass of the copier, so that the next one follows the statement.

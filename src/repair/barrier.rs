@@ -61,7 +61,7 @@ async fn arrival(
             BarrierState::Behind if moved.1.elapsed() > STILL_MAX => {
                 let DirectionName { from, to, .. } = direction;
                 return Err(RepairError::Away(format!(
-                    "nothing gets from {from} to {to}; look at weft status"
+                    "replication from {from} to {to} is making no progress; run weft status to see why"
                 )));
             }
             BarrierState::Behind => {}

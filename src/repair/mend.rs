@@ -116,7 +116,8 @@ impl<'a> TableMender<'a> {
         if self.left.len() >= LEFT_MAX {
             let left = self.left.len();
             return Err(RepairError::Refused(format!(
-                "comparing ended at {left} keys; once these are repaired, run it again"
+                "the comparison stopped after {left} keys that differ; repair them, and then run the \
+                 command again"
             )));
         }
         let Some(keys) = self.survey.suspects(cursor).await? else { return Ok(None) };
@@ -151,7 +152,7 @@ impl<'a> TableMender<'a> {
                     (is_still || asked.contains(key)) && self.is_open(key, &now[key], before.get(key))
                 });
                 if round == ROUNDS_MAX {
-                    let verdict = (None, "it is locked, or changes all the time; try again".to_owned());
+                    let verdict = (None, "the row is locked or keeps changing; try again later".to_owned());
                     differing.iter().for_each(|key| self.report(key, self.finding(key, &now[key], &verdict)));
                 } else if !is_still || differing.is_empty() {
                     open.extend(differing);
@@ -241,7 +242,8 @@ impl<'a> TableMender<'a> {
         if progress != KeyProgress::Open
             && let Some((_, found)) = self.restated.remove(key)
         {
-            let stands = "it was written again and still differs: look at the column's type and at triggers";
+            let stands = "the row was rewritten but still differs; check the column types and the triggers \
+                          at each site";
             let why = if is_over { found.why.clone() } else { stands.to_owned() };
             self.report(key, RepairKey { repaired: is_over, why, ..found });
         }
@@ -264,40 +266,45 @@ impl<'a> TableMender<'a> {
             match self.terms.authority.choose(&self.sightings(group, now), self.times, has_rows) {
                 Ok((right, Ground::Source)) => (right, "it is the source"),
                 Ok((right, Ground::Newest)) => (right, "it has the newest change"),
-                Ok((right, Ground::Authority)) => (right, "it was named"),
+                Ok((right, Ground::Authority)) => (right, "it was chosen to win"),
                 Err(Undecided::NewerAt(newest)) => {
-                    let instead = "leave out --right to take it, or name the row with --key";
+                    let instead =
+                        "omit --right to keep that change, or name the row with --key to overwrite it";
                     return (None, format!("{} has a newer change; {instead}", name(newest)));
                 }
                 Err(Undecided::NoAuthority) => {
                     return (
                         None,
-                        "versions do not tell who is right; name an instance with --right".to_owned(),
+                        "Weft cannot tell which instance has the correct row; choose one with --right"
+                            .to_owned(),
                     );
                 }
             };
         match self.obstacle(group, now, right) {
             Some(why) => (None, why),
-            None => (Some(right), format!("{} is right: {because}", name(right))),
+            None => (Some(right), format!("{} is correct, because {because}", name(right))),
         }
     }
 
     fn obstacle(&self, group: &[RowKey], now: &KeyStates, right: usize) -> Option<String> {
         if group.len() > GROUP_ROWS_MAX {
             return Some(format!(
-                "over {GROUP_ROWS_MAX} rows have each other's unique values; empty the table where it is wrong, \
-                 without a log, and copy it again"
+                "more than {GROUP_ROWS_MAX} rows hold each other's unique values at different sites; empty \
+                 the table at the instance with the wrong rows, after SET sql_log_bin = 0, and copy it again"
             ));
         }
         if let Some((column, instance)) = self.survey.lacking(right) {
-            return Some(format!("column {column} is missing at {instance}; add it there first"));
+            return Some(format!(
+                "column {column} is missing at {instance}; add the column at {instance} first"
+            ));
         }
         let (_, filtered) = self.scope.copies.iter().enumerate().find(|(at, copy)| {
             copy.transform.as_ref().is_some_and(|transform| transform.condition.is_some())
                 && group.iter().any(|key| matches!(now[key].deltas[*at], RowDelta::Extra(_)))
         })?;
         Some(format!(
-            "no delete passes the channel's where; delete at {} what is too much",
+            "a repair cannot delete rows through the channel's where filter; delete the extra rows at {} \
+             yourself",
             filtered.instance
         ))
     }

@@ -55,16 +55,19 @@ impl Repair<'_> {
     pub async fn run(&self) -> Result<(), RepairError> {
         let RepairOrder { channel, table, right, undo, .. } = self.order;
         if self.deployment.channels[channel].delay.is_some() {
-            let instead = "weft copy start makes it equal, and leaves the delay off meanwhile";
-            return Err(RepairError::Refused(format!("channel {channel} is delayed; {instead}")));
+            let instead =
+                "use weft copy start instead, which turns the delay off while it makes the tables equal";
+            return Err(RepairError::Refused(format!(
+                "channel {channel} is delayed, so it cannot be repaired; {instead}"
+            )));
         } else if *undo && (table.is_none() || right.is_none()) {
-            return Err(RepairError::Refused(
-                "undo needs a table, and the instance that is right".to_owned(),
-            ));
+            return Err(RepairError::Refused("--undo requires --table and --right".to_owned()));
         }
-        let tables =
-            patiently(|| self.tables(), |error| tracing::warn!(%error, "its tables are listed again"))
-                .await?;
+        let tables = patiently(
+            || self.tables(),
+            |error| tracing::warn!(%error, "cannot list the tables to repair; trying again"),
+        )
+        .await?;
         let waiting = |(name, rows): &(TableName, u64)| RepairTable {
             table: name.to_string(),
             rows_expected: *rows,
@@ -73,7 +76,7 @@ impl Repair<'_> {
         self.found.update(|found| *found = tables.iter().map(waiting).collect());
         for (index, (table, _)) in tables.iter().enumerate() {
             let before_again = |error: &VerifyError| {
-                tracing::warn!(%table, %error, "its repair begins again");
+                tracing::warn!(%table, %error, "the repair of a table failed; starting it again");
                 self.found.update(|found| found[index].forget_left());
             };
             let began = Instant::now();
@@ -117,10 +120,10 @@ impl Repair<'_> {
         match all.len() {
             1 => Ok(all),
             0 => Err(RepairError::Refused(format!(
-                "channel {channel} has no table {wanted}; name it as schema.table"
+                "channel {channel} has no table {wanted}; give the name as schema.table"
             ))),
             _ => Err(RepairError::Refused(format!(
-                "several tables are called {wanted}; name one, such as {}",
+                "channel {channel} has several tables named {wanted}; add the schema, as in {}",
                 all[0].0
             ))),
         }

@@ -51,7 +51,8 @@ impl TableScope {
                 .filter(|(of, one)| one.to == *instance && of.tables_at(instance).chooses(table));
             if let Some((_, other)) = into.find(|(_, one)| scope.writer(&one.from).is_err()) {
                 return Err(RepairError::Refused(format!(
-                    "{instance} gets its rows from {} too, which a repair would delete; mend it there yourself",
+                    "{table} at {instance} also receives rows from {}, which a repair would delete; fix the \
+                     table at {instance} yourself",
                     other.from
                 )));
             }
@@ -88,7 +89,7 @@ impl TableScope {
             self.copies[..self.writers].iter().map(|copy| copy.instance.as_str()).collect();
         names.iter().position(|name| *name == instance).ok_or_else(|| {
             RepairError::Refused(format!(
-                "its rows do not travel from {instance}; right may be {}",
+                "the table is not replicated from {instance}; --right must be {}",
                 names.join(" or ")
             ))
         })
@@ -133,6 +134,6 @@ mod tests {
 
     #[test]
     fn a_table_that_two_sources_fill_is_refused() {
-        assert!(scope("a>c b>c").is_err_and(|why| why.contains("c.m gets its rows from b.m too")));
+        assert!(scope("a>c b>c").is_err_and(|why| why.contains("shop.t at c.m also receives rows from b.m")));
     }
 }

@@ -142,7 +142,10 @@ pub struct RestatedRow {
 #[derive(Debug, thiserror::Error)]
 pub enum RepairError {
     /// The run ends: what the site has written and not sent would lose to a repair.
-    #[error("a repair needs all sites, and every direction between them: {0}")]
+    #[error(
+        "comparing or repairing requires all sites to be reachable and all directions between them to be \
+         running: {0}"
+    )]
     Away(String),
     /// The table is left.
     #[error("{0}")]
@@ -156,7 +159,9 @@ impl From<RepairAnswer> for RepairError {
     fn from(answer: RepairAnswer) -> RepairError {
         match answer {
             RepairAnswer::Unfit(why) => RepairError::Refused(why),
-            _ => RepairError::Away("a node answers something else; run the same release on all".to_owned()),
+            _ => RepairError::Away(
+                "another node sent an unexpected reply; run the same release of Weft on all nodes".to_owned(),
+            ),
         }
     }
 }

@@ -48,23 +48,24 @@ impl UninstallReport {
                 let gtids = self.dialect.gtids_name();
                 lines.add(format!("{}: {gtids} '{gtid}', binlog {file}:{position}", self.address));
             }
-            None => lines.add(format!("{}: its binlog is off", self.address)),
+            None => lines.add(format!("{}: binary logging is off", self.address)),
         }
         if !self.installed {
-            lines.add("  it has no schema weft: nothing to remove");
+            lines.add("  The schema weft does not exist, so there is nothing to remove.");
             return lines;
         }
         self.inbound.iter().for_each(|inbound| inbound.tell(&mut lines, self.dialect));
         if !self.inbound.is_empty() {
             lines.add(
-                "  These are safe to start a native replica from only if the source took no changes from Weft since: \
-                 stop the applications, wait until weft status shows no lag, and start each replica from the other \
-                 instance's own position as printed by its uninstall.",
+                "  A native replica can start from these positions only if the source has received no \
+                 changes from Weft after them. To be safe, stop the applications, wait until weft status \
+                 shows no lag, and start each replica from the position in the first line that weft \
+                 uninstall prints for its source.",
             );
         }
         lines.add(
-            "  Its own native replicas keep a schema weft that nobody writes to; there run: SET SESSION \
-             sql_log_bin = 0; DROP DATABASE IF EXISTS weft;",
+            "  The native replicas of this instance keep their schema weft, which is no longer used. On \
+             each of them, run: SET SESSION sql_log_bin = 0; DROP DATABASE IF EXISTS weft;",
         );
         lines
     }
@@ -82,8 +83,8 @@ impl Inbound {
         if !self.applied.is_empty() {
             let newest = self.applied.newest();
             lines.add(format!(
-                "    above it, some changes up to {} are applied already: a native replica needs SET GLOBAL {} \
-                 = IDEMPOTENT until it is past that",
+                "    Some later changes, up to {}, are already applied. A native replica needs SET GLOBAL \
+                 {} = IDEMPOTENT until it has passed that position.",
                 place(dialect, newest),
                 dialect.exec_mode()
             ));
@@ -96,7 +97,8 @@ impl Inbound {
 fn place(dialect: Dialect, scn: Scn) -> String {
     // So it is behind a failover of the source, and in a mark that claims nothing.
     if scn == scn.epoch_start() {
-        return "in no file: take the source's own position".to_owned();
+        return "which is not in a binlog file (use the position that weft uninstall prints for the source)"
+            .to_owned();
     }
     let [file, position] = dialect.source_place();
     format!("{file} = '<log_bin>.{:06}', {position} = {}", scn.log_index, scn.log_pos)

@@ -100,9 +100,11 @@ pub enum VerifyError {
     Unfit(String),
     #[error(transparent)]
     Connect(#[from] OpenError),
-    #[error("{side}: {doing}: {error}")]
+    #[error("{doing} failed at {side}: {error}")]
     Query { side: String, doing: String, error: String },
-    #[error("{side}: {table} has a row that is too long to be hashed; raise max_allowed_packet there")]
+    #[error(
+        "{table} at {side} has a row that is too large to be hashed; increase max_allowed_packet at {side}"
+    )]
     TooLong { side: String, table: TableName },
 }
 
@@ -249,9 +251,12 @@ async fn compare_rows(
     }
     let given_up = comparison.findings().given_up.iter();
     let mut problems: Vec<String> =
-        given_up.map(|key| format!("key ({}) never stopped changing", plan.key_text(key))).collect();
+        given_up.map(|key| format!("the row with key ({}) kept changing", plan.key_text(key))).collect();
     if ask != Ask::Done {
-        problems.push(format!("the rest was not compared: {} keys differ already", found.differences.len()));
+        problems.push(format!(
+            "the remaining rows were not compared, because {} keys already differ",
+            found.differences.len()
+        ));
     }
     for problem in problems {
         listener.line(format!("could not compare: {table}: {problem}"));

@@ -69,7 +69,9 @@ impl fmt::Display for ShownRow {
 
 /// What to type once rows of the channel were found to differ.
 pub fn next_step(channel: &str) -> String {
-    format!("weft repair {channel} says who is right about each key, and mends it with --apply")
+    format!(
+        "run weft repair {channel} to see which instance has the correct rows, and add --apply to repair them"
+    )
 }
 
 impl fmt::Display for RowDifference {
@@ -115,8 +117,8 @@ impl TableReport {
 
     pub(super) fn summary(&self) -> String {
         let found = match self.differences.len() {
-            0 if !self.problems.is_empty() => String::from("not all of it could be compared"),
-            0 if !self.shape.is_empty() => String::from("identical in the columns that both sides have"),
+            0 if !self.problems.is_empty() => String::from("some rows could not be compared"),
+            0 if !self.shape.is_empty() => String::from("identical in the columns that both instances have"),
             0 => String::from("identical"),
             1 => String::from("1 key differs"),
             count => format!("{count} keys differ"),

@@ -110,7 +110,8 @@ fn from_texts<T: RowAnswer>(texts: Vec<Option<String>>) -> Result<T, String> {
     let columns: Vec<Column> = texts.iter().map(|_| Column::new(ColumnType::MYSQL_TYPE_VAR_STRING)).collect();
     let values =
         texts.into_iter().map(|text| text.map_or(Value::NULL, |text| Value::Bytes(text.into_bytes())));
-    T::read(new_row(values.collect(), columns.into())).map_err(|found| format!("the answer has {found}"))
+    T::read(new_row(values.collect(), columns.into()))
+        .map_err(|found| format!("the query result unexpectedly contains {found}"))
 }
 
 /// Reads for whoever cannot get at the server.
@@ -133,7 +134,7 @@ impl Reader {
     /// What the server says, or that it is no query.
     pub async fn run(&mut self, statement: &ReadStatement) -> Result<TextRows, String> {
         if !["SELECT ", "WITH "].iter().any(|word| statement.sql.starts_with(word)) {
-            return Err("only queries are run for other nodes".to_owned());
+            return Err("a node runs only SELECT statements for other nodes".to_owned());
         }
         let values = statement.values.iter().map(Value::from).collect::<Vec<_>>();
         let values = if values.is_empty() { Params::Empty } else { Params::Positional(values) };
@@ -145,12 +146,15 @@ impl Reader {
 fn text(value: Value) -> Result<Option<String>, String> {
     Ok(Some(match value {
         Value::NULL => return Ok(None),
-        Value::Bytes(bytes) => String::from_utf8(bytes).map_err(|_| "a value is no text".to_owned())?,
+        Value::Bytes(bytes) => String::from_utf8(bytes)
+            .map_err(|_| "the query result contains a value that is not valid UTF-8".to_owned())?,
         Value::Int(number) => number.to_string(),
         Value::UInt(number) => number.to_string(),
         Value::Float(number) => number.to_string(),
         Value::Double(number) => number.to_string(),
-        Value::Date(..) | Value::Time(..) => return Err("a time was not asked for as text".to_owned()),
+        Value::Date(..) | Value::Time(..) => {
+            return Err("the query result contains a date or time that was not converted to text".to_owned());
+        }
     }))
 }
 

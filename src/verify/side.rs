@@ -75,7 +75,7 @@ impl Side {
     /// The base tables that the filter chooses.
     pub(super) async fn tables(&mut self, filter: &TableFilter) -> Result<BTreeSet<TableName>, VerifyError> {
         let all = self.definitions("listing tables", Scope::All, &[Aspect::Storage]).await?;
-        let setting = self.query("asking how names are compared", NAME_CASE.to_owned()).await?;
+        let setting = self.query("reading lower_case_table_names", NAME_CASE.to_owned()).await?;
         let case = NameCase::of_setting(setting.first().copied().unwrap_or_default());
         let filter = case.filter(filter.clone());
         let names = all.base_tables().map(|(name, _)| name.clone());
@@ -85,14 +85,13 @@ impl Side {
     /// How many rows the server takes its tables to have.
     pub(super) async fn sizes(&mut self) -> Result<BTreeMap<TableName, u64>, VerifyError> {
         let sql = "SELECT TABLE_SCHEMA, TABLE_NAME, IFNULL(TABLE_ROWS, 0) FROM information_schema.TABLES";
-        let all: Vec<(String, String, u64)> =
-            self.query("asking for the sizes of tables", sql.to_owned()).await?;
+        let all: Vec<(String, String, u64)> = self.query("reading table sizes", sql.to_owned()).await?;
         Ok(all.iter().map(|(schema, table, rows)| (TableName::new(schema, table), *rows)).collect())
     }
 
     /// Columns and primary key of the table.
     pub(super) async fn facts(&mut self, table: &TableName) -> Result<InformationTable, VerifyError> {
-        let doing = format!("describing {table}");
+        let doing = format!("reading the definition of {table}");
         let read =
             self.definitions(&doing, Scope::Table(table), &[Aspect::Columns, Aspect::UniqueKeys]).await?;
         let table = read.asked_as(table);
@@ -268,7 +267,7 @@ impl Side {
         let channel = self.channel.clone();
         let there: Vec<u8> = self
             .ask(
-                "looking at the marks",
+                "reading weft.mark",
                 "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?",
                 ("weft", "mark"),
             )
@@ -278,7 +277,7 @@ impl Side {
         }
         let digests: Vec<Option<String>> = self
             .ask(
-                "looking at the marks",
+                "reading weft.mark",
                 "SELECT SHA2(GROUP_CONCAT(SHA2(body, 256) ORDER BY source, shard), 256) FROM weft.mark WHERE channel = ? AND '' = ?",
                 (&channel, ""),
             )

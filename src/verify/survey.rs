@@ -96,7 +96,8 @@ impl Survey {
             let mut own = side.facts(table).await?;
             if own.columns.is_empty() {
                 return Err(VerifyError::Unfit(format!(
-                    "the table is missing at {instance}; create it there, or grant Weft's account SELECT on it"
+                    "the table is missing at {instance}; create it at {instance}, or grant Weft's account \
+                     SELECT on it"
                 )));
             }
             let first = survey.tables.first().unwrap_or(&own).clone().transformed(transform.as_ref());
@@ -250,7 +251,7 @@ impl Survey {
         let key = typed.collect::<Option<_>>().filter(|_| values.len() == names.len());
         key.map(RowKey).ok_or_else(|| {
             VerifyError::Unfit(format!(
-                "{values:?} is not a key of this table; give a value for {}",
+                "{values:?} is not a valid primary key of this table; give a value for {}",
                 names.join(", ")
             ))
         })
@@ -268,7 +269,7 @@ impl Survey {
         values_of(text, names).and_then(typed).map(RowKey).ok_or_else(|| {
             let form: Vec<String> = names.iter().map(|name| format!("{name} = …")).collect();
             VerifyError::Unfit(format!(
-                "{text:?} is no key of it; write it as weft verify does: {}",
+                "{text:?} is not a valid primary key of this table; use the form that weft verify prints: {}",
                 form.join(", ")
             ))
         })

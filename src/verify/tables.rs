@@ -277,11 +277,12 @@ impl Plan {
         transform: Option<&TableTransform>,
     ) -> Result<Plan, String> {
         if left.primary_key.is_empty() || right.primary_key.is_empty() {
-            return Err(String::from("it has no primary key; add one on both sides"));
+            return Err(String::from("the table has no primary key; add the same primary key at all sites"));
         }
         if left.primary_key != right.primary_key {
             return Err(String::from(
-                "its primary keys differ; alter them to the same columns in the same order",
+                "the table's primary key differs between the sites; alter it so that it has the same \
+                 columns, in the same order, at all sites",
             ));
         }
         let there = by_name(right);

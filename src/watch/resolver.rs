@@ -216,7 +216,7 @@ impl<'a> Resolver<'a> {
             return;
         };
         if passes_to.is_none() {
-            tracing::info!(channel = channel.name, %table, "a marked table was compared and is equal");
+            tracing::info!(channel = channel.name, %table, "an unverified or differing table was compared, and is now equal");
             if running.marks.iter().any(|mark| mark.cause == DoubtCause::Difference) {
                 self.own.equal_again.update(|tables| tables.extend(subject.clone()));
             }

@@ -132,7 +132,7 @@ impl Watcher<'_> {
 
     fn require_no_copy(&self) -> Result<(), String> {
         match self.direction.copy.standing.get() {
-            Some(_) => Err("a copy is under way".to_owned()),
+            Some(_) => Err(format!("existing rows are being copied to {}", self.direction.to)),
             None => Ok(()),
         }
     }

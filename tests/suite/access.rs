@@ -103,8 +103,9 @@ async fn only_an_admin_passes_what_takes_rows_away_and_who_else_tried_is_on_reco
     };
     assert_eq!(
         held("list", "grafana").await.stdout,
-        "123456  shop.t: orders from sh.main to bj.main, since 1970-01-01 00:00:00 UTC\n  DROP TABLE t\n  takes 2 rows away \
-         at bj.main\n  why: it takes rows\n  weft held pass 123456: runs it\n  weft held skip 123456: goes on without it\n"
+        "123456  shop.t: orders from sh.main to bj.main, since 1970-01-01 00:00:00 UTC\n  DROP TABLE t\n  \
+         would delete 2 rows at bj.main\n  reason: it takes rows\n  weft held pass 123456: runs it\n  weft \
+         held skip 123456: goes on without it\n"
     );
     let denied = held("pass 123456", "oncall").await;
     assert!(denied.status != 0 && denied.one_line().contains("requires the role admin"), "{denied:?}");
@@ -449,17 +450,17 @@ async fn show_certificates(folder: &TempDir, address: &Address, known: &Authorit
 
     let (foreign, of_foreign) = stranger.sign("machine", "deploy");
     for (files, more, status, said) in [
-        (&[][..], " --cert-file CERT", 2, "--cert-file is nothing without its key; add --key-file"),
-        (&[], " --key-file KEY", 2, "--key-file is nothing without its certificate; add --cert-file"),
-        (&[("own.key", of_foreign.as_str())], both, 2, "are not a certificate and its private key as PEM: "),
-        (&[("own.key", "")], both, 2, "are not a certificate and its private key as PEM: "),
+        (&[][..], " --cert-file CERT", 2, "add --key-file"),
+        (&[], " --key-file KEY", 2, "add --cert-file"),
         (
-            &[("own.pem", &foreign), ("own.key", &of_foreign)],
+            &[("own.key", of_foreign.as_str())],
             both,
-            1,
-            "does not take the certificate that it is shown",
+            2,
+            "are not a certificate and its private key in PEM format: ",
         ),
-        (&[("ca.pem", &stranger.0.pem())], "", 1, "shows a certificate that is not taken: "),
+        (&[("own.key", "")], both, 2, "are not a certificate and its private key in PEM format: "),
+        (&[("own.pem", &foreign), ("own.key", &of_foreign)], both, 1, "rejected the client certificate"),
+        (&[("ca.pem", &stranger.0.pem())], "", 1, "is not trusted: "),
     ] {
         let refused = ask(files, more).await;
         eprintln!("{}", refused.one_line());
@@ -491,5 +492,5 @@ async fn a_connection_that_ends_behind_the_handshake_is_not_taken_for_a_missing_
     assert!(ended.status == 1 && ended.one_line().contains("--cert-file must be signed by"), "{ended:?}");
     hangs_up.await.expect("no panic").expect("a handshake");
     let missing = command(words(&status)).await;
-    assert!(missing.one_line().contains("no node answers at"), "{missing:?}");
+    assert!(missing.one_line().contains("cannot connect to a node at"), "{missing:?}");
 }

@@ -313,7 +313,7 @@ async fn channel_commands_reach_the_node_and_its_reason_reaches_the_operator() {
     assert_eq!(node.commands.lock().expect("nobody panicked").pop(), Some(expected));
     let rewind = format!("channel rewind orders --since 1-1-7 --admin {address}");
     let asked = command(words(&format!("{rewind} --dry-run"))).await;
-    let said = "rewind orders to sh.main: would begin again behind SCN 1-1-4; nothing was changed\n";
+    let said = "rewind orders to sh.main: would restart after SCN 1-1-4; nothing was changed\n";
     assert_eq!((asked.status, asked.stdout.as_str()), (0, said), "{asked:?}");
     assert_eq!(command(words(&rewind)).await.stdout, "rewind orders to sh.main: done\n");
     let verbs = [ChannelVerb::MayRewind, ChannelVerb::Rewind];
@@ -328,7 +328,7 @@ async fn channel_commands_reach_the_node_and_its_reason_reaches_the_operator() {
         Some("1-1-7".to_owned());
     node.commands.lock().expect("nobody panicked").clear();
     let one = command(words(&format!("channel resume orders --admin {address}"))).await;
-    assert!(one.stdout.contains("resume orders to bj.main: left as it is, stopped at a change"), "{one:?}");
+    assert!(one.stdout.contains("resume orders to bj.main: not resumed"), "{one:?}");
     assert_eq!(node.commands.lock().expect("nobody panicked").len(), 1, "no statement is passed unseen");
     let refused = command(words(&format!("channel skip running --admin {address}"))).await;
     assert_eq!((refused.status, refused.one_line()), (1, "weft: running is not stopped; nothing to skip"));
@@ -451,7 +451,7 @@ async fn a_configuration_is_applied_and_what_did_not_take_it_is_an_error() {
     let missed = command(words(&apply)).await;
     assert_eq!(missed.status, 1);
     assert!(
-        missed.stderr.contains("it is not done everywhere: bj: it is not reached; repeat"),
+        missed.stderr.contains("did not reach every site: bj: it is not reached; fix"),
         "{}",
         missed.stderr
     );

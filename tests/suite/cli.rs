@@ -18,8 +18,12 @@ fn every_command_has_help_with_an_example() {
         let example = ended.stdout.split("Example:\n  ").nth(1).unwrap_or("");
         let expected = [&["weft"], &words[..]].concat().join(" ");
         assert!(example.starts_with(&expected), "{command:?}: {}", ended.stdout);
-        let own = ended.stdout.split("\nOptions:\n").nth(1).and_then(|rest| rest.split("\nLog:\n").next());
-        let own = own.and_then(|rest| rest.split("\nThe node to ask:\n").next()).expect("it has options");
+        let own = ended
+            .stdout
+            .split("\nOptions:\n")
+            .nth(1)
+            .and_then(|rest| rest.split("\nLogging options:\n").next());
+        let own = own.and_then(|rest| rest.split("\nConnection options:\n").next()).expect("it has options");
         assert!(!own.contains("--log-format") && !own.contains("--ca-file"), "{command:?}: {own}");
         let inside = commands_in(&ended.stdout);
         left.extend(inside.into_iter().map(|name| [&command[..], &[name]].concat()));
@@ -58,15 +62,15 @@ fn a_bad_command_line_is_one_line_and_exit_status_2() {
         (vec!["node", "--config", "x"], "--node <ID>"),
         (vec!["node", "--config", "x", "list"], "cannot be used with"),
         (vec!["verify"], "--config <FILE>"),
-        (vec!["channel", "put", "orders", "--file", "/nowhere"], "name a readable file"),
-        (vec!["instance", "show", "main"], "write its full name, such as sh.main"),
+        (vec!["channel", "put", "orders", "--file", "/nowhere"], "cannot read --file /nowhere"),
+        (vec!["instance", "show", "main"], "such as sh.main"),
         (vec!["instance", "schema", "sh.main", "--at", "noon"], "nor a time in UTC such as"),
         (vec!["conflicts", "replay", "bj/x.main", "7"], "is not an instance"),
         (vec!["demo", "--for", "20"], "\"20\" is not a time"),
         (vec!["status", "--log-format", "xml"], "invalid value 'xml'"),
         (vec!["status", "--log", "a=b=c"], "--log a=b=c"),
-        (vec!["status", "--admin", "ftp://127.0.0.1"], "write http://host:port"),
-        (vec!["channel", "pause", "a/b"], "\"a/b\" is not a channel's name"),
+        (vec!["status", "--admin", "ftp://127.0.0.1"], "http://host:port"),
+        (vec!["channel", "pause", "a/b"], "\"a/b\" is not a valid channel name"),
         (vec!["channel", "pause", "orders", "--scn", "1"], "unexpected argument '--scn'"),
         (vec!["channel", "skip", "orders", "--scn", "junk"], "'junk' is not an SCN; write epoch-"),
     ] {
@@ -98,10 +102,10 @@ fn names_that_the_configuration_does_not_have_are_refused() {
     let file = ConfigFile::new(TWO_SITES);
     for (arguments, said) in [
         (vec!["node", "--config", file.name(), "--node", "sh-9"], "no node sh-9 in it; known: bj-1, sh-1"),
-        (vec!["check", "--config", file.name(), "--site", "gz"], "no site gz in it; known: bj, sh"),
+        (vec!["check", "--config", file.name(), "--site", "gz"], "no site gz; its sites are bj, sh"),
         (
             vec!["uninstall", "--config", file.name(), "--instance", "sh"],
-            "no instance sh in it; known: bj.main, sh.main",
+            "no instance sh; its instances are bj.main, sh.main",
         ),
         (
             vec!["check", "--config", "/nowhere/weft.toml"],
@@ -132,11 +136,14 @@ fn a_node_that_does_not_answer_is_one_line_and_exit_status_1() {
     ] {
         let ended = weft(&arguments);
         assert_eq!(ended.status, 1, "{ended:?}");
-        assert!(ended.one_line().starts_with(&format!("weft: no node answers at {address}: ")), "{ended:?}");
+        assert!(
+            ended.one_line().starts_with(&format!("weft: cannot connect to a node at {address}: ")),
+            "{ended:?}"
+        );
     }
     let by_environment = weft_with(&[("WEFT_ADMIN", &address)], &["channel", "list"]);
     assert!(
-        by_environment.one_line().contains(&format!("no node answers at {address}: ")),
+        by_environment.one_line().contains(&format!("cannot connect to a node at {address}: ")),
         "{by_environment:?}"
     );
 }

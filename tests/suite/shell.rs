@@ -93,5 +93,5 @@ fn every_command_has_a_man_page_with_its_example() {
 fn a_folder_that_cannot_be_made_is_named() {
     let ended = weft(&["man", "--dir", "/dev/null/man1"]);
     assert_eq!(ended.status, 1, "{ended:?}");
-    assert!(ended.one_line().starts_with("weft: /dev/null/man1: "), "{ended:?}");
+    assert!(ended.one_line().contains(" /dev/null/man1: "), "{ended:?}");
 }

@@ -20,7 +20,7 @@ async fn said(address: &Address, text: &str) -> String {
 async fn a_channel_is_shown_as_the_file_that_puts_it_back_and_is_removed() {
     let (_, server, address) = start().await;
     let listed = said(&address, "channel list").await;
-    assert!(listed.starts_with("CHANNEL") && listed.contains("orders: no node says how it does"), "{listed}");
+    assert!(listed.starts_with("CHANNEL") && listed.contains("orders: no node has reported"), "{listed}");
     let settings = said(&address, "channel show orders --toml").await;
     assert!(settings.contains("between = [\"sh.main\", \"bj.main\"]"), "{settings}");
     let json: serde_json::Value =
@@ -30,7 +30,7 @@ async fn a_channel_is_shown_as_the_file_that_puts_it_back_and_is_removed() {
     let put = said(&address, &format!("channel put orders --file {} --dry-run", file.name())).await;
     assert!(put.ends_with("dry_run = true\nthis would change; nothing was applied\n"), "{put}");
     let missed = run(&address, &format!("channel put orders --file {}", file.name())).await;
-    assert!(missed.status == 1 && missed.stderr.contains("not done everywhere: bj: "), "{missed:?}");
+    assert!(missed.status == 1 && missed.stderr.contains("every site: bj: "), "{missed:?}");
     let odd = ConfigFile::new("between: x");
     let refused = run(&address, &format!("channel put orders --file {}", odd.name())).await;
     assert!(refused.status == 2 && refused.one_line().contains(odd.name()), "{refused:?}");
@@ -43,12 +43,12 @@ async fn a_channel_is_shown_as_the_file_that_puts_it_back_and_is_removed() {
 #[tokio::test]
 async fn nodes_and_instances_are_shown_and_another_primary_is_named() {
     let (_, server, address) = start().await;
-    assert_eq!(said(&address, "node list").await, "NODE  SITE  ALIVE  LEADS\nsh-1  sh    yes    yes\n");
+    assert_eq!(said(&address, "node list").await, "NODE  SITE  ALIVE  LEADER\nsh-1  sh    yes    yes\n");
     assert!(said(&address, "node remove sh-1 --dry-run").await.contains("would change"));
     let listed = said(&address, "instance list").await;
     assert_eq!(listed, "INSTANCE  SITE  SERVERS\nsh.main   sh    db1:3306\n");
     let shown = said(&address, "instance show sh.main").await;
-    assert!(shown.starts_with("sh.main of site sh: db1:3306\n"), "{shown}");
+    assert!(shown.starts_with("sh.main at site sh: db1:3306\n"), "{shown}");
     let switched = said(&address, "instance switch sh.main --to db2:3306 --dry-run").await;
     assert!(switched.contains("would change"), "{switched}");
     let refused = run(&address, "instance switch sh.main --to db3:3306").await;
@@ -67,8 +67,9 @@ async fn nodes_and_instances_are_shown_and_another_primary_is_named() {
 async fn a_table_is_shown_as_it_was() {
     let (_, server, address) = start().await;
     let shown = said(&address, "instance schema sh.main --table shop.t --at 2026-12-17T13:45:07Z").await;
-    let wanted = "sh.main at SCN 2026-12-17 13:45:07\n\nshop.t\nCOLUMN  TYPE     NULL  PRIMARY KEY  DEFAULT\n\
-                  id      int(11)  no    1            -\nsince then, without a change of rows: ALTER TABLE orders at SCN 1-1-5\n";
+    let wanted = "sh.main at SCN 2026-12-17 13:45:07\n\n\
+                  shop.t\nCOLUMN  TYPE     NULL  PRIMARY KEY  DEFAULT\nid      int(11)  no    1            \
+                  -\na later statement may have changed this definition: ALTER TABLE orders at SCN 1-1-5\n";
     assert_eq!(shown, wanted);
     let json = said(&address, "instance schema sh.main --json").await;
     let json: serde_json::Value = serde_json::from_str(&json).expect("JSON");
@@ -92,12 +93,12 @@ async fn conflicts_are_listed_shown_and_replayed() {
         "written  2000-02-28 23:59:59 UTC at sh.main  2000-02-28 23:59:59 UTC at bj.main",
         "v        a                                   b                                   *",
         "w        NULL                                NULL",
-        "the row that lost can be written with weft conflicts replay",
+        "to restore the losing row, run weft conflicts replay bj.main 7",
     ] {
         assert!(shown.lines().any(|shown| shown == line), "{line}\n{shown}");
     }
     let missing = run(&address, "conflicts show bj.main 9").await;
-    assert!(missing.status == 1 && missing.one_line().contains("has no conflict 9 on record"), "{missing:?}");
+    assert!(missing.status == 1 && missing.one_line().contains("bj.main has no conflict 9"), "{missing:?}");
     assert_eq!(said(&address, "conflicts replay bj.main 7").await, "replay conflict 7 of bj.main: done\n");
     let refused = run(&address, "conflicts replay bj.main 8").await;
     assert_eq!((refused.status, refused.one_line()), (1, "weft: the row was changed"));
@@ -108,7 +109,7 @@ async fn conflicts_are_listed_shown_and_replayed() {
 async fn a_node_is_had_to_compare_and_what_it_found_is_the_exit_status() {
     let (_, server, address) = start().await;
     let begun = said(&address, "verify start orders").await;
-    assert_eq!(begun, "comparison 3 of orders has begun; weft verify show 3\n");
+    assert_eq!(begun, "started comparison 3 of orders; to see the result, run weft verify show 3\n");
     assert!(said(&address, "verify list").await.contains("3   orders   running"));
     let running = run(&address, "verify show 3").await;
     assert_eq!((running.status, running.stdout.as_str()), (3, "comparison 3 of orders: running\n"));

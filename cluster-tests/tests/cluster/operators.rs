@@ -20,7 +20,7 @@ async fn a_drained_node_follows_across_restarts_until_it_is_taken_back_and_every
     assert_eq!(cluster.deployment.terminate(victim), Some(0));
     cluster.deployment.start(victim);
     cluster.deployment.wait_ready(victim).await;
-    let drained = format!("{node}: drained; weft undrain {node} has it serve again");
+    let drained = format!("weft undrain {node}\n");
     // Nodes ask each other once a second.
     wait_until(PATIENCE, "the other site says that it is drained", async || {
         let (_, shown, _) = run_program(&["status", "--admin", &elsewhere]);

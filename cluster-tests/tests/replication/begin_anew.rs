@@ -48,7 +48,7 @@ async fn sites_begin_anew_after_a_binlog_was_purged_before_it_was_read(flavour: 
 
     assert_says(
         &weft(deployment, "copy start orders --to bj.main --table users", 1).await,
-        &["leave out --table"],
+        &["omit --table"],
     );
     weft(deployment, "copy start orders --to bj.main --right sh.main", 0).await;
     wait_rows(sh, "SELECT epoch FROM weft.capture", &["2"]).await;

@@ -98,9 +98,12 @@ async fn a_missing_table_stops_the_direction_until_it_is_created_or_its_change_i
     let (status, out, err) =
         run_program(&["conflicts", "list", "--all", "--admin", &pair.deployment.admin_url(0)]);
     assert_eq!(status, Some(0), "{out}{err}");
-    for said in
-        ["on record at bj.main", "skipped at change", "shop.never", "no conflict on record at sh.main"]
-    {
+    for said in [
+        "conflict log of bj.main",
+        "skipped at change",
+        "shop.never",
+        "no conflicts found in the conflict log of sh.main",
+    ] {
         assert!(out.contains(said), "{said} in {out}");
     }
 }

@@ -42,8 +42,8 @@ async fn inserts_that_meet_are_a_kind_of_their_own_and_the_advice_keeps_both_row
     wait_rows(&pair.sh, ROWS, &["1|1|Di", "2|21|Ed", "4|30|Flo"]).await;
 
     for (customer, advice, insert) in [
-        ("Bo", "under a key of its own", "INSERT INTO shop.t VALUES (5, 20, 'Bo')"),
-        ("Cy", "with another value there", "INSERT INTO shop.t VALUES (3, 31, 'Cy')"),
+        ("Bo", "with a new key", "INSERT INTO shop.t VALUES (5, 20, 'Bo')"),
+        ("Cy", "with a different value", "INSERT INTO shop.t VALUES (3, 31, 'Cy')"),
     ] {
         let shown = show(&pair, customer).await;
         assert!(shown.contains(customer) && shown.contains(advice), "{shown}");

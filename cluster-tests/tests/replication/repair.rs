@@ -51,14 +51,19 @@ async fn damage_is_listed_and_then_mended_on_record(flavour: Flavour) {
     sh.execute(DAMAGE).await;
     let (wrong, right) = (sh.text(ALL_USERS).await, bj.text(ALL_USERS).await);
 
-    let undecided = ["key (id = 1) differs in v; versions do not tell who is right", "0 of 5 keys repaired"];
+    let undecided = ["key (id = 1) differs in v; Weft cannot tell", "0 of 5 keys repaired"];
     assert_says(&repair(deployment, "orders --apply", 1).await, &undecided);
     let listed = [
-        "shop.users: key (id = 4) is missing at sh.main; bj.main is right: it was named; to be written at sh.main",
-        "shop.users: key (id = -9) is missing at bj.main; bj.main is right: it was named; to be deleted at sh.main",
+        "shop.users: key (id = 4) is missing at sh.main; bj.main is correct, because it was chosen to win; \
+         to be written at sh.main",
+        "shop.users: key (id = -9) is missing at bj.main; bj.main is correct, because it was chosen to win; \
+         to be deleted at sh.main",
     ];
     assert_says(&repair(deployment, "orders --right bj.main", 1).await, &listed);
-    assert_says(&repair(deployment, "orders --table users --key 1)OR(1", 3).await, &["is no key of it"]);
+    assert_says(
+        &repair(deployment, "orders --table users --key 1)OR(1", 3).await,
+        &["is not a valid primary key"],
+    );
     assert_says(&repair(deployment, "orders --table user", 3).await, &["has no table user"]);
     assert_eq!(sh.text(ALL_USERS).await, wrong);
 
@@ -140,7 +145,7 @@ async fn what_was_skipped_is_found_by_its_version_and_no_rule_undoes_the_repair(
     repair(deployment, "orders --table shop.users --key id=3 --right bj.main --apply", 0).await;
     assert_says(
         &repair(deployment, "orders --apply", 0).await,
-        &["sh.main is right: it has the newest", "3 of 3"],
+        &["sh.main is correct, because it has the newest", "3 of 3"],
     );
     for server in [sh, bj] {
         assert_eq!(server.text(ALL_USERS).await, ["1|sh|1", "3|bj|3", "4|bj|4", "5|bj|5"]);
@@ -189,9 +194,9 @@ async fn a_one_way_target_is_repaired_through_its_transform() {
     let Pair { bj, deployment, .. } = &pair;
     bj.execute("INSERT INTO shop.members VALUES (1, 'a', 1), (2, '***', 3), (3, '***', 2), (5, '***', 5)")
         .await;
-    assert_says(&repair(deployment, "orders --right bj.main", 3).await, &["right may be sh.main"]);
+    assert_says(&repair(deployment, "orders --right bj.main", 3).await, &["--right must be sh.main"]);
     let said = repair(deployment, "orders --table shop.members --apply", 1).await;
-    assert_says(&said, &["4 of 5 keys", "key (id = 5) is where it should not be", "delete at bj.main"]);
+    assert_says(&said, &["4 of 5 keys", "key (id = 5) is present at", "delete the extra rows at bj.main"]);
     bj.execute("DELETE FROM shop.members WHERE id = 5").await;
     assert_eq!(
         bj.text("SELECT * FROM shop.members ORDER BY id").await,
@@ -264,5 +269,5 @@ async fn a_table_whose_session_breaks_is_begun_again() {
     };
     tokio::join!(repair(deployment, "orders --right bj.main --apply", 0), breaking);
     assert_eq!(sh.text(ALL_USERS).await, bj.text(ALL_USERS).await);
-    assert!(deployment.log(SH).contains("its repair begins again"));
+    assert!(deployment.log(SH).contains("the repair of a table failed; starting it again"));
 }

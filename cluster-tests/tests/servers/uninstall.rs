@@ -86,7 +86,7 @@ async fn a_watermark_at_the_start_of_an_epoch_names_no_file(flavour: Flavour) {
     write_mark(&server, 0, Scn::of_transaction(2, 3, 500).epoch_start(), Vec::new()).await;
     let report = said(&endpoint).await.expect("nobody is at work").lines();
     let text = report.as_str();
-    assert!(text.contains("in no file") && !text.contains("<log_bin>"), "{text}");
+    assert!(text.contains("not in a binlog file") && !text.contains("<log_bin>"), "{text}");
 }
 
 async fn it_refuses_while_a_shard_has_an_owner(flavour: Flavour) {

@@ -222,7 +222,7 @@ async fn tables_and_columns_of_one_side_are_differences_and_keyless_tables_are_n
     );
     let (report, lines) = verify(&left, &right).await;
     assert_eq!(report.verdict().exit_status(), 3, "{lines:#?}");
-    assert!(lines.iter().any(|line| line.contains("s.keyless: it has no primary key")), "{lines:#?}");
+    assert!(lines.iter().any(|line| line.contains("s.keyless: the table has no primary key")), "{lines:#?}");
 }
 
 #[tokio::test]

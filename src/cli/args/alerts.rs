@@ -13,7 +13,8 @@ pub struct AlertsArgs {
 pub enum AlertsVerbArgs {
     /// Send a test alert from this machine to the webhook and to each email recipient
     #[command(after_help = "Example:\n  weft alerts test --config weft.toml\n\n\
-                            Exit status: 0 all accepted it, 1 at least one did not, 2 bad configuration")]
+                            Exit status: 0 if all receivers accepted the alert, 1 if at least one did not, \
+                            2 if the configuration is invalid.")]
     Test(TestAlertsArgs),
 }
 

@@ -11,7 +11,8 @@ use super::{AdminArgs, ChangeArgs, LookArgs};
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Example:\n  weft channel pause orders --to bj.main --admin http://127.0.0.1:7482\n\n\
-                        Any node takes the command, and has it carried out where the direction runs."
+                        You can send the command to any node, which forwards it to the node that runs the \
+                        direction."
 )]
 pub struct ChannelArgs {
     #[command(subcommand)]
@@ -20,50 +21,52 @@ pub struct ChannelArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum ChannelVerbArgs {
-    /// Show every channel and how its directions do
+    /// List all channels, with the state of each direction
     #[command(after_help = "Example:\n  weft channel list --admin http://127.0.0.1:7481")]
     List(LookArgs),
-    /// Show the settings of a channel and how its directions do
+    /// Show the settings of a channel, and the state of each direction
     #[command(after_help = "Example:\n  weft channel show orders --toml > orders.toml\n\n\
-                            weft channel put takes what --toml prints.")]
+                            You can edit the output of --toml, and pass it to weft channel put.")]
     Show(ShowChannelArgs),
-    /// Add a channel, or give it other settings, at all sites and without restarting anything
+    /// Add a channel or replace its settings, at all sites and without a restart
     #[command(after_help = "Example:\n  weft channel put orders --file orders.toml --dry-run\n\n\
-                            The file has what the configuration has below [channels.orders], whole: what it does \
-                            not say is as if it was never set.\n\n\
-                            Exit status: 0 all sites run it, 1 refused or not reached")]
+                            The file must contain all settings of the channel, as they would appear under \
+                            [channels.orders] in the configuration file. A key that it omits returns to its \
+                            default.\n\n\
+                            Exit status: 0 if all sites run the new configuration, 1 if it was refused or a \
+                            site was unreachable.")]
     Put(PutChannelArgs),
-    /// Remove a channel: its tables stay as they are, and are replicated no more
+    /// Remove a channel; its tables keep their rows, but are no longer replicated
     #[command(after_help = "Example:\n  weft channel remove orders --dry-run")]
     Remove(RemoveChannelArgs),
-    /// Stop applying after what is in flight; without --to, in both directions
+    /// Pause a direction once its current transactions are applied; without --to, pause both directions
     #[command(after_help = "Example:\n  weft channel pause orders --to bj.main")]
     Pause(DirectionArgs),
-    /// Go on from where it stands; without --to, in both directions
+    /// Resume a paused or stopped direction; without --to, resume both directions
     #[command(after_help = "Example:\n  weft channel resume orders --to bj.main\n  \
                             weft channel resume safety --until 2026-12-17T13:45:07Z")]
     Resume(ResumeArgs),
-    /// Skip the one change that it stopped at, on the record
+    /// Skip the change at which a direction stopped, and record that in the conflict log
     #[command(after_help = "Example:\n  weft channel skip orders --to bj.main\n  \
                             weft channel skip orders --to bj.main --statements\n\n\
-                            With --statements a dump that was loaded at the source, with its DROP TABLE for each \
-                            table, stops the direction no more. Changes of rows are never skipped by it, but for \
+                            Use --statements after a dump was loaded at the source, so that the direction \
+                            does not stop at each DROP TABLE. This option never skips row changes, except \
                             those that the source logged as statements.")]
     Skip(SkipArgs),
-    /// Write again each row that was changed since then, as it is now; of a channel that goes one way
-    #[command(
-        after_help = "Example:\n  weft channel rewind orders --to bj.main --since 2026-12-17T13:45:07Z\n\n\
-                            For rows that were changed or lost at the target, and behind a dump that was loaded there: \
-                            begin where it was made. New changes come after that; weft status shows how far it is."
-    )]
+    /// In a one-way channel, write the current state of every row that changed since an SCN or a time
+    #[command(after_help = "Example:\n  \
+                            weft channel rewind orders --to bj.main --since 2026-12-17T13:45:07Z\n\n\
+                            Use this command if such rows were changed or lost at the target, or after you \
+                            loaded a dump at the target. For a dump, give the time at which it was taken. \
+                            New changes are applied afterwards, and weft status shows the progress.")]
     Rewind(RewindArgs),
 }
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct ShowChannelArgs {
-    /// The channel
+    /// Name of the channel
     pub name: String,
-    /// Print only its settings, as the configuration has them
+    /// Print only the channel's settings, in the format of the configuration file
     #[arg(long, conflicts_with = "json")]
     pub toml: bool,
     #[command(flatten)]
@@ -72,12 +75,12 @@ pub struct ShowChannelArgs {
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct PutChannelArgs {
-    /// The channel
+    /// Name of the channel
     pub name: String,
-    /// Its settings; - reads them from standard input
+    /// TOML file with the channel's settings, or - for standard input
     #[arg(long, value_name = "FILE")]
     pub file: PathBuf,
-    /// Apply the channel although weft check reports errors with this code; repeat it for each code
+    /// Apply the channel even if weft check reports errors with this code; can be repeated
     #[arg(long, value_name = "CODE")]
     pub accept: Vec<String>,
     #[command(flatten)]
@@ -86,7 +89,7 @@ pub struct PutChannelArgs {
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct RemoveChannelArgs {
-    /// The channel
+    /// Name of the channel
     pub name: String,
     #[command(flatten)]
     pub change: ChangeArgs,
@@ -94,9 +97,9 @@ pub struct RemoveChannelArgs {
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct DirectionArgs {
-    /// The channel
+    /// Name of the channel
     pub name: String,
-    /// The target of the direction that is meant
+    /// Choose the direction into this instance
     #[arg(long, value_name = "INSTANCE")]
     pub to: Option<String>,
     #[command(flatten)]
@@ -107,7 +110,7 @@ pub struct DirectionArgs {
 pub struct ResumeArgs {
     #[command(flatten)]
     pub direction: DirectionArgs,
-    /// Go on without any delay to just before this SCN, or up to this time in UTC, and pause there
+    /// Apply changes without delay until just before this SCN, or up to this UTC time, and then pause
     #[arg(long, value_name = "SCN|TIME")]
     pub until: Option<Moment>,
 }
@@ -116,10 +119,10 @@ pub struct ResumeArgs {
 pub struct RewindArgs {
     #[command(flatten)]
     pub direction: DirectionArgs,
-    /// An SCN, or a time in UTC
+    /// Write the rows that changed at the source since this SCN or UTC time
     #[arg(long, value_name = "SCN|TIME")]
     pub since: Moment,
-    /// Only say whether it would be done
+    /// Report whether the rewind is possible, without changing anything
     #[arg(long)]
     pub dry_run: bool,
 }
@@ -128,10 +131,10 @@ pub struct RewindArgs {
 pub struct SkipArgs {
     #[command(flatten)]
     pub direction: DirectionArgs,
-    /// The change that is meant, as the reason names it; refused if the channel stopped at another
+    /// Skip only if the direction stopped at this SCN, which weft status shows in the reason
     #[arg(long, value_name = "SCN")]
     pub scn: Option<Scn>,
-    /// Skip the statement that it stopped at, and over all that the source ran until now
+    /// Skip the statement at which the direction stopped, and all others that the source has run so far
     #[arg(long, conflicts_with = "scn")]
     pub statements: bool,
 }

@@ -6,7 +6,7 @@ use super::{AdminArgs, LookArgs};
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft conflicts list bj.main --table shop.users\n\n\
-                        Any node takes the command, whichever site the instance is at.")]
+                        You can send the command to any node, at any site.")]
 pub struct ConflictsArgs {
     #[command(subcommand)]
     pub verb: ConflictsVerbArgs,
@@ -14,7 +14,7 @@ pub struct ConflictsArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum ConflictsVerbArgs {
-    /// Show the conflicts on record at an instance and what was skipped there, the newest first
+    /// List the conflicts and skipped changes in an instance's conflict log, newest first
     #[command(
         after_help = "Example:\n  weft conflicts list bj.main --table shop.users --key 42\n  weft conflicts list --all"
     )]
@@ -22,33 +22,34 @@ pub enum ConflictsVerbArgs {
     /// Show both rows of a conflict
     #[command(after_help = "Example:\n  weft conflicts show bj.main 7")]
     Show(ShowConflictArgs),
-    /// Write the row that lost, as an application would, so that it wins at all sites
+    /// Restore the row that lost a conflict, so that it replaces the winning row at all sites
     #[command(after_help = "Example:\n  weft conflicts replay bj.main 7\n\n\
-                            Refused if the row was changed since.")]
+                            Weft writes the row as an application would. The command is refused if the row \
+                            has changed since the conflict.")]
     Replay(ReplayConflictArgs),
 }
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct ListConflictsArgs {
-    /// Full name of the instance that has them on record
+    /// Full name of the instance whose conflict log to read, such as bj.main
     #[arg(required_unless_present = "all")]
     pub instance: Option<String>,
-    /// At every instance that changes go into
+    /// Read the conflict logs of all instances that receive changes
     #[arg(long, conflicts_with_all = ["instance", "before"])]
     pub all: bool,
-    /// Only of this channel
+    /// Show only the conflicts of this channel
     #[arg(long, value_name = "NAME")]
     pub channel: Option<String>,
-    /// Only of this table
+    /// Show only the conflicts in this table
     #[arg(long, value_name = "TABLE")]
     pub table: Option<String>,
-    /// Only where a row has this value, such as its primary key
+    /// Show only the conflicts in which a row contains this value, such as its primary key
     #[arg(long, value_name = "VALUE")]
     pub key: Option<String>,
-    /// Only older ones than this
+    /// Show only the conflicts that are older than the one with this id
     #[arg(long, value_name = "ID")]
     pub before: Option<u64>,
-    /// The newest so many, 1 to 200
+    /// Maximum number of conflicts to show, from 1 to 200
     #[arg(long, value_name = "COUNT", default_value_t = 50)]
     pub limit: u32,
     #[command(flatten)]
@@ -57,9 +58,9 @@ pub struct ListConflictsArgs {
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct ShowConflictArgs {
-    /// Full name of the instance that has it on record
+    /// Full name of the instance that recorded the conflict, such as bj.main
     pub instance: String,
-    /// As weft conflicts list says it
+    /// Id of the conflict, from weft conflicts list
     pub id: u64,
     #[command(flatten)]
     pub look: LookArgs,
@@ -67,9 +68,9 @@ pub struct ShowConflictArgs {
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct ReplayConflictArgs {
-    /// Full name of the instance that has it on record
+    /// Full name of the instance that recorded the conflict, such as bj.main
     pub instance: String,
-    /// As weft conflicts list says it
+    /// Id of the conflict, from weft conflicts list
     pub id: u64,
     #[command(flatten)]
     pub admin: AdminArgs,

@@ -11,37 +11,37 @@ pub struct CopyArgs {
 
 #[derive(Debug, clap::Subcommand)]
 pub enum CopyVerbArgs {
-    /// Make missing tables, copy empty ones, make filled ones equal; also after changes were lost
+    /// Create missing tables, fill empty ones and repair the others; also resynchronizes after lost changes
     Start(StartCopyArgs),
-    /// Show how far the copies of all sites are; exits with 1 if one is stopped, waits for approval, or is unknown
+    /// Show the progress of the copies at all sites
     List(ListCopiesArgs),
-    /// Stop copies; what has arrived stays, and changes go on
+    /// Stop copies; the rows that were already copied remain, and replication continues
     Stop(StopCopyArgs),
-    /// Let a copy continue that would delete more than a fifth of a table
+    /// Allow a copy to delete more than a fifth of a table's rows
     Approve(ApproveCopyArgs),
 }
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft copy start orders --to bj.main --table shop.users --wait")]
 pub struct StartCopyArgs {
-    /// The channel
+    /// Name of the channel
     pub channel: String,
-    /// The instance that gets the rows
+    /// The instance that receives the rows
     #[arg(long, value_name = "INSTANCE")]
     pub to: String,
-    /// Only this table; may be repeated
+    /// Copy only this table; can be repeated
     #[arg(long, value_name = "SCHEMA.TABLE")]
     pub table: Vec<String>,
-    /// Who is right where versions do not tell: what it lacks is deleted
+    /// The instance whose rows win unless another has a newer change; rows that it lacks are deleted
     #[arg(long, value_name = "INSTANCE")]
     pub right: Option<String>,
-    /// One way: set the target's tables aside, and make them again
+    /// In a one-way channel, rename the target's tables to weft.old_*, then create and fill them again
     #[arg(long)]
     pub anew: bool,
-    /// Only say what would be done
+    /// Show what would be done, without changing anything
     #[arg(long)]
     pub dry_run: bool,
-    /// Wait for its end, as in a terminal; Ctrl-C leaves it running
+    /// Wait until the copy has finished, which is the default in a terminal; Ctrl-C leaves it running
     #[arg(long)]
     pub wait: bool,
     #[command(flatten)]
@@ -49,11 +49,13 @@ pub struct StartCopyArgs {
 }
 
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Example:\n  weft copy list --wait")]
+#[command(after_help = "Example:\n  weft copy list --wait\n\n\
+                        Exit status: 1 if a copy is stopped, is waiting for approval, or is in an unknown \
+                        state. Otherwise 0.")]
 pub struct ListCopiesArgs {
-    /// Only of this channel
+    /// Show only the copies of this channel
     pub channel: Option<String>,
-    /// Wait until all have ended, with a bar in a terminal
+    /// Wait until every copy has finished or needs an operator; a terminal shows a progress bar
     #[arg(long)]
     pub wait: bool,
     #[command(flatten)]
@@ -63,12 +65,12 @@ pub struct ListCopiesArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft copy stop orders --table shop.users")]
 pub struct StopCopyArgs {
-    /// The channel
+    /// Name of the channel
     pub channel: String,
-    /// Only into this instance
+    /// Only the copies into this instance
     #[arg(long, value_name = "INSTANCE")]
     pub to: Option<String>,
-    /// Only this table
+    /// Only the copy of this table
     #[arg(long, value_name = "SCHEMA.TABLE")]
     pub table: Option<String>,
     #[command(flatten)]
@@ -78,12 +80,12 @@ pub struct StopCopyArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft copy approve orders --to bj.main --table shop.users")]
 pub struct ApproveCopyArgs {
-    /// The channel
+    /// Name of the channel
     pub channel: String,
     /// Only the copies into this instance
     #[arg(long, value_name = "INSTANCE")]
     pub to: Option<String>,
-    /// Only this table
+    /// Only the copy of this table
     #[arg(long, value_name = "SCHEMA.TABLE")]
     pub table: Option<String>,
     #[command(flatten)]

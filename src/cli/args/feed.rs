@@ -11,29 +11,29 @@ pub struct FeedArgs {
 
 #[derive(Debug, clap::Subcommand)]
 pub enum FeedVerbArgs {
-    /// Show the feeds of all sites, who reads them, and how far behind
+    /// List the feeds of all sites, with their readers and lag
     #[command(after_help = "Example:\n  weft feed list --admin http://127.0.0.1:7481")]
     List(LookArgs),
     /// Print the changes of a feed as lines of JSON
     #[command(after_help = "Example:\n  weft feed read orders --after copy")]
     Read(ReadFeedArgs),
-    /// Send nothing into the feed's sink until it is resumed
+    /// Stop sending to the feed's sink until you resume the feed
     #[command(after_help = "Example:\n  weft feed pause orders")]
     Pause(OneFeedArgs),
-    /// Send on where it was paused
+    /// Resume sending to the feed's sink, from where it was paused
     #[command(after_help = "Example:\n  weft feed resume orders")]
     Resume(OneFeedArgs),
-    /// Go on without what the feed stands at, on the record
+    /// Skip the change at which the feed stopped, and record that in the audit log
     #[command(after_help = "Example:\n  weft feed skip orders")]
     Skip(OneFeedArgs),
-    /// Send into the feed's sink from another position on
+    /// Restart sending to the feed's sink from another position
     #[command(after_help = "Example:\n  weft feed rewind orders --to copy")]
     Rewind(RewindFeedArgs),
 }
 
 #[derive(Debug, clap::Args)]
 pub struct OneFeedArgs {
-    /// As the configuration names it
+    /// Name of the feed
     #[arg(value_name = "FEED")]
     pub feed: String,
     #[command(flatten)]
@@ -44,26 +44,26 @@ pub struct OneFeedArgs {
 pub struct RewindFeedArgs {
     #[command(flatten)]
     pub feed: OneFeedArgs,
-    /// A position, oldest, now, or copy: all existing rows, then what follows
+    /// Where to start: a saved position, oldest, now, or copy (all existing rows, then the changes)
     #[arg(long, value_name = "POSITION")]
     pub to: String,
 }
 
 #[derive(Debug, clap::Args)]
 pub struct ReadFeedArgs {
-    /// As the configuration names it
+    /// Name of the feed
     #[arg(value_name = "FEED")]
     pub feed: String,
-    /// A position, oldest, now, or copy: all existing rows, then what follows
+    /// Where to start: a saved position, oldest, now, or copy (all existing rows, then the changes)
     #[arg(long, value_name = "POSITION", default_value = "now")]
     pub after: String,
-    /// Only these of its tables, with commas between
+    /// Read only the tables that match these patterns, separated by commas
     #[arg(long, value_name = "GLOBS")]
     pub tables: Option<String>,
-    /// End with the transaction that brings so many rows
+    /// Exit after the transaction in which this number of rows is reached
     #[arg(long, value_name = "N")]
     pub limit: Option<u64>,
-    /// End when all is read that is there, or nothing has come for so long, such as 5s
+    /// Exit when all available changes are read, or when none has arrived for this long, such as 5s
     #[arg(long, value_name = "TIME")]
     pub wait: Option<String>,
     #[command(flatten)]

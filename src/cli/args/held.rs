@@ -11,20 +11,20 @@ pub struct HeldArgs {
 
 #[derive(Debug, clap::Subcommand)]
 pub enum HeldVerbArgs {
-    /// Show what is held at all sites, why, and both ways out
+    /// List the held tables at all sites, with the reason and the effect of pass and skip
     #[command(after_help = "Example:\n  weft held list --admin http://127.0.0.1:7481")]
     List(LookArgs),
-    /// Have the statement run at the target, or the rows deleted there
+    /// Run the held statement or mass delete at the target
     #[command(after_help = "Example:\n  weft held pass 482913")]
     Pass(WayOutArgs),
-    /// Go on without it, on the record
+    /// Continue without the held statement or mass delete, and record that it was skipped
     #[command(after_help = "Example:\n  weft held skip 482913")]
     Skip(WayOutArgs),
 }
 
 #[derive(Debug, clap::Args)]
 pub struct WayOutArgs {
-    /// As weft held list shows it
+    /// Number of the held change, from weft held list
     #[arg(value_name = "N")]
     pub number: u32,
     #[command(flatten)]

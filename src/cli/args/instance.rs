@@ -15,24 +15,26 @@ pub struct InstanceArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum InstanceVerbArgs {
-    /// Show every instance and its servers
+    /// List all instances and their servers
     #[command(after_help = "Example:\n  weft instance list --admin http://127.0.0.1:7481")]
     List(LookArgs),
-    /// Show servers and positions of an instance, and the directions from and to it
+    /// Show an instance's servers and positions, and the directions from and to it
     #[command(after_help = "Example:\n  weft instance show sh.main")]
     Show(ShowInstanceArgs),
-    /// Show what the tables of an instance looked like, now or once
+    /// Show the current or past definitions of an instance's tables
     #[command(
         after_help = "Example:\n  weft instance schema sh.main --table shop.orders --at 2026-12-17T13:45:07Z"
     )]
     Schema(SchemaArgs),
-    /// Name the server that is the primary of an instance now: a replica that was promoted
+    /// Tell Weft that a replica was promoted to primary, after a failover or switchover
     #[command(after_help = "Example:\n  weft instance switch sh.main --to db2.sh:3306 --dry-run\n\n\
-                            It takes the place of the server in url. In urls, it comes first, and those of the others \
-                            stay that answer. It has the same accounts.\n\n\
-                            Exit status: 0 all sites run it, 1 refused or not reached")]
+                            If the instance has url, the new server replaces the old one. If it has urls, \
+                            the new server is listed first, and the other servers are kept if they respond. \
+                            The new server must have the same accounts.\n\n\
+                            Exit status: 0 if all sites run the new configuration, 1 if it was refused or a \
+                            site was unreachable.")]
     Switch(SwitchArgs),
-    /// Show who reads the binlog of an instance from Weft, where, and how far behind
+    /// List the clients that read an instance's binlog from Weft, with their positions and lag
     #[command(after_help = "Example:\n  weft instance replicas sh.main")]
     Replicas(ShowInstanceArgs),
     /// List the archived binlog files of an instance, or write one to standard output
@@ -40,16 +42,16 @@ pub enum InstanceVerbArgs {
         after_help = "Example:\n  weft instance binlog sh.main binlog.000042 --until '2026-12-17 13:45:07' > recovery.000001"
     )]
     Binlog(BinlogArgs),
-    /// Have an instance that no channel reads go on behind changes that are lost
-    #[command(
-        after_help = "Example:\n  weft instance skip sh.main\n\nWhere a channel reads it, weft copy start does that."
-    )]
+    /// Resume reading an instance's binlog after changes were lost, if no channel reads that instance
+    #[command(after_help = "Example:\n  weft instance skip sh.main\n\n\
+                            If a channel reads the instance, resynchronize the channel with weft copy start \
+                            instead.")]
     Skip(SkipInstanceArgs),
 }
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct SkipInstanceArgs {
-    /// Full name of the instance
+    /// Full name of the instance, such as sh.main
     pub name: String,
     #[command(flatten)]
     pub admin: AdminArgs,
@@ -57,11 +59,11 @@ pub struct SkipInstanceArgs {
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct BinlogArgs {
-    /// Full name of the instance
+    /// Full name of the instance, such as sh.main
     pub name: String,
-    /// The file, as its server wrote it; without it, the list
+    /// The binlog file to write, exactly as its server wrote it; omit it to list the files
     pub file: Option<String>,
-    /// With the files behind it, as one binlog that ends before this time in UTC
+    /// Join the file and the files after it into one binlog that ends before this UTC time
     #[arg(long, value_name = "TIME", requires = "file", value_parser = clap::value_parser!(Utc))]
     pub until: Option<Utc>,
     #[command(flatten)]
@@ -70,12 +72,12 @@ pub struct BinlogArgs {
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct SchemaArgs {
-    /// Full name of the instance
+    /// Full name of the instance, such as sh.main
     pub name: String,
-    /// Only this table
+    /// Show only this table
     #[arg(long, value_name = "TABLE")]
     pub table: Option<String>,
-    /// An SCN, or a time in UTC; without it, now
+    /// Show the definitions at this SCN or UTC time, instead of the current ones
     #[arg(long, value_name = "SCN|TIME", value_parser = clap::value_parser!(Moment))]
     pub at: Option<Moment>,
     #[command(flatten)]
@@ -84,9 +86,9 @@ pub struct SchemaArgs {
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct SwitchArgs {
-    /// Full name of the instance
+    /// Full name of the instance, such as sh.main
     pub name: String,
-    /// The new server
+    /// Address of the new primary
     #[arg(long, value_name = "HOST:PORT")]
     pub to: String,
     #[command(flatten)]
@@ -95,7 +97,7 @@ pub struct SwitchArgs {
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct ShowInstanceArgs {
-    /// Full name of the instance
+    /// Full name of the instance, such as sh.main
     pub name: String,
     #[command(flatten)]
     pub look: LookArgs,

@@ -19,31 +19,32 @@ pub struct NodeArgs {
     pub verb: Option<NodeVerbArgs>,
 }
 
-/// Both are there where no subcommand is.
+/// Both options are required unless a subcommand is given.
 #[derive(Debug, clap::Args)]
 pub struct RunNodeArgs {
-    /// The deployment; relative paths in it begin at its directory
+    /// The configuration file; paths in it are relative to its directory
     #[arg(long, value_name = "FILE", required = true)]
     pub config: Option<PathBuf>,
-    /// Which of its nodes this process is
+    /// Name of the node to run, as in the configuration file
     #[arg(long, value_name = "ID", required = true)]
     pub node: Option<String>,
 }
 
 #[derive(Debug, Subcommand)]
 pub enum NodeVerbArgs {
-    /// Show the nodes of all sites
+    /// List the nodes of all sites
     #[command(after_help = "Example:\n  weft node list --admin http://127.0.0.1:7481")]
     List(LookArgs),
-    /// Remove a node for good; weft drain first has it hand over what it serves
+    /// Remove a node permanently; run weft drain first, to move its work to other nodes
     #[command(after_help = "Example:\n  weft node remove sh-3 --dry-run\n\n\
-                            Exit status: 0 all sites know, 1 refused or not reached")]
+                            Exit status: 0 if all sites have removed the node, 1 if that was refused or a \
+                            site was unreachable.")]
     Remove(RemoveNodeArgs),
 }
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct RemoveNodeArgs {
-    /// The node, of any site
+    /// Name of the node, which can be at any site
     pub id: String,
     #[command(flatten)]
     pub change: ChangeArgs,

@@ -1,4 +1,4 @@
-//! `weft verify`: compares from here, or has a node compare. `weft repair`: mends what differs.
+//! `weft verify`, which compares tables from this machine or on a node, and `weft repair`.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,10 @@ use super::{AdminArgs, Credentials, LookArgs};
 #[derive(Debug, clap::Args)]
 #[command(
     after_help = "Example:\n  weft verify --config weft.toml --channel orders\n\n\
-                  Exit status: 0 identical, 1 differences, 2 bad configuration, 3 could not compare",
+                  Without a subcommand, this machine connects to the databases and compares them. To \
+                  compare on a node instead, use weft verify start.\n\n\
+                  Exit status: 0 if the tables are identical, 1 if they differ, 2 if the configuration is \
+                  invalid, 3 if they could not be compared.",
     args_conflicts_with_subcommands = true,
     subcommand_negates_reqs = true
 )]
@@ -22,19 +25,19 @@ pub struct VerifyArgs {
 
 #[derive(Debug, clap::Args)]
 pub struct VerifyHereArgs {
-    /// The deployment; it is there where no subcommand is
+    /// The configuration file; required unless a subcommand is given
     #[arg(long, value_name = "FILE", required = true)]
     pub config: Option<PathBuf>,
-    /// Only this channel
+    /// Compare only the tables of this channel
     #[arg(long, value_name = "NAME")]
     pub channel: Option<String>,
-    /// Show the values that differ too, up to 80 characters of each
+    /// Also show the values that differ, up to 80 characters of each
     #[arg(long)]
     pub show: bool,
-    /// Print JSON
+    /// Print the result as JSON
     #[arg(long)]
     pub json: bool,
-    /// Admin address of a node, which then shows in its status and its metrics what differs
+    /// Report the result to the node at this admin address, for its status and metrics
     #[arg(long, value_name = "URL")]
     pub admin: Option<String>,
     #[command(flatten)]
@@ -43,18 +46,20 @@ pub struct VerifyHereArgs {
 
 #[derive(Debug, Subcommand)]
 pub enum VerifyVerbArgs {
-    /// Have a node compare both sides of a channel, each read by a node of its own site
+    /// Start a comparison on a node; each database is read by a node of its own site
     #[command(after_help = "Example:\n  weft verify start orders --wait --admin http://127.0.0.1:7481\n\n\
-                            Exit status: 0 begun, 1 refused; with --wait that of weft verify show")]
+                            Exit status: 0 if the comparison started, 1 if it was refused. With --wait, the \
+                            exit status is that of weft verify show.")]
     Start(StartVerifyArgs),
-    /// Show the last comparisons of a node
+    /// List a node's recent comparisons
     #[command(after_help = "Example:\n  weft verify list --admin http://127.0.0.1:7481")]
     List(LookArgs),
-    /// Show how far a comparison is, and what it found
+    /// Show the progress and the result of a comparison
     #[command(after_help = "Example:\n  weft verify show 3 --wait --admin http://127.0.0.1:7481\n\n\
-                            Exit status: 0 identical, 1 differences, 3 not all was compared, or not yet")]
+                            Exit status: 0 if the tables are identical, 1 if they differ, 3 if the \
+                            comparison is incomplete or still running.")]
     Show(ShowVerifyArgs),
-    /// End a comparison before its time
+    /// Stop a running comparison
     #[command(after_help = "Example:\n  weft verify stop 3 --admin http://127.0.0.1:7481")]
     Stop(StopVerifyArgs),
     /// Stop showing tables as unverified or different, without comparing them
@@ -66,9 +71,9 @@ pub enum VerifyVerbArgs {
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct DismissArgs {
-    /// The channel
+    /// Name of the channel
     pub channel: String,
-    /// Only this table, as weft status names it
+    /// Dismiss only this table, named as in weft status
     #[arg(long, value_name = "SCHEMA.TABLE")]
     pub table: Option<String>,
     #[command(flatten)]
@@ -77,9 +82,9 @@ pub struct DismissArgs {
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct StartVerifyArgs {
-    /// The channel
+    /// Name of the channel
     pub channel: String,
-    /// Wait for the end, and show what was found
+    /// Wait until the comparison has finished, and show the result
     #[arg(long)]
     pub wait: bool,
     #[command(flatten)]
@@ -88,9 +93,9 @@ pub struct StartVerifyArgs {
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct ShowVerifyArgs {
-    /// As weft verify start says it
+    /// Id of the comparison, from weft verify start or weft verify list
     pub id: u64,
-    /// Wait for its end first
+    /// Wait until the comparison has finished
     #[arg(long)]
     pub wait: bool,
     #[command(flatten)]
@@ -99,7 +104,7 @@ pub struct ShowVerifyArgs {
 
 #[derive(Debug, Clone, clap::Args)]
 pub struct StopVerifyArgs {
-    /// As weft verify start says it
+    /// Id of the comparison, from weft verify start or weft verify list
     pub id: u64,
     #[command(flatten)]
     pub admin: AdminArgs,
@@ -107,23 +112,25 @@ pub struct StopVerifyArgs {
 
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  weft repair orders --table shop.users --right sh.main --apply\n\n\
-                        Exit status: 0 nothing is left that differs, 1 differences stand, 3 could not compare")]
+                        A row that the correct instance does not have is deleted at the other instances.\n\n\
+                        Exit status: 0 if no differences remain, 1 if some remain, 3 if the tables could \
+                        not be compared.")]
 pub struct RepairArgs {
-    /// The channel; all instances that share its tables take part
+    /// Name of the channel; all instances that share its tables take part
     pub channel: String,
-    /// Only this table
+    /// Compare and repair only this table
     #[arg(long, value_name = "SCHEMA.TABLE")]
     pub table: Option<String>,
-    /// Only this row of it, as 7 or "id = 7, part = a"; may be repeated
+    /// Only the row with this primary key, such as 7 or "id = 7, part = a"; can be repeated
     #[arg(long, value_name = "KEY", requires = "table", allow_negative_numbers = true)]
     pub key: Vec<String>,
-    /// Who is right where versions do not tell; of rows named by --key, whatever they tell
+    /// The instance with the correct rows, unless another has a newer change; with --key, it always wins
     #[arg(long, value_name = "INSTANCE")]
     pub right: Option<String>,
-    /// --right is so for the whole --table, whatever versions tell: newer changes of other sites are undone
+    /// Let the --right instance win for the whole --table, which undoes newer changes from other sites
     #[arg(long, requires = "table", requires = "right")]
     pub undo: bool,
-    /// Mend the rows; without it nothing is changed
+    /// Repair the rows; without this option, they are only listed
     #[arg(long)]
     pub apply: bool,
     #[command(flatten)]

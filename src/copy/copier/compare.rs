@@ -68,7 +68,8 @@ impl CopyPass<'_> {
         // The gap may have had the statement, and values that no change will bring.
         if let Some((column, instance)) = mender.lacking().filter(|_| stored.job.bridges) {
             return Err(CopyError::Waits(format!(
-                "column {column} is missing at {instance}; ALTER the table to be alike at all sites, after SET sql_log_bin = 0"
+                "column {column} is missing at {instance}; run SET sql_log_bin = 0, and then ALTER the \
+                 table so that it has the same columns at all sites"
             )));
         }
         mender.aim(&mut stored.job.compared_to);
@@ -102,7 +103,10 @@ impl CopyPass<'_> {
                 .ask_direction(direction, DirectionRequest::IsFilling(copy.table.clone()))
                 .await?
             {
-                return Err(CopyError::Waits(format!("it is compared once {} has its rows", direction.to)));
+                return Err(CopyError::Waits(format!(
+                    "the table will be compared after its rows have been copied to {}",
+                    direction.to
+                )));
             }
         }
         Ok(())
@@ -112,7 +116,9 @@ impl CopyPass<'_> {
 impl From<RepairError> for CopyError {
     fn from(error: RepairError) -> CopyError {
         match error {
-            RepairError::Away(why) => CopyError::Interrupted(format!("comparing needs all sites: {why}")),
+            RepairError::Away(why) => {
+                CopyError::Interrupted(format!("the comparison requires all sites to be available: {why}"))
+            }
             error => CopyError::Waits(error.to_string()),
         }
     }

@@ -58,7 +58,10 @@ impl CopyPass<'_> {
         let mut unheard = None;
         for (next, jobs) in orders {
             if let Err(error) = sites.ask_direction::<()>(&next, DirectionRequest::Order(jobs)).await {
-                unheard = Some(format!("{} is to get its rows too: {error}", next.to));
+                unheard = Some(format!(
+                    "the table must also be copied on to {}, but that copy could not be started: {error}",
+                    next.to
+                ));
             }
         }
         for mut stored in announced {
@@ -89,13 +92,16 @@ impl CopyPass<'_> {
         let Copier { route, book, sites, chunks, .. } = self.copier;
         let table = stored.job.table.clone();
         if !stored.job.is_announced && !route.downstream(&table).is_empty() {
-            return Err(CopyError::Waits("the instances behind the target are told first".to_owned()));
+            return Err(CopyError::Waits(format!(
+                "the copy starts after the instances that replicate from {} have been notified",
+                route.direction.to
+            )));
         }
         for before in route.upstream(&table) {
             if sites.ask_direction(&before, DirectionRequest::IsFilling(table.clone())).await? {
                 return Err(CopyError::Waits(format!(
-                    "{} gets its rows from {} first",
-                    before.to, before.from
+                    "the table must first be copied from {} to {}",
+                    before.from, before.to
                 )));
             }
         }

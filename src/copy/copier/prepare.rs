@@ -56,8 +56,8 @@ impl CopyPass<'_> {
         };
         if let Some(old) = job.renamed_from.as_ref().filter(is_unmasked) {
             return Err(CopyError::Waits(format!(
-                "it was renamed from {old}, which has a mask or a where; give the new name a transform with the same mask and \
-                 where, and run weft apply"
+                "the table was renamed from {old}, which has a mask or a where filter; give the new name a \
+                 transform with the same mask and where, and run weft apply"
             )));
         }
         if let Some(why) = pair.obstacle(&route.direction.to) {
@@ -78,7 +78,8 @@ impl CopyPass<'_> {
         if let Some(next) = pair.source.auto_increment().filter(is_behind)
             && let Err(error) = session.count_from(&job.into, next).await
         {
-            tracing::warn!(table = %job.into, %error, "insert nothing at the target until this table is copied");
+            tracing::warn!(table = %job.into, instance = %route.direction.to, %error, "cannot raise the table's AUTO_INCREMENT counter; do not insert into the table at \
+                 this instance until it has been copied");
         }
         Ok(stored)
     }
@@ -111,6 +112,9 @@ impl CopyPass<'_> {
             }
             tokio::time::sleep(REACH_EVERY).await;
         }
-        Err(CopyError::Interrupted(format!("{} has not caught up yet; look at weft status", route.name())))
+        let (channel, from, to) = (&route.channel.name, &route.direction.from, &route.direction.to);
+        Err(CopyError::Interrupted(format!(
+            "the copy is waiting for channel {channel} from {from} to {to} to catch up"
+        )))
     }
 }

@@ -87,7 +87,7 @@ async fn a_damaged_archive_is_deleted_and_copied_from_the_other_nodes() {
         .output()
         .expect("it runs");
     let said = String::from_utf8_lossy(&answer.stderr);
-    assert!(!answer.status.success() && said.contains("look at its log"), "{said}");
+    assert!(!answer.status.success() && said.contains("check the node's log"), "{said}");
     wait_until(PATIENCE, "the log says what to do", async || {
         let log = site.nodes.log(0);
         if log.contains("stop the node and delete this directory") { Ok(()) } else { Err(log) }

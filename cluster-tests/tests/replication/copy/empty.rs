@@ -23,7 +23,8 @@ async fn a_site_is_filled_while_the_other_writes_and_nothing_comes_back(flavour:
                 REFERENCES parent (id)); INSERT INTO parent VALUES (1); INSERT INTO child VALUES (1); \
                 CREATE DATABASE crm; CREATE TABLE crm.later (id INT PRIMARY KEY) SELECT 7 id";
     pair.sh.execute(more).await;
-    let planned = ["note     shop.child (about 1 row) will be made and copied, at bj.main, channel orders\n"];
+    let planned =
+        ["note     shop.child (about 1 row) will be created and copied, at bj.main, channel orders\n"];
     assert_says(&weft(&pair.deployment, "check --accept auto-increment", 0).await, &planned);
     let churn = Churn::start(&pair.sh, 10_000);
     pair.deployment.start_all().await;
@@ -70,7 +71,10 @@ async fn rows_go_one_way_through_transforms_and_again_on_command(flavour: Flavou
     bj.execute("UPDATE crm.people SET v = 'wrong'; INSERT INTO crm.people VALUES (9999, 'own', NULL)").await;
     let again = "copy start orders --to bj.main --table people --anew";
     let planned = weft(deployment, &format!("{again} --dry-run"), 0).await;
-    assert_says(&planned, &["will be renamed to weft.old_", "and made and copied\n", "nothing is changed"]);
+    assert_says(
+        &planned,
+        &["will be renamed to weft.old_", "and created and copied\n", "nothing was changed"],
+    );
     assert_says(&weft(deployment, &format!("{again} --wait"), 0).await, &["shop.users: done"]);
     churn.finish().await;
     let wanted = sh.text("SELECT id, SHA2(v, 256), u FROM shop.users WHERE u < 2000 ORDER BY id").await;
@@ -84,8 +88,8 @@ async fn rows_go_one_way_through_transforms_and_again_on_command(flavour: Flavou
     );
     for (words, why) in [
         ("start orders --to sh.main", "orders --to bj.main"),
-        ("start orders --to bj.main --table user", "user is not one table of orders"),
-        ("start orders --to bj.main --right bj.main", "right may be sh.main"),
+        ("start orders --to bj.main --table user", "user does not match exactly one table"),
+        ("start orders --to bj.main --right bj.main", "--right must be sh.main"),
         ("stop orders", "no such copy"),
     ] {
         assert_says(&weft(deployment, &format!("copy {words}"), 1).await, &[why]);
@@ -105,7 +109,7 @@ async fn between_flavours_the_operator_makes_the_table_with_the_statement_that_i
     tokio::join!(pair.sh.execute(back), pair.bj.execute(back));
     pair.bj.execute("INSERT INTO shop.back VALUES (1)").await;
     let found = weft(&pair.deployment, "check", 1).await;
-    assert_says(&found, &["shop.heap is refused: at sh.main it has no primary key"]);
+    assert_says(&found, &["shop.heap cannot be copied: at sh.main it has no primary key"]);
     let statement = found.lines().find_map(|line| line.split_once("like this: ")).expect("it is printed").1;
     pair.deployment.accept(&["auto-increment", "copy-refused", "no-primary-key"]);
     pair.deployment.start_all().await;
@@ -137,7 +141,7 @@ async fn a_table_that_cannot_be_made_or_filled_as_it_is_says_what_to_do() {
                   MyISAM SELECT 1 id";
     pair.sh.execute(&format!("{moods}; {others}")).await;
     let found = [
-        "shop.moods is refused: the server prints ?",
+        "shop.moods cannot be copied: SHOW CREATE TABLE prints ?",
         "once its error is mended, shop.old (about 1 row) will be",
     ];
     assert_says(&weft(&pair.deployment, "check", 1).await, &found);
@@ -147,7 +151,7 @@ async fn a_table_that_cannot_be_made_or_filled_as_it_is_says_what_to_do() {
     for (words, typed) in [
         ("shop.old is not transactional there", "ALTER TABLE shop.old ENGINE = InnoDB"),
         ("'shop.next' doesn't exist; create that there", "CREATE SEQUENCE shop.next"),
-        ("which you must put back", moods),
+        ("you must restore them", moods),
     ] {
         waits_for(deployment, words).await;
         bj.execute(typed).await;
@@ -208,5 +212,8 @@ async fn a_limit_that_is_changed_holds_and_the_time_left_is_right() {
     assert!((4_500.0..5_500.0).contains(&rate), "{rate} rows a second");
     assert!(told.abs_diff(took) < took / 3, "{told:?} were told, and it took {took:?}");
     let shown = shown.await.expect("it ran").expect("script is there").stdout;
-    assert_says(&String::from_utf8_lossy(&shown), &["█░", " a second, ", "shop.users: done, 60000 copied"]);
+    assert_says(
+        &String::from_utf8_lossy(&shown),
+        &["█░", " rows per second, ", "shop.users: done, 60000 copied"],
+    );
 }

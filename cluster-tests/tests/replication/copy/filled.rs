@@ -32,10 +32,7 @@ async fn filled_sites_are_made_equal_and_no_right_row_is_lost(flavour: Flavour) 
     }
     pair.bj.execute(DIFFERENT).await;
     let planned = weft(&pair.deployment, "check --accept auto-increment", 0).await;
-    assert_says(
-        &planned,
-        &["will be compared: sh.main is right, and rows of one side alone come to the other"],
-    );
+    assert_says(&planned, &["will be compared: rows that only one site has will be copied", "sh.main wins"]);
     pair.deployment.accept(&["auto-increment"]);
     pair.deployment.start_all().await;
     let Pair { sh, bj, deployment } = &pair;
@@ -57,7 +54,10 @@ async fn a_filled_one_way_target_gets_what_the_source_has_and_nothing_else() {
     pair.bj.execute(DIFFERENT).await;
     tokio::join!(pair.sh.execute("ANALYZE TABLE shop.users"), pair.bj.execute("ANALYZE TABLE shop.users"));
     let planned = weft(&pair.deployment, "check", 0).await;
-    assert_says(&planned, &["will be copied and compared: sh.main is right, and what it lacks is deleted"]);
+    assert_says(
+        &planned,
+        &["will be copied and compared: sh.main has the correct rows", "does not have will be deleted"],
+    );
     pair.deployment.start_all().await;
     ended(&pair.deployment).await;
     assert_eq!(pair.bj.text(KINDS).await, ["old|2000|2000"]);
@@ -102,7 +102,7 @@ async fn what_is_written_at_the_target_meanwhile_wins_and_what_it_replaces_is_on
     bj.execute("SET sql_log_bin = 0; TRUNCATE shop.users").await;
     assert_says(
         &weft(deployment, "copy start orders --to bj.main --right bj.main", 1).await,
-        &["all would be deleted"],
+        &["has no rows at bj.main", "omit --right"],
     );
     assert_says(
         &weft(deployment, "copy start orders --to bj.main --anew", 1).await,

@@ -54,7 +54,7 @@ async fn a_delayed_copy_is_filled_at_once_and_ends_just_before_a_mistake() {
     assert_eq!(pair.bj.text(ROWS).await, ["1"]);
     assert_says(
         &weft(&pair.deployment, &format!("channel resume orders --until {scn}"), 0).await,
-        &[&format!("just before SCN {scn}")],
+        &[&format!("before SCN {scn}")],
     );
     let ended = pair.state(ChannelState::Paused).await;
     assert_eq!(ended.reason, Some(format!("everything before SCN {scn} is applied")));

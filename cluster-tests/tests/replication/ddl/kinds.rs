@@ -94,7 +94,7 @@ async fn the_rest_is_held_two_ways_while_other_tables_go_on(flavour: Flavour) {
         [format!("weft held pass {number}: runs it at bj.main"), format!("weft held skip {number}: goes on")];
     assert_says(
         &weft(deployment, "held list", 0).await,
-        &["TRUNCATE emptied", "takes 2 rows away at bj.main", &ways[0], &ways[1]],
+        &["TRUNCATE emptied", "would delete 2 rows at bj.main", &ways[0], &ways[1]],
     );
     assert_says(&weft(deployment, "status", 0).await, &["running", "see weft held list"]);
     assert_says(&weft(deployment, "repair orders --table t", 3).await, &["are held at bj.main"]);

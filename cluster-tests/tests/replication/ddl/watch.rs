@@ -51,11 +51,11 @@ async fn rows_that_are_changed_without_a_log_at_one_of_three_sites_are_found_und
     .await;
     assert_says(
         &weft(&deployment, "status", 0).await,
-        &["sh-bj: 1 of 2 tables not found equal, 3 different keys", "a round of"],
+        &["sh-bj: 1 of 2 tables not found equal, 3 different keys", "one pass over"],
     );
     assert_says(
         &weft(&deployment, "status --tables", 0).await,
-        &["shop.free", "weft repair sh-bj --table shop.t lists the keys"],
+        &["shop.free", "weft repair sh-bj --table shop.t\n"],
     );
     assert_says(
         &weft(&deployment, "repair sh-bj --table shop.t", 1).await,
@@ -83,7 +83,10 @@ async fn a_round_that_is_too_slow_says_which_load_it_needs_and_goes_on_where_it_
         found.load_needed > Some(1) && found.compared_ms.is_none()
     })
     .await;
-    assert_says(&weft(&pair.deployment, "status", 0).await, &["longer than every, which needs load ="]);
+    assert_says(
+        &weft(&pair.deployment, "status", 0).await,
+        &["longer than verify.every, which would require load ="],
+    );
     let walked = "SELECT JSON_VALUE(body, '$.walk.rows') >= 100000 OR JSON_VALUE(body, '$.round') > 0 FROM weft.verify";
     pair.deployment.kill9(BJ);
     pair.bj.execute("DELETE FROM shop.t WHERE id = 1").await;

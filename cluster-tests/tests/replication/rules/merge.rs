@@ -137,15 +137,15 @@ async fn assert_told(pair: &Pair) {
     assert_says(&conflicts("show", 1).await, &both);
     assert_says(
         &conflicts("show", 2).await,
-        &["lost: earlier in name (local): the other side wrote it later"],
+        &["lost: earlier in name (local): the other site changed the column later"],
     );
     assert_says(
         &conflicts("show", 3).await,
-        &["lost: 5 in low (incoming): the row would have broken a CHECK"],
+        &["lost: 5 in low (incoming): the merged row would have violated a CHECK"],
     );
     assert_says(
         &conflicts("show", 4).await,
-        &["lost: -3 in stock (incoming): the sum would have left its range"],
+        &["lost: -3 in stock (incoming): the sum would have been out of range"],
     );
     assert_says(&conflicts("replay", 2).await, &["they were merged"]);
 }

@@ -111,7 +111,7 @@ async fn a_delayed_channel_stays_unverified_until_an_operator_dismisses_that() {
     })
     .await;
     assert_says(&weft(deployment, "verify dismiss orders --table shop.x", 1).await, &["no table shop.x"]);
-    assert_says(&weft(deployment, "verify dismiss orders", 0).await, &["cleared 1 mark"]);
+    assert_says(&weft(deployment, "verify dismiss orders", 0).await, &["dismissed 1 warning"]);
     wait_marks(deployment, &[], &[]).await;
 }
 
