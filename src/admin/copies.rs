@@ -11,6 +11,7 @@ use super::audit::{Change, Outcome, carry_out};
 use super::problem::Refusal;
 use super::state::Done;
 use super::{AdminState, CommandError, fresh, input};
+use crate::copy::blocked::name_cause;
 use crate::copy::report::{CopyApproval, CopyChoice, CopyOrder, DirectionCopy, PlannedTable};
 
 /// What the routes need of the node. Any node answers for all sites.
@@ -46,7 +47,12 @@ pub(super) async fn start(
 }
 
 pub(super) async fn list(state: web::Data<dyn AdminState>) -> HttpResponse {
-    fresh(StatusCode::OK, state.copies().list().await)
+    let mut copies = state.copies().list().await;
+    let directions = state.status().channels;
+    for copy in &mut copies {
+        name_cause(copy, &directions);
+    }
+    fresh(StatusCode::OK, copies)
 }
 
 pub(super) async fn stop(

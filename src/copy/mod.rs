@@ -14,7 +14,9 @@
 //! | `plan` | looks at both instances, and says what is to be done |
 //! | `book` | the jobs of one direction, as they are stored and shown |
 //! | `copier` | does them |
+//! | `blocked` | names the stopped or paused direction that blocks a copy |
 
+pub mod blocked;
 pub mod book;
 pub mod copier;
 pub mod instance;
