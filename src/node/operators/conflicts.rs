@@ -18,6 +18,7 @@ use crate::config::Deployment;
 use crate::node::peers::forward::{self, InstanceRouter, not_open, other_release, refused};
 use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
+use crate::words::no_such_conflict;
 use weft_mysql::apply::docket::ServerDocket;
 use weft_mysql::apply::docket::log::{ConflictEntry, ConflictSelection, RecordedSide};
 use weft_mysql::apply::history::TargetHistory;
@@ -222,7 +223,25 @@ fn shown(deployment: &Deployment, instance: &str, one: ConflictEntry) -> Conflic
     }
 }
 
+/// Without this, a replay would report an unknown id as a conflict whose rows were not kept.
+async fn require_recorded(runtime: &Runtime, instance: &str, id: u64) -> Result<(), CommandError> {
+    let wanted = ConflictSelection {
+        channel: None,
+        table: None,
+        value: None,
+        before: Some(id.saturating_add(1)),
+        limit: 1,
+    };
+    let docket = docket(runtime, instance)?;
+    let found = docket.log(&wanted).await.map_err(|error| refused(error.to_string()))?;
+    if found.iter().any(|entry| entry.id == id) {
+        return Ok(());
+    }
+    Err(CommandError::NotFound(no_such_conflict(instance, id)))
+}
+
 async fn write_other(runtime: &Runtime, instance: &str, id: u64) -> Result<(), CommandError> {
+    require_recorded(runtime, instance, id).await?;
     let post = runtime.posts.iter().find(|post| post.instance == instance);
     let Some(captured) = post.and_then(|post| post.captured.as_ref()) else {
         return Err(refused(format!(

@@ -92,6 +92,8 @@ async fn the_row_that_lost_comes_back_exactly_at_all_sites_while_nothing_came_af
     assert_eq!((long.len(), long[0].local.too_long, long[0].replayable), (1, true, false), "{long:?}");
     let (status, text) = replay(&pair, long[0].id).await;
     assert!(status == 409 && text.contains("were not kept"), "{text}");
+    let (status, text) = replay(&pair, 987_654).await;
+    assert!(status == 404 && text.contains("987654"), "{status} {text}");
     assert!(listed(&pair, "key=a_").await.is_empty(), "it is no pattern");
     assert_eq!(listed(&pair, "key=id%20%3D%20a4").await, long, "a key is found as it is printed");
     assert!(listed(&pair, "key=n%20%3D%20a4").await.is_empty(), "but not in another column");
