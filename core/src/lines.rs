@@ -4,7 +4,9 @@
 //! have the terminal do things by its name, or add lines of their own to a log. So text for people is put together in
 //! [`Lines`], or goes through [`plain`] where it is written.
 
-use std::fmt::{Display, Write};
+use std::fmt::Display;
+
+use unicode_width::UnicodeWidthStr;
 
 /// A longer cell of a table pushes the rest of its own row aside, and not that of all others.
 const PADDED_MAX: usize = 70;
@@ -38,17 +40,19 @@ impl Lines {
         }
     }
 
-    /// The heads and the rows, each column as wide as its widest cell.
+    /// Adds a table in which each column is as wide as its widest cell. Widths are counted in terminal
+    /// columns, of which a Chinese character takes two.
     pub fn table(&mut self, heads: &[&str], rows: impl Iterator<Item = Vec<String>>) {
         let mut cells = vec![heads.iter().map(|&head| head.to_owned()).collect::<Vec<String>>()];
-        cells.extend(rows);
-        let lengths = |column: usize| cells.iter().map(move |row| row[column].chars().count());
+        cells.extend(rows.map(|row| row.iter().map(|cell| plain(cell)).collect::<Vec<String>>()));
+        let lengths = |column: usize| cells.iter().map(move |row| row[column].width());
         let width = |column| lengths(column).filter(|length| *length <= PADDED_MAX).max().unwrap_or(0);
         let widths: Vec<usize> = (0..heads.len()).map(width).collect();
         for row in &cells {
             let mut line = String::new();
             for (cell, width) in row.iter().zip(&widths) {
-                write!(line, "{cell:width$}  ").expect("a string takes everything");
+                line.push_str(cell);
+                line.push_str(&" ".repeat(width.saturating_sub(cell.width()) + 2));
             }
             self.add(line);
         }
@@ -77,6 +81,15 @@ mod tests {
             ["x".repeat(400), "yy".into()].into_iter().map(|cell| vec![cell, "b".into()]),
         );
         assert_eq!(lines.as_str().lines().last().map(str::trim_end), Some("yy  b"));
+    }
+
+    #[test]
+    fn columns_stay_aligned_with_wide_and_combining_characters() {
+        let mut lines = Lines::default();
+        let names = ["商店.订单", "cafe\u{301}", "a\r\nb"];
+        lines.table(&["TABLE", "ROWS"], names.into_iter().map(|name| vec![name.to_owned(), "1".to_owned()]));
+        let shown: Vec<&str> = lines.as_str().lines().collect();
+        assert_eq!(shown, ["TABLE      ROWS", "商店.订单  1", "cafe\u{301}       1", "a  b       1"]);
     }
 
     #[test]
