@@ -233,6 +233,7 @@ impl ServerTarget {
     /// primary, as only it knows what was captured. The first recovery takes the place of the server in
     /// `options`.
     pub fn among(options: TargetOptions, servers: Arc<Servers>, captured: bool) -> ServerTarget {
+        let options = TargetOptions { endpoint: servers.for_writing(options.endpoint.clone()), ..options };
         ServerTarget {
             replicas: ReplicaWatch::new(&options.target, servers.clone()),
             options: Mutex::new(Arc::new(options)),
@@ -337,10 +338,11 @@ impl Target for ServerTarget {
     }
 }
 
-/// The primary of the instance as it was found last.
+/// The primary of the instance as it was found last, with the account that writes to its tables.
 fn known(servers: &Servers, instance: &str) -> Result<Primary, TargetError> {
     if servers.is_known() {
-        return Ok(servers.primary());
+        let Primary { endpoint, server_id } = servers.primary();
+        return Ok(Primary { endpoint: servers.for_writing(endpoint), server_id });
     }
     Err(TargetError::Unreachable(format!("{instance}: none of its servers is known to be the primary yet")))
 }
@@ -387,18 +389,34 @@ type StatementResult = (u64, Vec<Row>);
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::connect::ApplyAccount;
     use crate::tls::Tls;
 
-    /// The primary died, and its replica was promoted: who asks the dead one never goes on.
-    #[tokio::test]
-    async fn who_owns_a_direction_is_asked_at_the_primary_as_it_is_now() {
-        let closed = |port| Endpoint {
+    fn closed(port: u16) -> Endpoint {
+        Endpoint {
             host: "127.0.0.1".into(),
             port,
             user: "weft".into(),
             password: String::new(),
             tls: Tls::default(),
-        };
+        }
+    }
+
+    #[tokio::test]
+    async fn a_target_writes_with_the_apply_account_before_and_after_it_finds_the_primary() {
+        let account = ApplyAccount { user: "writer".into(), password: "secret".into() };
+        let servers =
+            Arc::new(Servers::new("sh.main", vec![closed(2)]).with_apply_account(Some(account.clone())));
+        let options = TargetOptions::new(closed(1), "sh.main", "orders", "bj.main");
+        let target = ServerTarget::among(options, servers.clone(), true);
+        assert_eq!(target.options().endpoint, account.at(closed(1)));
+        assert_eq!(target.at_primary().await.expect("there is one server").endpoint, account.at(closed(2)));
+        assert_eq!(servers.primary().endpoint, closed(2));
+    }
+
+    /// The primary died, and its replica was promoted: who asks the dead one never goes on.
+    #[tokio::test]
+    async fn who_owns_a_direction_is_asked_at_the_primary_as_it_is_now() {
         let options = TargetOptions::new(closed(1), "sh.main", "orders", "bj.main");
         let servers = Arc::new(Servers::new("sh.main", vec![closed(2)]));
         let target = ServerTarget::among(options, servers, true);

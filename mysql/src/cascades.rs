@@ -64,7 +64,9 @@ impl Cascade {
 /// None: it does not answer.
 pub async fn look(servers: &Servers) -> Option<Vec<(TableName, String)>> {
     let looking = async {
-        let mut conn = connect(&servers.reached().await?, SessionRole::Control).await.ok()?;
+        // MariaDB hides the rules of foreign keys from an account that can only read the table.
+        let endpoint = servers.for_writing(servers.reached().await?);
+        let mut conn = connect(&endpoint, SessionRole::Control).await.ok()?;
         let dialect = conn.dialect();
         if dialect.can_log_cascades()
             && conn.query_first("SELECT @@GLOBAL.innodb_native_foreign_keys").await.ok()? == Some(0_u8)

@@ -1,4 +1,4 @@
-//! The real ports to MariaDB and MySQL: one account, sessions whose settings are all explicit.
+//! The real ports to MariaDB and MySQL: sessions whose settings are all explicit.
 
 pub mod apply;
 pub mod archive;

@@ -9,7 +9,7 @@ use weft_actors::ports::{SourceError, SourceIdentity};
 use weft_core::binlog::primary::{Candidate, Choice, LastCaptured, Promotion, choose, promotion_over};
 use weft_core::binlog::successor::{CapturedHistory, succeed};
 
-use super::connect::{Endpoint, SessionRole, connect};
+use super::connect::{ApplyAccount, Endpoint, SessionRole, connect};
 use super::identify;
 
 /// Longest wait for what a server says of itself, connecting included.
@@ -28,6 +28,8 @@ pub struct Servers {
     instance: String,
     /// In the order of the configuration; at least one.
     endpoints: Vec<Endpoint>,
+    /// None: the account of the endpoints also writes to the replicated tables.
+    apply: Option<ApplyAccount>,
     current: Mutex<CurrentPrimary>,
 }
 
@@ -53,7 +55,21 @@ impl Servers {
     pub fn new(instance: &str, endpoints: Vec<Endpoint>) -> Servers {
         assert!(!endpoints.is_empty(), "an instance has a server");
         let current = Mutex::new(CurrentPrimary { index: 0, server_id: 0 });
-        Servers { instance: instance.to_owned(), endpoints, current }
+        Servers { instance: instance.to_owned(), endpoints, apply: None, current }
+    }
+
+    /// The same, with the account that writes to the replicated tables.
+    #[must_use]
+    pub fn with_apply_account(self, apply: Option<ApplyAccount>) -> Servers {
+        Servers { apply, ..self }
+    }
+
+    /// One of the servers, for a session that writes to the replicated tables. All other methods return the main account.
+    pub fn for_writing(&self, endpoint: Endpoint) -> Endpoint {
+        match &self.apply {
+            Some(account) => account.at(endpoint),
+            None => endpoint,
+        }
     }
 
     fn now(&self) -> MutexGuard<'_, CurrentPrimary> {

@@ -33,6 +33,9 @@ pub struct InstanceFacts {
     /// Native replication into this server. None: the user may not see it.
     pub native_sources: Option<Vec<NativeSource>>,
     pub grants: Grants,
+    /// Of the separate account that writes to the tables. None: the account of `grants` does.
+    #[serde(default)]
+    pub apply_grants: Option<Grants>,
     /// Microseconds that the server's clock is ahead of this machine's, and how unsure that is.
     pub clock_ahead_us: i64,
     pub clock_unsure_us: i64,

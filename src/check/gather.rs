@@ -1,4 +1,4 @@
-//! Reads the facts of an instance: one connection, a dozen queries.
+//! Reads the facts of an instance: one connection for each of its accounts, and a dozen queries.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -12,10 +12,10 @@ use super::facts::{InstanceFacts, NativeSource};
 use super::finding::Finding;
 use super::tables;
 use crate::cause::root_cause;
-use crate::config::ServerAccess;
+use crate::config::{Secret, ServerAccess};
 use weft_mysql::ask::Ask;
 use weft_mysql::conn::Conn;
-use weft_mysql::connect::{ConnectError, SessionRole, connect};
+use weft_mysql::connect::{ApplyAccount, ConnectError, SessionRole, connect};
 use weft_mysql::grants::Grants;
 use weft_mysql::identify::binlog_position;
 use weft_mysql::serve::is_binlog_server;
@@ -24,6 +24,13 @@ use weft_mysql::{install, schema};
 /// Longest wait for all queries together.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Which of an instance's accounts logs in.
+#[derive(Clone, Copy)]
+enum CheckedAccount {
+    Main,
+    Apply,
+}
+
 /// Reads the facts of `instance`; tables are those that one of `filters` chooses.
 ///
 /// # Errors
@@ -31,57 +38,73 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) async fn gather(
     instance: &str,
     server: &ServerAccess,
+    apply: Option<&ApplyAccount>,
     filters: &[TableFilter],
 ) -> Result<InstanceFacts, Finding> {
-    let unreachable = |cause: String| {
-        let what = format!("Weft cannot connect to {}:{}: {cause}", server.host, server.port);
-        Finding::error("unreachable", instance, what, "start the server, or correct the instance's url")
-    };
+    let mut conn = open(instance, server, CheckedAccount::Main).await?;
+    let mut facts = answered(instance, server, read(&mut conn, instance, server, filters)).await?;
+    // The facts are there; how the connection ends changes nothing.
+    drop(conn);
+    if let Some(finding) = anonymous_login(instance, server, CheckedAccount::Main, &facts.grants) {
+        return Err(finding);
+    }
+    if let Some(ApplyAccount { user, password }) = apply {
+        let server =
+            ServerAccess { user: user.clone(), password: Secret::new(password.clone()), ..server.clone() };
+        let mut conn = open(instance, &server, CheckedAccount::Apply).await?;
+        let grants = answered(instance, &server, Grants::read(&mut conn)).await?;
+        if let Some(finding) = anonymous_login(instance, &server, CheckedAccount::Apply, &grants) {
+            return Err(finding);
+        }
+        answered(instance, &server, tables::add_hidden(&mut conn, &mut facts.tables)).await?;
+        facts.apply_grants = Some(grants);
+    }
+    Ok(facts)
+}
+
+async fn open(instance: &str, server: &ServerAccess, login: CheckedAccount) -> Result<Conn, Finding> {
     let endpoint = server.endpoint();
-    let mut conn = match connect(&endpoint, SessionRole::Control).await {
-        Ok(conn) => conn,
-        Err(ConnectError::Unreachable { cause, .. }) => return Err(unreachable(cause)),
+    match connect(&endpoint, SessionRole::Control).await {
+        Ok(conn) => Ok(conn),
+        Err(ConnectError::Unreachable { cause, .. }) => Err(unreachable(instance, server, &cause)),
         Err(ConnectError::Busy { address, cause, relief }) => {
             let what = format!("the server {address} is not accepting connections at the moment: {cause}");
-            return Err(Finding::error("no-session", instance, what, relief));
+            Err(Finding::error("no-session", instance, what, relief))
         }
         Err(ConnectError::AccessDenied { address, .. } | ConnectError::Refused { address, .. })
             if is_binlog_server(&endpoint).await =>
         {
             let what =
                 format!("the address {address} belongs to Weft's own binlog server, not to a database");
-            return Err(Finding::error(
+            Err(Finding::error(
                 "own-listener",
                 instance,
                 what,
                 "put the address of the database server in the instance's url",
-            ));
+            ))
         }
-        Err(ConnectError::AccessDenied { cause, .. }) => {
-            return Err(access_denied(instance, server, &cause));
-        }
+        Err(ConnectError::AccessDenied { cause, .. }) => Err(access_denied(instance, server, login, &cause)),
         Err(ConnectError::ShutOut { address, user, cause, relief }) => {
             let what = format!("the server {address} rejected the login of user {user}: {cause}");
-            return Err(Finding::error("access-denied", instance, what, relief));
+            Err(Finding::error("access-denied", instance, what, relief))
         }
         Err(ConnectError::Refused { address, cause }) => {
             let what = format!("the server {address} refused the connection: {cause}");
             let fix = "configure the server as described in docs/quick-start.md, or correct the instance's url \
                  and tls settings";
-            return Err(Finding::error("no-session", instance, what, fix));
+            Err(Finding::error("no-session", instance, what, fix))
         }
-    };
-    let facts = tokio::time::timeout(TIMEOUT, read(&mut conn, instance, server, filters)).await;
-    // The facts are there; how the connection ends changes nothing.
-    drop(conn);
-    match facts {
-        // It needs no password; the rights that it lacks must not be advised for everybody.
-        Ok(Ok(facts)) if facts.grants.account.starts_with("''@") => Err(access_denied(
-            instance,
-            server,
-            &format!("the login matched the anonymous account {}", facts.grants.account),
-        )),
-        Ok(Ok(facts)) => Ok(facts),
+    }
+}
+
+/// Waits for the answers to some queries.
+async fn answered<T>(
+    instance: &str,
+    server: &ServerAccess,
+    queries: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Finding> {
+    match tokio::time::timeout(TIMEOUT, queries).await {
+        Ok(Ok(answer)) => Ok(answer),
         Ok(Err(Error::Server(error))) => {
             let what =
                 format!("a query of the check failed on the server {}:{}: {error}", server.host, server.port);
@@ -92,15 +115,35 @@ pub(super) async fn gather(
                 "look for the cause in the server's error log, then run weft check again",
             ))
         }
-        Ok(Err(error)) => Err(unreachable(root_cause(&error))),
-        Err(_) => Err(unreachable(format!(
-            "the server did not answer the check's queries within {} s",
-            TIMEOUT.as_secs()
-        ))),
+        Ok(Err(error)) => Err(unreachable(instance, server, &root_cause(&error))),
+        Err(_) => {
+            let cause =
+                format!("the server did not answer the check's queries within {} s", TIMEOUT.as_secs());
+            Err(unreachable(instance, server, &cause))
+        }
     }
 }
 
-fn access_denied(instance: &str, server: &ServerAccess, cause: &str) -> Finding {
+fn unreachable(instance: &str, server: &ServerAccess, cause: &str) -> Finding {
+    let what = format!("Weft cannot connect to {}:{}: {cause}", server.host, server.port);
+    Finding::error("unreachable", instance, what, "start the server, or correct the instance's url")
+}
+
+/// The anonymous account needs no password, so the privileges that it lacks must not be advised for it.
+fn anonymous_login(
+    instance: &str,
+    server: &ServerAccess,
+    login: CheckedAccount,
+    grants: &Grants,
+) -> Option<Finding> {
+    if !grants.account.starts_with("''@") {
+        return None;
+    }
+    let cause = format!("the login matched the anonymous account {}", grants.account);
+    Some(access_denied(instance, server, login, &cause))
+}
+
+fn access_denied(instance: &str, server: &ServerAccess, login: CheckedAccount, cause: &str) -> Finding {
     let what = format!(
         "the server {}:{} rejected the login of user {}: {cause}",
         server.host, server.port, server.user
@@ -115,11 +158,14 @@ fn access_denied(instance: &str, server: &ServerAccess, cause: &str) -> Finding 
     } else {
         " (first drop the anonymous user, which takes precedence over an account for '%')"
     };
+    let (password, global) = match login {
+        CheckedAccount::Main => ("the instance's password", "REPLICATION SLAVE, REPLICATION CLIENT"),
+        CheckedAccount::Apply => ("the password in the instance's apply.password_file", "REPLICATION CLIENT"),
+    };
     let fix = format!(
-        "correct the instance's password. If the account does not exist, create it{because}, and run weft \
-         check again to see which other privileges it needs. The statements are: {anonymous}CREATE USER IF \
-         NOT EXISTS {account} IDENTIFIED BY '…'; GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO \
-         {account}; GRANT ALL ON weft.* TO {account}"
+        "correct {password}. If the account does not exist, create it{because}, and run weft check again to \
+         see which other privileges it needs. The statements are: {anonymous}CREATE USER IF NOT EXISTS \
+         {account} IDENTIFIED BY '…'; GRANT {global} ON *.* TO {account}; GRANT ALL ON weft.* TO {account}"
     );
     Finding::error("access-denied", instance, what, fix)
 }

@@ -87,7 +87,7 @@ pub struct InstanceSurvey<Code = &'static str> {
 /// A variable or password file of the instance is missing.
 pub async fn survey(deployment: &Deployment, instance: &Instance) -> Result<InstanceSurvey, ConfigError> {
     let servers = instance.servers()?;
-    let gathered = gather_all(&instance.name, &servers, &filters_of(deployment, &instance.name)).await;
+    let gathered = gather_all(deployment, instance, &servers).await?;
     let mut findings = gathered.unreachable;
     findings.extend(gathered.standbys.iter().flat_map(probes::standby));
     let Some(mut facts) = gathered.primary else { return Ok(InstanceSurvey { findings, facts: None }) };
@@ -149,8 +149,7 @@ fn probe(deployment: &Deployment, facts: &BTreeMap<String, InstanceFacts>) -> Ve
 /// The deployment has no such instance.
 pub async fn fatal(deployment: &Deployment, instance: &str) -> Result<Vec<Finding>, ConfigError> {
     let instance = &deployment.instances[instance];
-    let filters = filters_of(deployment, &instance.name);
-    let gathered = gather_all(&instance.name, &instance.servers()?, &filters).await;
+    let gathered = gather_all(deployment, instance, &instance.servers()?).await?;
     let mut findings = gathered.unreachable;
     findings.extend(gathered.primary.iter().flat_map(|facts| of_instance(deployment, instance, facts)));
     findings.retain(|finding| {
@@ -169,8 +168,14 @@ struct Gathered {
     unreachable: Vec<Finding>,
 }
 
-async fn gather_all(instance: &str, servers: &[ServerAccess], filters: &[TableFilter]) -> Gathered {
-    let looking = servers.iter().map(|server| gather::gather(instance, server, filters));
+async fn gather_all(
+    deployment: &Deployment,
+    instance: &Instance,
+    servers: &[ServerAccess],
+) -> Result<Gathered, ConfigError> {
+    let (apply, instance) = (deployment.apply_account(instance)?, instance.name.as_str());
+    let filters = filters_of(deployment, instance);
+    let looking = servers.iter().map(|server| gather::gather(instance, server, apply.as_ref(), &filters));
     let mut gathered = Gathered { primary: None, standbys: Vec::new(), unreachable: Vec::new() };
     for looked in join_all(looking).await {
         match looked {
@@ -194,7 +199,7 @@ async fn gather_all(instance: &str, servers: &[ServerAccess], filters: &[TableFi
         );
         gathered.unreachable.push(Finding::error("unreachable", instance, what, fix));
     }
-    gathered
+    Ok(gathered)
 }
 
 /// The table filters of the channels and feeds that touch the instance.

@@ -57,6 +57,22 @@ pub(super) async fn read(conn: &mut Conn, filters: &[TableFilter]) -> Result<Vec
     Ok(tables)
 }
 
+/// Adds the triggers and cascades that only the account of this session sees. Servers hide triggers from an account that
+/// can only read a table, and MariaDB also hides the rules of its foreign keys.
+pub(super) async fn add_hidden(conn: &mut Conn, tables: &mut [TableFacts]) -> Result<(), Error> {
+    let all = Definitions::read(conn, Scope::All, &[Aspect::Triggers, Aspect::ReferenceRules]).await?;
+    for table in tables {
+        let Some(seen) = all.get(&table.name) else { continue };
+        if table.triggers.is_empty() {
+            table.triggers.clone_from(&seen.triggers);
+        }
+        if table.cascades.is_empty() {
+            table.cascades = Cascade::all_of(seen);
+        }
+    }
+    Ok(())
+}
+
 /// Sequences that one of `filters` takes in, by name.
 pub(super) async fn sequences(conn: &mut Conn, filters: &[TableFilter]) -> Result<Vec<TableName>, Error> {
     let query = format!(

@@ -14,6 +14,7 @@ use weft_core::buffer::row_filter::RowFilter;
 use weft_core::instance::InstanceId;
 use weft_core::link::message::Pull;
 use weft_core::tables::TableFilter;
+use weft_mysql::connect::ApplyAccount;
 
 use super::access::{self, Account};
 use super::alerts::AlertOptions;
@@ -162,6 +163,14 @@ impl Deployment {
     /// Whether some channel writes to the instance (full name).
     pub fn is_target(&self, instance: &str) -> bool {
         self.directions().any(|(_, direction)| direction.to == instance)
+    }
+
+    /// The instance's separate account for writing. None: it has none, or no channel writes to the instance.
+    ///
+    /// # Errors
+    /// A variable that is not set, or a password file that cannot be read.
+    pub fn apply_account(&self, instance: &Instance) -> Result<Option<ApplyAccount>, ConfigError> {
+        if self.is_target(&instance.name) { instance.apply_account() } else { Ok(None) }
     }
 
     /// What travels in one direction of a channel: its tables, without the rows that reach the same

@@ -16,6 +16,8 @@ impl ServedInstance<'_> {
     /// A session at its primary. Capture refuses a promoted server that lacks changes, and stays with the old one until a copy
     /// has it begin anew: that copy is planned and stored at the new one.
     ///
+    /// The session has the account that writes, because a copy creates and renames tables, and must see their triggers.
+    ///
     /// # Errors
     /// No primary is known, or it does not answer.
     pub async fn open(self) -> Result<TableSession, CopyError> {
@@ -30,6 +32,6 @@ impl ServedInstance<'_> {
                 "the primary of {instance} is not known at the moment; run weft status to see why"
             ))
         };
-        Ok(TableSession::open(endpoint.ok_or_else(unknown)?, instance).await?)
+        Ok(TableSession::open(self.servers.for_writing(endpoint.ok_or_else(unknown)?), instance).await?)
     }
 }

@@ -106,7 +106,8 @@ impl Runtime {
         let used: Vec<_> = deployment.at_work(&node.site).collect();
         let servers = |instance: &crate::config::Instance| {
             let here = opened.iter().find(|one| one.captured.name == instance.name);
-            let known = here.map_or_else(|| instance::servers(instance), |one| Ok(one.servers.clone()))?;
+            let known =
+                here.map_or_else(|| instance::servers(deployment, instance), |one| Ok(one.servers.clone()))?;
             Ok((instance.name.clone(), known))
         };
         let servers = used.iter().copied().map(servers).collect::<Result<BTreeMap<_, _>, NodeError>>()?;

@@ -48,6 +48,8 @@ pub(super) async fn shut_out(
                 Ok(()) => {}
                 // It went by itself.
                 Err(mysql_async::Error::Server(server)) if server.code == 1094 => {}
+                // It has another account, because `apply` was just changed. Its node closes it, which frees the lock.
+                Err(mysql_async::Error::Server(server)) if server.code == 1095 => {}
                 Err(error) => return Err(failed(error)),
             }
         }
@@ -64,8 +66,8 @@ pub(super) async fn shut_out(
                 "the old owner's session does not go"
             );
             return Err(TargetError::Unreachable(format!(
-                "{}: the session of the old owner of shard {shard} was killed and is not gone after {} s; see \
-                 SHOW PROCESSLIST there",
+                "{}: the connection that applied shard {shard} before is still open after {} s; find it with \
+                 SHOW PROCESSLIST on that server, and KILL it unless it is rolling back",
                 options.place(),
                 GONE_TIMEOUT.as_secs()
             )));

@@ -1,5 +1,6 @@
 //! Each probe against facts made up for it.
 
+mod accounts;
 mod sites;
 mod tables;
 

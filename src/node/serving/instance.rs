@@ -60,9 +60,11 @@ pub fn open_all(
 ///
 /// # Errors
 /// A password is named by a file or variable that is not there.
-pub fn servers(instance: &Instance) -> Result<Arc<Servers>, NodeError> {
+pub fn servers(deployment: &Deployment, instance: &Instance) -> Result<Arc<Servers>, NodeError> {
     let endpoints = instance.servers()?.iter().map(ServerAccess::endpoint).collect();
-    Ok(Arc::new(Servers::new(&instance.name, endpoints)))
+    Ok(Arc::new(
+        Servers::new(&instance.name, endpoints).with_apply_account(deployment.apply_account(instance)?),
+    ))
 }
 
 impl LocalInstance {
@@ -73,7 +75,7 @@ impl LocalInstance {
         traces: Option<&Traces>,
     ) -> Result<LocalInstance, NodeError> {
         let NodeContext { node, data, watermarks, clock, peers, .. } = context;
-        let servers = servers(instance)?;
+        let servers = servers(deployment, instance)?;
         let archive = context.archives.of(data, instance).map(|archive| archive as _);
         let source: Arc<dyn Source> =
             Arc::new(ServerSource::among(servers.clone(), &instance.name, &node.id).with_archive(archive));
