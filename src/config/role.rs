@@ -21,13 +21,13 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
-    /// Read the feeds that the token names, and nothing else.
+    /// Can only read the feeds that the token names.
     Reader,
-    /// Look.
+    /// Can view the state of the deployment, but cannot change anything.
     Viewer,
-    /// Act on what runs: pause, resume, skip, hand over.
+    /// Can also control replication: pause, resume, skip changes and drain nodes.
     Operator,
-    /// Change what runs.
+    /// Can do everything, including changing the configuration.
     Admin,
 }
 
