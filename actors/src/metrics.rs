@@ -89,15 +89,16 @@ macro_rules! declare {
 
 declare! {
     NODE_START = Gauge "weft_node_start_timestamp_seconds" ["version"]
-        "When this process started (since the Unix epoch), and its release.";
+        "Time at which this process started, in seconds since the Unix epoch. The label is its Weft version.";
     NODE_CLOCK = Gauge "weft_node_clock_timestamp_seconds" []
-        "This node's clock (since the Unix epoch), read for each scrape.";
+        "This node's clock at the time of the scrape, in seconds since the Unix epoch.";
     NODE_DISK_FREE = Gauge "weft_node_disk_free_bytes" []
-        "Bytes that the node may still write to the disk of its data directory.";
+        "Bytes available to the node on the disk of its data directory.";
     NODE_DISK_SIZE = Gauge "weft_node_disk_size_bytes" []
         "Size of the disk of the node's data directory.";
     NODE_ACTOR_DEATHS = Counter "weft_node_actor_deaths_total" ["actor"]
-        "Actors that died of a fault in Weft and were started again, by kind: replicator, follower, channel, referee.";
+        "Actors that crashed because of a bug in Weft and were restarted, by kind: replicator, follower, \
+         channel, referee.";
     BINLOG_EVENTS = Counter "weft_binlog_events_total" ["database"]
         "Binlog events read from the instance.";
     BINLOG_BYTES = Counter "weft_binlog_read_bytes_total" ["database"]
@@ -107,109 +108,127 @@ declare! {
     BINLOG_ROWS = Counter "weft_binlog_rows_total" ["database", "kind"]
         "Row changes captured, by kind: insert, update, delete, evict.";
     BINLOG_RECONNECTS = Counter "weft_binlog_reconnects_total" ["database"]
-        "Times that the binlog dump was opened again.";
+        "Reconnections of the binlog dump.";
     BINLOG_SOURCE_SWITCHES = Counter "weft_binlog_source_switches_total" ["database"]
-        "Times that capture moved to another server of the instance, in the next SCN epoch.";
+        "Times that capture switched to another server of the instance and started a new SCN epoch.";
     BINLOG_LAG = Gauge "weft_binlog_lag_seconds" ["database"]
-        "Now less the time of the newest change read from the instance; before the first, how long the node has tried.";
+        "Age of the newest change read from the instance. Before the first change, the time for which the \
+         node has been trying to read.";
     BINLOG_CLOCK_SKEW = Gauge "weft_binlog_clock_skew_seconds" ["database"]
-        "The instance's clock less this node's, measured by heartbeats.";
+        "The instance's clock minus this node's clock, measured by heartbeats.";
     STAMP_BUMPS = Counter "weft_stamp_bumps_total" ["database"]
-        "Transactions stamped later than their commit time, to rise above a version known before.";
+        "Transactions that were given a version later than their commit time, so that it exceeds an \
+         earlier version.";
     STAMP_AHEAD = Gauge "weft_stamp_ahead_seconds" ["database"]
-        "How far the newest stamp is ahead of the last heartbeat in the same binlog; 0 if it is not.";
+        "How far the newest row version is ahead of the last heartbeat in the same binlog, or 0 if it is \
+         not ahead.";
     LEDGER_KEYS = Gauge "weft_ledger_keys" ["database"]
-        "Row keys whose newest version the ledger knows.";
+        "Row keys whose newest version is recorded in the ledger.";
     LEDGER_HORIZON = Gauge "weft_ledger_horizon_timestamp_seconds" ["database"]
-        "Changes older than this time (since the Unix epoch) cannot be decided any more.";
+        "Conflicts can no longer be resolved for changes older than this time, in seconds since the Unix \
+         epoch.";
     BUFFER_BYTES = Gauge "weft_buffer_held_bytes" ["database"]
-        "Bytes that the event buffer holds.";
+        "Bytes stored in the event buffer.";
     BUFFER_LIMIT = Gauge "weft_buffer_limit_bytes" ["database"]
-        "Bytes that the event buffer may hold.";
+        "Maximum size of the event buffer.";
     BUFFER_TRANSACTIONS = Gauge "weft_buffer_transactions" ["database"]
-        "Transactions that the event buffer holds.";
+        "Transactions stored in the event buffer.";
     BUFFER_OLDEST_AGE = Gauge "weft_buffer_oldest_age_seconds" ["database"]
         "Age of the oldest transaction in the event buffer.";
     BUFFER_WRITE_FAILURES = Counter "weft_buffer_write_failures_total" ["database"]
-        "Appends that failed, for example on a full disk; capture waits meanwhile.";
+        "Failed writes to the event buffer, for example on a full disk. Capture waits until a write \
+         succeeds.";
     LINK_FRAMES_SENT = Counter "weft_link_sent_frames_total" ["channel"]
-        "Frames sent to pulling nodes.";
+        "Frames (transactions, or parts of large ones) sent to the nodes that apply them.";
     LINK_BYTES_SENT = Counter "weft_link_sent_bytes_total" ["channel"]
-        "Bytes of frames sent to pulling nodes.";
+        "Bytes of frames sent to the nodes that apply them.";
     LINK_BYTES_UNPACKED = Counter "weft_link_uncompressed_bytes_total" ["channel"]
-        "Bytes sent to pulling nodes, before those that go far are compressed.";
+        "Bytes sent to the nodes that apply changes, before compression.";
     LINK_BYTES_PACKED = Counter "weft_link_compressed_bytes_total" ["channel"]
-        "Bytes sent to pulling nodes, as they went over the line.";
+        "Bytes sent over the network to the nodes that apply changes, after any compression.";
     LINK_ROWS_FILTERED = Counter "weft_link_filtered_rows_total" ["channel"]
-        "Rows that a pull's filter held back.";
+        "Rows that were not sent to a target because a filter excluded them.";
     LINK_REFILLS = Counter "weft_link_refills_total" ["channel"]
-        "Pulls served from the source again because they were older than the event buffer.";
+        "Times that changes were read from the source's binlog again, because the event buffer no longer \
+         had them.";
     LINK_FRAMES_RECEIVED = Counter "weft_link_received_frames_total" ["channel", "source"]
-        "Frames received from the source's node.";
+        "Frames (transactions, or parts of large ones) received from the source's node.";
     LINK_BYTES_RECEIVED = Counter "weft_link_received_bytes_total" ["channel", "source"]
         "Bytes of frames received from the source's node.";
     LINK_RECONNECTS = Counter "weft_link_reconnects_total" ["channel", "source", "reason"]
         "Connections to the source's node that failed or ended, by reason: unreachable, refused, silent, protocol.";
     LINK_CONNECTED = Gauge "weft_link_connected" ["channel", "source"]
-        "1 while frames can come from the source's node, else 0.";
+        "1 while the connection to the source's node can deliver changes, otherwise 0.";
     LINK_STRANGERS = Counter "weft_link_strangers_total" ["reason"]
-        "Connections that were refused before anything was said, by reason: token, tls, silent.";
+        "Peer connections that were rejected during the handshake, by reason: token, tls, silent.";
     LINK_PEERS = Gauge "weft_link_peers" []
-        "Connections of other nodes that are served now.";
+        "Open connections from other nodes.";
     GOSSIP_MEMBERS = Gauge "weft_gossip_members" ["state"]
-        "Nodes of all sites that this one knows of, itself included, by state: alive, dead.";
+        "Nodes of all sites that this node knows, including itself, by state: alive, dead.";
     GOSSIP_REFUSED = Counter "weft_gossip_refused_packets_total" ["reason"]
-        "Datagrams of gossip skipped, by reason: forged (another token or cluster), malformed, version, stale (late or repeated).";
+        "Gossip packets that were discarded, by reason: forged (wrong token or cluster), malformed, \
+         version, stale (late or repeated).";
     FEED_STATE = Gauge "weft_feed_state" ["feed", "state"]
-        "1 for the state of a feed at the node that serves its instance: starting, copying, running, paused, stopped.";
+        "1 for the current state of a feed (starting, copying, running, paused, stopped), at the node that \
+         serves its instance.";
     FEED_READERS = Gauge "weft_feed_readers" ["feed"]
-        "Answers of a feed that are under way at this node.";
+        "Readers that are currently streaming the feed from this node.";
     FEED_READER_LAG = Gauge "weft_feed_reader_lag_seconds" ["feed"]
-        "How far the slowest of them is behind; 0 below a second and a half.";
+        "Lag of the slowest reader of the feed at this node, or 0 if it is below 1.5 seconds.";
     FEED_PAUSES = Counter "weft_feed_pauses_total" []
-        "Pauses of readers and sinks that were behind while a channel caught up, and the machine was busy.";
+        "Times that lagging feed readers and sinks were paused, so that a channel could catch up on a busy \
+         machine.";
     FEED_RECORDS = Counter "weft_feed_read_records_total" ["feed"]
-        "Rows and statements that readers of a feed got from this node.";
+        "Rows and statements that this node sent to readers of the feed.";
     FEED_BYTES = Counter "weft_feed_read_bytes_total" ["feed"]
-        "Bytes of lines that readers of a feed got from this node.";
+        "Bytes that this node sent to readers of the feed.";
     FEED_REFUSALS = Counter "weft_feed_refusals_total" ["feed", "code"]
-        "Answers that were refused or broken off, by status: 409 (lost), 410 (too old), 422 (unreadable), 503 (not now).";
+        "Feed requests that were rejected or ended with an error, by status: 409 (lost), 410 (too old), \
+         422 (unreadable), 503 (temporarily unavailable).";
     FEED_SINK_LAG = Gauge "weft_feed_sink_lag_seconds" ["feed"]
-        "How far a feed's sink is behind, at the node that sends; 0 below a second and a half.";
+        "Lag of the feed's sink at the node that sends to it, or 0 if it is below 1.5 seconds.";
     FEED_MESSAGES = Counter "weft_feed_sent_messages_total" ["feed"]
         "Messages that a feed's sink has acknowledged, tombstones included.";
     ARCHIVE_BYTES = Gauge "weft_archive_stored_bytes" ["database"]
-        "What this node's archive of an instance's binlog takes on its disk.";
+        "Disk space used by this node's binlog archive of the instance.";
     ARCHIVE_STOPPED = Gauge "weft_archive_stopped" ["database"]
-        "1 while this node's archive does not grow, or clients cannot attach to it, else 0.";
+        "1 while this node's binlog archive is not being updated or clients cannot connect to it, \
+         otherwise 0.";
     ARCHIVE_REPLICAS = Gauge "weft_archive_replicas" ["database"]
-        "Clients with a dump from this node's archive.";
+        "Clients that are reading a binlog dump from this node's archive.";
     ARCHIVE_REPLICA_LAG = Gauge "weft_archive_replica_lag_seconds" ["database"]
-        "How far the slowest of them is behind the database, or behind the archive while the database is down.";
+        "How far the slowest binlog client is behind the database, or behind the archive while the \
+         database is down.";
     ARCHIVE_SENT_BYTES = Counter "weft_archive_sent_bytes_total" ["database"]
-        "Bytes of events that they were sent.";
+        "Bytes of binlog events sent to clients of this node's archive.";
     ARCHIVE_REFUSALS = Counter "weft_archive_refused_dumps_total" ["database"]
-        "Dumps that ended with error 1236, which stops a replica until somebody sees to it.";
+        "Binlog dumps that ended with error 1236, which stops a replica until an operator intervenes.";
     ADMIN_DENIED = Counter "weft_admin_denied_requests_total" ["reason"]
-        "Requests to admin HTTP that were not served for who sent them, by reason: credentials, page (of another place), role.";
+        "Requests to the admin address that were denied, by reason: credentials, page (sent by a page of \
+         another web site), role.";
     SITE_LEASE = Gauge "weft_site_lease" []
-        "1 while this node is in touch with a majority of its site's nodes and may serve instances, else 0.";
+        "1 while this node can reach a majority of its site's nodes and may serve instances, otherwise 0.";
     SITE_LEADER = Gauge "weft_site_leader" []
-        "1 while this node leads its site's group, else 0.";
+        "1 while this node is the leader of its site, otherwise 0.";
     SITE_TERM = Gauge "weft_site_term" []
-        "Term of the site's group; each election raises it.";
+        "Current Raft term of the site. Each leader election increases it.";
     SITE_ASSIGNMENTS = Counter "weft_site_assignments_total" []
-        "Instances that this node, leading, gave to another node.";
+        "Instances that this node assigned to another node while it was the leader.";
     CHANNEL_LAG = Gauge "weft_channel_lag_seconds" ["channel", "source", "target"]
-        "End to end: now less the source time up to which everything is applied. True when idle and when stopped; NaN at a node that does not apply the direction.";
+        "End-to-end lag: the current time minus the source time up to which all changes are applied. It \
+         stays accurate when the direction is idle or stopped. NaN at a node that does not apply the \
+         direction.";
     CHANNEL_STATE = Gauge "weft_channel_state" ["channel", "source", "target", "state"]
-        "1 for the state that the channel is in (starting, copying, running, paused, stopped), else 0; all 0 at a node that does not apply the direction.";
+        "1 for the current state of the direction (starting, copying, running, paused, stopped), and 0 for \
+         the others. All are 0 at a node that does not apply the direction.";
     CHANNEL_STALLED = Gauge "weft_channel_stalled" ["channel", "source", "target"]
-        "1 while it is stopped only because its source is not read or not reached, or its target does not answer.";
+        "1 while the direction is stopped only because its source is not captured or is unreachable, or \
+         its target does not respond.";
     CHANNEL_WATERMARK_AGE = Gauge "weft_channel_watermark_age_seconds" ["channel", "source", "target"]
-        "Time since the watermark last moved; NaN at a node that does not apply the direction.";
+        "Time since the watermark last advanced. NaN at a node that does not apply the direction.";
     CHANNEL_HELD = Gauge "weft_channel_held_tables" ["channel", "source", "target"]
-        "Tables that wait for an operator while the others go on; a whole schema counts as one.";
+        "Held tables, which wait for an operator while the other tables keep replicating. A whole schema \
+         counts as one.";
     CHANNEL_QUEUED = Gauge "weft_channel_queued_bytes" ["channel", "source", "target"]
         "Bytes received and not applied yet.";
     CHANNEL_BEHIND = Gauge "weft_channel_behind_bytes" ["channel", "source", "target"]
@@ -217,73 +236,84 @@ declare! {
     CHANNEL_TRANSACTIONS = Counter "weft_channel_transactions_total" ["channel", "source", "target"]
         "Source transactions applied or skipped.";
     CHANNEL_RECOVERIES = Counter "weft_channel_recoveries_total" ["channel", "source", "target"]
-        "Take-overs of the target: at starts and at every reconnection.";
+        "Times that the direction recovered its position from the target, which it does at every start and \
+         reconnection.";
     SHARD_BATCHES = Counter "weft_shard_batches_total" ["channel", "source", "target"]
         "Target transactions committed.";
     SHARD_ROWS_APPLIED = Counter "weft_shard_applied_rows_total" ["channel", "source", "target"]
         "Row changes written to the target.";
     SHARD_ROWS_SKIPPED = Counter "weft_shard_skipped_rows_total" ["channel", "source", "target"]
-        "Row changes skipped: applied before, or the target's row is newer.";
+        "Row changes skipped because they were already applied or the target's row is newer.";
     SHARD_ROWS_MENDED = Counter "weft_shard_mended_rows_total" ["channel", "source", "target"]
-        "Harmless differences skipped: deletes of rows already gone, inserts of rows already there.";
+        "Harmless differences that were skipped: deletes of rows that were already deleted, and inserts of \
+         rows that already existed.";
     SHARD_VALUES_DROPPED = Counter "weft_shard_dropped_values_total" ["channel", "source", "target"]
         "Values skipped because the target has dropped their column.";
     SHARD_CONFLICTS = Counter "weft_shard_conflicts_total" ["channel", "source", "target", "verdict"]
         "Conflicts by verdict: incoming-won, local-won, incoming-evicted, local-evicted, merged.";
     SHARD_INSERTS_MET = Counter "weft_shard_inserts_met_total" ["channel", "source", "target"]
-        "Conflicts of two rows that both sites inserted under one key, of which one is lost.";
+        "Conflicts in which two sites inserted a row with the same key, so that one of the rows was lost.";
     SHARD_LOSSES = Counter "weft_shard_losses_total" ["channel", "source", "target"]
-        "Rows of the tables named in alert_losses of which a conflict lost a write.";
+        "Rows that lost a write in a conflict, in the tables listed in alert_losses.";
     SHARD_MERGES_UNFIT = Counter "weft_shard_merges_unfit_total" ["channel", "source", "target"]
-        "Merged rows of which something was left out, as it broke a CHECK or left the range of a sum.";
+        "Merged rows in which part of a change was discarded, because it violated a CHECK constraint or \
+         made a sum overflow its column.";
     SHARD_BATCH_DURATION = Histogram "weft_shard_batch_duration_seconds" ["channel", "source", "target"]
-        "From the first statement of a target transaction to its commit.";
+        "Time from the first statement of a target transaction to its commit.";
     SHARD_FENCE_WAIT = Histogram "weft_shard_fence_wait_seconds" ["channel", "source", "target"]
-        "Wait until the ledger had read what the target committed before the lock.";
+        "Time that a batch waited, after locking its rows, for the ledger to read the target's earlier \
+         commits.";
     SHARD_RETRIES = Counter "weft_shard_retries_total" ["channel", "source", "target", "cause"]
         "Batches rolled back and run again, by cause: raced, fence-timed-out, deadlock.";
     SHARD_STOPS = Counter "weft_shard_stops_total" ["channel", "source", "target", "reason"]
         "Times that a shard stopped at a change, by reason.";
     REFEREE_OPEN = Gauge "weft_referee_open_conflicts" ["database"]
-        "Conflicts that a channel's rule has not decided yet; until then the last write holds.";
+        "Conflicts that the channel's rule has not resolved yet. Last-write-wins applies until it does.";
     REFEREE_OLDEST_AGE = Gauge "weft_referee_oldest_open_age_seconds" ["database"]
-        "Time since the oldest conflict that is still open was recorded; 0 if none is open.";
+        "Age of the oldest open conflict, or 0 if none is open.";
     REFEREE_RULINGS = Counter "weft_referee_rulings_total" ["database", "ruling"]
-        "Conflicts decided by a channel's rule: upheld, overturned, superseded, abandoned.";
+        "Conflicts resolved by a channel's rule, by ruling: upheld, overturned, superseded, abandoned.";
     REFEREE_WEBHOOK_FAILURES = Counter "weft_referee_webhook_failures_total" ["channel", "database", "reason"]
-        "Tries of a webhook that brought no answer, by reason: timeout, unreachable, status, bad-answer.";
+        "Calls to the conflict webhook that returned no usable result, by reason: timeout, unreachable, \
+         status, bad-answer.";
     REFEREE_FALLBACKS = Counter "weft_referee_fallbacks_total" ["channel", "database"]
-        "Conflicts decided by the fallback of a webhook.";
+        "Conflicts resolved by the webhook's fallback rule.";
     TRACE_SENT = Counter "weft_trace_sent_spans_total" []
-        "Spans that the collector of traces took.";
+        "Spans that the trace collector accepted.";
     TRACE_DROPPED = Counter "weft_trace_dropped_spans_total" ["reason"]
-        "Spans that never reached the collector of traces, by reason: full (more than can be sent), unreachable, refused.";
+        "Spans that never reached the trace collector, by reason: full (the send queue overflowed), \
+         unreachable, refused.";
     COPY_ROWS = Counter "weft_copy_rows_total" ["channel", "source", "target"]
         "Rows that copies have read or compared.";
     COPY_ROWS_LEFT = Gauge "weft_copy_left_rows" ["channel", "source", "target"]
-        "Rows that are still to be read or compared, by the source's estimate.";
+        "Estimated number of rows that copies still have to read or compare.";
     COPY_TABLES_LEFT = Gauge "weft_copy_left_tables" ["channel", "source", "target"]
-        "Tables whose copy is not done.";
+        "Tables whose copy has not finished.";
     REPAIR_ROWS = Counter "weft_repair_rows_total" ["channel"]
-        "Rows that differed, and were equal at all sites after a `weft repair` or a copy that this node ran.";
+        "Rows that differed, and were made equal at all sites by a `weft repair` or a copy that this node \
+         ran.";
     VERIFY_DIFFERENT = Gauge "weft_verify_different_keys" ["channel", "source", "target"]
-        "Row keys, and tables and columns of one side alone, that differed when `weft verify --admin` last told this node.";
+        "Differing row keys, plus tables and columns that exist at only one site, as last reported to this \
+         node by `weft verify --admin`.";
     VERIFY_TABLE_EQUAL = Gauge "weft_verify_table_equal_timestamp_seconds" ["channel", "table"]
-        "When a channel with `verify` last found all of the table equal (since the Unix epoch); NaN: never, or not at this node.";
+        "Time at which continuous verification last found the whole table equal, in seconds since the Unix \
+         epoch. NaN if it never has, or if it runs on another node.";
     VERIFY_TABLE_DIFFERENT = Gauge "weft_verify_table_different_keys" ["channel", "table"]
-        "Keys of the table that such a channel has found to differ.";
+        "Row keys of the table that continuous verification has found to differ.";
     VERIFY_UNVERIFIED_TABLES = Gauge "weft_verify_unverified_tables" ["channel", "database"]
         "Tables that are marked as unverified at this instance and have not been found equal since.";
     VERIFY_DIFFERENT_TABLES = Gauge "weft_verify_different_tables" ["channel", "database"]
         "Tables in which any comparison found a difference, and that have not been found equal since.";
     VERIFY_ROUND = Gauge "weft_verify_round_seconds" ["channel"]
-        "How long a round of comparing takes at the channel's load, as far as it was measured.";
+        "Time that a round of continuous verification takes at the channel's configured load, based on the \
+         measurements so far.";
     VERIFY_EVERY = Gauge "weft_verify_every_seconds" ["channel"]
-        "How long it may take.";
+        "Configured time within which a round of continuous verification should finish.";
     VERIFY_LOAD_NEEDED = Gauge "weft_verify_load_needed_ratio" ["channel"]
-        "The load with which it would be in time; NaN where it is.";
+        "Load at which a round of continuous verification would finish in time. NaN if it already does.";
     VERIFY_END = Gauge "weft_verify_end_timestamp_seconds" ["channel", "source", "target"]
-        "When `weft verify --admin` last told this node what it found (since the Unix epoch).";
+        "Time at which `weft verify --admin` last reported its result to this node, in seconds since the \
+         Unix epoch.";
 }
 
 #[cfg(test)]
