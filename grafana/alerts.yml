@@ -250,8 +250,8 @@ groups:
         annotations:
           summary: "A conflict in channel {{ $labels.channel }} from {{ $labels.source }} to {{ $labels.target }} lost a write to a table listed in alert_losses"
           runbook: >-
-            The log of the node that serves the target has a line for each row, with the text "a conflict lost a write of
-            this row". Find the conflict with `weft conflicts list {{ $labels.target }}`, using `--table` and `--key`. The
+            The log of the node that serves the target has a line for each row, with the text "a write to this row was
+            lost in a conflict". Find the conflict with `weft conflicts list {{ $labels.target }}`, using `--table` and `--key`. The
             console shows the values that were lost. If the lost write should count, write it again.
 
       - alert: WeftMergeLeftOut

@@ -8,7 +8,7 @@ use futures::FutureExt;
 
 /// What a panic said, in one line.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("it panicked: {0}")]
+#[error("the code panicked: {0}")]
 pub struct Panicked(String);
 
 /// Runs the work. What it owned is gone if it panics; what it shared must bear that.
@@ -22,5 +22,5 @@ pub async fn caught<T>(work: impl Future<Output = T>) -> Result<T, Panicked> {
 fn text_of(said: &(dyn Any + Send)) -> String {
     let text = said.downcast_ref::<&str>().copied();
     let text = text.or_else(|| said.downcast_ref::<String>().map(String::as_str));
-    text.unwrap_or("it did not say why").replace(['\n', '\r'], " ")
+    text.unwrap_or("the panic had no message").replace(['\n', '\r'], " ")
 }

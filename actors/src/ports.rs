@@ -321,9 +321,9 @@ pub type FrameRef = bytes::Bytes;
 
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum BufferError {
-    #[error("SCN {new} does not rise above {newest}")]
+    #[error("SCN {new} is not greater than the newest stored SCN {newest}")]
     NotRising { new: Scn, newest: Scn },
-    #[error("{after} is older than the buffer, which begins at {oldest}")]
+    #[error("SCN {after} is no longer in the event buffer, which starts at SCN {oldest}")]
     TooOld { after: Scn, oldest: Scn },
     #[error("cannot write the event buffer at {path}: {cause}")]
     /// `cause` says what to do, here and below.

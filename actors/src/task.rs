@@ -16,7 +16,10 @@ static BROKEN: LazyLock<watch::Sender<Option<BrokenTask>>> = LazyLock::new(watch
 
 /// Why a node cannot go on.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{what} broke: {cause}; the node ends so that others take over: start it again, and report this")]
+#[error(
+    "the task for {what} crashed: {cause}; the node exits so that other nodes can take over, so start it \
+     again and report this as a bug in Weft"
+)]
 pub struct BrokenTask {
     what: &'static str,
     cause: Panicked,
@@ -60,6 +63,9 @@ mod tests {
         assert!(given_up.await.is_err() && broken().now_or_never().is_none());
         spawn(vital("steering", async { panic!("an invariant is broken") }));
         let said = broken().await.to_string();
-        assert!(said.starts_with("steering broke: it panicked: an invariant is broken;"), "{said}");
+        assert!(
+            said.starts_with("the task for steering crashed: the code panicked: an invariant is broken;"),
+            "{said}"
+        );
     }
 }

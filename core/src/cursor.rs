@@ -3,9 +3,9 @@
 /// Bytes that do not hold what their format promises. Stop: reading them again gives the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
-    #[error("{what} ends too early")]
+    #[error("{what} is truncated")]
     Short { what: &'static str },
-    #[error("{what} cannot be {found}")]
+    #[error("{what} has the invalid value {found}")]
     Invalid { what: &'static str, found: u64 },
 }
 

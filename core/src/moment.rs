@@ -17,7 +17,7 @@ pub enum Moment {
 
 /// The text is neither an SCN nor a time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("'{0}' is neither an SCN, as weft status shows them, nor a time in UTC such as 2026-12-17T13:45:07Z")]
+#[error("'{0}' is neither an SCN, as shown by `weft status`, nor a time in UTC such as 2026-12-17T13:45:07Z")]
 pub struct NotAMoment(pub String);
 
 impl FromStr for Moment {

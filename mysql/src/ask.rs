@@ -13,7 +13,9 @@ const VALUE_CHARS: usize = 60;
 
 /// An answer that is not as expected. The session is as good as before.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the server answers {answer}, which this release of Weft does not expect; it was asked: {question}")]
+#[error(
+    "the server returned {answer}, which this release of Weft does not expect; the query was: {question}"
+)]
 pub struct Unexpected {
     /// The column and its value, or how many columns there are.
     answer: String,
@@ -69,7 +71,7 @@ fn value<T: FromValue>(row: &Row, at: usize) -> Result<T, String> {
 
 /// A row has as many columns as were asked for.
 fn wide(row: &Row, columns: usize) -> Result<(), String> {
-    if row.len() == columns { Ok(()) } else { Err(format!("{} columns in place of {columns}", row.len())) }
+    if row.len() == columns { Ok(()) } else { Err(format!("{} columns instead of {columns}", row.len())) }
 }
 
 macro_rules! one_column {
@@ -272,7 +274,7 @@ mod tests {
         assert!(told::<u8>(word()).contains("'NO_LOCK\\n' in column @@read_only"), "{}", told::<u8>(word()));
         let bytes = || row(&[("c", Value::Bytes(vec![0xe9; 999]))]);
         assert!(told::<String>(bytes()).len() < 400);
-        assert!(told::<(u8, u8)>(word()).contains("1 columns in place of 2"));
+        assert!(told::<(u8, u8)>(word()).contains("1 columns instead of 2"));
         assert!(told::<(u8,)>(row(&[("c", Value::Int(1024))])).contains("1024 in column c"));
     }
 }

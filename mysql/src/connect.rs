@@ -26,19 +26,33 @@ const ISOLATION: &str = "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConnectError {
     /// Try again.
-    #[error("cannot reach a server at {address}: {cause}; start it there, or correct the instance's url")]
+    #[error(
+        "cannot reach a database server at {address}: {cause}; start the server, or correct the instance's \
+         url"
+    )]
     Unreachable { address: String, cause: String },
     /// The server answers, and has no session to give now. Try again.
-    #[error("{address} gives no session now: {cause}; {relief}, it is tried again by itself")]
+    #[error(
+        "the server at {address} is not accepting new sessions: {cause}; {relief}; Weft retries \
+         automatically"
+    )]
     Busy { address: String, cause: String, relief: &'static str },
     /// A person must see to it.
-    #[error("{address} refuses user '{user}': {cause}; correct the user or the password of the instance")]
+    #[error(
+        "the server at {address} denied access to user '{user}': {cause}; correct the instance's user or \
+         password"
+    )]
     AccessDenied { address: String, user: String, cause: String },
     /// The same, though user and password may be right.
-    #[error("{address} refuses user '{user}': {cause}; {relief}, it is tried again by itself")]
+    #[error(
+        "the server at {address} has blocked user '{user}': {cause}; {relief}; Weft retries automatically"
+    )]
     ShutOut { address: String, user: String, cause: String, relief: String },
     /// The server answers but gives no session as Weft needs it: a person must see to it.
-    #[error("no session at {address}: {cause}; set the server up as docs/quick-start.md says")]
+    #[error(
+        "cannot open a session on the server at {address}: {cause}; set up the server as described in \
+         docs/quick-start.md"
+    )]
     Refused { address: String, cause: String },
 }
 
@@ -148,13 +162,15 @@ fn way_in(code: u16, user: &str) -> Option<String> {
     let account = account(user);
     Some(match code {
         // By an administrator, or on MySQL for wrong passwords.
-        3118 | 3955 | 4151 => format!("ALTER USER {account} ACCOUNT UNLOCK there"),
+        3118 | 3955 | 4151 => format!("run ALTER USER {account} ACCOUNT UNLOCK on that server"),
         // MariaDB's max_password_errors.
-        4150 => "FLUSH PRIVILEGES there".to_owned(),
+        4150 => "run FLUSH PRIVILEGES on that server".to_owned(),
         // Its password has expired: it is told so at its first statement, or at once.
-        1820 | 1862 => format!("ALTER USER {account} IDENTIFIED BY '…' there, with the instance's password"),
+        1820 | 1862 => {
+            format!("run ALTER USER {account} IDENTIFIED BY '…' on that server, with the instance's password")
+        }
         // max_connect_errors.
-        1129 => "flush its hosts as it says".to_owned(),
+        1129 => "flush the server's host cache, as its message describes".to_owned(),
         _ => return None,
     })
 }
@@ -163,13 +179,13 @@ fn way_in(code: u16, user: &str) -> Option<String> {
 fn relief(code: u16) -> Option<&'static str> {
     Some(match code {
         // Of all accounts together.
-        1040 => "raise max_connections there, or close sessions that nobody needs",
+        1040 => "raise max_connections on that server, or close sessions that are not needed",
         // Of this account: sessions at a time, or sessions and statements an hour.
-        1203 | 1226 => "raise the account's limit there",
-        3032 => "SET GLOBAL offline_mode = OFF ends the maintenance there",
-        1184 => "correct init_connect there, or grant the account what that needs",
+        1203 | 1226 => "raise the account's resource limit on that server",
+        3032 => "when maintenance is over, run SET GLOBAL offline_mode = OFF on that server",
+        1184 => "correct init_connect on that server, or grant the account the privileges that it needs",
         // Memory, threads.
-        1037 | 1041 | 1135 => "see what uses up the machine's memory there",
+        1037 | 1041 | 1135 => "check what is using up the memory on that server's machine",
         _ => return None,
     })
 }
@@ -255,8 +271,8 @@ mod tests {
         };
         for (code, relief) in [
             (1040, "max_connections"),
-            (1203, "account's limit"),
-            (1226, "account's limit"),
+            (1203, "resource limit"),
+            (1226, "resource limit"),
             (3032, "offline_mode = OFF"),
             (1135, "memory"),
         ] {

@@ -120,7 +120,9 @@ fn facts(
         unique_keys.push(UniqueKey { name: "WITHOUT OVERLAPS".to_owned(), columns: Vec::new() });
     }
     for key in unique_keys.iter().filter(|key| key.columns.is_empty()) {
-        tracing::warn!(%table, key = key.name, "unique key over a prefix, an expression or a period: one way its rows are written one after the other, two ways they stop");
+        tracing::warn!(%table, key = key.name,
+            "the table has a unique key on a column prefix, an expression or a period; a one-way channel \
+             applies its rows serially, and a two-way channel stops at them");
     }
     let place: BTreeMap<&str, u16> =
         read.columns.iter().zip(0..).map(|(column, at)| (column.name.as_str(), at)).collect();

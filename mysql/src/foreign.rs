@@ -114,7 +114,8 @@ pub(super) fn known(
             }
             Err(why) => {
                 let key = &reference.name;
-                tracing::warn!(%table, key, parent = %reference.parent, "foreign key without order: {why}");
+                tracing::warn!(%table, key, parent = %reference.parent,
+                    "this foreign key is ignored when changes are ordered, because {why}");
             }
         }
     }

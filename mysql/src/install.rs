@@ -136,7 +136,9 @@ async fn add_missing(conn: &mut Conn) -> Result<(), mysql_async::Error> {
             Err(mysql_async::Error::Server(error)) if error.code == DUPLICATE_COLUMN => {}
             Err(mysql_async::Error::Server(error)) if !added.is_needed && DENIED.contains(&error.code) => {
                 let Added { table, column, .. } = added;
-                tracing::warn!(%error, "weft.{table} goes on without its column {column}; see weft check");
+                tracing::warn!(%error,
+                    "cannot add the column {column} to weft.{table}, so Weft continues without it; run \
+                     `weft check` for the fix");
             }
             result => result?,
         }

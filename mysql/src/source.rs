@@ -133,7 +133,7 @@ impl Source for ServerSource {
         tracing::info!(
             instance = self.instance,
             server_id,
-            "what the server does not have is read from the archive"
+            "reading changes from the binlog archive, because the server no longer has them"
         );
         Some(stretch)
     }

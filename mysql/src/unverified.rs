@@ -55,7 +55,7 @@ pub(crate) async fn mark(
         cause,
         tables,
         more,
-        "tables are unverified until they have been compared"
+        "marked tables as unverified until they have been compared"
     );
     Ok(())
 }

@@ -108,8 +108,8 @@ async fn a_query_is_taken_as_people_write_it_or_refused_with_what_to_write() {
     assert_eq!(asked.wait, Some(Duration::from_secs(5)));
     assert_eq!(asked.tables, Some(TableFilter::new(["shop.a", "shop.b*"])));
     for (query, advice) in [
-        ("after=yesterday", "write now, oldest, copy"),
-        ("after=", "write now, oldest, copy"),
+        ("after=yesterday", "now, oldest, copy"),
+        ("after=", "now, oldest, copy"),
         ("since=now", "after, tables, limit, wait"),
         ("limit=0", "1 or more"),
         ("tables=orders", "as in shop.orders"),

@@ -85,7 +85,10 @@ fn transforms_are_refused_with_a_rule_other_than_last_write_wins() {
 fn what_makes_no_sense_is_refused_with_its_place() {
     for (keys, says) in [
         ("", "transform[0] is not valid: it changes nothing"),
-        ("where = \"a = 1 AND\"", "transform[0].where is not valid: at character 10: a column is missing"),
+        (
+            "where = \"a = 1 AND\"",
+            "transform[0].where is not valid: at character 10: a column name is missing",
+        ),
         ("where = \"a LIKE 'x'\"", "at character 3: a comparison"),
         (
             "mask = { a = \"md5\" }",

@@ -24,7 +24,7 @@ pub enum ArchiveReadError {
     #[error(transparent)]
     Dump(#[from] DumpError),
     /// Here and now: the client is to ask again.
-    #[error("the client is ahead of this node's archive")]
+    #[error("the client requested a binlog position that this node's archive has not reached yet")]
     Ahead,
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -148,7 +148,7 @@ impl ArchiveReader {
         }
         let (pieces, cutter) = self.open.as_mut().expect("a file was entered");
         match pieces.read(cutter.fed(), self.readable)? {
-            [] => Err(DumpError::from(Malformed::Short { what: "the event" }))?,
+            [] => Err(DumpError::from(Malformed::Short { what: "a binlog event" }))?,
             piece => cutter.feed(piece, |_, event| self.dump.event(event, out))?,
         }
         Ok(ReadProgress::More)

@@ -134,7 +134,8 @@ impl ToBuffer {
                 Ok(()) => break,
                 Err(error @ BufferError::Write { .. }) => {
                     if tries.is_multiple_of(TOLD_EVERY) {
-                        tracing::error!(instance = self.args.instance, %error, "capture waits");
+                        tracing::error!(instance = self.args.instance, %error,
+                            "capture is waiting, because it cannot write to the event buffer");
                     }
                     self.metrics.write_failed();
                     tries += 1;
@@ -147,7 +148,7 @@ impl ToBuffer {
             }
         }
         if tries > 0 {
-            tracing::info!(instance = self.args.instance, "capture goes on");
+            tracing::info!(instance = self.args.instance, "capture resumed");
             self.args.board.update(|status| (status.reason, status.fails_here) = (None, false));
         }
         Ok(())

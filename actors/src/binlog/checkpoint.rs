@@ -69,8 +69,8 @@ impl Checkpoints {
         match offload(move || this.write()).await {
             Ok(Ok(Some(_))) => return CheckpointAttempt::Written,
             Ok(Ok(None)) => return CheckpointAttempt::NotNow,
-            Ok(Err(error)) => tracing::warn!(%error, "the ledger checkpoint was not written"),
-            Err(error) => tracing::error!(%error, "writing the ledger checkpoint failed"),
+            Ok(Err(error)) => tracing::warn!(%error, "cannot write the ledger checkpoint"),
+            Err(error) => tracing::error!(%error, "the task that writes the ledger checkpoint failed"),
         }
         CheckpointAttempt::Failed
     }
@@ -127,12 +127,12 @@ pub(super) enum CheckpointAttempt {
 pub enum LoadError {
     #[error(transparent)]
     Store(#[from] StoreError),
-    #[error("the ledger checkpoint is damaged: {0}")]
+    #[error("the ledger checkpoint cannot be loaded: {0}")]
     Damaged(#[from] CheckpointError),
-    #[error("the ledger checkpoint is cut short")]
+    #[error("the ledger checkpoint is truncated")]
     Short,
     /// Its image has all frames up to `image`.
-    #[error("the event buffer has lost frames that the ledger checkpoint knows of")]
+    #[error("the event buffer has lost transactions that the ledger checkpoint includes")]
     Ahead { image: Scn, horizon: Micros, reached: Reached },
 }
 

@@ -47,7 +47,11 @@ pub(super) async fn begin_anew_if_told(args: &Arc<ReplicatorArgs>) -> Result<Opt
         versions_to: args.versions_to(),
         earlier: stored.epochs(),
     };
-    tracing::warn!(instance = args.instance, epoch = start.epoch, "capture begins anew, as an operator says");
+    tracing::warn!(
+        instance = args.instance,
+        epoch = start.epoch,
+        "capture is restarting from the current binlog position, as an operator requested"
+    );
     let begun =
         Reached { scn: Scn::of_transaction(start.epoch, log_index, now.position), gtids: start.gtid.clone() };
     args.source.begin_epoch(start).await?;

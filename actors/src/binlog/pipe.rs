@@ -131,7 +131,9 @@ impl Pipe {
             CaptureEffect::RecordStamp { scn, time, bumped } => output.stamp(scn, time, bumped)?,
             CaptureEffect::ClockJumped { scn, jump_us } => {
                 let trace_id = self.args.trace.id(scn).map(tracing::field::display);
-                tracing::warn!(%scn, trace_id, jump_us, "a commit time far ahead of the heartbeats was cut");
+                tracing::warn!(%scn, trace_id, jump_us,
+                    "a commit time was far ahead of the heartbeats, so the transaction was given an \
+                     earlier version");
             }
             CaptureEffect::MarkUnverified(doubt) => {
                 if let Some(marked) = self.marked.as_mut().filter(|marked| !marked.contains(&doubt)) {
@@ -161,7 +163,8 @@ impl Pipe {
             CaptureEffect::ReadChunk { spill, index } => self.read_chunk(spill, index).await?,
             CaptureEffect::DropSpill(spill) => drop(self.spills.remove(&spill)),
             CaptureEffect::OpenSearch { xid, file } => {
-                tracing::info!(instance = self.args.instance, %xid, file, "looking for the rows of an XA transaction");
+                tracing::info!(instance = self.args.instance, %xid, file,
+                    "searching earlier binlog files for the rows of an XA transaction");
                 match self
                     .args
                     .source
@@ -235,7 +238,8 @@ pub(super) fn add_to_catalog(
     what: CatalogItem,
 ) -> Result<CatalogId, BufferError> {
     if let CatalogItem::Table(table) = &what {
-        tracing::info!(table = %table.name, columns = table.columns.len(), scn = %began, "a new version of a table");
+        tracing::info!(table = %table.name, columns = table.columns.len(), scn = %began,
+            "recorded a new table definition");
     }
     loop {
         let next = buffer.catalog().len();

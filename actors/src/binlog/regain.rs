@@ -29,7 +29,9 @@ pub(crate) async fn regain_ledger(args: &Arc<ReplicatorArgs>) -> Result<Reached,
     if let Some(saved) = ahead.filter(|_| !args.board.get().begins_anew) {
         match refill_buffer(args, saved).await {
             Err(error) if error.lacks_history() => {
-                tracing::warn!(instance = args.instance, %error, "the event buffer's end cannot be read again");
+                tracing::warn!(instance = args.instance, %error,
+                    "the transactions missing from the end of the event buffer cannot be read from the \
+                     binlog again");
             }
             other => other?,
         }

@@ -93,7 +93,9 @@ pub(crate) fn finish_replacing(args: &ReplicatorArgs) -> Result<(), CaptureError
                 return Err(error);
             }
             Err(error) => {
-                tracing::warn!(instance = args.instance, %error, "the copy cannot be used: nothing is held");
+                tracing::warn!(instance = args.instance, %error,
+                    "the history copied from another node is unusable; this node discards it and starts \
+                     with none");
                 forget_all(args)?;
             }
         }
@@ -126,7 +128,10 @@ pub(super) fn hold_end_alone(
     end: &Reached,
 ) -> Result<(), CaptureError> {
     let (after, gtids) = (end.scn, end.gtids.to_string());
-    let frames = args.buffer.digest(after).ok_or_else(|| unreadable(format!("{after} is not held")))?;
+    let frames = args
+        .buffer
+        .digest(after)
+        .ok_or_else(|| unreadable(format!("SCN {after} is not in the event buffer")))?;
     let mut copy = HistoryCopy::begin(args, ToFollower::Begins { after, frames, gtids })?;
     for entry in args.buffer.catalog().iter().take_while(|entry| entry.began.transaction() <= after) {
         copy.keep(&FromServer::Catalog(vec![CatalogEntry::clone(entry)]))?;
@@ -168,7 +173,7 @@ fn forget_all(args: &ReplicatorArgs) -> Result<(), CaptureError> {
 fn put(args: &ReplicatorArgs, mut parts: SpilledChunks<'_>) -> Result<(), CaptureError> {
     let protocol = parts.next().transpose().map_err(unreadable)?;
     if protocol.as_deref() != Some(&PROTOCOL.to_le_bytes()) {
-        return Err(unreadable("it was begun by another release"));
+        return Err(unreadable("it was started by another release of Weft"));
     }
     let (mut reached, mut ledger) = (None, None::<Loader>);
     for part in parts {
@@ -188,11 +193,11 @@ fn put(args: &ReplicatorArgs, mut parts: SpilledChunks<'_>) -> Result<(), Captur
                 },
                 ToFollower::NotYet | ToFollower::GoesOn | ToFollower::Standing(_) => {}
             },
-            _ => return Err(unreadable("a part of it is none")),
+            _ => return Err(unreadable("one of its parts is invalid")),
         }
     }
     let (Some(reached), Some(ledger)) = (reached, ledger) else {
-        return Err(unreadable("it has no end"));
+        return Err(unreadable("it is incomplete"));
     };
     let mut ledger = ledger.finish().map_err(unreadable)?;
     ledger.advance(reached.scn);

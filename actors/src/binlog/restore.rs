@@ -30,7 +30,7 @@ pub(crate) fn restore_ledger(args: &ReplicatorArgs) -> Result<Restored, CaptureE
     if args.store.is_void()? {
         tracing::warn!(
             instance = args.instance,
-            "what is held of the history was being replaced: it is finished"
+            "finishing an interrupted replacement of this node's event buffer and ledger"
         );
         finish_replacing(args)?;
     }
@@ -82,7 +82,7 @@ fn start_from(
     let dropped_horizon =
         if let Err(LoadError::Ahead { horizon, .. }) = loaded { Some(horizon) } else { None };
     let loaded = loaded.unwrap_or_else(|error| {
-        tracing::warn!(instance = args.instance, %error, "the ledger is built again from the buffer");
+        tracing::warn!(instance = args.instance, %error, "rebuilding the ledger from the event buffer");
         None
     });
     let (mut ledger, mut reached) = loaded.unwrap_or_default();
@@ -134,7 +134,8 @@ fn roll_forward(
         tracing::warn!(
             instance = args.instance,
             horizon_us = horizon.0,
-            "versions are lost: older changes are refused, and the tables of the instance will be compared"
+            "row versions were lost; older changes will be rejected, and the tables of the instance will \
+             be compared"
         );
         args.ledger.unreported_loss.set(Some(reached.scn));
         ledger.raise_horizon(horizon);

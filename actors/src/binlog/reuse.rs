@@ -38,10 +38,8 @@ pub(super) async fn refuse_reused_gtids(
         }
         Ok(Err(error @ SourceError::Unreachable(_))) => return Err(error.into()),
         // A replica that was set up from a recent dump has no binlog of the transaction.
-        Ok(Err(SourceError::Purged(_) | SourceError::Refused(_))) => {
-            "its binlog does not reach back that far"
-        }
-        Err(_) => "it did not send it in time",
+        Ok(Err(SourceError::Purged(_) | SourceError::Refused(_))) => "its binlog does not go back that far",
+        Err(_) => "the server did not send it in time",
     };
     tracing::info!(
         instance = args.instance,

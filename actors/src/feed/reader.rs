@@ -83,7 +83,7 @@ pub async fn as_compared(args: &ReplicatorArgs, view: FeedView) -> Result<FeedVi
         return Ok(view);
     }
     let names =
-        name_case(args).await.map_err(|_| unavailable(format!("{} does not answer", args.instance)))?;
+        name_case(args).await.map_err(|_| unavailable(format!("{} does not respond", args.instance)))?;
     Ok(view.comparing(names))
 }
 

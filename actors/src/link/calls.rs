@@ -50,7 +50,7 @@ where
             let answer = answers.answer(question).await;
             if answer.len() > CALL_BYTES_MAX as usize {
                 let cause = format!(
-                    "an answer of {} bytes is longer than the {CALL_BYTES_MAX} allowed",
+                    "the reply has {} bytes, which exceeds the limit of {CALL_BYTES_MAX}",
                     answer.len()
                 );
                 return Err(LinkError::CannotServe(cause));
@@ -139,10 +139,10 @@ impl PeerCalls {
         if question.len() > CALL_BYTES_MAX as usize {
             let bytes = question.len();
             return Err(CallError::Unheard(format!(
-                "a question of {bytes} bytes is longer than the {CALL_BYTES_MAX} allowed"
+                "the request has {bytes} bytes, which exceeds the limit of {CALL_BYTES_MAX}"
             )));
         }
-        let silent = || format!("node {} does not answer within {} s", to.name, patience.as_secs());
+        let silent = || format!("node {} did not respond within {} s", to.name, patience.as_secs());
         timeout(patience, self.exchange(to, question))
             .await
             .unwrap_or_else(|_| Err(CallError::Unanswered(silent())))
@@ -172,12 +172,12 @@ async fn ask(stream: &mut dyn PeerStream, to: &Member, question: Vec<u8>) -> Res
             // The first answer on a new connection. What another node says must not count for this one.
             FromServer::Welcome { node, .. } if node != to.name => {
                 return Err(PeerError::Refused(format!(
-                    "{} leads to node {node} and not to {}; check the peer address",
+                    "the node at {} is {node}, not {}; check the peer address in the configuration",
                     to.peer, to.name
                 )));
             }
             FromServer::Welcome { .. } => {}
-            other => return Err(PeerError::Refused(format!("not an answer to a call: {other:?}"))),
+            other => return Err(PeerError::Refused(format!("the node sent an unexpected reply: {other:?}"))),
         }
     }
 }

@@ -105,7 +105,9 @@ pub trait StartPositions: Send + Sync {
 
     /// Asks the source's present primary which transactions it has.
     fn primary(&self) -> BoxFuture<'_, Result<Candidate, SourceError>> {
-        Box::pin(std::future::ready(Err(SourceError::Unreachable("this node has no server to ask".into()))))
+        Box::pin(std::future::ready(Err(SourceError::Unreachable(
+            "this node has no connection to a database server".into(),
+        ))))
     }
 
     /// Server id of the source's server now; 0: not known yet.

@@ -24,11 +24,11 @@ pub(super) const FRAMES_BYTES: usize = 64 << 10;
 /// Why a connection of the peer link ended.
 #[derive(Debug, thiserror::Error)]
 pub enum LinkError {
-    #[error("the connection was closed by the other side")]
+    #[error("the other node closed the connection")]
     Closed,
     #[error("the connection failed: {0}")]
     Io(#[from] std::io::Error),
-    #[error("nothing was heard for {} s", .0.as_secs())]
+    #[error("the other node sent nothing for {} s", .0.as_secs())]
     Silent(Duration),
     #[error(transparent)]
     Codec(#[from] CodecError),

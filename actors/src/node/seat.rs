@@ -40,7 +40,10 @@ impl Seat {
     /// Begins to do what the group agrees for `node`, which is this one.
     pub fn take(group: Group, node: &str, where_is: WhereIs, posts: &[Arc<Post>]) -> Seat {
         let keep = |post: &Arc<Post>| {
-            (post.clone(), task::spawn(task::vital("keeping a post", post.clone().keep())))
+            (
+                post.clone(),
+                task::spawn(task::vital("managing the workers for an instance", post.clone().keep())),
+            )
         };
         let kept = posts.iter().map(keep).collect();
         let (leaving, is_leaving) = watch::channel(false);
@@ -49,7 +52,10 @@ impl Seat {
         let claims = empty.map(|post| (post.instance.clone(), SeatClaim::OPEN)).collect();
         let steering =
             Steering { group: group.clone(), node: node.clone(), where_is, posts: posts.to_vec(), claims };
-        let steering = task::spawn(task::vital("following the site's plan", steering.steer(is_leaving)));
+        let steering = task::spawn(task::vital(
+            "following the site's assignment of instances",
+            steering.steer(is_leaving),
+        ));
         Seat { group, node, kept, steering, leaving }
     }
 
@@ -77,7 +83,9 @@ impl Seat {
 
     async fn drain(&self, deadline: Instant) {
         if timeout_at(deadline, join_all(self.kept.iter().map(|(post, _)| post.drain()))).await.is_err() {
-            tracing::warn!("what was in flight did not finish in time; it is applied after the next start");
+            tracing::warn!(
+                "changes in flight were not committed in time; they will be applied after the next start"
+            );
         }
     }
 
@@ -98,7 +106,7 @@ impl Seat {
         }
         let handed_over = async {
             if let Err(error) = self.group.propose(SiteCommand::Drain { node: self.node.clone() }).await {
-                tracing::warn!(%error, "nobody could be told to take over");
+                tracing::warn!(%error, "cannot ask the other nodes of the site to take over");
                 return;
             }
             while serves() {
@@ -191,7 +199,11 @@ impl Steering {
 
 async fn yield_seat(group: Group, instance: String, command: SiteCommand) {
     let is_agreed = matches!(timeout(YIELD_MAX, group.propose(command)).await, Ok(Ok(_)));
-    tracing::info!(instance, is_agreed, "this node holds nothing of it, and yields to one that has a copy");
+    tracing::info!(
+        instance,
+        is_agreed,
+        "this node has no history of the instance, and is handing it over to a node that has a copy"
+    );
 }
 
 /// The node left, and is back.

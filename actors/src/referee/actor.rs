@@ -131,7 +131,8 @@ impl RefereeState {
     /// What stays wrong is met again at every tick, and told once.
     fn tell(&mut self, error: TargetError) {
         if self.trouble.as_ref() != Some(&error) {
-            tracing::warn!(instance = self.args.instance, %error, "conflicts are not decided; tried again");
+            tracing::warn!(instance = self.args.instance, %error,
+                "cannot resolve open conflicts; Weft will retry");
         }
         self.trouble = Some(error);
     }

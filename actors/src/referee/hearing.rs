@@ -146,7 +146,7 @@ async fn ask(args: &RefereeArgs, channel: &ChannelRule, case: &OpenCase, contest
         channel = case.channel,
         table = %case.table,
         conflict = contest.entry,
-        "the webhook did not decide a conflict; its fallback does"
+        "the webhook did not resolve a conflict, so its fallback rule is used"
     );
     WebhookAnswer::Nothing
 }

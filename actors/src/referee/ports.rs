@@ -77,12 +77,12 @@ pub trait Arbiter: Send + Sync {
 /// password in one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum ArbiterError {
-    #[error("no answer in time")]
+    #[error("the webhook did not respond in time")]
     Timeout,
-    #[error("no connection")]
+    #[error("the webhook cannot be reached")]
     Unreachable,
-    #[error("the answer's status is not 200")]
+    #[error("the webhook returned an HTTP status other than 200")]
     Status,
-    #[error("the answer is not {{\"winner\": \"incoming\"}} or {{\"winner\": \"local\"}}")]
+    #[error("the webhook's response is neither {{\"winner\": \"incoming\"}} nor {{\"winner\": \"local\"}}")]
     BadAnswer,
 }

@@ -19,12 +19,13 @@ pub enum ReplayError {
     #[error(transparent)]
     Objection(#[from] Objection),
     #[error(
-        "the rows of this conflict were not kept: they were merged or are too long, or an earlier release recorded it"
+        "the rows of this conflict were not stored in a form that can be restored, because they were \
+         merged, are too long, or were recorded by an earlier release of Weft"
     )]
     NotKept,
-    #[error("the other row cannot be written: {}", .0.as_str())]
+    #[error("the row that lost cannot be restored: {}", .0.as_str())]
     NotWritten(Why),
-    #[error("the row is being changed, or the binlog is read too slowly now; try again")]
+    #[error("the row is being changed, or the node is behind in reading the binlog; try again")]
     Busy,
     #[error(transparent)]
     Target(#[from] TargetError),

@@ -62,7 +62,7 @@ pub type HeardOf = Arc<dyn Fn() -> Vec<Member> + Send + Sync>;
 pub enum GroupError {
     #[error(transparent)]
     Disk(#[from] StoreError),
-    #[error("the group's log cannot be used: {0}; {BEGIN_LOG_ANEW}")]
+    #[error("the site's Raft log cannot be used: {0}; {BEGIN_LOG_ANEW}")]
     Log(String),
 }
 
@@ -137,7 +137,7 @@ impl Group {
         }));
         match group {
             Some(group) if has_past => started.0.shared.enter(group),
-            None if has_past => return Err(unusable(&"it does not say which group it is of")),
+            None if has_past => return Err(unusable(&"it contains no group id")),
             Some(_) | None => started.spawn(join::find_group(started.clone(), heard_of)),
         }
         // One that leads alone needs nobody to learn what was agreed, and chooses its configuration by that.
@@ -205,13 +205,13 @@ impl Group {
             self.0.view.send_if_modified(|view| std::mem::replace(&mut view.is_removed, !wanted) == wanted);
         match (changed, wanted) {
             (true, false) => tracing::warn!("{}", removed_line(site, &own.name)),
-            (true, true) => tracing::info!(site, node = own.name, "belongs to the site again"),
+            (true, true) => tracing::info!(site, node = own.name, "this node is a member of its site again"),
             (false, _) => {}
         }
     }
 
     pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let task = task::vital("taking part in the site's group", task);
+        let task = task::vital("taking part in the site's Raft group", task);
         task::spawn_in(&mut self.0.tasks.lock().unwrap_or_else(PoisonError::into_inner), task);
     }
 
@@ -240,8 +240,8 @@ impl Group {
 /// What a removed node says, and what to do.
 pub fn removed_line(site: &str, node: &str) -> String {
     format!(
-        "node {node} was removed from site {site} and does nothing any more: stop it for good, or name it in the \
-         configuration again and run weft apply"
+        "node {node} was removed from site {site} and is idle: stop it permanently, or add it to the \
+         configuration again and run `weft apply`"
     )
 }
 

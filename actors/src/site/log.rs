@@ -47,12 +47,13 @@ pub(super) async fn persist(disk: &Arc<dyn RaftDisk>, change: DiskChange) {
         let (disk, change) = (disk.clone(), change.clone());
         match offload(move || disk.write(&change)).await {
             Ok(Ok(())) if failed == 0 => return,
-            Ok(Ok(())) => return tracing::info!("the group's log is written again"),
+            Ok(Ok(())) => return tracing::info!("the site's Raft log can be written again"),
             Ok(Err(cause)) if failed.is_multiple_of(TOLD_EVERY) => {
-                tracing::error!(%cause, "cannot write the group's log; it is tried again every second");
+                tracing::error!(%cause, "cannot write the site's Raft log; retrying every second");
             }
             Ok(Err(_)) => {}
-            Err(cause) => tracing::error!(%cause, "writing the group's log broke; it is tried again"),
+            Err(cause) => tracing::error!(%cause,
+                "the task that writes the site's Raft log failed; retrying"),
         }
         tokio::time::sleep(WRITE_AGAIN_AFTER).await;
     }
@@ -70,8 +71,8 @@ pub(super) async fn attempt(disk: &Arc<dyn RaftDisk>, change: DiskChange) {
 pub(super) fn value<T: DeserializeOwned>(disk: &dyn RaftDisk, name: &str) -> Result<Option<T>, StoreError> {
     let Some(bytes) = disk.value(name)? else { return Ok(None) };
     let damaged = |cause: serde_json::Error| StoreError {
-        path: format!("{name} in the group's log"),
-        cause: format!("damaged: {cause}; {BEGIN_LOG_ANEW}"),
+        path: format!("{name} in the site's Raft log"),
+        cause: format!("the value is damaged ({cause}); {BEGIN_LOG_ANEW}"),
     };
     serde_json::from_slice(&bytes).map(Some).map_err(damaged)
 }

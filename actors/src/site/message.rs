@@ -76,13 +76,14 @@ pub(super) enum Answer {
 /// Why a request was not served.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub(super) enum Declined {
-    #[error("it is in no group yet")]
+    #[error("it has not joined a Raft group yet")]
     NoGroup,
     #[error(
-        "it belongs to another group of this site; stop the node whose data is wrong, delete the file raft in its data directory, and start it again"
+        "it belongs to another Raft group of this site; stop the node that has the wrong data, delete the \
+         file raft in its data directory, and start it again"
     )]
     OtherGroup,
-    #[error("it does not lead")]
+    #[error("it is not the leader")]
     NotLeader { leader: Option<Member> },
     /// Ask again.
     #[error("{0}")]

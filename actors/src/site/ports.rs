@@ -5,8 +5,9 @@ use std::ops::Range;
 use crate::ports::StoreError;
 
 /// What to do about a log that cannot be read.
-pub const BEGIN_LOG_ANEW: &str = "delete the file raft in the node's data directory and restart the node: the site's other nodes hold the same; where \
-     there are none, pause again what was paused, and apply again what `weft apply` changed";
+pub const BEGIN_LOG_ANEW: &str = "delete the file raft in the node's data directory and restart the node, which then copies the log \
+     from the other nodes of its site; if the site has no other nodes, also pause again whatever was \
+     paused, and repeat the changes made with `weft apply`";
 
 /// A few values by name, and the entries of a log by index. Small: thousands of entries at most.
 pub trait RaftDisk: Send + Sync {

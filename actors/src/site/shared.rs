@@ -36,11 +36,11 @@ pub(super) struct Shared {
 pub(super) enum AskError {
     #[error(transparent)]
     Peer(#[from] CallError),
-    #[error("node {node} does not answer within {} ms", within.as_millis())]
+    #[error("node {node} did not respond within {} ms", within.as_millis())]
     Silent { node: String, within: Duration },
-    #[error("node {node} declines: {cause}")]
+    #[error("node {node} declined the request: {cause}")]
     Declined { node: String, cause: Declined },
-    #[error("node {node} answers something else; run the same release on all nodes")]
+    #[error("node {node} sent an unexpected reply; run the same release of Weft on all nodes")]
     Unexpected { node: String },
 }
 

@@ -244,7 +244,10 @@ async fn a_node_that_knows_one_other_joins_the_site_and_copies_what_it_serves() 
     cluster.arrival().await;
     let joined = cluster.deployment.join("sh", "sh-4", NODES);
     cluster.deployment.wait_ready(joined).await;
-    assert!(!cluster.deployment.log(joined).contains("founding the site's group"), "there is one already");
+    assert!(
+        !cluster.deployment.log(joined).contains("creating the site's Raft group"),
+        "there is one already"
+    );
     let copies = async || {
         let report = cluster.deployment.status(NODES).await?;
         let copy = report.sources.iter().find(|source| source.node == "sh-4" && source.instance == "sh.main");
@@ -264,7 +267,7 @@ async fn a_second_node_of_one_name_ends_and_says_why() {
     assert_eq!(cluster.deployment.wait_end(twin), Some(1));
     // Both write to one log.
     let said = cluster.deployment.log(twin);
-    assert!(said.contains("a node sh-2 runs already at"), "{}", tail(&said));
+    assert!(said.contains("node sh-2 is already running at"), "{}", tail(&said));
     cluster.deployment.wait_ready(1).await;
     cluster.arrival().await;
 }

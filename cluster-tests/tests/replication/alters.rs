@@ -116,7 +116,7 @@ async fn what_may_be_an_address_waits_where_nothing_tells_its_type_until_the_tar
         pair.sh.execute(&format!("INSERT INTO shop.t VALUES (1, '{value}')")).await;
         at_both(&pair, "ALTER TABLE t MODIFY a VARCHAR(39)").await;
         pair.deployment.start(SH);
-        let advice = "may be a UUID or an address; alter it there to the type that the source had then";
+        let advice = "may be a UUID or an IP address; alter it there to the type that the source had then";
         let waits = async || {
             let reason = pair.stopped().await;
             if reason.contains(advice) { Ok(()) } else { Err(reason) }
@@ -271,7 +271,7 @@ async fn a_text_that_a_number_would_not_give_back_waits_until_the_later_site_has
             pair.sh.execute("UPDATE shop.t SET zip = '01067'").await;
             wait_until(PATIENCE, "the text waits", async || {
                 let status = format!("{:?}", pair.deployment.direction(BJ, "orders", "sh.main").await?);
-                if status.contains("spelled otherwise") { Ok(()) } else { Err(status) }
+                if status.contains("would store in another form") { Ok(()) } else { Err(status) }
             })
             .await;
             later.execute(&alter).await;

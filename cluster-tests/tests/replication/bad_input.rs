@@ -160,7 +160,7 @@ async fn a_data_directory_that_the_node_may_not_write_to_is_named() {
     std::fs::set_permissions(data, Permissions::from_mode(0o555)).expect("it is the test's own");
     let Some(command) = without_override(&program(), data) else { return };
     let place = data.display().to_string();
-    let words = ["data directory", &place, "Permission denied", "the right to write there"];
+    let words = ["data directory", &place, "Permission denied", "permission to write"];
     ends(command, &pair.deployment.config(), 1, &words);
     // It is mended as the line says.
     std::fs::set_permissions(data, Permissions::from_mode(0o755)).expect("it is the test's own");
@@ -181,7 +181,7 @@ async fn a_server_that_is_down_at_the_start_is_waited_for() {
     wait_until(PATIENCE, "the node answers and says what it waits for", async || {
         let answer = pair.deployment.client.get(&url).send().await.map_err(|error| error.to_string())?;
         let (status, text) = (answer.status().as_u16(), answer.text().await.unwrap_or_default());
-        let says = status == 503 && text.contains("cannot reach a server at");
+        let says = status == 503 && text.contains("cannot reach a database server at");
         if says { Ok(()) } else { Err(format!("{status} {text} {}", tail(&pair.deployment.log(SH)))) }
     })
     .await;

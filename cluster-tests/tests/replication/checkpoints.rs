@@ -63,7 +63,7 @@ async fn a_buffer_that_fills_its_disk_makes_room_for_the_ledger_and_goes_on() {
     }
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t", "shop.bulk"]).await;
     let log = pair.deployment.log(SH);
-    assert!(!log.contains("checkpoint was not written"), "{log}");
+    assert!(!log.contains("cannot write the ledger checkpoint"), "{log}");
 }
 
 /// A pair of which sh's buffer has several segments.
@@ -94,7 +94,7 @@ async fn the_later_write_stands_behind(flavour: Flavour, harm: fn(&Path)) {
         wait_rows(server, "SELECT * FROM shop.t", &["1|later", "2|behind it"]).await;
     }
     let log = pair.deployment.log(SH);
-    assert!(!log.contains("versions are lost"), "{log}");
+    assert!(!log.contains("row versions were lost") && !log.contains("versions_lost"), "{log}");
 }
 
 /// The oldest first.
@@ -156,7 +156,7 @@ async fn a_damaged_buffer_whose_server_is_gone_goes_on_at_the_one_that_an_operat
     assert_eq!(status, Some(0), "{err}");
     wait_rows(&pair.bj, "SELECT * FROM shop.t", &["1|earlier", "2|behind it"]).await;
     let log = pair.deployment.log(SH);
-    assert!(log.contains("versions are lost") && log.contains("versions_lost"), "{log}");
+    assert!(log.contains("row versions were lost") && log.contains("versions_lost"), "{log}");
 }
 
 /// A row that is changed without a log stands for one whose conflict was resolved wrongly.

@@ -26,10 +26,7 @@ async fn the_third_node_gives_it_where_two_lost_their_buffers() {
 async fn two_that_lost_their_disks_say_how_the_site_goes_on() {
     let (mut pair, third) = two_nodes_lose(Path::to_owned).await;
     let (nodes, empty) = (&mut pair.deployment, (third + 1) % NODES);
-    let advice = format!(
-        "stop all its nodes, copy the file raft from the data directory of {} into",
-        nodes.sites[third].node
-    );
+    let advice = format!("copy the file raft from the data directory of {} into", nodes.sites[third].node);
     wait_until(PATIENCE, "the node says what to do", async || {
         let (_, out, err) = run_program(&["ready", "--admin", &nodes.admin_url(empty)]);
         if out.contains(&advice) || err.contains(&advice) { Ok(()) } else { Err(out + &err) }

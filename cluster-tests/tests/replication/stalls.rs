@@ -57,7 +57,7 @@ async fn a_direction_is_stopped_while_its_sources_node_is_not_there_yet_or_no_mo
 async fn a_direction_is_stopped_while_its_source_is_down_or_hangs() {
     let mut pair = Pair::start(TABLE, ONE_WAY).await;
     pair.sh.stop().await;
-    stalls(&pair, "start it there").await;
+    stalls(&pair, "start the server").await;
     pair.sh.restart().await;
     goes_on(&pair, 1).await;
 

@@ -302,7 +302,7 @@ async fn a_server_that_no_file_named_takes_over_when_an_operator_names_it(flavou
         run_program(&["instance", "switch", "sh.main", "--to", &to, "--admin", &admin])
     };
     for (port, said) in [
-        (sites.replica.port(), "is read-only, so it was not promoted"),
+        (sites.replica.port(), "is read-only, so it has not been promoted"),
         (sites.bj.port(), "they are the same server"),
         (1, "127.0.0.1:1"),
     ] {

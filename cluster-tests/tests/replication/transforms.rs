@@ -122,7 +122,7 @@ async fn a_transform_that_does_not_fit_stops_the_direction_in_one_line_and_is_fo
     pair.deployment.start_all().await;
     pair.sh.execute("INSERT INTO shop.users (id, region) VALUES (1, 'east')").await;
     let reason = pair.stopped().await;
-    assert!(reason.contains("there is no column regio in it") && !reason.contains('\n'), "{reason}");
+    assert!(reason.contains("has no column regio") && !reason.contains('\n'), "{reason}");
     pair.channel("skip");
     pair.state(ChannelState::Running).await;
 }

@@ -224,7 +224,7 @@ async fn all_are_repaired(pair: &Pair, tables: &[Table]) {
     let moved =
         tables.iter().map(|table| format!("UPDATE {} SET id = id + 5000 WHERE id < 1000", table.name));
     run_all(&pair.bj, "USE shop; SET sql_log_bin = 0, sql_mode = 'ALLOW_INVALID_DATES'", moved).await;
-    let shapes = || pair.deployment.log(SH).matches("a new version of a table").count();
+    let shapes = || pair.deployment.log(SH).matches("recorded a new table definition").count();
     let before = shapes();
     crate::repair::repair(&pair.deployment, "orders --right sh.main --apply", 0).await;
     assert_same_rows(pair, tables).await;

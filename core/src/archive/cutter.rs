@@ -68,11 +68,14 @@ impl EventCutter {
         let Ok(EventHeader { event_size, log_pos, .. }) = EventHeader::parse(bytes) else { return Ok(None) };
         let end = self.position + u64::from(event_size);
         if !(HEADER_BYTES..=EVENT_BYTES_MAX).contains(&(event_size as usize)) {
-            return Err(Malformed::Invalid { what: "the size of an event", found: event_size.into() });
+            return Err(Malformed::Invalid { what: "the size of a binlog event", found: event_size.into() });
         }
         // MariaDB 11.4 and later say nothing within a transaction.
         if log_pos != 0 && log_pos != end as u32 {
-            return Err(Malformed::Invalid { what: "the end of an event", found: log_pos.into() });
+            return Err(Malformed::Invalid {
+                what: "the end position of a binlog event",
+                found: log_pos.into(),
+            });
         }
         Ok(Some(event_size as usize))
     }
@@ -113,6 +116,6 @@ mod tests {
     fn an_event_that_belongs_elsewhere_is_refused() {
         let fed =
             EventCutter::at(5).feed(&event(EventType::Xid, 31, &[0; 8]), |_, _| Ok::<(), Malformed>(()));
-        assert_eq!(fed, Err(Malformed::Invalid { what: "the end of an event", found: 31 }));
+        assert_eq!(fed, Err(Malformed::Invalid { what: "the end position of a binlog event", found: 31 }));
     }
 }

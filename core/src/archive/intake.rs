@@ -17,9 +17,11 @@ const HOLE_BYTES: std::ops::Range<u32> = (HEADER_BYTES + CHECKSUM_BYTES) as u32.
 pub enum IntakeError {
     #[error(transparent)]
     Event(#[from] EventError),
-    #[error("its file {0} is another one than that which was archived: its binlog was reset")]
+    #[error(
+        "the server's binlog file {0} differs from the archived file of that name, so its binlog was reset"
+    )]
     Replaced(String),
-    #[error("it left bytes of {file} out, behind {position}")]
+    #[error("the server skipped part of binlog file {file} after position {position}")]
     Hole { file: String, position: u64 },
 }
 

@@ -93,9 +93,11 @@ impl FileScanner {
     ) -> Result<bool, EventError> {
         let (magic, bytes) = bytes.split_at(self.magic_left.min(bytes.len()));
         if !MAGIC[MAGIC.len() - self.magic_left..].starts_with(magic) {
-            return Err(
-                Malformed::Invalid { what: "the first byte of a binlog", found: magic[0].into() }.into()
-            );
+            return Err(Malformed::Invalid {
+                what: "the first byte of a binlog file",
+                found: magic[0].into(),
+            }
+            .into());
         }
         self.magic_left -= magic.len();
         self.cutter.feed(bytes, |position, event| self.groups.take(position, event, passes))?;

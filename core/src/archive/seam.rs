@@ -33,7 +33,10 @@ pub enum Onset {
 
 /// The file has no place in the archive: it has no number, or none above the newest's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("its file {0} cannot come behind those that are archived: its binlog was reset, or it was set back")]
+#[error(
+    "the server's binlog file {0} does not follow the archived files, so its binlog was reset or it was \
+     restored to an older state"
+)]
 pub struct OutOfOrder(pub String);
 
 impl Listing {

@@ -27,7 +27,7 @@ pub enum StartAt {
 
 /// The text is no place to begin at; why.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("'{text}' is no place in a binlog: {cause}")]
+#[error("'{text}' is not a valid binlog position: {cause}")]
 pub struct NotAStart {
     pub text: String,
     pub cause: String,
@@ -50,7 +50,7 @@ impl FromStr for StartAt {
         match text.split_once(':') {
             Some(("gtid", gtids)) => gtid_start(gtids).map_err(bad),
             Some(("file", place)) => file_start(place).map_err(bad),
-            _ => Err(bad("it begins neither with gtid: nor with file:".to_owned())),
+            _ => Err(bad("it must start with gtid: or file:".to_owned())),
         }
     }
 }
@@ -58,18 +58,21 @@ impl FromStr for StartAt {
 fn gtid_start(text: &str) -> Result<StartAt, String> {
     let gtids: GtidPosition = text.parse().map_err(|error| format!("{error}"))?;
     match (gtids.domains().is_empty(), gtids.set().is_empty()) {
-        (true, true) => Err("it names no GTID; the beginning of a binlog is file:NAME:4".to_owned()),
-        (false, false) => Err("it mixes GTIDs of MariaDB and of MySQL".to_owned()),
+        (true, true) => {
+            Err("it contains no GTID; to start at the beginning of a binlog file, write file:NAME:4"
+                .to_owned())
+        }
+        (false, false) => Err("it mixes MariaDB and MySQL GTIDs".to_owned()),
         _ => Ok(StartAt::Gtids(gtids)),
     }
 }
 
 fn file_start(text: &str) -> Result<StartAt, String> {
-    let (file, position) = text.rsplit_once(':').ok_or("there is no position behind the file's name")?;
-    split_log_name(file).ok_or_else(|| format!("the file's name '{file}' has no number at its end"))?;
+    let (file, position) = text.rsplit_once(':').ok_or("the position after the file name is missing")?;
+    split_log_name(file).ok_or_else(|| format!("the file name '{file}' does not end in a number"))?;
     let position: u64 = position.parse().map_err(|_| format!("'{position}' is not a position in bytes"))?;
     if !(FIRST_EVENT..=Scn::LOG_POS_MAX).contains(&position) {
-        return Err(format!("positions are {FIRST_EVENT} to {}", Scn::LOG_POS_MAX));
+        return Err(format!("the position must be between {FIRST_EVENT} and {}", Scn::LOG_POS_MAX));
     }
     Ok(StartAt::File { file: file.to_owned(), position })
 }
@@ -118,16 +121,16 @@ mod tests {
     #[test]
     fn what_is_no_start_is_refused_with_the_cause_in_one_line() {
         for (text, cause) in [
-            ("", "neither"),
-            ("binlog.000007:4", "neither"),
+            ("", "must start with"),
+            ("binlog.000007:4", "must start with"),
             ("gtid:", "file:NAME:4"),
             ("gtid:0-1", "'0-1' is not a GTID position"),
             ("gtid:0-1-2,3e11fa4771ca11e19e33c80aa9429562:1", "mixes"),
-            ("file:binlog.000007", "no position"),
-            ("file:binlog:4", "no number"),
+            ("file:binlog.000007", "position after the file name is missing"),
+            ("file:binlog:4", "does not end in a number"),
             ("file:binlog.000007:x", "'x' is not a position"),
-            ("file:binlog.000007:3", "positions are 4"),
-            ("file:binlog.000007:1000000000000000", "positions are 4"),
+            ("file:binlog.000007:3", "between 4 and"),
+            ("file:binlog.000007:1000000000000000", "between 4 and"),
         ] {
             let said = text.parse::<StartAt>().expect_err(text).to_string();
             assert!(said.contains(cause) && !said.contains('\n'), "{said}");

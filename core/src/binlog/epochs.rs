@@ -64,7 +64,7 @@ impl fmt::Display for EarlierEpochs {
 }
 
 #[derive(Debug, PartialEq, thiserror::Error)]
-#[error("'{0}' is not an epoch, `after` or `anew`, and GTIDs")]
+#[error("'{0}' is not a valid record of an epoch: expected an epoch number, `after` or `anew`, and GTIDs")]
 pub struct NotABeginning(String);
 
 impl FromStr for EarlierEpochs {

@@ -34,11 +34,11 @@ pub enum Checksum {
 pub enum EventError {
     #[error(transparent)]
     Malformed(#[from] Malformed),
-    #[error("an event says it has {said} bytes and has {found}")]
+    #[error("a binlog event declares a size of {said} bytes but has {found}")]
     Size { said: u32, found: usize },
-    #[error("the checksum of an event of type {code} is wrong: the binlog is damaged")]
+    #[error("an event of type {code} has a wrong checksum, so the binlog is damaged")]
     WrongChecksum { code: u8 },
-    #[error("checksum algorithm {code} is not known to this release")]
+    #[error("this release of Weft does not know binlog checksum algorithm {code}")]
     UnknownChecksum { code: u8 },
 }
 

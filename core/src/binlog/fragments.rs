@@ -9,7 +9,7 @@ use super::event::{self, HEADER_BYTES, set_event_size};
 use crate::cursor::Cursor;
 use crate::cursor::Malformed;
 
-const WHAT: &str = "rows event in parts";
+const WHAT: &str = "fragmented rows event";
 const HAS_LENGTH: u8 = 0x1;
 /// Longest event that is put together: the greatest `max_allowed_packet`.
 const BYTES_MAX: u64 = 1 << 30;

@@ -27,11 +27,11 @@ const WINDOW_LOG_MAX: u32 = 27;
 pub enum PayloadError {
     #[error(transparent)]
     Malformed(#[from] Malformed),
-    #[error("a transaction payload is compressed by algorithm {0}, which this release does not know")]
+    #[error("a transaction is compressed with algorithm {0}, which this release of Weft does not know")]
     UnknownCompression(u64),
-    #[error("a transaction payload does not unpack: the binlog is damaged")]
+    #[error("a compressed transaction cannot be decompressed, so the binlog is damaged")]
     Damaged,
-    #[error("a transaction payload has an event of {0} bytes")]
+    #[error("a compressed transaction contains an event with an invalid size of {0} bytes")]
     EventSize(u32),
 }
 

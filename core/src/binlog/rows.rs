@@ -33,13 +33,13 @@ const UNPACKED_BYTES_MAX: u64 = 1 << 30;
 pub enum RowsError {
     #[error(transparent)]
     Malformed(#[from] Malformed),
-    #[error("a row image is not FULL: columns are missing")]
+    #[error("a row image lacks columns, because binlog_row_image was not FULL")]
     NotFull,
-    #[error("a rows event has {event} columns where its table has {table}")]
+    #[error("a rows event has {event} columns, but its table has {table}")]
     ColumnCount { event: usize, table: usize },
-    #[error("a compressed event uses algorithm {0}, which this release does not know")]
+    #[error("a compressed event uses algorithm {0}, which this release of Weft does not know")]
     UnknownCompression(u8),
-    #[error("a compressed event does not unpack to the {declared} bytes that it declares")]
+    #[error("a compressed event does not decompress to its declared size of {declared} bytes")]
     Unpack { declared: u64 },
 }
 

@@ -27,12 +27,13 @@ pub fn succeed(
     {
         let (is, was) = (new.flavour, known);
         return Err(format!(
-            "{address} is a server of {is}, and the instance one of {was}; name a replica of it"
+            "{address} is a {is} server, but the instance runs {was}; specify one of the instance's replicas"
         ));
     }
     if !new.writable {
         return Err(format!(
-            "{address} is read-only, so it was not promoted; {}; SET GLOBAL read_only = OFF there first",
+            "{address} is read-only, so it has not been promoted; first run this on it: {}; SET GLOBAL \
+             read_only = OFF",
             new.flavour.leave_replication()
         ));
     }
@@ -50,16 +51,16 @@ pub fn succeed(
         }
         if other.writable && !other.replicates_from.contains(&new.server_id) {
             return Err(format!(
-                "{} still takes writes, which would be lost; SET GLOBAL read_only = ON there, wait until {address} has \
-                 everything, and try again",
+                "{} still accepts writes, which would be lost; run SET GLOBAL read_only = ON on it, wait \
+                 until {address} has caught up, and try again",
                 other.address
             ));
         }
         // What it has from the new one is there, whatever it says of that.
         if !other.replicates_from.contains(&new.server_id) && !new.holds(&other.gtids) {
             return Err(format!(
-                "{address} lacks transactions of {}: its GTIDs '{}' do not contain '{}'; let it replicate them first, or \
-                 shut {} down if they may be lost",
+                "{address} lacks transactions of {}: its GTIDs '{}' do not contain '{}'; let it replicate \
+                 them first, or shut down {} if you accept losing them",
                 other.address, new.gtids, other.gtids, other.address
             ));
         }
@@ -69,7 +70,7 @@ pub fn succeed(
 
 fn replicates(new: &Candidate, from: &str) -> String {
     format!(
-        "{} replicates from {from}, so it was not promoted; {} there first",
+        "{} replicates from {from}, so it has not been promoted; first run this on it: {}",
         new.address,
         new.flavour.leave_replication()
     )
@@ -118,13 +119,13 @@ mod tests {
         let replica = Candidate { replicates_from: vec![1], ..server(2, true, "7-1-510") };
         refused(&replica, &[], "replicates from server 1");
         let mysql = Candidate { flavour: Flavour::MySql, ..server(2, true, "7-1-510") };
-        refused(&mysql, &[], "is a server of MySQL, and the instance one of MariaDB");
+        refused(&mysql, &[], "is a MySQL server, but the instance runs MariaDB");
     }
 
     #[test]
     fn what_an_old_server_would_lose_is_told_while_it_answers() {
         let new = server(2, true, "7-1-510");
-        refused(&new, &[server(1, true, "7-1-510")], "db1:3306 still takes writes");
+        refused(&new, &[server(1, true, "7-1-510")], "db1:3306 still accepts writes");
         refused(&new, &[server(1, false, "7-1-511")], "lacks transactions of db1:3306");
         let demoted = Candidate { replicates_from: vec![2], ..server(1, true, "7-1-510") };
         assert_eq!(succeed(Some(&captured()), &new, &[demoted]), Ok(vec![0]));

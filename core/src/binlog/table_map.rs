@@ -33,12 +33,13 @@ pub enum TableMapError {
     Malformed(#[from] Malformed),
     /// Ask the server for the table's columns; if that was done, the table was altered since.
     #[error(
-        "the binlog does not name the columns of {0}, and the table on the server has another shape now; give it the columns \
-         that it had when its rows were written until they are read, or take it out of the channel with \"!{0}\"; SET \
-         GLOBAL binlog_row_metadata = FULL avoids this from then on"
+        "the binlog does not contain the column names of {0}, and the table has been altered on the server \
+         since these rows were written; restore the columns that it had then until the rows have been \
+         read, or exclude the table from the channel with \"!{0}\"; to prevent this in future, run SET \
+         GLOBAL binlog_row_metadata = FULL"
     )]
     NoNames(TableName),
-    #[error("column {column} of {table} has type {code}, which this release cannot read")]
+    #[error("column {column} of {table} has binlog type {code}, which this release of Weft cannot read")]
     UnknownType { table: TableName, column: usize, code: u8 },
 }
 

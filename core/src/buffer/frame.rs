@@ -50,24 +50,27 @@ const FLAG_LAST: u16 = 2;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// Fewer bytes than the frame needs.
-    #[error("the frame ends after {have} bytes, {need} are needed")]
+    #[error("the stored transaction is truncated: it has {have} bytes but needs {need}")]
     Short { need: usize, have: usize },
-    #[error("no frame begins here")]
+    #[error("the data is not the start of a stored transaction")]
     NoMagic,
-    #[error("frame format {0} is not known, this release reads format {FRAME_FORMAT}")]
+    #[error(
+        "the stored transaction has frame format {0}, but this release of Weft reads only format \
+         {FRAME_FORMAT}"
+    )]
     Version(u16),
     /// The prefix contradicts itself or its checksum.
-    #[error("the frame's prefix is damaged")]
+    #[error("the prefix of the stored transaction is damaged")]
     Prefix,
-    #[error("the frame's checksum is {stored:08x}, its bytes give {computed:08x}")]
+    #[error("the stored transaction has checksum {stored:08x}, but its contents give {computed:08x}")]
     Checksum { stored: u32, computed: u32 },
     /// The archive does not validate.
-    #[error("the frame's header is damaged")]
+    #[error("the header of the stored transaction is damaged")]
     Header,
     /// The header names what is not there.
-    #[error("the frame contradicts itself: {0}")]
+    #[error("the stored transaction is inconsistent: {0}")]
     Inconsistent(&'static str),
-    #[error("a frame of {0} bytes is longer than the {FRAME_BYTES_MAX} bytes allowed")]
+    #[error("a frame of {0} bytes exceeds the limit of {FRAME_BYTES_MAX} bytes")]
     TooLong(usize),
 }
 
@@ -225,14 +228,14 @@ pub fn verify(bytes: &[u8]) -> Result<FramePrefix, FrameError> {
 pub fn decode(bytes: &Bytes) -> Result<Transaction, FrameError> {
     let prefix = verify(bytes)?;
     if bytes.len() != prefix.frame_bytes {
-        return Err(FrameError::Inconsistent("bytes follow the frame"));
+        return Err(FrameError::Inconsistent("it has extra bytes at its end"));
     }
     let raw_at = PREFIX_BYTES + prefix.header_bytes;
     let header = read_header(&bytes[PREFIX_BYTES..raw_at])?;
     let raw = bytes.slice(raw_at..raw_at + prefix.raw_bytes);
     let transaction = Transaction { header, raw };
     if transaction.header.scn != prefix.scn || transaction.rows().and_then(|rows| rows.part) != prefix.part {
-        return Err(FrameError::Inconsistent("prefix and header differ"));
+        return Err(FrameError::Inconsistent("its prefix and its header disagree"));
     }
     check(&transaction)?;
     Ok(transaction)
@@ -289,7 +292,7 @@ fn check(transaction: &Transaction) -> Result<(), FrameError> {
         return Err(FrameError::Inconsistent("the SCN is out of range"));
     }
     if !transaction.header.gtid.as_ref().is_none_or(Gtid::is_sound) {
-        return Err(FrameError::Inconsistent("the GTID is none that a server gives"));
+        return Err(FrameError::Inconsistent("the GTID is not valid"));
     }
     match transaction.rows() {
         Some(rows) => check_rows(rows, transaction.raw.len()),
@@ -300,30 +303,34 @@ fn check(transaction: &Transaction) -> Result<(), FrameError> {
 fn check_rows(rows: &Rows, raw_bytes: usize) -> Result<(), FrameError> {
     let inside = |span: Span| span.range().end <= raw_bytes;
     if rows.tables.len() > usize::from(u16::MAX) + 1 || rows.rows.len() > u32::MAX as usize {
-        return Err(FrameError::Inconsistent("more tables or rows than can be numbered"));
+        return Err(FrameError::Inconsistent("it has too many tables or rows"));
     }
     if !rows.tables.iter().all(|table| inside(table.table_map)) {
-        return Err(FrameError::Inconsistent("a table map lies outside of the raw bytes"));
+        return Err(FrameError::Inconsistent("a table map lies outside its data"));
     }
     for row in &rows.rows {
         if usize::from(row.table) >= rows.tables.len() {
-            return Err(FrameError::Inconsistent("a row names a table that is not there"));
+            return Err(FrameError::Inconsistent("a row refers to a table that it does not contain"));
         }
         if !inside(row.before) || !inside(row.after) {
-            return Err(FrameError::Inconsistent("a row image lies outside of the raw bytes"));
+            return Err(FrameError::Inconsistent("a row image lies outside its data"));
         }
     }
     if !rows.unique.iter().all(|stamp| (stamp.row as usize) < rows.rows.len()) {
-        return Err(FrameError::Inconsistent("a unique stamp names a row that is not there"));
+        return Err(FrameError::Inconsistent(
+            "the version of a unique value refers to a row that it does not contain",
+        ));
     }
     if !rows.unique.is_sorted_by_key(|stamp| stamp.row) {
-        return Err(FrameError::Inconsistent("the unique stamps are not sorted by row"));
+        return Err(FrameError::Inconsistent("the versions of unique values are not sorted by row"));
     }
     if !rows.parents.iter().all(|stamp| (stamp.row as usize) < rows.rows.len()) {
-        return Err(FrameError::Inconsistent("a parent's stamp names a row that is not there"));
+        return Err(FrameError::Inconsistent(
+            "the version of a parent row refers to a row that it does not contain",
+        ));
     }
     if !rows.parents.is_sorted_by_key(|stamp| stamp.row) {
-        return Err(FrameError::Inconsistent("the parents' stamps are not sorted by row"));
+        return Err(FrameError::Inconsistent("the versions of parent rows are not sorted by row"));
     }
     Ok(())
 }

@@ -111,8 +111,8 @@ impl Chunk {
     /// The events are not of the table.
     pub fn into_delivery(self) -> Result<Delivery, ScanError> {
         let (table, events) = (Arc::new(self.rows.table), Bytes::from(self.rows.events));
-        let format =
-            Format::parse(&self.format).map_err(|_| Malformed::Short { what: "format of a chunk" })?;
+        let format = Format::parse(&self.format)
+            .map_err(|_| Malformed::Short { what: "format description of a copied chunk" })?;
         let scanned =
             Scanner::new("").scan(&events, &format, 0, &mut |_| Resolved::Wanted(UNLISTED, table.clone()))?;
         let header = TransactionHeader {

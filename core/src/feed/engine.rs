@@ -197,7 +197,7 @@ impl FeedEngine {
         for used in &rows.tables {
             is_read.push(
                 self.known(used.version, frame.header.scn, catalog)
-                    .ok_or("the schema history lacks one of its tables")?
+                    .ok_or("the definition of one of its tables is missing from the schema history")?
                     .is_read,
             );
         }

@@ -127,7 +127,8 @@ pub enum FeedStart {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is no position of this release; write now, oldest, copy, or the position of a line as it stands there"
+    "{0:?} is not a feed position that this release of Weft can read; use now, oldest, copy, or the \
+     position from a feed line, unchanged"
 )]
 pub struct NotAPosition(pub String);
 

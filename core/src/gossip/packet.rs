@@ -55,13 +55,16 @@ pub struct Packet<'a> {
 /// Why a datagram is skipped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
-    #[error("it is no gossip of Weft's")]
+    #[error("the packet is not a Weft gossip packet")]
     Malformed,
-    #[error("it has format {0}, and this release knows {VERSION}: upgrade the older node")]
+    #[error(
+        "the packet has format version {0}, but this release of Weft uses version {VERSION}; upgrade the \
+         older node"
+    )]
     Version(u8),
-    #[error("it was sealed with another key: token_file and cluster must be the same on all nodes")]
+    #[error("the packet was signed with another key; token_file and cluster must be the same on all nodes")]
     Forged,
-    #[error("it was said before, or to a node that is gone")]
+    #[error("the packet is a repeat, or was addressed to a node that is no longer running")]
     Stale,
 }
 

@@ -78,8 +78,8 @@ impl fmt::Display for Conflict {
         let Conflict { own, other } = self;
         write!(
             f,
-            "a node {} runs already at {}, and this one at {} began later: stop one of them, or start it with \
-             another --node",
+            "node {} is already running at {}, and this process at {} started later; stop one of them, or \
+             start it with another --node",
             own.id, other.address, own.address
         )
     }

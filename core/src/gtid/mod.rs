@@ -58,8 +58,8 @@ impl fmt::Display for Gtid {
 /// The text is not a GTID or a list of them.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "'{0}' is not a GTID position; write domain-server_id-sequence for MariaDB, uuid:1-5 or uuid:tag:1-5 for MySQL, \
-     several with commas between"
+    "'{0}' is not a GTID position; write domain-server_id-sequence for MariaDB, or uuid:1-5 or \
+     uuid:tag:1-5 for MySQL, and separate several with commas"
 )]
 pub struct NotAGtid(pub String);
 

@@ -88,7 +88,10 @@ pub fn supported_names() -> &'static [&'static str] {
 /// For messages.
 pub fn name_of(collation: u16) -> String {
     let name = supported_names().iter().find(|name| id_of(name) == Some(collation));
-    name.map_or_else(|| format!("number {collation} of information_schema"), |name| (*name).to_owned())
+    name.map_or_else(
+        || format!("number {collation} in information_schema.COLLATIONS"),
+        |name| (*name).to_owned(),
+    )
 }
 
 /// The id of a supported collation.

@@ -57,12 +57,12 @@ fn key_collation(column: &Column) -> Option<u16> {
 /// Why rows of two tables cannot be distinguished by the same hashes.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KeysDiffer {
-    #[error("its primary key is another one there")]
+    #[error("its primary key at the target differs from the one at the source")]
     Columns,
-    #[error("column {column} of its primary key has type {there} there and {here} at the source")]
+    #[error("column {column} of its primary key has type {there} at the target and {here} at the source")]
     Type { column: String, here: String, there: String },
     #[error(
-        "column {column} of its primary key has collation {} there and {} at the source",
+        "column {column} of its primary key has collation {} at the target and {} at the source",
         collation::name_of(*there),
         collation::name_of(*here)
     )]

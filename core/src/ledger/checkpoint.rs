@@ -42,15 +42,15 @@ const CRC_BYTES: usize = 4;
 /// Why a checkpoint cannot be loaded: take another one or read the binlog from further back.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CheckpointError {
-    #[error("not a ledger checkpoint of format 1")]
+    #[error("the data is not a ledger checkpoint of format version 1")]
     UnknownFormat,
-    #[error("a ledger checkpoint is cut short or too long: {0} bytes")]
+    #[error("the ledger checkpoint has an invalid length of {0} bytes")]
     WrongLength(usize),
-    #[error("a ledger checkpoint is damaged: its checksum does not match")]
+    #[error("the checksum of the ledger checkpoint does not match")]
     Checksum,
-    #[error("a ledger checkpoint is damaged: sub-map {0} does not belong here")]
+    #[error("the ledger checkpoint contains an unexpected section {0}")]
     WrongSubMap(u16),
-    #[error("a ledger checkpoint is damaged: it holds {found} entries and names {named}")]
+    #[error("the ledger checkpoint contains {found} entries but declares {named}")]
     WrongCount { found: u64, named: u64 },
 }
 

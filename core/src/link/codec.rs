@@ -35,16 +35,16 @@ const KEPT_BYTES_MAX: usize = 1 << 20;
 /// further use.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
-    #[error("a message of {bytes} bytes is longer than the {max} allowed")]
+    #[error("a message of {bytes} bytes exceeds the limit of {max}")]
     TooLong { bytes: u64, max: u32 },
-    #[error("{bytes} bytes that are no message of this protocol")]
+    #[error("received {bytes} bytes that are not a valid message of Weft's peer protocol")]
     NotAMessage { bytes: usize },
-    #[error("the other side does not speak Weft's peer protocol")]
+    #[error("the other end of the connection does not use Weft's peer protocol")]
     NotWeft,
     /// It would prove a token that this node does not have.
     #[error(transparent)]
     Token(#[from] TokensDiffer),
-    #[error("what came over the link cannot be unpacked")]
+    #[error("the data received from the other node cannot be decompressed")]
     NotPacked,
 }
 

@@ -25,15 +25,18 @@ impl Own {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HandshakeRefusal {
     #[error(
-        "node {own} speaks peer protocols {oldest} to {newest} and was offered {offered}; upgrade one release at a time"
+        "node {own} supports peer protocol versions {oldest} to {newest}, but the connecting node uses \
+         version {offered}; upgrade one release at a time"
     )]
     Protocol { own: String, oldest: u16, newest: u16, offered: u16 },
     #[error(
-        "node {own} belongs to cluster '{cluster}' and was called by cluster '{offered}'; check the peer address"
+        "node {own} belongs to cluster '{cluster}', but the connecting node belongs to cluster \
+         '{offered}'; check the peer address"
     )]
     Cluster { own: String, cluster: String, offered: String },
     #[error(
-        "node {own} was called by a node of its own name; give every node its own id and check the peer address"
+        "node {own} received a connection from a node with the same name; give every node its own name, \
+         and check the peer address"
     )]
     SameNode { own: String },
 }

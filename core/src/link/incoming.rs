@@ -20,21 +20,23 @@ pub const CATALOG_ENTRIES_MAX: usize = 1 << 18;
 /// The server sent what it must not; connect again.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum IncomingError {
-    #[error("a damaged frame arrived: {0}")]
+    #[error("a damaged transaction arrived: {0}")]
     Frame(#[from] FrameError),
-    #[error("frames arrived before the pull's beginning was named")]
+    #[error("the source's node sent transactions before it reported their starting position")]
     NotBegun,
-    #[error("the pull was to go on after {wanted} and begins after {offered}")]
+    #[error("changes after SCN {wanted} were requested, but the source's node started after SCN {offered}")]
     WrongBeginning { wanted: Scn, offered: Scn },
-    #[error("SCN {scn} arrived after {last}")]
+    #[error("SCN {scn} arrived out of order, after SCN {last}")]
     NotRising { scn: Scn, last: Scn },
-    #[error("the frame at {scn} names catalog entry {id}, which is not there or of another kind")]
+    #[error(
+        "the transaction at SCN {scn} refers to catalog entry {id}, which is missing or of the wrong kind"
+    )]
     UnknownEntry { scn: Scn, id: u32 },
-    #[error("more than {CATALOG_ENTRIES_MAX} catalog entries arrived")]
+    #[error("the source's node sent more than {CATALOG_ENTRIES_MAX} catalog entries")]
     TooManyEntries,
-    #[error("catalog entry {id} gives a table keys over columns that it does not have")]
+    #[error("catalog entry {id} defines a key on columns that its table does not have")]
     UnsoundEntry { id: u32 },
-    #[error("the frame at {scn} ends a large transaction differently than it began")]
+    #[error("the part of a large transaction at SCN {scn} does not match the parts before it")]
     TornTransaction { scn: Scn },
 }
 

@@ -60,14 +60,15 @@ const VERSION_BYTES_MIN: usize = 6;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MarkError {
     #[error(
-        "a mark of format {0} is newer than this release, which reads format {FORMAT}; upgrade this node"
+        "the mark has format version {0}, but this release of Weft reads only up to version {FORMAT}; \
+         upgrade this node"
     )]
     UnknownFormat(u8),
-    #[error("a mark ends in the middle of its {0}")]
+    #[error("the mark is truncated in its {0}")]
     CutShort(&'static str),
-    #[error("a mark has {0} bytes behind its end")]
+    #[error("the mark has {0} extra bytes at its end")]
     TrailingBytes(usize),
-    #[error("a mark holds a number that is out of range in its {0}")]
+    #[error("the mark has an out-of-range number in its {0}")]
     OutOfRange(&'static str),
 }
 

@@ -40,7 +40,7 @@ impl Greeted {
     /// # Errors
     /// It ends early, or is of the protocol before 4.1.
     pub fn parse(packet: &[u8]) -> Result<Greeted, Malformed> {
-        let mut cursor = Cursor::new(packet, "the answer to the greeting");
+        let mut cursor = Cursor::new(packet, "the handshake response");
         let capabilities = cursor.u32()?;
         if capabilities & PROTOCOL_41 == 0 {
             return Err(cursor.invalid(capabilities.into()));
@@ -159,7 +159,7 @@ impl ClientCommand<'_> {
 fn by_gtids(mut cursor: Cursor<'_>) -> Result<DumpCommand, Malformed> {
     let (flags, server_id, length) = (cursor.u16()?, cursor.u32()?, cursor.u32()?);
     // Some send zeros for no name.
-    let file = text(to_zero(&mut Cursor::new(cursor.take(length as usize)?, "a file's name")));
+    let file = text(to_zero(&mut Cursor::new(cursor.take(length as usize)?, "a file name")));
     let position = cursor.u64()?;
     let length = if cursor.is_empty() { 0 } else { cursor.u32()? };
     let gtids =

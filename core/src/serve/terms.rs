@@ -28,18 +28,19 @@ pub enum DumpError {
     #[error("Client requested source to start replication from impossible position: {file} ends at {end}")]
     Impossible { file: String, end: u64 },
     #[error(
-        "Could not find GTID state requested by slave in any binlog files. Probably the slave state is too old and required \
-         binlog files have been purged: Weft's archive begins behind '{begins}'"
+        "Could not find GTID state requested by slave in any binlog files. Probably the slave state is too \
+         old and required binlog files have been purged: Weft's archive begins after '{begins}'"
     )]
     PurgedState { begins: String },
     #[error(
         "Cannot replicate because the source purged required binary logs: Weft's archive does not have '{missing}'"
     )]
     PurgedSet { missing: String },
-    #[error("Could not open log file: what follows {file} is not in Weft's archive")]
+    #[error("Could not open log file: the file after {file} is not in Weft's archive")]
     Missing { file: String },
     #[error(
-        "the client has read transactions of {file} that the instance's primary does not have; copy it anew"
+        "the client has read transactions from {file} that the instance's primary does not have; rebuild \
+         the client from a new copy of the data"
     )]
     Astray { file: String },
     #[error("Error: connecting slave requested to start from GTID {0}, which is not in the master's binlog")]
@@ -48,10 +49,11 @@ pub enum DumpError {
         "The binlog on the master is missing the GTID {0} requested by the slave, and GTID strict mode is enabled"
     )]
     Hole(String),
-    #[error("a dump by GTIDs needs gtid_mode = ON at the source, and a GTID for each transaction")]
+    #[error("a binlog dump by GTID requires gtid_mode = ON at the source, and a GTID for every transaction")]
     Anonymous,
     #[error(
-        "the binlog has checksums, and the client did not set @master_binlog_checksum to say that it knows of them"
+        "the binlog has checksums, but the client did not set @master_binlog_checksum to show that it \
+         supports them"
     )]
     UnknownChecksum,
     #[error("bogus data in log event of {file} at {position}: {cause}")]

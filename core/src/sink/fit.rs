@@ -226,30 +226,30 @@ impl ColumnFit {
     fn bends(&self, value: &Value<'_>, source: &Column) -> Result<Option<String>, LiteralError> {
         if matches!(value, Value::Null) {
             // Some servers put the time or the next number in its place.
-            return Ok((!self.takes_null).then(|| "NULL in it".to_owned()));
+            return Ok((!self.takes_null).then(|| "NULL".to_owned()));
         }
         let cause = match &self.keeps {
             Keeps::All => None,
             // Some types give it their bytes, and others the number that these spell.
-            Keeps::Bits if matches!(value, Value::Bytes(_)) => Some("a string in it".to_owned()),
+            Keeps::Bits if matches!(value, Value::Bytes(_)) => Some("a string".to_owned()),
             Keeps::Bits => too_fine(&number(value, source)?, 0),
             Keeps::Text(_) | Keeps::Bytes if spelling::is_rounded(value, source) => {
-                Some("a number in it that a server prints with fewer digits".to_owned())
+                Some("a number that the server would print with fewer digits".to_owned())
             }
             Keeps::Bytes => None,
             // Any bytes may be one: `ABCD` is the address 65.66.67.68.
             Keeps::Text(_) if source.may_be_address() => {
-                Some("bytes in it that may be a UUID or an address".to_owned())
+                Some("bytes that may be a UUID or an IP address".to_owned())
             }
             Keeps::Text(_) if self.is_wide && is_raw(value, source) => {
-                Some("bytes in it that are no text".to_owned())
+                Some("bytes that are not valid text".to_owned())
             }
             Keeps::Decimals(most) => too_fine(&number(value, source)?, *most),
             Keeps::Real { single, decimals } => {
                 let text = number(value, source)?;
                 match (*decimals).and_then(|most| too_fine(&text, most)) {
                     None if !has_room(*single, value, &text) => {
-                        Some(format!("a number of {} digits in it", digits(&text)))
+                        Some(format!("a number with {} digits", digits(&text)))
                     }
                     cause => cause,
                 }
@@ -257,19 +257,19 @@ impl ColumnFit {
             Keeps::Year => {
                 let text = number(value, source)?;
                 let whole = text == "0" || text.len() == 4;
-                (!whole).then(|| "a value that is no year of four digits in it".to_owned())
+                (!whole).then(|| "a value that is not a four-digit year".to_owned())
             }
             Keeps::Date if matches!(value, Value::Timestamp { seconds: 1.., .. }) => None,
             Keeps::Date => match clock(value, source)? {
-                TimeOfDay::Alone => Some("a time without a date in it".to_owned()),
-                TimeOfDay::Of { midnight: false, .. } => Some("a date with a time of day in it".to_owned()),
+                TimeOfDay::Alone => Some("a time without a date".to_owned()),
+                TimeOfDay::Of { midnight: false, .. } => Some("a date with a time of day".to_owned()),
                 TimeOfDay::Of { .. } | TimeOfDay::None => None,
             },
             Keeps::Time { dated, decimals, .. } => match (clock(value, source)?, dated) {
-                (TimeOfDay::Alone, true) => Some("a time without a date in it".to_owned()),
-                (TimeOfDay::Of { .. }, false) => Some("a date in it".to_owned()),
+                (TimeOfDay::Alone, true) => Some("a time without a date".to_owned()),
+                (TimeOfDay::Of { .. }, false) => Some("a date".to_owned()),
                 _ => too_fine(&fraction(value, source)?, *decimals)
-                    .map(|_| "a fraction of a second with more digits in it".to_owned()),
+                    .map(|_| "a fraction of a second with more digits than the column stores".to_owned()),
             },
             Keeps::Labels(labels) => unlabelled(value, source, labels),
             Keeps::Text(most) => cut_spaces(value, source, *most),
@@ -282,11 +282,11 @@ impl ColumnFit {
         let old_type = self.old_type.as_deref()?;
         match (value, &self.keeps) {
             (Value::Bytes(bytes), _) => (!spelling::is_kept(bytes, source, old_type))
-                .then_some("a string in it that would be spelled otherwise"),
-            (Value::Enum(_) | Value::Set(_), keeps) if keeps.is_number() => Some("a label in it"),
+                .then_some("a string that the column would store in another form"),
+            (Value::Enum(_) | Value::Set(_), keeps) if keeps.is_number() => Some("an ENUM or SET label"),
             // MySQL reads digits out of these, having put bytes in.
-            (Value::Bit(_), _) if self.is_long => Some("bits in it"),
-            (_, Keeps::Date | Keeps::Time { .. }) if is_number(value) => Some("a number in it"),
+            (Value::Bit(_), _) if self.is_long => Some("a BIT value"),
+            (_, Keeps::Date | Keeps::Time { .. }) if is_number(value) => Some("a number"),
             _ => None,
         }
     }
@@ -384,7 +384,7 @@ fn digits(text: &str) -> usize {
 /// Says it of a number with more than so many digits behind the point.
 fn too_fine(text: &str, most: usize) -> Option<String> {
     let has = text.split_once('.').map_or(0, |(_, decimals)| decimals.len());
-    (has > most).then(|| format!("a number with {has} decimal places in it"))
+    (has > most).then(|| format!("a number with {has} decimal places"))
 }
 
 /// What a value says of the time of day.
@@ -441,8 +441,8 @@ fn unlabelled(value: &Value<'_>, source: &Column, labels: &[String]) -> Option<S
         // Where a `?` stands for another character, the server refuses the text: it is no number.
         labels.iter().map(|one| one.to_lowercase()).any(|one| one == label || is_printed_as(&label, &one))
     };
-    let missing = |label: &str| (!is_there(label)).then(|| format!("the label '{label}' in it"));
-    let unknown = || "a label that is not known any more in it".to_owned();
+    let missing = |label: &str| (!is_there(label)).then(|| format!("the label '{label}'"));
+    let unknown = || "an ENUM or SET label that is no longer known".to_owned();
     match value {
         Value::Enum(0) | Value::Set(0) => None,
         Value::Enum(number) => match source.labels.get(usize::from(*number) - 1) {
@@ -455,7 +455,7 @@ fn unlabelled(value: &Value<'_>, source: &Column, labels: &[String]) -> Option<S
                 None => Some(unknown()),
             })
         }
-        _ if is_number(value) => Some("a number in it".to_owned()),
+        _ if is_number(value) => Some("a number".to_owned()),
         _ => {
             let text = text(value, source).filter(|text| !is_there(text))?;
             text.split(',').filter(|label| !label.is_empty()).find_map(missing)
@@ -471,7 +471,7 @@ fn cut_spaces(value: &Value<'_>, source: &Column, most: usize) -> Option<String>
         None if character_bytes_max(source.collation) == Some(1) => bytes.len(),
         None => return None,
     };
-    (bytes.ends_with(b" ") && characters > most).then(|| format!("a text of {characters} characters in it"))
+    (bytes.ends_with(b" ") && characters > most).then(|| format!("a string of {characters} characters"))
 }
 
 #[cfg(test)]

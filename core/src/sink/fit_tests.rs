@@ -35,10 +35,7 @@ fn bytes_and_bits_become_what_an_alter_makes_of_them() {
         Ok("_binary X'303037'".into()),
         "not 3158071"
     );
-    assert_eq!(
-        write(&Value::Bytes(b"7.5"), &bytes, "int(11)"),
-        Err("a number with 1 decimal places in it".into())
-    );
+    assert_eq!(write(&Value::Bytes(b"7.5"), &bytes, "int(11)"), Err("a number with 1 decimal places".into()));
     assert!(write(&Value::Bytes(b"2020-01-02 03:04:05"), &bytes, "date").is_err());
     let (bits, of) = (Value::Bit(&[0, 55]), source("bit(16)", 16, 0));
     for (target, literal) in
@@ -52,11 +49,7 @@ fn bytes_and_bits_become_what_an_alter_makes_of_them() {
 fn a_number_with_more_decimals_waits_for_a_column_that_keeps_them() {
     let finer = source("decimal(12,4)", NEWDECIMAL, 0);
     for target in ["decimal(10,2)", "int(11)", "bigint(20) unsigned", "double(8,2)"] {
-        assert_eq!(
-            write(&DECIMAL, &finer, target),
-            Err("a number with 4 decimal places in it".into()),
-            "{target}"
-        );
+        assert_eq!(write(&DECIMAL, &finer, target), Err("a number with 4 decimal places".into()), "{target}");
     }
     for target in ["decimal(12,4)", "decimal(20,5)", "double", "float", "varchar(20)"] {
         assert_eq!(write(&DECIMAL, &finer, target), Ok("1.2345".into()), "{target}");
@@ -85,14 +78,14 @@ fn labels_go_by_their_text_and_one_that_is_missing_waits() {
     let done = write(&Value::Enum(2), &state, "enum('new','open','done')");
     assert_eq!(done, Ok("_utf8mb4 X'646F6E65'".into()));
     // A server would take the text 2 for the second label.
-    assert_eq!(write(&Value::Enum(3), &state, "enum('a','b','c')"), Err("the label '2' in it".into()));
+    assert_eq!(write(&Value::Enum(3), &state, "enum('a','b','c')"), Err("the label '2'".into()));
     assert!(write(&Value::Bytes(b"2"), &source("varchar(9)", VARCHAR, UTF8MB4), "enum('a','b')").is_err());
     assert!(write(&Value::Int(2), &source("int(11)", LONG, 0), "enum('a','b')").is_err());
     assert_eq!(write(&Value::Enum(2), &state, "int(11)"), Ok("2".into()), "as an ALTER makes a number of it");
 
     let days = source("set('mo','tu','we')", SET, UTF8MB4);
     assert!(write(&Value::Set(0b101), &days, "set('su','mo','tu','we')").is_ok());
-    assert_eq!(write(&Value::Set(0b101), &days, "set('su','mo','tu')"), Err("the label 'we' in it".into()));
+    assert_eq!(write(&Value::Set(0b101), &days, "set('su','mo','tu')"), Err("the label 'we'".into()));
     let unknown = Column { labels: Vec::new(), ..state };
     assert!(write(&Value::Enum(1), &unknown, "enum('a')").is_err());
 }
@@ -137,7 +130,7 @@ fn spaces_beyond_the_column_are_not_cut() {
     let text = source("varchar(20)", VARCHAR, UTF8MB4);
     assert_eq!(
         write(&Value::Bytes("é  ".as_bytes()), &text, "varchar(2)"),
-        Err("a text of 3 characters in it".into())
+        Err("a string of 3 characters".into())
     );
     assert!(write(&Value::Bytes("é  ".as_bytes()), &text, "varchar(3)").is_ok());
     // The server itself refuses what is more than spaces.
@@ -171,7 +164,7 @@ fn bytes_that_may_be_an_address_wait_where_texts_are_kept() {
     // The binlog leaves out zeros at the end, so the nil UUID has no bytes.
     for bytes in [&value[..], b"sixteen letters!", b""] {
         let refused = write(&Value::Bytes(bytes), &binary, "char(36)");
-        assert_eq!(refused, Err("bytes in it that may be a UUID or an address".into()));
+        assert_eq!(refused, Err("bytes that may be a UUID or an IP address".into()));
     }
     let known = Column { column_type: Some("binary(16)".into()), ..binary.clone() };
     let text = write(&Value::Bytes(b"sixteen letters!"), &known, "char(36)");

@@ -35,7 +35,7 @@ const UNPACKED_BYTES_MAX: u64 = 1 << 30;
 pub enum LiteralError {
     #[error(transparent)]
     Malformed(#[from] Malformed),
-    #[error("column {column} has collation {collation}, which this release does not know")]
+    #[error("column {column} has collation {collation}, which this release of Weft does not know")]
     UnknownCollation { column: String, collation: u16 },
     #[error("column {column} holds a value that cannot be written as SQL: {what}")]
     NotPrintable { column: String, what: &'static str },
@@ -84,7 +84,7 @@ pub fn write_literal(out: &mut String, value: &Value<'_>, column: &Column) -> Re
 /// that equals it, or comparing it with its column would be false.
 fn float(out: &mut String, number: f64, column: &Column) -> Result<(), LiteralError> {
     if !number.is_finite() {
-        return Err(not_printable(column, "not a finite number"));
+        return Err(not_printable(column, "it is not a finite number"));
     }
     write!(out, "{number:e}").expect("writing to a String does not fail");
     Ok(())
@@ -142,7 +142,10 @@ fn label(out: &mut String, index: u16, column: &Column) -> Result<(), LiteralErr
         Some(label) => hex(out, "_utf8mb4 ", label.as_bytes(), 0),
         // The empty text would be taken for the label.
         None if index == 0 && column.labels.iter().any(String::is_empty) => {
-            return Err(not_printable(column, "an ENUM's error value beside the label ''"));
+            return Err(not_printable(
+                column,
+                "it is the ENUM error value, which cannot be distinguished from the column's label ''",
+            ));
         }
         None if index == 0 => out.push_str("''"),
         None => write!(out, "{index}").expect("writing to a String does not fail"),
@@ -167,7 +170,8 @@ fn bytes_literal(out: &mut String, bytes: &[u8], column: &Column) -> Result<(), 
     let unpacked;
     let bytes = match column.type_code {
         BLOB_COMPRESSED | VARCHAR_COMPRESSED => {
-            unpacked = unpack_column(bytes).ok_or(not_printable(column, "damaged compressed content"))?;
+            unpacked =
+                unpack_column(bytes).ok_or(not_printable(column, "its compressed content is damaged"))?;
             &unpacked
         }
         // MySQL's documents are binary; as text every server takes them.

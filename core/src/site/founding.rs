@@ -63,12 +63,13 @@ pub fn next_step(
         }
     }
     if entering {
-        return FoundingStep::Wait("another node is entering the group".into());
+        return FoundingStep::Wait("another node is joining the group".into());
     }
     if !listed.iter().any(|member| member.id() == own) {
-        let none = "no node of this site answers that is in its group";
+        let none = "no node that is already a member of the site responds";
         return FoundingStep::Wait(format!(
-            "{none}; start them, or name the peer of one in this node's file"
+            "{none}; start those nodes, or add the peer address of one of them to this node's \
+             configuration file"
         ));
     }
     let founding = answers.values().find_map(|standing| match standing {
@@ -84,7 +85,8 @@ pub fn next_step(
             Some(FoundingState::New { listed } | FoundingState::Founding { members: listed }) => {
                 if !same(listed, members) {
                     return FoundingStep::Wait(format!(
-                        "the configuration of node {} names other nodes of this site, or other addresses; give all the same file",
+                        "the configuration of node {} lists different nodes or addresses for this site; \
+                         give all nodes the same configuration file",
                         member.name
                     ));
                 }
@@ -96,7 +98,7 @@ pub fn next_step(
     if missing.is_empty() || patient && majority {
         return FoundingStep::Found(members.to_vec());
     }
-    FoundingStep::Wait(format!("no answer from {}; start the site's nodes", missing.join(", ")))
+    FoundingStep::Wait(format!("no response from {}; start all nodes of the site", missing.join(", ")))
 }
 
 /// Why the group cannot let this node in however long it asks, and what to do; None: it may yet. What only the lost nodes had agreed
@@ -117,8 +119,9 @@ pub fn lost_majority(
         holder = holder.or(Some(&member.name));
     }
     Some(format!(
-        "too many nodes of the site have lost their data for a majority; stop all its nodes, copy the file raft from the data \
-         directory of {} into those of the others, and start them again",
+        "too many nodes of the site have lost their data to form a majority; stop all nodes of the site, \
+         copy the file raft from the data directory of {} into the data directories of the others, and \
+         start them again",
         holder?
     ))
 }
@@ -163,9 +166,8 @@ mod tests {
     fn a_group_is_founded_once_all_are_new_or_a_majority_was_for_long() {
         let all = members(&["a", "b", "c"]);
         assert_eq!(step_of_a(&[("b", new()), ("c", new())], false), FoundingStep::Found(all.clone()));
-        assert!(
-            matches!(step_of_a(&[("b", new())], false), FoundingStep::Wait(why) if why.contains("answer from c"))
-        );
+        assert!(matches!(step_of_a(&[("b", new())], false), FoundingStep::Wait(why) if why.contains(
+                "response from c")));
         assert_eq!(step_of_a(&[("b", new())], true), FoundingStep::Found(all));
         assert!(matches!(step_of_a(&[], true), FoundingStep::Wait(_)));
     }

@@ -31,13 +31,15 @@ pub fn removal(facts: &Facts, state: &SiteState, voters: &BTreeMap<String, bool>
     let silent = staying.iter().filter(|(_, is_heard)| !**is_heard);
     let silent: Vec<&str> = silent.map(|(name, _)| name.as_str()).collect();
     if staying.is_empty() {
-        return Removal::Later(format!("{names} stays until another node has joined the site: start it"));
+        return Removal::Later(format!(
+            "{names} cannot be removed until another node has joined the site: start the new node"
+        ));
     }
     if 2 * silent.len() >= staying.len() {
         let silent = silent.join(", ");
         return Removal::Later(format!(
-            "{names} stays, as the nodes that are left would have no majority without {silent}: start {silent}, or remove \
-             it too"
+            "{names} cannot be removed yet, because the remaining nodes would have no majority without \
+             {silent}: start {silent}, or remove it too"
         ));
     }
     let served = facts.instances.keys().find_map(|instance| {
@@ -46,7 +48,8 @@ pub fn removal(facts: &Facts, state: &SiteState, voters: &BTreeMap<String, bool>
     });
     match served {
         Some((node, instance)) => Removal::Later(format!(
-            "{node} serves {instance} until another node has a copy: wait for that, or stop {node} to go on without one"
+            "{node} keeps serving {instance} until another node has a copy of its history: wait for that, \
+             or stop {node} to continue without a copy"
         )),
         None => Removal::Now(leaving),
     }
@@ -89,7 +92,7 @@ mod tests {
     fn removed_nodes_leave_together_once_others_have_their_work() {
         assert_eq!(of(&["a", "b", "c"], &["a", "b", "c"], &["gone"], "a"), Removal::Done);
         assert_eq!(of(&["a", "b", "c"], &["a", "b", "c"], &["c"], "a"), now(&["c"]));
-        assert!(is_later(of(&["a", "b", "c"], &["a", "b", "c"], &["c"], "c"), "c serves sh.main"));
+        assert!(is_later(of(&["a", "b", "c"], &["a", "b", "c"], &["c"], "c"), "c keeps serving sh.main"));
         assert_eq!(of(&["a", "b", "c"], &["a", "b"], &["b", "c"], "a"), now(&["b", "c"]));
     }
 

@@ -145,11 +145,13 @@ pub enum CommandVerdict {
 pub enum CommandRefusal {
     /// Look at the state again, and decide again.
     #[error(
-        "{instance} was assigned anew meanwhile: its epoch is {epoch}, not {over}; look at the status and repeat the command if it is still wanted"
+        "{instance} was reassigned in the meantime (its epoch is {epoch}, not {over}); check `weft \
+         status`, and repeat the command if you still need it"
     )]
     Superseded { instance: String, epoch: u64, over: u64 },
     #[error(
-        "the configuration was changed by somebody else meanwhile: its revision is {revision}, not {over}; look at the difference again"
+        "somebody else changed the configuration in the meantime (its revision is {revision}, not {over}); \
+         review the differences again"
     )]
     Reconfigured { revision: u64, over: u64 },
 }

@@ -51,7 +51,7 @@ pub struct Columns {
 
 /// An archive whose slots name what is not beside them, or not all of it.
 #[derive(Debug, thiserror::Error)]
-#[error("the rows of a frame do not fit together")]
+#[error("the rows of a stored transaction are inconsistent")]
 struct Crooked;
 
 impl Columns {

@@ -278,7 +278,7 @@ impl TargetSession {
                 source,
                 target,
                 count,
-                "values stayed away, as their columns were dropped here"
+                "discarded incoming values, because their columns were dropped at the target"
             );
         }
     }

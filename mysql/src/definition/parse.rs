@@ -97,7 +97,7 @@ impl Fields {
         match self.text()?.as_str() {
             "0" => Ok(false),
             "1" => Ok(true),
-            _ => Err(format!("neither 0 nor 1 in column {}", self.taken)),
+            _ => Err(format!("a value other than 0 or 1 in column {}", self.taken)),
         }
     }
 
@@ -108,7 +108,7 @@ impl Fields {
     fn end(self) -> Result<(), String> {
         match self.row.len() {
             width if width == self.taken => Ok(()),
-            width => Err(format!("{width} columns in place of {}", self.taken)),
+            width => Err(format!("{width} columns instead of {}", self.taken)),
         }
     }
 }
@@ -186,9 +186,9 @@ mod tests {
     fn a_row_that_was_not_asked_for_is_an_error() {
         for (row, said) in [
             ("t|InnoDB", "only 3 columns"),
-            ("t|InnoDB|0|0", "5 columns in place of 4"),
+            ("t|InnoDB|0|0", "5 columns instead of 4"),
             ("-|InnoDB|0", "NULL in column 2"),
-            ("t|InnoDB|YES", "neither 0 nor 1 in column 4"),
+            ("t|InnoDB|YES", "a value other than 0 or 1 in column 4"),
         ] {
             let error = parse(&[(Aspect::Storage, row)]).expect_err(row).to_string();
             assert!(error.contains(said), "{error}");

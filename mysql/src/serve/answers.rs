@@ -43,8 +43,8 @@ pub(super) struct OwnAnswers<'a> {
 
 impl From<StoreError> for Refused {
     fn from(error: StoreError) -> Refused {
-        tracing::error!(%error, "the archive cannot be read");
-        Refused::for_now("Weft cannot read its archive; look at the node's log")
+        tracing::error!(%error, "cannot read the binlog archive");
+        Refused::for_now("Weft cannot read its binlog archive; check the node's log")
     }
 }
 
@@ -83,8 +83,9 @@ impl OwnAnswers<'_> {
             .archive
             .watch()
             .wait_for(|listing| listing.named(file, position).err() != Some(NotFound::Ahead));
-        let behind =
-            |_| Refused::for_now(format!("this node's archive has not got to {file} yet; connect again"));
+        let behind = |_| {
+            Refused::for_now(format!("this node's binlog archive has not reached {file} yet; connect again"))
+        };
         timeout(AHEAD_MAX, reached).await.map_err(behind)
     }
 

@@ -105,7 +105,8 @@ impl ServerContext {
                 }
                 Err(Refused { message, .. }) => {
                     refusal = Some(format!(
-                        "the database refuses {user} from this node: {message}; look at weft check there"
+                        "the database rejects logins of {user} from this node: {message}; run `weft check` \
+                         on this node"
                     ));
                 }
             }

@@ -53,7 +53,8 @@ pub(super) async fn send(
         Err(ArchiveReadError::Dump(error)) if is_primary_down && error.hangs_on_the_primary() => Ok(()),
         Err(ArchiveReadError::Dump(error)) => {
             metrics::ARCHIVE_REFUSALS.counter(&[("database", &options.instance)]).increment(1);
-            tracing::warn!(instance = options.instance, session = entry.id, %error, "a dump is refused");
+            tracing::warn!(instance = options.instance, session = entry.id, %error,
+                "rejected a client's request for a binlog dump");
             Err(error.into())
         }
         Err(ArchiveReadError::Store(error)) => Err(error.into()),

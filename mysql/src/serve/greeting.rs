@@ -90,7 +90,11 @@ impl Greeting<'_> {
         }
         let login = match greeted {
             Ok(Greeted::Login(_)) if !is_secure && !self.from.ip().to_canonical().is_loopback() => {
-                Err(Refused::new(3159, "HY000", "Connections from other machines must use TLS here"))
+                Err(Refused::new(
+                    3159,
+                    "HY000",
+                    "Connections to Weft's binlog server from other machines must use TLS",
+                ))
             }
             Ok(Greeted::Login(login)) => self.prove(&mut packets, login, &nonce).await?,
             Ok(Greeted::WantsTls) | Err(_) => Err(Refused::new(1043, "08S01", "Bad handshake")),

@@ -63,7 +63,8 @@ impl BinlogServer {
                 accepted = listener.accept() => match accepted {
                     Ok((tcp, from)) => drop(task::spawn_in(&mut sessions, session::serve(self.0.clone(), tcp, from))),
                     Err(error) => {
-                        tracing::warn!(instance = self.0.options.instance, %error, "a client of the binlog is not taken");
+                        tracing::warn!(instance = self.0.options.instance, %error,
+                            "cannot accept a connection to the binlog server");
                         sleep(AGAIN_AFTER).await;
                     }
                 },

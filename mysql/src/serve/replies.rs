@@ -60,7 +60,7 @@ impl From<Error> for Refused {
             Error::Server(server) => {
                 Refused { code: server.code, state: server.state, message: server.message }
             }
-            other => Refused::for_now(format!("the connection is lost: {}", cause(&other))),
+            other => Refused::for_now(format!("Weft lost its connection to the database: {}", cause(&other))),
         }
     }
 }

@@ -80,7 +80,10 @@ impl GrantedRights {
             let has =
                 self.granted.lock().unwrap_or_else(PoisonError::into_inner).contains(&line(user, right));
             let unknown = || {
-                Refused::for_now(format!("the database is down, and was not seen to let '{user}' do this"))
+                Refused::for_now(format!(
+                    "the database is down, and Weft has no record that user '{user}' has the privilege for \
+                     this command"
+                ))
             };
             return has.then_some(None).ok_or_else(unknown);
         };

@@ -42,7 +42,7 @@ pub(super) async fn serve(context: Arc<ServerContext>, tcp: TcpStream, from: Soc
         (entry, _) => {
             let empty = || {
                 Refused::for_now(format!(
-                    "Weft's archive of {} is still empty here",
+                    "the binlog archive of {} is still empty on this Weft node",
                     context.options.instance
                 ))
             };
@@ -111,7 +111,8 @@ impl<'a> ClientSession<'a> {
         let (upstream, user) = match logged_in.await {
             Ok(logged_in) => logged_in,
             Err(refused) => {
-                tracing::info!(instance = context.options.instance, %from, why = refused.message, "a client is refused");
+                tracing::info!(instance = context.options.instance, %from, why = refused.message,
+                    "the binlog server rejected a client");
                 let _ = client.write(&refused.packet()).await;
                 return None;
             }
@@ -314,7 +315,7 @@ impl<'a> ClientSession<'a> {
         let of_server =
             self.context.newest().filter(|now| now.server.server_id == self.newest.server.server_id);
         let of_server = of_server
-            .ok_or_else(|| Refused::for_now("the instance has another primary now; connect again"))?;
+            .ok_or_else(|| Refused::for_now("the instance has switched to another primary; connect again"))?;
         let (upstream, rename) =
             (self.upstream.as_mut().ok_or_else(down)?, |row: &[u8]| renamed(row, &of_server));
         Ok(upstream.pass_changing(packet, ReplyShape::Results, &mut self.client, &rename).await?)
@@ -323,7 +324,11 @@ impl<'a> ClientSession<'a> {
     /// The id that a client knows is Weft's, and would name a stranger's session at the database.
     fn kill(&mut self, id: Option<u64>) -> Result<(), Refused> {
         let id = id.ok_or_else(|| {
-            Refused::new(1235, "42000", "Weft ends only its own sessions, by KILL and their id")
+            Refused::new(
+                1235,
+                "42000",
+                "Weft's binlog server can kill only its own sessions; use KILL with a session id",
+            )
         })?;
         match self.context.clients.kill(id, &self.user) {
             Some(true) => self.done(),
@@ -349,11 +354,18 @@ impl<'a> ClientSession<'a> {
         let (uuid, by_gtid) = (uuid.filter(|_| flavour == Flavour::MySql), terms.gtids != ClientGtids::None);
         self.entry.attach(Attachment { address: self.address.clone(), server_id, uuid, by_gtid, sent: None });
         let (instance, session) = (&self.context.options.instance, self.entry.id);
-        tracing::info!(instance, session, user = self.user, from = self.address, server_id, "a dump begins");
+        tracing::info!(
+            instance,
+            session,
+            user = self.user,
+            from = self.address,
+            server_id,
+            "a client started a binlog dump"
+        );
         dump::send(&self.context.options, terms, &mut self.client, &mut self.entry).await
     }
 }
 
 fn down() -> Refused {
-    Refused::for_now("the database is down, and only dumps are served; connect again later")
+    Refused::for_now("the database is down, so Weft serves only binlog dumps; connect again later")
 }

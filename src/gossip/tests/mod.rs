@@ -172,7 +172,10 @@ async fn of_two_nodes_under_one_id_the_later_learns_it() {
     let learned = timeout(Duration::from_secs(10), conflicts.wait_for(Option::is_some)).await;
     let line = learned.expect("in time").expect("it runs").as_ref().map(ToString::to_string);
     let line = line.expect("one was waited for");
-    assert!(line.contains("n3 runs already at 10.0.0.1:7003, and this one at 10.0.0.1:7009"), "{line}");
+    assert!(
+        line.contains("n3 is already running at 10.0.0.1:7003, and this process at 10.0.0.1:7009"),
+        "{line}"
+    );
     assert_eq!(*nodes[2].conflicts().borrow(), None, "who was first stays");
     assert_eq!(nodes[0].members().borrow()["n3"].run.address, at(3));
 }

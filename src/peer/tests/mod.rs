@@ -265,7 +265,7 @@ async fn garbage_from_a_socket_is_answered_and_closed_and_others_are_served_on()
     let read =
         timeout(Duration::from_secs(10), stranger.read_to_end(&mut said)).await.expect("closed in time");
     read.expect("closed in order");
-    assert!(String::from_utf8_lossy(&said).contains("does not speak"), "{said:?}");
+    assert!(String::from_utf8_lossy(&said).contains("does not use Weft's peer protocol"), "{said:?}");
     let hello =
         Hello { protocol: PROTOCOL, cluster: "shop".into(), node: "bj-1".into(), purpose: Purpose::Status };
     let mut stream =

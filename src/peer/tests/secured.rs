@@ -148,7 +148,7 @@ async fn tokens_that_differ_are_told_and_nothing_else() {
     }
     let listener = serving(token(TOKEN)).await;
     let own = verdict(&listener, token(TOKEN), hello("shop", "sh-1")).await;
-    assert!(own.contains("a node of its own name"), "{own}");
+    assert!(own.contains("a node with the same name"), "{own}");
 }
 
 #[tokio::test]

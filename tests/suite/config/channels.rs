@@ -22,9 +22,9 @@ fn a_start_names_places_of_the_instances_that_the_channel_reads_from() {
     for (start, cause) in [
         ("{}", "it names no instance"),
         ("{ \"gz.main\" = \"gtid:0-1-2\" }", "the channel does not read from gz.main"),
-        ("{ \"sh.main\" = \"0-1-2\" }", "neither with gtid: nor with file:"),
+        ("{ \"sh.main\" = \"0-1-2\" }", "must start with gtid: or file:"),
         ("{ \"sh.main\" = \"gtid:0-1\" }", "'0-1' is not a GTID position"),
-        ("{ \"sh.main\" = \"file:binlog:4\" }", "has no number at its end"),
+        ("{ \"sh.main\" = \"file:binlog:4\" }", "does not end in a number"),
     ] {
         let refused = refusal(&with_channel(&format!("start = {start}")));
         assert!(refused.starts_with("config key channels.orders.start"), "{refused}");

@@ -71,10 +71,10 @@ impl Group {
     /// Answers an operator's node that asks why the removed are still there.
     pub(super) fn keeps_removed(&self) -> Result<Answer, Declined> {
         let facts = self.0.gather.get().and_then(|gather| self.facts(gather));
-        let facts = facts.ok_or_else(|| Declined::Busy("it has only just begun to lead".to_owned()))?;
+        let facts = facts.ok_or_else(|| Declined::Busy("it has only just become the leader".to_owned()))?;
         Ok(Answer::KeepsRemoved(match self.removal(&facts) {
             Removal::Done => None,
-            Removal::Now(names) => Some(format!("{} is being taken out", Vec::from_iter(names).join(", "))),
+            Removal::Now(names) => Some(format!("{} is being removed", Vec::from_iter(names).join(", "))),
             Removal::Later(why) => Some(why),
         }))
     }

@@ -44,13 +44,17 @@ pub(super) async fn find_group(group: Group, heard_of: Option<HeardOf>) {
                     tokio::time::sleep(ASK_REMOVED_EVERY).await;
                     continue;
                 }
-                Ok(_) => "the leader answers something else; run the same release on all nodes".to_owned(),
+                Ok(_) => "the leader sent an unexpected reply; run the same release of Weft on all nodes"
+                    .to_owned(),
                 Err(cause) => lost.unwrap_or_else(|| cause.to_string()),
             },
             FoundingStep::Wait(why) => why,
         };
         if said.as_ref().is_none_or(|(why, at)| *why != waits_for || at.elapsed() >= SAY_EVERY) {
-            tracing::info!(site = shared.site, "not in the site's group yet: {waits_for}");
+            tracing::info!(
+                site = shared.site,
+                "this node has not joined its site's Raft group yet: {waits_for}"
+            );
             said = Some((waits_for, Instant::now()));
         }
         tokio::time::sleep(ASK_AGAIN_AFTER).await;
@@ -79,7 +83,7 @@ async fn ask_all(group: &Group, listed: &[Member]) -> BTreeMap<NodeId, FoundingS
 
 async fn found(group: &Group, members: Vec<Member>) {
     let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
-    tracing::info!(site = group.0.shared.site, nodes = names.join(", "), "founding the site's group");
+    tracing::info!(site = group.0.shared.site, nodes = names.join(", "), "creating the site's Raft group");
     enter(group, GroupId::founded_by(&members)).await;
     let members: BTreeMap<NodeId, Member> = members.into_iter().map(|member| (member.id(), member)).collect();
     // All who found it do the same; one that another reached first has its log from there.

@@ -33,7 +33,11 @@ impl Group {
         let id = member.id();
         self.0.shared.directory().says(&member);
         self.drop_members(BTreeSet::from([id])).await?;
-        tracing::info!(site = self.0.shared.site, node = member.name, "joins the site's group");
+        tracing::info!(
+            site = self.0.shared.site,
+            node = member.name,
+            "a node is joining the site's Raft group"
+        );
         self.change(ChangeMembers::AddNodes(BTreeMap::from([(id, member)])), true).await?;
         Ok(Answer::Admitted(group))
     }
@@ -46,7 +50,11 @@ impl Group {
         let known = members.membership().get_node(&id);
         if known.is_none() {
             self.refuse_removed(&member)?;
-            tracing::info!(site = self.0.shared.site, node = member.name, "is in the site's group again");
+            tracing::info!(
+                site = self.0.shared.site,
+                node = member.name,
+                "a node is rejoining the site's Raft group"
+            );
         }
         if known != Some(&member) {
             self.0.shared.directory().says(&member);
@@ -64,7 +72,7 @@ impl Group {
         let _one = self.0.changes.lock().await;
         self.drop_members(names.iter().map(|name| NodeId::of(name)).collect()).await?;
         let names = Vec::from_iter(names.iter().map(String::as_str)).join(", ");
-        tracing::info!(site = self.0.shared.site, "removed from the site's group: {names}");
+        tracing::info!(site = self.0.shared.site, "removed from the site's Raft group: {names}");
         Ok(())
     }
 
@@ -90,7 +98,9 @@ impl Group {
             Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
                 cause @ (ChangeMembershipError::EmptyMembership(_)
                 | ChangeMembershipError::LearnerNotFound(_)),
-            ))) => Err(Declined::Never(format!("the members cannot be changed so: {cause}"))),
+            ))) => {
+                Err(Declined::Never(format!("this change to the site's members is not possible: {cause}")))
+            }
             Err(cause) => Err(Declined::Busy(cause.to_string())),
         }
     }

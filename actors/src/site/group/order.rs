@@ -19,14 +19,17 @@ const PAUSE: Duration = Duration::from_millis(50);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OrderError {
     #[error(
-        "the group of site {site} did not agree in time: {last}; a majority of its nodes must run and reach each other: look at the status and repeat the command"
+        "the nodes of site {site} did not agree in time: {last}; a majority of them must be running and \
+         able to reach each other, so check `weft status` and repeat the command"
     )]
     NoLeader { site: String, last: String },
     #[error("{0}")]
     Refused(String),
     /// A majority of the site lost its disks while this node was away, and began anew.
     #[error(
-        "node {node} belongs to another group of site {site}, founded apart from this one's: if that one is right, stop this node, delete the file raft in its data directory, and start it again"
+        "node {node} belongs to another Raft group of site {site}, which was created separately from this \
+         node's group; if that other group is the correct one, stop this node, delete the file raft in its \
+         data directory, and start it again"
     )]
     OtherGroup { site: String, node: String },
     /// Of this node itself, which asked to be a member.
@@ -73,7 +76,7 @@ impl Group {
     pub(super) async fn on_leader(&self, order: Order) -> Result<Answer, OrderError> {
         let shared = &self.0.shared;
         let deadline = Instant::now() + shared.timing.order_max;
-        let (mut hint, mut last) = (None, "there is no leader".to_owned());
+        let (mut hint, mut last) = (None, "the site has no leader".to_owned());
         let mut apart = None;
         for turn in 0.. {
             if let Some(to) = hint.take().or_else(|| self.who_may_lead(turn)) {
@@ -137,7 +140,11 @@ impl Group {
                 Order::WhatKeepsRemoved => self.keeps_removed(),
             }
         };
-        let late = || Err(Declined::Busy("it leads, but no majority answers it".to_owned()));
+        let late = || {
+            Err(Declined::Busy(
+                "it is the leader, but a majority of the site's nodes does not respond to it".to_owned(),
+            ))
+        };
         timeout(ATTEMPT_MAX, done).await.unwrap_or_else(|_| late()).unwrap_or_else(Answer::Declined)
     }
 
@@ -159,7 +166,8 @@ impl Group {
     async fn read_here(&self) -> Result<Answer, Declined> {
         if !self.knows_its_past(&self.0.raft.metrics().borrow()) {
             return Err(Declined::Busy(
-                "it has just started, and no majority has answered it yet".to_owned(),
+                "it has just started, and a majority of the site's nodes has not responded to it yet"
+                    .to_owned(),
             ));
         }
         match self.0.raft.ensure_linearizable().await {
@@ -170,5 +178,7 @@ impl Group {
 }
 
 fn unexpected() -> OrderError {
-    OrderError::Refused("the leader answers something else; run the same release on all nodes".to_owned())
+    OrderError::Refused(
+        "the leader sent an unexpected reply; run the same release of Weft on all nodes".to_owned(),
+    )
 }

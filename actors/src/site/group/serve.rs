@@ -17,9 +17,9 @@ impl Group {
                 Ok(()) => self.respond(question.request).await,
                 Err(declined) => Answer::Declined(declined),
             },
-            Err(cause) => {
-                Answer::Declined(Declined::Never(format!("{cause}; run the same release on all nodes")))
-            }
+            Err(cause) => Answer::Declined(Declined::Never(format!(
+                "{cause}; run the same release of Weft on all nodes"
+            ))),
         };
         json(&answer)
     }

@@ -39,7 +39,7 @@ pub(super) async fn watch(group: Group) {
         tokio::select! {
             changed = metrics.changed(), if runs => if changed.is_err() {
                 runs = false;
-                tracing::error!(site = shared.site, "this node's part in its site's group broke; restart the node");
+                tracing::error!(site = shared.site, "this node's Raft service failed; restart the node");
             },
             () = shared.touched.notified() => answered = true,
             () = tokio::time::sleep(if has_lease { left } else { FOR_LONG }) => {}
@@ -67,9 +67,9 @@ pub(super) fn publish(group: &Group, seen: &RaftMetrics, has_lease: bool) {
             let site = &group.0.shared.site;
             match &view.leader {
                 Some(leader) => {
-                    tracing::info!(site, leader, term = view.term, "the site's group has a leader")
+                    tracing::info!(site, leader, term = view.term, "the site has a leader")
                 }
-                None => tracing::warn!(site, "no leader of the site's group is heard"),
+                None => tracing::warn!(site, "this node cannot reach a leader of its site"),
             }
         }
         (view.is_removed, view.lost_majority) = (present.is_removed, present.lost_majority.clone());

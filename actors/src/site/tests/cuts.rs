@@ -20,7 +20,7 @@ async fn an_even_split_leaves_no_leader_and_no_lease_on_either_side() {
         assert!(!site.group(name).has_lease() && !*site.group(name).lease().borrow());
     }
     let refused = site.group("a").propose(drain("a")).await.expect_err("no majority");
-    assert!(refused.to_string().contains("a majority of its nodes must run"), "{refused}");
+    assert!(matches!(refused, crate::site::OrderError::NoLeader { .. }), "{refused}");
     site.wires.heal();
     site.leader_of(&["a", "b", "c", "d"]).await;
     assert!(site.group("d").propose(drain("d")).await.is_ok());

@@ -34,7 +34,7 @@ async fn a_peer_address_that_leads_to_another_cluster_is_corrected() {
     other.deployment.start(SH);
     pair.deployment.reach_through(BJ, SH, other.deployment.peer_port(SH));
     pair.deployment.start(BJ);
-    stopped(&pair, "orders", "was called by cluster 'test'; check the peer address").await;
+    stopped(&pair, "orders", "cluster 'test'; check the peer address").await;
 
     assert_eq!(pair.deployment.terminate(BJ), Some(0));
     pair.deployment.reach_through(BJ, SH, pair.deployment.peer_port(SH));

@@ -50,7 +50,7 @@ async fn a_host_that_is_blocked_for_broken_handshakes_is_flushed() {
     })
     .await;
     pair.channel("resume");
-    let reason = stopped(&pair, "orders", "flush its hosts as it says").await;
+    let reason = stopped(&pair, "orders", "flush the server's host cache").await;
     assert!(reason.contains("admin flush-hosts"), "{reason}");
     assert!(
         pair.bj.aim(Command::new("mariadb-admin")).arg("flush-hosts").status().expect("it runs").success()
@@ -79,7 +79,7 @@ async fn a_peer_address_that_leads_to_the_caller_itself_is_corrected() {
     pair.deployment.reach_through(BJ, SH, proxy.port());
     [SH, BJ].into_iter().for_each(|node| pair.deployment.start(node));
     pair.deployment.wait_ready(SH).await;
-    stopped(&pair, "orders", "give every node its own id and check the peer address").await;
+    stopped(&pair, "orders", "give every node its own name").await;
     proxy.lead_to(pair.deployment.peer_port(SH));
     assert_arrives(&pair).await;
 }

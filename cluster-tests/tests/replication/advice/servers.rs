@@ -32,7 +32,7 @@ const LOCKED: Setting = Setting {
 const AUDITED: Setting = Setting {
     at_source: false,
     breaks: "SET GLOBAL init_connect = 'INSERT INTO audit.logins VALUES (USER())'",
-    words: "correct init_connect there",
+    words: "correct init_connect",
     typed: Some("SET GLOBAL init_connect = ''"),
 };
 
@@ -92,7 +92,7 @@ const SETTINGS: &[Setting] = &[
     Setting {
         at_source: false,
         breaks: "ALTER USER weft@'%' WITH MAX_USER_CONNECTIONS 1",
-        words: "raise the account's limit there",
+        words: "raise the account's resource limit",
         typed: Some("ALTER USER weft@'%' WITH MAX_USER_CONNECTIONS 100"),
     },
     Setting {
@@ -151,7 +151,7 @@ async fn what_is_advised_about_servers_and_the_configuration_ends_the_stop() {
 
     break_and_mend(&pair, SETTINGS).await;
 
-    stopped(&pair, "people", "there is no column regio in it; correct the transform").await;
+    stopped(&pair, "people", "has no column regio; correct the transform").await;
 
     // Nobody told Weft of the new password.
     for server in [&pair.sh, &pair.bj] {
@@ -160,7 +160,7 @@ async fn what_is_advised_about_servers_and_the_configuration_ends_the_stop() {
     new_sessions(&pair, true).await;
     new_sessions(&pair, false).await;
     pair.sh.execute("INSERT INTO shop.t VALUES (100, 'x')").await;
-    stopped(&pair, "orders", "correct the user or the password of the instance").await;
+    stopped(&pair, "orders", "correct the instance's user or password").await;
     std::fs::write(&config, text.replace("weft:p@", "weft:q@").replace("regio =", "region ="))
         .expect("writable");
     // The advised packet size at bj is still below that of sh.
@@ -176,7 +176,7 @@ async fn what_is_advised_about_servers_and_the_configuration_ends_the_stop() {
     let altered = "INSERT INTO shop.new VALUES (1, 1); ALTER TABLE shop.new ADD w INT";
     pair.sh.execute(&format!("SET GLOBAL binlog_row_metadata = NO_LOG; {table}; {altered}")).await;
     pair.deployment.start(SH);
-    stopped(&pair, "orders", "give it the columns that it had when its rows were written").await;
+    stopped(&pair, "orders", "restore the columns that it had").await;
     pair.sh.execute("ALTER TABLE shop.new DROP w").await;
     wait_rows(&pair.bj, "SELECT id, v FROM shop.new", &["1|1"]).await;
 
@@ -232,13 +232,13 @@ const OF_MYSQL: &[Setting] = &[
     Setting {
         at_source: false,
         breaks: "SET GLOBAL max_connections = 1",
-        words: "raise max_connections there",
+        words: "raise max_connections",
         typed: Some("SET GLOBAL max_connections = 151"),
     },
     Setting {
         at_source: false,
         breaks: "SET GLOBAL require_secure_transport = ON",
-        words: "set the server up as docs/quick-start.md says",
+        words: "docs/quick-start.md",
         typed: Some("SET GLOBAL require_secure_transport = OFF"),
     },
 ];
@@ -310,7 +310,7 @@ async fn an_account_that_is_blocked_for_mistyped_passwords_is_let_in_as_the_reas
     .await;
     new_sessions(&pair, false).await;
     pair.sh.execute("INSERT INTO shop.t VALUES (1)").await;
-    stopped(&pair, "orders", "FLUSH PRIVILEGES there").await;
+    stopped(&pair, "orders", "run FLUSH PRIVILEGES").await;
     pair.bj.execute("FLUSH PRIVILEGES").await;
     wait_rows(&pair.bj, "SELECT id FROM shop.t", &["1"]).await;
 }

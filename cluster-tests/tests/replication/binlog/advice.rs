@@ -90,7 +90,7 @@ async fn a_damaged_archive_is_deleted_and_copied_from_the_other_nodes() {
     assert!(!answer.status.success() && said.contains("check the node's log"), "{said}");
     wait_until(PATIENCE, "the log says what to do", async || {
         let log = site.nodes.log(0);
-        if log.contains("stop the node and delete this directory") { Ok(()) } else { Err(log) }
+        if log.contains("delete this archive directory") { Ok(()) } else { Err(log) }
     })
     .await;
     assert_eq!(site.nodes.terminate(0), Some(0));

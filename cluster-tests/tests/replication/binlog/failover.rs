@@ -122,7 +122,8 @@ async fn a_node_is_not_ready_again_until_clients_can_attach() {
     wait_until(PATIENCE, "only the archive is waited for", async || {
         let asked = site.nodes.client.get(format!("{}/readyz", site.nodes.admin_url(0))).send().await;
         let said = asked.map_err(|error| error.to_string())?.text().await.unwrap_or_default();
-        let expected = r#"{"ready":false,"reasons":["the node is still opening the archive of sh.main"]}"#;
+        let expected =
+            r#"{"ready":false,"reasons":["the node is still opening the binlog archive of sh.main"]}"#;
         if said == expected { Ok(()) } else { Err(said) }
     })
     .await;

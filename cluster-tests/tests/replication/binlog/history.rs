@@ -18,7 +18,7 @@ on_both_flavours! {
 }
 
 const KEPT: &str = "[sites.sh.instances.main.binlog]\n";
-const FROM_ARCHIVE: &str = "is read from the archive";
+const FROM_ARCHIVE: &str = "reading changes from the binlog archive";
 
 async fn wait_archived(nodes: &Deployment, server: &Server) {
     let (name, position) = server.binlog_position().await;

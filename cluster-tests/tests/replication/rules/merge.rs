@@ -119,7 +119,7 @@ async fn assert_told(pair: &Pair) {
     wait_metric(&pair.deployment, SH, "weft_shard_merges_unfit_total{", |count| count == 2.0).await;
     wait_metric(&pair.deployment, SH, "weft_shard_inserts_met_total{", |count| count == 0.0).await;
     let log = pair.deployment.log(SH);
-    let lost: Vec<&str> = log.lines().filter(|line| line.contains("a conflict lost a write")).collect();
+    let lost: Vec<&str> = log.lines().filter(|line| line.contains("was lost in a conflict")).collect();
     let is_told =
         |id: u32| lost.iter().any(|line| line.replace('\\', "").contains(&format!("{{\"id\":\"{id}\"}}")));
     assert_eq!((1..10).filter(|id| is_told(*id)).collect::<Vec<u32>>(), [2, 3, 4, 5, 6, 7], "{lost:#?}");

@@ -91,7 +91,7 @@ async fn the_row_that_lost_comes_back_exactly_at_all_sites_while_nothing_came_af
     let long = listed(&pair, "key=a4").await;
     assert_eq!((long.len(), long[0].local.too_long, long[0].replayable), (1, true, false), "{long:?}");
     let (status, text) = replay(&pair, long[0].id).await;
-    assert!(status == 409 && text.contains("were not kept"), "{text}");
+    assert!(status == 409 && text.contains("were not stored"), "{text}");
     let (status, text) = replay(&pair, 987_654).await;
     assert!(status == 404 && text.contains("987654"), "{status} {text}");
     assert!(listed(&pair, "key=a_").await.is_empty(), "it is no pattern");
@@ -139,7 +139,7 @@ async fn the_row_that_lost_comes_back_exactly_at_all_sites_while_nothing_came_af
         "a verdict is no conflict"
     );
     let (status, text) = replay(&pair, ids[0]).await;
-    assert!(status == 409 && text.contains("written already"), "{text}");
+    assert!(status == 409 && text.contains("already been restored"), "{text}");
     // Each site is read by its own node, which alone may know its password.
     let run = compared(&pair).await;
     assert_eq!((run.state, run.pairs[0].tables[0].rows), (RunState::Identical, 4), "{run:?}");

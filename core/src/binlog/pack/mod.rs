@@ -15,7 +15,7 @@ use crate::catalog::Column;
 
 /// A column whose type or value has no image. A person must see to it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("column {column} ({column_type}) cannot be read back as the binlog has it")]
+#[error("column {column} ({column_type}) cannot be converted to its binlog representation")]
 pub struct Unpackable {
     pub column: String,
     pub column_type: String,

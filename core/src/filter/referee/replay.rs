@@ -6,13 +6,15 @@ use crate::filter::referee::why::Why;
 /// Why the other row is not written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Objection {
-    #[error("this conflict is not on record any more; look at the newer ones of the row")]
+    #[error("this conflict is no longer in the conflict log; check the newer conflicts of the row")]
     Gone,
-    #[error("the channel's rule has not decided this conflict yet; wait for its ruling")]
+    #[error("the channel's rule has not resolved this conflict yet; wait until it has")]
     Open,
-    #[error("the other row was written already")]
+    #[error("the row that lost has already been restored")]
     Overturned,
-    #[error("the row was changed after this conflict; look at it, and change it as an application would")]
+    #[error(
+        "the row was changed after this conflict; inspect it, and correct it with ordinary SQL if necessary"
+    )]
     Changed,
 }
 

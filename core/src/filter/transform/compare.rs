@@ -17,20 +17,21 @@ use crate::key::collation;
 pub enum NotComparable {
     #[error("its type is not supported in a condition")]
     Type,
-    #[error("write a number without quotes")]
+    #[error("compare it with a number, written without quotes")]
     NumberWanted,
-    #[error("write a text in single quotes")]
+    #[error("compare it with a string in single quotes")]
     TextWanted,
-    #[error("a YEAR is compared with whole numbers from 1000 to 9999")]
+    #[error("compare a YEAR column with a whole number from 1000 to 9999")]
     YearWanted,
-    #[error("write {0}")]
+    #[error("compare it with a value of the form {0}")]
     MomentWanted(&'static str),
-    #[error("text is compared by =, <> and IN alone")]
+    #[error("strings can be compared only with =, <> and IN")]
     TextIsNotOrdered,
-    #[error("its collation (id {0}) is not one that can be weighed exactly")]
+    #[error("Weft cannot compare strings exactly in its collation (id {0})")]
     Collation(u16),
     #[error(
-        "the character set of its collation (id {0}) takes only letters, digits, spaces and -_.,: of ASCII here"
+        "in its collation (id {0}), a string in a condition may contain only ASCII letters, digits, spaces \
+         and the characters -_.,:"
     )]
     Characters(u16),
 }

@@ -25,9 +25,9 @@ use crate::cursor::Malformed;
 /// Why a predicate does not fit a table.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConditionError {
-    #[error("there is no column {0} in it")]
+    #[error("the table has no column {0}")]
     NoColumn(String),
-    #[error("column {column} ({column_type}) cannot be compared so: {cause}")]
+    #[error("the comparison of column {column} ({column_type}) is not supported: {cause}")]
     NotComparable { column: String, column_type: String, cause: NotComparable },
 }
 

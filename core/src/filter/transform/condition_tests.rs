@@ -114,12 +114,12 @@ fn what_cannot_be_compared_exactly_is_refused_by_name() {
         RowPredicate::new(&Expr::parse(text).expect("it parses"), &table()).expect_err(text).to_string()
     };
     for (text, says) in [
-        ("x = 1", "there is no column x in it"),
-        ("n = '1'", "write a number without quotes"),
-        ("name = 1", "write a text in single quotes"),
-        ("name < 'a'", "text is compared by =, <> and IN alone"),
-        ("old = 'é'", "takes only letters"),
-        ("day = '2023-02-29'", "write 'YYYY-MM-DD'"),
+        ("x = 1", "has no column x"),
+        ("n = '1'", "without quotes"),
+        ("name = 1", "in single quotes"),
+        ("name < 'a'", "only with =, <> and IN"),
+        ("old = 'é'", "only ASCII letters"),
+        ("day = '2023-02-29'", "of the form 'YYYY-MM-DD'"),
         ("ts > '2024-01-01'", "its type is not supported"),
         ("ts = NULL", "its type is not supported"),
     ] {

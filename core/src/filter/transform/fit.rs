@@ -13,15 +13,15 @@ use crate::tables::TableName;
 pub enum TransformError {
     #[error("where = \"{text}\": {cause}")]
     Condition { text: String, cause: ConditionError },
-    #[error("rename_columns: there is no column {0} in it")]
+    #[error("rename_columns: the table has no column {0}")]
     NoColumnToRename(String),
-    #[error("rename_columns: two columns would be called {0}")]
+    #[error("rename_columns: two columns would be named {0}")]
     TwiceTheName(String),
-    #[error("mask: there is no column {0} in it, as the target calls its columns")]
+    #[error("mask: the table has no column {0} (use the column's name at the target)")]
     NoColumnToMask(String),
-    #[error("mask: column {0} is in the primary key, by which rows are distinguished")]
+    #[error("mask: column {0} cannot be masked, because it is in the primary key, which identifies the rows")]
     MaskedKey(String),
-    #[error("mask: column {0} is in a unique key, and redact makes all its values equal")]
+    #[error("mask: column {0} is in a unique key, and redact would make all its values equal")]
     RedactedUnique(String),
     #[error("mask: column {column}: {cause}")]
     Mask { column: String, cause: MaskError },

@@ -30,11 +30,14 @@ pub enum Mask {
 /// Why a column cannot be masked so.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MaskError {
-    #[error("sha256 is made of integers, DECIMAL, text and bytes alone")]
+    #[error("sha256 can mask only integer, DECIMAL, string and binary columns")]
     NoText,
-    #[error("it is {found} there, and the mask needs a text of at least {characters} characters")]
+    #[error(
+        "its type at the target is {found}, but the mask needs a string type of at least {characters} \
+         characters"
+    )]
     TooShort { found: String, characters: u64 },
-    #[error("it is NOT NULL there")]
+    #[error("it is NOT NULL at the target, but the mask writes NULL")]
     NotNull,
 }
 

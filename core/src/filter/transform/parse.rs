@@ -98,7 +98,7 @@ impl Expr {
         let expr = parser.any()?;
         match parser.peek() {
             None => Ok(expr),
-            Some(token) => Err(parser.wrong(&format!("{} does not belong here", token.shown()))),
+            Some(token) => Err(parser.wrong(&format!("unexpected {}", token.shown()))),
         }
     }
 
@@ -191,7 +191,7 @@ impl Lexer {
             ('-', next) if next.is_ascii_digit() => return self.number(),
             _ if c.is_ascii_digit() => return self.number(),
             _ if is_word(c) => return Ok(self.word()),
-            ('"', _) => return Err(self.error("write text in single quotes")),
+            ('"', _) => return Err(self.error("write strings in single quotes")),
             _ => return Err(self.error(format!("{c:?} is not supported"))),
         };
         self.at += len;
@@ -209,7 +209,7 @@ impl Lexer {
                     self.at += 1;
                     return Ok(text);
                 }
-                '\\' if quote == '\'' => return Err(self.error("a backslash in text is not supported")),
+                '\\' if quote == '\'' => return Err(self.error("a backslash in a string is not supported")),
                 _ => {}
             }
             text.push(c);
@@ -237,13 +237,15 @@ impl Lexer {
             self.at += 1;
         }
         if is_word(self.follows(0)) || self.follows(0) == '.' {
-            return Err(self.error("a number has digits and at most one point here"));
+            return Err(self.error("a number may contain only digits and one decimal point"));
         }
         let digits = text.bytes().filter(u8::is_ascii_digit).count();
         if digits > DIGITS_MAX || decimals > Some(DECIMALS_MAX) {
             self.at = start;
-            let cause =
-                format!("a number has at most {DIGITS_MAX} digits, {DECIMALS_MAX} of them behind the point");
+            let cause = format!(
+                "a number may have at most {DIGITS_MAX} digits, and at most {DECIMALS_MAX} after the \
+                     decimal point"
+            );
             return Err(self.error(cause));
         }
         Ok(ConditionToken::Literal(Literal::Number(text)))
@@ -315,7 +317,7 @@ impl Parser {
     fn not(&mut self) -> Result<Expr, ParseError> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            return Err(self.wrong(&format!("it is nested deeper than {DEPTH_MAX}")));
+            return Err(self.wrong(&format!("it is nested more than {DEPTH_MAX} levels deep")));
         }
         let expr = if self.take_word("NOT") {
             Expr::Not(Box::new(self.not()?))
@@ -371,7 +373,7 @@ impl Parser {
             Some(token @ ConditionToken::Word(word)) if !RESERVED.iter().any(|word| token.is_word(word)) => {
                 word.clone()
             }
-            _ => return Err(self.wrong("a column is missing")),
+            _ => return Err(self.wrong("a column name is missing")),
         };
         self.next += 1;
         Ok(name)
@@ -379,7 +381,7 @@ impl Parser {
 
     fn literal(&mut self) -> Result<Literal, ParseError> {
         let Some(ConditionToken::Literal(literal)) = self.peek() else {
-            return Err(self.wrong("a number, a text in single quotes or NULL is missing"));
+            return Err(self.wrong("a number, a string in single quotes or NULL is missing"));
         };
         let literal = literal.clone();
         self.next += 1;
@@ -448,18 +450,18 @@ mod tests {
     #[test]
     fn what_is_not_understood_is_told_with_its_place() {
         let table = [
-            ("", 1, "a column is missing"),
-            ("a =", 4, "a number, a text in single quotes or NULL is missing"),
-            ("a = b", 5, "a number, a text in single quotes or NULL is missing"),
-            ("a = \"x\"", 5, "write text in single quotes"),
+            ("", 1, "a column name is missing"),
+            ("a =", 4, "a number, a string in single quotes or NULL is missing"),
+            ("a = b", 5, "a number, a string in single quotes or NULL is missing"),
+            ("a = \"x\"", 5, "write strings in single quotes"),
             ("a = 'x", 5, "the quote is not closed"),
-            ("a = 'x\\y'", 7, "a backslash in text is not supported"),
+            ("a = 'x\\y'", 7, "a backslash in a string is not supported"),
             ("a LIKE 'x'", 3, "a comparison (=, <>, <, <=, >, >=), IN or IS is missing"),
-            ("a = 1 b", 7, "b does not belong here"),
+            ("a = 1 b", 7, "unexpected b"),
             ("a <=> 1", 3, "<=> is not supported"),
-            ("a = 1e5", 6, "a number has digits and at most one point here"),
+            ("a = 1e5", 6, "a number may contain only digits and one decimal point"),
             ("(a = 1", 7, ") is missing"),
-            ("a IN ()", 7, "a number, a text in single quotes or NULL is missing"),
+            ("a IN ()", 7, "a number, a string in single quotes or NULL is missing"),
             ("LOWER(a) = 'x'", 6, "a comparison (=, <>, <, <=, >, >=), IN or IS is missing"),
             ("a = 1; DROP", 6, "';' is not supported"),
         ];

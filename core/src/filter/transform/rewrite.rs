@@ -57,15 +57,15 @@ struct FittedTable {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum CannotTransform {
     #[error(
-        "the transform of {table} does not fit the table as it was at the source then: {cause}; correct the transform, or \
-         skip this change"
+        "the transform of {table} does not match the definition that the table had at the source at that \
+         time: {cause}; correct the transform, or skip this change"
     )]
     DoesNotFit { table: String, cause: TransformError },
     #[error("the rows of {table} are not delivered, because {cause}")]
     Exposed { table: String, cause: Exposure },
     #[error("a row to be transformed cannot be read: {0}; skip this change, then copy its table again")]
     Unreadable(#[from] Malformed),
-    #[error("the transformed rows take more than 4 GiB; skip this change, then copy its tables again")]
+    #[error("the transformed rows are larger than 4 GiB; skip this change, then copy its tables again")]
     TooLarge,
 }
 

@@ -239,16 +239,16 @@ fn a_transform_that_does_not_fit_refuses_the_delivery_and_keeps_its_rows() {
     let changes = [(None, Some((1, Some("a"))))];
     let masked = |name: &str| [(name.to_owned(), Mask::Null)].into();
     for (transform, says) in [
-        (TableTransform { condition: condition("x = 1"), ..transform() }, "there is no column x"),
+        (TableTransform { condition: condition("x = 1"), ..transform() }, "the table has no column x"),
         (TableTransform { masks: masked("id"), ..transform() }, "is in the primary key"),
-        (TableTransform { masks: masked("x"), ..transform() }, "there is no column x"),
+        (TableTransform { masks: masked("x"), ..transform() }, "the table has no column x"),
         (
             TableTransform { rename_columns: [("v".to_owned(), "ID".to_owned())].into(), ..transform() },
-            "two columns would be called",
+            "two columns would be named",
         ),
         (
             TableTransform { rename_columns: [("x".to_owned(), "y".to_owned())].into(), ..transform() },
-            "rename_columns: there is no column x",
+            "rename_columns: the table has no column x",
         ),
     ] {
         let out = transformed(transform, delivery(&changes));

@@ -151,7 +151,10 @@ fn of_two_nodes_under_one_id_the_later_learns_it() {
     };
     assert_eq!(conflict_of(&early, &late), None);
     let line = conflict_of(&late, &early).expect("it began later");
-    assert!(line.contains("node a runs already at 10.0.0.1:1, and this one at 10.0.0.1:9"), "{line}");
+    assert!(
+        line.contains("node a is already running at 10.0.0.1:1, and this process at 10.0.0.1:9"),
+        "{line}"
+    );
 }
 
 #[test]

@@ -271,6 +271,7 @@ pub(super) async fn trim(session: &mut TargetSession) {
         result = session.conn.exec_drop(harmless, (Verdict::Merged.as_str(),)).await;
     }
     if let Err(error) = result {
-        tracing::warn!(channel = session.options.channel, instance = session.options.target, %error, "the conflict log was not trimmed");
+        tracing::warn!(channel = session.options.channel, instance = session.options.target, %error,
+            "cannot delete old records from the conflict log");
     }
 }

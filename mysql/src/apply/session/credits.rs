@@ -93,6 +93,7 @@ pub(super) async fn trim(session: &mut TargetSession) {
     let horizon = std::mem::take(&mut session.credits).horizon;
     let delete = "DELETE FROM weft.credit WHERE opened < ? ORDER BY opened, key_hash LIMIT ?";
     if let Err(error) = session.conn.exec_drop(delete, (horizon.0, 4 * TRIM_EVERY)).await {
-        tracing::warn!(channel = session.options.channel, instance = session.options.target, %error, "old credits were not deleted");
+        tracing::warn!(channel = session.options.channel, instance = session.options.target, %error,
+            "cannot delete old rows from weft.credit");
     }
 }

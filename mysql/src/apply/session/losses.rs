@@ -26,7 +26,8 @@ impl Losses {
         metrics::SHARD_MERGES_UNFIT.counter(&of).increment(self.unfit);
         metrics::SHARD_LOSSES.counter(&of).increment(self.watched.len() as u64);
         for (table, key) in self.watched {
-            tracing::warn!(channel, source, target, %table, key, "a conflict lost a write of this row");
+            tracing::warn!(channel, source, target, %table, key,
+                "a write to this row was lost in a conflict");
         }
     }
 }
