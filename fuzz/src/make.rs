@@ -74,6 +74,7 @@ fn applied_gtids(u: &mut Unstructured<'_>) -> Result<AppliedGtids> {
             series,
             number: u.int_in_range(1..=NUMBER_MAX)?,
             commit_time: version(u)?.time,
+            last_change: 1,
         })
     };
     list(u, pulled)?.iter().for_each(|gtid| gtids.add(gtid));

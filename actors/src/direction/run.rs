@@ -137,7 +137,7 @@ impl Run {
                 Pulled::Delivery(delivery, bytes) => {
                     self.trouble = None;
                     self.held_bytes += bytes;
-                    if self.scheduler.arrives(&delivery.transaction.header) {
+                    if self.scheduler.arrives(&delivery.transaction.header).is_repeat {
                         self.tell_of_repeats(delivery.transaction.header.scn);
                     }
                     let delivery = self.transformer.without_values(delivery);

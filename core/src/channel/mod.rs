@@ -6,6 +6,7 @@ pub mod backlog;
 pub mod keys;
 pub mod order;
 pub mod recovery;
+pub mod repeat_doubt;
 pub mod repeats;
 pub mod rings;
 pub mod routes;

@@ -127,7 +127,13 @@ mod tests {
 
     fn with_gtids(mut stored: StoredWatermark, count: u64) -> StoredWatermark {
         for series in (0..count).map(GtidSeries) {
-            stored.gtids.add_up_to(&PulledGtid { epoch: 1, series, number: 900, commit_time: Micros(9) });
+            stored.gtids.add_up_to(&PulledGtid {
+                epoch: 1,
+                series,
+                number: 900,
+                commit_time: Micros(9),
+                last_change: 800,
+            });
         }
         stored
     }

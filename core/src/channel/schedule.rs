@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use crate::channel::keys::Uses;
 use crate::channel::recovery::{ScheduleStart, StoredWatermark};
-use crate::channel::repeats::Repeats;
+use crate::channel::repeats::{RepeatVerdict, Repeats};
 use crate::channel::throttle::Throttle;
 use crate::channel::track::{AllApplied, Tracker, Watermark};
 use crate::delivery::Consistency;
@@ -164,10 +164,13 @@ impl Scheduler {
     }
 
     /// Is told of each delivery as the link brings it, before anybody asks whether it [was applied](Scheduler::was_applied).
-    /// True: it has come before, in another epoch.
-    pub fn arrives(&mut self, header: &TransactionHeader) -> bool {
-        self.repeats.arrives(header);
-        self.repeats.contains(header.scn)
+    pub fn arrives(&mut self, header: &TransactionHeader) -> RepeatVerdict {
+        self.repeats.arrives(header)
+    }
+
+    /// Leaves out the transaction that arrived last, because an operator says that the target has it already.
+    pub fn skip_as_repeat(&mut self) {
+        self.repeats.skip_last();
     }
 
     /// Takes what the link delivered. Its `bytes` of credit are freed once all of it is

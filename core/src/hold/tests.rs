@@ -300,7 +300,8 @@ fn lines_are_joined_only_where_the_target_still_has_all_that_their_node_saw_comm
 
 #[test]
 fn marks_that_take_the_watermark_of_their_node_take_its_gtids() {
-    let gtid = |epoch| PulledGtid { epoch, series: GtidSeries(1), number: 9, commit_time: NOW };
+    let gtid =
+        |epoch| PulledGtid { epoch, series: GtidSeries(1), number: 9, commit_time: NOW, last_change: 9 };
     let mut seen = StoredWatermark::of_listed(scn(50), NOW, Epoch(7), vec![scn(40)]);
     seen.gtids.add_up_to(&gtid(1));
     assert!(marks(7, 30, &[40]).with(&seen).marks[0].1.gtids.had_before(&gtid(2)));
@@ -308,7 +309,13 @@ fn marks_that_take_the_watermark_of_their_node_take_its_gtids() {
 
 #[test]
 fn joined_lines_have_the_gtids_of_both_in_their_epoch_and_none_that_only_one_had_before() {
-    let gtid = |epoch, series| PulledGtid { epoch, series: GtidSeries(series), number: 9, commit_time: NOW };
+    let gtid = |epoch, series| PulledGtid {
+        epoch,
+        series: GtidSeries(series),
+        number: 9,
+        commit_time: NOW,
+        last_change: 9,
+    };
     let watermark = Scn::of_transaction(2, 1, 50);
     let seen = StoredWatermark::of_listed(watermark, NOW, Epoch(7), Vec::new());
     let [mut side, mut main] = [(); 2].map(|()| marks(7, 30, &[]));

@@ -41,8 +41,9 @@ fn gtids() -> impl Strategy<Value = AppliedGtids> {
     vec((1..20_u32, series, number, 0..TIME_MAX.0, any::<bool>()), 0..12).prop_map(|all| {
         let mut gtids = AppliedGtids::default();
         for (epoch, series, number, time, is_alone) in all {
-            let gtid = PulledGtid { epoch, series: GtidSeries(series), number, commit_time: Micros(time) };
-            if is_alone { gtids.add(&gtid) } else { gtids.add_up_to(&gtid) }
+            let (series, last_change) = (GtidSeries(series), number * (time % 2));
+            let gtid = PulledGtid { epoch, series, number, commit_time: Micros(time), last_change };
+            if is_alone { gtids.add(&gtid) } else { gtids.add_in_turn(&gtid) }
         }
         gtids
     })
@@ -142,7 +143,13 @@ fn the_bytes_of_all_formats_stay_as_they_are() {
 
 #[test]
 fn gtids_go_in_groups_that_name_no_key() {
-    let gtid = |number| PulledGtid { epoch: 1, series: GtidSeries(5), number, commit_time: Micros(6) };
+    let gtid = |number| PulledGtid {
+        epoch: 1,
+        series: GtidSeries(5),
+        number,
+        commit_time: Micros(6),
+        last_change: number,
+    };
     let mut mark = Mark::at(InstanceId(7), Scn::ZERO, Micros::ZERO);
     mark.gtids.add_up_to(&gtid(40));
     mark.gtids.add(&gtid(42));
@@ -160,7 +167,13 @@ fn gtids_go_in_groups_that_name_no_key() {
 /// Earlier releases read the series and pass over whatever follows them.
 #[test]
 fn doubts_and_receipts_follow_the_series_and_are_read_back() {
-    let gtid = |number| PulledGtid { epoch: 1, series: GtidSeries(5), number, commit_time: Micros(6) };
+    let gtid = |number| PulledGtid {
+        epoch: 1,
+        series: GtidSeries(5),
+        number,
+        commit_time: Micros(6),
+        last_change: number,
+    };
     let mut mark = Mark::at(InstanceId(7), Scn::ZERO, Micros::ZERO);
     mark.gtids.add_up_to(&gtid(40));
     let as_before = annex::to_bytes(&mark.gtids);

@@ -18,6 +18,8 @@ pub struct AppliedGtids {
     pub(super) all: Vec<SeriesApplied>,
     /// Transactions that may have been applied, in whole or in part. If they come again they are applied again.
     pub(super) doubted: Vec<SeriesApplied>,
+    /// The commit time of the first transaction that the line received.
+    pub(super) first_commit: Option<Micros>,
     pub receipts: Receipts,
 }
 
@@ -29,12 +31,19 @@ pub(super) struct SeriesApplied {
     /// None of them was committed later. A server that has lost commits gives their numbers to later ones.
     pub newest: Micros,
     pub numbers: Intervals,
+    /// The greater numbers were heartbeats. A server may lose those without any harm, and use their numbers again.
+    pub last_change: u64,
 }
 
 impl SeriesApplied {
     fn of(gtid: &PulledGtid) -> SeriesApplied {
-        let PulledGtid { epoch, series, commit_time, .. } = *gtid;
-        SeriesApplied { epoch, series, newest: commit_time, numbers: Intervals::default() }
+        let PulledGtid { epoch, series, commit_time, last_change, .. } = *gtid;
+        SeriesApplied { epoch, series, newest: commit_time, numbers: Intervals::default(), last_change }
+    }
+
+    /// The greatest of its numbers.
+    pub(super) fn top(&self) -> u64 {
+        self.numbers.iter().map(|interval| interval.last).max().unwrap_or(0)
     }
 
     fn is_before(&self, gtid: &PulledGtid) -> bool {
@@ -46,7 +55,8 @@ impl SeriesApplied {
         other.numbers.iter().for_each(|interval| only_here.remove(interval));
         only_here.iter().for_each(|interval| numbers.remove(interval));
         let (epoch, newest) = (self.epoch.max(other.epoch), self.newest.min(other.newest));
-        SeriesApplied { epoch, series: self.series, newest, numbers }
+        let last_change = self.last_change.max(other.last_change);
+        SeriesApplied { epoch, series: self.series, newest, numbers, last_change }
     }
 }
 
@@ -57,9 +67,47 @@ impl AppliedGtids {
         self.all.iter().any(|one| one.is_before(gtid) && has(one))
     }
 
-    /// Whether its GTID may have come in an earlier epoch, at whatever commit time.
+    /// Whether a change may have come with its GTID in an earlier epoch, at whatever commit time.
     pub fn may_have_had(&self, gtid: &PulledGtid) -> bool {
         self.earlier_of(gtid).any(|one| one.numbers.contains(gtid.alone()))
+            && gtid.number <= self.last_change_before(gtid)
+    }
+
+    /// Whether its GTID is known to have come in an earlier epoch, at whatever commit time.
+    pub fn had_number(&self, gtid: &PulledGtid) -> bool {
+        self.all.iter().any(|one| one.is_before(gtid) && one.numbers.contains(gtid.alone()))
+    }
+
+    /// The greatest number of its series that came as a change in an earlier epoch; 0: none.
+    pub fn last_change_before(&self, gtid: &PulledGtid) -> u64 {
+        self.earlier_of(gtid).map(|one| one.last_change).max().unwrap_or(0)
+    }
+
+    /// Whether the transaction seems to be from before the line began, and to be read again after a failover.
+    pub fn is_before_start(&self, gtid: &PulledGtid) -> bool {
+        self.first_commit.is_some_and(|first| gtid.commit_time < first) && self.may_repeat_in(gtid.epoch)
+    }
+
+    /// Whether this epoch may still bring transactions of earlier ones. They come before anything newer.
+    fn may_repeat_in(&self, epoch: u32) -> bool {
+        let newest = |is_earlier: bool| {
+            self.entries().filter(|one| (one.epoch < epoch) == is_earlier).map(|one| one.newest).max()
+        };
+        newest(true).is_some_and(|earlier| newest(false) <= Some(earlier))
+    }
+
+    /// Whether this epoch may yet bring a change that this line has applied and the `other` has not. If the two were
+    /// [joined](AppliedGtids::joined_with) now, that change could be neither applied nor skipped.
+    pub fn is_ahead_of(&self, other: &AppliedGtids, epoch: u32) -> bool {
+        let lacks = |ours: &SeriesApplied| {
+            let of_series = other.entries().filter(|theirs| theirs.series == ours.series);
+            of_series.map(SeriesApplied::top).max().unwrap_or(0) < ours.last_change
+        };
+        self.may_repeat_in(epoch) && self.entries().filter(|one| one.epoch < epoch).any(lacks)
+    }
+
+    pub(super) fn entries(&self) -> impl Iterator<Item = &SeriesApplied> {
+        self.all.iter().chain(&self.doubted)
     }
 
     /// Whether anything of its series came in an earlier epoch.
@@ -68,7 +116,7 @@ impl AppliedGtids {
     }
 
     fn earlier_of(&self, gtid: &PulledGtid) -> impl Iterator<Item = &SeriesApplied> {
-        self.all.iter().chain(&self.doubted).filter(|one| one.is_before(gtid))
+        self.entries().filter(|one| one.is_before(gtid))
     }
 
     /// Takes this one transaction in.
@@ -81,6 +129,17 @@ impl AppliedGtids {
         self.take(&SeriesApplied::of(gtid), [gtid.and_all_before()]);
     }
 
+    /// Like [`AppliedGtids::add_up_to`], for transactions in the order of pulling. The target had everything before the
+    /// first one from the start, and any of that may have been a change.
+    pub fn add_in_turn(&mut self, gtid: &PulledGtid) {
+        let mut last_change = gtid.last_change;
+        if self.first_commit.is_none() {
+            self.first_commit = Some(gtid.commit_time);
+            last_change = last_change.max(gtid.number - 1);
+        }
+        self.add_up_to(&PulledGtid { last_change, ..*gtid });
+    }
+
     /// Notes that some rows of the transaction, and of those before it, may be applied.
     pub fn doubt_up_to(&mut self, gtid: &PulledGtid) {
         take_into(&mut self.doubted, &SeriesApplied::of(gtid), [gtid.and_all_before()]);
@@ -91,6 +150,7 @@ impl AppliedGtids {
         self.forget_before(other.from_epoch);
         other.all.iter().for_each(|one| self.take(one, one.numbers.iter()));
         other.doubted.iter().for_each(|one| self.doubt(one));
+        self.first_commit = self.first_commit.max(other.first_commit);
         self.receipts.unite(&other.receipts);
     }
 
@@ -131,10 +191,16 @@ impl AppliedGtids {
         self.settle_doubts();
     }
 
-    /// What is known to be applied is no longer doubted.
+    /// What is known to be applied is no longer doubted. The newest epoch settles nothing of an earlier one, because a
+    /// replica that commits out of order may still bring lower numbers in it.
     fn settle_doubts(&mut self) {
+        let newest_epoch = self.all.iter().map(|one| one.epoch).max().unwrap_or(0);
         for doubted in &mut self.doubted {
-            for known in self.all.iter().filter(|known| known.series == doubted.series) {
+            let (epoch, series) = (doubted.epoch, doubted.series);
+            let settles = |known: &&SeriesApplied| {
+                known.series == series && (known.epoch <= epoch || known.epoch < newest_epoch)
+            };
+            for known in self.all.iter().filter(settles) {
                 known.numbers.iter().for_each(|interval| doubted.numbers.remove(interval));
             }
         }
@@ -150,6 +216,7 @@ fn take_into(list: &mut Vec<SeriesApplied>, of: &SeriesApplied, numbers: impl In
     });
     let one = &mut list[at];
     one.newest = one.newest.max(of.newest);
+    one.last_change = one.last_change.max(of.last_change);
     numbers.into_iter().for_each(|interval| one.numbers.add(interval));
     absorb(list, of.series);
     list.retain(|one| !one.numbers.is_empty());
@@ -163,12 +230,13 @@ fn absorb(list: &mut [SeriesApplied], series: GtidSeries) {
         list.iter().enumerate().filter(|(_, one)| one.series == series && one.epoch < newest_epoch);
     let Some((at, last)) = finished.max_by_key(|(_, one)| one.epoch) else { return };
     let Some(begun) = last.numbers.iter().next().filter(|interval| interval.first == 1) else { return };
-    let (epoch, mut newest) = (last.epoch, last.newest);
+    let (epoch, mut newest, mut last_change) = (last.epoch, last.newest, last.last_change);
     for earlier in list.iter_mut().filter(|one| one.series == series && one.epoch < epoch) {
         earlier.numbers.remove(begun);
         newest = newest.max(earlier.newest);
+        last_change = last_change.max(earlier.last_change);
     }
-    list[at].newest = newest;
+    (list[at].newest, list[at].last_change) = (newest, last_change);
 }
 
 #[cfg(test)]
@@ -176,7 +244,13 @@ mod tests {
     use super::*;
 
     fn gtid(epoch: u32, series: u64, number: u64) -> PulledGtid {
-        PulledGtid { epoch, series: GtidSeries(series), number, commit_time: Micros(number) }
+        PulledGtid {
+            epoch,
+            series: GtidSeries(series),
+            number,
+            commit_time: Micros(number),
+            last_change: number,
+        }
     }
 
     /// All up to 100 of the first series, and 102.
@@ -267,5 +341,22 @@ mod tests {
             assert_eq!([60, 61, 101].map(knows), [(true, true), (false, true), (false, false)]);
         }
         assert_eq!(main.joined_with(&main, 2), main);
+    }
+
+    #[test]
+    fn a_line_is_ahead_until_the_other_has_its_changes_or_the_repeats_are_over() {
+        let (mut main, mut side) = (AppliedGtids::default(), AppliedGtids::default());
+        main.add_up_to(&gtid(1, 1, 100));
+        side.add_up_to(&gtid(1, 1, 60));
+        assert!(!main.is_ahead_of(&side, 1), "within an epoch SCNs tell");
+        for line in [&mut main, &mut side] {
+            line.add_up_to(&gtid(2, 1, 70));
+        }
+        assert!(main.is_ahead_of(&side, 2) && !side.is_ahead_of(&main, 2));
+        let mut caught_up = side.clone();
+        caught_up.add_up_to(&gtid(2, 1, 100));
+        assert!(!main.is_ahead_of(&caught_up, 2));
+        main.add_up_to(&gtid(2, 2, 101));
+        assert!(!main.is_ahead_of(&side, 2));
     }
 }

@@ -4,13 +4,14 @@
 //! its binlog soon has other transactions at the same positions. Only the reader knows. So it presents its receipts whenever it
 //! connects, and the source's node compares them with its own history before it sends anything.
 
+pub use super::series::is_change;
 use super::series::{GtidSeries, PulledGtid};
 use crate::binlog::primary::Candidate;
 use crate::gtid::{Gtid, Interval};
 use crate::scn::Scn;
 use crate::stop::BEGIN_ANEW;
 use crate::time::Micros;
-use crate::transaction::{Body, TransactionHeader};
+use crate::transaction::TransactionHeader;
 
 /// Receipts are in every mark. More are needed only by a source with this many GTID domains or writers.
 const KEPT: usize = 8;
@@ -26,15 +27,6 @@ pub struct Receipt {
     pub commit_time: Micros,
     /// False for a heartbeat, whose loss does no harm.
     pub is_change: bool,
-}
-
-/// Whether the transaction changes rows or tables.
-pub fn is_change(header: &TransactionHeader) -> bool {
-    match &header.body {
-        Body::Rows(rows) => !rows.rows.is_empty() || rows.part.is_some(),
-        Body::Ddl(_) => true,
-        Body::Heartbeat { .. } => false,
-    }
 }
 
 impl Receipt {

@@ -4,7 +4,16 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::gtid::{Gtid, GtidSource, Interval, MariaDbGtid, NUMBER_MAX};
 use crate::time::Micros;
-use crate::transaction::TransactionHeader;
+use crate::transaction::{Body, TransactionHeader};
+
+/// Whether the transaction changes rows or tables.
+pub fn is_change(header: &TransactionHeader) -> bool {
+    match &header.body {
+        Body::Rows(rows) => !rows.rows.is_empty() || rows.part.is_some(),
+        Body::Ddl(_) => true,
+        Body::Heartbeat { .. } => false,
+    }
+}
 
 /// GTIDs whose numbers rise: those that one server gives in one domain, or under one UUID and tag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,6 +38,8 @@ pub struct PulledGtid {
     pub series: GtidSeries,
     pub number: u64,
     pub commit_time: Micros,
+    /// The greatest number up to this one that is known to be a change, and not a heartbeat; 0: none.
+    pub last_change: u64,
 }
 
 impl PulledGtid {
@@ -39,7 +50,9 @@ impl PulledGtid {
             Gtid::MySql(gtid) => (GtidSeries::of_mysql(&gtid.source, header.server_id), gtid.number),
         };
         let (epoch, commit_time) = (header.scn.epoch, header.commit_time);
-        (1..=NUMBER_MAX).contains(&number).then_some(PulledGtid { epoch, series, number, commit_time })
+        let last_change = if is_change(header) { number } else { 0 };
+        let gtid = PulledGtid { epoch, series, number, commit_time, last_change };
+        (1..=NUMBER_MAX).contains(&number).then_some(gtid)
     }
 
     pub(super) fn alone(&self) -> Interval {

@@ -121,7 +121,7 @@ impl Line {
         let Some((scn, written)) = history.iter().find(|(scn, _)| *scn > self.pulled) else { return };
         let delivery = written.at(*scn);
         self.pulled = *scn;
-        self.is_unverified |= self.watch.arrives(&delivery.transaction.header);
+        self.is_unverified |= self.watch.arrives(&delivery.transaction.header).needs_comparison();
         self.scheduler.arrives(&delivery.transaction.header);
         self.scheduler.push(delivery, 0);
     }

@@ -88,6 +88,7 @@ async fn a_follower_begins_behind_the_masters_buffer_and_can_take_over_at_once()
         series: GtidSeries(1),
         number: 7,
         commit_time: Micros(7),
+        last_change: 7,
     });
     a.store.save("orders/bj.main/sh.main", watermark.clone());
     a.listen(&site, []);

@@ -146,7 +146,7 @@ impl RepeatWatch {
         let mut is_doubtful = false;
         for one in pulled {
             if let Pulled::Delivery(delivery, _) = one {
-                is_doubtful |= self.repeats.arrives(&delivery.transaction.header);
+                is_doubtful |= self.repeats.arrives(&delivery.transaction.header).needs_comparison();
             }
         }
         let doubt = Doubt::of_all(DoubtCause::AppliedTwice);

@@ -11,6 +11,7 @@
 //! | series | `u64` little-endian; varints: epoch, newest commit time, count of intervals |
 //! | interval | varint: twice the numbers since the interval before, and 1 if its length less one follows as a varint |
 //! | extension | optional, and passed over by earlier releases: the byte 1; a varint count of doubted series, each as above; receipts |
+//! | details | optional, after the receipts: the byte 1; varints: 1 more than the first commit time, or 0; the last change of each series and each doubted one. Without it, all numbers count as changes |
 //! | receipts | varint count; each: *SCN*, series `u64` little-endian; varints: twice the number and 1 for a change, server id, commit time |
 
 use super::{Input, MarkError, TIME_MAX, put_scn, put_varint};
@@ -42,17 +43,23 @@ pub(crate) fn to_bytes(gtids: &AppliedGtids) -> Vec<u8> {
     let mut out = vec![FORMAT];
     put_varint(&mut out, gtids.from_epoch.into());
     put_series(&mut out, &gtids.all);
-    if !gtids.doubted.is_empty() || !gtids.receipts.is_empty() {
+    let has_details = gtids.first_commit.is_some() || gtids.entries().any(|one| one.last_change != one.top());
+    if has_details || !gtids.doubted.is_empty() || !gtids.receipts.is_empty() {
         out.push(EXTENDED);
         put_series(&mut out, &gtids.doubted);
         put_receipts(&mut out, &gtids.receipts);
+    }
+    if has_details {
+        out.push(EXTENDED);
+        put_varint(&mut out, gtids.first_commit.map_or(0, |time| time.0.saturating_add(1)));
+        gtids.entries().for_each(|one| put_varint(&mut out, one.last_change));
     }
     out
 }
 
 fn put_series(out: &mut Vec<u8>, all: &[SeriesApplied]) {
     put_varint(out, all.len() as u64);
-    for SeriesApplied { epoch, series, newest, numbers } in all {
+    for SeriesApplied { epoch, series, newest, numbers, .. } in all {
         out.extend_from_slice(&series.0.to_le_bytes());
         put_varint(out, (*epoch).into());
         put_varint(out, newest.0.min(TIME_MAX.0 - 1));
@@ -121,7 +128,16 @@ pub(crate) fn from_bytes(bytes: &[u8]) -> Result<AppliedGtids, MarkError> {
         return Ok(AppliedGtids { from_epoch, all, ..AppliedGtids::default() });
     };
     let mut input = Input { bytes };
-    Ok(AppliedGtids { from_epoch, all, doubted: all_series(&mut input)?, receipts: receipts(&mut input)? })
+    let (doubted, receipts) = (all_series(&mut input)?, receipts(&mut input)?);
+    let mut gtids = AppliedGtids { from_epoch, all, doubted, first_commit: None, receipts };
+    if let Some(bytes) = input.bytes.strip_prefix(&[EXTENDED]) {
+        let mut input = Input { bytes };
+        gtids.first_commit = input.varint(WHAT)?.checked_sub(1).map(Micros);
+        for one in gtids.all.iter_mut().chain(&mut gtids.doubted) {
+            one.last_change = input.varint(WHAT)?;
+        }
+    }
+    Ok(gtids)
 }
 
 fn small(input: &mut Input<'_>) -> Result<u32, MarkError> {
@@ -156,5 +172,5 @@ fn series(input: &mut Input<'_>) -> Result<SeriesApplied, MarkError> {
         numbers.add(interval);
         before = interval.last;
     }
-    Ok(SeriesApplied { epoch, series, newest, numbers })
+    Ok(SeriesApplied { epoch, series, newest, numbers, last_change: before })
 }
