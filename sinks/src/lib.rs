@@ -6,6 +6,7 @@
 //! | `url` | a sink's url, taken apart |
 //! | `error` | what can go wrong, by what the caller does next; its words, without passwords |
 //! | `socket` | TCP and TLS, the same for every sink |
+//! | `http` | the HTTP client, which the webhooks of alerts and conflict rules use too |
 //! | `kafka/` | an idempotent producer; exactly once by transactions |
 //! | `rabbitmq/` | persistent messages, each confirmed |
 //! | `webhook` | a POST a batch |
@@ -13,6 +14,7 @@
 //! | `testing/` | brokers for tests, with the feature of that name |
 
 mod error;
+mod http;
 #[cfg(feature = "kafka")]
 mod kafka;
 mod rabbitmq;
@@ -31,6 +33,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 
 pub use error::SinkError;
+pub use http::webhook_client;
 pub use url::SinkKind;
 use url::SinkUrl;
 

@@ -38,7 +38,7 @@ pub(crate) async fn open(
     ca: Option<&[u8]>,
     broker: &Broker,
 ) -> Result<(Box<dyn Socket>, Hangup), SinkError> {
-    let tls = url.tls.then(|| tls_config(ca, broker)).transpose()?;
+    let tls = url.tls.then(|| private_cas(ca, broker)).transpose()?.map(tls_config);
     let (host, port) = &url.hosts[0];
     let host = host.trim_matches(['[', ']']);
     let opening = async {
@@ -53,9 +53,9 @@ pub(crate) async fn open(
     opening.await.map_err(|error: io::Error| failure(&error, broker))
 }
 
-/// Trusts the public authorities, and those in the PEM `ca`.
-pub(crate) fn tls_config(ca: Option<&[u8]>, broker: &Broker) -> Result<ClientConfig, SinkError> {
-    let mut roots = RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() };
+/// The authorities in a sink's PEM `ca`.
+pub(crate) fn private_cas(ca: Option<&[u8]>, broker: &Broker) -> Result<RootCertStore, SinkError> {
+    let mut roots = RootCertStore::empty();
     if let Some(ca) = ca {
         let certificates = CertificateDer::pem_slice_iter(ca).collect::<Result<Vec<_>, _>>();
         let (added, unreadable) = roots.add_parsable_certificates(certificates.unwrap_or_default());
@@ -65,11 +65,17 @@ pub(crate) fn tls_config(ca: Option<&[u8]>, broker: &Broker) -> Result<ClientCon
             );
         }
     }
-    Ok(ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    Ok(roots)
+}
+
+/// Trusts the public authorities in addition to `roots`.
+pub(crate) fn tls_config(mut roots: RootCertStore) -> ClientConfig {
+    roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned());
+    ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()
         .expect("ring has the usual versions")
         .with_root_certificates(roots)
-        .with_no_client_auth())
+        .with_no_client_auth()
 }
 
 /// What an error of a connection means: one of TLS does not pass by itself.

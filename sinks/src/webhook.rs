@@ -6,9 +6,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::BoxFuture;
 use reqwest::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderValue, RETRY_AFTER};
-use reqwest::{Client, Response, redirect};
+use reqwest::{Client, Response};
 
 use crate::error::{Broker, SinkError};
+use crate::http::webhook_client;
 use crate::url::SinkUrl;
 use crate::{Message, Publisher, SinkOptions, socket, timeout_for};
 
@@ -49,14 +50,8 @@ impl WebhookPublisher {
             value.set_sensitive(true);
             headers.insert(AUTHORIZATION, value);
         }
-        let client = Client::builder()
-            .use_preconfigured_tls(socket::tls_config(options.ca.as_deref(), &broker)?)
-            // A redirect would turn the POST into a GET, whose 200 acknowledges nothing.
-            .redirect(redirect::Policy::none())
-            // Rows go where the configuration says, whatever the node's environment has.
-            .no_proxy()
+        let client = webhook_client(socket::private_cas(options.ca.as_deref(), &broker)?)
             .connect_timeout(timeout)
-            .user_agent(concat!("weft/", env!("CARGO_PKG_VERSION")))
             .default_headers(headers)
             .build()
             .map_err(|error| socket::failure(&error, &broker))?;

@@ -9,7 +9,9 @@ use lettre::transport::smtp::authentication::Credentials;
 use lettre::transport::smtp::client::{Certificate, Tls, TlsParameters};
 use lettre::{Message, SmtpTransport, Transport};
 use reqwest::{Client, Url};
+use rustls::RootCertStore;
 use tokio::sync::oneshot;
+use weft_sinks::webhook_client;
 
 use super::episodes::{Addressee, AlertReceiver};
 use super::message::AlertMessage;
@@ -47,12 +49,9 @@ impl Courier {
         let receivers = options.receivers(&deployment.file, &process_environment)?;
         let authorities = receivers.ca.as_ref().map(pem::certificates).transpose()?.unwrap_or_default();
         let authorities: Vec<Vec<u8>> = authorities.iter().map(|one| one.to_vec()).collect();
-        // A proxy of the environment is not what the configuration names.
-        let mut http =
-            Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none()).timeout(ANSWER_MAX);
-        for one in &authorities {
-            http = http.add_root_certificate(reqwest::Certificate::from_der(one).map_err(unfit)?);
-        }
+        let private_cas =
+            receivers.ca.as_ref().map_or_else(|| Ok(RootCertStore::empty()), pem::authorities)?;
+        let http = webhook_client(private_cas).timeout(ANSWER_MAX);
         let smtp = receivers.email.as_ref().map(|relay| transport(relay, &receivers, authorities));
         Ok(Some(Courier { smtp: smtp.transpose()?, http: http.build().map_err(unfit)?, receivers }))
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use ractor::Actor;
+use rustls::RootCertStore;
 use tokio::sync::Semaphore;
 use weft_actors::node::supervisor::{Child, ChildKind};
 use weft_actors::referee::actor::{Referee, RefereeMetrics, SESSIONS_MAX};
@@ -16,6 +17,7 @@ use crate::config::{Deployment, PlainRule, RuleKind, process_environment};
 use crate::node::error::NodeError;
 use crate::node::serving::instance::LocalInstance;
 use crate::node::serving::webhook::HttpArbiter;
+use crate::peer::pem;
 use weft_mysql::apply::docket::ServerDocket;
 use weft_mysql::apply::history::TargetHistory;
 
@@ -30,10 +32,7 @@ pub fn plan_for(deployment: &Deployment, here: &LocalInstance) -> Result<Option<
 
 fn plan(deployment: &Deployment, here: &LocalInstance) -> Result<Arc<RefereeArgs>, NodeError> {
     let instance = &deployment.instances[&here.captured.name];
-    let mut rules = BTreeMap::new();
-    for (channel, options) in deployment.decided_at(&instance.name) {
-        rules.insert(channel.name.clone(), rule(deployment, &instance.name, &options.kind)?);
-    }
+    let rules = rules(deployment, &instance.name)?;
     let asking = rules.iter().filter(|(_, rule)| rule.asking.is_some()).map(|(name, _)| name.as_str());
     let metrics = RefereeMetrics::new(&instance.name, asking);
     let history = TargetHistory::of(here.captured.args.buffer.clone());
@@ -47,6 +46,18 @@ fn plan(deployment: &Deployment, here: &LocalInstance) -> Result<Arc<RefereeArgs
     }))
 }
 
+/// The rules by which the instance (full name) decides, by channel. No webhook is called yet.
+///
+/// # Errors
+/// The URL or the CA file of a webhook cannot be read.
+pub fn rules(deployment: &Deployment, instance: &str) -> Result<BTreeMap<String, ChannelRule>, NodeError> {
+    let mut rules = BTreeMap::new();
+    for (channel, options) in deployment.decided_at(instance) {
+        rules.insert(channel.name.clone(), rule(deployment, instance, &options.kind)?);
+    }
+    Ok(rules)
+}
+
 fn rule(deployment: &Deployment, decider: &str, kind: &RuleKind) -> Result<ChannelRule, NodeError> {
     let webhook = match kind {
         RuleKind::Plain(plain) => {
@@ -55,11 +66,14 @@ fn rule(deployment: &Deployment, decider: &str, kind: &RuleKind) -> Result<Chann
         RuleKind::Webhook(webhook) => webhook,
         RuleKind::Merge(_) => unreachable!("rows are merged as they are applied"),
     };
-    let url =
-        webhook.url(&process_environment).map_err(|problem| NodeError::Config(deployment.error(problem)))?;
+    let unusable = |problem| NodeError::Config(deployment.error(problem));
+    let url = webhook.url(&process_environment).map_err(unusable)?;
+    let ca = webhook.ca(&deployment.file).map_err(unusable)?;
+    let private_cas =
+        ca.as_ref().map_or_else(|| Ok(RootCertStore::empty()), pem::authorities).map_err(unusable)?;
     let names: BTreeMap<InstanceId, String> =
         deployment.instances.values().map(|instance| (instance.id, instance.name.clone())).collect();
-    let arbiter = HttpArbiter::new(url, webhook.timeout, decider, names).map_err(|error| {
+    let arbiter = HttpArbiter::new(url, private_cas, webhook.timeout, decider, names).map_err(|error| {
         NodeError::NotReady(format!("the HTTP client for the conflict webhook could not be created: {error}"))
     })?;
     let permits = Arc::new(Semaphore::new(webhook.concurrency as usize));

@@ -1,14 +1,18 @@
 //! Asks a user's program who wins a conflict: one POST of both rows, answered with the winner.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use rustls::RootCertStore;
 use serde::Serialize;
 use weft_actors::referee::ports::{Arbiter, ArbiterError, OpenCase};
 use weft_core::filter::referee::{Claim, Contest, Row, Winner};
 use weft_core::instance::InstanceId;
+use weft_sinks::webhook_client;
 
+use crate::cause::of_tls;
 use crate::config::Secret;
 
 /// Longest answer that is read, in bytes.
@@ -22,6 +26,8 @@ pub struct HttpArbiter {
     decider: String,
     /// Full names of all instances.
     names: BTreeMap<InstanceId, String>,
+    /// A TLS failure has been logged, and no request has reached the webhook since.
+    has_logged_tls: AtomicBool,
 }
 
 /// What is posted. Its fields are what users' programs read.
@@ -61,17 +67,19 @@ impl HttpArbiter {
     /// The HTTP client cannot be made.
     pub fn new(
         url: Secret<reqwest::Url>,
+        private_cas: RootCertStore,
         timeout: Duration,
         decider: &str,
         names: BTreeMap<InstanceId, String>,
     ) -> Result<HttpArbiter, reqwest::Error> {
-        // A proxy of the environment is not what the configuration names.
-        let http = reqwest::Client::builder()
-            .no_proxy()
-            .redirect(reqwest::redirect::Policy::none())
-            .timeout(timeout)
-            .build()?;
-        Ok(HttpArbiter { http, url, decider: decider.to_owned(), names })
+        let http = webhook_client(private_cas).timeout(timeout).build()?;
+        Ok(HttpArbiter {
+            http,
+            url,
+            decider: decider.to_owned(),
+            names,
+            has_logged_tls: AtomicBool::new(false),
+        })
     }
 
     fn posted<'a>(&'a self, claim: &'a Claim) -> Posted<'a> {
@@ -103,13 +111,27 @@ impl HttpArbiter {
         }
     }
 
-    async fn post(&self, question: &WebhookQuestion<'_>) -> Result<Vec<u8>, ArbiterError> {
-        let failed = |error: reqwest::Error| match error.is_timeout() {
-            true => ArbiterError::Timeout,
-            false => ArbiterError::Unreachable,
-        };
+    /// A TLS failure does not end by itself, so its cause is logged, but only once.
+    fn failure(&self, error: &reqwest::Error) -> ArbiterError {
+        if let Some(cause) = of_tls(error)
+            && !self.has_logged_tls.swap(true, Ordering::Relaxed)
+        {
+            tracing::warn!(
+                instance = self.decider,
+                webhook = self.url.reveal().origin().ascii_serialization(),
+                %cause,
+                "TLS to the conflict webhook failed, so the fallback rule resolves conflicts; put the CA that signed \
+                 its certificate into the channel's webhook.ca, and use a host name from the certificate in webhook.url"
+            );
+        }
+        if error.is_timeout() { ArbiterError::Timeout } else { ArbiterError::Unreachable }
+    }
+
+    async fn post(&self, question: &impl Serialize) -> Result<Vec<u8>, ArbiterError> {
+        let failed = |error: reqwest::Error| self.failure(&error);
         let request = self.http.post(self.url.reveal().clone()).json(question);
         let mut answer = request.send().await.map_err(failed)?;
+        self.has_logged_tls.store(false, Ordering::Relaxed);
         if answer.status() != reqwest::StatusCode::OK {
             return Err(ArbiterError::Status);
         }
@@ -150,7 +172,68 @@ fn winner(body: &[u8], challenger_came_in: bool) -> Option<Winner> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use rustls::ServerConfig;
+    use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+    use tokio_rustls::TlsAcceptor;
+
     use super::*;
+
+    /// An HTTPS server with a self-signed certificate for this name. It answers `ok` to each request whose body is `{}`.
+    async fn https_server(name: &str) -> (reqwest::Url, CertificateDer<'static>) {
+        let own = rcgen::generate_simple_self_signed([name.to_owned()]).expect("a certificate");
+        let key = PrivatePkcs8KeyDer::from(own.signing_key.serialize_der()).into();
+        let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .expect("ring has the usual versions")
+            .with_no_client_auth()
+            .with_single_cert(vec![own.cert.der().clone()], key)
+            .expect("a certificate and its key");
+        let acceptor = TlsAcceptor::from(Arc::new(config));
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a loopback port");
+        let url = format!("https://{}/conflict", listener.local_addr().expect("it is bound"));
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                let Ok(mut stream) = acceptor.accept(stream).await else { continue };
+                let mut request = Vec::new();
+                while !request.ends_with(b"{}") {
+                    request.push(stream.read_u8().await.expect("the whole request arrives"));
+                }
+                let answer = b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\nconnection: close\r\n\r\nok";
+                stream.write_all(answer).await.expect("the client reads");
+                let _ = stream.shutdown().await;
+            }
+        });
+        (url.parse().expect("a URL"), own.cert.der().clone())
+    }
+
+    #[tokio::test]
+    async fn an_https_webhook_is_asked_only_if_its_ca_is_trusted_and_its_name_matches() {
+        for (name, is_trusted, expected) in [
+            ("127.0.0.1", true, Ok(b"ok".to_vec())),
+            ("127.0.0.1", false, Err(ArbiterError::Unreachable)),
+            ("other.example", true, Err(ArbiterError::Unreachable)),
+        ] {
+            let (url, certificate) = https_server(name).await;
+            let mut private_cas = RootCertStore::empty();
+            if is_trusted {
+                private_cas.add(certificate).expect("a certificate");
+            }
+            let timeout = Duration::from_secs(60);
+            let arbiter =
+                HttpArbiter::new(Secret::new(url), private_cas, timeout, "sh.main", BTreeMap::new());
+            let arbiter = arbiter.expect("a client");
+            assert_eq!(arbiter.post(&serde_json::json!({})).await, expected, "{name}, {is_trusted}");
+            assert_eq!(
+                arbiter.has_logged_tls.load(Ordering::Relaxed),
+                expected.is_err(),
+                "{name}, {is_trusted}"
+            );
+        }
+    }
 
     #[test]
     fn the_answer_names_one_of_two_winners_and_anything_else_is_none() {
