@@ -33,7 +33,7 @@ const CAPTURE_ADDED: Added = Added {
     is_needed: true,
     alter: "\
 ALTER TABLE `weft`.`capture`
-  ADD COLUMN `versions_to` BIGINT UNSIGNED NOT NULL DEFAULT 0 COMMENT 'newest version of earlier epochs, microseconds since 1970 UTC'",
+  ADD COLUMN `versions_to` BIGINT UNSIGNED NOT NULL DEFAULT 0 COMMENT 'newest row version of earlier epochs, in microseconds since 1970 UTC'",
 };
 
 const START_ADDED: Added = Added {
@@ -42,8 +42,8 @@ const START_ADDED: Added = Added {
     is_needed: true,
     alter: "\
 ALTER TABLE `weft`.`start`
-  ADD COLUMN `instance` VARCHAR(130) NOT NULL DEFAULT '' COMMENT 'whose binlog the SCN is a place in; empty: this one',
-  ADD COLUMN `asked` TEXT NULL COMMENT 'start in the configuration then; NULL: now'",
+  ADD COLUMN `instance` VARCHAR(130) NOT NULL DEFAULT '' COMMENT 'instance whose binlog the SCN refers to; empty for this instance',
+  ADD COLUMN `asked` TEXT NULL COMMENT 'value of the start key when the channel started; NULL for now'",
 };
 
 const CONFLICT_ADDED: Added = Added {
@@ -52,15 +52,15 @@ const CONFLICT_ADDED: Added = Added {
     is_needed: true,
     alter: "\
 ALTER TABLE `weft`.`conflict`
-  ADD COLUMN `ruling` VARCHAR(16) NULL COMMENT 'what the channel''s rule made of it; NULL: it has none; open: not decided yet',
-  ADD COLUMN `ruled_by` VARCHAR(64) NULL COMMENT 'by what the ruling was given',
+  ADD COLUMN `ruling` VARCHAR(16) NULL COMMENT 'result of the channel''s conflict rule; open until resolved; NULL if there is no rule',
+  ADD COLUMN `ruled_by` VARCHAR(64) NULL COMMENT 'rule or reason that determined the ruling',
   ADD COLUMN `ruled_at` TIMESTAMP(6) NULL,
-  ADD COLUMN `base_time` BIGINT UNSIGNED NULL COMMENT 'version of what the incoming change overwrote at its origin',
+  ADD COLUMN `base_time` BIGINT UNSIGNED NULL COMMENT 'version of the row that the incoming change overwrote at its origin',
   ADD COLUMN `base_origin` INT UNSIGNED NULL,
-  ADD COLUMN `stands_for_time` BIGINT UNSIGNED NULL COMMENT 'version of the change whose row was written again',
+  ADD COLUMN `stands_for_time` BIGINT UNSIGNED NULL COMMENT 'version of the change whose row was restored',
   ADD COLUMN `stands_for_origin` INT UNSIGNED NULL,
-  ADD COLUMN `row_key` LONGTEXT NULL COMMENT 'the primary key as SQL; NULL: the other row cannot be written again',
-  ADD COLUMN `loser` LONGTEXT NULL COMMENT 'the row that lost as SQL; NULL: it was deleted',
+  ADD COLUMN `row_key` LONGTEXT NULL COMMENT 'the primary key as SQL; NULL if the row that lost cannot be restored',
+  ADD COLUMN `loser` LONGTEXT NULL COMMENT 'the row that lost, as SQL; NULL if it was deleted',
   ADD KEY `ruling` (`ruling`, `id`),
   ADD KEY `key_hash` (`key_hash`, `id`)",
 };
@@ -71,7 +71,7 @@ const KIND_ADDED: Added = Added {
     is_needed: false,
     alter: "\
 ALTER TABLE `weft`.`conflict`
-  ADD COLUMN `kind` VARCHAR(16) NULL COMMENT 'inserts: both sites inserted a row under this key'",
+  ADD COLUMN `kind` VARCHAR(16) NULL COMMENT 'the value inserts means that both sites inserted a row with this key'",
 };
 
 const MERGED_ADDED: Added = Added {
@@ -81,7 +81,7 @@ const MERGED_ADDED: Added = Added {
     alter:
         "\
 ALTER TABLE `weft`.`conflict`
-  ADD COLUMN `merged` LONGTEXT NULL COMMENT 'of a merged row: what each side gave and what was lost, as JSON'",
+  ADD COLUMN `merged` LONGTEXT NULL COMMENT 'for a merged row, the values taken from each site and those that were lost, as JSON'",
 };
 
 const EARLIER_ADDED: Added = Added {
@@ -90,7 +90,7 @@ const EARLIER_ADDED: Added = Added {
     is_needed: false,
     alter: "\
 ALTER TABLE `weft`.`capture`
-  ADD COLUMN `earlier` MEDIUMTEXT NULL COMMENT 'where the epochs before began, a line each'",
+  ADD COLUMN `earlier` MEDIUMTEXT NULL COMMENT 'starting positions of earlier epochs, one per line'",
 };
 
 /// Creates the schema where it is missing.
@@ -120,7 +120,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`mark` (
   `channel` VARCHAR(64) NOT NULL,
   `source` VARCHAR(130) NOT NULL COMMENT 'instance that the channel reads from, as site.instance',
   `shard` SMALLINT UNSIGNED NOT NULL,
-  `epoch` BIGINT UNSIGNED NOT NULL COMMENT 'raised by each recovery; older owners match no row',
+  `epoch` BIGINT UNSIGNED NOT NULL COMMENT 'increased by each recovery, so that a replaced node can no longer write',
   `body` LONGBLOB NOT NULL,
   PRIMARY KEY (`channel`, `source`, `shard`)
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
@@ -139,13 +139,13 @@ CREATE TABLE IF NOT EXISTS `weft`.`heartbeat` (
 const CAPTURE: &str = "\
 CREATE TABLE IF NOT EXISTS `weft`.`capture` (
   `instance` VARCHAR(130) NOT NULL,
-  `epoch` INT UNSIGNED NOT NULL COMMENT 'SCN epoch of the server, raised when capture moves to another',
+  `epoch` INT UNSIGNED NOT NULL COMMENT 'SCN epoch of the server, increased when capture moves to another server',
   `server_id` INT UNSIGNED NOT NULL,
   `file` VARCHAR(255) NOT NULL,
   `position` BIGINT UNSIGNED NOT NULL,
-  `gtid` TEXT NOT NULL COMMENT 'captured before; file number 0: the epoch begins after it',
-  `versions_to` BIGINT UNSIGNED NOT NULL DEFAULT 0 COMMENT 'newest version of earlier epochs, microseconds since 1970 UTC',
-  `earlier` MEDIUMTEXT NULL COMMENT 'where the epochs before began, a line each',
+  `gtid` TEXT NOT NULL COMMENT 'GTIDs captured earlier; if the file number is 0, the epoch starts after them',
+  `versions_to` BIGINT UNSIGNED NOT NULL DEFAULT 0 COMMENT 'newest row version of earlier epochs, in microseconds since 1970 UTC',
+  `earlier` MEDIUMTEXT NULL COMMENT 'starting positions of earlier epochs, one per line',
   PRIMARY KEY (`instance`)
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
 
@@ -154,8 +154,8 @@ const START: &str = "\
 CREATE TABLE IF NOT EXISTS `weft`.`start` (
   `channel` VARCHAR(64) NOT NULL,
   `after_scn` VARCHAR(64) NOT NULL COMMENT 'the channel begins after this SCN (exclusive)',
-  `instance` VARCHAR(130) NOT NULL DEFAULT '' COMMENT 'whose binlog the SCN is a place in; empty: this one',
-  `asked` TEXT NULL COMMENT 'start in the configuration then; NULL: now',
+  `instance` VARCHAR(130) NOT NULL DEFAULT '' COMMENT 'instance whose binlog the SCN refers to; empty for this instance',
+  `asked` TEXT NULL COMMENT 'value of the start key when the channel started; NULL for now',
   PRIMARY KEY (`channel`)
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
 
@@ -166,28 +166,28 @@ CREATE TABLE IF NOT EXISTS `weft`.`conflict` (
   `at` TIMESTAMP(6) NOT NULL DEFAULT CURRENT_TIMESTAMP(6),
   `channel` VARCHAR(64) NOT NULL,
   `source` VARCHAR(130) NOT NULL,
-  `scn` VARCHAR(64) NOT NULL COMMENT 'of the incoming change',
+  `scn` VARCHAR(64) NOT NULL COMMENT 'SCN of the incoming change',
   `table_schema` VARCHAR(64) NOT NULL DEFAULT '',
   `table_name` VARCHAR(64) NOT NULL DEFAULT '',
   `key_hash` CHAR(32) NOT NULL DEFAULT '' COMMENT 'hexadecimal',
-  `incoming` LONGTEXT NULL COMMENT 'the incoming row as JSON; NULL: it was deleted',
-  `local` LONGTEXT NULL COMMENT 'the row that was there as JSON; NULL: there was none',
+  `incoming` LONGTEXT NULL COMMENT 'the incoming row as JSON; NULL if it was deleted',
+  `local` LONGTEXT NULL COMMENT 'the existing row as JSON; NULL if there was none',
   `incoming_time` BIGINT UNSIGNED NULL COMMENT 'microseconds since 1970 UTC',
   `incoming_origin` INT UNSIGNED NULL,
   `local_time` BIGINT UNSIGNED NULL COMMENT 'microseconds since 1970 UTC',
   `local_origin` INT UNSIGNED NULL,
-  `verdict` VARCHAR(64) NOT NULL COMMENT 'of last-write-wins',
-  `ruling` VARCHAR(16) NULL COMMENT 'what the channel''s rule made of it; NULL: it has none; open: not decided yet',
-  `ruled_by` VARCHAR(64) NULL COMMENT 'by what the ruling was given',
+  `verdict` VARCHAR(64) NOT NULL COMMENT 'result of last-write-wins',
+  `ruling` VARCHAR(16) NULL COMMENT 'result of the channel''s conflict rule; open until resolved; NULL if there is no rule',
+  `ruled_by` VARCHAR(64) NULL COMMENT 'rule or reason that determined the ruling',
   `ruled_at` TIMESTAMP(6) NULL,
-  `base_time` BIGINT UNSIGNED NULL COMMENT 'version of what the incoming change overwrote at its origin',
+  `base_time` BIGINT UNSIGNED NULL COMMENT 'version of the row that the incoming change overwrote at its origin',
   `base_origin` INT UNSIGNED NULL,
-  `stands_for_time` BIGINT UNSIGNED NULL COMMENT 'version of the change whose row was written again',
+  `stands_for_time` BIGINT UNSIGNED NULL COMMENT 'version of the change whose row was restored',
   `stands_for_origin` INT UNSIGNED NULL,
-  `row_key` LONGTEXT NULL COMMENT 'the primary key as SQL; NULL: the other row cannot be written again',
-  `loser` LONGTEXT NULL COMMENT 'the row that lost as SQL; NULL: it was deleted',
-  `kind` VARCHAR(16) NULL COMMENT 'inserts: both sites inserted a row under this key',
-  `merged` LONGTEXT NULL COMMENT 'of a merged row: what each side gave and what was lost, as JSON',
+  `row_key` LONGTEXT NULL COMMENT 'the primary key as SQL; NULL if the row that lost cannot be restored',
+  `loser` LONGTEXT NULL COMMENT 'the row that lost, as SQL; NULL if it was deleted',
+  `kind` VARCHAR(16) NULL COMMENT 'the value inserts means that both sites inserted a row with this key',
+  `merged` LONGTEXT NULL COMMENT 'for a merged row, the values taken from each site and those that were lost, as JSON',
   PRIMARY KEY (`id`),
   KEY `ruling` (`ruling`, `id`),
   KEY `key_hash` (`key_hash`, `id`)
@@ -199,8 +199,8 @@ CREATE TABLE IF NOT EXISTS `weft`.`copy` (
   `channel` VARCHAR(64) NOT NULL,
   `source` VARCHAR(130) NOT NULL,
   `table_schema` VARCHAR(64) NOT NULL,
-  `table_name` VARCHAR(64) NOT NULL COMMENT 'at the source; empty: the row says which tables start = copy has seen to',
-  `ordered` BIGINT UNSIGNED NOT NULL COMMENT 'how often',
+  `table_name` VARCHAR(64) NOT NULL COMMENT 'name at the source; empty in the row that lists the tables handled by start = copy',
+  `ordered` BIGINT UNSIGNED NOT NULL COMMENT 'number of times that a copy was requested',
   `body` LONGTEXT NOT NULL COMMENT 'JSON',
   PRIMARY KEY (`channel`, `source`, `table_schema`, `table_name`)
 ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin";
@@ -212,12 +212,12 @@ pub const LINE: WeftTable = WeftTable {
 CREATE TABLE IF NOT EXISTS `weft`.`line` (
   `channel` VARCHAR(64) NOT NULL,
   `source` VARCHAR(130) NOT NULL,
-  `id` BIGINT UNSIGNED NOT NULL COMMENT 'when it parted, in microseconds; its marks are those of the channel line/ID',
-  `begins` VARCHAR(64) NOT NULL COMMENT 'SCN up to which all was applied then',
-  `held_at` VARCHAR(64) NOT NULL COMMENT 'SCN of what it parted for',
-  `tables` LONGTEXT NOT NULL COMMENT 'JSON; by the names of the source',
+  `id` BIGINT UNSIGNED NOT NULL COMMENT 'time at which the tables were held, in microseconds; their marks use the channel name line/ID',
+  `begins` VARCHAR(64) NOT NULL COMMENT 'SCN up to which all changes were applied at that time',
+  `held_at` VARCHAR(64) NOT NULL COMMENT 'SCN of the change that caused the hold',
+  `tables` LONGTEXT NOT NULL COMMENT 'the held tables as JSON, by their names at the source',
   `why` LONGTEXT NOT NULL,
-  `orders` LONGTEXT NOT NULL COMMENT 'what is to be passed or skipped, a line of JSON each',
+  `orders` LONGTEXT NOT NULL COMMENT 'changes to pass or skip, one line of JSON each',
   PRIMARY KEY (`channel`, `source`, `id`)
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
 };
@@ -231,10 +231,10 @@ CREATE TABLE IF NOT EXISTS `weft`.`ddl` (
   `source` VARCHAR(130) NOT NULL,
   `scn` VARCHAR(64) NOT NULL,
   `at` TIMESTAMP(6) NOT NULL DEFAULT CURRENT_TIMESTAMP(6),
-  `origin` VARCHAR(64) NOT NULL COMMENT 'where it was run first, as its signature says it',
+  `origin` VARCHAR(64) NOT NULL COMMENT 'where the statement first ran, as given in its signature',
   `outcome` VARCHAR(16) NOT NULL COMMENT 'begun, ran, needless, twin, echo, skipped',
-  `twin` VARCHAR(64) NULL COMMENT 'origin of the statement here that says the same',
-  `definitions` TEXT NOT NULL COMMENT 'while it is begun: digests of its tables before',
+  `twin` VARCHAR(64) NULL COMMENT 'origin of the equivalent statement at this instance',
+  `definitions` TEXT NOT NULL COMMENT 'while the outcome is begun, digests of the table definitions before the statement',
   `statement` LONGTEXT NOT NULL,
   PRIMARY KEY (`channel`, `source`, `scn`),
   KEY `origin` (`origin`),
@@ -250,7 +250,7 @@ pub const VERIFY: WeftTable = WeftTable {
 CREATE TABLE IF NOT EXISTS `weft`.`verify` (
   `channel` VARCHAR(64) NOT NULL,
   `table_schema` VARCHAR(64) NOT NULL,
-  `table_name` VARCHAR(64) NOT NULL COMMENT 'at the first instance of the channel',
+  `table_name` VARCHAR(64) NOT NULL COMMENT 'name at the first instance of the channel',
   `body` LONGTEXT NOT NULL COMMENT 'JSON',
   PRIMARY KEY (`channel`, `table_schema`, `table_name`)
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
@@ -261,14 +261,14 @@ pub const UNVERIFIED: WeftTable = WeftTable {
     name: "unverified",
     create: "\
 CREATE TABLE IF NOT EXISTS `weft`.`unverified` (
-  `instance` VARCHAR(130) NOT NULL COMMENT 'rows of other instances came with a dump and are ignored',
-  `channel` VARCHAR(64) NOT NULL COMMENT 'empty: every channel of the instance',
+  `instance` VARCHAR(130) NOT NULL COMMENT 'rows that name another instance were restored from a dump and are ignored',
+  `channel` VARCHAR(64) NOT NULL COMMENT 'empty for every channel of the instance',
   `table_schema` VARCHAR(64) NOT NULL,
-  `table_name` VARCHAR(64) NOT NULL COMMENT 'at this instance; empty: every table',
+  `table_name` VARCHAR(64) NOT NULL COMMENT 'name at this instance; empty for every table',
   `cause` VARCHAR(32) NOT NULL,
   `since` BIGINT UNSIGNED NOT NULL COMMENT 'first marked, microseconds since 1970 UTC',
   `marked` BIGINT UNSIGNED NOT NULL COMMENT 'last marked, microseconds since 1970 UTC',
-  `different` BIGINT UNSIGNED NOT NULL COMMENT 'keys that are known to differ',
+  `different` BIGINT UNSIGNED NOT NULL COMMENT 'number of keys that are known to differ',
   `problem` TEXT NULL COMMENT 'the table or column that only some instances have',
   PRIMARY KEY (`instance`, `channel`, `table_schema`, `table_name`, `cause`)
 ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
@@ -279,7 +279,7 @@ pub const CREDIT: WeftTable = WeftTable {
     name: "credit",
     create: "\
 CREATE TABLE IF NOT EXISTS `weft`.`credit` (
-  `key_hash` CHAR(32) NOT NULL COMMENT 'of the row, hexadecimal',
+  `key_hash` CHAR(32) NOT NULL COMMENT 'hash of the row key, in hexadecimal',
   `opened` BIGINT UNSIGNED NOT NULL COMMENT 'microseconds since 1970 UTC',
   `body` LONGTEXT NOT NULL COMMENT 'JSON',
   PRIMARY KEY (`key_hash`),

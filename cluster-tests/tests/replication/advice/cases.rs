@@ -199,7 +199,7 @@ pub const CASES: &[Case] = &[
         name: "not_null",
         target: "CREATE TABLE t (id INT PRIMARY KEY, v INT NOT NULL)",
         write: "INSERT INTO t VALUES (1, NULL)",
-        advice: &[("NULL in it; alter it there to", With("alter it there to ", "ALTER TABLE t MODIFY v {}"))],
+        advice: &[("NULL; alter it there to", With("alter it there to ", "ALTER TABLE t MODIFY v {}"))],
         ..ONE_WAY
     },
     Case {
