@@ -147,7 +147,7 @@ async fn rows_that_would_stay_behind_are_named(pair: &Pair) {
         let is_one =
             |line: &&str| ["error ", "warning ", "note "].iter().any(|level| line.starts_with(level));
         // A busy machine may make clocks look apart for one of them.
-        out.lines().filter(is_one).filter(|line| !line.contains("its clock")).collect::<Vec<_>>().join("\n")
+        out.lines().filter(is_one).filter(|line| !line.contains("[clocks]")).collect::<Vec<_>>().join("\n")
     };
     let dry_run = ["apply", "--dry-run", "--admin", &admin, "--config"];
     let copying = format!("{running}\n{crm}start = 'copy'\n");
@@ -157,14 +157,18 @@ async fn rows_that_would_stay_behind_are_named(pair: &Pair) {
         if now == expected { Ok(()) } else { Err(format!("{now}\ninstead of\n{expected}")) }
     };
     let planned = findings(&["check", "--config"], &copying);
-    assert!(planned.contains("crm.a") && !planned.contains("rows already"), "{planned}");
+    assert!(planned.contains("crm.a") && !planned.contains("[rows-already]"), "{planned}");
     wait_until(PATIENCE, "a dry run plans the same", async || dry_run_finds(&copying, &planned)).await;
 
     let plain = format!("{running}\n{crm}");
-    let named = "1 table has rows already at bj.main, and none here: crm.a, at sh.main";
+    let named = "warning  [rows-already] at sh.main, channel crm";
     let found = wait_until(PATIENCE, named, async || {
         let now = findings(&["check", "--config"], &plain);
-        if now.contains(named) { Ok(now) } else { Err(now) }
+        if now.lines().any(|line| line.starts_with(named) && line.contains("crm.a")) {
+            Ok(now)
+        } else {
+            Err(now)
+        }
     })
     .await;
     wait_until(PATIENCE, "a dry run finds the same", async || dry_run_finds(&plain, &found)).await;

@@ -24,7 +24,7 @@ async fn a_site_is_filled_while_the_other_writes_and_nothing_comes_back(flavour:
                 CREATE DATABASE crm; CREATE TABLE crm.later (id INT PRIMARY KEY) SELECT 7 id";
     pair.sh.execute(more).await;
     let planned =
-        ["note     shop.child (about 1 row) will be created and copied, at bj.main, channel orders\n"];
+        ["note     [copy] at bj.main, channel orders: shop.child (about 1 row) will be created and copied\n"];
     assert_says(&weft(&pair.deployment, "check --accept auto-increment", 0).await, &planned);
     let churn = Churn::start(&pair.sh, 10_000);
     pair.deployment.start_all().await;
@@ -109,7 +109,10 @@ async fn between_flavours_the_operator_makes_the_table_with_the_statement_that_i
     tokio::join!(pair.sh.execute(back), pair.bj.execute(back));
     pair.bj.execute("INSERT INTO shop.back VALUES (1)").await;
     let found = weft(&pair.deployment, "check", 1).await;
-    assert_says(&found, &["shop.heap cannot be copied: at sh.main it has no primary key"]);
+    assert_says(
+        &found,
+        &["error    [copy-refused] at bj.main, channel orders: table shop.heap", "primary key"],
+    );
     let statement = found.lines().find_map(|line| line.split_once("like this: ")).expect("it is printed").1;
     pair.deployment.accept(&["auto-increment", "copy-refused", "no-primary-key"]);
     pair.deployment.start_all().await;
@@ -141,8 +144,9 @@ async fn a_table_that_cannot_be_made_or_filled_as_it_is_says_what_to_do() {
                   MyISAM SELECT 1 id";
     pair.sh.execute(&format!("{moods}; {others}")).await;
     let found = [
-        "shop.moods cannot be copied: SHOW CREATE TABLE prints ?",
-        "once its error is mended, shop.old (about 1 row) will be",
+        "error    [copy-refused] at bj.main, channel orders: table shop.moods",
+        "error    [not-transactional] at sh.main, channel orders: table shop.old",
+        "is fixed, shop.old (about 1 row)",
     ];
     assert_says(&weft(&pair.deployment, "check", 1).await, &found);
     pair.deployment.accept(&["copy-refused", "not-transactional"]);
