@@ -102,7 +102,7 @@ pub async fn refuse_captured_start(
         let is_new = begun_at(&instance.name, &servers).await.is_some_and(|begun| !begun.contains_key(name));
         if is_new && (reads(&instance.name) || is_captured(&instance.name, &servers).await) {
             let what = format!("channels.{name}: {}", captured_beyond(&instance.name, start));
-            return Err(new.error(ConfigProblem::Transition { what, instead: COPY_INSTEAD.to_owned() }));
+            return Err(new.error(ConfigProblem::transition(&what, COPY_INSTEAD)));
         }
     }
     Ok(())
@@ -124,16 +124,18 @@ pub(super) fn too_late(deployment: &Deployment, facts: &BTreeMap<String, Instanc
         begun.clone().any(|begun| !begun.is_empty())
             && !begun.into_iter().any(|begun| begun.contains_key(&channel.name))
     };
-    let what = deployment.check_beginnings(is_new).err()?.to_string();
-    let (what, fix) = what.split_once("; ").unwrap_or((&what, "correct the channels"));
+    let (what, fix) = match deployment.check_beginnings(is_new).err()? {
+        ConfigProblem::Transition { cause, fix } => (cause, fix),
+        other => (other.to_string(), "correct the channels".to_owned()),
+    };
     Some(Finding {
         level: Level::Error,
         code: "closes-ring",
         instance: None,
         channel: None,
         table: None,
-        what: what.to_owned(),
-        fix: fix.to_owned(),
+        what,
+        fix,
     })
 }
 

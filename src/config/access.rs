@@ -82,8 +82,8 @@ pub(super) fn accounts(raw: &RawAdmin) -> Result<Vec<Account>, ConfigProblem> {
             return Err(ConfigProblem::Clash {
                 key: key("name"),
                 other: format!("admin.tokens[{other}].name"),
-                what: format!("both are {}", account.name),
-                fix: "give each a name of its own".to_owned(),
+                what: format!("both tokens have the name {}", account.name),
+                fix: "give each token its own name".to_owned(),
             });
         }
         accounts.push(account);
@@ -91,8 +91,10 @@ pub(super) fn accounts(raw: &RawAdmin) -> Result<Vec<Account>, ConfigProblem> {
     if !accounts.is_empty() && accounts.iter().all(|account| account.role < Role::Admin) {
         return Err(ConfigProblem::Malformed {
             key: "admin.tokens".to_owned(),
-            cause: "nobody there is admin, so nobody could change the configuration any more".to_owned(),
-            allowed: "one more entry, as weft token --name deploy --role admin prints it".to_owned(),
+            cause: "no token has the role admin, so nobody could change the configuration again".to_owned(),
+            allowed:
+                "at least one admin token, which you can create with weft token --name deploy --role admin"
+                    .to_owned(),
         });
     }
     Ok(accounts)
@@ -115,14 +117,20 @@ fn account(
         || name.contains(char::is_control)
         || name == "loopback"
     {
-        let allowed = format!("who has the token, in 1 to {NAME_BYTES_MAX} bytes, and not \"loopback\"");
-        return Err(malformed("name", &format!("{name:?} is no name"), &allowed));
+        let allowed = format!(
+            "the name of the token's owner, 1 to {NAME_BYTES_MAX} bytes long and other than \"loopback\""
+        );
+        return Err(malformed("name", &format!("{name:?} cannot be used as a name"), &allowed));
     }
     let hash = match &token.hash {
         // Not shown: it may be the token itself.
         Some(text) => Some(text.parse().map_err(|NoHash| {
-            let cause = format!("it is not {SCHEME} and 64 hexadecimal digits");
-            malformed("hash", &cause, &format!("what weft token --name {name} --role {} prints", token.role))
+            let cause = format!("it is not {SCHEME} followed by 64 hexadecimal digits");
+            malformed(
+                "hash",
+                &cause,
+                &format!("the hash that weft token --name {name} --role {} prints", token.role),
+            )
         })?),
         None if by_certificate => None,
         None => return Err(ConfigProblem::Missing { key: key("hash") }),

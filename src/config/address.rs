@@ -21,15 +21,17 @@ impl Address {
             allowed: "host:port, such as \"10.1.0.11:7400\"".to_owned(),
         };
         let (host, port) = text.rsplit_once(':').ok_or_else(|| malformed("has no port"))?;
-        let port: u16 = port.parse().map_err(|_| malformed("has no port from 1 to 65535"))?;
+        let port: u16 = port.parse().map_err(|_| malformed("does not end with a port from 1 to 65535"))?;
         let host = match host.strip_prefix('[').and_then(|inner| inner.strip_suffix(']')) {
             Some(ipv6) => ipv6,
-            None if host.contains(':') => return Err(malformed("has an IPv6 address without brackets")),
+            None if host.contains(':') => {
+                return Err(malformed("has an IPv6 address without square brackets"));
+            }
             None => host,
         };
         let odd = |c: char| c.is_whitespace() || c.is_control() || "/@?#[]".contains(c);
         if host.is_empty() || host.contains(odd) || port == 0 {
-            return Err(malformed("has no host or port"));
+            return Err(malformed("has an invalid host or port"));
         }
         Ok(Address { host: host.to_ascii_lowercase(), port })
     }

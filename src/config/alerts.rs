@@ -75,7 +75,7 @@ impl AlertFormat {
 impl AlertOptions {
     pub(super) fn check(raw: &RawAlerts) -> Result<AlertOptions, ConfigProblem> {
         if raw.webhook.is_none() && raw.email.is_none() && raw.heartbeat.is_none() {
-            return Err(malformed("alerts", "it names nobody", "webhook, or [alerts.email]"));
+            return Err(malformed("alerts", "it has no receiver", "webhook, heartbeat or [alerts.email]"));
         }
         let url = |key, text: &Option<String>| {
             let Some(text) = text else { return Ok(None) };
@@ -146,8 +146,8 @@ impl AlertOptions {
 /// The text is not quoted: there may be a key in it.
 fn address(key: &str, text: &str) -> Result<Secret<Url>, ConfigProblem> {
     let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-    let allowed = "one such as \"https://chat.example.com/hooks/${HOOK}\"";
-    url.map(Secret::new).ok_or_else(|| malformed(key, "it is no http:// or https:// address", allowed))
+    let allowed = "a URL such as \"https://chat.example.com/hooks/${HOOK}\"";
+    url.map(Secret::new).ok_or_else(|| malformed(key, "it is not an http:// or https:// URL", allowed))
 }
 
 fn relay(raw: &RawEmail) -> Result<MailRelay, ConfigProblem> {
@@ -155,24 +155,29 @@ fn relay(raw: &RawEmail) -> Result<MailRelay, ConfigProblem> {
         let allowed = "smtp://host:25, smtp+starttls://host:587 or smtps://host:465";
         malformed("alerts.email.relay", cause, allowed)
     };
-    let url = Url::parse(&raw.relay).map_err(|_| odd("it is no address"))?;
+    let url = Url::parse(&raw.relay).map_err(|_| odd("it is not a URL"))?;
     let (tls, port) = match url.scheme() {
         "smtp" => (RelayTls::Off, 25),
         "smtp+starttls" => (RelayTls::StartTls, 587),
         "smtps" => (RelayTls::FromTheStart, 465),
-        _ => return Err(odd("it begins otherwise")),
+        _ => return Err(odd("its scheme is not supported")),
     };
     if !url.username().is_empty() || url.password().is_some() {
-        return Err(odd("user and password have keys of their own"));
+        return Err(odd(
+            "it contains credentials, which belong in alerts.email.user and alerts.email.password",
+        ));
     }
     let is_bare = url.path().len() <= 1 && url.query().is_none() && !raw.relay.contains("${");
-    let host = url.host_str().filter(|_| is_bare).ok_or_else(|| odd("it is not just a host and a port"))?;
+    let host = url
+        .host_str()
+        .filter(|_| is_bare)
+        .ok_or_else(|| odd("it may contain only a host and a port, without a path or variables"))?;
     let mailbox = |key, text: &String| {
-        let allowed = "one such as \"dba@example.com\"";
-        text.parse().map_err(|_| malformed(key, &format!("{text:?} is no e-mail address"), allowed))
+        let allowed = "an address such as \"dba@example.com\"";
+        text.parse().map_err(|_| malformed(key, &format!("{text:?} is not an email address"), allowed))
     };
     if raw.to.is_empty() {
-        return Err(malformed("alerts.email.to", "it names nobody", "at least one address"));
+        return Err(malformed("alerts.email.to", "it is empty", "at least one address"));
     }
     Ok(MailRelay {
         host: host.trim_matches(['[', ']']).to_owned(),
@@ -192,8 +197,8 @@ fn login(raw: &RawEmail, tls: RelayTls) -> Result<Option<(String, Secret<Templat
         (Some(_), Some(_)) if tls == RelayTls::Off => Err(ConfigProblem::Clash {
             key: "alerts.email.password".to_owned(),
             other: "alerts.email.relay".to_owned(),
-            what: "the password would travel in the clear".to_owned(),
-            fix: "begin the relay with smtp+starttls:// or smtps://".to_owned(),
+            what: "the password would be sent unencrypted".to_owned(),
+            fix: "use smtp+starttls:// or smtps:// in relay".to_owned(),
         }),
         (Some(user), Some(password)) => {
             Ok(Some((user.clone(), Secret::new(Template::parse("alerts.email.password", password)?))))
@@ -241,14 +246,17 @@ mod tests {
     #[test]
     fn receivers_that_cannot_be_are_refused_by_their_key_without_a_secret() {
         for (lines, said) in [
-            (String::new(), "alerts is not valid: it names nobody"),
+            (String::new(), "config key alerts is not valid"),
             ("webhook = 'h/hunter2'".to_owned(), "alerts.webhook is not valid"),
             ("webhook = 'http://h'\nsecret = 'hunter2'".to_owned(), "DingTalk and Feishu"),
             ("heartbeat = 'http://h'\nformat = 'slack'".to_owned(), "alerts.webhook is missing"),
             ("email = 'hunter2'".to_owned(), "alerts.email"),
-            (format!("{MAIL}relay = 'smtp://u:hunter2@mail'"), "keys of their own"),
+            (format!("{MAIL}relay = 'smtp://u:hunter2@mail'"), "alerts.email.user and alerts.email.password"),
             (format!("{MAIL}relay = 'mail:25'"), "alerts.email.relay is not valid"),
-            (format!("{MAIL}relay = 'smtp://mail'\nuser = 'u'\npassword = 'hunter2'"), "in the clear"),
+            (
+                format!("{MAIL}relay = 'smtp://mail'\nuser = 'u'\npassword = 'hunter2'"),
+                "alerts.email.password and alerts.email.relay",
+            ),
             (format!("{MAIL}relay = 'smtps://mail'\npassword = 'hunter2'"), "alerts.email.user is missing"),
             (MAIL.replace("dba@", "dba ") + "relay = 'smtp://mail'", "alerts.email.to is not valid"),
         ] {

@@ -54,8 +54,8 @@ impl BinlogArchive {
             if account.user.is_empty() || accounts.insert(account.user.clone(), file.transpose()?).is_some() {
                 return Err(ConfigProblem::Malformed {
                     key: of("accounts.user"),
-                    cause: format!("{:?} is empty, or named twice", account.user),
-                    allowed: "each account of the database once, without its host".to_owned(),
+                    cause: format!("the user name {:?} is empty or is listed twice", account.user),
+                    allowed: "each database user only once, without the host part".to_owned(),
                 });
             }
         }
@@ -82,8 +82,10 @@ impl BinlogArchive {
         Err(ConfigProblem::Clash {
             key: key.to_owned(),
             other: key.replace(".binlog.listen", ".binlog.tls"),
-            what: format!("other machines reach {address}, and the binlog would go there in plain"),
-            fix: "give tls a certificate and its key, or listen at 127.0.0.1".to_owned(),
+            what: format!(
+                "other machines can reach {address}, and the binlog would be sent to them unencrypted"
+            ),
+            fix: "set tls.cert and tls.key in the binlog section, or listen on 127.0.0.1".to_owned(),
         })
     }
 

@@ -193,7 +193,7 @@ fn directions(key: &str, raw: &RawChannel) -> Result<Vec<Direction>, ConfigProbl
         (Some(_), None, None) => {
             return Err(ConfigProblem::Malformed {
                 key: of("between"),
-                cause: "it does not name two instances".to_owned(),
+                cause: "it does not list exactly two instances".to_owned(),
                 allowed: "two instances, such as [\"sh.main\", \"bj.main\"]".to_owned(),
             });
         }
@@ -202,8 +202,8 @@ fn directions(key: &str, raw: &RawChannel) -> Result<Vec<Direction>, ConfigProbl
             return Err(clash(
                 of("between"),
                 other,
-                "a channel has either between, or from and to",
-                "keep one of them",
+                "a channel is either two-way (between) or one-way (from and to)",
+                "use only one of these forms",
             ));
         }
         (None, Some(_), None) => return Err(ConfigProblem::Missing { key: of("to") }),
@@ -213,7 +213,7 @@ fn directions(key: &str, raw: &RawChannel) -> Result<Vec<Direction>, ConfigProbl
     if a == b {
         return Err(ConfigProblem::Malformed {
             key: of(if two_way { "between" } else { "to" }),
-            cause: format!("it leads from {a} to itself"),
+            cause: format!("the channel would replicate {a} to itself"),
             allowed: "two different instances".to_owned(),
         });
     }
@@ -239,8 +239,9 @@ fn ddl(key: &str, raw: &RawChannel, transforms: &Transforms) -> Result<DdlPolicy
         DdlPolicy::Replicate if renames => Err(clash(
             format!("{key}.ddl"),
             format!("{key}.transform"),
-            "statements have the names of their source, and a transform gives others",
-            "write ddl = \"ignore\" or \"stop\", or put the renamed tables into a channel of their own",
+            "DDL statements are replicated with the source's table and column names, but a transform \
+             renames them",
+            "set ddl to \"ignore\" or \"stop\", or move the renamed tables to a separate channel",
         )),
         policy => Ok(policy),
     }
@@ -254,8 +255,8 @@ fn alert_losses(key: &str, raw: &RawChannel, two_way: bool) -> Result<TableFilte
         Some(_) => Err(clash(
             of("alert_losses"),
             of("from"),
-            "one way no conflicts are seen",
-            "remove it, or use between",
+            "a one-way channel does not detect conflicts",
+            "remove alert_losses, or use between",
         )),
     }
 }
@@ -273,10 +274,11 @@ fn delay(key: &str, raw: &RawChannel, two_way: bool) -> Result<Option<Duration>,
         return Ok(None);
     };
     if two_way {
-        let what = "applications at both sites would write over what they have not seen yet";
+        let what = "with a delay in a two-way channel, applications would overwrite changes that have not reached \
+             their site yet";
         return Err(clash(of("delay"), of("between"), what, "remove delay, or use from and to"));
     } else if matches!(raw.verify, Some(RawVerify::On(_))) {
-        let what = "a delayed copy is never equal to its source";
+        let what = "a delayed target always differs from its source, so the two cannot be compared";
         return Err(clash(of("delay"), of("verify"), what, "remove one of them"));
     }
     Ok(Some(delay.0))
@@ -301,11 +303,14 @@ fn starts(
 ) -> Result<BTreeMap<String, StartAt>, ConfigProblem> {
     let Some(RawStart::Positions(positions)) = raw else { return Ok(BTreeMap::new()) };
     let sources: Vec<&String> = directions.iter().map(|direction| &direction.from).collect();
-    let allowed = format!("{{ \"{}\" = \"gtid:…\" }}, or \"file:NAME:POSITION\"", sources[0]);
+    let allowed = format!(
+        "a position for a source instance, such as {{ \"{}\" = \"gtid:…\" }} or \"file:NAME:POSITION\"",
+        sources[0]
+    );
     let malformed =
         |key: String, cause: String| ConfigProblem::Malformed { key, cause, allowed: allowed.clone() };
     if positions.is_empty() {
-        return Err(malformed(key.to_owned(), "it names no instance".to_owned()));
+        return Err(malformed(key.to_owned(), "it is empty".to_owned()));
     }
     let mut starts = BTreeMap::new();
     for (instance, text) in positions {
@@ -326,7 +331,7 @@ fn conflict_rule(key: &str, raw: &RawChannel, two_way: bool) -> Result<ConflictR
         (Some(RawConflict::None), true) => Err(clash(
             of("conflict"),
             of("between"),
-            "without a rule the two sides would differ for ever after a conflict",
+            "a two-way channel needs a conflict rule, or the sites would stay different after a conflict",
             "remove conflict, or use from and to",
         )),
         // The other rules decide behind last-write-wins.
@@ -334,7 +339,8 @@ fn conflict_rule(key: &str, raw: &RawChannel, two_way: bool) -> Result<ConflictR
         (Some(_), false) => Err(clash(
             of("conflict"),
             of("from"),
-            "a rule needs both directions, as writes at the target reach nobody",
+            "a conflict rule needs a two-way channel, because a one-way channel does not replicate writes \
+             at its target",
             "remove conflict, or use between",
         )),
     }
@@ -344,17 +350,17 @@ pub(super) fn tables(key: &str, globs: &[String]) -> Result<TableFilter, ConfigP
     let malformed = |cause: String| ConfigProblem::Malformed {
         key: key.to_owned(),
         cause,
-        allowed: "globs over schema.table, such as [\"shop.*\", \"!shop.audit_*\"]".to_owned(),
+        allowed: "patterns of the form schema.table, such as [\"shop.*\", \"!shop.audit_*\"]".to_owned(),
     };
     for glob in globs {
         let body = glob.strip_prefix('!').unwrap_or(glob);
         let matches_something = body.contains('.') || body.contains('*');
         if !matches_something || body.starts_with('!') || body.chars().any(char::is_control) {
-            return Err(malformed(format!("{glob:?} matches no table")));
+            return Err(malformed(format!("{glob:?} is not a table pattern")));
         }
     }
     if globs.iter().all(|glob| glob.starts_with('!')) {
-        return Err(malformed("nothing takes a table in".to_owned()));
+        return Err(malformed("it selects no tables, because it is empty or has only exclusions".to_owned()));
     }
     Ok(TableFilter::new(globs.iter().cloned()))
 }

@@ -56,8 +56,8 @@ impl Tracing {
         for (name, value) in &raw.headers {
             let key = format!("tracing.headers.{name}");
             let parsed = HeaderName::try_from(name.as_str());
-            let parsed =
-                parsed.map_err(|_| malformed(&key, "it is no header's name", "letters, digits and -"))?;
+            let parsed = parsed
+                .map_err(|_| malformed(&key, "it is not an HTTP header name", "letters, digits and -"))?;
             let value = Template::parse(&key, value)?;
             if let Some(literal) = value.literal() {
                 header(&key, literal)?;
@@ -68,7 +68,7 @@ impl Tracing {
             return Err(ConfigProblem::Clash {
                 key: "tracing.token_file".to_owned(),
                 other: "tracing.headers.authorization".to_owned(),
-                what: "both say who sends".to_owned(),
+                what: "both set the Authorization header".to_owned(),
                 fix: "keep one of them".to_owned(),
             });
         }
@@ -104,7 +104,7 @@ impl Tracing {
 fn address(key: &str, text: &str) -> Result<Secret<reqwest::Url>, ConfigProblem> {
     let allowed = "the address of an OTLP/HTTP collector, such as \"http://127.0.0.1:4318\"";
     let url = reqwest::Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-    let mut url = url.ok_or_else(|| malformed(key, "it is no http:// or https:// address", allowed))?;
+    let mut url = url.ok_or_else(|| malformed(key, "it is not an http:// or https:// URL", allowed))?;
     if url.path() == "/" {
         url.set_path(PATH);
     }
@@ -114,8 +114,13 @@ fn address(key: &str, text: &str) -> Result<Secret<reqwest::Url>, ConfigProblem>
 /// The value is not quoted: it may be a secret.
 fn header(key: &str, text: &str) -> Result<HeaderValue, ConfigProblem> {
     let value = HeaderValue::try_from(text);
-    let mut value =
-        value.map_err(|_| malformed(key, "it cannot be sent as a header", "text without line ends"))?;
+    let mut value = value.map_err(|_| {
+        malformed(
+            key,
+            "it cannot be sent in an HTTP header",
+            "text without line breaks or other control characters",
+        )
+    })?;
     value.set_sensitive(true);
     Ok(value)
 }
@@ -179,10 +184,7 @@ mod tests {
             refused.starts_with("config key tracing.headers.a is not valid") && !refused.contains("hunter2")
         );
         let refused = refusal(&format!("{url}token_file = \"t\"\nheaders = {{ Authorization = \"x\" }}"));
-        assert!(refused.contains("clash: both say who sends; keep one of them"), "{refused}");
-        assert!(
-            refusal(&format!("{url}every = 1"))
-                .starts_with("unknown config key tracing.every; allowed there:")
-        );
+        assert!(refused.contains("tracing.token_file and tracing.headers.authorization"), "{refused}");
+        assert!(refusal(&format!("{url}every = 1")).starts_with("unknown config key tracing.every;"));
     }
 }

@@ -23,6 +23,7 @@ use super::collector::{Collector, Tracing};
 use super::error::{ConfigError, ConfigProblem, known};
 use super::feed::{Feed, Sink};
 use super::instance::Instance;
+use super::lines::line_of;
 use super::node::{Node, NodeDefaults};
 use super::overlap::shared_glob;
 use super::raw::RawDeployment;
@@ -74,7 +75,13 @@ impl Deployment {
         let fail = |problem| ConfigError { file: file.to_owned(), problem };
         let text = std::fs::read_to_string(file)
             .map_err(|error| fail(ConfigProblem::Unreadable { cause: error.to_string() }))?;
-        Deployment::parse(file, &text).map_err(fail)
+        Deployment::parse(file, &text).map_err(|problem| {
+            let line = problem.key().and_then(|key| line_of(&text, key));
+            fail(match line {
+                Some(line) => ConfigProblem::AtLine { line, problem: Box::new(problem) },
+                None => problem,
+            })
+        })
     }
 
     /// Checks the text of the file `file`.
@@ -208,8 +215,9 @@ impl Deployment {
             return None;
         }
         Some(format!(
-            "channel {} has other tables in the configuration here than at {}; run the same at both sites: weft apply",
-            pull.channel, direction.to
+            "channel {} has different tables in the configurations of {} and {}; run weft apply, so that \
+             both sites use the same configuration",
+            pull.channel, direction.from, direction.to
         ))
     }
 
@@ -286,7 +294,7 @@ fn check_name(key: &str, name: &str) -> Result<(), ConfigProblem> {
     }
     Err(ConfigProblem::Malformed {
         key: key.to_owned(),
-        cause: format!("{name:?} is not a name"),
+        cause: format!("{name:?} cannot be used as a name"),
         allowed: format!("1 to {NAME_BYTES_MAX} letters, digits, - or _"),
     })
 }
@@ -299,9 +307,9 @@ impl Deployment {
         };
         for other in self.instances.values() {
             let (what, fix) = if other.id == new.id {
-                ("their names give the same id", "rename one of them")
+                ("the names of the two instances hash to the same internal id", "rename one of them")
             } else if other.places().any(|place| new.places().any(|of_new| of_new == place)) {
-                ("they are the same server", "give each instance its own url")
+                ("both instances use the same server", "give each instance its own url")
             } else {
                 continue;
             };
@@ -322,7 +330,7 @@ impl Deployment {
             Err(ConfigProblem::Clash { key, other, what, fix: fix.to_owned() })
         };
         let (admin, data) = new.as_written();
-        let port = "give each its own port";
+        let port = "use a different port for each";
         let listens = |at: &Option<String>, other: &str| at.as_deref() == Some(other);
         let both = |at: &Option<String>| format!("both listen at {}", at.as_deref().unwrap_or_default());
         if listens(&admin, &new.peer.to_string()) {
@@ -332,7 +340,7 @@ impl Deployment {
             let (other_admin, other_data) = other.as_written();
             if other.id == new.id {
                 let key = |node: &Node| format!("sites.{}.nodes.{}", node.site, node.id);
-                let what = "two nodes have one id".to_owned();
+                let what = "both nodes have the same id".to_owned();
                 return clash(key(&new), key(other), what, "rename one of them");
             }
             let one_machine = new.machine().is_some() && other.machine() == new.machine();
@@ -341,8 +349,13 @@ impl Deployment {
                 return clash(new.peer_key(), other.peer_key(), what, port);
             }
             if other.called_at() == new.called_at() {
-                let what = format!("other nodes call both at {}", new.called_at());
-                return clash(new.called_at_key(), other.called_at_key(), what, "give each its own address");
+                let what = format!("other nodes would connect to both at {}", new.called_at());
+                return clash(
+                    new.called_at_key(),
+                    other.called_at_key(),
+                    what,
+                    "give each node its own address",
+                );
             }
             if !one_machine {
                 continue;
@@ -362,8 +375,9 @@ impl Deployment {
                 return clash(new.admin_key(), other.peer_key(), both(&admin), port);
             }
             if data.is_some() && other_data == data {
-                let what = format!("both keep their data in {}", data.as_deref().unwrap_or_default());
-                return clash(new.data_key(), other.data_key(), what, "give each its own directory");
+                let what =
+                    format!("both nodes use the data directory {}", data.as_deref().unwrap_or_default());
+                return clash(new.data_key(), other.data_key(), what, "give each node its own directory");
             }
         }
         self.nodes.insert(new.id.clone(), new);
@@ -422,11 +436,12 @@ fn check_one_way_into_two_way(deployment: &Deployment) -> Result<(), ConfigProbl
                 key: format!("channels.{}.tables", feed.name),
                 other: format!("channels.{}.tables", other.name),
                 what: format!(
-                    "{glob} goes both ways between {} and {}, and a one-way channel into {} heeds no versions, so \
-                     they could end different",
+                    "{glob} is replicated both ways between {} and {}. A one-way channel into {} \
+                     overwrites rows without comparing their versions, so the two instances could end up \
+                     different",
                     held.from, held.to, into.to
                 ),
-                fix: format!("use between in channels.{}, or give each its own tables", feed.name),
+                fix: format!("use between in channels.{}, or give the channels different tables", feed.name),
             });
         }
     }
@@ -448,8 +463,9 @@ fn check_overlap(new: &Channel, other: &Channel) -> Result<(), ConfigProblem> {
     Err(ConfigProblem::Clash {
         key: format!("channels.{}.tables", new.name),
         other: format!("channels.{}.tables", other.name),
-        what: format!("both take {glob} between {} and {}", direction.from, direction.to),
-        fix: "keep each table in one channel (between for both ways)".to_owned(),
+        what: format!("both channels replicate {glob} between {} and {}", direction.from, direction.to),
+        fix: "keep each table in only one of the channels, and use between to replicate it both ways"
+            .to_owned(),
     })
 }
 
@@ -464,8 +480,8 @@ fn renamed_into_another(renaming: &Channel, other: &Channel) -> Option<ConfigPro
         Some(ConfigProblem::Clash {
             key: format!("channels.{}.transform", renaming.name),
             other: format!("channels.{}.tables", other.name),
-            what: format!("both write to {name} at {}", direction.to),
-            fix: format!("take it out of the other with \"!{name}\""),
+            what: format!("both channels write to table {name} at {}", direction.to),
+            fix: format!("add \"!{name}\" to channels.{}.tables", other.name),
         })
     })
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use toml_edit::{DocumentMut, Item, TableLike};
 
+use super::lines::syntax_error;
 use super::url::ServerUrl;
 
 /// What is shown in place of a value that may hold a password. Given back, it stands for what is there.
@@ -12,13 +13,13 @@ pub const HIDDEN: &str = "…";
 /// Why a text was not changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EditError {
-    #[error("there is no {what}; known: {known}")]
+    #[error("there is no {what}; the available names are: {known}")]
     NoSuch { what: String, known: String },
     #[error("a channel named {0} already exists; choose another name, or edit that channel")]
     NameTaken(String),
     #[error(
-        "config key {0} contains REDACTED, but does not match the running configuration otherwise; replace REDACTED with \
-         the secret"
+        "config key {0} contains REDACTED, but the rest of its value differs from the running \
+         configuration; replace REDACTED with the actual secret"
     )]
     Redacted(String),
     #[error("the settings are not valid: {0}")]
@@ -26,7 +27,8 @@ pub enum EditError {
     #[error("{0:?} is not the address of a server; write host:port, such as db2.sh:3306")]
     Place(String),
     #[error(
-        "the configuration is written so that a program cannot change this part: change its file, and use weft apply"
+        "Weft cannot edit this part of the configuration automatically, because of the way it is written; \
+         edit the configuration file, and run weft apply"
     )]
     Unusual,
 }
@@ -63,16 +65,15 @@ pub fn set_channel(text: &str, name: &str, mut settings: toml::Table) -> Result<
 /// The text is not TOML, has settings of another channel, or sets a key twice.
 pub fn read_settings(name: &str, text: &str) -> Result<toml::Table, EditError> {
     let mut settings: toml::Table = text.parse().map_err(|error: toml::de::Error| {
-        let before = text.bytes().take(error.span().map_or(0, |span| span.start));
-        let line = 1 + before.filter(|byte| *byte == b'\n').count();
-        EditError::Settings(format!("line {line}: {}", error.message()))
+        let (line, cause) = syntax_error(text, &error);
+        EditError::Settings(format!("line {line}: {cause}"))
     })?;
     let Some(toml::Value::Table(channels)) = settings.get("channels").cloned() else { return Ok(settings) };
     settings.remove("channels");
     for (channel, keys) in channels {
         let (true, toml::Value::Table(keys)) = (channel == name, keys) else {
             return Err(EditError::Settings(format!(
-                "they name channels.{channel}, but this channel is {name}"
+                "they contain channels.{channel}, but this channel is called {name}"
             )));
         };
         for (key, value) in keys {
@@ -319,8 +320,8 @@ mod tests {
         assert!(!removed.contains("channels") && removed.starts_with("# shops\n"), "{removed}");
         let first = set_channel(&removed, "orders", settings("from = \"c\"")).expect("changed");
         assert!(first.ends_with("[channels.orders]\nfrom = \"c\"\n"), "{first}");
-        let missing = remove_channel(TEXT, "other").expect_err("there is none").to_string();
-        assert_eq!(missing, "there is no channel other; known: orders");
+        let missing = EditError::NoSuch { what: "channel other".to_owned(), known: "orders".to_owned() };
+        assert_eq!(remove_channel(TEXT, "other"), Err(missing));
     }
 
     #[test]
@@ -353,9 +354,7 @@ mod tests {
         );
         let last = remove_node(&removed, "sh-1").expect("there");
         assert!(!last.contains("peer") && last.contains("[channels.orders]"), "{last}");
-        assert!(
-            remove_node(TEXT, "bj-1").is_err_and(|error| error.to_string().ends_with("known: sh-1, sh-2"))
-        );
+        assert!(remove_node(TEXT, "bj-1").is_err_and(|error| error.to_string().ends_with(": sh-1, sh-2")));
     }
 
     #[test]
@@ -371,12 +370,8 @@ mod tests {
         assert!(named("db2:3306", "db3:3306").contains(r#"= ["mysql://b@db2", "mysql://c@db3:3306"]"#));
         assert!(named("db4:3306", "db1:3306").contains(r#"= ["mysql://a@db4:3306", "mysql://a@db1"]"#));
         for (instance, to, said) in [
-            ("sh.other", "db2", "there is no instance sh.other; known: sh.main"),
-            (
-                "sh.main",
-                "db2:x",
-                "\"db2:x\" is not the address of a server; write host:port, such as db2.sh:3306",
-            ),
+            ("sh.other", "db2", "there is no instance sh.other; the available names are: sh.main"),
+            ("sh.main", "db2:x", "\"db2:x\" is not the address"),
             ("sh.main", "db2/shop", "\"db2/shop\" is not the address"),
             ("sh.main", "weft@db2:3306", "\"weft@db2:3306\" is not the address"),
             ("sh.main", "db 2:3306", "\"db 2:3306\" is not the address"),

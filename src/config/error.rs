@@ -16,11 +16,11 @@ pub struct ConfigError {
 /// `sites.sh.instances.main.buffer`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigProblem {
-    #[error("the configuration cannot be read: {cause}; name a readable file with --config")]
+    #[error("the configuration cannot be read: {cause}; pass a readable UTF-8 file to --config")]
     Unreadable { cause: String },
-    #[error("line {line}: not TOML: {cause}")]
+    #[error("line {line}: the TOML syntax is not valid: {cause}")]
     Syntax { line: usize, cause: String },
-    #[error("unknown config key {key}; allowed there: {allowed}")]
+    #[error("unknown config key {key}; the keys allowed in this section are: {allowed}")]
     UnknownKey { key: String, allowed: String },
     #[error("config key {key} is missing; add it")]
     Missing { key: String },
@@ -28,7 +28,7 @@ pub enum ConfigProblem {
     WrongType { key: String, cause: String },
     #[error("config key {key} = {value} is out of range; allowed: {allowed}")]
     OutOfRange { key: String, value: String, allowed: String },
-    #[error("config key {key} is not valid: {cause}; write {allowed}")]
+    #[error("config key {key} is not valid: {cause}; expected {allowed}")]
     Malformed { key: String, cause: String, allowed: String },
     /// Settings that are valid alone, in a combination that Weft cannot replicate correctly.
     #[error("config key {key}: Weft does not support {what}; {fix}")]
@@ -37,34 +37,76 @@ pub enum ConfigProblem {
     VariableNotSet { key: String, name: String },
     #[error("config key {key} names {}, which cannot be read: {cause}; make it readable", path.display())]
     FileUnreadable { key: String, path: PathBuf, cause: String },
-    #[error("config key {key} names {}, which is of no use: {cause}; {fix}", path.display())]
+    #[error("config key {key} names {}, which Weft cannot use: {cause}; {fix}", path.display())]
     FileUnfit { key: String, path: PathBuf, cause: String, fix: &'static str },
     #[error(
-        "config key {key}: {address} is not a loopback address, and nothing tells this cluster's nodes from \
-         others; set token_file or [tls], or use a loopback address and a tunnel"
+        "config key {key}: {address} is not a loopback address, but the nodes are not configured to \
+         authenticate each other; set token_file or [tls], or use a loopback address and a tunnel"
     )]
     Unsecured { key: String, address: String },
     #[error(
-        "config key {key}: {address} is not a loopback address, and whoever reaches it there could do anything; set \
-         admin.tokens (weft token makes one), or use a loopback address"
+        "config key {key}: {address} is not a loopback address, so anybody who can reach it would have \
+         full control of Weft; set admin.tokens (weft token creates a token), or use a loopback address"
     )]
     Unguarded { key: String, address: String },
-    #[error("config key {key} names {name}, which is not there; known: {known}")]
+    #[error("config key {key} refers to {name}, which is not one of the available names: {known}")]
     NoSuch { key: String, name: String, known: String },
     #[error("config keys {key} and {other} clash: {what}; {fix}")]
     Clash { key: String, other: String, what: String, fix: String },
+    #[error("{cause}; {fix}")]
+    Transition { cause: String, fix: String },
     #[error(
-        "{what}, so that rows which are on their way, or were deleted just before, would end different; {instead}, or \
-         begin all channels of these tables together, as docs/reference/topologies.md says"
-    )]
-    Transition { what: String, instead: String },
-    #[error(
-        "channels.{name} ran before and was taken out: it would go on where it was then, without what was written to its \
-         tables meanwhile; give it a name that no channel had, and start = \"copy\""
+        "channels.{name} has run before and was then removed. It would resume at its old position, and \
+         miss changes that were written to its tables in the meantime; give the channel a name that was \
+         never used, and set start = \"copy\""
     )]
     RanBefore { name: String },
-    #[error("there is no node {name} in it; known: {known}")]
+    #[error("the configuration has no node {name}; its nodes are: {known}")]
     NoSuchNode { name: String, known: String },
+    /// A problem of a file that the user wrote, with the line of its key.
+    #[error("line {line}: {problem}")]
+    AtLine { line: usize, problem: Box<ConfigProblem> },
+}
+
+impl ConfigProblem {
+    /// Refuses a change of channels that could lose rows. `what` is the reason, and `instead` the remedy.
+    pub fn transition(what: &str, instead: &str) -> ConfigProblem {
+        ConfigProblem::Transition {
+            cause: format!(
+                "{what}. Rows that are being replicated or were just deleted could end up different at the \
+                 sites"
+            ),
+            fix: format!(
+                "{instead}. Alternatively, start all channels of these tables together, as described in \
+                 docs/reference/topologies.md"
+            ),
+        }
+    }
+
+    /// The key to change, if the problem is about one.
+    pub(super) fn key(&self) -> Option<&str> {
+        match self {
+            ConfigProblem::UnknownKey { key, .. }
+            | ConfigProblem::Missing { key }
+            | ConfigProblem::WrongType { key, .. }
+            | ConfigProblem::OutOfRange { key, .. }
+            | ConfigProblem::Malformed { key, .. }
+            | ConfigProblem::Unsupported { key, .. }
+            | ConfigProblem::VariableNotSet { key, .. }
+            | ConfigProblem::FileUnreadable { key, .. }
+            | ConfigProblem::FileUnfit { key, .. }
+            | ConfigProblem::Unsecured { key, .. }
+            | ConfigProblem::Unguarded { key, .. }
+            | ConfigProblem::NoSuch { key, .. }
+            | ConfigProblem::Clash { key, .. } => Some(key),
+            ConfigProblem::Unreadable { .. }
+            | ConfigProblem::Syntax { .. }
+            | ConfigProblem::Transition { .. }
+            | ConfigProblem::RanBefore { .. }
+            | ConfigProblem::NoSuchNode { .. }
+            | ConfigProblem::AtLine { .. } => None,
+        }
+    }
 }
 
 /// Names for an error text, or `none`.

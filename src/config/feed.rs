@@ -39,8 +39,9 @@ impl Feed {
         let transforms =
             transform::transforms(&key, raw.transform.as_deref().unwrap_or_default(), &tables, false)?;
         if raw.start.is_some() && raw.to.is_none() {
-            let cause = "it is for feeds that go into a sink; who reads over HTTP says where to begin";
-            return Err(malformed(format!("{key}.start"), cause, "to as well, or after=copy in the url"));
+            let cause = "it applies only to a feed that is sent to a sink. An HTTP reader chooses its own start, \
+                 for example with after=copy in its URL";
+            return Err(malformed(format!("{key}.start"), cause, "either a sink in the key to, or no start"));
         }
         Ok(Feed {
             name: name.to_owned(),
@@ -116,21 +117,38 @@ impl Sink {
             SinkKind::of_url(url).map_err(|why| malformed(format!("{}.url", self.key), &why, allowed))?;
         let is_webhook = kind == SinkKind::Webhook;
         let unfit = [
-            ("exchange", self.exchange.is_some() && kind != SinkKind::RabbitMq, "only RabbitMQ has one"),
-            ("ca", self.ca.is_some() && kind == SinkKind::Kafka, "Kafka is spoken to without TLS"),
-            ("topic", self.topic.is_some() && is_webhook, "a webhook gets all lines"),
-            ("statements_topic", self.statements_topic.is_some() && is_webhook, "a webhook gets all lines"),
+            (
+                "exchange",
+                self.exchange.is_some() && kind != SinkKind::RabbitMq,
+                "only a RabbitMQ sink has an exchange",
+            ),
+            ("ca", self.ca.is_some() && kind == SinkKind::Kafka, "Weft does not use TLS for Kafka"),
+            (
+                "topic",
+                self.topic.is_some() && is_webhook,
+                "a webhook has no topics, and receives the whole feed",
+            ),
+            (
+                "statements_topic",
+                self.statements_topic.is_some() && is_webhook,
+                "a webhook has no topics, and receives the whole feed",
+            ),
             (
                 "transactions_topic",
                 self.transactions_topic.is_some() && is_webhook,
-                "a webhook gets all lines",
+                "a webhook has no topics, and receives the whole feed",
             ),
-            ("schema", self.schema.is_some() && kind != SinkKind::Kafka, "it is for Kafka Connect"),
+            (
+                "schema",
+                self.schema.is_some() && kind != SinkKind::Kafka,
+                "only a Kafka sink can include schemas, which are for Kafka Connect",
+            ),
             (
                 "exactly_once",
                 kind != SinkKind::Kafka
                     && self.exactly_once.is_some_and(|once| once != (kind == SinkKind::Redis)),
-                "Redis gets each message once, RabbitMQ and webhooks at least once",
+                "only Kafka offers a choice. Redis always receives each message exactly once, and RabbitMQ \
+                 and webhooks at least once",
             ),
         ];
         match unfit.into_iter().find(|(_, is_unfit, _)| *is_unfit) {
@@ -209,8 +227,11 @@ fn check_topic(key: String, topic: &str, known: &[&str]) -> Result<String, Confi
     match !rest.is_empty() && rest.chars().all(is_plain) {
         true => Ok(topic.to_owned()),
         false => {
-            let allowed = format!("letters, digits, . _ - : and {}", known.join(", "));
-            Err(malformed(key, &format!("{topic:?} is no topic"), &allowed))
+            let allowed = format!(
+                "only letters, digits, the characters . _ - : and the placeholders {}",
+                known.join(", ")
+            );
+            Err(malformed(key, &format!("{topic:?} is not a valid topic name"), &allowed))
         }
     }
 }

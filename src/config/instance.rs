@@ -272,7 +272,7 @@ fn the_urls(key: &str, raw: &RawInstance) -> Result<Vec<ServerUrl>, ConfigProble
             return Err(ConfigProblem::Clash {
                 key: format!("{key}.url"),
                 other: format!("{key}.urls"),
-                what: "both say where the instance is".to_owned(),
+                what: "both specify the instance's servers".to_owned(),
                 fix: "keep one of them".to_owned(),
             });
         }
@@ -284,15 +284,15 @@ fn the_urls(key: &str, raw: &RawInstance) -> Result<Vec<ServerUrl>, ConfigProble
             return Err(ConfigProblem::Clash {
                 key: url_key,
                 other: format!("{key}.password_file"),
-                what: "both give a password".to_owned(),
+                what: "both specify a password".to_owned(),
                 fix: "keep one of them".to_owned(),
             });
         }
         if urls.iter().any(|other| other.place() == url.place()) {
             return Err(ConfigProblem::Malformed {
                 key: url_key,
-                cause: format!("it names {} twice", url.place()),
-                allowed: "each server of the instance once".to_owned(),
+                cause: format!("it lists the server {} twice", url.place()),
+                allowed: "each server of the instance only once".to_owned(),
             });
         }
         urls.push(url);

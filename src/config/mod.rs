@@ -18,6 +18,7 @@ pub mod edit;
 mod error;
 mod feed;
 mod instance;
+mod lines;
 mod node;
 mod overlap;
 pub mod raw;

@@ -67,7 +67,7 @@ impl Node {
             return Err(ConfigProblem::Malformed {
                 key: key("data"),
                 cause: "it is empty".to_owned(),
-                allowed: "a directory's path".to_owned(),
+                allowed: "the path of a directory".to_owned(),
             });
         }
         Ok(node)
@@ -168,8 +168,8 @@ fn peer_addresses(
     if called.is_wildcard() {
         return Err(ConfigProblem::Malformed {
             key: key(name),
-            cause: format!("other nodes cannot call {called}"),
-            allowed: "the address that they use as advertise".to_owned(),
+            cause: format!("other nodes cannot connect to the wildcard address {called}"),
+            allowed: "an address that they can reach, either in peer or in advertise".to_owned(),
         });
     }
     Ok((peer, advertise))

@@ -1,6 +1,7 @@
 //! The file as it is written.
 
 pub mod alerts;
+mod reader;
 pub(super) mod retired;
 pub mod verify;
 
@@ -14,6 +15,7 @@ use weft_core::ddl::DdlPolicy;
 use weft_core::delivery::Consistency;
 
 use super::error::ConfigProblem;
+use super::lines::syntax_error;
 use super::role::Role;
 use super::units::{ByteSize, Count, Percent, Span};
 
@@ -130,11 +132,33 @@ pub struct RawBinlog {
     pub tls: Option<RawBinlogTls>,
 }
 
-#[derive(Debug, Deserialize)]
-#[serde(untagged, expecting = "a port such as 7306, or host:port in quotes")]
+#[derive(Debug)]
 pub enum RawListen {
     Port(u16),
     Address(String),
+}
+
+impl<'de> Deserialize<'de> for RawListen {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<RawListen, D::Error> {
+        struct ListenVisitor;
+        impl Visitor<'_> for ListenVisitor {
+            type Value = RawListen;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a port such as 7306, or host:port in quotes")
+            }
+
+            fn visit_i64<E: de::Error>(self, port: i64) -> Result<RawListen, E> {
+                let invalid = |_| E::invalid_value(de::Unexpected::Signed(port), &self);
+                u16::try_from(port).map(RawListen::Port).map_err(invalid)
+            }
+
+            fn visit_str<E: de::Error>(self, text: &str) -> Result<RawListen, E> {
+                Ok(RawListen::Address(text.to_owned()))
+            }
+        }
+        deserializer.deserialize_any(ListenVisitor)
+    }
 }
 
 #[derive(Debug, Deserialize)]
@@ -237,7 +261,7 @@ pub struct RawWebhook {
     pub fallback: Option<RawFallback>,
 }
 
-/// A second.
+/// Per second.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RawLimit {
@@ -339,7 +363,10 @@ impl<'de> Deserialize<'de> for RawHeartbeat {
             fn visit_str<E: de::Error>(self, text: &str) -> Result<RawHeartbeat, E> {
                 match text {
                     "off" => Ok(RawHeartbeat::Off),
-                    _ => text.parse().map(RawHeartbeat::Every).map_err(E::custom),
+                    _ => text
+                        .parse()
+                        .map(RawHeartbeat::Every)
+                        .map_err(|_| E::invalid_value(de::Unexpected::Str(text), &self)),
                 }
             }
         }
@@ -390,51 +417,11 @@ impl RawDeployment {
     /// be a password in it.
     pub fn parse(text: &str) -> Result<RawDeployment, ConfigProblem> {
         let syntax = |error: toml::de::Error| {
-            let offset = error.span().map_or(0, |span| span.start.min(text.len()));
-            let line = 1 + text.as_bytes()[..offset].iter().filter(|&&b| b == b'\n').count();
-            ConfigProblem::Syntax { line, cause: one_line(error.message()) }
+            let (line, cause) = syntax_error(text, &error);
+            ConfigProblem::Syntax { line, cause }
         };
-        let mut document = toml::de::DeTable::parse(text).map_err(syntax)?;
-        retired::remove(document.get_mut());
-        serde_path_to_error::deserialize(toml::Deserializer::from(document))
-            .map_err(|error| shape_problem(&error.path().to_string(), error.inner().message()))
+        let mut document = toml::de::DeTable::parse(text).map_err(syntax)?.into_inner();
+        retired::remove(&mut document);
+        reader::read(document)
     }
-}
-
-/// Turns serde's message about the element at `path` into the problem that it is.
-fn shape_problem(path: &str, message: &str) -> ConfigProblem {
-    let path = if path == "." { "" } else { path };
-    let message = one_line(message);
-    if let Some(rest) = message.strip_prefix("missing field `") {
-        let field = rest.trim_end_matches('`');
-        let key = if path.is_empty() { field.to_owned() } else { format!("{path}.{field}") };
-        return ConfigProblem::Missing { key };
-    }
-    if message.starts_with("unknown field `") {
-        let allowed = message.split_once(", expected ").map_or("nothing", |(_, allowed)| allowed);
-        let allowed = allowed.trim_start_matches("one of ").replace('`', "");
-        return ConfigProblem::UnknownKey { key: path.to_owned(), allowed };
-    }
-    ConfigProblem::WrongType {
-        key: path.to_owned(),
-        cause: without_secrets(path, &message).replace('`', "\""),
-    }
-}
-
-/// serde quotes the value that it cannot use. There may be a password in a url, and whatever stands below `tracing`,
-/// `alerts` or `admin` may be a key or a token.
-fn without_secrets(path: &str, message: &str) -> String {
-    let is_secret =
-        path.split('.').next().is_some_and(|section| ["tracing", "alerts", "admin"].contains(&section));
-    let end = message.rfind(", expected ").unwrap_or(message.len());
-    match message[..end].find(['"', '`']) {
-        Some(start) if is_secret || message[start..end].contains("://") => {
-            format!("{}\"…\"{}", &message[..start], &message[end..])
-        }
-        _ => message.to_owned(),
-    }
-}
-
-fn one_line(text: &str) -> String {
-    text.split_whitespace().collect::<Vec<_>>().join(" ")
 }

@@ -127,8 +127,8 @@ pub(super) fn check(key: &str, raw: &RawChannel) -> Result<Option<RuleOptions>, 
         return Err(ConfigProblem::Clash {
             key: of(field),
             other: of("conflict"),
-            what: "the channel's rule does not use it".to_owned(),
-            fix: format!("remove {field}, or set conflict to the rule that it is for"),
+            what: "the channel's conflict rule does not use this key".to_owned(),
+            fix: format!("remove {field}, or set conflict to a rule that uses it"),
         });
     }
     let missing = |field: &str| ConfigProblem::Missing { key: of(field) };
@@ -158,7 +158,9 @@ fn sums(key: &str, raw: &RawChannel) -> Result<Vec<String>, ConfigProblem> {
         return Err(ConfigProblem::Clash {
             key: format!("{key}.consistency"),
             other: format!("{key}.conflict"),
-            what: "a merge takes a transaction once, and whole".to_owned(),
+            what: "the rule \"merge\" must apply each transaction as a whole and exactly once, which \
+                 consistency = \"row\" does not do"
+                .to_owned(),
             fix: "remove consistency".to_owned(),
         });
     }
@@ -168,8 +170,8 @@ fn sums(key: &str, raw: &RawChannel) -> Result<Vec<String>, ConfigProblem> {
     if let Some(glob) = sums.iter().find(is_no_column) {
         return Err(ConfigProblem::Malformed {
             key: format!("{key}.sums"),
-            cause: format!("{glob:?} names no column"),
-            allowed: "schema.table.column without quotes, such as [\"shop.stock.quantity\"]".to_owned(),
+            cause: format!("{glob:?} is not the full name of a column"),
+            allowed: "schema.table.column without backticks, such as [\"shop.stock.quantity\"]".to_owned(),
         });
     }
     // Channels that share tables are held against each other.

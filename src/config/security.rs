@@ -134,7 +134,7 @@ pub(super) fn named(key: &str, path: &str) -> Result<Template, ConfigProblem> {
         return Err(ConfigProblem::Malformed {
             key: key.to_owned(),
             cause: "it is empty".to_owned(),
-            allowed: "a file's path".to_owned(),
+            allowed: "the path of a file".to_owned(),
         });
     }
     Template::parse(key, path)

@@ -34,7 +34,8 @@ impl Template {
         let malformed = |cause: &str| ConfigProblem::Malformed {
             key: key.to_owned(),
             cause: cause.to_owned(),
-            allowed: "${NAME} with letters, digits and _ in the name".to_owned(),
+            allowed: "${NAME}, where NAME has only letters, digits and _, and does not start with a digit"
+                .to_owned(),
         };
         let mut parts = Vec::new();
         let mut rest = text;
@@ -43,11 +44,11 @@ impl Template {
                 parts.push(TemplatePart::Literal(rest[..start].to_owned()));
             }
             let after = &rest[start + 2..];
-            let end = after.find('}').ok_or_else(|| malformed("\"${\" without \"}\""))?;
+            let end = after.find('}').ok_or_else(|| malformed("it has \"${\" without a closing \"}\""))?;
             let name = &after[..end];
             let valid = !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_');
             if !valid || name.as_bytes()[0].is_ascii_digit() {
-                return Err(malformed("a variable's name is odd"));
+                return Err(malformed("it has an invalid variable name"));
             }
             parts.push(TemplatePart::Variable(name.to_owned()));
             rest = &after[end + 1..];

@@ -33,8 +33,10 @@ pub(super) fn transforms(
                 return Err(ConfigProblem::Clash {
                     key: key.clone(),
                     other: format!("{channel_key}.transform[{before}]"),
-                    what: format!("both speak of table {name}"),
-                    fix: "write one transform a table, and no two tables into one".to_owned(),
+                    what: format!("both transforms involve table {name}"),
+                    fix: "use only one transform for each table, and do not rename two tables to the same \
+                         name"
+                        .to_owned(),
                 });
             }
         }
@@ -57,8 +59,10 @@ fn one_way_only(key: &str, channel_key: &str, raw: &RawTransform) -> Result<(), 
     Err(ConfigProblem::Clash {
         key: format!("{key}.{field}"),
         other: format!("{channel_key}.between"),
-        what: "what is left out or masked on the way cannot come back the same".to_owned(),
-        fix: "use from and to".to_owned(),
+        what: "a two-way channel cannot filter or mask rows, because they could not be replicated back \
+             unchanged"
+            .to_owned(),
+        fix: "make the channel one-way with from and to".to_owned(),
     })
 }
 
@@ -67,8 +71,12 @@ fn transform(key: &str, raw: &RawTransform, tables: &TableFilter) -> Result<Tabl
     let owner = if key.starts_with("feeds.") { "feed" } else { "channel" };
     let table = table_name(&of("table"), &raw.table)?;
     if !tables.chooses(&table) {
-        let cause = format!("the {owner} does not have table {table}");
-        return Err(malformed(of("table"), cause, &format!("a table that the {owner}'s tables choose")));
+        let cause = format!("the {owner} does not include table {table}");
+        return Err(malformed(
+            of("table"),
+            cause,
+            &format!("a table that matches the {owner}'s table patterns"),
+        ));
     }
     let rename_table =
         raw.rename_table.as_ref().map(|name| table_name(&of("rename_table"), name)).transpose()?;
@@ -84,7 +92,7 @@ fn transform(key: &str, raw: &RawTransform, tables: &TableFilter) -> Result<Tabl
     let masks =
         masked.into_iter().map(|(column, mask)| Ok((column.clone(), self::mask(&of("mask"), column, mask)?)));
     let through = raw.reviewed_at.as_ref().map(|text| {
-        let allowed = "the SCN of a statement, as the message of the stopped channel or feed gives it";
+        let allowed = "the SCN of a DDL statement, as shown in the message of the stopped channel or feed";
         text.parse().map_err(|_| malformed(of("reviewed_at"), format!("{text:?} is not an SCN"), allowed))
     });
     let review = Review {
@@ -92,8 +100,8 @@ fn transform(key: &str, raw: &RawTransform, tables: &TableFilter) -> Result<Tabl
         unmasked: unmasked.into_iter().map(|(column, _)| column.clone()).collect(),
     };
     if let Some(new) = rename_table.as_ref().filter(|new| taken_out(tables, new)) {
-        let cause = format!("the {owner}'s tables take {new} out");
-        return Err(malformed(of("rename_table"), cause, "a name that they do not take out"));
+        let cause = format!("the {owner}'s table patterns exclude {new}");
+        return Err(malformed(of("rename_table"), cause, "a table name that is not excluded"));
     }
     let nothing = rename_table.is_none()
         && raw.rename_columns.is_empty()
@@ -101,7 +109,7 @@ fn transform(key: &str, raw: &RawTransform, tables: &TableFilter) -> Result<Tabl
         && raw.mask.is_empty()
         && raw.reviewed_at.is_none();
     if nothing {
-        let allowed = "rename_table, rename_columns, where or mask";
+        let allowed = "at least one of rename_table, rename_columns, where and mask";
         return Err(malformed(key.to_owned(), "it changes nothing", allowed));
     }
     Ok(TableTransform {
@@ -126,7 +134,11 @@ fn table_name(key: &str, text: &str) -> Result<TableName, ConfigProblem> {
         sound(&name.schema) && sound(&name.table) && !name.is_internal()
     };
     name.filter(plain).ok_or_else(|| {
-        malformed(key.to_owned(), format!("{text:?} is not a table"), "one table as schema.table")
+        malformed(
+            key.to_owned(),
+            format!("{text:?} is not the name of a table that can be replicated"),
+            "one table in the form schema.table, without wildcards",
+        )
     })
 }
 
@@ -135,8 +147,12 @@ fn renames(key: &str, raw: &BTreeMap<String, String>) -> Result<BTreeMap<String,
     for (from, to) in raw {
         let lower = to.to_lowercase();
         if from.is_empty() || to.is_empty() || to.len() > 192 || seen.contains(&lower) {
-            let cause = format!("{from:?} cannot become {to:?}");
-            return Err(malformed(key.to_owned(), cause, "each column's own new name"));
+            let cause = format!("column {from:?} cannot be renamed to {to:?}");
+            return Err(malformed(
+                key.to_owned(),
+                cause,
+                "a different new name of 1 to 192 bytes for each column",
+            ));
         }
         seen.push(lower);
     }

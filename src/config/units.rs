@@ -24,7 +24,7 @@ pub struct Count(pub i64);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Percent(pub u64);
 
-const PERCENT_SHAPE: &str = "a share in quotes with %, such as \"20%\"";
+const PERCENT_SHAPE: &str = "a percentage in quotes, such as \"20%\"";
 const SIZE_UNITS: [(&str, u64); 3] = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
 const SPAN_UNITS: [(&str, u64); 5] =
     [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
@@ -76,7 +76,7 @@ impl FromStr for ByteSize {
     fn from_str(text: &str) -> Result<ByteSize, String> {
         in_units(text, &SIZE_UNITS)
             .map(ByteSize)
-            .ok_or_else(|| format!("{text:?} is not a size; write {SIZE_SHAPE}"))
+            .ok_or_else(|| format!("{text:?} is not a size; expected {SIZE_SHAPE}"))
     }
 }
 
@@ -86,7 +86,7 @@ impl FromStr for Span {
     fn from_str(text: &str) -> Result<Span, String> {
         in_units(text, &SPAN_UNITS)
             .map(Span::ms)
-            .ok_or_else(|| format!("{text:?} is not a time; write {SPAN_SHAPE}"))
+            .ok_or_else(|| format!("{text:?} is not a time; expected {SPAN_SHAPE}"))
     }
 }
 
@@ -96,7 +96,7 @@ impl FromStr for Percent {
     fn from_str(text: &str) -> Result<Percent, String> {
         in_units(text, &[("%", 1)])
             .map(Percent)
-            .ok_or_else(|| format!("{text:?} is not a share; write {PERCENT_SHAPE}"))
+            .ok_or_else(|| format!("{text:?} is not a percentage; expected {PERCENT_SHAPE}"))
     }
 }
 
@@ -138,7 +138,7 @@ impl<T: FromStr<Err = String>> Visitor<'_> for Quoted<T> {
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<T, E> {
-        text.parse().map_err(E::custom)
+        text.parse().map_err(|_| E::invalid_value(de::Unexpected::Str(text), &self))
     }
 }
 

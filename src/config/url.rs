@@ -24,22 +24,25 @@ impl ServerUrl {
         let malformed = |cause: &str| ConfigProblem::Malformed {
             key: key.to_owned(),
             cause: cause.to_owned(),
-            allowed: "mysql://user:password@host:port, user and password percent-encoded".to_owned(),
+            allowed:
+                "mysql://user:password@host:port, with special characters in the user name and password \
+                 percent-encoded"
+                    .to_owned(),
         };
         let rest =
-            text.strip_prefix("mysql://").ok_or_else(|| malformed("it does not begin with mysql://"))?;
-        let (login, place) = rest.rsplit_once('@').ok_or_else(|| malformed("it names no user"))?;
+            text.strip_prefix("mysql://").ok_or_else(|| malformed("it does not start with mysql://"))?;
+        let (login, place) = rest.rsplit_once('@').ok_or_else(|| malformed("it has no user name"))?;
         let place = place.strip_suffix('/').unwrap_or(place);
         if place.contains(['/', '?', '#']) {
-            return Err(malformed("something follows host and port"));
+            return Err(malformed("it has a database name or parameters after the host and port"));
         }
         let (user, password) = match login.split_once(':') {
             Some((user, password)) => (user, Some(password)),
             None => (login, None),
         };
-        let (host, port) = split_port(place).ok_or_else(|| malformed("its host or port is odd"))?;
+        let (host, port) = split_port(place).ok_or_else(|| malformed("its host or port is malformed"))?;
         if user.is_empty() || host.is_empty() {
-            return Err(malformed("user or host is empty"));
+            return Err(malformed("its user name or host is empty"));
         }
         let decode = |part: &str| {
             let decoded = percent_decode_str(part).decode_utf8();
@@ -57,7 +60,7 @@ impl ServerUrl {
             port: Template::parse(key, port)?,
         };
         if let Some(literal) = url.port.literal() {
-            parse_port(literal).ok_or_else(|| malformed("its port is not from 1 to 65535"))?;
+            parse_port(literal).ok_or_else(|| malformed("its port is not a number from 1 to 65535"))?;
         }
         Ok(url)
     }
@@ -72,8 +75,8 @@ impl ServerUrl {
         let text = self.port.resolve(lookup)?;
         parse_port(&text).ok_or_else(|| ConfigProblem::Malformed {
             key: self.port.key().to_owned(),
-            cause: "its port is not from 1 to 65535".to_owned(),
-            allowed: "a port number in the variable".to_owned(),
+            cause: "its port is not a number from 1 to 65535".to_owned(),
+            allowed: "a port number in the environment variable".to_owned(),
         })
     }
 }

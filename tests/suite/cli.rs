@@ -92,7 +92,7 @@ fn a_bad_configuration_is_one_line_and_exit_status_2_in_every_command() {
     ] {
         let ended = weft(&arguments);
         assert_eq!(ended.status, 2, "{ended:?}");
-        let expected = format!("weft: {}: unknown config key claster; allowed there: cluster, ", file.name());
+        let expected = format!("weft: {}: line 1: unknown config key claster;", file.name());
         assert!(ended.one_line().starts_with(&expected), "{ended:?}");
     }
 }
@@ -101,7 +101,7 @@ fn a_bad_configuration_is_one_line_and_exit_status_2_in_every_command() {
 fn names_that_the_configuration_does_not_have_are_refused() {
     let file = ConfigFile::new(TWO_SITES);
     for (arguments, said) in [
-        (vec!["node", "--config", file.name(), "--node", "sh-9"], "no node sh-9 in it; known: bj-1, sh-1"),
+        (vec!["node", "--config", file.name(), "--node", "sh-9"], "no node sh-9; its nodes are: bj-1, sh-1"),
         (vec!["check", "--config", file.name(), "--site", "gz"], "no site gz; its sites are bj, sh"),
         (
             vec!["uninstall", "--config", file.name(), "--instance", "sh"],

@@ -82,10 +82,7 @@ fn one_site_decides_for_all_channels_that_share_a_table() {
     assert!(refusal(&mesh([all, all, ""])).contains("channels.c.conflict and channels.a.conflict clash"));
     let three = "conflict = \"site-priority\"\nsite_priority = [\"gz\", \"sh\", \"bj\"]";
     assert!(parse(&mesh([three; 3])).is_ok());
-    assert!(
-        refusal(&mesh([PRIORITY; 3]))
-            .contains("each of these sites once, the first of them first: bj, gz, sh")
-    );
+    assert!(refusal(&mesh([PRIORITY; 3])).contains("first: bj, gz, sh"));
 }
 
 /// The comparison once included each channel's own key, so no two channels could have the same webhook.
@@ -118,11 +115,17 @@ fn rules_that_lack_something_or_say_too_much_are_refused() {
         ("column = \"at\"".to_owned(), "channels.orders.column and channels.orders.conflict clash"),
         ("decides = \"sh\"".to_owned(), "channels.orders.decides and channels.orders.conflict clash"),
         (format!("{PRIORITY}\ncolumn = \"at\""), "channels.orders.column and"),
-        (format!("{PRIORITY}\ndecides = \"gz\""), "names gz, which is not there; known: bj, sh"),
-        ("conflict = \"site-priority\"\nsite_priority = [\"sh\"]".to_owned(), "each of these sites once"),
+        (
+            format!("{PRIORITY}\ndecides = \"gz\""),
+            "decides refers to gz, which is not one of the available names: bj, sh",
+        ),
+        (
+            "conflict = \"site-priority\"\nsite_priority = [\"sh\"]".to_owned(),
+            "channels.orders.site_priority is not valid",
+        ),
         (
             "conflict = \"site-priority\"\nsite_priority = [\"sh\", \"sh\"]".to_owned(),
-            "each of these sites once",
+            "channels.orders.site_priority is not valid",
         ),
         (hook("timeout = \"5ms\""), "webhook.timeout = 5ms is out of range; allowed: 10ms to 1m"),
         (hook("retries = 21"), "webhook.retries = 21 is out of range; allowed: 0 to 20"),
@@ -141,7 +144,7 @@ fn rules_that_lack_something_or_say_too_much_are_refused() {
     }
     let one_way = orders(PRIORITY)
         .replace("between = [\"sh.main\", \"bj.main\"]", "from = \"sh.main\"\nto = \"bj.main\"");
-    assert!(refusal(&one_way).contains("a rule needs both directions"));
+    assert!(refusal(&one_way).contains("channels.orders.conflict and channels.orders.from"));
 }
 
 const MERGE: &str = "conflict = \"merge\"\nsums = [\"shop.stock.quantity\", \"shop.*.hits\"]";
@@ -161,19 +164,25 @@ fn merging_is_refused_where_it_cannot_hold() {
         (whole[..whole.find("[channels.c]").expect("it is there")].to_owned(), "channels.a.conflict"),
         (
             whole.replacen("[\"shop.*\"]", "[\"shop.*\", \"crm.*\"]", 1),
-            "must get every table from each of them",
+            "channels.b.tables and channels.a.tables",
         ),
         (mesh([MERGE, MERGE, "conflict = \"merge\""]), "channels.c.sums and channels.a.sums clash"),
-        (one_way(MERGE), "a rule needs both directions"),
-        (one_way("alert_losses = [\"shop.*\"]"), "one way no conflicts are seen"),
+        (one_way(MERGE), "channels.orders.conflict and channels.orders.from"),
+        (one_way("alert_losses = [\"shop.*\"]"), "channels.orders.alert_losses and channels.orders.from"),
         (orders(&format!("{MERGE}\n{renamed}")), "remove channels.orders.conflict or the transform"),
-        (orders(&format!("{MERGE}\nconsistency = \"row\"")), "a merge takes a transaction once"),
+        (
+            orders(&format!("{MERGE}\nconsistency = \"row\"")),
+            "channels.orders.consistency and channels.orders.conflict",
+        ),
         (
             orders("sums = [\"shop.stock.quantity\"]"),
             "channels.orders.sums and channels.orders.conflict clash",
         ),
-        (orders("conflict = \"merge\"\nsums = [\"stock.quantity\"]"), "\"stock.quantity\" names no column"),
-        (orders("alert_losses = [\"orders\"]"), "\"orders\" matches no table"),
+        (
+            orders("conflict = \"merge\"\nsums = [\"stock.quantity\"]"),
+            "sums is not valid: \"stock.quantity\"",
+        ),
+        (orders("alert_losses = [\"orders\"]"), "alert_losses is not valid: \"orders\""),
     ] {
         let problem = refusal(&channels);
         assert!(problem.contains(expected), "{channels}: {problem}");
@@ -185,6 +194,6 @@ fn another_site_does_not_take_over_merging_at_once() {
     let [at_sh, at_bj, nowhere] = [MERGE, &format!("{MERGE}\ndecides = \"bj\""), ""]
         .map(|rule| parse(&orders(rule)).expect("accepted"));
     let why = at_sh.check_transition(&at_bj).expect_err("increments would count twice").to_string();
-    assert!(why.contains("what sh.main has merged may be on its way"), "{why}");
+    assert!(why.contains("channels.orders") && why.contains("from sh.main to bj.main"), "{why}");
     assert!(at_sh.check_transition(&nowhere).is_ok() && nowhere.check_transition(&at_bj).is_ok());
 }

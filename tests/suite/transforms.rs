@@ -62,13 +62,9 @@ fn names_alone_are_changed_both_ways_and_changed_back() {
     let only = back.of(&TableName::new("crm", "members")).expect("the other way too");
     assert_eq!((only.target(), only.target_column("phone")), (&TableName::new("shop", "users"), "tel"));
     for (keys, field) in [("where = \"a = 1\"", "where"), ("mask = { a = \"null\" }", "mask")] {
-        assert_eq!(
-            refusal(false, keys),
-            format!(
-                "config keys channels.orders.transform[0].{field} and channels.orders.between clash: what is left out or \
-                 masked on the way cannot come back the same; use from and to"
-            )
-        );
+        let refused = refusal(false, keys);
+        let named = format!("config keys channels.orders.transform[0].{field} and channels.orders.between");
+        assert!(refused.starts_with(&named), "{refused}");
     }
 }
 
@@ -92,12 +88,12 @@ fn what_makes_no_sense_is_refused_with_its_place() {
         ("where = \"a LIKE 'x'\"", "at character 3: a comparison"),
         (
             "mask = { a = \"md5\" }",
-            "mask.a is not valid: there is no mask \"md5\"; write \"sha256\", \"null\" or \"redact\"",
+            "mask.a is not valid: there is no mask \"md5\"; expected \"sha256\", \"null\" or \"redact\"",
         ),
-        ("rename_table = \"members\"", "\"members\" is not a table"),
-        ("rename_table = \"weft.mark\"", "\"weft.mark\" is not a table"),
-        ("rename_table = \"shop.*\"", "\"shop.*\" is not a table"),
-        ("rename_columns = { a = \"c\", b = \"C\" }", "\"b\" cannot become \"C\""),
+        ("rename_table = \"members\"", "rename_table is not valid: \"members\""),
+        ("rename_table = \"weft.mark\"", "rename_table is not valid: \"weft.mark\""),
+        ("rename_table = \"shop.*\"", "rename_table is not valid: \"shop.*\""),
+        ("rename_columns = { a = \"c\", b = \"C\" }", "rename_columns is not valid: column \"b\""),
         ("where = \"a = 1\"\nfilter = \"b\"", "unknown config key channels.orders.transform[0].filter"),
     ] {
         let refused = refusal(true, keys);
@@ -105,10 +101,16 @@ fn what_makes_no_sense_is_refused_with_its_place() {
     }
     let two = format!("{}\n{}", transform("where = \"a = 1\""), transform("mask = { a = \"null\" }"));
     let refused = parse(true, &two).map(|_| ()).expect_err("twice").to_string();
-    assert!(refused.contains("both speak of table shop.users"), "{refused}");
+    assert!(
+        refused.contains("transform[1] and channels.orders.transform[0]") && refused.contains("shop.users"),
+        "{refused}"
+    );
     let elsewhere = transform("where = \"a = 1\"").replace("shop.users", "crm.users");
     let refused = parse(true, &elsewhere).map(|_| ()).expect_err("not its table").to_string();
-    assert!(refused.contains("the channel does not have table crm.users"), "{refused}");
+    assert!(
+        refused.contains("transform[0].table is not valid") && refused.contains("crm.users"),
+        "{refused}"
+    );
 }
 
 #[test]
@@ -116,9 +118,9 @@ fn two_channels_never_write_to_one_table_of_a_target() {
     let other = "[channels.members]\nfrom = \"bj.main\"\nto = \"sh.main\"\ntables = [\"crm.members\"]";
     let clash = parse(true, &format!("{}\n{other}", transform("rename_table = \"crm.members\"")));
     let refused = clash.map(|_| ()).expect_err("back under another name").to_string();
-    assert!(refused.contains("both take crm.members between"), "{refused}");
+    assert!(refused.contains("crm.members between"), "{refused}");
     let same = other.replace("from = \"bj.main\"\nto = \"sh.main\"", "from = \"sh.main\"\nto = \"bj.main\"");
     let clash = parse(true, &format!("{}\n{same}", transform("rename_table = \"crm.members\"")));
     let refused = clash.map(|_| ()).expect_err("two into one").to_string();
-    assert!(refused.contains("both write to crm.members at bj.main"), "{refused}");
+    assert!(refused.contains("crm.members at bj.main"), "{refused}");
 }

@@ -36,7 +36,10 @@ async fn a_channel_is_shown_as_the_file_that_puts_it_back_and_is_removed() {
     assert!(refused.status == 2 && refused.one_line().contains(odd.name()), "{refused:?}");
     assert!(said(&address, "channel remove orders --dry-run").await.contains("would change"));
     let unknown = run(&address, "channel remove more --dry-run").await;
-    assert_eq!((unknown.status, unknown.one_line()), (1, "weft: there is no channel more; known: orders"));
+    assert_eq!(
+        (unknown.status, unknown.one_line()),
+        (1, "weft: there is no channel more; the available names are: orders")
+    );
     server.stop().await;
 }
 

@@ -227,7 +227,7 @@ async fn rows_of_a_table_without_primary_key_stop_the_channel_until_they_are_ski
     pair.deployment.start(BJ);
     wait_until(PATIENCE, "the direction says that the sites differ", async || {
         let reason = pair.stopped().await;
-        if reason.contains("has other tables in the configuration here") { Ok(()) } else { Err(reason) }
+        if reason.contains("channel orders has different tables") { Ok(()) } else { Err(reason) }
     })
     .await;
     std::fs::write(&config, both).expect("writable");

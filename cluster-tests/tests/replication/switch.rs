@@ -303,7 +303,7 @@ async fn a_server_that_no_file_named_takes_over_when_an_operator_names_it(flavou
     };
     for (port, said) in [
         (sites.replica.port(), "is read-only, so it has not been promoted"),
-        (sites.bj.port(), "they are the same server"),
+        (sites.bj.port(), "sites.sh.instances.main and sites.bj.instances.main"),
         (1, "127.0.0.1:1"),
     ] {
         let (status, _, err) = switch(port);

@@ -44,13 +44,13 @@ async fn a_chain_gets_a_direct_link_only_when_all_its_channels_begin_anew() {
 
     let mesh = [&chain[..], &[channel("direct", "sh", "gz")]].concat();
     let (status, said) = apply(&deployment, head, &mesh);
-    assert!(status == Some(1) && said.contains("channels.direct cannot begin now"), "{said}");
+    assert!(status == Some(1) && said.contains("channels.direct cannot start"), "{said}");
     sh.execute("INSERT INTO shop.t VALUES (1, 1)").await;
     wait_rows(&gz, "SELECT * FROM shop.t", &["1|1"]).await;
 
     assert_eq!(apply(&deployment, head, &[]).0, Some(0));
     let (status, said) = apply(&deployment, head, &mesh);
-    assert!(status == Some(1) && said.contains("ran before and was taken out"), "{said}");
+    assert!(status == Some(1) && said.contains("has run before"), "{said}");
     let anew = [channel("a", "sh", "bj"), channel("b", "bj", "gz"), channel("c", "sh", "gz")];
     let (status, said) = apply(&deployment, head, &anew);
     assert_eq!(status, Some(0), "{said}");

@@ -20,8 +20,11 @@ pub(super) fn check_groups(deployment: &mut Deployment) -> Result<(), ConfigProb
             return Err(ConfigProblem::Clash {
                 key: format!("channels.{name}.{field}"),
                 other: format!("channels.{}.{field}", first.name),
-                what: "channels that share tables and instances decide by one rule at one site".to_owned(),
-                fix: "write the same in both".to_owned(),
+                what:
+                    "channels that share tables and instances must use the same conflict rule and the same \
+                     deciding site"
+                        .to_owned(),
+                fix: "use the same settings in both channels".to_owned(),
             });
         }
         let Some(rule) = channel.ruling.clone() else { continue };
@@ -33,8 +36,11 @@ pub(super) fn check_groups(deployment: &mut Deployment) -> Result<(), ConfigProb
             return Err(ConfigProblem::Clash {
                 key: format!("channels.{name}.tables"),
                 other: format!("channels.{}.tables", first.name),
-                what: format!("{decider} merges for all sites, and must get every table from each of them"),
-                fix: "write the same tables in both".to_owned(),
+                what: format!(
+                    "{decider} merges the changes of all sites, so it must receive the same tables from \
+                     each of them"
+                ),
+                fix: "list the same tables in both channels".to_owned(),
             });
         }
         let channel = deployment.channels.get_mut(name).expect("its name is from there");
@@ -146,8 +152,11 @@ fn check_priority(
     }
     Err(ConfigProblem::Malformed {
         key: format!("channels.{name}.site_priority"),
-        cause: format!("it names {}", known(named)),
-        allowed: format!("each of these sites once, the first of them first: {}", known(&sites)),
+        cause: format!("it lists {}", known(named)),
+        allowed: format!(
+            "each of these sites exactly once, with the highest priority first: {}",
+            known(&sites)
+        ),
     })
 }
 

@@ -68,9 +68,10 @@ pub(super) fn check(deployment: &Deployment) -> Result<(), ConfigProblem> {
             return Err(ConfigProblem::Clash {
                 key: format!("channels.{}.ddl", channel.name),
                 other: format!("channels.{}.ddl", other.name),
-                what: "they share tables, and a statement would reach only some of their instances"
-                    .to_owned(),
-                fix: "write ddl = \"replicate\" in both, or in neither".to_owned(),
+                what:
+                    "the channels share tables, so a schema change would reach only some of their instances"
+                        .to_owned(),
+                fix: "set ddl = \"replicate\" in both channels, or in neither".to_owned(),
             });
         }
         let routes = routes_of(&group);

@@ -64,15 +64,15 @@ fn check_merging(old: &Channels, new: &Channels) -> Result<(), ConfigProblem> {
         if let (Some(before), Some(now)) = (old.get(name).and_then(decider), decider(channel))
             && before != now
         {
-            return Err(ConfigProblem::Transition {
-                what: format!(
-                    "channels.{name} cannot be merged at {now} now: what {before} has merged may be on its way"
-                ),
-                instead: format!(
-                    "name the site of {before} in decides; or stop the writers, wait for a lag of 0, and apply conflict = \
-                     \"last-write-wins\" first"
-                ),
-            });
+            let what = format!(
+                "the deciding instance of channels.{name} cannot change from {before} to {now} in one \
+                     step, because merged rows that are still being replicated would be merged twice"
+            );
+            let instead = format!(
+                "set decides to the site of {before}. Or stop the applications' writes, wait until the \
+                     lag is 0, and apply conflict = \"last-write-wins\" as an intermediate step"
+            );
+            return Err(ConfigProblem::transition(&what, &instead));
         }
     }
     Ok(())
@@ -156,24 +156,27 @@ fn problem(part: &ChannelPart<'_>, other: &ChannelPart<'_>) -> ConfigProblem {
     let (what, instead) = match part.fate {
         Fate::Ends => (
             format!(
-                "channels.{name} cannot end now: {a} and {b} go on with each other by way of channels.{other_name}"
+                "channels.{name} cannot stop replicating its tables, because {a} and {b} would still \
+                 exchange them through channels.{other_name}"
             ),
-            "leave it".to_owned(),
+            "keep the channel and its tables".to_owned(),
         ),
         _ if is_parallel => (
             format!(
-                "channels.{name} cannot begin now: channels.{other_name} brings some of its tables between {a} and {b}"
+                "channels.{name} cannot start, because channels.{other_name} has been replicating some of \
+                 its tables between {a} and {b}"
             ),
-            format!("leave them in channels.{other_name}, or give it start = \"copy\""),
+            format!("keep these tables in channels.{other_name}, or set start = \"copy\" in channels.{name}"),
         ),
         _ => (
             format!(
-                "channels.{name} cannot begin now: it closes a ring with channels.{other_name}, which runs already"
+                "channels.{name} cannot start, because it would form a ring with channels.{other_name}, \
+                 which is already running"
             ),
-            "give it start = \"copy\"".to_owned(),
+            format!("set start = \"copy\" in channels.{name}"),
         ),
     };
-    ConfigProblem::Transition { what, instead }
+    ConfigProblem::transition(&what, &instead)
 }
 
 #[cfg(test)]
@@ -214,11 +217,8 @@ mod tests {
     #[test]
     fn a_direct_channel_does_not_begin_while_changes_go_round() {
         let why = refused(&CHAIN, &MESH).expect("it closes a ring");
-        assert!(
-            why.starts_with("channels.direct cannot begin now: it closes a ring with channels.one"),
-            "{why}"
-        );
-        assert!(refused(&MESH, &CHAIN).is_some_and(|why| why.starts_with("channels.direct cannot end now")));
+        assert!(why.starts_with("channels.direct ") && why.contains("ring with channels.one"), "{why}");
+        assert!(refused(&MESH, &CHAIN).is_some_and(|why| why.starts_with("channels.direct cannot stop")));
     }
 
     /// A row that one of them had deleted came back by an older write of the other.
@@ -265,16 +265,14 @@ mod tests {
         assert_eq!(refused(&wider, &MESH), None);
         let late = [wider[0], wider[1], MESH[2]];
         assert_eq!(refused(&MESH, &late), None, "so far they go in a chain");
-        assert!(
-            refused(&late, &wider).is_some_and(|why| why.starts_with("channels.direct cannot begin now"))
-        );
+        assert!(refused(&late, &wider).is_some_and(|why| why.starts_with("channels.direct cannot start")));
     }
 
     #[test]
     fn a_table_does_not_go_over_to_another_channel_while_it_is_written() {
         let [old, new] = [["one: sh bj shop.*"], ["other: sh bj shop.*"]];
         let why = refused(&old, &new).expect("what is on its way in the old one is lost");
-        assert!(why.contains("leave them in channels.one"), "{why}");
+        assert!(why.starts_with("channels.other ") && why.contains("tables in channels.one"), "{why}");
         let split = ["one: sh bj shop.*,!shop.orders", "other: sh bj shop.orders"];
         assert!(refused(&old, &split).is_some());
         assert_eq!(refused(&["one: sh bj shop.orders"], &["one: sh bj shop.*"]), None);

@@ -28,7 +28,7 @@ impl<'de> Deserialize<'de> for RawVerify {
             type Value = RawVerify;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("\"off\" or a table with load and every")
+                f.write_str("\"off\" or a table (its keys are: load, every)")
             }
 
             fn visit_str<E: de::Error>(self, text: &str) -> Result<RawVerify, E> {

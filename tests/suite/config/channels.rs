@@ -20,7 +20,7 @@ fn a_start_names_places_of_the_instances_that_the_channel_reads_from() {
         ["sh.main", "bj.main", "gz.main"].map(|name| channel.start_at(name).map(|at| at.to_string()));
     assert_eq!(starts, [Some("gtid:0-1-2".to_owned()), Some("file:binlog.000007:1234".to_owned()), None]);
     for (start, cause) in [
-        ("{}", "it names no instance"),
+        ("{}", "it is empty"),
         ("{ \"gz.main\" = \"gtid:0-1-2\" }", "the channel does not read from gz.main"),
         ("{ \"sh.main\" = \"0-1-2\" }", "must start with gtid: or file:"),
         ("{ \"sh.main\" = \"gtid:0-1\" }", "'0-1' is not a GTID position"),
@@ -34,7 +34,10 @@ fn a_start_names_places_of_the_instances_that_the_channel_reads_from() {
 
 #[test]
 fn conflict_rules_fit_the_direction() {
-    assert!(refusal(&with_channel("conflict = \"none\"")).contains("differ for ever"));
+    assert!(
+        refusal(&with_channel("conflict = \"none\""))
+            .contains("channels.orders.conflict and channels.orders.between")
+    );
     let one_way = |rest: &str| {
         let between = "between = [\"sh.main\", \"bj.main\"]";
         with(between, &format!("from = \"sh.main\"\nto = \"bj.main\"\n{rest}"))
@@ -44,7 +47,10 @@ fn conflict_rules_fit_the_direction() {
     // Nobody but Weft waits for what a batch has locked.
     assert_eq!((orders.rule, orders.batch_rows_max), (ConflictRule::None, 40_000));
     assert!(!accepted.is_target("sh.main") && !accepted.is_source("bj.main"));
-    assert!(refusal(&one_way("conflict = \"last-write-wins\"")).contains("a rule needs both directions"));
+    assert!(
+        refusal(&one_way("conflict = \"last-write-wins\""))
+            .contains("channels.orders.conflict and channels.orders.from")
+    );
 }
 
 #[test]
@@ -67,9 +73,9 @@ fn a_file_from_before_keeps_its_statements_to_itself_and_new_keys_are_refused_wh
         ("fuse = { share = '100%' }", "channels.orders.fuse.share"),
         ("verify = { load = '0%' }", "channels.orders.verify.load"),
         ("verify = { load = '3' }", "%"),
-        ("verify = 'on'", "or a table with load and every"),
-        (renames, "statements have the names of their source"),
-        (third, "would reach only some of their instances"),
+        ("verify = 'on'", "channels.orders.verify: expected \"off\" or a table"),
+        (renames, "channels.orders.ddl and channels.orders.transform"),
+        (third, "channels.orders.ddl and channels.gz.ddl"),
     ] {
         let refused = refusal(&with_channel(lines));
         assert!(refused.contains(cause), "{refused}");
@@ -130,7 +136,10 @@ fn a_channel_is_not_read_with_other_tables_than_its_source_knows() {
     let there = parse(&with("\"shop.*\"", "\"shop.*\", \"crm.*\"")).expect("accepted");
     for (here, there) in [(&here, &there), (&there, &here)] {
         let why = here.objection(&pull(there)).expect("changes would be skipped");
-        assert!(why.contains("channel orders has other tables") && why.contains("weft apply"), "{why}");
+        assert!(
+            ["channel orders", "sh.main", "bj.main", "weft apply"].iter().all(|name| why.contains(name)),
+            "{why}"
+        );
     }
     assert_eq!(here.objection(&Pull { channel: "new".to_owned(), ..pull(&there) }), None, "nothing is known");
 }
@@ -223,8 +232,7 @@ fn a_one_way_channel_into_a_table_that_goes_both_ways_with_a_third_instance_is_r
         format!("{TWO_SITES}\n{third}{}{}", feed("near", "bj"), feed("straight", "sh"))
     };
     let refused = refusal(&feeds("shop.orders"));
-    let said =
-        "config keys channels.near.tables and channels.orders.tables clash: shop.orders goes both ways";
+    let said = "config keys channels.near.tables and channels.orders.tables clash: shop.orders ";
     assert!(refused.starts_with(said) && refused.contains("use between in channels.near"), "{refused}");
     parse(&feeds("crm.*")).expect("its tables go no other way");
 }
@@ -245,5 +253,5 @@ fn thousands_of_channels_are_checked_within_seconds() {
     let twice =
         head.to_owned() + &(0..3_000).map(channel).collect::<String>() + &channel(1).replace("c1]", "d1]");
     let refused = refusal(&twice);
-    assert!(refused.contains("both take shop.t1 between sh.main and bj.main"), "{refused}");
+    assert!(refused.contains("shop.t1 between sh.main and bj.main"), "{refused}");
 }

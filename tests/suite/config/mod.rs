@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use weft::config::raw::RawDeployment;
-use weft::config::{ByteSize, ConfigProblem, Deployment, Direction};
+use weft::config::{ByteSize, ConfigProblem, Deployment, Direction, difference, edit};
 use weft_core::delivery::Consistency;
 use weft_core::filter::decide::ConflictRule;
 use weft_core::instance::InstanceId;
@@ -84,7 +84,12 @@ fn a_node_that_listens_everywhere_says_where_others_call_it() {
     let secured = |peer: &str| format!("token_file = \"token\"\n{}", with("\"127.0.0.1:7412\"", peer));
     for wildcard in ["\"0.0.0.0:7412\"", "\"[::]:7412\"", "\"10.0.0.1:1\"\nadvertise = \"0.0.0.0:7412\""] {
         let refused = refusal(&secured(wildcard));
-        assert!(refused.contains("cannot call") && refused.contains("as advertise"), "{refused}");
+        assert!(
+            refused.starts_with("config key sites.bj.nodes.bj-1.")
+                && refused.contains("wildcard")
+                && refused.contains("advertise"),
+            "{refused}"
+        );
     }
     let deployment = parse(&secured("\"0.0.0.0:7412\"\nadvertise = \"bj.example:7412\"")).expect("accepted");
     let node = deployment.node("bj-1").expect("there");
@@ -108,8 +113,10 @@ fn nodes_on_machines_of_their_own_may_have_the_same_ports_and_directories() {
     assert!(parse(&two("a.example:7400", "b.example:7400")).is_ok());
     // Tunnels that end where others call from.
     assert!(parse(&two("127.0.0.1:7401", "127.0.0.1:7402")).is_ok());
+    let refused = refusal(&two("127.0.0.1:7401", "127.0.0.1:7401"));
     assert!(
-        refusal(&two("127.0.0.1:7401", "127.0.0.1:7401")).contains("other nodes call both at 127.0.0.1:7401")
+        refused.contains("a.advertise and sites.bj.nodes.b.advertise") && refused.contains("127.0.0.1:7401"),
+        "{refused}"
     );
     assert!(refusal(&two("a.example:7400", "a.example:7401")).contains("both listen at 0.0.0.0:7400"));
 }
@@ -167,11 +174,17 @@ fn batch_wait_max_is_ignored_at_zero_and_unknown_otherwise() {
 #[test]
 fn an_unknown_key_is_refused_with_its_path_and_what_is_allowed_there() {
     assert_eq!(
-        refusal(&with("peer  =", "peeer =")),
-        "unknown config key sites.sh.nodes.sh-1.peeer; allowed there: peer, advertise, admin, data, zone"
+        parse(&with("peer  =", "peeer =")).expect_err("refused"),
+        ConfigProblem::UnknownKey {
+            key: "sites.sh.nodes.sh-1.peeer".to_owned(),
+            allowed: "peer, advertise, admin, data, zone".to_owned()
+        }
     );
     let top = refusal(&with("cluster =", "clutser = \"x\"\ncluster ="));
-    assert!(top.starts_with("unknown config key clutser; allowed there: cluster, token_file, tls"), "{top}");
+    assert!(
+        top.starts_with("unknown config key clutser;") && top.contains("cluster, token_file, tls"),
+        "{top}"
+    );
     assert!(refusal(&with_channel("shard = 3")).starts_with("unknown config key channels.orders.shard;"));
 }
 
@@ -179,11 +192,16 @@ fn an_unknown_key_is_refused_with_its_path_and_what_is_allowed_there() {
 fn wrong_types_and_values_are_refused_with_path_and_allowed_values() {
     for (line, said) in [
         ("shards = 0", "config key channels.orders.shards = 0 is out of range; allowed: 1 to 256"),
+        (
+            "limit = 5",
+            "config key channels.orders.limit: expected a table (its keys are: rows, bytes), but found the number 5",
+        ),
         ("shards = 257", "config key channels.orders.shards = 257 is out of range; allowed: 1 to 256"),
         ("shards = -1", "config key channels.orders.shards = -1 is out of range; allowed: 1 to 256"),
         (
             "shards = \"8\"",
-            "config key channels.orders.shards: invalid type: string \"8\", expected a whole number without quotes",
+            "config key channels.orders.shards: expected a whole number without quotes, but found the \
+             string \"8\"",
         ),
         (
             "in_flight = \"1KiB\"",
@@ -191,8 +209,8 @@ fn wrong_types_and_values_are_refused_with_path_and_allowed_values() {
         ),
         (
             "in_flight = \"64MB\"",
-            "config key channels.orders.in_flight: \"64MB\" is not a size; write a size in quotes with KiB, MiB or \
-             GiB, such as \"64MiB\"",
+            "config key channels.orders.in_flight: expected a size in quotes with KiB, MiB or GiB, such as \
+             \"64MiB\", but found the string \"64MB\"",
         ),
         (
             "fence_timeout = \"2m\"",
@@ -200,13 +218,13 @@ fn wrong_types_and_values_are_refused_with_path_and_allowed_values() {
         ),
         (
             "consistency = \"rows\"",
-            "config key channels.orders.consistency: unknown variant \"rows\", expected one of \"ordered\", \
-             \"transaction\", \"row\"",
+            "config key channels.orders.consistency: expected one of \"ordered\", \"transaction\", \
+             \"row\", but found the string \"rows\"",
         ),
         (
             "start = 5",
-            "config key channels.orders.start: invalid type: integer \"5\", expected \"now\", \"copy\" or a table of \
-             positions by instance",
+            "config key channels.orders.start: expected \"now\", \"copy\" or a table of positions by \
+             instance, but found the number 5",
         ),
     ] {
         assert_eq!(refusal(&with_channel(line)), said);
@@ -214,7 +232,7 @@ fn wrong_types_and_values_are_refused_with_path_and_allowed_values() {
     let missing = refusal(&with("cluster = \"shop\"", ""));
     assert_eq!(missing, "config key cluster is missing; add it");
     let syntax = refusal(&with("cluster = \"shop\"", "cluster = shop secret"));
-    assert!(syntax.starts_with("line 1: not TOML: "), "{syntax}");
+    assert!(syntax.starts_with("line 1: ") && !syntax.contains("secret"), "{syntax}");
 }
 
 #[test]
@@ -227,7 +245,7 @@ fn instances_have_limits_and_passwords_that_are_not_shown() {
             format!("{key}.buffer = 255MiB is out of range; allowed: 256MiB to 1048576GiB"),
         ),
         ("heartbeat = \"1ms\"", format!("{key}.heartbeat = 1ms is out of range; allowed: 100ms to 1h")),
-        ("heartbeat = \"on\"", format!("{key}.heartbeat: \"on\" is not a time;")),
+        ("heartbeat = \"on\"", format!("{key}.heartbeat: expected \"off\" or a time")),
         ("conflict_window = \"0s\"", format!("{key}.conflict_window = 0ms is out of range")),
         ("buffer = \"256MiB\"\nsegment = \"128MiB\"", "config keys".to_owned()),
     ] {
@@ -258,26 +276,30 @@ fn a_variable_is_needed_only_where_it_is_used() {
 #[test]
 fn things_that_clash_are_refused() {
     for (old, new, said) in [
-        ("127.0.0.1:3312", "127.0.0.1:3311", "they are the same server"),
+        ("127.0.0.1:3312", "127.0.0.1:3311", "sites.sh.instances.main and sites.bj.instances.main"),
         ("127.0.0.1:7412", "127.0.0.1:7411", "both listen at 127.0.0.1:7411"),
         ("127.0.0.1:7482", "127.0.0.1:7481", "both listen at 127.0.0.1:7481"),
         ("127.0.0.1:7482", "127.0.0.1:7411", "both listen at 127.0.0.1:7411"),
-        ("data/bj-1", "data/sh-1", "both keep their data in data/sh-1"),
-        ("sites.bj.nodes.bj-1", "sites.bj.nodes.sh-1", "two nodes have one id"),
+        ("data/bj-1", "data/sh-1", "data directory data/sh-1"),
+        ("sites.bj.nodes.bj-1", "sites.bj.nodes.sh-1", "sites.sh.nodes.sh-1 and sites.bj.nodes.sh-1"),
         ("127.0.0.1:7412", "10.0.0.1:7412", "10.0.0.1:7412 is not a loopback address"),
         ("127.0.0.1:7482", "0.0.0.0:7482", "0.0.0.0:7482 is not a loopback address"),
         (
             "\"sh.main\", \"bj.main\"",
             "\"sh.main\", \"bj.mian\"",
-            "bj.mian, which is not there; known: bj.main, sh.main",
+            "bj.mian, which is not one of the available names: bj.main, sh.main",
         ),
         ("\"sh.main\", \"bj.main\"", "\"sh.main\", \"sh.main\"", "two different instances"),
-        ("\"sh.main\", \"bj.main\"", "\"sh.main\"", "it does not name two instances"),
-        ("between =", "from = \"a\"\nbetween =", "a channel has either between, or from and to"),
-        ("[\"shop.*\", \"!shop.audit_*\"]", "[\"!shop.audit_*\"]", "nothing takes a table in"),
-        ("[\"shop.*\", \"!shop.audit_*\"]", "[]", "nothing takes a table in"),
-        ("[\"shop.*\", \"!shop.audit_*\"]", "[\"orders\"]", "\"orders\" matches no table"),
-        ("[sites.sh.instances.main]", "[sites.sh.instances.\"a.b\"]", "\"a.b\" is not a name"),
+        ("\"sh.main\", \"bj.main\"", "\"sh.main\"", "channels.orders.between is not valid"),
+        ("between =", "from = \"a\"\nbetween =", "channels.orders.between and channels.orders.from"),
+        ("[\"shop.*\", \"!shop.audit_*\"]", "[\"!shop.audit_*\"]", "channels.orders.tables is not valid"),
+        ("[\"shop.*\", \"!shop.audit_*\"]", "[]", "channels.orders.tables is not valid"),
+        (
+            "[\"shop.*\", \"!shop.audit_*\"]",
+            "[\"orders\"]",
+            "channels.orders.tables is not valid: \"orders\"",
+        ),
+        ("[sites.sh.instances.main]", "[sites.sh.instances.\"a.b\"]", "sites.sh.instances.a.b is not valid"),
     ] {
         let refused = refusal(&with(old, new));
         assert!(refused.contains(said), "{refused}");
@@ -285,6 +307,28 @@ fn things_that_clash_are_refused() {
     let second = "[sites.sh.nodes.sh-2]\npeer=\"127.0.0.1:1\"\nadmin=\"127.0.0.1:2\"\ndata=\"d\"";
     let two = parse(&with_channel(second)).expect("nodes of one site");
     assert_eq!(two.nodes_of_site("sh").count(), 2);
+}
+
+#[test]
+fn a_file_with_a_byte_order_mark_and_crlf_is_read_edited_and_refused_like_any_other() {
+    let windows = |text: &str| format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    let (plain, marked) = (parse(FULL).expect("accepted"), parse(&windows(FULL)).expect("accepted"));
+    assert_eq!(format!("{marked:?}"), format!("{plain:?}"));
+    assert!(difference(FULL, marked.text()).is_empty());
+    let edited = edit::remove_channel(marked.text(), "orders").expect("it can be edited");
+    assert!(parse(&edited).expect("accepted").channels.is_empty());
+    let settings = edit::read_settings("orders", &windows("shards = 2\n")).expect("accepted");
+    assert_eq!(settings["shards"].as_integer(), Some(2));
+
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("weft.toml");
+    for setting in ["shards = 0", "shards = 'many'", "shard = 1"] {
+        let text = with_channel(setting);
+        std::fs::write(&file, windows(&text)).expect("writable");
+        let problem = Box::new(parse(&text).expect_err("refused"));
+        let expected = ConfigProblem::AtLine { line: text.lines().count(), problem };
+        assert_eq!(Deployment::load(&file).expect_err("refused").problem, expected);
+    }
 }
 
 #[test]

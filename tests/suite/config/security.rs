@@ -13,11 +13,8 @@ fn an_address_that_leaves_the_machine_needs_a_token_or_tls() {
     assert!(parse(&outside.replace("[sites.sh.instances.main]", tls)).is_ok());
     let with_token = |text: &str| parse(&format!("token_file = \"token\"\n{text}"));
     assert!(with_token(&outside).is_ok());
-    assert_eq!(
-        refusal(&outside),
-        "config key sites.bj.nodes.bj-1.peer: 10.0.0.1:7412 is not a loopback address, and nothing tells this \
-         cluster's nodes from others; set token_file or [tls], or use a loopback address and a tunnel"
-    );
+    let (key, address) = ("sites.bj.nodes.bj-1.peer".to_owned(), "10.0.0.1:7412".to_owned());
+    assert_eq!(parse(&outside).expect_err("refused"), ConfigProblem::Unsecured { key, address });
     let advertised = with("admin = \"127.0.0.1:7482\"", "advertise = \"bj:1\"\nadmin = \"127.0.0.1:7482\"");
     assert!(refusal(&advertised).contains("nodes.bj-1.advertise: bj:1 is not a loopback address"));
 }
@@ -30,24 +27,18 @@ fn an_admin_address_that_leaves_the_machine_needs_tokens() {
     let deployment = parse(&tokens(&format!("{{ name = \"a\", role = \"admin\", hash = \"{hash}\" }}")));
     let deployment = deployment.expect("accepted");
     assert_eq!(deployment.node("bj-1").expect("there").admin().expect("literal").to_string(), "0.0.0.0:7482");
-    assert!(refusal(&tokens("")).ends_with(
-        "0.0.0.0:7482 is not a loopback address, and whoever reaches it there could do anything; set admin.tokens \
-         (weft token makes one), or use a loopback address"
-    ));
+    let (key, address) = ("sites.bj.nodes.bj-1.admin".to_owned(), "0.0.0.0:7482".to_owned());
+    assert_eq!(parse(&tokens("")).expect_err("refused"), ConfigProblem::Unguarded { key, address });
     let secret = refusal(&tokens("{ name = \"a\", role = \"viewer\", hash = \"weft_hunter2\" }"));
     assert!(
         secret.starts_with("config key admin.tokens[0].hash is not valid: it is not sha256:"),
         "{secret}"
     );
-    assert!(
-        secret.ends_with("write what weft token --name a --role viewer prints")
-            && !secret.contains("hunter2")
-    );
+    assert!(secret.contains("weft token --name a --role viewer") && !secret.contains("hunter2"));
     let operator = refusal(&tokens(&format!("{{ name = \"a\", role = \"operator\", hash = \"{hash}\" }}")));
-    assert_eq!(
-        operator,
-        "config key admin.tokens is not valid: nobody there is admin, so nobody could change the configuration any \
-         more; write one more entry, as weft token --name deploy --role admin prints it"
+    assert!(
+        operator.starts_with("config key admin.tokens is not valid") && operator.contains("--role admin"),
+        "{operator}"
     );
     let by_certificate = "{ name = \"a\", role = \"admin\" }";
     assert_eq!(refusal(&tokens(by_certificate)), "config key admin.tokens[0].hash is missing; add it");
@@ -56,7 +47,10 @@ fn an_admin_address_that_leaves_the_machine_needs_tokens() {
     let twice = refusal(&with_admin(&format!("{tls}\ntokens = [{by_certificate}, {by_certificate}]")));
     assert!(twice.starts_with("config keys admin.tokens[1].name and admin.tokens[0].name clash"), "{twice}");
     let nobody = "{ name = \"loopback\", role = \"admin\" }";
-    assert!(refusal(&with_admin(&format!("{tls}\ntokens = [{nobody}]"))).contains("is no name"));
+    assert!(
+        refusal(&with_admin(&format!("{tls}\ntokens = [{nobody}]")))
+            .contains("admin.tokens[0].name is not valid")
+    );
 }
 
 #[test]
@@ -165,23 +159,16 @@ fn passwords_of_files_are_read_on_use_and_a_missing_one_is_named() {
 fn a_secret_in_a_value_of_the_wrong_type_is_not_quoted() {
     let url = "url = \"mysql://root@127.0.0.1:3311\"";
     let refused = refusal(&with(url, "urls = \"mysql://root:hunter2@127.0.0.1:3311\""));
-    let said = "config key sites.sh.instances.main.urls: invalid type: string \"…\", expected a sequence";
-    assert_eq!(refused, said);
-    let text = "invalid type: string \"…\"";
+    let said = "config key sites.sh.instances.main.urls: expected a list";
+    assert!(refused.starts_with(said) && !refused.contains("hunter2"), "{refused}");
     for (lines, said) in [
-        ("tracing = 'hunter2'", format!("tracing: {text}, expected struct ")),
-        (
-            "tracing = { url = 'http://c', headers = 'hunter2' }",
-            format!("tracing.headers: {text}, expected a map"),
-        ),
-        ("admin.tokens = 'hunter2'", format!("admin.tokens: {text}, expected a sequence")),
-        (
-            "admin.tokens = ['\"hunter2, expected hunter2\"']",
-            format!("admin.tokens[0]: {text}, expected struct "),
-        ),
+        ("tracing = 'hunter2'", "tracing: expected a table"),
+        ("tracing = { url = 'http://c', headers = 'hunter2' }", "tracing.headers: expected a table"),
+        ("admin.tokens = 'hunter2'", "admin.tokens: expected a list"),
+        ("admin.tokens = ['\"hunter2, expected hunter2\"']", "admin.tokens[0]: expected a table"),
         (
             "admin.tokens = [{ name = 'a', role = 'hunter2' }]",
-            "admin.tokens[0].role: unknown variant \"…\", expected one of \"reader\"".to_owned(),
+            "admin.tokens[0].role: expected one of \"reader\"",
         ),
     ] {
         let refused = refusal(&format!("{lines}\n{TWO_SITES}"));

@@ -97,23 +97,16 @@ fn listed(words: &str) -> Vec<String> {
 
 fn shape(path: &str) -> Shape {
     let Some(problem) = objection(path, Value::String(ODD.to_owned())) else { return Shape::Text };
-    let expected = |problem: &ConfigProblem| {
-        let text = problem.to_string();
-        text.split_once(", expected ").map(|(_, expected)| expected.to_owned())
-    };
-    if problem.to_string().contains("unknown variant") {
-        return Shape::Choice(listed(&expected(&problem).expect("the variants are named")));
-    }
-    let refused = objection(path, Value::Boolean(true));
-    if refused.is_none() {
-        return Shape::Other("`true`, `false`".to_owned());
-    }
-    let words = refused.as_ref().and_then(expected).unwrap_or_else(|| panic!("{path}: {refused:?}"));
-    match words.as_str() {
-        "a sequence" => Shape::List(Box::new(shape(&format!("{path}[]")))),
-        "a map" => Shape::Named(Box::new(shape(&format!("{path}.NAME")))),
-        words if words.starts_with("struct ") || words.starts_with("\"off\" or a table") => Shape::Table,
-        _ => Shape::Other(words),
+    let ConfigProblem::WrongType { cause, .. } = &problem else { panic!("{path}: {problem}") };
+    let expected = cause.strip_prefix("expected ").and_then(|rest| rest.split_once(", but found "));
+    let (words, _) = expected.unwrap_or_else(|| panic!("{path}: {problem}"));
+    match words {
+        "true or false" => Shape::Other("`true`, `false`".to_owned()),
+        "a list in square brackets" => Shape::List(Box::new(shape(&format!("{path}[]")))),
+        "a table" => Shape::Named(Box::new(shape(&format!("{path}.NAME")))),
+        _ if words.contains("a table (its keys are: ") => Shape::Table,
+        _ if words.starts_with("one of ") || !words.contains(' ') => Shape::Choice(listed(words)),
+        _ => Shape::Other(words.to_owned()),
     }
 }
 

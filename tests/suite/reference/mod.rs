@@ -3,6 +3,7 @@
 mod ask;
 mod meaning;
 mod sections;
+mod wrong_types;
 
 use std::fmt::Write;
 use std::path::Path;

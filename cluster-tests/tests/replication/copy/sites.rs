@@ -64,7 +64,10 @@ async fn a_third_site_joins_behind_one_and_is_meshed_while_changes_are_on_their_
         .await;
     edit(deployment, "# more", &format!("{}# more", channel("gz", "sh")));
     for command in ["check", "apply"] {
-        assert_says(&weft(deployment, command, 1).await, &["closes a ring", "give it start = \"copy\""]);
+        assert_says(
+            &weft(deployment, command, 1).await,
+            &["ring with channels.", "start = \"copy\" in channels.gz-sh"],
+        );
     }
     edit(deployment, "# more", COPY);
     weft(deployment, "apply", 0).await;
