@@ -53,8 +53,12 @@ pub fn open(archive: &Arc<dyn Archive>, from: &StreamFrom, server_id: u32) -> Op
 
 impl ArchivedHistory {
     async fn batch(&mut self) -> Result<&Events, SourceError> {
-        let ended =
-            || SourceError::Unreachable("the archive is read to its end; the server has the rest".to_owned());
+        let ended = || {
+            SourceError::Unreachable(
+                "reached the end of the binlog archive; the remaining changes are read from the server"
+                    .to_owned(),
+            )
+        };
         self.sent.clear();
         while self.sent.is_empty() {
             // Nothing is lost where the caller gives up here.

@@ -78,7 +78,9 @@ pub fn fill<'a>(
         let Ok(CallResult::Success((life, id, outcome))) = opened else { return Err(not_running()) };
         let chunk = source.read(query.clone()).await?;
         let (next, read, size) = (chunk.rows.next.clone(), chunk.rows.count, size_max.behind(&chunk.rows));
-        let unreadable = |error| CopyError::Waits(format!("its rows cannot be read: {error}; report this"));
+        let unreadable = |error| {
+            CopyError::Waits(format!("its rows cannot be read: {error}; please report this as a bug in Weft"))
+        };
         let delivery = Box::new(chunk.into_delivery().map_err(unreadable)?);
         actor.cast(DirectionMessage::Chunk(life, id, delivery)).map_err(|_| not_running())?;
         let following = next.clone().map(|key| ChunkQuery { after: Some(key), size, ..query });
@@ -94,13 +96,14 @@ async fn written(
 ) -> Result<FilledChunk, CopyError> {
     match outcome.await.map_err(|_| not_running())? {
         ChunkOutcome::Written { inserted, in_doubt } => Ok(FilledChunk { next, read, inserted, in_doubt }),
-        ChunkOutcome::Void => {
-            Err(CopyError::Interrupted("the source changed under a chunk, which is read again".to_owned()))
-        }
+        ChunkOutcome::Void => Err(CopyError::Interrupted(
+            "the source changed while a chunk of rows was being copied, so the chunk will be read again"
+                .to_owned(),
+        )),
         ChunkOutcome::Refused(why) => Err(CopyError::Waits(why)),
     }
 }
 
 pub fn not_running() -> CopyError {
-    CopyError::Interrupted("the direction does not run; look at weft status".to_owned())
+    CopyError::Interrupted("the direction is not running; check `weft status`".to_owned())
 }

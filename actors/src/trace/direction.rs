@@ -183,7 +183,7 @@ impl DirectionTracer {
         let stage = |name, from, to| Span::below(passage.span, passage.trace, name, from, to);
         if passage.repeats == 0 {
             let link = stage("link", passage.sent, passage.received);
-            self.args.spans.take(link.with("weft.from", "what the message before it took"));
+            self.args.spans.take(link.with("weft.from", "estimated from the previous message"));
         }
         self.args.spans.take(stage("keys", passage.received, now));
     }

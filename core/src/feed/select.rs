@@ -114,7 +114,10 @@ impl FeedView {
         if lacks_columns(ddl) {
             return missing("in a session whose binlog_row_image is not FULL");
         } else if !matches!(classify(&ddl.schema, &ddl.statement), Statement::Ddl(_)) || tables.is_empty() {
-            return missing("by a statement that is logged as text: that session's binlog_format is not ROW");
+            return missing(
+                "with a statement that was not logged as rows, because that session's binlog_format is not \
+                 ROW",
+            );
         }
         let is_plain = self.may_show_text(ddl, has_hidden_data);
         let has_schema =

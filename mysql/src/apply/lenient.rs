@@ -51,7 +51,7 @@ fn refusal(shown: Vec<Warning>, warned: usize, expected: usize) -> Option<Server
             let all = Vec::from_iter(warnings.iter().map(|(.., message)| message.as_str())).join(", ");
             (
                 DATA_TRUNCATED,
-                format!("a value is cut, beside an ENUM's error value that arrives as it is: {all}"),
+                format!("a value was truncated in a row that also contains the ENUM error value: {all}"),
             )
         }
     };

@@ -56,7 +56,7 @@ pub(super) async fn rewind(options: &TargetOptions, to: Scn) -> Result<Epoch, Ta
         for (_, mark) in &mut held.marks {
             *mark = Mark::at(mark.source, to, Micros::ZERO);
         }
-        let what = format!("an operator had the channel begin again behind {to}");
+        let what = format!("an operator rewound the channel to SCN {to}");
         notes::note(&mut held.conn, options, reached, &what, notes::REWOUND).await?;
         held.commit(options).await
     })
@@ -68,7 +68,8 @@ pub(super) async fn skip_to(options: &TargetOptions, to: Scn) -> Result<Epoch, T
     watched(options, options.connect_marking().await?, |conn| async move {
         let mut held = HeldMarks::take(conn, options).await?;
         held.marks.iter_mut().for_each(|(_, mark)| mark.skip_to(to));
-        let what = "skipped: all changes up to here, as some were lost; a copy compares the tables";
+        let what =
+            "skipped: all changes up to this SCN, because some of them were lost; a copy compares the tables";
         notes::note(&mut held.conn, options, to, what, notes::SKIPPED).await?;
         held.commit(options).await
     })

@@ -24,7 +24,7 @@ async fn a_table_with_times_of_old_servers_is_copied_once_it_is_rebuilt() {
     copy_past(
         Flavour::MariaDb,
         made,
-        "rebuild it there, with YEAR(4) for YEAR(2)",
+        "change any YEAR(2) to YEAR(4)",
         "ALTER TABLE shop.t MODIFY y YEAR(4), FORCE",
     )
     .await;

@@ -37,7 +37,7 @@ impl TableSession {
             Ok(read) => read,
             Err(StepFailure::LockTimedOut) => {
                 return Err(CopyError::Waits(format!(
-                    "it is locked at {}; it goes on by itself",
+                    "it is locked at {}; the copy resumes when the lock is released",
                     self.options.target
                 )));
             }
@@ -51,7 +51,10 @@ impl TableSession {
             let id = self.conn.id();
             let mut next = TableSession::open(self.options.endpoint.clone(), &self.options.target).await?;
             if next.head.server_id != server_id {
-                return Err(CopyError::Interrupted(format!("{} is another server now", self.options.target)));
+                return Err(CopyError::Interrupted(format!(
+                    "{} has switched to another server",
+                    self.options.target
+                )));
             }
             next.run(&format!("KILL QUERY {id}")).await?;
             *self = next;

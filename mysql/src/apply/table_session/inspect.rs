@@ -16,7 +16,7 @@ use crate::definition::{Aspect, Definitions, Scope};
 use crate::names::name_case;
 
 pub(super) const NO_KEY: &str =
-    "it has no primary key; add one, or take the table out of the channel or feed";
+    "it has no primary key; add one, or remove the table from the channel or feed";
 
 impl TableSession {
     /// Those that `chosen` takes in and `without` does not.
@@ -77,14 +77,18 @@ impl TableSession {
         let about = self.conn.exec_first(about, (&*name.schema, &*name.schema, &*name.table)).await?;
         let (estimate, collation): (u64, String) = about.unwrap_or_default();
         let obstacle = if !printed.as_ref().is_some_and(PrintedTable::has_primary_key) {
-            Some(format!("at {at} {NO_KEY}"))
+            Some(format!("at {at}, {NO_KEY}"))
         } else if printed.as_ref().is_some_and(PrintedTable::has_old_times) {
             Some(format!(
-                "at {at} it has times in the layout of old servers; rebuild it there, with YEAR(4) for YEAR(2)"
+                "at {at}, it has date or time columns in an obsolete storage format; rebuild the table at \
+                 {at}, and change any YEAR(2) to YEAR(4)"
             ))
         } else {
             (!is_ordered).then(|| {
-                format!("a read at {at} may miss what is logged; SET GLOBAL binlog_order_commits = ON there")
+                format!(
+                    "a read at {at} could miss changes that are already in the binlog; run SET GLOBAL \
+                     binlog_order_commits = ON at {at}"
+                )
             })
         };
         let definition = match printed.as_ref().and_then(InexactDefaults::of) {
