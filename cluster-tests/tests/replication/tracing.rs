@@ -225,7 +225,7 @@ async fn traces_go_over_tls_to_a_collector_whose_authority_is_named() {
 }
 
 /// Speaks TLS at the port that it gives, and passes on what it hears to `port`.
-async fn tls_before(port: u16, authority: &Authority) -> u16 {
+pub async fn tls_before(port: u16, authority: &Authority) -> u16 {
     let key = KeyPair::generate().expect("a key");
     let params = CertificateParams::new(["127.0.0.1".to_owned()]).expect("an address");
     let certificate = params.signed_by(&key, authority).expect("signed").der().clone();

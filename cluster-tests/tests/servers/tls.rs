@@ -137,18 +137,17 @@ async fn each_mode_takes_the_certificates_that_it_should(flavour: Flavour) {
     let (ca, other) = (ours.path("ca.pem"), theirs.path("ca.pem"));
     let mut server = secured(flavour, ours.sign("IP:127.0.0.1")).await;
     assert_eq!(cipher(&endpoint(&server, Off, None)).await, Ok(String::new()));
-    for (mode, ca) in [(Required, None), (VerifyIdentity, Some(&*ca))] {
+    for (mode, ca) in [(Required, None), (VerifyCa, Some(&*ca)), (VerifyIdentity, Some(&*ca))] {
         let cipher = cipher(&endpoint(&server, mode, ca)).await;
         assert!(cipher.as_ref().is_ok_and(|cipher| !cipher.is_empty()), "{mode:?}: {cipher:?}");
         dump(&server, &endpoint(&server, mode, ca)).await.expect("the certificate is good enough");
     }
     dump(&server, &endpoint(&server, Off, None)).await.expect("the account may do without TLS");
-    for ca in [None, Some(&*other)] {
-        let error = cipher(&endpoint(&server, VerifyIdentity, ca)).await.expect_err("another authority");
+    for (mode, ca) in [(VerifyIdentity, None), (VerifyIdentity, Some(&*other)), (VerifyCa, Some(&*other))] {
+        let error = cipher(&endpoint(&server, mode, ca)).await.expect_err("another authority");
         let ConnectError::Refused { cause, .. } = &error else { panic!("{error:?}") };
         assert!(cause.contains("certificate"), "{error}");
-        let error =
-            dump(&server, &endpoint(&server, VerifyIdentity, ca)).await.expect_err("another authority");
+        let error = dump(&server, &endpoint(&server, mode, ca)).await.expect_err("another authority");
         assert!(matches!(&error, SourceError::Refused(cause) if cause.contains("certificate")), "{error}");
     }
     let missing = endpoint(&server, VerifyIdentity, Some(Path::new("/nowhere.pem")));
@@ -163,6 +162,13 @@ async fn each_mode_takes_the_certificates_that_it_should(flavour: Flavour) {
     let error = dump(&server, &endpoint(&server, VerifyIdentity, Some(&ca))).await.expect_err("another host");
     assert!(matches!(&error, SourceError::Refused(cause) if cause.contains("name")), "{error}");
     dump(&server, &endpoint(&server, Required, None)).await.expect("it takes whoever answers");
+    let (any_host, other_ca) =
+        (endpoint(&server, VerifyCa, Some(&ca)), endpoint(&server, VerifyCa, Some(&other)));
+    assert!(!cipher(&any_host).await.expect("the host name is not verified").is_empty());
+    dump(&server, &any_host).await.expect("the host name is not verified");
+    // Ignoring the wrong name must not hide the wrong authority.
+    assert!(matches!(cipher(&other_ca).await, Err(ConnectError::Refused { .. })));
+    assert!(matches!(dump(&server, &other_ca).await, Err(SourceError::Refused(_))));
 }
 
 async fn an_account_may_ask_for_tls(flavour: Flavour) {
@@ -196,6 +202,13 @@ async fn a_password_is_shown_as_the_account_wants_it(flavour: Flavour) {
             }
             dump(&server, &endpoint).await.expect("the password is right");
         }
+    }
+    if !flavour.is_mariadb() {
+        // The certificate that MySQL generates for itself names no host at all.
+        let ca = server.data_directory().join("ca.pem");
+        let endpoint = Endpoint { password: long, ..endpoint(&server, TlsMode::VerifyCa, Some(&ca)) };
+        assert!(!cipher(&endpoint).await.expect("its own CA signed it").is_empty());
+        dump(&server, &endpoint).await.expect("its own CA signed it");
     }
     for wrong in ["", "wrong"] {
         let endpoint = Endpoint { password: wrong.to_owned(), ..endpoint(&server, TlsMode::Off, None) };

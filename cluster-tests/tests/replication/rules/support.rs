@@ -35,13 +35,19 @@ impl Pair {
 
     /// The same on servers of this flavour.
     pub async fn of(flavour: Flavour, create: &str, tables: &[&str], rule: &str) -> Pair {
+        let mut pair = Pair::servers(flavour, create, tables, rule).await;
+        pair.deployment.start_all().await;
+        pair
+    }
+
+    /// The same, but the nodes are not started yet.
+    pub async fn servers(flavour: Flavour, create: &str, tables: &[&str], rule: &str) -> Pair {
         let start = |id| Server::start(ServerOptions::of(flavour, id));
         let (sh, bj) = tokio::join!(start(11), start(12));
         for server in [&sh, &bj] {
             server.execute(&format!("CREATE DATABASE shop; USE shop; {create}")).await;
         }
-        let mut deployment = Deployment::new(&["sh", "bj"], &[&sh, &bj], "", &channel(rule));
-        deployment.start_all().await;
+        let deployment = Deployment::new(&["sh", "bj"], &[&sh, &bj], "", &channel(rule));
         Pair { deployment, sh, bj, tables: tables.iter().map(|name| (*name).to_owned()).collect() }
     }
 

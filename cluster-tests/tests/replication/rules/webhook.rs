@@ -1,10 +1,14 @@
 //! `webhook`: a program that answers, late, wrongly, or not at all.
 
+use std::fs;
+
 use cluster_tests::nodes::PATIENCE;
-use cluster_tests::servers::Server;
+use cluster_tests::servers::{Flavour, Server};
 use cluster_tests::wait::wait_until;
 
 use crate::rules::support::{Hook, Pair, Reply, SH};
+use crate::secured::authority;
+use crate::tracing::tls_before;
 
 const CREATE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20), n INT); \
                       INSERT INTO t SELECT seq, 'first', 0 FROM seq_1_to_40";
@@ -35,6 +39,24 @@ async fn rows(server: &Server) -> Vec<String> {
     server.text("SELECT CONCAT(id, ' ', v) FROM shop.t WHERE v <> 'first' ORDER BY id").await
 }
 
+/// Gives both instances an account that cannot change the tables, and an `apply` account that cannot read the binlog.
+async fn separate_accounts(pair: &Pair) {
+    let accounts = "SET sql_log_bin = 0; CREATE USER reader@'%'; CREATE USER writer@'%' IDENTIFIED BY 'a secret'; \
+        GRANT REPLICATION SLAVE, BINLOG MONITOR, SLAVE MONITOR ON *.* TO reader@'%'; GRANT SELECT ON shop.* TO reader@'%'; \
+        GRANT CREATE, DROP, SELECT, INSERT, UPDATE, DELETE ON weft.* TO reader@'%'; \
+        GRANT BINLOG MONITOR, BINLOG REPLAY, BINLOG ADMIN ON *.* TO writer@'%'; \
+        GRANT SELECT, INSERT, UPDATE, DELETE ON shop.* TO writer@'%'; \
+        GRANT CREATE, SELECT, INSERT, UPDATE, DELETE ON weft.* TO writer@'%'";
+    tokio::join!(pair.sh.execute(accounts), pair.bj.execute(accounts));
+    fs::write(pair.deployment.directory.path().join("password"), "a secret\n").expect("writable");
+    let text = fs::read_to_string(pair.deployment.config()).expect("readable");
+    let keys = "apply = { user = \"writer\", password_file = \"password\" }\nurl = \"mysql://reader@";
+    let separated = text.replace("url = \"mysql://root@", keys);
+    assert_ne!(separated, text);
+    fs::write(pair.deployment.config(), separated).expect("writable");
+}
+
+/// The program speaks HTTPS with a private CA, and changes and verdicts are written with a separate account.
 #[tokio::test]
 async fn a_program_is_asked_with_both_rows_until_it_answers_and_its_answer_holds_everywhere() {
     // No answer in time, no success, nonsense; then it decides: even rows as they came in.
@@ -51,8 +73,13 @@ async fn a_program_is_asked_with_both_rows_until_it_answers_and_its_answer_holds
         }
     })
     .await;
-    let options = "timeout = \"3s\", retries = 10, concurrency = 2";
-    let mut pair = Pair::start(CREATE, &["shop.t"], &rule(hook.port, options)).await;
+    let options = "ca = \"hook.pem\", timeout = \"3s\", retries = 10, concurrency = 2";
+    let ca = authority();
+    let secure = rule(tls_before(hook.port, &ca).await, options).replace("http://", "https://");
+    let mut pair = Pair::servers(Flavour::MariaDb, CREATE, &["shop.t"], &secure).await;
+    fs::write(pair.deployment.directory.path().join("hook.pem"), ca.pem()).expect("writable");
+    separate_accounts(&pair).await;
+    pair.deployment.start_all().await;
     pair.apart(
         &[
             (50, "UPDATE t SET v = 'sh' WHERE id <= 10"),

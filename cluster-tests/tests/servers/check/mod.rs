@@ -124,6 +124,42 @@ async fn a_user_without_rights_is_told_the_grants_that_make_it_ready() {
         server.execute(&statement(&finding.fix)).await;
     }
     assert_eq!(pair.check().await, []);
+    each_of_two_accounts_is_told_only_its_own_grants(pair).await;
+}
+
+/// Continues on the same servers, with a separate `apply` account at sh.
+async fn each_of_two_accounts_is_told_only_its_own_grants(mut pair: Pair) {
+    pair.sh
+        .execute("CREATE USER reader@'127.0.0.1'; CREATE USER writer@'127.0.0.1' IDENTIFIED BY 'hunter2'")
+        .await;
+    pair.login = "reader".to_owned();
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let apply = "apply = { user = 'writer', password_file = 'password' }\n[sites.sh.nodes";
+    let text = pair.deployment().text().replace("[sites.sh.nodes", apply);
+    let deployment = Deployment::parse(&directory.path().join("weft.toml"), &text).expect("it is sound");
+    let found = async || check::run(&deployment, Some("sh")).await.expect("the password file is there");
+
+    std::fs::write(directory.path().join("password"), "hunter3").expect("writable");
+    let denied = found().await;
+    assert_eq!(Vec::from_iter(denied.iter().map(|finding| finding.code)), ["access-denied"]);
+    assert!(denied[0].fix.contains("'writer'@") && !format!("{denied:?}").contains("hunter"), "{denied:?}");
+
+    std::fs::write(directory.path().join("password"), "hunter2\n").expect("writable");
+    for finding in found().await {
+        pair.sh.execute(&statement(&finding.fix)).await;
+    }
+    assert_eq!(found().await, []);
+    let reader = pair.sh.text("SHOW GRANTS FOR reader@'127.0.0.1'").await.join("\n");
+    assert!(reader.contains("GRANT SELECT ON `shop`.*") && !reader.contains("BINLOG REPLAY"), "{reader}");
+    let writer = pair.sh.text("SHOW GRANTS FOR writer@'127.0.0.1'").await.join("\n");
+    assert!(writer.contains("BINLOG REPLAY") && !writer.contains("REPLICATION SLAVE"), "{writer}");
+
+    // MariaDB shows neither of these to the account that only reads.
+    let hidden = "CREATE TABLE shop.child (id INT PRIMARY KEY, t INT, FOREIGN KEY (t) REFERENCES shop.t (id) ON DELETE \
+                  CASCADE); CREATE TRIGGER shop.audit BEFORE INSERT ON shop.t FOR EACH ROW SET @seen = 1";
+    pair.sh.execute(hidden).await;
+    let codes = Vec::from_iter(found().await.iter().map(|finding| finding.code));
+    assert!(codes.contains(&"cascade") && codes.contains(&"triggers"), "{codes:?}");
 }
 
 #[tokio::test]
