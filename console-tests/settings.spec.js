@@ -47,7 +47,7 @@ test("a channel is added, rewound, changed and removed", async ({ page }) => {
   await page.getByRole("link", { name: "Settings" }).click();
   await page.getByRole("button", { name: "Remove the channel" }).click();
   await expect(changes).toContainText("channels.lists");
-  await expect(dialog(page)).toContainText("The name lists cannot be used again");
+  await expect(dialog(page)).toContainText("You can use the name lists again only");
   await dialog(page).getByRole("button", { name: "Remove the channel" }).click();
   await expect(page.getByRole("heading", { name: "Replication is healthy" })).toBeVisible();
   await expect(page.getByRole("link", { name: "lists" })).toHaveCount(0);

@@ -25,6 +25,7 @@ pub mod look;
 pub mod names;
 pub mod probe;
 mod programs;
+pub mod removed_channel;
 pub mod replicas;
 pub mod schema;
 pub mod serve;

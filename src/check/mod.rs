@@ -25,7 +25,7 @@ use weft_core::tables::TableFilter;
 
 pub use copies::{CheckedSites, DirectSites, PlanQuestion};
 pub use finding::{Finding, Level};
-pub use starts::{refuse_captured_start, refuse_ran_before};
+pub use starts::{refuse_captured_start, refuse_ran_before, started_channels};
 
 use crate::config::{Channel, ConfigError, Deployment, Direction, Instance, ServerAccess};
 use facts::InstanceFacts;

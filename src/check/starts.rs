@@ -1,7 +1,7 @@
 //! Whether channels can begin where they are told to: asked of the servers themselves, as nothing but
 //! their binlogs knows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -51,8 +51,17 @@ pub(super) async fn look(
     Ok(found.map(|finding| finding.of_channel(&channel.name)))
 }
 
+/// The channels that have ever started at this source. None if none of its servers can be asked.
+///
+/// # Errors
+/// A variable or password file of the instance is missing.
+pub async fn started_channels(instance: &Instance) -> Result<Option<BTreeSet<String>>, ConfigError> {
+    Ok(begun_at(&instance.name, &instance.servers()?).await.map(|begun| begun.into_keys().collect()))
+}
+
 /// Refuses a channel that is new in the place of `running` and reads from an instance of the site, if it began there
-/// before. A server that does not answer says nothing against it.
+/// before. A server that does not answer says nothing against it. The channels in `reused` are allowed, because their
+/// old positions are deleted before they start.
 ///
 /// # Errors
 /// That channel; or a variable or password file of an instance is missing.
@@ -60,21 +69,20 @@ pub async fn refuse_ran_before(
     running: &Deployment,
     new: &Deployment,
     site: &str,
+    reused: &BTreeSet<String>,
 ) -> Result<(), ConfigError> {
-    let reads = |deployment: &Deployment, name: &str, from: &str| {
-        let channel = deployment.channels.get(name);
-        channel.is_some_and(|channel| channel.directions.iter().any(|direction| direction.from == from))
-    };
     for instance in new.at_work(site) {
         let added = new.directions().filter(|(channel, direction)| {
-            direction.from == instance.name && !reads(running, &channel.name, &instance.name)
+            direction.from == instance.name
+                && !running.reads(&channel.name, &instance.name)
+                && !reused.contains(&channel.name)
         });
         let added: Vec<&str> = added.map(|(channel, _)| channel.name.as_str()).collect();
         if added.is_empty() {
             continue;
         }
-        let begun = begun_at(&instance.name, &instance.servers()?).await.unwrap_or_default();
-        if let Some(name) = added.into_iter().find(|name| begun.contains_key(*name)) {
+        let begun = started_channels(instance).await?.unwrap_or_default();
+        if let Some(name) = added.into_iter().find(|name| begun.contains(*name)) {
             return Err(new.error(ConfigProblem::RanBefore { name: name.to_owned() }));
         }
     }

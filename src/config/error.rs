@@ -57,8 +57,8 @@ pub enum ConfigProblem {
     Transition { cause: String, fix: String },
     #[error(
         "channels.{name} has run before and was then removed. It would resume at its old position, and \
-         miss changes that were written to its tables in the meantime; give the channel a name that was \
-         never used, and set start = \"copy\""
+         miss changes that were written to its tables in the meantime; set start = \"copy\" and add the channel \
+         with weft apply while all its sites are running, or give it a name that was never used"
     )]
     RanBefore { name: String },
     #[error("the configuration has no node {name}; its nodes are: {known}")]

@@ -67,6 +67,12 @@ impl Answers for NodeAnswers {
                 RequestKind::Archives => serve(own, payload, |asked| archives.answer(asked)).await,
                 RequestKind::Settings => serve(own, payload, |asked| settings.answer(asked)).await,
                 RequestKind::Trials => serve(own, payload, |asked| settings.trial.answer(asked)).await,
+                RequestKind::ReusingTrials => {
+                    serve(own, payload, |asked| settings.trial.answer_reusing(asked)).await
+                }
+                RequestKind::RemovedChannels => {
+                    serve(own, payload, |asked| settings.answer_about_removed(asked)).await
+                }
                 RequestKind::Findings => {
                     serve(own, payload, |asked| findings::answer(&settings.trial, asked)).await
                 }

@@ -33,6 +33,10 @@ pub enum RequestKind {
     Settings = b's',
     /// Whether a node could use a configuration.
     Trials = b't',
+    /// The same for a configuration that reuses the names of removed channels.
+    ReusingTrials = b'T',
+    /// What removed channels have left in an instance, and the order to delete it.
+    RemovedChannels = b'x',
     /// What `weft check` finds of it at the node's site.
     Findings = b'w',
     /// Whether a later configuration was applied at another site.
@@ -57,7 +61,7 @@ pub enum RequestKind {
 }
 
 impl RequestKind {
-    const ALL: [RequestKind; 20] = [
+    const ALL: [RequestKind; 22] = [
         RequestKind::Group,
         RequestKind::Orders,
         RequestKind::Conflicts,
@@ -66,6 +70,8 @@ impl RequestKind {
         RequestKind::Readers,
         RequestKind::Settings,
         RequestKind::Trials,
+        RequestKind::ReusingTrials,
+        RequestKind::RemovedChannels,
         RequestKind::Findings,
         RequestKind::Editions,
         RequestKind::Audit,

@@ -61,4 +61,20 @@ async fn a_chain_gets_a_direct_link_only_when_all_its_channels_begin_anew() {
         wait_rows(server, "SELECT * FROM shop.t ORDER BY id", &["1|1", "2|2", "3|3", "4|4"]).await;
     }
     wait_equal(&servers, &["shop.t"]).await;
+
+    // With a copy, a removed name can be used again. The second time, the removed channel had copied and was paused.
+    let reused = [channel("near", "sh", "bj") + "start = \"copy\"\n"];
+    for id in [10, 20] {
+        assert_eq!(apply(&deployment, head, &[]).0, Some(0));
+        sh.execute(&format!("INSERT INTO shop.t VALUES ({id}, 0)")).await;
+        let (status, said) = apply(&deployment, head, &reused);
+        assert_eq!(status, Some(0), "{said}");
+        bj.execute(&format!("INSERT INTO shop.t VALUES ({id} + 1, 0)")).await;
+        let count = format!("SELECT COUNT(*) FROM shop.t WHERE id >= {id}");
+        for server in [&sh, &bj] {
+            wait_rows(server, &count, &["2"]).await;
+        }
+        let paused = run_program(&["channel", "pause", "near", "--admin", &deployment.admin_url(SH)]);
+        assert_eq!(paused.0, Some(0), "{paused:?}");
+    }
 }

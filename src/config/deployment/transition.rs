@@ -47,6 +47,12 @@ impl Deployment {
         check(&self.channels, &new.channels)
     }
 
+    /// Whether a direction of the channel has this instance as its source.
+    pub fn reads(&self, channel: &str, source: &str) -> bool {
+        let channel = self.channels.get(channel);
+        channel.is_some_and(|channel| channel.directions.iter().any(|direction| direction.from == source))
+    }
+
     /// Refuses the channels for which `begins` holds, if they must not begin while the others run.
     ///
     /// # Errors

@@ -2,8 +2,9 @@
 
 mod leaving;
 mod proposal;
+mod reuse;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::PoisonError;
 use std::time::Duration;
@@ -59,7 +60,7 @@ pub async fn begin(file: &Deployment, node: &Node, group: &Group) -> Result<Begi
             if let Some(running) = agreed.and_then(|agreed| Deployment::parse(&file.file, &agreed.text).ok())
             {
                 running.check_transition(file).map_err(|problem| file.error(problem))?;
-                check::refuse_ran_before(&running, file, &node.site).await?;
+                check::refuse_ran_before(&running, file, &node.site, &BTreeSet::new()).await?;
             }
             Ok(Beginning::File { over: agreed.map_or(0, |agreed| agreed.revision) })
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::join_all;
+use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use weft_core::site::Member;
@@ -12,7 +13,7 @@ use crate::check;
 use crate::config::{ConfigError, Deployment, Node};
 use crate::node::error::NodeError;
 use crate::node::preflight::refuse_what_cannot_work;
-use crate::node::rpc::{NodeRequest, Payload, RequestKind, Rpc};
+use crate::node::rpc::{NodeRequest, Payload, RequestKind, Rpc, RpcError};
 use crate::node::runtime::CurrentRuntime;
 
 /// How long a node looks at its databases: an answer may take five seconds in all. One that has not answered by then
@@ -50,31 +51,64 @@ impl NodeRequest for TrialRequest {
     }
 }
 
+/// A trial in which these channels may have the names of removed ones. The node that asks deletes their old positions.
+#[derive(Serialize, Deserialize)]
+pub struct ReusingTrial {
+    text: String,
+    reused: BTreeSet<String>,
+}
+
+impl NodeRequest for ReusingTrial {
+    const KIND: RequestKind = RequestKind::ReusingTrials;
+    type Answer = Option<String>;
+
+    fn not_understood(refusal: String) -> Option<Self::Answer> {
+        Some(Some(refusal))
+    }
+}
+
 impl Trial {
-    /// Has all nodes look that can be asked and that `new` does not remove.
+    /// Has all nodes look that can be asked and that `new` does not remove. See [`ReusingTrial`] for `reused`.
     ///
     /// # Errors
     /// What one of them cannot use, in one line.
-    pub async fn of_all(&self, new: &Deployment) -> Result<(), String> {
+    pub async fn of_all(&self, new: &Deployment, reused: &BTreeSet<String>) -> Result<(), String> {
         // A node may have moved to where the new configuration has it, or not yet.
         let mut asked: BTreeSet<(String, String)> =
             self.current.get().neighbours.under(new).into_iter().collect();
         let configured = new.nodes.values().filter(|node| node.id != self.node.id);
         asked.extend(configured.map(|node| (node.id.clone(), node.called_at().to_string())));
-        let request = TrialRequest(new.text().to_owned());
         let others = asked.into_iter().map(async |(name, peer)| {
             let to = Member { name, peer, zone: String::new() };
-            let refusal = self.rpc.ask(&to, &request).await.ok()??;
+            let refusal = self.ask(&to, new.text(), reused).await?;
             Some(format!("node {} cannot use the new configuration: {refusal}", to.name))
         });
-        let (own, others) = tokio::join!(self.look(new.text()), join_all(others));
+        let (own, others) = tokio::join!(self.look(new.text(), reused), join_all(others));
         own.map_or(Ok(()), Err)?;
         others.into_iter().flatten().next().map_or(Ok(()), Err)
     }
 
+    /// Why another node cannot use the configuration. None also if it does not respond.
+    async fn ask(&self, to: &Member, text: &str, reused: &BTreeSet<String>) -> Option<String> {
+        let text = text.to_owned();
+        if reused.is_empty() {
+            return self.rpc.ask(to, &TrialRequest(text)).await.ok()?;
+        }
+        match self.rpc.ask(to, &ReusingTrial { text, reused: reused.clone() }).await {
+            Ok(refusal) => refusal,
+            // A node of an earlier release has not looked at the configuration at all.
+            Err(error @ RpcError::Unreadable { .. }) => Some(error.to_string()),
+            Err(_) => None,
+        }
+    }
+
     /// Answers another node.
     pub async fn answer(&self, TrialRequest(text): TrialRequest) -> Option<String> {
-        self.look(&text).await
+        self.look(&text, &BTreeSet::new()).await
+    }
+
+    pub async fn answer_reusing(&self, ReusingTrial { text, reused }: ReusingTrial) -> Option<String> {
+        self.look(&text, &reused).await
     }
 
     /// Known here also where the instance has no heartbeats, or slow ones.
@@ -85,7 +119,7 @@ impl Trial {
     }
 
     /// Why this node cannot use the configuration; None: nothing is known against it.
-    async fn look(&self, text: &str) -> Option<String> {
+    async fn look(&self, text: &str, reused: &BTreeSet<String>) -> Option<String> {
         let reading = (self.file.file.clone(), text.to_owned());
         let new = match spawn_blocking(move || Deployment::parse(&reading.0, &reading.1)).await {
             Ok(Ok(new)) => new,
@@ -103,7 +137,7 @@ impl Trial {
         // Side by side: one that takes all the time, over many tables or waiting for a heartbeat, must not silence another.
         let (site, reads) = (&self.node.site, |instance: &str| self.reads(instance));
         let (ran_before, cannot_work, captured) = tokio::join!(
-            refusal(check::refuse_ran_before(&present, &new, site)),
+            refusal(check::refuse_ran_before(&present, &new, site, reused)),
             refusal(refuse_what_cannot_work(&new, &self.node)),
             refusal(check::refuse_captured_start(&present, &new, site, reads)),
         );

@@ -155,7 +155,7 @@ const remove = (own) =>
     title: `Remove channel ${own.name}?`,
     text: [
       "Its tables will no longer be replicated. Rows that have already arrived stay.",
-      `The name ${own.name} cannot be used again for these databases. To stop replication for a while, pause the channel instead.`,
+      `Changes that are still waiting are lost. You can use the name ${own.name} again only for a channel that copies the existing rows (start = "copy"). To stop replication for a while, pause the channel instead.`,
       EXPORT_HINT,
     ],
     verb: "Remove the channel",

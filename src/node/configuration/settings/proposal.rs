@@ -42,7 +42,7 @@ pub(super) async fn propose(
 
 impl ClusterSettings {
     /// Asks the nodes and databases about a proposal. Returns the configuration to apply, which includes the errors that
-    /// the request accepts.
+    /// the request accepts. Unless it is a dry run, this also frees the names of removed channels that the proposal reuses.
     ///
     /// # Errors
     /// A node cannot use the configuration, or it has errors that nobody accepts. A dry run reports those instead.
@@ -54,10 +54,11 @@ impl ClusterSettings {
         depth: ApplyDepth,
     ) -> Result<(Deployment, Applied), CommandError> {
         let new = &proposal.new;
+        let reused = self.reused_names(new).await;
         let examination = Examination { trial: &self.trial, heard: &self.heard, new, patience: CHECK_MAX };
         let examined = examination.findings(&proposal.lines, !acceptance.codes.is_empty()).map(Ok);
         let ((), mut findings) =
-            tokio::try_join!(self.trial.of_all(new), examined).map_err(CommandError::Conflict)?;
+            tokio::try_join!(self.trial.of_all(new, &reused), examined).map_err(CommandError::Conflict)?;
         let review = Review::of(new, &proposal.changes, &findings, acceptance);
         if let Some(refusal) = review.refusal().filter(|_| depth == ApplyDepth::Whole) {
             return Err(CommandError::Conflict(refusal));
@@ -68,7 +69,10 @@ impl ClusterSettings {
             let present = self.current.get().neighbours.deployment.clone();
             proposal = propose(present, before, Edit::new(move |_| Ok(text.clone()))).await?;
             // A node of an earlier release does not know the key.
-            self.trial.of_all(&proposal.new).await.map_err(CommandError::Conflict)?;
+            self.trial.of_all(&proposal.new, &reused).await.map_err(CommandError::Conflict)?;
+        }
+        if depth == ApplyDepth::Whole {
+            self.clear_removed(&proposal.new, &reused).await?;
         }
         let accepted = findings.iter_mut().filter(|finding| acceptance.codes.contains(&finding.code));
         accepted.for_each(|finding| finding.level = finding.level.max(Level::Warning));
