@@ -52,7 +52,7 @@ test("what a node logs is changed at its own page", async ({ page }) => {
   const before = await level.inputValue();
   await level.fill("loud");
   await page.getByRole("button", { name: "Change" }).click();
-  await expect(page.getByRole("status")).toContainText("Refused. loud: \"loud\" is no level");
+  await expect(page.getByRole("status")).toContainText("Refused. loud: \"loud\" is not a log level");
   await picture(page, "node");
   await level.fill("warn");
   await page.keyboard.press("Enter");

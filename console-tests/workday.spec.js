@@ -74,14 +74,14 @@ async function trouble(page) {
   await picture(page, "tables");
 
   await world("down/bj");
-  await recorded(page, "Database bj.main does not answer");
+  await recorded(page, "Database bj.main does not respond");
   await page.reload();
   await expect(page.locator(".notice").first()).toContainText("tables of bj.main cannot be listed");
   await page.getByLabel("Find a table").fill("goods");
   await expect(page.getByRole("row")).toHaveCount(2);
   await picture(page, "tables-down");
   await world("up/bj");
-  await recorded(page, "Database bj.main answers again");
+  await recorded(page, "Database bj.main responds again");
 }
 
 async function history(page) {
@@ -89,7 +89,7 @@ async function history(page) {
   await world("start/sh");
   await page.goto(`/#/history?channel=${CHANNEL}`);
   const events = page.getByRole("region", { name: "Event list" });
-  for (const words of ["Node sh-1 was started", "is paused", "runs again", "ADD COLUMN note", "Database bj.main does not answer", `changed the configuration: set channel ${CHANNEL}`]) await expect(events).toContainText(words);
+  for (const words of ["Node sh-1 was started", "is paused", "is running again", "ADD COLUMN note", "Database bj.main does not respond", `changed the configuration: set channel ${CHANNEL}`]) await expect(events).toContainText(words);
   await expect(page.getByRole("article", { name: "To bj.main" }).getByRole("figure", { name: "Lag" })).toContainText("at most");
   await picture(page, "history");
   await expect(events).not.toContainText("weft from-");

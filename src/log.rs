@@ -48,9 +48,9 @@ static LEVELS: OnceLock<Levels> = OnceLock::new();
 /// Why the levels stay as they are.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LevelsError {
-    #[error("{0}; write a level such as info or debug, or a filter such as info,weft::peer=debug")]
+    #[error("{0}; use a level such as info or debug, or a filter such as info,weft::peer=debug")]
     Unreadable(String),
-    #[error("this process has a log of another kind")]
+    #[error("the log level is not available, because Weft did not set up the log of this process")]
     OtherLog,
 }
 
@@ -82,7 +82,7 @@ fn read_levels(text: &str) -> Result<EnvFilter, LevelsError> {
     let is_word = |part: &&str| part.chars().all(|c| c.is_alphanumeric() || c == '_');
     let mut words = text.split(',').map(str::trim).filter(is_word);
     if let Some(word) = words.find(|word| word.parse::<LevelFilter>().is_err()) {
-        return Err(LevelsError::Unreadable(format!("{text}: {word:?} is no level")));
+        return Err(LevelsError::Unreadable(format!("{text}: {word:?} is not a log level")));
     }
     // Of two that name the same part the last one holds.
     EnvFilter::try_new(format!("{SILENT},{text}"))
@@ -117,7 +117,7 @@ pub fn install(levels: Option<&str>, format: LogFormat) -> Result<(), Failure> {
             builder.try_init()
         }
     };
-    installed.map_err(|error| Failure::Failed(format!("the log cannot be installed: {error}")))
+    installed.map_err(|error| Failure::Failed(format!("cannot set up logging: {error}")))
 }
 
 /// So many lines are kept for the console, each up to so many characters.
@@ -246,7 +246,7 @@ mod tests {
         }
         for slip in ["loud", "inf", "info,debgu", "", " ", "weft=loud"] {
             let error = read_levels(slip).expect_err(slip).to_string();
-            assert!(error.contains("; write a level such as info"), "{error}");
+            assert!(error.contains("a level such as info"), "{error}");
         }
     }
 }

@@ -13,17 +13,17 @@ use archive::ArchiveStatus;
 use feed::FeedStatus;
 use unverified::{DifferenceStatus, UnverifiedStatus};
 
-/// The whole deployment as one node knows it. What cannot be reached is there with its last known
-/// state.
+/// The whole deployment as one node knows it. Anything that cannot be reached is shown with its last known state.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct StatusReport {
     pub cluster: String,
-    /// Site and id of the node that answers.
+    /// The site of the node that responds.
     pub site: String,
+    /// The id of the node that responds.
     pub node: String,
-    /// Version of the program.
+    /// The version of Weft on that node.
     pub version: String,
-    /// The leader of this node's site; None while there is none.
+    /// The leader of that node's site. It is null while the site has no leader.
     pub leader: Option<String>,
     pub nodes: Vec<NodeStatus>,
     pub sources: Vec<SourceStatus>,
@@ -45,20 +45,21 @@ pub struct StatusReport {
 pub struct NodeStatus {
     pub id: String,
     pub site: String,
-    /// It answered within the last few seconds.
+    /// True if the node has responded within the last few seconds.
     pub alive: bool,
-    /// It leads its site.
+    /// True if the node is the leader of its site.
     pub leader: bool,
-    /// An operator has it serve nothing.
+    /// True if an operator has drained the node.
     #[serde(default, skip_serializing_if = "is_false")]
     pub drained: bool,
-    /// Digest of the configuration that it runs, 16 hexadecimal digits; None: none yet.
+    /// The digest of the configuration that the node runs, as 16 hexadecimal digits. It is absent if the node has none
+    /// yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config: Option<String>,
-    /// Why it runs nothing, and what to do.
+    /// Why the node is doing no work, and what to do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Instances that it serves, of which no server has answered as the primary for some seconds.
+    /// The instances that this node serves for which no server has responded as the primary for several seconds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub databases_down: Vec<String>,
 }
@@ -67,39 +68,42 @@ fn is_false(value: &bool) -> bool {
     !value
 }
 
-/// One replicator: an instance's binlog and the event buffer behind it.
+/// The capture of one instance's binlog on one node, and its event buffer.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct SourceStatus {
-    /// Full name.
+    /// The instance's full name.
     pub instance: String,
     pub role: SourceRole,
     pub node: String,
-    /// SCN of the newest change captured; None before the first. A text that sorts like the SCNs.
+    /// The SCN of the newest captured change, or null before the first. SCNs sort as text.
     pub scn: Option<String>,
-    /// Oldest SCN in the buffer; None while it is empty.
+    /// The oldest SCN in the event buffer, or null if the buffer is empty.
     pub oldest_scn: Option<String>,
-    /// GTID position captured, as the server prints it; empty where it has none.
+    /// The captured GTID position, in the server's format. It is empty if the server has none.
     pub gtid: String,
-    /// `file:position` in the source's binlog; None before the first connection.
+    /// The position in the source's binlog as `file:position`, or null before the first connection.
     pub file: Option<String>,
     pub buffer_bytes: u64,
     pub buffer_transactions: u64,
-    /// From the source's commit to the buffer; None while it was never known.
+    /// The time from a commit at the source until the change is in the event buffer. It is null until it has been
+    /// measured.
     pub lag_ms: Option<u64>,
-    /// Why no changes come into the buffer, and what to do; None: they do.
+    /// Why no changes are being captured, and what to do. It is absent while capture works.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// By channel: which changes of its tables the server does not log, and what to do.
+    /// By channel: which changes to its tables the server does not write to the binlog, and what to do.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unlogged: BTreeMap<String, String>,
     /// By channel: a warning that the instance recently inserted an AUTO_INCREMENT value outside its own series.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub auto_increment: BTreeMap<String, String>,
-    /// Its node is not alive, and said all this so many milliseconds ago.
+    /// Present if the node is unreachable. The other fields are then this many milliseconds old.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_heard_ms: Option<u64>,
 }
 
+/// `master` is the serving node, which reads the instance's binlog. A `follower` copies the serving node's event
+/// buffer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum SourceRole {
@@ -123,86 +127,93 @@ impl SourceRole {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ChannelStatus {
     pub name: String,
-    /// Full names of the instances.
+    /// The full name of the source instance.
     pub from: String,
+    /// The full name of the target instance.
     pub to: String,
-    /// The node that applies it.
+    /// The node that applies the direction's changes.
     pub node: String,
     pub state: ChannelState,
-    /// Why it is stopped and what to do; always there when it is stopped. Of one that runs: what keeps changes from
-    /// arriving, or will lose some.
+    /// Why the direction is stopped, and what to do. A stopped direction always has a reason. A running direction has
+    /// one if changes are not arriving, or if some will be lost.
     pub reason: Option<String>,
-    /// Everything up to this SCN is applied; None before the start is known.
+    /// The SCN up to which all changes have been applied. It is null until the start position is known.
     pub watermark: Option<String>,
-    /// From the origin's commit to the target's, true also when idle or stopped; None while it was
-    /// never known.
+    /// The time from a change's original commit to its commit at the target. It is also valid while the direction is
+    /// idle or stopped, and is null until it has been measured.
     pub lag_ms: Option<u64>,
-    /// Bytes that the source's buffer is ahead of the watermark; null if that is unknown.
+    /// The bytes in the source's event buffer after the watermark, or null if that is unknown.
     pub lag_bytes: Option<u64>,
     pub transactions_applied: u64,
     pub rows_applied: u64,
     pub rows_skipped: u64,
     pub conflicts: u64,
-    /// Conflicts of the last 24 hours that are on record at the target; the other numbers begin anew with each
-    /// configuration and node. None: they were not counted yet.
+    /// The conflicts recorded at the target in the last 24 hours. It is absent until they have been counted. The other
+    /// counters restart when the configuration or the serving node changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conflicts_24h: Option<u64>,
-    /// SCN of the change that the direction stopped at, until it is past it.
+    /// The SCN of the change that stopped the direction, until the direction has moved past it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped_at: Option<String>,
-    /// Tables that wait while the others go on.
+    /// The tables whose changes wait while the other tables keep replicating.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub held: Vec<HeldStatus>,
-    /// With the first direction of a channel that is compared all the time.
+    /// The result of continuous comparison. It is reported with the channel's first direction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verify: Option<VerifyStatus>,
-    /// No changes arrive for the trouble of this instance: its source is not read or not reached, or its target is down.
+    /// The instance whose failure keeps changes from arriving: a source that is unreachable or not being read, or a
+    /// target that is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waits_for: Option<String>,
-    /// Its node is not alive, and said all this so many milliseconds ago.
+    /// Present if the node is unreachable. The other fields are then this many milliseconds old.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_heard_ms: Option<u64>,
 }
 
-/// What the comparing that never ends has found. Times are milliseconds since 1970.
+/// The result of a channel's continuous comparison. Points in time are milliseconds since 1970.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct VerifyStatus {
     pub tables: u64,
-    /// Those that differ, or could not be compared.
+    /// The number of tables that differ or could not be compared.
     pub tables_unequal: u64,
-    /// Keys that differ.
+    /// The number of keys that differ.
     pub different: u64,
-    /// Every table was compared since then, and found equal since then; null: not each has been yet.
+    /// Every table has been compared since this time. It is null if some table has never been compared.
     pub compared_ms: Option<u64>,
+    /// Every table has been found equal since this time. It is null if some table has never been found equal.
     pub equal_ms: Option<u64>,
-    /// Of one round, as far as it was measured.
+    /// The number of rows in one pass over all tables, as measured so far.
     pub round_rows: Option<u64>,
+    /// The duration of one pass over all tables, as measured so far.
     pub round_ms: Option<u64>,
-    /// A round takes longer than `every`: the load that it needs, in percent.
+    /// If a pass takes longer than the setting `every`: the `load` that would make it fit, in percent.
     pub load_needed: Option<u64>,
-    /// Why the comparing stands still.
+    /// Why the comparison is making no progress.
     pub problem: Option<String>,
 }
 
-/// Tables that wait together.
+/// A group of tables that are held together.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct HeldStatus {
-    /// What an operator names it by; null: it waits for nobody's word.
+    /// The number to use with `weft held pass` and `weft held skip`. It is null if the tables are not waiting for an
+    /// operator.
     pub number: Option<u32>,
-    /// By the source's names; `*` stands for all.
+    /// The tables' names at the source. `*` means all tables.
     pub tables: Vec<String>,
-    /// Milliseconds since 1970.
+    /// When the tables were first held, in milliseconds since 1970.
     pub since_ms: u64,
-    /// Of what they wait at; null: they catch up.
+    /// The SCN of the held change. It is null if the tables are catching up.
     pub scn: Option<String>,
+    /// Why the tables are held.
     pub why: String,
     pub statement: Option<String>,
-    /// How many rows it takes away at the target, counted up to a million for a statement.
+    /// How many rows the change would delete at the target. For a statement, counting stops at one million.
     pub rows: Option<u64>,
-    /// What it does to pass it, and to skip it; null: that is no way out.
+    /// What passing the change would do, or null if it cannot be passed.
     pub pass: Option<String>,
+    /// What skipping the change would do, or null if it cannot be skipped.
     pub skip: Option<String>,
-    /// It takes rows or tables away, so that only an admin may pass it.
+    /// True if the change deletes rows or drops tables. Passing it then requires the role `admin`.
     pub destroys: bool,
 }
 

@@ -68,21 +68,26 @@ impl AlertFormat {
                 true => "",
                 false => ". If this is a chat service, name it in alerts.format",
             };
-            return Some(format!("it answers {status} with the error {}{hint}", quoted(&error, url)));
+            return Some(format!(
+                "it returned HTTP status {status} with the error {}{hint}",
+                quoted(&error, url)
+            ));
         }
         // Such as the page of a proxy.
         let is_foreign = is_chat && json.is_none() && !matches!(body.trim(), "" | "ok");
         match (status.is_success(), is_foreign) {
             (true, false) => None,
-            (false, false) => Some(format!("it answers {status}")),
-            (_, true) => Some(format!("it answers {status} with {:?}", quoted(body, url))),
+            (false, false) => Some(format!("it returned HTTP status {status}")),
+            (_, true) => {
+                Some(format!("it returned HTTP status {status} with the body {:?}", quoted(body, url)))
+            }
         }
     }
 
     /// Errors of the chat services are recognized in every format, as one may be used without being named.
     fn error_in(self, answer: &Value) -> Option<String> {
         if answer["ok"] == false {
-            return Some(answer["error"].as_str().unwrap_or("that it does not name").to_owned());
+            return Some(answer["error"].as_str().unwrap_or("(no description)").to_owned());
         }
         let feishu_code_min = if self == AlertFormat::Feishu { 1 } else { FEISHU_CODE_MIN };
         let forms = [

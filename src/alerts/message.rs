@@ -56,7 +56,7 @@ impl AlertMessage {
                 "endsAt": ended_ms.map_or_else(|| "0001-01-01T00:00:00Z".to_owned(), time),
             }));
         }
-        let sender = format!("Told by node {node} of cluster {cluster}.\n");
+        let sender = format!("Sent by node {node} of cluster {cluster}.\n");
         text += &sender;
         let subject = match headlines.len() {
             1 => format!("[{cluster}] {}", headlines[0]),

@@ -118,7 +118,11 @@ impl Courier {
         let url = url.reveal();
         let status =
             self.http.get(url.clone()).send().await.map_err(|error| unanswered(url, error))?.status();
-        if status.is_success() { Ok(()) } else { Err(not_taken(url, format!("it answers {status}"))) }
+        if status.is_success() {
+            Ok(())
+        } else {
+            Err(not_taken(url, format!("it returned HTTP status {status}")))
+        }
     }
 }
 
@@ -160,7 +164,11 @@ fn not_taken(url: &Url, cause: String) -> NotTaken {
 fn unanswered(url: &Url, error: reqwest::Error) -> NotTaken {
     not_taken(
         url,
-        if error.is_timeout() { "no answer in time".to_owned() } else { root_cause(&error.without_url()) },
+        if error.is_timeout() {
+            "the request timed out".to_owned()
+        } else {
+            root_cause(&error.without_url())
+        },
     )
 }
 
@@ -172,7 +180,7 @@ async fn mail(
     message: &AlertMessage,
 ) -> Result<(), NotTaken> {
     let failed =
-        |cause: String| NotTaken { place: format!("the relay {}:{}", relay.host, relay.port), cause };
+        |cause: String| NotTaken { place: format!("the mail relay {}:{}", relay.host, relay.port), cause };
     let id = format!("<{:032x}@{}>", rand::random::<u128>(), relay.from.email.domain());
     let head = Message::builder().from(relay.from.clone()).subject(&message.subject).message_id(Some(id));
     let head = relay.to.iter().cloned().fold(head, |head, to| head.to(to)).header(ContentType::TEXT_PLAIN);

@@ -4,7 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// What somebody may do. Each may do what those before it may.
+/// A caller's role. The roles are `reader`, `viewer`, `operator` and `admin`, and each includes the privileges of the
+/// ones before it.
 #[derive(
     Debug,
     Clone,

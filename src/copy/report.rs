@@ -7,23 +7,23 @@ use weft_core::copy::deletes::SurplusRows;
 
 use crate::words::{counted, time_left};
 
-/// What is to be copied. Instances go by their full names.
+/// A request for a copy. Instances are given by their full names.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CopyOrder {
     pub channel: String,
-    /// The instance that gets the rows.
+    /// The instance that receives the rows.
     pub to: String,
-    /// Only these.
+    /// Copy only these tables.
     #[serde(default)]
     pub tables: Vec<String>,
-    /// Who is right where versions do not tell: what it lacks is deleted. Without it the source is, and rows of one side
-    /// alone come to the other.
+    /// The instance that has the correct rows where versions do not decide. Rows that it lacks are deleted. By default
+    /// the source's rows are used, and rows that only one instance has are copied to the other.
     pub right: Option<String>,
-    /// One way: the target's tables are set aside and made again.
+    /// For a one-way channel: rename the target's tables, and create them again before copying.
     #[serde(default)]
     pub anew: bool,
-    /// Only say what would be done.
+    /// Only report what would be done.
     #[serde(default)]
     pub dry_run: bool,
 }
@@ -37,26 +37,26 @@ pub struct CopyChoice {
     pub table: Option<String>,
 }
 
-/// The copies that may delete the rows that they have counted.
+/// Selects the waiting copies whose deletes are approved.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CopyApproval {
     pub channel: String,
-    /// Only the copies into this instance.
+    /// Approve only the copies into this instance.
     pub to: Option<String>,
-    /// Only the copy of this table.
+    /// Approve only the copy of this table.
     pub table: Option<String>,
 }
 
 /// The rows of a table that a copy deletes at one instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct DeletedRows {
-    /// Where they are deleted.
+    /// The instance at which the rows are deleted.
     pub instance: String,
     pub rows: u64,
-    /// All rows of the table at that instance.
+    /// The total number of rows in the table at that instance.
     pub table_rows: u64,
-    /// False: the rows could not be counted in time, and both numbers are estimates.
+    /// False if the rows could not be counted in time. Both numbers are then estimates.
     pub is_exact: bool,
 }
 
@@ -88,21 +88,21 @@ impl fmt::Display for DeletedRows {
     }
 }
 
-/// What an order does to a table.
+/// What a requested copy will do with one table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct PlannedTable {
-    /// Its name at the source.
+    /// The table's name at the source.
     pub table: String,
-    /// The source's estimate.
+    /// The number of rows, as estimated by the source.
     pub rows: u64,
-    /// Such as `created and copied`.
+    /// A short description of what will happen to the table.
     pub what: String,
-    /// Why not, and what to do.
+    /// Why the table cannot be copied, and what to do.
     pub refused: Option<String>,
-    /// The rows that it would delete, for each instance that loses any.
+    /// The rows that the copy would delete, for each instance that would lose any.
     #[serde(default)]
     pub deletes: Vec<DeletedRows>,
-    /// It would delete more than a fifth of the table somewhere, so it will wait for approval.
+    /// True if the copy would delete more than a fifth of the table at some instance. It will then wait for approval.
     #[serde(default)]
     pub needs_approval: bool,
 }
@@ -121,48 +121,51 @@ impl fmt::Display for PlannedTable {
     }
 }
 
-/// The copies into one direction.
+/// The copies of one direction.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct DirectionCopy {
     pub channel: String,
     pub from: String,
     pub to: String,
-    /// No table is being copied or waiting. Tables whose state is `stopped` are incomplete all the same.
+    /// True if no table is being copied or waiting. Tables in the state `stopped` are still incomplete.
     pub ended: bool,
-    /// Read and compared so far, and still to be by the source's estimate.
+    /// The number of rows copied or compared so far.
     pub rows: u64,
+    /// The number of rows that remain, as estimated by the source.
     pub rows_left: u64,
     pub rows_per_second: u64,
-    /// Null: nothing moves.
+    /// The estimated time until the end. It is null if the copy is making no progress.
     pub seconds_left: Option<u64>,
-    /// What keeps all tables waiting.
+    /// Why all tables are waiting.
     pub problem: Option<String>,
     pub tables: Vec<CopiedTable>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct CopiedTable {
-    /// Its name at the source.
+    /// The table's name at the source.
     pub table: String,
     pub state: CopyState,
     pub rows_copied: u64,
     pub rows_compared: u64,
-    /// That differed, and are equal now.
+    /// The number of rows that differed and are now equal.
     pub rows_repaired: u64,
     pub rows_left: u64,
-    /// What it waits for, or why it is stopped.
+    /// Why the table's copy is waiting or stopped.
     pub problem: Option<String>,
-    /// The name under which the copy was ordered, if the table was renamed since.
+    /// The table's name when the copy was requested, if it has been renamed since.
     #[serde(default)]
     pub renamed_from: Option<String>,
     /// The rows that the copy counted before it began to delete them.
     #[serde(default)]
     pub deletes: Vec<DeletedRows>,
-    /// It waits for `POST /v1/copies/approve`.
+    /// True if the copy is waiting for `POST /v1/copies/approve`.
     #[serde(default)]
     pub needs_approval: bool,
 }
 
+/// The state of a table's copy. A `waiting` table waits for its turn, or for the reason in `problem`. A `stopped` table
+/// is incomplete at the target, because an operator stopped the copy or the source no longer has the table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum CopyState {

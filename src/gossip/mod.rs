@@ -49,11 +49,11 @@ pub struct GossipConfig {
 #[derive(Debug, thiserror::Error)]
 pub enum GossipError {
     #[error(
-        "config key {key}: the UDP port of {address} is in use; stop what listens there or choose another port"
+        "config key {key}: the UDP port of {address} is in use; stop the program that uses it, or choose another port"
     )]
     InUse { key: String, address: SocketAddr },
     #[error(
-        "config key {key}: cannot listen at {address} for gossip (UDP): {cause}; choose an address of this \
+        "config key {key}: cannot listen on {address} for gossip (UDP): {cause}; choose an address of this \
          machine"
     )]
     Bind { key: String, address: SocketAddr, cause: io::Error },
@@ -151,7 +151,7 @@ impl Gossip {
     pub async fn stop(mut self) {
         self.stopping.cancel();
         if let Err(cause) = (&mut self.task).await {
-            tracing::error!(%cause, "gossip broke while it ended");
+            tracing::error!(%cause, "gossip failed while the node was stopping");
         }
     }
 }

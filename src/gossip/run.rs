@@ -66,7 +66,9 @@ impl Speaker {
                 let run = NodeRun { id: self.config.node.clone(), generation, address };
                 match self.speak(run, &seeds).await {
                     Ok(()) => return,
-                    Err(cause) => tracing::error!(%cause, "gossip broke and begins again"),
+                    Err(cause) => {
+                        tracing::error!(%cause, "gossip, by which nodes detect each other, failed and is restarting")
+                    }
                 }
                 sleep(AGAIN_AFTER).await;
             }
@@ -89,19 +91,20 @@ impl Speaker {
                     Some(address) => {
                         if address.ip().is_loopback() && !self.address.ip().is_loopback() {
                             tracing::warn!(
-                                "{peer} leads to {address} on this machine, where no other can call it: take the name out of the line with 127. in /etc/hosts"
+                                "{peer} resolves to the loopback address {address} on this machine, which other \
+                                 nodes cannot reach; remove the name from the line that begins with 127. in /etc/hosts"
                             );
                         }
                         return address;
                     }
-                    None => "it has no address of the kind that this node listens at".to_owned(),
+                    None => "the name has no address of the IP version on which this node listens".to_owned(),
                 },
                 Err(cause) => cause,
             };
             if !std::mem::replace(&mut is_told, true) {
                 tracing::warn!(
                     address = %peer, %cause,
-                    "this node's own address is not known, so that it hears of no other; it is looked up again"
+                    "cannot resolve this node's own peer address, so it cannot detect other nodes; retrying"
                 );
             }
             sleep(AGAIN_AFTER).await;
@@ -128,7 +131,7 @@ impl Speaker {
         loop {
             tokio::select! {
                 _ = looks.tick() => {}
-                ended = &mut broken => return ended.and(Err(anyhow::anyhow!("it ended by itself"))),
+                ended = &mut broken => return ended.and(Err(anyhow::anyhow!("the gossip task ended unexpectedly"))),
                 () = self.stopping.cancelled() => {
                     self.say_goodbye(&chitchat).await?;
                     return chitchat.shutdown().await;

@@ -42,7 +42,7 @@ fn note(found: &watch::Sender<SeedAddresses>, name: &str, addresses: Result<Vec<
             found.insert(name.to_owned(), addresses);
         }),
         Err(cause) if !is_known => {
-            tracing::warn!(address = %name, %cause, "no address is known for a node; it is looked up again");
+            tracing::warn!(address = %name, %cause, "cannot resolve the peer address of another node; retrying");
             found.send_modify(|found| {
                 found.insert(name.to_owned(), Vec::new());
             });
@@ -56,6 +56,6 @@ pub(super) async fn look_up(name: &str) -> Result<Vec<SocketAddr>, String> {
     match timeout(LOOK_UP_MAX, lookup_host(name)).await {
         Ok(Ok(addresses)) => Ok(addresses.collect()),
         Ok(Err(cause)) => Err(cause.to_string()),
-        Err(_) => Err(format!("no answer in {} s", LOOK_UP_MAX.as_secs())),
+        Err(_) => Err(format!("the DNS lookup did not finish within {} s", LOOK_UP_MAX.as_secs())),
     }
 }

@@ -107,7 +107,7 @@ impl Socket for Sealed {
             let (bytes, from) = match self.wire.receive(&mut self.buffer).await {
                 Ok(received) => received,
                 Err(cause) => {
-                    tracing::debug!(%cause, "no gossip could be read");
+                    tracing::debug!(%cause, "cannot receive a gossip datagram");
                     tokio::time::sleep(READ_AGAIN_AFTER).await;
                     continue;
                 }
@@ -140,7 +140,7 @@ impl Sealed {
 
     async fn post(&self, to: SocketAddr, datagram: &[u8]) {
         if let Err(cause) = self.wire.send(to, datagram).await {
-            tracing::debug!(%to, %cause, "gossip could not be sent");
+            tracing::debug!(%to, %cause, "cannot send a gossip datagram");
         }
     }
 
@@ -153,7 +153,7 @@ impl Sealed {
             return;
         }
         self.complained = Some(Instant::now());
-        tracing::warn!(%from, %cause, "a datagram was skipped; more within a minute are only counted");
+        tracing::warn!(%from, %cause, "ignored a gossip datagram; any others in the next minute are counted but not logged");
     }
 }
 

@@ -98,7 +98,7 @@ impl Observer {
         };
         let down: BTreeSet<&String> = status.nodes.iter().flat_map(|node| &node.databases_down).collect();
         for instance in down.iter().filter(|instance| self.dead_databases.insert((**instance).clone())) {
-            tell(instance, Stop, format!("Database {instance} does not answer"));
+            tell(instance, Stop, format!("Database {instance} does not respond"));
         }
         // Nobody says that it is down while its site is not heard, either.
         let is_served = |instance: &String| {
@@ -106,7 +106,7 @@ impl Observer {
                 || status.sources.iter().any(|one| one.instance == *instance && one.last_heard_ms.is_none())
         };
         for instance in self.dead_databases.extract_if(.., |one| !down.contains(one) && is_served(one)) {
-            tell(&instance, Recovery, format!("Database {instance} answers again"));
+            tell(&instance, Recovery, format!("Database {instance} responds again"));
         }
         let masters = || {
             status.sources.iter().filter(|one| one.role == SourceRole::Master && one.last_heard_ms.is_none())
@@ -116,11 +116,19 @@ impl Observer {
             let epoch = source.scn.as_ref().and_then(|scn| scn.parse::<Scn>().ok()).map(|scn| scn.epoch);
             let (node, known) = self.readers.entry(instance.clone()).or_insert((source.node.clone(), epoch));
             if !masters().any(|one| one.instance == *instance && one.node == *node) {
-                tell(instance, Failover, format!("Node {} takes {instance} over from {node}", source.node));
+                tell(
+                    instance,
+                    Failover,
+                    format!("Node {} took over {instance} from node {node}", source.node),
+                );
                 node.clone_from(&source.node);
             }
             if known.is_some() && epoch > *known {
-                tell(instance, Failover, format!("{instance} is read from another server, or a new binlog"));
+                tell(
+                    instance,
+                    Failover,
+                    format!("{instance} is now read from another server or from a new binlog"),
+                );
             }
             *known = epoch.max(*known);
         }
@@ -154,7 +162,7 @@ impl SeenDirection {
             _ if state == std::mem::replace(&mut self.state, state) => {}
             ChannelState::Paused => tell(Pause, "is paused", None),
             ChannelState::Stopped => tell(Stop, "is stopped", now.reason.as_deref()),
-            _ => tell(Recovery, "runs again", None),
+            _ => tell(Recovery, "is running again", None),
         }
         let waiting = now.held.iter().filter(|held| held.number.is_some());
         let held: BTreeMap<String, &str> = waiting.map(|held| (held.tables.join(", "), &*held.why)).collect();
@@ -254,24 +262,24 @@ mod tests {
         assert_eq!(after(|it| it.channels[0].state = ChannelState::Stopped), "");
         assert_eq!(
             after(|it| it.channels[0].state = ChannelState::Copying),
-            format!("Recovery: {orders} runs again")
+            format!("Recovery: {orders} is running again")
         );
         assert_eq!(
             after(|it| it.nodes[0].databases_down = vec!["bj.main".to_owned()]),
-            "Stop: Database bj.main does not answer"
+            "Stop: Database bj.main does not respond"
         );
         assert_eq!(
             after(|it| it.nodes[0].databases_down.clear()),
-            "Recovery: Database bj.main answers again"
+            "Recovery: Database bj.main responds again"
         );
         assert_eq!(after(|it| it.nodes[0].alive = false), "Stop: Node bj-1 is unreachable");
         assert_eq!(
             after(|it| it.sources[0].node = "bj-2".to_owned()),
-            "Failover: Node bj-2 takes bj.main over from bj-1"
+            "Failover: Node bj-2 took over bj.main from node bj-1"
         );
         assert_eq!(
             after(|it| it.sources[0].scn = Some(Scn::of_transaction(2, 1, 4).to_string())),
-            "Failover: bj.main is read from another server, or a new binlog"
+            "Failover: bj.main is now read from another server or from a new binlog"
         );
     }
 }

@@ -5,47 +5,52 @@ use serde::{Deserialize, Serialize};
 /// So far back the history reaches.
 pub const DAY_MS: u64 = 86_400_000;
 
-/// What happened in the last day.
+/// What a node observed during the last day. Times are milliseconds since 1970.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct HistoryReport {
-    /// The clock of the node that answers.
+    /// The current time on the node that responds.
     pub now_ms: u64,
-    /// Of the channel that was asked for, the oldest first. There is none of a time in which this node did not run, or
-    /// did not hear the one that applied the direction.
+    /// The figures of the requested channel, oldest first. There are none for periods in which this node was not
+    /// running, or could not reach the node that applied the direction.
     pub points: Vec<HistoryPoint>,
-    /// The oldest first.
+    /// The events, oldest first.
     pub events: Vec<HistoryEvent>,
 }
 
-/// One direction during about a minute.
+/// The figures of one direction for a period of about a minute.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct HistoryPoint {
-    /// Full name of the direction's target.
+    /// The full name of the direction's target.
     pub to: String,
-    /// When the time began, and how long it was.
+    /// When the period began.
     pub time_ms: u64,
+    /// The length of the period.
     pub span_ms: u64,
-    /// The greatest.
+    /// The highest lag during the period.
     pub lag_ms: u64,
-    /// Rows that were applied, and conflicts that were met.
+    /// The number of rows applied during the period.
     pub rows: u64,
+    /// The number of conflicts during the period.
     pub conflicts: u64,
 }
 
+/// Something that happened, such as a stop or a configuration change.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct HistoryEvent {
     pub time_ms: u64,
     pub kind: HistoryEventKind,
-    /// The channels that it is about; none: all.
+    /// The channels that the event concerns. If it is absent, the event concerns all channels.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub channels: Vec<String>,
-    /// One line.
+    /// A one-line description.
     pub text: String,
-    /// A reason, a statement, or what was changed.
+    /// The reason, the statement, or the keys that were changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
 }
 
+/// The kind of an event. `stop` means that a direction stopped, tables were held, or a node or database became
+/// unreachable, and `recovery` means that this ended. `failover` means that another node or server took over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum HistoryEventKind {

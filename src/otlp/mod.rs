@@ -96,7 +96,8 @@ impl Spans for Exporter {
         Dropped::Full.count(1);
         if !self.is_full.swap(true, Ordering::Relaxed) {
             tracing::warn!(
-                "more is traced than can be sent, and some spans are dropped; raise tracing.one_in"
+                "some trace spans are dropped because they are produced faster than they can be sent; raise \
+                 tracing.one_in"
             );
         }
     }
@@ -183,17 +184,18 @@ impl Post {
             None => {
                 metrics::TRACE_SENT.counter(&[]).increment(count);
                 if std::mem::take(&mut self.in_trouble) {
-                    tracing::info!("{} takes traces again", self.place);
+                    tracing::info!("{} accepts traces again", self.place);
                 }
             }
             Some(cause) if !self.in_trouble => {
                 tracing::warn!(
-                    "{} does not take traces: {cause}; they are dropped until it does, and replication goes on",
+                    "{} does not accept traces: {cause}; traces are dropped until it does, and replication is not \
+                     affected",
                     self.place
                 );
                 self.in_trouble = true;
             }
-            Some(cause) => tracing::debug!("{} still does not take traces: {cause}", self.place),
+            Some(cause) => tracing::debug!("{} still does not accept traces: {cause}", self.place),
         }
     }
 
@@ -212,7 +214,7 @@ impl Post {
         if !status.is_success() {
             return Err(ExportFailure {
                 dropped: Dropped::Refused,
-                cause: format!("it answers {status}"),
+                cause: format!("it returned HTTP status {status}"),
                 is_passing: is_passing(status),
             });
         }
@@ -230,7 +232,7 @@ impl Post {
         Ok(rejected.map(|partial| {
             (
                 partial.rejected_spans.unsigned_abs(),
-                format!("it rejects some: {}", partial.error_message.trim()),
+                format!("it rejected some spans: {}", partial.error_message.trim()),
             )
         }))
     }
@@ -239,10 +241,10 @@ impl Post {
 /// Why no answer came.
 fn silence(error: &reqwest::Error) -> String {
     match of_tls(error) {
-        _ if error.is_timeout() => "no answer in time".to_owned(),
+        _ if error.is_timeout() => "the request timed out".to_owned(),
         Some(cause @ rustls::Error::InvalidCertificate(_)) => format!(
-            "its certificate is not taken ({cause}): name in tracing.ca who signed it, and call it by a name that is in \
-             it"
+            "its certificate is not trusted ({cause}); put the CA that signed it into tracing.ca, and use a host \
+             name that the certificate contains"
         ),
         _ => root_cause(error),
     }
@@ -319,8 +321,8 @@ fn bearer(file: &SecurityFile) -> Result<HeaderValue, ConfigProblem> {
     let mut value = value.ok_or_else(|| ConfigProblem::FileUnfit {
         key,
         path,
-        cause: "there is no token in it".to_owned(),
-        fix: "write the token there that the collector wants, in one line",
+        cause: "the file contains no valid token".to_owned(),
+        fix: "put the collector's token into the file, on one line",
     })?;
     value.set_sensitive(true);
     Ok(value)

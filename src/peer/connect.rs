@@ -41,7 +41,7 @@ impl Peers for TcpPeers {
             let failed = |cause: String| PeerError::Unreachable(format!("cannot connect: {cause}"));
             let stream = timeout(CONNECT_MAX, dial(&address))
                 .await
-                .map_err(|_| failed(format!("no answer in {} s", CONNECT_MAX.as_secs())))?
+                .map_err(|_| failed(format!("no response within {} s", CONNECT_MAX.as_secs())))?
                 .map_err(|cause| failed(cause.to_string()))?;
             if let Purpose::Pull(pull) = &mut hello.purpose {
                 pull.packed &= !line::is_short(&stream);
@@ -55,7 +55,7 @@ impl Peers for TcpPeers {
 
 /// Tries the host's addresses in turn; the error is the last one's.
 async fn dial(address: &str) -> io::Result<TcpStream> {
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
+    let mut last = io::Error::new(io::ErrorKind::NotFound, "the host name has no IP address");
     for to in lookup_host(address).await? {
         match dial_one(to).await {
             Ok(stream) => return Ok(stream),

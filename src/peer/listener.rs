@@ -33,10 +33,10 @@ const STOP_MAX: Duration = Duration::from_secs(2);
 #[derive(Debug, thiserror::Error)]
 pub enum ListenError {
     #[error(
-        "config key {key}: the address {address} is in use; stop what listens there or choose another port"
+        "config key {key}: the address {address} is in use; stop the program that uses it, or choose another port"
     )]
     InUse { key: String, address: String },
-    #[error("config key {key}: cannot listen at {address}: {cause}; choose an address of this machine")]
+    #[error("config key {key}: cannot listen on {address}: {cause}; choose an address of this machine")]
     Bind { key: String, address: String, cause: io::Error },
 }
 
@@ -149,13 +149,13 @@ async fn accept_until(listener: TcpListener, server: LinkServer, security: PeerS
                     });
                 }
                 Err(cause) => {
-                    tracing::warn!(%cause, "cannot accept a connection now");
+                    tracing::warn!(%cause, "cannot accept a connection on the peer address; retrying");
                     tokio::time::sleep(ACCEPT_AGAIN_AFTER).await;
                 }
             },
             Some(ended) = connections.join_next() => {
                 if let Err(cause) = ended {
-                    tracing::error!(%cause, "serving a connection broke");
+                    tracing::error!(%cause, "a connection from another node crashed; please report this bug");
                 }
             }
         }
@@ -191,7 +191,7 @@ async fn serve(
     from: SocketAddr,
 ) {
     if let Err(cause) = stream.set_nodelay(true) {
-        tracing::debug!(%from, %cause, "a connection went before it was served");
+        tracing::debug!(%from, %cause, "a connection was closed before it could be served");
         return;
     }
     let stream = match security.receive(stream, &server.own).await {
@@ -199,18 +199,20 @@ async fn serve(
         Err(cause) => {
             metrics::LINK_STRANGERS.counter(&[("reason", cause.label())]).increment(1);
             match refusals.is_news(&cause.to_string(), Instant::now()) {
-                true => tracing::warn!(%from, %cause, "a connection was refused"),
-                false => tracing::debug!(%from, %cause, "a connection was refused"),
+                true => tracing::warn!(%from, %cause, "refused a connection to the peer address"),
+                false => tracing::debug!(%from, %cause, "refused a connection to the peer address"),
             }
             return;
         }
     };
     match server.serve(stream).await {
-        Ok(()) | Err(LinkError::Closed | LinkError::Io(_)) => tracing::debug!(%from, "a node hung up"),
-        Err(cause) if refusals.is_news(&cause.to_string(), Instant::now()) => {
-            tracing::warn!(%from, %cause, "a connection was closed");
+        Ok(()) | Err(LinkError::Closed | LinkError::Io(_)) => {
+            tracing::debug!(%from, "another node closed its connection")
         }
-        Err(cause) => tracing::debug!(%from, %cause, "a connection was closed"),
+        Err(cause) if refusals.is_news(&cause.to_string(), Instant::now()) => {
+            tracing::warn!(%from, %cause, "closed a connection from another node");
+        }
+        Err(cause) => tracing::debug!(%from, %cause, "closed a connection from another node"),
     }
 }
 

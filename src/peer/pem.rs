@@ -43,7 +43,7 @@ fn unreadable(file: &SecurityFile, error: pem::Error) -> ConfigProblem {
     let (key, path) = (file.key.clone(), file.path.clone());
     match error {
         pem::Error::Io(error) => ConfigProblem::FileUnreadable { key, path, cause: error.to_string() },
-        pem::Error::NoItemsFound => unfit(file, &"nothing in it is what it should hold"),
+        pem::Error::NoItemsFound => unfit(file, &"the file contains no PEM section of the required kind"),
         other => unfit(file, &other),
     }
 }
@@ -51,9 +51,9 @@ fn unreadable(file: &SecurityFile, error: pem::Error) -> ConfigProblem {
 /// A file that is there and of no use.
 pub fn unfit(file: &SecurityFile, cause: &dyn std::fmt::Display) -> ConfigProblem {
     let fix = match file.key.rsplit('.').next() {
-        Some("ca") => "write the certificates of the authorities there, as PEM",
-        Some("cert") => "write this node's certificate there, as PEM",
-        _ => "write the private key of this node's certificate there, as PEM",
+        Some("ca") => "put the CA certificates into the file, in PEM format",
+        Some("cert") => "put this node's certificate into the file, in PEM format",
+        _ => "put the private key of this node's certificate into the file, in PEM format",
     };
     ConfigProblem::FileUnfit { key: file.key.clone(), path: file.path.clone(), cause: cause.to_string(), fix }
 }

@@ -45,17 +45,17 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for S {}
 /// Why a connection ends before anything was said. Displayed, each is a line about the other node.
 #[derive(Debug, thiserror::Error)]
 pub enum SecurityError {
-    #[error("the connection was closed before both nodes had proven themselves")]
+    #[error("the connection was closed before the nodes had authenticated each other")]
     Closed,
     #[error("the connection failed: {0}")]
     Io(io::Error),
-    #[error("no proof came within {} s; check token_file and [tls] on both nodes", PROOF_MAX.as_secs())]
+    #[error("the other node did not authenticate within {} s; check token_file and [tls] on both nodes", PROOF_MAX.as_secs())]
     Silent,
     #[error(transparent)]
     Tls(#[from] TlsFault),
     #[error(transparent)]
     Token(#[from] TokensDiffer),
-    #[error("what called is no node, or one that has [tls] set where this one has not")]
+    #[error("the caller is not a Weft node, or it has [tls] set and this node does not")]
     Stranger,
     #[error(transparent)]
     Refused(#[from] HandshakeRefusal),
@@ -185,7 +185,8 @@ impl PeerSecurity {
             Some(tls) => {
                 let speaks_tls = timeout(PROOF_MAX, tls::begins(&stream)).await;
                 if !speaks_tls.unwrap_or(Err(SecurityError::Silent))? {
-                    tell(stream, "it takes connections over TLS only; set [tls] on both nodes").await;
+                    tell(stream, "the other node accepts connections over TLS only; set [tls] on both nodes")
+                        .await;
                     return Err(TlsFault::Plain.into());
                 }
                 timeout(PROOF_MAX, tls.receive(stream)).await.unwrap_or(Err(SecurityError::Silent))?

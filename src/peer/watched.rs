@@ -53,7 +53,7 @@ impl<T> Watched<T> {
                     tracing::info!("the files of {} changed; new connections use them", self.keys);
                 }
                 Err(problem) => {
-                    tracing::warn!(%problem, "what the changed file held before is used on");
+                    tracing::warn!(%problem, "a changed file cannot be used, so the node keeps using its previous contents");
                 }
             }
         }
@@ -76,7 +76,7 @@ pub fn warn_if_open(file: &SecurityFile) {
     if fs::metadata(&file.path).is_ok_and(|now| now.mode() & READ_BY_OTHERS != 0) {
         let path = file.path.display();
         tracing::warn!(
-            "config key {}: every user of this machine can read {path}; chmod o-r {path}",
+            "config key {}: every user of this machine can read {path}; to prevent that, run chmod o-r {path}",
             file.key
         );
     }

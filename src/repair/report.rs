@@ -8,22 +8,24 @@ use serde::{Deserialize, Serialize};
 /// Keys that are listed of a table: so many of those that are mended, and as many of the others.
 const LISTED_MAX: u64 = 100;
 
-/// What is to be repaired.
+/// A request for a repair.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RepairOrder {
     pub channel: String,
-    /// Only this table.
+    /// Repair only this table.
     pub table: Option<String>,
-    /// Only these rows of it, each as `{"id": "7"}` or as the text `id = 7`.
+    /// Repair only these rows of the table. Each key is an object such as `{"id": "7"}`, or a string such as `id = 7`.
     #[serde(default)]
     pub keys: Vec<OrderedKey>,
-    /// Full name of the instance that is right where versions do not tell; of rows in `keys`, whatever they tell.
+    /// The full name of the instance that has the correct rows. It is used for rows whose versions do not decide, and
+    /// for all rows listed in `keys`.
     pub right: Option<String>,
-    /// Of the whole `table`, `right` is so whatever versions tell: newer changes of other sites are undone.
+    /// Use the rows of `right` for the whole `table`, regardless of their versions. This undoes newer changes made at
+    /// other sites.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub undo: bool,
-    /// Without it nothing is changed.
+    /// If false, the differences are only reported and nothing is changed.
     #[serde(default)]
     pub apply: bool,
 }
@@ -54,19 +56,19 @@ fn key_text(columns: &BTreeMap<String, String>) -> String {
 /// One repair.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct RepairRun {
-    /// Rises from 1; of this node since it was started.
+    /// The repair's number on this node. Numbers restart at 1 when the node restarts.
     pub id: u64,
     pub order: RepairOrder,
     pub state: RepairState,
-    /// Milliseconds since 1970.
+    /// When the repair started, in milliseconds since 1970.
     pub started_ms: u64,
     pub ended_ms: Option<u64>,
     pub tables: Vec<RepairTable>,
-    /// Why it ended before the last table.
+    /// Why the repair ended before the last table.
     pub problem: Option<String>,
-    /// Compared, since its start.
+    /// The average number of rows compared per second since the start.
     pub rows_per_second: u64,
-    /// While it runs, and has got anywhere.
+    /// The estimated time until the end. It is null before any progress and after the end.
     pub seconds_left: Option<u64>,
 }
 
@@ -90,6 +92,8 @@ impl RepairRun {
     }
 }
 
+/// The state of a repair. `identical` means that no difference remains. `incomplete` means that no known difference
+/// remains, but not everything could be compared. `stopped` means that an operator stopped it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum RepairState {
@@ -118,18 +122,18 @@ impl RepairState {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct RepairTable {
-    /// Its name at the channel's first instance.
+    /// The table's name at the channel's first instance.
     pub table: String,
     pub done: bool,
-    /// Rows compared so far.
+    /// The number of rows compared so far.
     pub rows: u64,
-    /// The server's estimate.
+    /// The number of rows, as estimated by the server.
     pub rows_expected: u64,
-    /// Keys that differed.
+    /// The number of keys that differed.
     pub different: u64,
-    /// Of these, how many were seen to be equal after their repair.
+    /// How many of those keys were repaired and then found equal.
     pub repaired: u64,
-    /// The first 100 that were, and the first 100 others.
+    /// The first 100 keys that were repaired, and the first 100 that were not.
     pub keys: Vec<RepairKey>,
     pub problem: Option<String>,
 }
@@ -151,19 +155,21 @@ impl RepairTable {
     }
 }
 
-/// A row that differed. Instances go by their full names.
+/// A row that differed. Instances are given by their full names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct RepairKey {
-    /// Values of the primary key by column.
+    /// The primary key's values by column.
     pub key: BTreeMap<String, String>,
+    /// The instances that lack the row.
     pub missing_at: Vec<String>,
-    /// The columns that differ from the first instance's.
+    /// The columns that differ from the row at the first instance.
     pub columns: Vec<String>,
-    /// Whose row all get, or whose lack of it; null: the row is left alone.
+    /// The instance that has the correct row. If it lacks the row, the row is deleted elsewhere. Null means that the
+    /// row is left unchanged.
     pub right: Option<String>,
-    /// Where it is changed.
+    /// The instances at which the repair changes the row.
     pub wrong: Vec<String>,
-    /// Who is right and why, or what to do.
+    /// Which instance has the correct row and why, or what to do.
     pub why: String,
     pub repaired: bool,
 }

@@ -18,17 +18,18 @@ pub struct WatchReport {
     pub tables: Vec<WatchedTable>,
 }
 
-/// One table of a channel that is compared all the time.
+/// One table of a channel that is compared continuously.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct WatchedTable {
     pub channel: String,
     pub table: String,
-    /// When all of it was last found equal at all instances, in milliseconds since 1970; null: never yet.
+    /// When the whole table was last found equal at all instances, in milliseconds since 1970. It is null if that has
+    /// not happened yet.
     pub equal_ms: Option<u64>,
     pub rows: u64,
-    /// Keys that differ.
+    /// The number of keys that differ.
     pub different: u64,
-    /// Why it could not be compared, or what one instance alone has.
+    /// Why the table could not be compared, or which table or column only one instance has.
     pub problem: Option<String>,
 }
 

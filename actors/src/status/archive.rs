@@ -2,48 +2,54 @@
 
 use serde::{Deserialize, Serialize};
 
-/// One instance's at one node.
+/// The binlog archive of one instance on one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ArchiveStatus {
-    /// Full name.
+    /// The instance's full name.
     pub instance: String,
     pub node: String,
-    /// Where clients attach; null: nowhere.
+    /// The address of the binlog server, or null if the archive is not served.
     pub listen: Option<String>,
-    /// The oldest file that a dump can begin in; null: it is empty.
+    /// The oldest file from which a client can start reading, or null if the archive is empty.
     pub first: Option<String>,
-    /// Where it ends, as `file:position`, and the GTIDs up to there.
+    /// The end of the archive, as `file:position`.
     pub end: Option<String>,
+    /// The GTID position at the end of the archive.
     pub gtid: String,
-    /// On the disk.
+    /// The size of the archive on disk.
     pub bytes: u64,
-    /// Why it does not grow, or nobody can attach, and what to do.
+    /// Why the archive is not growing or clients cannot connect, and what to do.
     pub reason: Option<String>,
-    /// Those with a dump; `replicas` has the 100 that are furthest behind.
+    /// The number of clients that are reading the binlog.
     pub attached: u64,
+    /// The 100 clients that are furthest behind.
     pub replicas: Vec<ReplicaStatus>,
 }
 
-/// A client with a dump.
+/// A client that is reading from the binlog server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ReplicaStatus {
-    /// Of its session, as `KILL` takes it there.
+    /// The connection id, which `KILL` accepts on the binlog server.
     pub id: u32,
     pub user: String,
-    /// Where it connects from, or where it says that it is reached.
+    /// The address from which the client connected, or the address that it reported.
     pub address: String,
     pub server_id: u32,
-    /// It asked by GTIDs.
+    /// True if the client requested its position by GTID.
     pub by_gtid: bool,
-    /// What it was sent last, as `file:position`; null: it is ahead of this node, and waits.
+    /// The last position sent to the client, as `file:position`. It is null if the client is ahead of this node and is
+    /// waiting.
     pub place: Option<String>,
-    /// The same place by the name that the file has at its server, and that server's id.
+    /// The same position, with the name that the file has on the database server.
     pub place_at_server: Option<String>,
+    /// The `server_id` of that database server.
     pub of_server: Option<u32>,
-    /// What the database has after that place. It was sent everything if this is 0 and `is_behind_known` is true.
+    /// The bytes of binlog that the database has after that position. The client has been sent everything if this is 0
+    /// and `is_behind_known` is true.
     pub behind_bytes: u64,
     pub behind_ms: u64,
-    /// False: the database could not be asked, and the two figures count only what this node's archive has.
+    /// False if the database could not be queried. `behind_bytes` and `behind_ms` then count only what this node's
+    /// archive contains.
     #[serde(default)]
     pub is_behind_known: bool,
 }

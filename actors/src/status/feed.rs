@@ -11,15 +11,15 @@ pub const READERS_LISTED_MAX: usize = 50;
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct FeedStatus {
     pub name: String,
-    /// Full name of the instance.
+    /// The full name of the source instance.
     pub from: String,
     pub tables: Vec<String>,
-    /// The sink; null: it is for who reads over HTTP.
+    /// The feed's sink, or null if the feed is only read over HTTP.
     pub to: Option<String>,
-    /// The node that serves the instance; null: none is heard of.
+    /// The node that serves the instance, or null if no such node is reachable.
     pub node: Option<String>,
     pub state: ChannelState,
-    /// Why it is stopped, and what to do.
+    /// Why the feed is stopped, and what to do.
     pub reason: Option<String>,
     /// Whether `weft feed skip` would let the stopped feed continue.
     #[serde(default)]
@@ -28,37 +28,39 @@ pub struct FeedStatus {
     /// channel reads from the instance, because that channel must be resynchronized instead.
     #[serde(default)]
     pub has_lost_changes: bool,
-    /// Positions: from here on the event buffer has its changes, and up to here.
+    /// The oldest position that is still in the event buffer.
     pub oldest: Option<String>,
+    /// The newest position in the event buffer.
     pub newest: Option<String>,
-    /// Everything up to this position is in the sink.
+    /// The position up to which everything has been delivered to the sink.
     pub position: Option<String>,
-    /// How old the oldest change may be that is not in the sink.
+    /// The maximum age of a change that has not been delivered to the sink.
     pub lag_ms: Option<u64>,
-    /// Since the node began to run this configuration.
+    /// The messages sent since the node loaded the current configuration.
     pub messages_sent: u64,
-    /// How many read it now, at all nodes.
+    /// The number of connected readers on all nodes.
     pub reader_count: usize,
-    /// Those furthest behind first; at most 50 a node.
+    /// The readers, with those furthest behind first. At most 50 are listed for each node.
     pub readers: Vec<ReaderStatus>,
 }
 
-/// One answer that is under way.
+/// A reader whose response stream is open.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct ReaderStatus {
-    /// The name of its token; `loopback` where none is asked for.
+    /// The name of the reader's token, or `loopback` if the node does not require tokens.
     pub who: String,
-    /// Where it calls from, and at which node.
+    /// The address from which the reader connected.
     pub address: String,
+    /// The node to which the reader is connected.
     pub node: String,
-    /// When the answer began, in milliseconds since 1970.
+    /// When the response began, in milliseconds since 1970.
     pub since_ms: u64,
-    /// Up to here lines were handed to its connection.
+    /// The position up to which lines have been written to the connection.
     pub position: String,
     pub copying: bool,
-    /// How old the oldest change may be that was not.
+    /// The maximum age of a change that has not been written to the connection.
     pub lag_ms: u64,
-    /// Rows and statements.
+    /// The number of rows and statements sent.
     pub records: u64,
 }
 

@@ -6,17 +6,17 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct UnverifiedStatus {
     pub channel: String,
-    /// The instance that stores the mark.
+    /// The instance that stores this entry.
     pub instance: String,
     /// The table's name at that instance. `*` means all tables of the channel, and `shop.*` those of a schema.
     pub table: String,
-    /// What happened, for programs, such as `skipped_change`.
+    /// A code for what happened, such as `skipped_change`.
     pub cause: String,
-    /// What happened, for people.
+    /// A description of what happened.
     pub reason: String,
-    /// Milliseconds since 1970.
+    /// When the table became unverified, in milliseconds since 1970.
     pub since_ms: u64,
-    /// Why the table could not be compared yet; null if nothing is in the way.
+    /// Why the table could not be compared yet, or null if nothing prevents it.
     pub problem: Option<String>,
 }
 

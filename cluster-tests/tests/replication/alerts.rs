@@ -122,10 +122,7 @@ async fn a_webhook_and_a_relay_that_refuse_at_first_are_told_once_of_an_alert_an
     taken(&beats, "").await;
     let log = deployment.log(0) + &deployment.log(1);
     assert!(
-        log.contains("it answers 503")
-            && log.contains("451")
-            && log.contains("550")
-            && !log.contains("hunter2"),
+        log.contains("status 503") && log.contains("451") && log.contains("550") && !log.contains("hunter2"),
         "{log}"
     );
 }

@@ -118,8 +118,8 @@ async fn a_site_that_trusts_another_authority_says_so_and_goes_on_once_it_does_n
     secured.put(BJ, "ca", &authority().pem());
     secured
         .wait_refused(
-            "its certificate is not signed by an authority in tls.ca",
-            "it refuses the certificate of this node: no authority in its tls.ca has signed it",
+            "certificate is not signed by a CA in tls.ca",
+            "rejects this node's certificate: it is not signed",
         )
         .await;
     secured.put(BJ, "ca", &right.pem());
@@ -135,9 +135,9 @@ async fn a_certificate_that_does_not_do_is_replaced_as_the_reason_says_without_a
     expired.not_after = date_time_ymd(2001, 1, 1);
     for_clients.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
     for (id, (wrong, advice)) in (1..).zip([
-        (expired, "renew the file of tls.cert there, no restart is needed"),
-        (for_address("other.example"), "sign one that is"),
-        (for_clients, "sign one with both extended key usages"),
+        (expired, "tls.cert on that node, which needs no restart"),
+        (for_address("other.example"), "issue a certificate that does"),
+        (for_clients, "clientAuth and serverAuth"),
     ]) {
         // Connections that stand are not looked at again.
         assert_eq!(secured.pair.deployment.terminate(SH), Some(0));

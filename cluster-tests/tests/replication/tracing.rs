@@ -155,7 +155,7 @@ async fn traces_are_switched_on_while_all_run_and_a_collector_that_is_away_holds
         let dropped = "weft_trace_dropped_spans_total{reason=\"unreachable\"}";
         wait_metric(&pair.deployment, site, dropped, |spans| spans > 0.0).await;
         let log = pair.deployment.log(site);
-        let told = log.lines().filter(|line| line.contains("does not take traces")).count();
+        let told = log.lines().filter(|line| line.contains("does not accept traces")).count();
         assert_eq!(told, 1, "{log}");
     }
 
@@ -207,7 +207,7 @@ async fn traces_go_over_tls_to_a_collector_whose_authority_is_named() {
     insert(&pair, 1..=3).await;
     wait_until(PATIENCE, "the log says why nothing is sent", async || {
         let log = pair.deployment.log(SH);
-        let said = log.contains("does not take traces: its certificate is not taken");
+        let said = log.contains("does not accept traces: its certificate is not trusted");
         if said { Ok(()) } else { Err(log) }
     })
     .await;

@@ -68,8 +68,8 @@ async fn a_port_in_use_and_a_foreign_address_are_told_in_one_line() {
     assert_eq!(
         in_use.to_string(),
         format!(
-            "config key sites.sh.nodes.n1.peer: the UDP port of {listen} is in use; stop what listens there or \
-             choose another port"
+            "config key sites.sh.nodes.n1.peer: the UDP port of {listen} is in use; stop the program that uses it, \
+             or choose another port"
         )
     );
     let foreign = Gossip::start(GossipConfig {

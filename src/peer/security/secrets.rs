@@ -52,10 +52,10 @@ fn read_tokens(file: &SecurityFile) -> Result<ClusterTokens, ConfigProblem> {
         key: file.key.clone(),
         path: file.path.clone(),
         cause: match content.trim_ascii().len() {
-            0 => "it is empty".to_owned(),
-            _ => format!("a line has less than the {TOKEN_BYTES_MIN} bytes of a token"),
+            0 => "the file is empty".to_owned(),
+            _ => format!("each token must be at least {TOKEN_BYTES_MIN} bytes long, but a line is shorter"),
         },
-        fix: "write one with \"openssl rand -hex 32\", the same for all nodes",
+        fix: "create a token with \"openssl rand -hex 32\", and give all nodes the same file",
     })
 }
 

@@ -28,23 +28,32 @@ const BINDING_LABEL: &[u8] = b"EXPORTER-weft-token";
 /// What is wrong between the certificates of two nodes, said of the other one.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum TlsFault {
-    #[error("it does not speak TLS; set [tls] on both nodes")]
+    #[error("the other node does not use TLS; set [tls] on both nodes")]
     Plain,
-    #[error("{0:?} is no name that a certificate can have; write a host name or an IP address")]
+    #[error("{0:?} cannot be checked against a certificate; use a host name or an IP address")]
     NoName(String),
     #[error(
-        "its certificate is not signed by an authority in tls.ca; have one authority sign those of all nodes"
+        "the other node's certificate is not signed by a CA in tls.ca; sign the certificates of all nodes with the \
+         same CA"
     )]
     UnknownAuthority,
-    #[error("its certificate has expired; renew the file of tls.cert there, no restart is needed")]
+    #[error(
+        "the other node's certificate has expired; replace the file tls.cert on that node, which needs no restart"
+    )]
     Expired,
-    #[error("its certificate is not valid yet; compare the clocks of both machines")]
+    #[error("the other node's certificate is not valid yet; compare the clocks of both machines")]
     NotYetValid,
-    #[error("its certificate is not for the name or address at which it is called{0}; sign one that is")]
+    #[error(
+        "the other node's certificate does not match the name or address used to reach it{0}; issue a certificate \
+         that does"
+    )]
     OtherName(String),
-    #[error("its certificate is not for both clients and servers; sign one with both extended key usages")]
+    #[error(
+        "the other node's certificate is not valid for both clients and servers; issue one with the extended key \
+         usages clientAuth and serverAuth"
+    )]
     OtherPurpose,
-    #[error("it refuses the certificate of this node: {0}")]
+    #[error("the other node rejects this node's certificate: {0}")]
     RefusesOurs(&'static str),
     #[error("TLS failed: {0}")]
     Other(Error),
@@ -63,16 +72,17 @@ impl TlsFault {
             Error::NoCertificatesPresented => TlsFault::UnknownAuthority,
             Error::AlertReceived(alert) => match alert {
                 AlertDescription::UnknownCA | AlertDescription::DecryptError => TlsFault::RefusesOurs(
-                    "no authority in its tls.ca has signed it; have one authority sign those of all nodes",
+                    "it is not signed by a CA in that node's tls.ca; sign the certificates of all nodes with the \
+                     same CA",
                 ),
                 AlertDescription::CertificateExpired => TlsFault::RefusesOurs(
-                    "it has expired or is not valid yet; renew the file of tls.cert here",
+                    "it has expired or is not valid yet; replace the file tls.cert on this node",
                 ),
                 AlertDescription::BadCertificate => {
-                    TlsFault::RefusesOurs("it is not for the name or address at which this node is called")
+                    TlsFault::RefusesOurs("it does not match the name or address used to reach this node")
                 }
                 AlertDescription::UnsupportedCertificate => {
-                    TlsFault::RefusesOurs("it is not for both clients and servers (extended key usage)")
+                    TlsFault::RefusesOurs("it lacks the extended key usage clientAuth or serverAuth")
                 }
                 _ => TlsFault::Other(error.clone()),
             },
@@ -90,7 +100,7 @@ impl TlsFault {
             }
             CertificateError::NotValidForName => TlsFault::OtherName(String::new()),
             CertificateError::NotValidForNameContext { presented, .. } => {
-                TlsFault::OtherName(format!(" but for {}", presented.join(", ")))
+                TlsFault::OtherName(format!(" (it is for {})", presented.join(", ")))
             }
             CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
                 TlsFault::OtherPurpose
@@ -119,7 +129,7 @@ impl TlsSides {
         let key = pem::private_key(&files.key)?;
         let refused = |error: Error| match error {
             Error::InconsistentKeys(_) => {
-                pem::unfit(&files.key, &"it is not the key of the certificate in tls.cert")
+                pem::unfit(&files.key, &"the private key does not match the certificate in tls.cert")
             }
             other => pem::unfit(&files.cert, &other),
         };

@@ -178,18 +178,18 @@ async fn what_is_wrong_with_a_certificate_is_told_on_the_side_that_calls() {
         |params| params.insert_extended_key_usage(ExtendedKeyUsagePurpose::ClientAuth);
     let cases = [
         (sound(), sound(), "served"),
-        (sound(), Folder::new().tls(&other), "its certificate is not signed by an authority in tls.ca"),
+        (sound(), Folder::new().tls(&other), "node's certificate is not signed by a CA"),
         (
             sound(),
             Folder::new().tls(&other).trusting(&one),
-            "refuses the certificate of this node: no authority",
+            "rejects this node's certificate: it is not signed",
         ),
-        (with("127.0.0.1", expired), sound(), "its certificate has expired"),
-        (sound(), with("127.0.0.1", expired), "refuses the certificate of this node: it has expired"),
-        (with("db.example", |_| {}), sound(), "not for the name or address at which it is called but for"),
-        (with("127.0.0.1", for_clients), sound(), "not for both clients and servers"),
-        (Folder::new(), sound(), "it does not speak TLS"),
-        (Folder::new().token(TOKEN), sound(), "it does not speak TLS"),
+        (with("127.0.0.1", expired), sound(), "node's certificate has expired"),
+        (sound(), with("127.0.0.1", expired), "rejects this node's certificate: it has expired"),
+        (with("db.example", |_| {}), sound(), "used to reach it (it is for"),
+        (with("127.0.0.1", for_clients), sound(), "clientAuth"),
+        (Folder::new(), sound(), "does not use TLS"),
+        (Folder::new().token(TOKEN), sound(), "does not use TLS"),
         (sound(), Folder::new(), "over TLS only"),
         (sound(), Folder::new().token(TOKEN), "over TLS only"),
         (sound().token(TOKEN), sound().token(TOKEN), "served"),
@@ -222,7 +222,7 @@ async fn renewed_files_hold_for_the_next_connection_and_unfinished_ones_do_not()
     copy("node.key", &there);
     copy("ca.pem", &there);
     let told = ask().await;
-    assert!(told.contains("not signed by an authority in tls.ca"), "{told}");
+    assert!(told.contains("not signed by a CA in tls.ca"), "{told}");
     ["ca.pem", "node.pem", "node.key"].iter().for_each(|name| copy(name, &here));
     assert_eq!(ask().await, "served");
 

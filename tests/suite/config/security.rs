@@ -64,8 +64,8 @@ fn a_token_file_of_no_use_is_refused_by_the_node_that_reads_it() {
     let named = format!("config key token_file names {}", path.display());
     for (content, cause) in [
         (None, "which cannot be read: No such file"),
-        (Some(" \n"), "it is empty; write one with"),
-        (Some("fifteen bytes..\n"), "a line has less than the 16 bytes of a token; write one with"),
+        (Some(" \n"), "is empty"),
+        (Some("fifteen bytes..\n"), "at least 16 bytes"),
     ] {
         if let Some(content) = content {
             std::fs::write(&path, content).expect("writable");
@@ -88,10 +88,7 @@ fn certificates_of_no_use_are_refused_by_the_node_that_reads_them() {
     assert!(refused().contains(&format!("{named}cannot be read: No such file")), "{}", refused());
     std::fs::write(&path, "no certificate\n").expect("writable");
     let line = refused();
-    assert!(
-        line.contains(&named) && line.ends_with("write the certificates of the authorities there, as PEM"),
-        "{line}"
-    );
+    assert!(line.contains(&named) && line.contains("CA certificates"), "{line}");
 }
 
 #[test]
