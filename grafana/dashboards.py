@@ -172,25 +172,25 @@ def dashboard(name, about, variables, rows):
 # --- What is shown in more than one place.
 
 LAG_STEPS = ((None, GREEN), (10, YELLOW), (60, RED))
-NODE_STATES = {0: ("down", RED), 1: ("no majority", RED), 2: ("follows", GREEN), 3: ("leads", BLUE)}
+NODE_STATES = {0: ("down", RED), 1: ("no majority", RED), 2: ("follower", GREEN), 3: ("leader", BLUE)}
 CHANNEL_STATES = {1: ("starting", YELLOW), 2: ("running", GREEN), 3: ("paused", BLUE), 4: ("stopped", RED), 5: ("copying", YELLOW)}
 
 
 def node_states(where=""):
     expr = f'sum by (site, instance) ({{__name__=~"up|weft_site_lease|weft_site_leader", job="weft"{where}}})'
-    about = "A node that leads or follows is in touch with a majority of its site, and may serve databases."
+    about = "A leader or follower can reach a majority of its site's nodes, and may serve databases."
     return timeline("Nodes", about, expr, "{{site}}: {{instance}}", NODE_STATES)
 
 
 def channel_states(where=""):
     of = [f'{number} * weft_channel_state{{state="{name}"{where}}}' for number, (name, _) in CHANNEL_STATES.items()]
     expr = f"sum by (channel, source, target) ({' or '.join(of)}) > 0"
-    about = "`weft status` says why one is stopped. Nothing is drawn while no node applies the direction."
+    about = "Run `weft status` to see why a direction is stopped. A gap means that no node was applying it."
     return timeline("Channels", about, expr, DIRECTION, CHANNEL_STATES)
 
 
 def lag(where=""):
-    about = "From the commit at the source to the commit at the target; true when idle and when stopped."
+    about = "The time from a commit at the source to its commit at the target. It is also valid while idle or stopped."
     expr = f"max by (channel, source, target) (weft_channel_lag_seconds{where})"
     return graph("Lag", about, [(expr, DIRECTION)], "s", limit=60)
 
@@ -200,47 +200,47 @@ def lag(where=""):
 
 def overview():
     firing = table(
-        "What is wrong, where, since when",
-        "The alerts that fire now. What to do about each is its `runbook`, in the message and under Alerts in Prometheus.",
+        "Firing alerts",
+        "Each alert's `runbook` says what to do. It is in the notification, and on the Alerts page of Prometheus.",
         '1000 * (ALERTS_FOR_STATE{alertname=~"Weft.+"} and ignoring (alertstate) ALERTS{alertstate="firing"})',
         {
             "severity": "Severity", "alertname": "Alert", "Value": "Since", "site": "Site", "instance": "Node",
             "database": "Instance", "channel": "Channel", "source": "From", "target": "To", "feed": "Feed",
         },
-        "Nothing is wrong.",
+        "No alert is firing.",
         {"critical": RED, "warning": YELLOW},
     )
     sites_led = "(count(max by (site) (weft_site_leader) == 1) or vector(0))"
-    return dashboard("overview", "Is anything wrong, where, since when, and how bad.", [], [
+    return dashboard("overview", "The health of all sites, nodes and channels.", [], [
         (4, [
-            stat("Nodes down", "They do not answer Prometheus.", 'count(up{job="weft"} == 0) or vector(0)'),
-            stat("Sites without leader", "Nothing goes into or out of their databases.",
+            stat("Nodes down", "Nodes that do not respond to Prometheus.", 'count(up{job="weft"} == 0) or vector(0)'),
+            stat("Sites without a leader", "No changes are replicated into or out of these sites.",
                  f'count(max by (site) (up{{job="weft"}})) - {sites_led}'),
-            stat("Channels stopped", "Directions that wait for a cause to be mended.",
+            stat("Stopped directions", "Run `weft status` to see the reason and what to do.",
                  'sum(weft_channel_state{state="stopped"})'),
-            stat("Tables held", "They wait for an operator: `weft held list`.", "sum(weft_channel_held_tables)"),
-            stat("Greatest lag", "Of all directions, stopped ones too.", "max(weft_channel_lag_seconds)", "s", LAG_STEPS,
+            stat("Held tables", "Run `weft held list` to see why they wait.", "sum(weft_channel_held_tables)"),
+            stat("Highest lag", "Includes stopped directions.", "max(weft_channel_lag_seconds)", "s", LAG_STEPS,
                  mappings=[{"type": "special", "options": {"match": "nan", "result": {"text": "unknown", "color": RED}}}]),
-            stat("Conflicts a minute", "Rows that two sites changed at the same time, but for those that were merged.",
+            stat("Conflicts per minute", "Rows that two sites changed at the same time. Merged rows are not counted.",
                  '60 * sum(rate(weft_shard_conflicts_total{verdict!="merged"}[5m]))', steps=((None, GREEN), (60, YELLOW)), decimals=0),
-            stat("Keys that differ", "Found by channels with `verify`, or else by the last `weft verify --admin`.",
+            stat("Keys that differ", "Found by continuous comparison or, if that is off, by the last `weft verify --admin`.",
                  "sum(weft_verify_table_different_keys >= 0) or sum(weft_verify_different_keys)",
                  noValue="not compared"),
-            stat("All equal since", "How long ago the table was found equal that has waited longest; with `verify` in a channel.",
+            stat("Oldest comparison", "Continuous comparison has found every table equal within this time.",
                  "time() - min(weft_verify_table_equal_timestamp_seconds > 0)", "s", ((None, GREEN),), noValue="not compared"),
         ]),
         (7, [firing]),
         (7, [channel_states(), node_states()]),
         (8, [
             lag(),
-            graph("Conflicts a second", "`weft.conflict` at the target has both rows of each.",
+            graph("Conflicts per second", "The table `weft.conflict` at the target records both rows of each conflict.",
                   [("sum by (channel, source, target) (rate(weft_shard_conflicts_total[$__rate_interval]))", DIRECTION)],
                   limit=1),
         ]),
         (8, [
-            graph("Rows applied a second", "Written to the target.",
+            graph("Rows applied per second", "Rows written to the target.",
                   [("sum by (channel, source, target) (rate(weft_shard_applied_rows_total[$__rate_interval]))", DIRECTION)]),
-            graph("Between nodes", "As it goes over the line.",
+            graph("Traffic between nodes", "The bytes sent over the network, after compression.",
                   [("sum by (channel) (rate(weft_link_compressed_bytes_total[$__rate_interval]))", "{{channel}}")], "Bps"),
         ]),
     ])
@@ -249,48 +249,49 @@ def overview():
 def instance():
     of = '{database=~"$database"}'
     room = f"weft_buffer_oldest_age_seconds{of} * weft_buffer_limit_bytes{of} / weft_buffer_held_bytes{of}"
-    return dashboard("instance", "Is a database read, how long is its history, is its clock right.",
+    return dashboard("instance", "The capture, event buffer, clock and binlog archive of each instance.",
                      [variable("database", "Instance", "weft_binlog_lag_seconds")], [
         (4, [
-            stat("Read behind", "Now less the newest change that some node has read.",
+            stat("Capture lag", "The age of the newest change that any node has read from the binlog.",
                  f"min by (database) (weft_binlog_lag_seconds{of})", "s", LAG_STEPS, "{{database}}"),
-            stat("History", "A site that was cut off for no longer is served from the event buffer.",
+            stat("History in the event buffer", "A site that was disconnected for less than this time catches up from the event buffer.",
                  f"min by (database) (weft_buffer_oldest_age_seconds{of})", "s", ((None, BLUE),), "{{database}}"),
-            stat("History when the buffer is full", "At the rate of what it holds. Raise `buffer` if that is too short.",
+            stat("History when the buffer is full", "Estimated from the current contents. Raise the instance's `buffer` setting if it is too short.",
                  f"min by (database) ({room})", "s", ((None, RED), (4 * 3600, YELLOW), (24 * 3600, GREEN)), "{{database}}"),
-            stat("Conflicts undecided", "They wait for the channel's rule; until then the last write holds.",
+            stat("Pending conflicts", "Conflicts that the channel's rule has not decided yet. Until then, the last write stays.",
                  f"sum by (database) (weft_referee_open_conflicts{of})", steps=((None, GREEN), (100, YELLOW)),
                  legend="{{database}}", noValue="no rule"),
         ]),
         (8, [
-            graph("Read behind", "By node: one reads the database, the others copy from it.",
+            graph("Capture lag by node", "The serving node reads the binlog, and its followers copy its event buffer.",
                   [(f"weft_binlog_lag_seconds{of}", "{{database}} at {{instance}}")], "s", limit=60),
-            graph("Interruptions", "Connections to the database that were opened again, and changes of its primary.", [
-                (f"sum by (database) (increase(weft_binlog_reconnects_total{of}[$__rate_interval]))", "{{database}} again"),
+            graph("Reconnections and failovers", "Reconnections to the database, and changes of its primary server.", [
+                (f"sum by (database) (increase(weft_binlog_reconnects_total{of}[$__rate_interval]))", "{{database}} reconnected"),
                 (f"sum by (database) (increase(weft_binlog_source_switches_total{of}[$__rate_interval]))",
-                 "{{database}} another primary"),
+                 "{{database}} new primary"),
             ]),
         ]),
         (8, [
-            graph("Rows changed a second", "By what was done to them.",
+            graph("Rows changed per second", "Inserted, updated and deleted rows that were read from the binlog.",
                   [(f"sum by (database, kind) (rate(weft_binlog_rows_total{of}[$__rate_interval]))", "{{database}} {{kind}}")]),
-            graph("Binlog", "What the database writes.",
+            graph("Binlog volume", "The bytes read from the database's binlog.",
                   [(f"sum by (database) (rate(weft_binlog_read_bytes_total{of}[$__rate_interval]))", "{{database}}")], "Bps"),
         ]),
         (8, [
-            graph("Clocks", "The database's clock less its node's, and stamps ahead of it: both shift who wins a conflict.", [
-                (f"weft_binlog_clock_skew_seconds{of}", "{{database}} from {{instance}}"),
-                (f"max by (database) (weft_stamp_ahead_seconds{of})", "{{database}} stamps ahead"),
+            graph("Clocks", "The offset of the database's clock from the node's, and how far the timestamps of changes are "
+                  "ahead of the database's clock. Both affect which change wins a conflict.", [
+                (f"weft_binlog_clock_skew_seconds{of}", "{{database}} offset from {{instance}}"),
+                (f"max by (database) (weft_stamp_ahead_seconds{of})", "{{database}} timestamps ahead"),
             ], "s"),
-            graph("Keys in memory", "The ledger: a key for each row that changed within `conflict_window`.",
+            graph("Keys in memory", "The ledger keeps one key for each row that changed within `conflict_window`.",
                   [(f"weft_ledger_keys{of}", "{{database}} at {{instance}}")]),
         ]),
         (8, [
-            graph("Archive of the binlog", "On each node's disk, where the instance has one.",
+            graph("Binlog archive size", "The size on each node's disk, for instances that have an archive.",
                   [(f"weft_archive_stored_bytes{of}", "{{database}} at {{instance}}")], "bytes"),
-            graph("Its clients", "With a dump. `weft instance replicas` names them.",
+            graph("Binlog server clients", "Clients that are reading the binlog. Run `weft instance replicas` to list them.",
                   [(f"weft_archive_replicas{of}", "{{database}} at {{instance}}")]),
-            graph("Slowest client behind", "The archive's last transaction less the last that it was sent.",
+            graph("Lag of the slowest client", "The time between the last transaction sent to the client and the archive's newest.",
                   [(f"weft_archive_replica_lag_seconds{of}", "{{database}} at {{instance}}")], "s", limit=300),
         ]),
     ])
@@ -307,30 +308,32 @@ def channel():
         return f"histogram_quantile(0.99, sum by (le) (rate({metric}{{{of}}}[$__rate_interval])))"
 
     choices = [variable("channel", "Channel", "weft_channel_state"), variable("target", "To", "weft_channel_state")]
-    return dashboard("channel", "Where changes wait on their way, and why.", choices, [
+    return dashboard("channel", "The lag, conflicts and throughput of each direction.", choices, [
         (5, [channel_states(f", {of}")]),
         (8, [
             lag(f"{{{of}}}"),
-            graph("Where changes wait", "Not received: the source or the line is slow. Not applied: the target is.", [
+            graph("Where changes wait", "If changes are not received, the source or the network is slow. "
+                  "If they are not applied, the target is slow.", [
                 (f"max by ({by}) (weft_channel_behind_bytes{{{of}}})", f"{DIRECTION} not received"),
                 (f"max by ({by}) (weft_channel_queued_bytes{{{of}}})", f"{DIRECTION} not applied"),
             ], "bytes"),
         ]),
         (8, [
-            graph("Conflicts a second", "By who won, or merged. Evicted: two rows wanted one unique value.",
+            graph("Conflicts per second", "By verdict. Evicted means that two rows had the same value in a unique key.",
                   [(rate("weft_shard_conflicts_total", ", verdict"), f"{DIRECTION} {{{{verdict}}}}")]),
-            graph("Rows a second", "Skipped: applied before, or the target's row is newer.", [
+            graph("Rows per second", "A row is skipped if it was already applied, or if the target's row is newer.", [
                 (rate("weft_shard_applied_rows_total"), f"{DIRECTION} applied"),
                 (rate("weft_shard_skipped_rows_total"), f"{DIRECTION} skipped"),
                 (rate("weft_copy_rows_total"), f"{DIRECTION} copied or compared"),
             ]),
         ]),
         (8, [
-            graph("Slowest of a hundred transactions at the target", "The wait is for the target's own binlog to be read.", [
-                (slowest("weft_shard_batch_duration_seconds_bucket"), "from begin to commit"),
-                (slowest("weft_shard_fence_wait_seconds_bucket"), "of that waited"),
+            graph("Transaction time at the target (99th percentile)",
+                  "Part of the time is spent waiting until Weft has read the target's own binlog.", [
+                (slowest("weft_shard_batch_duration_seconds_bucket"), "from BEGIN to COMMIT"),
+                (slowest("weft_shard_fence_wait_seconds_bucket"), "waiting for the binlog"),
             ], "s"),
-            graph("Tried again, and stopped", "By cause. `weft status` has the reason of a stop in full.", [
+            graph("Retries and stops", "By cause. Run `weft status` to see the full reason for a stop.", [
                 (f"sum by ({by}, cause) (increase(weft_shard_retries_total{{{of}}}[$__rate_interval]))",
                  f"{DIRECTION} {{{{cause}}}}"),
                 (f"sum by ({by}, reason) (increase(weft_shard_stops_total{{{of}}}[$__rate_interval]))",
@@ -338,13 +341,13 @@ def channel():
             ]),
         ]),
         (8, [
-            graph("Line interrupted", "Connections to the source's nodes that failed or ended.", [
+            graph("Link interruptions", "Connections to the source's nodes that failed or ended.", [
                 ('sum by (channel, source, reason) (increase(weft_link_reconnects_total{channel=~"$channel"}[$__rate_interval]))',
                  "{{channel}} from {{source}}: {{reason}}"),
             ]),
-            graph("Between nodes", "Before what goes far is compressed, and after.", [
+            graph("Traffic between nodes", "Before and after compression. Only traffic to distant nodes is compressed.", [
                 ('sum by (channel) (rate(weft_link_uncompressed_bytes_total{channel=~"$channel"}[$__rate_interval]))',
-                 "{{channel}} before"),
+                 "{{channel}} uncompressed"),
                 ('sum by (channel) (rate(weft_link_compressed_bytes_total{channel=~"$channel"}[$__rate_interval]))',
                  "{{channel}} as sent"),
             ], "Bps"),
@@ -359,40 +362,43 @@ def feeds():
         return [(f"sum by (feed) (rate({metric}{{{of}}}[$__rate_interval]))", "{{feed}}")]
 
     states = [f'{number} * weft_feed_state{{state="{name}", {of}}}' for number, (name, _) in CHANNEL_STATES.items()]
-    return dashboard("feeds", "Do sinks and readers get their changes, and how late.",
+    return dashboard("feeds", "The state and lag of each feed's sink and readers.",
                      [variable("feed", "Feed", "weft_feed_state")], [
         (4, [
-            stat("Feeds stopped", "`weft feed list` says why.", f'sum(weft_feed_state{{state="stopped", {of}}})'),
-            stat("Slowest sink", "Of stopped and paused feeds too.", f"max(weft_feed_sink_lag_seconds{{{of}}})", "s", LAG_STEPS),
-            stat("Slowest reader", "Of those whose answer is under way.", f"max(weft_feed_reader_lag_seconds{{{of}}})", "s",
+            stat("Stopped feeds", "Run `weft feed list` to see why.", f'sum(weft_feed_state{{state="stopped", {of}}})'),
+            stat("Highest sink lag", "Includes stopped and paused feeds.", f"max(weft_feed_sink_lag_seconds{{{of}}})", "s", LAG_STEPS),
+            stat("Highest reader lag", "Only connected readers are counted.", f"max(weft_feed_reader_lag_seconds{{{of}}})", "s",
                  ((None, GREEN), (60, YELLOW), (300, RED))),
-            stat("Readers turned away", "Answers with 409, 410 or 422 within 15 minutes: asking again does not help them.",
+            stat("Refused readers", "Responses with status 409, 410 or 422 in the last 15 minutes. Retrying does not help.",
                  f'sum(increase(weft_feed_refusals_total{{code=~"409|410|422", {of}}}[15m]))',
                  steps=((None, GREEN), (0.5, RED)), decimals=0),
         ]),
         (5, [
-            timeline("Feeds", "`weft feed list` says why one is stopped. Nothing is drawn while no node serves its instance.",
+            timeline("Feeds", "Run `weft feed list` to see why a feed is stopped. A gap means that no node served its instance.",
                      f"sum by (feed) ({' or '.join(states)}) > 0", "{{feed}}", CHANNEL_STATES),
         ]),
         (8, [
-            graph("Sink behind", "The age of the oldest change that the sink may lack; 0 below a second and a half, or with no sink.",
+            graph("Sink lag", "The age of the oldest change that the sink may lack. "
+                  "It is 0 if that is under 1.5 seconds, or if the feed has no sink.",
                   [(f"max by (feed) (weft_feed_sink_lag_seconds{{{of}}})", "{{feed}}")], "s", limit=60),
-            graph("Messages a second", "Acknowledged by the sink, tombstones included.", rate("weft_feed_sent_messages_total")),
+            graph("Messages per second", "Messages that the sink acknowledged, including tombstones.",
+                  rate("weft_feed_sent_messages_total")),
         ]),
         (8, [
-            graph("Slowest reader behind", "At each node. `weft feed list` says who it is.",
+            graph("Lag of the slowest reader", "By node. Run `weft feed list` to see which reader it is.",
                   [(f"weft_feed_reader_lag_seconds{{{of}}}", "{{feed}} at {{instance}}")], "s", limit=300),
-            graph("Readers", "Answers that are under way. Who polls is seldom seen here.",
+            graph("Readers", "Connected readers. Readers that poll are rarely connected long enough to appear.",
                   [(f"weft_feed_readers{{{of}}}", "{{feed}} at {{instance}}")]),
-            graph("Giving way", "Pauses a second of those that are behind, while a channel catches up on a busy machine.",
+            graph("Throttling pauses per second", "Feeds that are behind pause briefly while a channel catches up on a busy machine.",
                   [("rate(weft_feed_pauses_total[$__rate_interval])", "{{instance}}")]),
-            graph("Refused", "409: the database lacks what was read. 410: too old. 422: unreadable. 503: not now, which passes.", [
+            graph("Refused requests", "By HTTP status. 409: the database has lost changes that the reader received. "
+                  "410: the position is too old. 422: a change cannot be converted. 503: the feed is temporarily unavailable.", [
                 (f"sum by (feed, code) (increase(weft_feed_refusals_total{{{of}}}[$__rate_interval]))", "{{feed}}: {{code}}"),
             ]),
         ]),
         (8, [
-            graph("Records read a second", "Rows and statements, of all readers together.", rate("weft_feed_read_records_total")),
-            graph("To readers", "Their lines.", rate("weft_feed_read_bytes_total"), "Bps"),
+            graph("Records read per second", "Rows and statements sent to all readers.", rate("weft_feed_read_records_total")),
+            graph("Traffic to readers", "The bytes sent to all readers.", rate("weft_feed_read_bytes_total"), "Bps"),
         ]),
     ])
 
@@ -400,24 +406,26 @@ def feeds():
 def node():
     of = '{instance=~"$instance"}'
     clock = f"weft_node_clock_timestamp_seconds{of}"
-    return dashboard("node", "Do the machines that Weft runs on do their part.",
+    return dashboard("node", "The state, disk, clock and network of each node.",
                      [variable("instance", "Node", "weft_node_start_timestamp_seconds")], [
         (7, [
             node_states(', instance=~"$instance"'),
-            table("Started", "Since when each runs, and which release.", f"1000 * weft_node_start_timestamp_seconds{of}",
+            table("Start times", "When each node started, and its release.", f"1000 * weft_node_start_timestamp_seconds{of}",
                   {"site": "Site", "instance": "Node", "version": "Release", "Value": "Started"},
-                  "No node answers.", {}),
+                  "No node responds.", {}),
         ]),
         (8, [
-            graph("Free on disk", "Of the disk of the data directory.",
+            graph("Free disk space", "On the disk that holds the node's data directory.",
                   [(f"weft_node_disk_free_bytes{of} / weft_node_disk_size_bytes{of}", "{{instance}}")], "percentunit",
                   limit=0.05, max=1),
-            graph("Clock", "Less Prometheus' own.", [(f"{clock} - timestamp({clock})", "{{instance}}")], "s"),
+            graph("Clock offset", "The node's clock minus the clock of Prometheus.",
+                  [(f"{clock} - timestamp({clock})", "{{instance}}")], "s"),
         ]),
         (8, [
-            graph("Nodes heard of", "Of all sites. Where nodes differ in it, a line between them is cut.",
+            graph("Known nodes", "The nodes of all sites, as each node sees them. If the counts differ, a link is down.",
                   [(f"weft_gossip_members{of}", "{{instance}}: {{state}}")]),
-            graph("Refused", "Connections, datagrams and requests of who may not: another token, certificate, cluster or release.", [
+            graph("Refused callers", "Connections, datagrams and requests that were refused, "
+                  "for example because of a wrong token, certificate, cluster name or release.", [
                 (f"sum by (instance, reason) (increase(weft_link_strangers_total{of}[$__rate_interval]))",
                  "{{instance}} connection: {{reason}}"),
                 ('sum by (instance, reason) (increase(weft_gossip_refused_packets_total'
@@ -427,9 +435,9 @@ def node():
             ]),
         ]),
         (8, [
-            graph("Elections", "New terms of each site's group. Many of them: its nodes lose each other.",
+            graph("Leader elections", "Frequent elections mean that the site's nodes keep losing contact with each other.",
                   [("max by (site) (changes(weft_site_term[10m]))", "{{site}}")]),
-            graph("Databases moved", "From one node to another, by the leader.",
+            graph("Instances moved", "How often the site's leader moved an instance to another node.",
                   [("sum by (site) (increase(weft_site_assignments_total[10m]))", "{{site}}")]),
         ]),
     ])
