@@ -15,3 +15,12 @@ test("the overview shows sites, nodes and both directions, and stays live", asyn
   await expect(into.locator("[data-name=rate]")).toHaveText(/^[1-9]\d*/);
   await picture(page, "overview");
 });
+
+test("tables that are held together count as one problem each", async ({ page }) => {
+  const status = await (await page.request.get("/v1/status")).json();
+  const tables = ["shop.a", "shop.b", "shop.c", "shop.d"];
+  status.channels[0].held = [{ number: 7, tables, since_ms: 1, scn: null, why: "they would be dropped", statement: "DROP TABLE a, b, c, d", rows: null, pass: "runs it", skip: "keeps them", destroys: true }];
+  await page.route("**/v1/status", (route) => route.fulfill({ json: status }));
+  await page.goto("/");
+  await expect(page.getByRole("heading", { name: "4 problems need attention" })).toBeVisible();
+});

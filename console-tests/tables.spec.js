@@ -50,6 +50,9 @@ test("what is held comes first and goes on at a click, and each table says when 
   await confirm("Run on bj.main");
   await expect.poll(() => world("ask/bj", "SELECT COUNT(*) FROM yard.logs")).toBe("0");
 
+  await page.goto("/#/history?channel=yard");
+  for (const decision of ["skipped", "ran"]) await expect(page.getByRole("region", { name: "Event list" })).toContainText(`${decision} the held change`);
+
   await page.goto("/#/settings/yard");
   await page.getByRole("button", { name: "Remove the channel" }).click();
   await confirm("Remove the channel");

@@ -460,3 +460,13 @@ async fn a_configuration_is_applied_and_what_did_not_take_it_is_an_error() {
     assert_eq!(refused.status(), 409);
     server.stop().await;
 }
+
+#[tokio::test]
+async fn export_prints_the_running_configuration() {
+    let (_, server, address) = start().await;
+    let exported = command(words(&format!("export --admin http://{address}"))).await;
+    assert_eq!((exported.status, exported.stderr.as_str()), (0, ""), "{exported:?}");
+    let parsed = |text: &str| text.parse::<toml::Table>().expect("it is TOML");
+    assert_eq!(parsed(&exported.stdout), parsed(TWO_SITES));
+    server.stop().await;
+}
