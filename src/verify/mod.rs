@@ -4,6 +4,7 @@
 //! ([`sql`]), who asks them ([`session`]), the tables as each side has them ([`tables`]), and what is printed ([`report`]).
 
 mod condition;
+mod documents;
 pub mod pairs;
 pub mod report;
 pub mod session;
@@ -284,22 +285,24 @@ async fn answer(
             ComparisonAnswer::Digests { left, right }
         }
         Ask::Rows(range) => {
-            let (left, right) = tokio::try_join!(
+            let (at_left, mut at_right) = tokio::try_join!(
                 left.hashes(plan, Which::Left, range),
                 right.hashes(plan, Which::Right, range)
             )?;
-            ComparisonAnswer::Rows { left, right }
+            documents::reconcile(left, right, plan, &at_left, &mut at_right).await?;
+            ComparisonAnswer::Rows { left: at_left, right: at_right }
         }
         Ask::Again { keys, wait_ms } => {
             tokio::time::sleep(Duration::from_millis(*wait_ms)).await;
             // Both, always: each remembers what it saw.
             let (busy_left, busy_right) =
                 tokio::try_join!(left.applied_anything(), right.applied_anything())?;
-            let (left, right) = tokio::try_join!(
+            let (at_left, mut at_right) = tokio::try_join!(
                 left.hashes_of(plan, Which::Left, keys),
                 right.hashes_of(plan, Which::Right, keys)
             )?;
-            ComparisonAnswer::Again { left, right, busy: busy_left || busy_right }
+            documents::reconcile(left, right, plan, &at_left, &mut at_right).await?;
+            ComparisonAnswer::Again { left: at_left, right: at_right, busy: busy_left || busy_right }
         }
         Ask::Done => unreachable!("the loop ends at it"),
     })
@@ -318,10 +321,11 @@ async fn name_difference(
     });
     let mut columns = Vec::new();
     if missing_at.is_none() {
-        let (there, here) = tokio::try_join!(
-            left.column_hashes(plan, Which::Left, &difference.key),
-            right.column_hashes(plan, Which::Right, &difference.key)
-        )?;
+        let hashes =
+            documents::column_hashes(left, right, plan, std::slice::from_ref(&difference.key)).await?;
+        // The row may have been deleted meanwhile.
+        let [there, here] =
+            hashes.map(|mut rows| rows.pop().flatten().unwrap_or_else(|| vec![None; plan.columns.len()]));
         let pairs = plan.columns.iter().zip(there.iter().zip(&here));
         columns = pairs.filter(|(_, (a, b))| a != b).map(|(column, _)| column.name.clone()).collect();
         if columns.is_empty() {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mysql_async::Row;
 use weft_core::ddl::tools::listed::HelperFinder;
+use weft_core::flavour::Flavour;
 use weft_core::key::PRIMARY;
 use weft_core::key::collation::misorders_char;
 use weft_core::tables::{NameCase, TableFilter, TableName};
@@ -203,19 +204,16 @@ impl Side {
         Ok(found)
     }
 
-    /// One hash per compared column; none if the row went meanwhile.
-    pub(super) async fn column_hashes(
+    pub(super) fn is_mysql(&self) -> bool {
+        self.dialect.flavour() == Flavour::MySql
+    }
+
+    /// See [`sql::normalized_hashes`].
+    pub(super) async fn normalized_hashes(
         &mut self,
-        plan: &Plan,
-        which: Which,
-        key: &RowKey,
+        texts: &[String],
     ) -> Result<Vec<Option<String>>, VerifyError> {
-        let doing = format!("comparing columns of {}", plan.table(which));
-        let statement =
-            sql::by_keys(self.dialect, plan, which, &plan.column_hashes(which), std::slice::from_ref(key));
-        let rows: Vec<Row> = self.query(&doing, statement).await?;
-        let Some(row) = rows.first() else { return Ok(vec![None; plan.columns.len()]) };
-        Ok((0..plan.columns.len()).map(|at| row.get_opt(at + 1).and_then(Result::ok)).collect())
+        self.query("normalizing JSON documents", sql::normalized_hashes(texts)).await
     }
 
     /// The row for people, by column: all compared ones where `columns` names none. Empty if it is not there.
@@ -237,6 +235,17 @@ impl Side {
         let named = plan.columns.iter().zip(row.into_iter().skip(1));
         let wanted = named.filter(|(column, _)| columns.is_empty() || columns.contains(&column.name));
         Ok(wanted.map(|(column, text)| (column.name.clone(), text.map(cut))).collect())
+    }
+
+    /// For each key, `what` of its row.
+    pub(super) async fn look_up_keys(
+        &mut self,
+        (plan, which): (&Plan, Which),
+        what: &str,
+        keys: &[RowKey],
+    ) -> Result<Vec<Option<TextRow>>, VerifyError> {
+        let columns: Vec<_> = plan.key(which).collect();
+        self.look_up((plan, which), what, &columns, keys).await
     }
 
     /// For each of `values`, `what` of the row that has it in these columns.

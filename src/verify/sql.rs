@@ -1,9 +1,10 @@
 //! The questions of a comparison as SQL.
 
+use weft_core::sink::literal::hex;
 use weft_core::tables::quote;
 use weft_core::verify::{KeyRange, RowKey, Side as Which};
 
-use super::tables::{InformationColumn, Plan};
+use super::tables::{InformationColumn, Plan, json_hash};
 use weft_mysql::dialect::Dialect;
 
 /// Keys of one statement.
@@ -98,6 +99,21 @@ pub(super) fn by_values(
         rows.join(","),
         plan.table(side).quoted(),
         matches.into_iter().chain(plan.condition(side).map(str::to_owned)).collect::<Vec<_>>().join(" AND ")
+    )
+}
+
+/// For MySQL: the hash that each text would have in a JSON column, or NULL if it is not valid JSON.
+pub(super) fn normalized_hashes(texts: &[String]) -> String {
+    let row = |(number, text): (usize, &String)| {
+        let mut literal = String::new();
+        hex(&mut literal, "_utf8mb4 ", text.as_bytes(), 0);
+        format!("SELECT {number} i,{literal} d")
+    };
+    let rows: Vec<String> = texts.iter().enumerate().map(row).collect();
+    format!(
+        "SELECT IF(JSON_VALID(d),{},NULL) FROM ({}) texts ORDER BY i",
+        json_hash("CAST(d AS JSON)"),
+        rows.join(" UNION ALL ")
     )
 }
 

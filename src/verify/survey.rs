@@ -17,7 +17,7 @@ use weft_mysql::ask::TextRow;
 use super::session::SideServer;
 use super::side::{Side, compared_tables};
 use super::tables::{InformationColumn, InformationTable, Plan};
-use super::{PairToCompare, VerifyError, answer};
+use super::{PairToCompare, VerifyError, answer, documents};
 
 /// A stretch ends at so many rows, or keys that differ.
 const STRETCH_ROWS: u64 = 50_000;
@@ -113,7 +113,21 @@ impl Survey {
             survey.sides.push(side);
             survey.tables.push(own);
         }
+        for (at, TableCopy { instance, .. }) in copies.iter().enumerate() {
+            survey.expect_documents_of(at, &(instance.clone(), place(instance)));
+        }
         Ok(survey)
+    }
+
+    /// Has the columns that are JSON at this instance compared as documents between all others.
+    fn expect_documents_of(&mut self, at: usize, normalizer: &(String, SideServer)) {
+        for json in self.tables[at].columns.iter().filter(|column| column.is_json()) {
+            for (plan, table) in self.plans.iter_mut().zip(&self.tables) {
+                if let Some(column) = table.columns.iter().find(|column| column.known_as == json.known_as) {
+                    plan.expect_documents(&column.name, normalizer.clone());
+                }
+            }
+        }
     }
 
     /// Sets a cursor of no survey, or of another, to the first row.
@@ -155,10 +169,7 @@ impl Survey {
         let mut rows = vec![vec![RowDelta::Same]; keys.len()];
         let (first, others) = self.sides.split_first_mut().expect("a channel has instances");
         for (other, plan) in others.iter_mut().zip(&self.plans[1..]) {
-            let (left, right) = tokio::try_join!(
-                hashes(first, plan, Which::Left, keys),
-                hashes(other, plan, Which::Right, keys)
-            )?;
+            let [left, right] = documents::column_hashes(first, other, plan, keys).await?;
             for (row, pair) in rows.iter_mut().zip(left.into_iter().zip(right)) {
                 row.push(match pair {
                     (left, right) if left == right => RowDelta::Same,
@@ -274,16 +285,6 @@ impl Survey {
             ))
         })
     }
-}
-
-async fn hashes(
-    side: &mut Side,
-    plan: &Plan,
-    which: Which,
-    keys: &[RowKey],
-) -> Result<Vec<Option<TextRow>>, VerifyError> {
-    let key: Vec<_> = plan.key(which).collect();
-    side.look_up((plan, which), &plan.column_hashes(which), &key, keys).await
 }
 
 /// None: one is missing there, or masked.

@@ -3,9 +3,11 @@
 use weft_core::filter::transform::TableTransform;
 use weft_core::filter::transform::mask::Mask;
 use weft_core::tables::{TableName, quote};
+use weft_core::verify::forms::TypePair;
 use weft_core::verify::text_key::{is_unicode, stored_form};
 use weft_core::verify::{RowKey, Side as Which, from_hex};
 
+use super::session::SideServer;
 use super::{by_name, condition};
 
 /// Characters of a value that are shown.
@@ -102,6 +104,20 @@ impl InformationColumn {
     /// The same, if different texts in it can be one text in Unicode.
     fn lossy_charset(&self) -> Option<&str> {
         self.charset().filter(|charset| !is_unicode(charset))
+    }
+
+    /// What this side compares with the `other` column: equal bytes mean equal values.
+    fn value(&self, other: &InformationColumn, side: Which) -> String {
+        let has_same_charset = self.charset() == other.charset();
+        let types = TypePair { side, own: &self.column_type, other: &other.column_type, has_same_charset };
+        let is_masked = self.mask.is_some() || other.mask.is_some();
+        let common = types.common_form(&format!("t.{}", quote(&self.name))).filter(|_| !is_masked);
+        common.or_else(|| self.exact(other)).unwrap_or_else(|| self.compared())
+    }
+
+    /// Whether it has MySQL's type JSON. In MariaDB, that is a name for LONGTEXT.
+    pub(super) fn is_json(&self) -> bool {
+        self.data_type == "json"
     }
 
     /// The stored value without any conversion, where the other side's column stores its values in the same way.
@@ -241,11 +257,20 @@ pub(super) struct ComparedColumn {
     shown: [String; 2],
     /// They give hashes, which all have one length.
     is_hashed: bool,
+    /// It holds JSON documents, which a side may store as text: see [`super::documents`].
+    pub is_document: bool,
+    /// The value in UTF-8, left and right; None: it is no text, or is masked.
+    pub text: [Option<String>; 2],
 }
 
 /// 32 hexadecimal digits of the value. MySQL from 9.6 on has no MD5 of its own.
 fn hash(value: &str) -> String {
     format!("LEFT(SHA2({value},256),32)")
+}
+
+/// What [`Plan::column_hashes`] gives for a JSON column with this value.
+pub(super) fn json_hash(document: &str) -> String {
+    hash(&hash(&format!("CAST({document} AS BINARY)")))
 }
 
 /// How a table is compared. Expressions take the table as `t`.
@@ -258,6 +283,8 @@ pub(super) struct Plan {
     pub columns: Vec<ComparedColumn>,
     /// The primary key's columns, left and right, in key order.
     key: Vec<[InformationColumn; 2]>,
+    /// A third instance that normalizes documents, if both sides store them as text.
+    pub normalizer: Option<(String, SideServer)>,
 }
 
 const fn index(side: Which) -> usize {
@@ -293,19 +320,40 @@ impl Plan {
         let columns = columns
             .map(|pair| {
                 let long = pair.iter().any(InformationColumn::is_long);
-                let value = [(&pair[0], &pair[1]), (&pair[1], &pair[0])].map(|(column, other)| {
-                    let plain = column.exact(other).unwrap_or_else(|| column.compared());
-                    if long { hash(&plain) } else { plain }
-                });
+                let value = [pair[0].value(&pair[1], Which::Left), pair[1].value(&pair[0], Which::Right)];
+                let value = value.map(|plain| if long { hash(&plain) } else { plain });
+                let is_masked = pair.iter().any(|column| column.mask.is_some());
+                let text = pair
+                    .each_ref()
+                    .map(|column| (column.kind() == ValueKind::Text && !is_masked).then(|| column.plain()));
+                let is_document =
+                    pair.iter().any(InformationColumn::is_json) && text.iter().any(Option::is_some);
                 let shown = pair.each_ref().map(InformationColumn::beginning);
-                ComparedColumn { name: pair[1].name.clone(), value, shown, is_hashed: long }
+                ComparedColumn {
+                    name: pair[1].name.clone(),
+                    value,
+                    shown,
+                    is_hashed: long,
+                    is_document,
+                    text,
+                }
             })
             .collect();
         let here = by_name(left);
         let key = left.primary_key.iter().filter_map(|name| both(here.get(name.as_str())?)).collect();
         let condition = transform.and_then(|transform| transform.condition.as_ref());
         let condition = condition.map(|condition| condition::sql(&condition.expr));
-        Ok(Plan { tables: tables.map(TableName::clone), condition, columns, key })
+        Ok(Plan { tables: tables.map(TableName::clone), condition, columns, key, normalizer: None })
+    }
+
+    /// Another instance has the type JSON for the column that the right side calls `name`. Its text may have reached one of
+    /// the two sides through that instance, and the other one directly.
+    pub(super) fn expect_documents(&mut self, name: &str, normalizer: (String, SideServer)) {
+        let column = self.columns.iter_mut().find(|column| column.name == name);
+        if let Some(column) = column.filter(|column| column.text.iter().all(Option::is_some)) {
+            column.is_document = true;
+            self.normalizer = Some(normalizer);
+        }
     }
 
     /// The table's name on this side.

@@ -7,10 +7,12 @@ use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use mysql_async::prelude::Queryable;
 use weft::verify::report::Report;
 use weft::verify::session::SideServer;
+use weft::verify::survey::{RowDelta, Survey, TableCopy};
 use weft::verify::{PairToCompare, Verdict, compare};
 use weft_core::filter::transform::Transforms;
-use weft_core::tables::TableFilter;
+use weft_core::tables::{TableFilter, TableName};
 use weft_core::verify::settle::Patience;
+use weft_core::verify::{RowKey, SurveyCursor};
 use weft_mysql::connect::Endpoint;
 
 const PATIENCE: Patience = Patience { quiet_us: 1_500_000, busy_us: 3_000_000, give_up_us: 20_000_000 };
@@ -172,6 +174,78 @@ async fn equal_numbers_that_mariadb_and_mysql_print_differently_are_identical() 
     tokio::join!(left.execute(rows), right.execute(rows));
     let (report, lines) = verify(&left, &right).await;
     assert_eq!(report.verdict(), Verdict::Identical, "{lines:#?}");
+}
+
+/// The types at MariaDB and at MySQL, a value as both receive it, and another value.
+const CONVERTED: [(&str, &str, &str, &str); 16] = [
+    ("JSON", "JSON", r#"'{"bb":1e2, "a":["é",1.50,0.9999999999999999]}'"#, r#"'{"bb":1e2, "a":["é",1.50]}'"#),
+    ("JSON", "JSON", "'[ 0.1 ]'", "'[0.10000000000000002]'"),
+    (
+        "JSON",
+        "JSON",
+        r#"CONCAT('[1,"', REPEAT('x', 1100000), '"]')"#,
+        r#"CONCAT('[2,"', REPEAT('x', 1100000), '"]')"#,
+    ),
+    ("VARCHAR(20) CHARACTER SET latin1", "JSON", r#"'[1,"é"]'"#, r#"'["é",1]'"#),
+    ("DECIMAL(8,2) ZEROFILL", "DECIMAL(12,4)", "100", "1"),
+    ("INT", "DECIMAL(12,4)", "-20", "-20.0001"),
+    ("DECIMAL(8,2)", "FLOAT", "0.1", "0.11"),
+    ("DATE", "DATETIME(3)", "'2024-01-02'", "'2024-01-02 00:00:00.001'"),
+    ("DATETIME(1)", "TIMESTAMP(6) NULL", "'2024-01-02 03:04:05.6'", "'2024-01-01 19:04:05.6'"),
+    ("TIMESTAMP NULL", "DATETIME", "'2024-01-02 03:04:05'", "'2024-01-01 19:04:05'"),
+    ("TIME", "TIME(2)", "'-100:00:01'", "'-100:00:01.01'"),
+    ("SET('a', 'b')", "SET('c', 'b', 'a')", "'a,b'", "'a,c'"),
+    ("VARCHAR(4)", "CHAR(4)", "'a '", "' a'"),
+    ("VARBINARY(4)", "BINARY(4)", "X'01'", "X'0001'"),
+    ("UUID", "CHAR(36)", "'123E4567-e89b-12d3-a456-426655440000'", "'123e4567-e89b-12d3-a456-426655440001'"),
+    ("YEAR", "SMALLINT", "0", "2000"),
+];
+
+#[tokio::test]
+async fn a_value_that_each_type_stores_in_its_own_form_is_identical_and_another_value_is_not() {
+    if !cluster_tests::servers::has_mysql("a_value_that_each_type_stores_in_its_own_form") {
+        return;
+    }
+    let start = |flavour, id| Server::start(ServerOptions::of(flavour, id));
+    let (mariadb, mysql) = tokio::join!(start(Flavour::MariaDb, 1), start(Flavour::MySql, 2));
+    let setup = "CREATE DATABASE s; SET GLOBAL time_zone = '+08:00'";
+    tokio::join!(mariadb.execute(setup), mysql.execute(setup));
+    let mut expected = Vec::new();
+    for (number, (at_mariadb, at_mysql, value, other)) in CONVERTED.into_iter().enumerate() {
+        for (server, kind, first) in [(&mariadb, at_mariadb, value), (&mysql, at_mysql, other)] {
+            let create = format!("CREATE TABLE s.t{number:02} (id INT PRIMARY KEY, v {kind})");
+            let insert = format!("INSERT INTO s.t{number:02} VALUES (1, {first}), (2, {value}), (3, NULL)");
+            server.execute(&format!("SET time_zone = '+08:00'; {create}; {insert}")).await;
+        }
+        expected.push(format!("s.t{number:02}: key (id = 1) differs in v"));
+    }
+    let patience = Patience { quiet_us: 0, busy_us: 0, ..PATIENCE };
+    let differences = async |left: &Server, right: &Server| {
+        let mut lines = Vec::new();
+        compare(vec![pair(left, right)], patience, &mut |line| lines.push(line)).await;
+        lines.retain(|line: &String| line.contains(": key (") || line.contains("could not"));
+        lines
+    };
+    let (forth, back) = tokio::join!(differences(&mariadb, &mysql), differences(&mysql, &mariadb));
+    assert_eq!((&forth, &back), (&expected, &expected));
+
+    // A repair and continuous comparison ask a survey.
+    let place =
+        |instance: &str| SideServer::Here(endpoint(if instance == "sh.main" { &mariadb } else { &mysql }));
+    for number in 0..CONVERTED.len() {
+        let table = TableName::new("s", format!("t{number:02}"));
+        let copy =
+            |instance: &str| TableCopy { instance: instance.into(), table: table.clone(), transform: None };
+        let mut survey = Survey::open(&[copy("sh.main"), copy("bj.main")], place).await.expect("both answer");
+        let suspects = survey.suspects(&mut SurveyCursor::default()).await.expect("both answer");
+        let keys = ["1", "2"].map(|id| RowKey(vec![id.to_owned()]));
+        assert_eq!(suspects.as_deref(), Some(&keys[..1]), "{table}");
+        let rows = survey.rows(&keys).await.expect("both answer");
+        assert!(
+            matches!((&rows[0][1], &rows[1][1]), (RowDelta::Changed(_), RowDelta::Same)),
+            "{table}: {rows:?}"
+        );
+    }
 }
 
 const KEYS: [(&str, &str); 12] = [
