@@ -6,6 +6,7 @@
 
 use super::assembler::{Assembled, Assembler, AssemblerConfig};
 use super::event::{EventHeader, EventType};
+use super::query::leading;
 use super::table_map::TableMap;
 use crate::gtid::{Gtid, GtidPosition};
 use crate::stop::BEGIN_ANEW;
@@ -170,7 +171,7 @@ fn content_of(frame: &Transaction) -> Vec<Vec<u8>> {
             }
         },
         // It stands in for rows that the binlog lacks, and its text is Weft's own.
-        Body::Ddl(_) if frame.raw.is_empty() => Vec::new(),
+        Body::Ddl(_) if leading(&frame.raw).is_none() => Vec::new(),
         Body::Ddl(ddl) => vec![ddl.statement.clone().into_bytes()],
     };
     content.retain(|bytes| !bytes.is_empty());

@@ -119,6 +119,9 @@ impl Committing {
                 let left_out = mem::take(left_out);
                 self.report_doubts(schema, effects)?;
                 self.stage = self.way(&left_out, schema)?;
+                if self.is_done() {
+                    self.head.end_without_rows(effects);
+                }
                 return Ok(());
             }
             CommitStage::Whole => {
@@ -157,15 +160,17 @@ impl Committing {
         Ok(())
     }
 
-    /// Has tables marked as unverified if the binlog does not say exactly what the transaction did to them.
-    fn report_doubts(&self, schema: &StreamSchema, effects: &mut EffectQueue) -> Result<(), EngineError> {
+    /// Has tables marked as unverified, and feeds told, if the binlog does not say exactly what the transaction did.
+    fn report_doubts(&mut self, schema: &StreamSchema, effects: &mut EffectQueue) -> Result<(), EngineError> {
         if self.missing.may_write_unseen() {
+            self.head.inexact = Some(DoubtCause::HiddenWrite);
             effects.push(CaptureEffect::MarkUnverified(Doubt::of_all(DoubtCause::HiddenWrite)));
         }
         if !self.missing.has_ambiguous_rollback() {
             return Ok(());
         }
         let cause = DoubtCause::AmbiguousRollback;
+        self.head.inexact = self.head.inexact.or(Some(cause));
         let doubt = match self.events.as_ref().filter(|_| self.spilled.is_none()) {
             None => Some(Doubt::of_all(cause)),
             Some(events) => {

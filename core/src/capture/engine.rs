@@ -298,6 +298,8 @@ impl CaptureEngine {
     fn statement(&mut self, raw: RawDdl, memory: &impl CaptureMemory) {
         let RawDdl { log_index, log_pos, gtid, server_id, commit_time, ddl, event } = raw;
         let scn = Scn::of_transaction(self.epoch, log_index, log_pos);
+        // Its query may call functions that write other tables.
+        let inexact = creates_table_from_query(&ddl.statement).then_some(DoubtCause::HiddenWrite);
         let head = FrameHead {
             scn,
             server_id,
@@ -305,10 +307,10 @@ impl CaptureEngine {
             commit_time,
             write_time: commit_time,
             format: self.schema.format_id(),
+            inexact,
         };
-        // Its query may call functions that write other tables.
-        if creates_table_from_query(&ddl.statement) {
-            self.effects.push(CaptureEffect::MarkUnverified(Doubt::of_all(DoubtCause::HiddenWrite)));
+        if let Some(cause) = inexact {
+            self.effects.push(CaptureEffect::MarkUnverified(Doubt::of_all(cause)));
         }
         let ddl = self.schema.take_ddl(ddl, scn, &memory.catalog(), &mut self.effects);
         self.effects.push(CaptureEffect::Frame(head.frame(Body::Ddl(ddl), event)));
@@ -324,6 +326,7 @@ impl CaptureEngine {
             commit_time: raw.commit_time,
             write_time: raw.write_time,
             format: self.schema.format_id(),
+            inexact: None,
         }
     }
 

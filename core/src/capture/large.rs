@@ -43,7 +43,10 @@ impl FirstPass {
         memory: &impl CaptureMemory,
         effects: &mut EffectQueue,
     ) -> Option<SecondPass> {
-        let last = self.last?;
+        let Some(last) = self.last else {
+            head.end_without_rows(effects);
+            return None;
+        };
         let time = stamper.time(head, |_| self.max_known, memory, effects);
         stamper.record(head, time, effects);
         let local = Version::new(time.time, stamper.origin);

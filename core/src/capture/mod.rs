@@ -11,6 +11,7 @@
 //! | `engine` | what comes next |
 //! | `schema` | the format and the table versions that rows are read with |
 //! | `commit` | a committed transaction, on its way to frames |
+//! | `inexact` | the note for feeds that the binlog may not show exactly what a transaction did |
 //! | `stamper`, `large` | its versions: at once, or in two passes and parts |
 //! | `prepared`, `search` | XA transactions before their commit, and those from before the dump began |
 //! | `listed` | GTIDs that passed before the dump began, and left no trace |
@@ -20,6 +21,7 @@ mod commit;
 mod effect;
 mod engine;
 mod error;
+pub mod inexact;
 mod large;
 mod listed;
 mod prepared;

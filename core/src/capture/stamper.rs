@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use bytes::Bytes;
 
 use super::effect::{CaptureEffect, CaptureMemory, EffectQueue};
+use super::inexact::with_note;
 use crate::catalog::CatalogId;
 use crate::gtid::Gtid;
 use crate::instance::InstanceId;
@@ -12,7 +13,8 @@ use crate::ledger::Ledger;
 use crate::scn::Scn;
 use crate::stamp::{self, ClockQuestion, Naming, Scanned, StampTime};
 use crate::time::Micros;
-use crate::transaction::{Body, Transaction, TransactionHeader};
+use crate::transaction::{Body, Rows, Transaction, TransactionHeader};
+use crate::unverified::DoubtCause;
 use crate::version::Version;
 
 /// Whether this stretch of the binlog was captured before.
@@ -32,6 +34,8 @@ pub(super) struct FrameHead {
     /// See [`RawTransaction::write_time`](crate::binlog::assembled::RawTransaction::write_time).
     pub write_time: Micros,
     pub format: CatalogId,
+    /// Why the binlog may not show exactly what it did. Each of its frames says so.
+    pub inexact: Option<DoubtCause>,
 }
 
 impl FrameHead {
@@ -39,7 +43,18 @@ impl FrameHead {
     pub fn frame(&self, body: Body, raw: Bytes) -> Transaction {
         let FrameHead { scn, server_id, commit_time, format, .. } = *self;
         let header = TransactionHeader { scn, server_id, gtid: self.gtid.clone(), commit_time, format, body };
+        let raw = match self.inexact {
+            Some(cause) => with_note(&raw, cause),
+            None => raw,
+        };
         Transaction { header, raw }
+    }
+
+    /// For a transaction of which nothing is wanted. It gets a frame all the same if it may have written any table.
+    pub fn end_without_rows(&self, effects: &mut EffectQueue) {
+        if self.inexact == Some(DoubtCause::HiddenWrite) {
+            effects.push(CaptureEffect::Frame(self.frame(Body::Rows(Rows::default()), Bytes::new())));
+        }
     }
 }
 
@@ -92,7 +107,7 @@ impl Stamper {
         }
         let body = match heartbeat {
             Some(written) if rows.rows.is_empty() => Body::Heartbeat { written },
-            _ if rows.rows.is_empty() && rows.silent.is_empty() => return,
+            _ if rows.rows.is_empty() && rows.silent.is_empty() => return head.end_without_rows(effects),
             _ => Body::Rows(rows),
         };
         effects.push(CaptureEffect::Frame(head.frame(body, raw)));

@@ -157,6 +157,7 @@ pub(super) fn statement(line: &[u8]) -> Bytes {
             field("databaseName", "string"),
             list("tables"),
             list("reload"),
+            field("unverified", "string"),
             source(),
             field("ts_ms", "int64"),
             field("id", "string"),

@@ -1,6 +1,6 @@
 //! Frames in, lines out: the state of one reader between two lines.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use hashbrown::HashMap;
@@ -14,6 +14,7 @@ use super::select::{FeedView, ShownStatement, StatementShows};
 use crate::binlog::classify::{Statement, classify};
 use crate::binlog::format::Format;
 use crate::binlog::query::leading;
+use crate::capture::inexact::noted_cause;
 use crate::catalog::{CatalogEntry, CatalogId, CatalogItem, TableVersion};
 use crate::ddl::lineage::provenance::Provenance;
 use crate::delivery::Delivery;
@@ -25,6 +26,7 @@ use crate::stamp::carried::own_events_end;
 use crate::tables::TableName;
 use crate::time::Micros;
 use crate::transaction::{Body, Ddl, DdlKind, RowStamp, Span, Transaction};
+use crate::unverified::DoubtCause;
 
 /// The schema history, in the order of its ids.
 type Catalog = [Arc<CatalogEntry>];
@@ -42,6 +44,8 @@ pub struct FeedEngine {
     pending: VecDeque<PendingLines>,
     /// Parts of a large transaction were taken, and its last one was not.
     is_in_parts: bool,
+    /// The tables that its parts so far have had rows of, if the binlog may not show it exactly.
+    inexact_tables: BTreeSet<TableName>,
 }
 
 struct KnownTable {
@@ -58,6 +62,8 @@ struct PendingLines {
     /// Parallel to its tables.
     tables: Vec<Arc<TableEnvelope>>,
     next_row: usize,
+    /// It follows the rows, so that their ids are the same as at a node of an earlier release.
+    notice: Option<ShownStatement>,
     placed: PlacedChanges,
     /// The position behind the whole transaction.
     behind: FeedPosition,
@@ -74,6 +80,7 @@ impl FeedEngine {
             envelopes: Envelopes::default(),
             pending: VecDeque::new(),
             is_in_parts: false,
+            inexact_tables: BTreeSet::new(),
             view,
             position,
         }
@@ -135,6 +142,7 @@ impl FeedEngine {
         if statement.is_some() {
             behind.copy = self.cursor();
         }
+        let inexact = noted_cause(&frame.raw);
         let tables = self.select(&mut frame, catalog).map_err(|why| unreadable(why, behind.clone()))?;
         let rows =
             Delivery { transaction: frame, tables, format: Arc::default(), refused: None, merged: false };
@@ -145,16 +153,31 @@ impl FeedEngine {
         behind.copy = self.cursor();
         let used = rows.transaction.rows().into_iter().flat_map(|rows| &rows.tables);
         let tables = used.zip(&rows.tables).map(|(used, table)| self.envelope(used.version, table)).collect();
+        let notice = inexact.and_then(|cause| self.notice(cause, &rows, completes));
         self.pending.push_back(PendingLines {
             statement,
             rows,
             tables,
             next_row: 0,
+            notice,
             placed,
             behind,
             completes,
         });
         Ok(())
+    }
+
+    /// What the reader is told at the end of a transaction that the binlog may not show exactly. A hidden write may have
+    /// changed any table. A rollback concerns only those that the reader gets rows of.
+    fn notice(&mut self, cause: DoubtCause, rows: &Delivery, completes: bool) -> Option<ShownStatement> {
+        if cause == DoubtCause::HiddenWrite {
+            return completes.then(|| ShownStatement::inexact(cause, Vec::new()));
+        }
+        self.inexact_tables.extend(rows.tables.iter().map(|table| table.name.clone()));
+        if !completes || self.inexact_tables.is_empty() {
+            return None;
+        }
+        Some(ShownStatement::inexact(cause, Vec::from_iter(std::mem::take(&mut self.inexact_tables))))
     }
 
     /// The error says how the statement changed rows that the binlog does not have.
@@ -283,6 +306,7 @@ impl FeedEngine {
                 rows,
                 tables,
                 next_row: 0,
+                notice: None,
                 placed,
                 behind,
                 completes,
@@ -315,6 +339,9 @@ impl FeedEngine {
                 let written = self.envelopes.change(table, &change, now, out);
                 written.map_err(|why| unreadable(&why.to_string(), pending.behind.clone()))?;
                 pending.next_row += 1;
+            }
+            if let Some(notice) = pending.notice.take() {
+                self.envelopes.statement(&self.view, &notice, now, out);
             }
             if let Some(PendingLines { behind, completes: true, .. }) = self.pending.pop_front() {
                 self.position = behind;

@@ -263,6 +263,9 @@ impl Envelopes {
                 bytes.extend_from_slice(b",\"reload\":");
                 json(bytes, &statement.reload.iter().map(ToString::to_string).collect::<Vec<_>>());
             }
+            if let Some(cause) = statement.unverified {
+                write!(bytes, ",\"unverified\":\"{}\"", cause.as_str()).expect(WRITTEN);
+            }
         }
         bytes.extend_from_slice(&source(view, first));
         self.close_source(

@@ -77,6 +77,7 @@ fn output() -> FeedOutput {
                 schema: None,
                 tables,
                 reload: vec![TableName::new("d", "a")],
+                unverified: None,
                 truncates,
                 is_destructive: true,
                 origin: None,

@@ -13,6 +13,7 @@ use crate::instance::InstanceId;
 use crate::scn::Scn;
 use crate::tables::{NameCase, TableFilter, TableName, may_be_chosen};
 use crate::transaction::{Ddl, DdlKind, names_chosen_table};
+use crate::unverified::DoubtCause;
 
 /// A feed, as one reader asks for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,10 +40,28 @@ pub struct ShownStatement {
     pub tables: Vec<TableName>,
     /// Those of the tables that got rows which the reader has never seen, and which no line will bring.
     pub reload: Vec<TableName>,
+    /// Why the transaction's lines may not show exactly what it did to the tables, or to any table if none is named.
+    pub unverified: Option<DoubtCause>,
     pub truncates: bool,
     pub is_destructive: bool,
     /// None: it was run here first.
     pub origin: Option<InstanceId>,
+}
+
+impl ShownStatement {
+    /// The last line of a transaction that the binlog may not show exactly. It has no text, which could show values.
+    pub fn inexact(cause: DoubtCause, tables: Vec<TableName>) -> ShownStatement {
+        ShownStatement {
+            text: None,
+            schema: None,
+            tables,
+            reload: Vec::new(),
+            unverified: Some(cause),
+            truncates: false,
+            is_destructive: false,
+            origin: None,
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -131,6 +150,7 @@ impl FeedView {
             schema: (is_plain && has_schema).then(|| ddl.schema.clone()),
             tables,
             reload,
+            unverified: None,
             truncates: words.accept("TRUNCATE"),
             is_destructive: ddl.kind == DdlKind::Destructive,
             origin: StatementId::signed(ddl).map(|id| id.origin),

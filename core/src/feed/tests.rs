@@ -20,6 +20,7 @@ use crate::binlog::format::tests::mariadb;
 use crate::binlog::testing::{columns, image, rows, table_map};
 use crate::buffer::row_filter::RowFilter;
 use crate::buffer::select::{Selection, select};
+use crate::capture::inexact::with_note;
 use crate::catalog::{CatalogEntry, CatalogId, CatalogItem, TableVersion};
 use crate::copy::chunk::{Chunk, ChunkRows, KeyCursor};
 use crate::filter::transform::mask::Mask;
@@ -32,7 +33,8 @@ use crate::scn::Scn;
 use crate::stamp::{Resolved, Scanner, stamp};
 use crate::tables::{TableFilter, TableName};
 use crate::time::Micros;
-use crate::transaction::{Body, Transaction, TransactionHeader};
+use crate::transaction::{Body, Rows, Transaction, TransactionHeader};
+use crate::unverified::DoubtCause;
 
 type Row = (u32, String);
 
@@ -200,6 +202,28 @@ fn a_statement_that_brings_rows_from_outside_the_feed_names_the_tables_to_reload
     assert_eq!(reload("ALTER TABLE u EXCHANGE PARTITION p WITH TABLE work.u"), json!(["d.u"]));
     assert_eq!(reload("ALTER TABLE u IMPORT TABLESPACE"), json!(["d.u"]));
     assert_eq!(reload("RENAME TABLE u TO old"), Json::Null);
+}
+
+#[test]
+fn a_transaction_that_the_binlog_may_not_show_exactly_ends_with_a_line_that_says_so() {
+    let shown = |view, frame: &Transaction, cause| -> Vec<Json> {
+        let frame = Transaction { raw: with_note(&frame.raw, cause), ..frame.clone() };
+        let brief = |line: &Json| json!([line["id"], line["op"], line["unverified"], line["tables"]]);
+        lines(&output(view, [frame])).iter().map(brief).collect()
+    };
+    let end = json!(["0-7-1", null, null, null]);
+    let no_rows = frame(1, Body::Rows(Rows::default()), Bytes::new());
+    assert_eq!(
+        shown(view(vec![]), &no_rows, DoubtCause::HiddenWrite),
+        [json!(["0-7-1/1", null, "hidden_write", []]), end.clone()]
+    );
+    let insert = changes(1, &[(None, row(1, "a"))], &mut Ledger::default());
+    assert_eq!(
+        shown(view(vec![]), &insert, DoubtCause::AmbiguousRollback),
+        [json!(["0-7-1/1", "c", null, null]), json!(["0-7-1/2", null, "ambiguous_rollback", ["d.t"]]), end]
+    );
+    let of_other_tables = FeedView { tables: TableFilter::new(["d.u"]), ..view(vec![]) };
+    assert!(shown(of_other_tables, &insert, DoubtCause::AmbiguousRollback).is_empty());
 }
 
 #[test]

@@ -6,7 +6,9 @@ use super::{NEVER_SPILLS, captured};
 use crate::binlog::programs::ProgramEntry::{self, Called, Read, Written};
 use crate::binlog::programs::StoredProgram::{self, Body, Hidden, Unlisted, View};
 use crate::capture::Reading;
+use crate::capture::inexact::noted_cause;
 use crate::tables::TableName;
+use crate::transaction::Transaction;
 use crate::unverified::{Doubt, DoubtCause};
 
 fn other(table: &str) -> TableName {
@@ -18,7 +20,14 @@ fn outcome(statement: &'static str, programs: &[(ProgramEntry, StoredProgram)]) 
     let mut runner = Runner::new(&[Act::Statement(statement)], NEVER_SPILLS);
     runner.programs.extend(programs.iter().map(|(entry, program)| (entry.clone(), vec![program.clone()])));
     runner.read(0..1, Reading::First).expect("it is understood");
-    (runner.doubts, !runner.frames.is_empty())
+    let causes = Vec::from_iter(runner.doubts.iter().map(|doubt| doubt.cause));
+    assert_eq!(notes(&runner.frames), causes, "feeds are told what channels are told");
+    let stops = runner.frames.iter().any(|frame| frame.rows().is_none());
+    (runner.doubts, stops)
+}
+
+fn notes(frames: &[Transaction]) -> Vec<DoubtCause> {
+    frames.iter().filter_map(|frame| noted_cause(&frame.raw)).collect()
 }
 
 #[test]
@@ -44,7 +53,10 @@ fn a_view_that_is_only_read_stops_directions_if_its_function_writes_a_replicated
 #[test]
 fn a_rollback_to_a_name_that_marks_two_places_makes_the_written_tables_unverified() {
     let doubts = |steps: &[NestedStep], spill_bytes| {
-        captured(&[Act::Nested(None, steps.to_vec())], spill_bytes).doubts
+        let runner = captured(&[Act::Nested(None, steps.to_vec())], spill_bytes);
+        let noted = if runner.doubts.is_empty() { 0 } else { runner.frames.len() };
+        assert_eq!(notes(&runner.frames), vec![DoubtCause::AmbiguousRollback; noted]);
+        runner.doubts
     };
     let cause = DoubtCause::AmbiguousRollback;
     let adjacent = [Savepoint(1), Write(1), Savepoint(1), Write(2), RollBackTo(1)];
