@@ -319,7 +319,10 @@ groups:
           runbook: >-
             Run `weft repair {{ $labels.channel }} --table {{ $labels.table }}` to list the keys and see which site has
             the correct rows. Add `--apply` to repair them. Common causes are writes made with `sql_log_bin = 0`, and
-            skipped changes. The alert clears when the table has been compared again.
+            skipped changes. The alert clears when the table has been compared again. If the target of a one-way
+            channel is meant to have rows of its own in this table, do not repair it, because that would delete them.
+            Set `verify = "off"` in the channel instead, run `weft apply`, and then run
+            `weft verify dismiss {{ $labels.channel }}`.
 
       # Small tables that are equal are cleared within seconds, and need wake nobody.
       - alert: WeftTablesUnverified

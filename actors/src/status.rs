@@ -161,6 +161,9 @@ pub struct ChannelStatus {
     /// The result of continuous comparison. It is reported with the channel's first direction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verify: Option<VerifyStatus>,
+    /// Present if the channel can never be compared. It says why.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub not_compared: Option<String>,
     /// The instance whose failure keeps changes from arriving: a source that is unreachable or not being read, or a
     /// target that is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -176,6 +179,9 @@ pub struct VerifyStatus {
     pub tables: u64,
     /// The number of tables that differ or could not be compared.
     pub tables_unequal: u64,
+    /// How many of those could not be compared, for example because several sources write to them.
+    #[serde(default)]
+    pub tables_not_compared: u64,
     /// The number of keys that differ.
     pub different: u64,
     /// Every table has been compared since this time. It is null if some table has never been compared.
@@ -300,6 +306,7 @@ mod tests {
                 stopped_at: None,
                 held: Vec::new(),
                 verify: None,
+                not_compared: None,
                 waits_for: None,
                 last_heard_ms: None,
             }],

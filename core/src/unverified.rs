@@ -18,6 +18,8 @@ pub enum DoubtCause {
     VersionsLost,
     RowsDuringAlter,
     AppliedTwice,
+    /// All sites have the same sums, so no comparison clears this one.
+    MergedTwice,
     HistoryUncertain,
     HiddenWrite,
     AmbiguousRollback,
@@ -40,6 +42,7 @@ impl DoubtCause {
             DoubtCause::VersionsLost => "versions_lost",
             DoubtCause::RowsDuringAlter => "rows_during_alter",
             DoubtCause::AppliedTwice => "applied_twice",
+            DoubtCause::MergedTwice => "merged_twice",
             DoubtCause::HistoryUncertain => "history_uncertain",
             DoubtCause::HiddenWrite => "hidden_write",
             DoubtCause::AmbiguousRollback => "ambiguous_rollback",
@@ -67,6 +70,9 @@ impl DoubtCause {
             }
             DoubtCause::RowsDuringAlter => "rows were in flight while an ALTER TABLE computed new values",
             DoubtCause::AppliedTwice => "changes may have been applied twice after a promotion",
+            DoubtCause::MergedTwice => {
+                "increments from before the channel's start may have been added again after a promotion"
+            }
             DoubtCause::HistoryUncertain => "Weft could not tell exactly which transactions a server has",
             DoubtCause::HiddenWrite => {
                 "a write was logged as a statement and may have changed tables through a view, trigger or routine"
@@ -138,6 +144,7 @@ mod tests {
             VersionsLost,
             RowsDuringAlter,
             AppliedTwice,
+            MergedTwice,
             HistoryUncertain,
             HiddenWrite,
             AmbiguousRollback,

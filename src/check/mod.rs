@@ -14,6 +14,7 @@ pub mod probes;
 mod sites;
 mod starts;
 mod tables;
+mod uncompared;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -128,6 +129,7 @@ fn probe(deployment: &Deployment, facts: &BTreeMap<String, InstanceFacts>) -> Ve
     let mut findings: Vec<Finding> = facts.iter().flat_map(of_each).collect();
     findings.extend(probes::equal_server_ids(facts));
     findings.extend(probes::auto_increment(deployment, facts));
+    findings.extend(uncompared::look(deployment, facts));
     let ways = BTreeSet::from_iter(deployment.directions().map(|(_, way)| (&way.from, &way.to)));
     for (channel, direction) in deployment.directions() {
         findings.extend(link(&ways, channel, direction, facts).iter().flat_map(probes::link));

@@ -217,6 +217,9 @@ pub(super) fn reasons_of_channels(out: &mut Lines, channels: &[ChannelStatus]) {
         if let Some(verify) = &channel.verify {
             out.add(format!("{}: {}", channel.name, as_heard(&compared(verify), channel.last_heard_ms)));
         }
+        if let Some(why) = &channel.not_compared {
+            out.add(format!("{}: the tables are never compared, because {why}", channel.name));
+        }
     }
 }
 
@@ -232,6 +235,8 @@ fn compared(verify: &VerifyStatus) -> String {
         None if verify.tables == 0 => "no table has been compared yet".to_owned(),
         None => format!("{all} being compared for the first time"),
     };
+    let left_out = (verify.tables_not_compared > 0)
+        .then(|| format!("{} cannot be compared", counted(verify.tables_not_compared, "table")));
     let round = verify
         .round_rows
         .zip(verify.round_ms)
@@ -240,7 +245,7 @@ fn compared(verify: &VerifyStatus) -> String {
         format!("that is longer than verify.every, which would require load = \"{percent}%\"")
     });
     let problem = verify.problem.as_ref().map(|why| format!("the comparison is waiting: {why}"));
-    [Some(found), round, needed, problem].into_iter().flatten().collect::<Vec<_>>().join("; ")
+    [Some(found), left_out, round, needed, problem].into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
 
 fn tables(all: &[WatchedTable]) -> Lines {

@@ -26,6 +26,41 @@ impl TableScope {
     /// # Errors
     /// A one-way target gets the table from elsewhere too.
     pub fn of(deployment: &Deployment, channel: &str, table: &TableName) -> Result<TableScope, RepairError> {
+        let scope = TableScope::reached(deployment, channel, table);
+        match scope.shared_targets(deployment).pop() {
+            None => Ok(scope),
+            Some((TableCopy { instance, table, .. }, other)) => Err(RepairError::Refused(format!(
+                "{table} at {instance} also receives rows from {other}, which a repair would delete; fix the \
+                 table at {instance} yourself"
+            ))),
+        }
+    }
+
+    /// The same for a comparison, which changes nothing. So it can leave out another channel's target that gets the table
+    /// from elsewhere too.
+    ///
+    /// # Errors
+    /// The channel's own target does.
+    pub fn to_compare(
+        deployment: &Deployment,
+        channel: &str,
+        table: &TableName,
+    ) -> Result<TableScope, RepairError> {
+        let mut scope = TableScope::reached(deployment, channel, table);
+        for (TableCopy { instance, table, .. }, other) in scope.shared_targets(deployment) {
+            if instance == deployment.channels[channel].directions[0].to {
+                return Err(RepairError::Refused(format!(
+                    "{table} at {instance} also receives rows from {other}, so it is never compared; if it is \
+                     listed as unverified, check it yourself, and then run weft verify dismiss {channel}"
+                )));
+            }
+            scope.copies.retain(|copy| copy.instance != instance);
+            scope.directions.retain(|direction| direction.to != instance);
+        }
+        Ok(scope)
+    }
+
+    fn reached(deployment: &Deployment, channel: &str, table: &TableName) -> TableScope {
         let instance = deployment.channels[channel].directions[0].from.clone();
         let first = TableCopy { instance, table: table.clone(), transform: None };
         let mut scope = TableScope {
@@ -45,19 +80,22 @@ impl TableScope {
         // A delayed copy differs by design, and gets what is restated in its time.
         let follows = |one: &Channel| !one.is_two_way() && (one.delay.is_none() || one.name == channel);
         (0..scope.writers).for_each(|writer| scope.add_targets(deployment, writer, follows));
-        for TableCopy { instance, table, .. } in &scope.copies[scope.writers..] {
+        scope
+    }
+
+    /// Each one-way target whose table also receives rows from an instance that is no writer, and that instance.
+    fn shared_targets<'a>(&self, deployment: &'a Deployment) -> Vec<(TableCopy, &'a str)> {
+        let mut shared = Vec::new();
+        for copy in &self.copies[self.writers..] {
+            let TableCopy { instance, table, .. } = copy;
             let mut into = deployment
                 .directions()
                 .filter(|(of, one)| one.to == *instance && of.tables_at(instance).chooses(table));
-            if let Some((_, other)) = into.find(|(_, one)| scope.writer(&one.from).is_err()) {
-                return Err(RepairError::Refused(format!(
-                    "{table} at {instance} also receives rows from {}, which a repair would delete; fix the \
-                     table at {instance} yourself",
-                    other.from
-                )));
+            if let Some((_, other)) = into.find(|(_, one)| self.writer(&one.from).is_err()) {
+                shared.push((copy.clone(), other.from.as_str()));
             }
         }
-        Ok(scope)
+        shared
     }
 
     /// Where names differ, the configuration has a channel from the first to each of the others: that one is met first.
@@ -102,10 +140,10 @@ mod tests {
 
     use super::*;
 
-    /// Of channels such as `a=b` (both ways) and `a>c`; the first is named. Instances, writers and hops.
-    fn scope(channels: &str) -> Result<(String, usize, usize), String> {
+    /// Of channels such as `a=b` (both ways) and `a>c`.
+    fn deployment(channels: &str) -> Deployment {
         let mut text = "cluster = 'shop'\n".to_owned();
-        for (site, port) in ["a", "b", "c"].into_iter().zip(7001..) {
+        for (site, port) in ["a", "b", "c", "d"].into_iter().zip(7001..) {
             text += &format!("[sites.{site}.instances.m]\nurl = 'mysql://weft@127.0.0.1:1{port}'\n");
             text += &format!("[sites.{site}.nodes.{site}]\npeer = '127.0.0.1:{port}'\n");
             text += &format!("admin = '127.0.0.1:2{port}'\ndata = '{site}'\n");
@@ -118,8 +156,12 @@ mod tests {
                 false => format!("from = '{from}.m'\nto = '{to}.m'\n"),
             };
         }
-        let deployment = Deployment::parse(Path::new("weft.toml"), &text).expect("it may run");
-        let scope = TableScope::of(&deployment, "c0", &TableName::new("shop", "t"))
+        Deployment::parse(Path::new("weft.toml"), &text).expect("it may run")
+    }
+
+    /// The first channel is named. Instances, writers and hops.
+    fn scope(channels: &str) -> Result<(String, usize, usize), String> {
+        let scope = TableScope::of(&deployment(channels), "c0", &TableName::new("shop", "t"))
             .map_err(|error| error.to_string())?;
         Ok((scope.copies.iter().map(|copy| &copy.instance[..1]).collect(), scope.writers, scope.hops))
     }
@@ -135,5 +177,14 @@ mod tests {
     #[test]
     fn a_table_that_two_sources_fill_is_refused() {
         assert!(scope("a>c b>c").is_err_and(|why| why.contains("shop.t at c.m also receives rows from b.m")));
+    }
+
+    #[test]
+    fn a_target_that_two_sources_fill_keeps_no_other_channel_from_being_compared() {
+        let (deployment, table) = (deployment("a>d a>c b>c"), TableName::new("shop", "t"));
+        let scope = TableScope::to_compare(&deployment, "c0", &table).expect("a and d are compared");
+        assert_eq!(Vec::from_iter(scope.copies.iter().map(|copy| copy.instance.as_str())), ["a.m", "d.m"]);
+        assert!(scope.directions.iter().all(|direction| direction.to != "c.m"));
+        assert!(TableScope::to_compare(&deployment, "c1", &table).is_err());
     }
 }

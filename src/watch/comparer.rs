@@ -46,7 +46,7 @@ impl Comparer<'_> {
     }
 
     pub fn scope(&self, table: &TableName) -> Result<TableScope, RepairError> {
-        let scope = TableScope::of(self.deployment, &self.channel.name, table)?;
+        let scope = TableScope::to_compare(self.deployment, &self.channel.name, table)?;
         if scope.copies.len() < 2 {
             let channel = &self.channel.name;
             return Err(RepairError::Refused(format!(

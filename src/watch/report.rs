@@ -47,6 +47,7 @@ impl WatchReport {
             tables: tables.len() as u64,
             tables_unequal: all().filter(|rounds| rounds.different() > 0 || rounds.problem.is_some()).count()
                 as u64,
+            tables_not_compared: all().filter(|rounds| rounds.is_left_out).count() as u64,
             different: all().map(TableRounds::different).sum(),
             compared_ms: all().map(|rounds| rounds.compared_ms).min().flatten(),
             equal_ms: all().map(|rounds| rounds.equal_ms).min().flatten(),

@@ -144,7 +144,9 @@ impl Watcher<'_> {
         let (before, began) = (rounds.walk, Instant::now());
         // What is changed at a primary without a log never gets to its replicas, so each second round reads primaries.
         let options = StretchOptions { prefers_replicas: round % 2 == 1, checks_all_columns: true };
-        let end = match self.comparer.stretch(table, &mut rounds, options).await {
+        let compared = self.comparer.stretch(table, &mut rounds, options).await;
+        rounds.is_left_out = compared.is_err();
+        let end = match compared {
             Ok(end) => end,
             Err(error) => {
                 walk.failures += u32::from(matches!(error, RepairError::Compare(VerifyError::Query { .. })));

@@ -71,6 +71,7 @@ impl FakeNode {
             stopped_at: None,
             held: vec![held],
             verify: None,
+            not_compared: None,
             waits_for: None,
             last_heard_ms: None,
         });

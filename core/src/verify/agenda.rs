@@ -18,6 +18,8 @@ pub type Subject = Option<TableName>;
 #[derive(Debug, Clone, Default)]
 pub struct Agenda {
     entries: BTreeMap<Subject, AgendaEntry>,
+    /// Marks that a comparison cannot judge. They stay until an operator dismisses them.
+    for_operator: Vec<StoredDoubt>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -41,8 +43,13 @@ impl Agenda {
     /// Takes over the marks that are stored now. A new doubt is due at once.
     pub fn update(&mut self, marks: impl IntoIterator<Item = StoredDoubt>) {
         let mut before = std::mem::take(&mut self.entries);
+        self.for_operator.clear();
         for mark in marks {
-            self.entries.entry(mark.table.clone()).or_default().marks.push(mark);
+            if mark.cause == DoubtCause::MergedTwice {
+                self.for_operator.push(mark);
+            } else {
+                self.entries.entry(mark.table.clone()).or_default().marks.push(mark);
+            }
         }
         for (subject, entry) in &mut self.entries {
             let known = before.remove(subject).filter(|known| known.newest_doubt() >= entry.newest_doubt());
@@ -69,6 +76,7 @@ impl Agenda {
         self.entries
             .values()
             .flat_map(|entry| entry.marks.iter().map(|mark| (mark, entry.problem.as_deref())))
+            .chain(self.for_operator.iter().map(|mark| (mark, None)))
     }
 
     /// What has been due the longest, so that a large table does not keep the others waiting.
@@ -124,6 +132,16 @@ mod tests {
 
     fn second(second: u64) -> Micros {
         Micros::from_secs(second)
+    }
+
+    #[test]
+    fn a_doubt_about_sums_is_shown_but_no_comparison_gets_to_clear_it() {
+        let mut agenda = Agenda::default();
+        let applied_twice = mark("a", DoubtCause::AppliedTwice, 1);
+        agenda.update([mark("a", DoubtCause::MergedTwice, 1), applied_twice.clone()]);
+        assert_eq!((agenda.marks().count(), agenda.marks_of(&table("a"))), (2, &[applied_twice][..]));
+        agenda.update([mark("a", DoubtCause::MergedTwice, 1)]);
+        assert_eq!((agenda.marks().count(), agenda.next(second(100))), (1, None));
     }
 
     #[test]

@@ -64,6 +64,8 @@ pub struct TableRounds {
     pub equal_ms: Option<u64>,
     /// Why it could not be compared, or what one side alone has.
     pub problem: Option<String>,
+    /// The last round could not compare it.
+    pub is_left_out: bool,
     /// Of the round that is under way.
     pub walk: TableWalk,
     pub cursor: SurveyCursor,

@@ -175,6 +175,9 @@ impl NodeState {
             stopped_at: status.stopped_at.map(|scn| scn.to_string()),
             held: status.held.into_iter().map(|held| held.shown).collect(),
             verify,
+            not_compared: channel.and_then(|channel| channel.delay).map(|_| {
+                format!("the channel is delayed, so {} always differs from {}", direction.to, direction.from)
+            }),
             waits_for,
             last_heard_ms: None,
         }

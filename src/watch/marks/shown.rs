@@ -28,7 +28,13 @@ impl InstanceMarks {
             cause: mark.cause.as_str().to_owned(),
             reason: mark.cause.reason().to_owned(),
             since_ms: mark.since.0 / 1_000,
-            problem: mark.problem.or(problem),
+            problem: match mark.cause {
+                DoubtCause::MergedTwice => Some(format!(
+                    "a comparison cannot find a sum that is wrong at all sites; check the sums yourself, and then \
+                     run weft verify dismiss {channel}"
+                )),
+                _ => mark.problem.or(problem),
+            },
         };
         self.listed(false).into_iter().map(shown).collect()
     }

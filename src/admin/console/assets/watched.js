@@ -27,6 +27,8 @@ const isUnequal = (table) => table.different > 0 || table.problem !== null;
 /** `directions` are those of one channel. */
 export function view(directions) {
   const { name, verify } = directions.find((one) => one.verify) ?? {};
+  const why = directions.find((one) => one.not_compared)?.not_compared;
+  if (why) return notice({ weight: "note", text: "The tables of this channel are never compared", more: `Weft would not report a difference, because ${why}.` });
   if (!verify) return null;
   const own = tables.filter((table) => table.channel === name);
   const equal = own.filter((table) => !isUnequal(table));

@@ -110,6 +110,8 @@ async fn a_delayed_channel_stays_unverified_until_an_operator_dismisses_that() {
         if said.contains("weft verify dismiss orders") { Ok(()) } else { Err(said) }
     })
     .await;
+    let status = deployment.direction(crate::pair::BJ, "orders", "sh.main").await.expect("the node answers");
+    assert!(status.not_compared.is_some() && status.verify.is_none(), "{status:?}");
     assert_says(&weft(deployment, "verify dismiss orders --table shop.x", 1).await, &["no table shop.x"]);
     assert_says(&weft(deployment, "verify dismiss orders", 0).await, &["dismissed 1 warning"]);
     wait_marks(deployment, &[], &[]).await;
@@ -135,6 +137,7 @@ async fn by_default_a_write_without_a_log_is_found_and_a_table_that_cannot_be_re
     wait_marks(&pair.deployment, &[], &["shop.t"]).await;
     let found = wait_found(&pair.deployment, "a whole round", |found| found.compared_ms.is_some()).await;
     assert_eq!((found.tables_unequal, found.different, found.equal_ms), (2, 1, None));
+    assert_eq!(found.tables_not_compared, 1);
 
     // The next round is a minute away.
     weft(&pair.deployment, "repair orders --table shop.t --apply", 0).await;
