@@ -7,6 +7,7 @@ use weft_core::binlog::reuse::{ReuseCheck, ReuseFinding, reuse_reason};
 use weft_core::catalog::CatalogItem;
 use weft_core::gtid::GtidPosition;
 use weft_core::tables::TableName;
+use weft_core::unverified::{Doubt, DoubtCause};
 
 use super::args::ReplicatorArgs;
 use super::error::CaptureError;
@@ -16,7 +17,8 @@ use crate::ports::{SourceError, StreamFrom};
 /// The server has the transactions, and needs only to scan one binlog file for them.
 const READ_MAX: Duration = Duration::from_secs(60);
 
-/// `captured` are the GTIDs after which capture would continue, in this `epoch`.
+/// `captured` are the GTIDs after which capture would continue, in this `epoch`. If a promoted server cannot be checked,
+/// all tables of the instance are marked as unverified.
 ///
 /// # Errors
 /// The server has another transaction under one of them, or cannot be reached.
@@ -28,6 +30,7 @@ pub(super) async fn refuse_reused_gtids(
 ) -> Result<(), CaptureError> {
     let newest = args.buffer.newest().filter(|newest| newest.epoch < epoch);
     let last = newest.and_then(|newest| first_from(args.buffer.as_ref(), newest));
+    let is_promoted = last.as_ref().is_some_and(|last| last.header.server_id != server.server_id);
     let Some(check) = last.and_then(|last| ReuseCheck::new(&last, captured, captured_tables(args))) else {
         return Ok(());
     };
@@ -46,6 +49,9 @@ pub(super) async fn refuse_reused_gtids(
         address = server.address,
         "the last captured transaction was not compared with the promoted server's, because {unchecked}"
     );
+    if is_promoted {
+        args.source.mark_unverified(&Doubt::of_all(DoubtCause::HistoryUncertain)).await?;
+    }
     Ok(())
 }
 
