@@ -27,6 +27,7 @@ use weft_core::scn::LogPosition;
 use weft_core::scn::Scn;
 use weft_core::sink::step::{Outcome, Step};
 use weft_core::stamp::ClockQuestion;
+use weft_core::stop::{Reason, StopCode};
 use weft_core::tables::{NameCase, TableName};
 use weft_core::time::Micros;
 use weft_core::transaction::Transaction;
@@ -223,10 +224,19 @@ pub enum SourceError {
     Unreachable(String),
     /// The binlog at our position is gone (error 1236 and its kin).
     #[error("{0}")]
-    Purged(String),
+    Purged(Reason),
     /// Rights, settings, an event with a wrong checksum: a person must see to it.
     #[error("{0}")]
-    Refused(String),
+    Refused(Reason),
+}
+
+impl SourceError {
+    pub fn reason(&self) -> Reason {
+        match self {
+            SourceError::Unreachable(text) => StopCode::DatabaseUnavailable.because(text),
+            SourceError::Purged(reason) | SourceError::Refused(reason) => reason.clone(),
+        }
+    }
 }
 
 /// What the server says of a table: see [`weft_core::catalog::Column`] for the fields.
@@ -370,7 +380,8 @@ pub trait Target: Send + Sync {
     fn rewind(&self, to: Scn) -> BoxFuture<'_, Result<(), TargetError>>;
     /// Takes the direction over, and has its marks say that everything up to `to` is applied.
     fn skip_to(&self, _to: Scn) -> BoxFuture<'_, Result<(), TargetError>> {
-        Box::pin(std::future::ready(Err(TargetError::Refused("this target skips nothing".to_owned()))))
+        let reason = StopCode::InternalError.because("this target cannot skip changes");
+        Box::pin(std::future::ready(Err(TargetError::Refused(reason))))
     }
     /// Whether another owner took the direction over after our last recovery, and its sessions are alive
     /// at the target.
@@ -411,10 +422,23 @@ pub enum TargetError {
     #[error("{0}")]
     Unreachable(String),
     #[error("{0}")]
-    Refused(String),
+    Refused(Reason),
+    /// The server answers, but something is in the way that passes by itself.
+    #[error("{0}")]
+    Busy(Reason),
     /// Another owner raised the epoch above ours.
     #[error("{0}")]
     Fenced(String),
+}
+
+impl TargetError {
+    pub fn reason(&self) -> Reason {
+        match self {
+            TargetError::Unreachable(text) => StopCode::DatabaseUnavailable.because(text),
+            TargetError::Refused(reason) | TargetError::Busy(reason) => reason.clone(),
+            TargetError::Fenced(text) => StopCode::TakenOver.because(text),
+        }
+    }
 }
 
 /// How far each inbound direction came, kept beside the marks: skipped and foreign transactions move

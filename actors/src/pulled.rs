@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use weft_core::delivery::Delivery;
 use weft_core::scn::Scn;
+use weft_core::stop::Reason;
 use weft_core::time::Micros;
 
 /// What a puller hands over, in this order: `Begins` once, and again when another server id is heard of,
@@ -29,8 +30,8 @@ pub enum Pulled {
     OutOfCredit,
     /// The source's node cannot be reached or the connection ended; said once until the reason
     /// changes or frames come again.
-    Disconnected { reason: String },
+    Disconnected { reason: Reason },
     /// The source's node refused, or (`retry`) cannot serve this pull now; said as `Disconnected` is. Both
     /// are tried again for ever. A puller that panics says so this way too, and ends.
-    Refused { reason: String, retry: bool },
+    Refused { reason: Reason, retry: bool },
 }

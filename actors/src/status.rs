@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use weft_core::stop::StopCode;
 
 pub mod archive;
 pub mod feed;
@@ -91,6 +92,10 @@ pub struct SourceStatus {
     /// Why no changes are being captured, and what to do. It is absent while capture works.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// The stable code of `reason`, which docs/troubleshooting/stop-codes.md explains.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, example = "binlog-purged")]
+    pub code: Option<StopCode>,
     /// By channel: which changes to its tables the server does not write to the binlog, and what to do.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unlogged: BTreeMap<String, String>,
@@ -137,6 +142,11 @@ pub struct ChannelStatus {
     /// Why the direction is stopped, and what to do. A stopped direction always has a reason. A running direction has
     /// one if changes are not arriving, or if some will be lost.
     pub reason: Option<String>,
+    /// The stable code of `reason`, which docs/troubleshooting/stop-codes.md explains.
+    /// It is absent for warnings and progress.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, example = "table-missing")]
+    pub code: Option<StopCode>,
     /// The SCN up to which all changes have been applied. It is null until the start position is known.
     pub watermark: Option<String>,
     /// The time from a change's original commit to its commit at the target. It is also valid while the direction is
@@ -212,6 +222,11 @@ pub struct HeldStatus {
     pub scn: Option<String>,
     /// Why the tables are held.
     pub why: String,
+    /// The stable code of `why`, which docs/troubleshooting/stop-codes.md explains.
+    /// It is absent while the tables catch up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, example = "mass-delete")]
+    pub code: Option<StopCode>,
     pub statement: Option<String>,
     /// How many rows the change would delete at the target. For a statement, counting stops at one million.
     pub rows: Option<u64>,
@@ -284,6 +299,7 @@ mod tests {
                 buffer_transactions: 2,
                 lag_ms: Some(3),
                 reason: None,
+                code: None,
                 unlogged: BTreeMap::new(),
                 auto_increment: BTreeMap::new(),
                 last_heard_ms: None,
@@ -295,6 +311,7 @@ mod tests {
                 node: "bj-1".to_owned(),
                 state: ChannelState::Running,
                 reason: None,
+                code: None,
                 watermark: None,
                 lag_ms: Some(0),
                 lag_bytes: Some(0),

@@ -3,6 +3,7 @@
 mod accepting;
 mod machine;
 mod released;
+mod stops;
 
 use std::fs::{self, Permissions};
 use std::net::Ipv4Addr;
@@ -25,6 +26,7 @@ use crate::wait::wait_until;
 
 pub use machine::{Filled, has_small_disks};
 pub use released::{first_release, released};
+pub use stops::{AnyGap, ExpectedCode};
 
 /// How long anything may take on a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(90);

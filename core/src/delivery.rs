@@ -9,6 +9,7 @@ use crate::binlog::table_map_names::with_primary_key;
 use crate::catalog::{CatalogId, TableVersion, UNLISTED};
 use crate::cursor::Malformed;
 use crate::scn::Scn;
+use crate::stop::Reason;
 use crate::transaction::{Part, RowStamp, Rows, Span, Transaction};
 
 /// The versions of a transaction's tables: one, nearly always, which then needs no memory of its own.
@@ -23,7 +24,7 @@ pub struct Delivery {
     /// The format description event of `raw`, canonical.
     pub format: Arc<[u8]>,
     /// Why its rows must not be applied: a transform does not fit them.
-    pub refused: Option<Box<str>>,
+    pub refused: Option<Box<Reason>>,
     /// Its one row is [merged](crate::sink::merge): no server has checked it, or computed its generated columns.
     pub merged: bool,
 }

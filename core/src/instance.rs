@@ -28,8 +28,8 @@ pub struct InstanceId(pub u32);
 /// be distinguished in their binlogs, and servers skip what carries their own id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{from} and {to} both have server_id {server_id}; give one of them another: SET GLOBAL server_id = N, and the \
-     same in its option file; the channel goes on by itself then"
+    "{from} and {to} both have server_id {server_id}. Give one of them another id with SET GLOBAL \
+     server_id = N, and set the same value in its option file. The channel then resumes automatically"
 )]
 pub struct SameServerId {
     /// Full names of the instances.
@@ -70,9 +70,6 @@ mod tests {
             [Ok(()), Ok(()), Ok(()), Ok(())]
         );
         let said = verdict(7, 7).expect_err("equal");
-        assert!(
-            said.starts_with("sh.main and bj.main both have server_id 7; give one of them another"),
-            "{said}"
-        );
+        assert!(["sh.main", "bj.main", "server_id 7"].iter().all(|name| said.contains(name)), "{said}");
     }
 }

@@ -10,23 +10,12 @@ use crate::scn::Scn;
 pub use code::StopCode;
 pub use reason::Reason;
 
-/// What is left to do where changes were lost and no server has them: the end of every reason that says so.
-/// `docs/operations.md` has the steps one by one.
-pub const BEGIN_ANEW: &str = "begin anew: run `weft copy start CHANNEL --to INSTANCE`, which goes on from now and makes the \
-                              tables equal (docs/operations.md, \"Begin anew\")";
-
-/// Whether a reason says that changes were lost. Reasons cross the peer link as text.
-pub fn is_gap(reason: &str) -> bool {
-    reason.contains(BEGIN_ANEW)
-}
-
-/// Why a shard stops: what, where, how to go on.
+/// Why a direction or one of its shards has stopped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stop {
     /// The change that cannot be applied, where there is one.
     pub scn: Option<Scn>,
-    /// One line: what, where and what to do.
-    pub reason: String,
+    pub reason: Reason,
     pub kind: StopKind,
 }
 
@@ -35,12 +24,14 @@ impl Stop {
     pub fn connection_lost() -> Stop {
         Stop {
             scn: None,
-            reason: "the connection to the target was lost; the channel recovers by itself".into(),
+            reason: StopCode::DatabaseUnavailable
+                .because("the connection to the target was lost. Weft reconnects automatically"),
             kind: StopKind::ConnectionLost,
         }
     }
 }
 
+/// How a direction treats a stop. It is also the label `reason` of the metric that counts stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum StopKind {
     /// The change does not fit the target (constraint, missing table or column, type).

@@ -79,6 +79,7 @@ use weft_core::instance::InstanceId;
 use weft_core::mark::Epoch;
 use weft_core::scn::Scn;
 pub use weft_core::sink::apply::row_events;
+use weft_core::stop::StopCode;
 use weft_core::tables::TableFilter;
 use weft_core::unverified::Doubt;
 
@@ -171,11 +172,11 @@ impl TargetOptions {
         if image == "FULL" {
             return Ok(());
         }
-        Err(TargetError::Refused(format!(
-            "{}: sessions there log rows without some columns (binlog_row_image = {image}); SET GLOBAL binlog_row_image = \
-             FULL there, it goes on by itself",
+        Err(TargetError::Refused(StopCode::ServerSetting.because(format!(
+            "sessions at {} do not log all columns of a row (binlog_row_image = {image}). Run this on that \
+             server: SET GLOBAL binlog_row_image = FULL; Weft then continues automatically",
             self.place()
-        )))
+        ))))
     }
 
     /// The same for another line of the direction.
@@ -344,7 +345,7 @@ fn known(servers: &Servers, instance: &str) -> Result<Primary, TargetError> {
         let Primary { endpoint, server_id } = servers.primary();
         return Ok(Primary { endpoint: servers.for_writing(endpoint), server_id });
     }
-    Err(TargetError::Unreachable(format!("{instance}: none of its servers is known to be the primary yet")))
+    Err(TargetError::Unreachable(format!("the primary of {instance} is not known yet")))
 }
 
 /// The instance has no primary to write to.
@@ -363,7 +364,7 @@ impl From<ConnectError> for TargetError {
             }
             ConnectError::AccessDenied { .. }
             | ConnectError::ShutOut { .. }
-            | ConnectError::Refused { .. } => TargetError::Refused(error.to_string()),
+            | ConnectError::Refused { .. } => TargetError::Refused(error.reason()),
         }
     }
 }
@@ -376,9 +377,9 @@ impl From<StepFailure> for TargetError {
             }
             StepFailure::Lost(reason) => TargetError::Unreachable(reason),
             // Outside of a batch these pass by themselves.
-            other => TargetError::Unreachable(format!(
-                "another session at the target was in the way ({other}); it goes on by itself"
-            )),
+            other => TargetError::Busy(StopCode::TargetBusy.because(format!(
+                "another session at the target was in the way ({other}). Weft retries automatically"
+            ))),
         }
     }
 }

@@ -61,7 +61,7 @@ impl ArchiveSource {
             Ok(found) if found.facts.server_id == server_id => Ok(found),
             other => {
                 self.servers.forget();
-                let another = format!("another server than {server_id} answers at {address} now");
+                let another = format!("the server at {address} is no longer server {server_id}");
                 Err(other.err().unwrap_or(SourceError::Unreachable(another)))
             }
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use mysql_async::{Error, IoError, Opts, OptsBuilder};
 use weft_actors::ports::SourceError;
+use weft_core::stop::{Reason, StopCode};
 
 use super::ask::Ask;
 use super::conn::Conn;
@@ -56,6 +57,18 @@ pub enum ConnectError {
     Refused { address: String, cause: String },
 }
 
+impl ConnectError {
+    pub fn reason(&self) -> Reason {
+        let code = match self {
+            ConnectError::Unreachable { .. } | ConnectError::Busy { .. } => StopCode::DatabaseUnavailable,
+            ConnectError::AccessDenied { .. }
+            | ConnectError::ShutOut { .. }
+            | ConnectError::Refused { .. } => StopCode::LoginRefused,
+        };
+        code.because(self.to_string())
+    }
+}
+
 impl From<ConnectError> for SourceError {
     fn from(error: ConnectError) -> SourceError {
         match error {
@@ -64,7 +77,7 @@ impl From<ConnectError> for SourceError {
             }
             ConnectError::AccessDenied { .. }
             | ConnectError::ShutOut { .. }
-            | ConnectError::Refused { .. } => SourceError::Refused(error.to_string()),
+            | ConnectError::Refused { .. } => SourceError::Refused(error.reason()),
         }
     }
 }

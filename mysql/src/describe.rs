@@ -66,7 +66,7 @@ pub(super) async fn describe(
         TableAnswer::Found(read) => Ok(Some(facts(table, &read))),
         TableAnswer::Missing => Ok(None),
         TableAnswer::Unsettled => Err(SourceError::Unreachable(format!(
-            "{table} at {} is altered faster than it can be described",
+            "{table} at {} is being altered faster than Weft can read its definition",
             lane.endpoint().address()
         ))),
     }

@@ -5,6 +5,7 @@ use weft_actors::ports::{SourceError, SourceIdentity};
 use weft_core::binlog::primary::Candidate;
 use weft_core::flavour::Flavour;
 use weft_core::gtid::{Gtid, GtidPosition};
+use weft_core::stop::{Reason, StopCode};
 
 use super::ask::Ask;
 use super::binlog_store;
@@ -36,7 +37,7 @@ pub(super) async fn identify(conn: &mut Conn, endpoint: &Endpoint) -> Result<Sou
     let address = endpoint.address();
     let stored = binlog_store::refusal(conn, &address).await;
     if let Some(why) = stored.map_err(|error| failed(endpoint, dialect, "asking for the binlog", &error))? {
-        return Err(SourceError::Refused(why));
+        return Err(SourceError::Refused(StopCode::ServerSetting.because(why)));
     }
     let Some((file, position)) = answer.binlog else {
         return Err(SourceError::Refused(no_binlog(&address)));
@@ -54,8 +55,11 @@ pub(super) async fn identify(conn: &mut Conn, endpoint: &Endpoint) -> Result<Sou
 }
 
 /// Why a server without a binlog is refused.
-pub(super) fn no_binlog(place: &str) -> String {
-    format!("{place}: the server writes no binlog; start it with log_bin = binlog and binlog_format = ROW")
+pub(super) fn no_binlog(place: &str) -> Reason {
+    StopCode::ServerSetting.because(format!(
+        "binary logging is off at {place}. Restart the server with log_bin = binlog and binlog_format = \
+         ROW"
+    ))
 }
 
 async fn ask(conn: &mut Conn, dialect: Dialect) -> Result<ServerIdentity, Error> {
@@ -101,15 +105,21 @@ pub async fn binlog_position(conn: &mut Conn) -> Result<Option<(String, u64)>, E
 
 /// A GTID position that the server printed.
 pub(super) fn parse_gtid(address: &str, text: &str) -> Result<GtidPosition, SourceError> {
-    text.parse().map_err(|error| SourceError::Refused(format!("GTID position of {address}: {error}")))
+    text.parse().map_err(|error| {
+        SourceError::Refused(
+            StopCode::ServerError
+                .because(format!("the GTID position of {address} cannot be parsed: {error}")),
+        )
+    })
 }
 
 fn parse_written(address: &str, text: &str) -> Result<Vec<Gtid>, SourceError> {
     let gtids = text.split(',').filter(|gtid| !gtid.trim().is_empty());
-    gtids
-        .map(|gtid| gtid.parse().map(Gtid::MariaDb))
-        .collect::<Result<_, _>>()
-        .map_err(|error| SourceError::Refused(format!("GTID state of {address}: {error}")))
+    gtids.map(|gtid| gtid.parse().map(Gtid::MariaDb)).collect::<Result<_, _>>().map_err(|error| {
+        SourceError::Refused(
+            StopCode::ServerError.because(format!("the GTID state of {address} cannot be parsed: {error}")),
+        )
+    })
 }
 
 /// File, position and the GTID position that is there. It is exactly there on MariaDB. MySQL cannot say

@@ -6,6 +6,7 @@ use futures::FutureExt;
 use weft_actors::ports::{CaptureStart, ChannelStart, EpochStart, SourceError};
 use weft_core::binlog::begin::{BinlogPlace, StartAt};
 use weft_core::binlog::resume::log_name;
+use weft_core::stop::StopCode;
 use weft_core::time::Micros;
 
 use super::ask::Ask;
@@ -65,7 +66,9 @@ fn capture_start(lane: &Lane, stored: Stored) -> Result<CaptureStart, SourceErro
     let address = lane.endpoint().address();
     let gtid = parse_gtid(&address, &stored.gtid)?;
     let earlier = stored.earlier.parse().map_err(|error| {
-        SourceError::Refused(format!("weft.capture at {address}: {error}; correct earlier there"))
+        SourceError::Refused(StopCode::WeftSchema.because(format!(
+            "the column earlier of weft.capture at {address} cannot be read: {error}. Correct its value"
+        )))
     })?;
     Ok(CaptureStart {
         epoch: stored.epoch,
@@ -238,8 +241,7 @@ pub(super) async fn begin_epoch(lane: &Lane, instance: &str, start: EpochStart) 
     match stored {
         Some(stored) if (stored.epoch, stored.server_id, &stored.gtid) == (epoch, server_id, &gtid) => Ok(()),
         _ => Err(SourceError::Unreachable(format!(
-            "{} is in another epoch than {epoch} meanwhile, or at another server than {server_id}: its place is looked \
-             for again",
+            "{} is no longer in epoch {epoch} on server {server_id}, so Weft looks for its position again",
             lane.endpoint().address()
         ))),
     }
@@ -304,9 +306,10 @@ type ChannelRow = (String, Option<String>);
 fn parse_channel(lane: &Lane, channel: &str, row: ChannelRow) -> Result<ChannelStart, SourceError> {
     let bad = |column: &str, error: &dyn std::fmt::Display| {
         let address = lane.endpoint().address();
-        SourceError::Refused(format!(
-            "weft.start at {address} for channel {channel}: {error}; correct {column} there"
-        ))
+        SourceError::Refused(StopCode::WeftSchema.because(format!(
+            "the column {column} of weft.start at {address} cannot be read for channel {channel}: {error}. \
+             Correct its value"
+        )))
     };
     let (after, asked) = row;
     Ok(ChannelStart {

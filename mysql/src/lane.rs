@@ -44,7 +44,7 @@ impl Lane {
         match tokio::time::timeout(limit, self.run_unbounded(what, call)).await {
             Ok(result) => result,
             Err(_) => Err(SourceError::Unreachable(format!(
-                "{what} at {}: no answer within {} s",
+                "{what} failed at {}: the server did not answer within {} s",
                 self.endpoint().address(),
                 limit.as_secs()
             ))),

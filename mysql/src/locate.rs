@@ -9,6 +9,7 @@ use weft_core::binlog::resume::split_log_name;
 use weft_core::flavour::Flavour;
 use weft_core::gtid::GtidPosition;
 use weft_core::scn::LogPosition;
+use weft_core::stop::StopCode;
 
 use super::ask::Ask;
 use super::conn::Conn;
@@ -170,9 +171,9 @@ fn is_older(file: &str, first: &str) -> bool {
 }
 
 fn refused(error: LocateError) -> SourceError {
-    SourceError::Refused(error.to_string())
+    SourceError::Refused(StopCode::StartInvalid.because(error.to_string()))
 }
 
 fn purged(error: LocateError) -> SourceError {
-    SourceError::Purged(error.to_string())
+    SourceError::Purged(StopCode::StartInvalid.because(error.to_string()))
 }

@@ -151,8 +151,9 @@ impl Servers {
                 is_it.then_some(index).ok_or(())
             })
         });
-        let gone =
-            |()| SourceError::Unreachable(format!("server {server_id} of {} is not reached", self.instance));
+        let gone = |()| {
+            SourceError::Unreachable(format!("server {server_id} of {} cannot be reached", self.instance))
+        };
         let (index, _) = select_ok(finding).await.map_err(gone)?;
         *self.now() = CurrentPrimary { index, server_id };
         Ok(self.endpoints[index].clone())
@@ -211,7 +212,7 @@ impl Servers {
                     failed.collect::<String>()
                 )))
             }
-            Choice::Stop(reason) => Err(SourceError::Refused(format!("{}: {reason}", self.instance))),
+            Choice::Stop(reason) => Err(SourceError::Refused(reason.context(&self.instance))),
         }
     }
 }
@@ -232,18 +233,18 @@ async fn ask(endpoint: &Endpoint, limit: Duration) -> Result<SourceIdentity, Sou
     };
     tokio::time::timeout(limit, asking).await.unwrap_or_else(|_| {
         let address = endpoint.address();
-        Err(SourceError::Unreachable(format!("{address} does not say who it is within {limit:?}")))
+        Err(SourceError::Unreachable(format!("the server at {address} did not answer within {limit:?}")))
     })
 }
 
 /// What a person can mend is said first: one that is refused comes back by no waiting.
 fn all_failed(mut failures: Vec<SourceError>) -> SourceError {
     failures.sort_by_key(|error| matches!(error, SourceError::Unreachable(_)));
-    let reasons: Vec<String> = failures.iter().map(SourceError::to_string).collect();
+    let reasons: Vec<String> = failures.iter().map(|error| error.reason().text).collect();
     let reason = reasons.join("; ");
     match failures.first() {
-        Some(SourceError::Refused(_)) => SourceError::Refused(reason),
-        Some(SourceError::Purged(_)) => SourceError::Purged(reason),
+        Some(SourceError::Refused(first)) => SourceError::Refused(first.code.because(reason)),
+        Some(SourceError::Purged(first)) => SourceError::Purged(first.code.because(reason)),
         Some(SourceError::Unreachable(_)) | None => SourceError::Unreachable(reason),
     }
 }

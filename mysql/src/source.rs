@@ -16,6 +16,7 @@ use weft_core::binlog::primary::LastCaptured;
 use weft_core::binlog::programs::{ProgramEntry, StoredProgram};
 use weft_core::mark::Mark;
 use weft_core::stamp::ClockQuestion;
+use weft_core::stop::StopCode;
 use weft_core::tables::{NameCase, TableName};
 use weft_core::time::Micros;
 use weft_core::unverified::Doubt;
@@ -94,7 +95,11 @@ impl Source for ServerSource {
         async move {
             let found = self.servers.find(last.as_ref()).await?;
             let Some(what) = binlog_store::unnumbered(&found.file) else { return Ok(found) };
-            Err(SourceError::Refused(format!("{}: {what}; {}", found.server.address, binlog_store::FIX_NAME)))
+            Err(SourceError::Refused(StopCode::ServerSetting.because(format!(
+                "{}: {what}; {}",
+                found.server.address,
+                binlog_store::FIX_NAME
+            ))))
         }
         .boxed()
     }

@@ -2,6 +2,7 @@
 
 use mysql_async::Error;
 use weft_actors::ports::SourceError;
+use weft_core::stop::{Reason, StopCode};
 
 use super::connect::{Endpoint, cause, is_connection_lost};
 use super::dialect::Dialect;
@@ -9,32 +10,38 @@ use super::schema::source_grants;
 
 /// The error of a call, with the rights that mend it.
 pub(super) fn failed(endpoint: &Endpoint, dialect: Dialect, what: &str, error: &Error) -> SourceError {
-    let text = format!("{what} at {}: {}", endpoint.address(), cause(error));
+    let text = format!("{what} failed at {}: {}", endpoint.address(), cause(error));
     match error {
         error if is_connection_lost(error) => SourceError::Unreachable(text),
         Error::Server(server) if TRY_AGAIN.contains(&server.code) => SourceError::Unreachable(text),
-        error => SourceError::Refused(text + &fix(dialect, &endpoint.user, error)),
+        error => SourceError::Refused(with_remedy(text, dialect, &endpoint.user, error)),
     }
 }
 
 /// Lock wait timeout, deadlock: the statement was rolled back.
 const TRY_AGAIN: [u16; 2] = [1205, 1213];
 
-/// How to fix an error that a DBA can fix with a statement; empty if it says so itself.
-fn fix(dialect: Dialect, user: &str, error: &Error) -> String {
-    let Error::Server(server) = error else { return String::new() };
+/// Adds what a DBA can do about the error, where Weft knows that.
+fn with_remedy(text: String, dialect: Dialect, user: &str, error: &Error) -> Reason {
+    let Error::Server(server) = error else { return StopCode::ServerError.because(text) };
     match server.code {
         // No right to a schema, a command, a column; a missing global privilege.
-        1044 | 1142 | 1143 | 1227 => format!("; as an administrator run: {}", source_grants(dialect, user)),
+        1044 | 1142 | 1143 | 1227 => StopCode::MissingPrivilege
+            .because(text)
+            .and(format!("As an administrator, run: {}", source_grants(dialect, user))),
         // Unknown database, table, column: Weft's own schema, as no other table is written here.
-        1049 | 1146 => String::from("; Weft's schema is missing there: restart the node, which creates it"),
-        1054 => String::from(
-            "; Weft's schema is altered there: give its tables the columns that weft check --print-schema prints",
+        1049 | 1146 => StopCode::WeftSchema
+            .because(text)
+            .and("The schema weft is missing. Restart the node, which creates it"),
+        1054 => StopCode::WeftSchema.because(text).and(
+            "The schema weft was altered. Give its tables the columns that weft check --print-schema \
+             prints",
         ),
         // --read-only.
-        1290 | 1836 => {
-            String::from("; Weft writes to its own schema: connect to the primary, or set read_only = OFF")
-        }
-        _ => String::new(),
+        1290 | 1836 => StopCode::ReadOnly.because(text).and(
+            "Weft must write to its own schema. Point the instance at its primary, or run SET GLOBAL \
+             read_only = OFF on that server",
+        ),
+        _ => StopCode::ServerError.because(text),
     }
 }

@@ -71,7 +71,7 @@ pub(super) async fn open(
         .map_err(|error| broken(endpoint, &error))?;
     if answers != Some(server_id.to_string()) {
         return Err(SourceError::Unreachable(format!(
-            "another server than {server_id} answers at {} now",
+            "the server at {} is no longer server {server_id}",
             endpoint.address()
         )));
     }
@@ -190,7 +190,7 @@ impl Dump {
 
     fn lost(&self) -> SourceError {
         SourceError::Unreachable(format!(
-            "{} ended the binlog dump: it shuts down, or was told to",
+            "{} ended the binlog dump, because it is shutting down or the session was killed",
             self.endpoint.address()
         ))
     }

@@ -148,6 +148,7 @@ pub(super) async fn show(
     })?;
     if !may_look {
         feed.readers.retain(|reader| reader.who == caller.who());
+        feed.code = None;
         feed.reason = feed.reason.map(|_| "the reason is shown only to the role viewer or higher".to_owned());
     }
     Ok(fresh(StatusCode::OK, feed))

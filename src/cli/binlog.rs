@@ -9,7 +9,7 @@ use weft_core::lines::Lines;
 
 use super::args::{BinlogArgs, ShowInstanceArgs};
 use super::client::AdminClient;
-use super::text::{bytes, lag, none, utc};
+use super::text::{bytes, coded, lag, none, utc};
 use super::{check_instance, out};
 use crate::admin::binlogs::BinlogFile;
 use crate::error::Failure;
@@ -68,7 +68,8 @@ pub(super) fn archives(text: &mut Lines, all: &[ArchiveStatus]) {
         ]
     };
     text.table(&["ARCHIVE", "NODE", "ADDRESS", "FROM", "TO", "ON DISK", "CLIENTS"], all.iter().map(row));
-    for ArchiveStatus { instance, node, reason, .. } in all {
+    for ArchiveStatus { instance, node, reason, code, .. } in all {
+        let reason = reason.as_deref().map(|reason| coded(*code, reason));
         reason.iter().for_each(|reason| text.add(format!("the archive of {instance} at {node}: {reason}")));
     }
 }

@@ -9,7 +9,7 @@ use weft_core::lines::Lines;
 
 use super::args::{FeedArgs, FeedVerbArgs, OneFeedArgs, ReadFeedArgs};
 use super::client::AdminClient;
-use super::text::{lag, none};
+use super::text::{coded, lag, none};
 use super::{check_name, out};
 use crate::admin::feeds::{FeedCommandBody, FeedCommanded};
 use crate::error::Failure;
@@ -102,7 +102,8 @@ pub(super) fn feeds(out: &mut Lines, feeds: &[FeedStatus]) {
     };
     out.table(&["FEED", "FROM", "TO", "NODE", "STATE", "LAG", "SENT", "READERS"], feeds.iter().map(row));
     for feed in feeds {
-        feed.reason.iter().for_each(|reason| out.add(format!("feed {}: {reason}", feed.name)));
+        let reason = feed.reason.as_deref().map(|reason| coded(feed.code, reason));
+        reason.iter().for_each(|reason| out.add(format!("feed {}: {reason}", feed.name)));
     }
 }
 

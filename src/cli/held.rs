@@ -8,7 +8,7 @@ use weft_core::lines::Lines;
 use super::args::{HeldArgs, HeldVerbArgs, WayOutArgs};
 use super::client::AdminClient;
 use super::out;
-use super::text::utc;
+use super::text::{coded, utc};
 use crate::admin::HeldTables;
 use crate::error::Failure;
 use crate::words::counted;
@@ -56,7 +56,7 @@ fn render(all: &[HeldTables]) -> Lines {
         let lines = [
             statement,
             held.rows.map(|rows| format!("would delete {} at {to}", counted(rows, "row"))),
-            Some(format!("reason: {}", held.why)),
+            Some(format!("reason: {}", coded(held.code, &held.why))),
             way("pass", &held.pass),
             way("skip", &held.skip),
         ];

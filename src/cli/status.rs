@@ -9,7 +9,7 @@ use weft_core::paste::shell_word;
 use super::args::StatusArgs;
 use super::client::AdminClient;
 use super::out;
-use super::text::{bytes, lag, none, utc};
+use super::text::{bytes, coded, lag, none, utc};
 use crate::admin::Problem;
 use crate::error::Failure;
 use crate::watch::report::WatchedTable;
@@ -169,7 +169,7 @@ pub(super) fn sources(out: &mut Lines, sources: &[SourceStatus]) {
 pub(super) fn reasons_of_sources(out: &mut Lines, sources: &[SourceStatus]) {
     for source in sources {
         if let Some(reason) = &source.reason {
-            let reason = as_heard(reason, source.last_heard_ms);
+            let reason = as_heard(&coded(source.code, reason), source.last_heard_ms);
             out.add(format!("{} at {}: {reason}", source.instance, source.node));
         }
     }
@@ -211,7 +211,7 @@ pub(super) fn channels(out: &mut Lines, channels: &[ChannelStatus]) {
 pub(super) fn reasons_of_channels(out: &mut Lines, channels: &[ChannelStatus]) {
     for channel in channels {
         if let Some(reason) = &channel.reason {
-            let reason = as_heard(reason, channel.last_heard_ms);
+            let reason = as_heard(&coded(channel.code, reason), channel.last_heard_ms);
             out.add(format!("{} {} to {}: {reason}", channel.name, channel.from, channel.to));
         }
         if let Some(verify) = &channel.verify {
@@ -283,7 +283,7 @@ mod tests {
             "nodes": [{ "id": "sh-1", "site": "sh", "alive": true, "leader": true, "drained": true, "reason": "no password" }],
             "sources": [],
             "channels": [{ "name": "orders", "from": "sh.main", "to": "bj.main", "node": "bj-1", "state": "stopped",
-              "reason": "create the table", "watermark": null, "lag_ms": 12000, "lag_bytes": 2048,
+              "reason": "create the table", "code": "table-missing", "watermark": null, "lag_ms": 12000, "lag_bytes": 2048,
               "transactions_applied": 1, "rows_applied": 2, "rows_skipped": 3, "conflicts": 4 }] }"#;
         let report = serde_json::from_str(json).expect("a report");
         let lines = render(&report);
@@ -292,7 +292,7 @@ mod tests {
         assert!(
             text.ends_with(
                 "sh-1: no password\nsh-1: drained; to let it serve instances again, run weft undrain \
-                 sh-1\norders sh.main to bj.main: create the table\n"
+                 sh-1\norders sh.main to bj.main: [table-missing] create the table\n"
             ),
             "{text}"
         );

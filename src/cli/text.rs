@@ -1,5 +1,6 @@
 //! How answers are shown to people.
 
+use weft_core::stop::StopCode;
 use weft_core::time::Micros;
 
 pub fn none() -> String {
@@ -26,4 +27,9 @@ pub fn bytes(count: u64) -> String {
 /// Milliseconds since 1970 as `2026-12-17 13:45:07`.
 pub fn utc(time_ms: u64) -> String {
     Micros(time_ms.saturating_mul(1_000)).utc().to_string()
+}
+
+/// A reason with its code before it, as findings of `weft check` have theirs.
+pub(super) fn coded(code: Option<StopCode>, reason: &str) -> String {
+    code.map_or_else(|| reason.to_owned(), |code| format!("[{code}] {reason}"))
 }

@@ -104,7 +104,7 @@ async fn only_an_admin_passes_what_takes_rows_away_and_who_else_tried_is_on_reco
     assert_eq!(
         held("list", "grafana").await.stdout,
         "123456  shop.t: orders from sh.main to bj.main, since 1970-01-01 00:00:00 UTC\n  DROP TABLE t\n  \
-         would delete 2 rows at bj.main\n  reason: it takes rows\n  weft held pass 123456: runs it\n  weft \
+         would delete 2 rows at bj.main\n  reason: [ddl-needs-approval] it takes rows\n  weft held pass 123456: runs it\n  weft \
          held skip 123456: goes on without it\n"
     );
     let denied = held("pass 123456", "oncall").await;

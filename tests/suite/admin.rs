@@ -19,6 +19,7 @@ use weft::admin::{
 use weft::config::{Account, Address};
 use weft_actors::status::{ChannelState, ChannelStatus, HeldStatus, NodeStatus, StatusReport};
 use weft_core::site::audit::Record;
+use weft_core::stop::StopCode;
 
 use crate::binlogs::FakeBinlogs;
 use crate::config::TWO_SITES;
@@ -47,6 +48,7 @@ impl FakeNode {
             since_ms: 0,
             scn: None,
             why: "it takes rows".to_owned(),
+            code: Some(StopCode::DdlNeedsApproval),
             statement: Some("DROP TABLE\n  t".to_owned()),
             rows: Some(2),
             pass: Some("runs it".to_owned()),
@@ -60,6 +62,7 @@ impl FakeNode {
             node: "sh-1".to_owned(),
             state: ChannelState::Running,
             reason: None,
+            code: None,
             watermark: None,
             lag_ms: None,
             lag_bytes: Some(0),

@@ -31,6 +31,7 @@ impl FakeFeeds {
             node: Some("sh-1".to_owned()),
             state: ChannelState::Running,
             reason: None,
+            code: None,
             can_skip: false,
             has_lost_changes: false,
             oldest: None,

@@ -11,6 +11,7 @@ use weft_core::binlog::format::{Checksum, Checksums};
 use weft_core::flavour::Flavour;
 use weft_core::scn::LogPosition;
 use weft_core::serve::terms::{ClientGtids, DumpTerms, MariaDbState};
+use weft_core::stop::StopCode;
 
 use super::reader::{ArchiveReadError, ArchiveReader, ReadProgress};
 use crate::ports::archive::Archive;
@@ -69,7 +70,9 @@ impl ArchivedHistory {
                     return Err(ended());
                 }
                 Ok(_) => {}
-                Err(error @ ArchiveReadError::Dump(_)) => return Err(SourceError::Purged(error.to_string())),
+                Err(error @ ArchiveReadError::Dump(_)) => {
+                    return Err(SourceError::Purged(StopCode::ArchiveUnusable.because(error.to_string())));
+                }
                 Err(error) => return Err(SourceError::Unreachable(error.to_string())),
             }
         }
@@ -78,7 +81,10 @@ impl ArchivedHistory {
         for sent in self.sent.iter() {
             sent.clone_into(&mut event);
             let damaged = |error| {
-                SourceError::Refused(format!("{} of the archive: {error}", self.reader.dump().file().name()))
+                SourceError::Refused(StopCode::ArchiveUnusable.because(format!(
+                    "the file {} of the binlog archive is damaged: {error}",
+                    self.reader.dump().file().name()
+                )))
             };
             self.canonical.push(self.checksums.strip(&mut event).map_err(damaged)?);
         }

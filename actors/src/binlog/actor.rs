@@ -8,6 +8,7 @@ use futures::FutureExt;
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use tokio::sync::Mutex;
 use tokio::task::{JoinError, JoinSet};
+use weft_core::stop::StopCode;
 
 use super::args::ReplicatorArgs;
 use super::capture;
@@ -177,14 +178,16 @@ impl ReplicatorState {
 
     fn ended(&mut self, myself: &ActorRef<ReplicatorMessage>, error: &CaptureError, got_on: bool) {
         self.retry = if got_on { RETRY_FIRST } else { (self.retry * 2).min(RETRY_MAX) };
-        tracing::warn!(instance = self.args.instance, %error, "capture ended; it is tried again");
+        let reason = error.reason();
+        let (instance, code) = (&self.args.instance, reason.code.as_str());
+        tracing::warn!(instance, code, %error, "capture was interrupted and will be retried");
         self.stands = error.needs_a_person();
         metrics::BINLOG_RECONNECTS.counter(&[("database", &self.args.instance)]).increment(1);
-        self.args.ledger.stand_still(error.needs_a_person().then(|| error.to_string()));
+        let standstill = self.stands.then(|| reason.clone());
+        self.args.ledger.stand_still(standstill.clone());
         self.args.board.update(|status| {
             status.running = false;
-            status.reason = Some(error.to_string());
-            status.standstill = error.needs_a_person().then(|| error.to_string());
+            (status.reason, status.standstill) = (Some(reason), standstill);
             (status.fails_here, status.lacks_history) = (error.is_of_this_node(), error.lacks_history());
         });
         myself.send_after(self.retry, || ReplicatorMessage::Begin);
@@ -200,11 +203,12 @@ impl ReplicatorState {
 
     /// Says why the actor ends. Until one gets on that is started after it, other nodes do better.
     fn broke(&self) -> &'static str {
-        const WHY: &str =
-            "the capture panicked on this node; restart the node if it does not go on, and report this";
+        const WHY: &str = "capture crashed on this node. Restart the node if it does not resume, and \
+                           please report this bug";
         self.args.board.update(|status| {
             (status.running, status.fails_here) = (false, true);
-            (status.reason, status.standstill) = (Some(WHY.to_owned()), Some(WHY.to_owned()));
+            let reason = Some(StopCode::InternalError.because(WHY));
+            (status.reason, status.standstill) = (reason.clone(), reason);
         });
         WHY
     }

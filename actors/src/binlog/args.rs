@@ -13,6 +13,7 @@ use weft_core::gtid::GtidPosition;
 use weft_core::instance::InstanceId;
 use weft_core::ledger::checkpoint::Checkpoint;
 use weft_core::scn::Scn;
+use weft_core::stop::Reason;
 use weft_core::tables::TableFilter;
 use weft_core::time::Micros;
 use weft_core::transaction::Transaction;
@@ -103,7 +104,7 @@ pub struct ReplicatorArgs {
     pub newest: watch::Sender<Scn>,
     pub reached: Board<Reached>,
     /// Where each outgoing channel begins, once it is stored; or why it cannot begin there.
-    pub starts: Board<HashMap<String, Result<Scn, String>>>,
+    pub starts: Board<HashMap<String, Result<Scn, Reason>>>,
     /// Where pulls began.
     pub readers: watch::Sender<ReaderPlaces>,
     pub board: Board<SourceHealth>,

@@ -12,6 +12,7 @@ use weft_core::ledger::Ledger;
 use weft_core::ledger::leap::LeapGuard;
 use weft_core::scn::{LogPosition, Scn};
 use weft_core::stamp::heartbeat_time;
+use weft_core::stop::StopCode;
 use weft_core::time::Micros;
 use weft_core::transaction::{Body, Transaction};
 
@@ -140,7 +141,8 @@ impl ToBuffer {
                     self.metrics.write_failed();
                     tries += 1;
                     self.args.board.update(|status| {
-                        (status.reason, status.fails_here) = (Some(error.to_string()), true);
+                        status.reason = Some(StopCode::NodeStorage.because(error.to_string()));
+                        status.fails_here = true;
                     });
                     tokio::time::sleep(DISK_RETRY).await;
                 }

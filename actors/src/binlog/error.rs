@@ -1,15 +1,14 @@
 //! Why a capture ends.
 
+use std::fmt::Display;
+
 use weft_core::buffer::frame::FrameError;
 use weft_core::capture::EngineError;
+use weft_core::stop::{Reason, StopCode};
 
 use crate::ports::{BufferError, SourceError, StoreError};
 
-/// Said by an overtaken node that cannot be set back.
-pub const VERSIONS_DROPPED: &str =
-    "the event buffer does not reach back there, so all versions are dropped and the tables will be compared";
-
-/// Why a capture ended. All are tried again; what a person must see to is in the text.
+/// Why a capture ended. All are tried again; [`CaptureError::reason`] says what a person must do.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum CaptureError {
     #[error(transparent)]
@@ -20,20 +19,39 @@ pub enum CaptureError {
     Store(#[from] StoreError),
     #[error("{}", .0.reason())]
     Engine(#[from] EngineError),
-    #[error("server {0} is not the instance's primary any more: capture goes on where that is now")]
+    #[error("server {0} is no longer the instance's primary. Capture continues on the new primary")]
     Moved(u32),
     /// What was held is set back, and capture begins where the instance says.
     #[error("{0}")]
-    Overtaken(String),
+    Overtaken(Reason),
     #[error("{0}")]
-    Stopped(String),
+    Stopped(Reason),
     #[error(
-        "a task of the capture panicked on this node: {0}; restart the node if it does not go on, and report this"
+        "capture crashed on this node: {0}. Restart the node if it does not resume, and please report this \
+         bug"
     )]
     Task(String),
 }
 
 impl CaptureError {
+    pub fn reason(&self) -> Reason {
+        match self {
+            CaptureError::Source(error) => error.reason(),
+            CaptureError::Engine(error) => error.reason(),
+            CaptureError::Overtaken(reason) | CaptureError::Stopped(reason) => reason.clone(),
+            CaptureError::Buffer(_) | CaptureError::Store(_) => {
+                StopCode::NodeStorage.because(self.to_string())
+            }
+            CaptureError::Moved(_) => StopCode::DatabaseUnavailable.because(self.to_string()),
+            CaptureError::Task(_) => StopCode::InternalError.because(self.to_string()),
+        }
+    }
+
+    /// Something that this node has stored, or has received from the serving node, cannot be used.
+    pub fn damaged(what: &str, cause: impl Display) -> CaptureError {
+        CaptureError::Stopped(StopCode::NodeStorage.because(format!("{what} cannot be used: {cause}")))
+    }
+
     /// Whether another node would get on, as the fault is in this one or in what it keeps.
     pub fn is_of_this_node(&self) -> bool {
         matches!(self, CaptureError::Buffer(_) | CaptureError::Store(_) | CaptureError::Task(_))
@@ -64,7 +82,7 @@ impl CaptureError {
 
 impl From<FrameError> for CaptureError {
     fn from(error: FrameError) -> CaptureError {
-        CaptureError::Stopped(format!("the event buffer holds a damaged frame: {error}"))
+        CaptureError::damaged("a transaction in the event buffer", error)
     }
 }
 

@@ -10,6 +10,7 @@ use weft_core::key_hash::KeyHash;
 use weft_core::ledger::{Ledger, LedgerView, SUB_MAPS};
 use weft_core::mark::Epoch;
 use weft_core::scn::{LogPosition, Scn};
+use weft_core::stop::Reason;
 use weft_core::time::Micros;
 use weft_core::version::Version;
 
@@ -22,7 +23,7 @@ pub struct SharedLedger {
     read_to: watch::Sender<ReadTo>,
     probes: watch::Sender<Probes>,
     /// Why the capture that writes it goes no further before a person has seen to it.
-    standstill: watch::Sender<Option<String>>,
+    standstill: watch::Sender<Option<Reason>>,
     /// Held by slow work on the ledger and on what belongs to it.
     turn: Arc<Mutex<()>>,
     /// Held while a checkpoint is saved.
@@ -94,7 +95,7 @@ impl SharedLedger {
     }
 
     /// The capture says that it stands still, and why, or that it runs.
-    pub fn stand_still(&self, why: Option<String>) {
+    pub fn stand_still(&self, why: Option<Reason>) {
         self.standstill.send_replace(why);
     }
 
@@ -104,7 +105,7 @@ impl SharedLedger {
     }
 
     /// Waits until the capture stands still; says why.
-    pub async fn stands_still(&self) -> String {
+    pub async fn stands_still(&self) -> Reason {
         let mut standstill = self.standstill.subscribe();
         match standstill.wait_for(Option::is_some).await.map(|why| why.clone()) {
             Ok(Some(why)) => why,

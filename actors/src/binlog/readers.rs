@@ -6,7 +6,7 @@ use std::time::Duration;
 use weft_core::binlog::primary::LastCaptured;
 use weft_core::binlog::readers::{ReaderPlaces, is_present_capture};
 use weft_core::scn::Scn;
-use weft_core::stop::BEGIN_ANEW;
+use weft_core::stop::StopCode;
 
 use super::args::ReplicatorArgs;
 use super::error::CaptureError;
@@ -47,10 +47,10 @@ async fn look_up(
 /// Why the capture ends. It is remembered, as the binlog grows past that place.
 pub(super) fn stop_at(args: &ReplicatorArgs, epoch: u32, place: Scn) -> CaptureError {
     match args.remember_loss(epoch) {
-        Ok(()) => CaptureError::Stopped(format!(
-            "another site has its changes up to {place}, which its binlog does not have: the database was replaced, or set \
-             back to an older state; {BEGIN_ANEW}"
-        )),
+        Ok(()) => CaptureError::Stopped(StopCode::TransactionsLost.because(format!(
+            "another site has received changes up to SCN {place}, but the binlog ends before that. The \
+             database was replaced, or restored to an older state"
+        ))),
         Err(error) => error.into(),
     }
 }

@@ -15,7 +15,7 @@ use weft_core::buffer::frame;
 use weft_core::capture::Reading;
 use weft_core::gtid::GtidPosition;
 use weft_core::scn::{LogPosition, Scn};
-use weft_core::stop::BEGIN_ANEW;
+use weft_core::stop::{Reason, StopCode};
 use weft_core::time::Micros;
 use weft_core::transaction::Transaction;
 
@@ -44,7 +44,7 @@ impl Refill for FromSource {
     fn refill(&self, after: Scn, until: Scn) -> BoxFuture<'_, Result<Box<dyn FrameStream>, SourceError>> {
         Box::pin(async move {
             let legs = self.legs(after, until).await?;
-            tracing::info!(instance = self.args.instance, %after, %until, "history is read from the source again");
+            tracing::info!(instance = self.args.instance, %after, %until, "reading changes from the binlog again");
             Ok(Box::new(Refilled::start(legs, until)) as Box<dyn FrameStream>)
         })
     }
@@ -54,14 +54,15 @@ impl FromSource {
     /// The positions of an older server of the instance say something to the archive alone.
     async fn legs(&self, after: Scn, until: Scn) -> Result<Vec<RefillLeg>, SourceError> {
         let ReplicatorArgs { instance, source, store, .. } = &*self.args;
-        let gone = || {
-            SourceError::Purged(format!(
-                "{after} of {instance} is from a server that does not answer there any more; {BEGIN_ANEW}"
-            ))
-        };
+        let gone =
+            || {
+                SourceError::Purged(StopCode::BufferOverrun.because(format!(
+                    "SCN {after} of {instance} is from a server that is no longer its primary"
+                )))
+            };
         let servers: Vec<CapturedServer> = CapturedServer::all_of(&self.args.buffer.catalog()).collect();
         let server = servers.iter().find(|server| server.epoch == after.epoch).ok_or_else(gone)?;
-        let files = store.log_files().map_err(|error| SourceError::Refused(error.to_string()))?;
+        let files = store.log_files().map_err(|error| as_source_error(error.into()))?;
         // What is missing would be skipped without a word.
         if files.lost() == Some(server.epoch) {
             return Err(lost(instance));
@@ -135,7 +136,7 @@ impl FromSource {
         end: LogPosition,
     ) -> Result<RefillLeg, SourceError> {
         let stamps = self.args.store.stamps_after(after, usize::MAX);
-        let stamps = stamps.map_err(|error| SourceError::Refused(error.to_string()))?;
+        let stamps = stamps.map_err(|error| as_source_error(error.into()))?;
         let reading = Reading::Again(stamps.into_iter().collect());
         let pipe = Pipe::new(self.args.clone(), place, reading).await.map_err(as_source_error)?;
         Ok(RefillLeg { instance: self.args.instance.clone(), stream, pipe, end, only: None })
@@ -143,9 +144,9 @@ impl FromSource {
 }
 
 fn lost(instance: &str) -> SourceError {
-    SourceError::Purged(format!(
-        "{instance} lost transactions that were captured, and the event buffer does not hold them any more; {BEGIN_ANEW}"
-    ))
+    SourceError::Purged(StopCode::BufferOverrun.because(format!(
+        "{instance} has lost transactions that were captured, and the event buffer no longer has them"
+    )))
 }
 
 /// Frames that may wait for the reader. Parts of large transactions are frames too, so that memory is
@@ -201,7 +202,7 @@ impl Output for ToReader {
             |only: &GtidPosition| transaction.header.gtid.as_ref().is_some_and(|gtid| only.has(gtid));
         if transaction.header.scn.transaction() <= self.until && self.only.as_ref().is_none_or(was_captured) {
             let bytes = frame::encode(&transaction)
-                .map_err(|error| CaptureError::Stopped(format!("a frame of history: {error}")))?
+                .map_err(|error| CaptureError::damaged("a transaction that was read again", error))?
                 .into();
             // The task ends at its next look when nobody reads.
             let _ = self.frames.send(Ok(bytes)).await;
@@ -227,10 +228,7 @@ impl Refilled {
         let task = task::spawn(async move {
             let mut output = ToReader { frames: sender, until, only: None };
             let read = caught(read_all(legs, &mut output)).await.unwrap_or_else(|panicked| {
-                let why = format!(
-                    "reading history again broke: {panicked}; it is tried again by itself; report this"
-                );
-                Err(SourceError::Refused(why))
+                Err(SourceError::Refused(Reason::internal("reading the binlog again", panicked)))
             });
             if let Err(error) = read {
                 // A reader that is gone needs no reason.
@@ -256,7 +254,7 @@ impl FrameStream for Refilled {
 fn as_source_error(error: CaptureError) -> SourceError {
     match error {
         CaptureError::Source(error) => error,
-        other => SourceError::Refused(other.to_string()),
+        other => SourceError::Refused(other.reason()),
     }
 }
 
@@ -329,7 +327,9 @@ mod tests {
     #[tokio::test]
     async fn a_refill_that_panics_does_not_end_as_if_all_was_read() {
         let broke = read_through(&[("binlog.000001", 500)]).await;
-        let says = |why: &str| why.contains("nothing is read behind the end") && why.contains("report this");
+        let says = |why: &Reason| {
+            why.code == StopCode::InternalError && why.text.contains("nothing is read behind the end")
+        };
         assert!(matches!(&broke, Err(SourceError::Refused(why)) if says(why)), "{broke:?}");
     }
 }

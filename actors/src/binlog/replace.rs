@@ -48,7 +48,7 @@ impl HistoryCopy {
     /// # Errors
     /// It cannot be kept.
     pub fn keep(&mut self, part: &FromServer) -> Result<(), CaptureError> {
-        let bytes = codec::encode(part).map_err(|error| CaptureError::Stopped(error.to_string()))?;
+        let bytes = codec::encode(part).map_err(unreadable)?;
         Ok(self.parts.push(&bytes)?)
     }
 
@@ -208,7 +208,7 @@ fn put(args: &ReplicatorArgs, mut parts: SpilledChunks<'_>) -> Result<(), Captur
 }
 
 fn unreadable(cause: impl Display) -> CaptureError {
-    CaptureError::Stopped(format!("a copy of the history: {cause}"))
+    CaptureError::damaged("the history copied from another node", cause)
 }
 
 pub(super) fn add_entries(args: &ReplicatorArgs, entries: Vec<CatalogEntry>) -> Result<(), CaptureError> {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use weft_core::binlog::primary::{Candidate, LastCaptured};
 use weft_core::binlog::resume::{
     Answering, Begun, BufferedHistory, CaptureProgress, CapturedServer, Resume, captured_flavour,
-    horizon_without_frames, resume, split_log_name,
+    horizon_without_frames, resume, split_log_name, unnumbered_file,
 };
 use weft_core::buffer::frame;
 use weft_core::capture::{ListedGtids, refuse_unlogged};
@@ -15,10 +15,11 @@ use weft_core::catalog::{CatalogEntry, CatalogId, CatalogItem};
 use weft_core::gtid::{Gtid, GtidPosition};
 use weft_core::scn::LogPosition;
 use weft_core::scn::Scn;
+use weft_core::stop::StopCode;
 
 use super::args::{Reached, ReplicatorArgs};
 use super::checkpoint::Checkpoints;
-use super::error::{CaptureError, VERSIONS_DROPPED};
+use super::error::CaptureError;
 use super::gap;
 use super::names::name_case;
 use super::pipe::add_to_catalog;
@@ -113,7 +114,10 @@ async fn go_on(
             Err(CaptureError::Overtaken(if has_versions {
                 reason
             } else {
-                format!("{reason}; {VERSIONS_DROPPED}")
+                StopCode::VersionsDropped.because(reason.text).and(
+                    "The event buffer does not reach back that far, so the node has dropped its row \
+                     versions, and the tables will be compared",
+                )
             }))
         }
         Resume::At { file, position } => {
@@ -194,7 +198,7 @@ async fn begin_epoch(
     let CapturedServer { epoch, server_id, log_base } = server.clone();
     let Candidate { address, .. } = &identity.server;
     tracing::warn!(
-        instance = args.instance, epoch, server_id, address, %gtids, "capture goes on by GTID, in another epoch"
+        instance = args.instance, epoch, server_id, address, %gtids, "capture continues by GTID in a new epoch"
     );
     let start = EpochStart {
         epoch,
@@ -228,9 +232,8 @@ fn captured(
     start: &CaptureStart,
     reached: Reached,
 ) -> Result<CaptureProgress, CaptureError> {
-    let (log_base, log_index) = split_log_name(&start.file).ok_or_else(|| {
-        CaptureError::Stopped(format!("the binlog file '{}' has no number at its end", start.file))
-    })?;
+    let (log_base, log_index) =
+        split_log_name(&start.file).ok_or_else(|| CaptureError::Stopped(unnumbered_file(&start.file)))?;
     let (epoch, server_id) = (start.epoch, start.server_id);
     let begun = Begun {
         server: CapturedServer { epoch, server_id, log_base: log_base.to_owned() },

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use weft_core::binlog::begin::{BinlogPlace, StartAt};
 use weft_core::binlog::resume::split_log_name;
 use weft_core::scn::Scn;
+use weft_core::stop::StopCode;
 
 use super::args::{Outgoing, ReplicatorArgs};
 use super::error::CaptureError;
@@ -86,13 +87,14 @@ async fn first_start(
         None => args.source.locate(start).await.map_err(|error| named(error, channel, start))?,
     };
     if captured.is_behind(&found) {
-        let why = format!(
-            "{} was captured beyond that without the channel's tables; write start = \"copy\" instead",
+        let why = StopCode::StartInvalid.because(format!(
+            "Weft has already captured {} beyond that position, without the channel's tables. Use start = \
+             \"copy\" instead",
             args.instance
-        );
+        ));
         return Err(named(SourceError::Refused(why), channel, start));
     }
-    tracing::info!(channel, start = %start, file = found.file, position = found.position, "the channel begins");
+    tracing::info!(channel, start = %start, file = found.file, position = found.position, "found the channel's start");
     Ok(ChannelStart { after: found.scn(captured.epoch), asked: Some(start.clone()) })
 }
 
@@ -102,16 +104,16 @@ fn tell_if_passed_over(channel: &str, start: Option<&StartAt>, begun: &ChannelSt
     if let Some(start) = start.filter(|start| begun.asked.as_ref() != Some(start)) {
         tracing::warn!(
             channel, start = %start, began = %begun.after,
-            "the channel has begun already: its start in the configuration is ignored; remove it"
+            "the channel has already started, so its key start is ignored. Remove that key"
         );
     }
 }
 
 fn named(error: SourceError, channel: &str, start: &StartAt) -> SourceError {
-    let name = |why: String| format!("channels.{channel}.start = {start}: {why}");
+    let key = format!("channels.{channel}.start = {start}");
     match error {
-        SourceError::Unreachable(why) => SourceError::Unreachable(name(why)),
-        SourceError::Purged(why) => SourceError::Purged(name(why)),
-        SourceError::Refused(why) => SourceError::Refused(name(why)),
+        SourceError::Unreachable(why) => SourceError::Unreachable(format!("{key}: {why}")),
+        SourceError::Purged(why) => SourceError::Purged(why.context(key)),
+        SourceError::Refused(why) => SourceError::Refused(why.context(key)),
     }
 }

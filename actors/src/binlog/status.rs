@@ -1,7 +1,7 @@
 //! What a replicator shows of itself. Written by its tasks, read by the admin API.
 
 use weft_core::scn::Scn;
-use weft_core::stop::is_gap;
+use weft_core::stop::Reason;
 use weft_core::time::Micros;
 
 /// One source now.
@@ -12,9 +12,9 @@ pub struct SourceHealth {
     /// Capture runs, or the copy does.
     pub running: bool,
     /// Why not; what to do.
-    pub reason: Option<String>,
+    pub reason: Option<Reason>,
     /// The same, if it does not come right before a person has seen to it.
-    pub standstill: Option<String>,
+    pub standstill: Option<Reason>,
     /// What keeps it from running is this node's own: what is kept here cannot be read or written.
     pub fails_here: bool,
     /// The server has purged what comes next here: only a node that had come further could go on.
@@ -52,16 +52,15 @@ pub fn clock_skew_us(written: Micros, committed: Micros) -> i64 {
 }
 
 impl SourceHealth {
-    /// Why changes do not come into what this node keeps; None: they do. `meanwhile`: if nothing failed yet.
-    pub fn stands_still(&self, meanwhile: &str) -> Option<String> {
+    /// Whether no changes come into what this node keeps. Until something has failed, there is no `reason` for that.
+    pub fn is_interrupted(&self) -> bool {
         // Capture that waits for a full disk runs, and holds what it read last.
-        (!self.running || self.fails_here)
-            .then(|| self.reason.clone().unwrap_or_else(|| meanwhile.to_owned()))
+        !self.running || self.fails_here
     }
 
     /// Whether it stands still as changes were lost.
     pub fn is_at_gap(&self) -> bool {
-        self.standstill.as_deref().is_some_and(is_gap)
+        self.standstill.as_ref().is_some_and(Reason::is_gap)
     }
 
     /// Whether nothing has shown yet that the instance is read: a heartbeat, or where it has none, that reading runs.
@@ -93,13 +92,9 @@ mod tests {
     #[test]
     fn capture_that_waits_for_its_disk_stands_still_though_it_runs() {
         let mut status = SourceHealth { running: true, ..SourceHealth::default() };
-        assert_eq!(status.stands_still("still connecting"), None);
-        (status.reason, status.fails_here) = (Some("no space left".into()), true);
-        assert_eq!(status.stands_still("still connecting").as_deref(), Some("no space left"));
-        assert_eq!(
-            SourceHealth::default().stands_still("still connecting").as_deref(),
-            Some("still connecting")
-        );
+        assert!(!status.is_interrupted());
+        status.fails_here = true;
+        assert!(status.is_interrupted() && SourceHealth::default().is_interrupted());
     }
 
     /// A node that began beside a dead database showed a lag of 0, and the alert never came.

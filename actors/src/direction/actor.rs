@@ -16,8 +16,7 @@ use tokio::time::Instant;
 use weft_core::hold::fuse::Fuse;
 use weft_core::hold::line::SideLines;
 use weft_core::scn::Scn;
-use weft_core::stop::Stop;
-use weft_core::stop::StopKind;
+use weft_core::stop::{Reason, Stop, StopKind};
 use weft_core::transaction::Ddl;
 
 use super::args::DirectionArgs;
@@ -53,7 +52,7 @@ pub struct DirectionState {
     /// An operator skips statements up to here.
     pub(super) skips_through: Scn,
     /// What a direction that never ran waits for, and how long until its next try.
-    waiting: Option<(String, Backoff)>,
+    waiting: Option<(Reason, Backoff)>,
     /// This actor took the direction over once: from then on it takes it from nobody who lives.
     owned_once: bool,
     pub(super) paused: bool,
@@ -261,10 +260,8 @@ impl DirectionState {
         result: Result<Ready, RecoveryError>,
     ) -> Result<(), ActorProcessingErr> {
         let direction = self.args.direction();
-        self.owned_once |= matches!(
-            result,
-            Ok(_) | Err(RecoveryError::ProbeLost { .. } | RecoveryError::NotCaptured { .. })
-        );
+        self.owned_once |=
+            matches!(result, Ok(_) | Err(RecoveryError::ProbeLost { .. } | RecoveryError::NotCaptured(_)));
         if self.owned_once {
             self.args.copy.recovered.notify_one();
         }
@@ -275,9 +272,11 @@ impl DirectionState {
                 match self.stopped_at.as_ref().filter(|stop| shows_later(stop)) {
                     _ if self.args.side().is_some() => {}
                     // Tried again every few seconds: whether it goes on is told when it does.
-                    Some(_) => tracing::debug!(direction, %watermark, "recovered; trying the change again"),
+                    Some(_) => {
+                        tracing::debug!(direction, %watermark, "retrying the change")
+                    }
                     None => {
-                        tracing::info!(direction, epoch = ready.epoch.0, %watermark, "recovered; pulling")
+                        tracing::info!(direction, epoch = ready.epoch.0, %watermark, "fetching changes")
                     }
                 }
                 if self.args.side().is_none() {
@@ -298,12 +297,14 @@ impl DirectionState {
                         return Ok(());
                     }
                     RecoveryError::Target(TargetError::Fenced(_)) => StopKind::Fenced,
-                    RecoveryError::Target(TargetError::Unreachable(_)) => StopKind::ConnectionLost,
+                    RecoveryError::Target(TargetError::Unreachable(_) | TargetError::Busy(_)) => {
+                        StopKind::ConnectionLost
+                    }
                     RecoveryError::Broken(_) => StopKind::Broken,
                     _ => StopKind::Refused,
                 };
                 let scn = self.stopped_at.as_ref().and_then(|stop| stop.scn);
-                self.stop(myself, Stop { scn, reason: error.to_string(), kind });
+                self.stop(myself, Stop { scn, reason: error.reason(), kind });
             }
         }
         Ok(())
@@ -318,7 +319,7 @@ impl DirectionState {
         if run.has_distinct_ids()
             && self.stopped_at.as_ref().is_some_and(|stop| stop.kind == StopKind::SameServer)
         {
-            tracing::info!(direction = self.args.direction(), "the servers have two ids now; going on");
+            tracing::info!(direction = self.args.direction(), "the server ids differ now; resuming");
             self.stopped_at = None;
             self.show();
         }
@@ -341,20 +342,20 @@ impl DirectionState {
         let Life::Running(run) = &self.life else { return };
         // One of an earlier life says nothing of this one.
         let Some(broken) = run.died(who) else { return };
-        let error = error.replace(['\n', '\r'], " ");
-        tracing::error!(direction = self.args.direction(), error, "a shard died");
+        tracing::error!(direction = self.args.direction(), error, "a shard crashed");
         let (scn, whole) = match broken {
             Some(Broken { first, units: 1 }) => (Some(first), format!("applying the change at SCN {first}")),
             Some(Broken { first, units }) => (None, format!("applying {units} changes from SCN {first} on")),
-            None => (None, "the work of a shard".to_owned()),
+            None => (None, "a shard".to_owned()),
         };
-        let reason = format!("{whole} broke on this node: {error}; it is tried again by itself; report this");
+        let reason = Reason::internal(whole, error);
         self.stop(myself, Stop { scn, reason, kind: StopKind::Broken });
     }
 
     fn pull_ended(&mut self, myself: &ActorRef<DirectionMessage>) {
         let Life::Running(run) = &self.life else { return };
-        let reason = run.trouble().map_or("the pull ended; report this", |last| &last.reason).to_owned();
+        let ended = || Reason::internal("fetching changes from the source", "the task ended unexpectedly");
+        let reason = run.trouble().map_or_else(ended, |last| last.reason.clone());
         self.stop(myself, Stop { scn: None, reason, kind: StopKind::Broken });
     }
 
@@ -404,7 +405,7 @@ impl DirectionState {
                 direction = self.args.direction(),
                 %scn,
                 trace_id,
-                "past the change that it stopped at"
+                "the direction has moved past the change at which it stopped"
             );
             self.stopped_at = None;
         }
@@ -418,10 +419,12 @@ impl DirectionState {
     }
 
     /// The source's node is not there yet, or has not reached its instance: no trouble, but a start.
-    fn wait_for_start(&mut self, myself: &ActorRef<DirectionMessage>, reason: String) {
-        let (told, mut backoff) = self.waiting.take().unwrap_or_default();
-        if told != reason {
-            tracing::info!(direction = self.args.direction(), reason, "waiting for the channel's start");
+    fn wait_for_start(&mut self, myself: &ActorRef<DirectionMessage>, reason: Reason) {
+        let (told, backoff) = self.waiting.take().unzip();
+        let mut backoff = backoff.unwrap_or_default();
+        if told.as_ref() != Some(&reason) {
+            let (direction, code) = (self.args.direction(), reason.code.as_str());
+            tracing::info!(direction, code, %reason, "the direction cannot start yet");
         }
         // Where all begins at once, the source's node is ready a moment later.
         let wait = backoff.next(rand::random()).min(RETRY_SOON);
@@ -439,11 +442,12 @@ impl DirectionState {
         let told = self.stopped_at.as_ref().is_some_and(|before| *before == stop);
         let trace_id = stop.scn.and_then(|scn| self.args.trace.id(scn)).map(tracing::field::display);
         let scn = stop.scn.map(tracing::field::display);
+        let (code, reason) = (stop.reason.code.as_str(), stop.reason.to_string());
         // A cause that stays is met again every few seconds, and was told.
         if told {
-            tracing::debug!(direction, scn, trace_id, reason = stop.reason, "still stopped");
+            tracing::debug!(direction, scn, trace_id, code, reason, "still stopped");
         } else {
-            tracing::warn!(direction, scn, trace_id, reason = stop.reason, "stopped");
+            tracing::warn!(direction, scn, trace_id, code, reason, "stopped");
             self.args.trace.stopped(&stop);
         }
         self.args.metrics.stopped(stop.kind);
@@ -473,8 +477,7 @@ impl DirectionState {
     fn rest_if_drained(&mut self) {
         let holding = self.is_to_rest();
         let drained = match &self.life {
-            Life::Resting => true,
-            Life::Recovering { .. } => true,
+            Life::Resting | Life::Recovering { .. } => true,
             Life::Running(run) => run.is_drained(),
         };
         if !holding || !drained {
@@ -490,8 +493,7 @@ impl DirectionState {
     }
 }
 
-/// Whether a recovery alone does not show that the cause is gone: that shows at the change itself, or
-/// when the source's node has said which server answers there.
+/// Whether only applying the change, or the answer of the source's node, can show that the cause is gone.
 fn shows_later(stop: &Stop) -> bool {
     stop.scn.is_some() || stop.kind == StopKind::SameServer
 }

@@ -7,6 +7,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use weft_core::channel::throttle::RateLimit;
 use weft_core::sink::held_up::HeldUp;
+use weft_core::stop::{Reason, StopCode};
 
 use super::args::DirectionArgs;
 use super::message::DirectionMessage;
@@ -21,7 +22,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 #[derive(Default)]
 pub(super) struct Pacer {
     /// Which replica is waited for, in a line.
-    lagging: Board<Option<String>>,
+    lagging: Board<Option<Reason>>,
     tasks: JoinSet<()>,
 }
 
@@ -35,14 +36,14 @@ impl Pacer {
                 loop {
                     let reason = match caught(async { target.lagging_replica(lag_max).await }).await {
                         Ok(None) => None,
-                        Ok(Some(address)) => Some(format!(
-                            "replica {address} of {name} is further behind than replica_lag_max; it goes on by itself once \
-                             that has caught up, or is taken out of urls"
-                        )),
-                        Err(panicked) => Some(format!(
-                            "looking at the replicas of {name} broke on this node: {panicked}; it is tried again by itself; \
-                             report this"
-                        )),
+                        Ok(Some(address)) => Some(StopCode::Throttled.because(format!(
+                            "replica {address} of {name} lags by more than replica_lag_max. The direction \
+                             resumes when that replica has caught up, or is removed from the instance's \
+                             urls"
+                        ))),
+                        Err(panicked) => {
+                            Some(Reason::internal(format!("checking the replicas of {name}"), panicked))
+                        }
                     };
                     lagging.update(|known| *known = reason);
                     sleep(LOOK_EVERY).await;
@@ -68,7 +69,10 @@ impl Pacer {
     pub fn held_up(&self) -> HeldUp {
         match self.lagging.get() {
             Some(reason) => HeldUp { reason, stands: true },
-            None => HeldUp { reason: "changes wait for the channel's limit".to_owned(), stands: false },
+            None => HeldUp {
+                reason: StopCode::Throttled.because("changes are throttled by the channel's limit"),
+                stands: false,
+            },
         }
     }
 }

@@ -8,6 +8,7 @@ use weft_core::channel::track::Watermark;
 use weft_core::hold::line::SideLines;
 use weft_core::mark::{Epoch, ScnRange};
 use weft_core::scn::Scn;
+use weft_core::stop::{Reason, StopCode};
 
 use super::args::{CheckStart, PullFrom, StartObstacle, StartPull};
 use crate::binlog::ledger::SharedLedger;
@@ -41,23 +42,38 @@ pub enum RecoveryError {
     #[error(transparent)]
     Target(#[from] TargetError),
     /// Never started: the source has to say where the channel begins.
-    #[error("the channel has no mark at its target yet")]
+    #[error("the direction has no position at its target yet")]
     NoMarks,
     /// The source's node does not say yet where the channel begins.
     #[error("{0}")]
-    NoStart(String),
+    NoStart(Reason),
     /// It will not, until a person sees to it.
     #[error("{0}")]
-    StartRefused(String),
-    #[error("taking the direction over broke on this node: {0}; it is tried again by itself; report this")]
+    StartRefused(Reason),
+    #[error("{}", Reason::internal("taking over the direction", .0))]
     Broken(#[from] Panicked),
-    #[error("{target} is not captured: {why}")]
-    NotCaptured { target: String, why: String },
+    #[error("{0}")]
+    NotCaptured(Reason),
     #[error(
-        "the mark written at {target} did not come back in its binlog within {seconds} s: the replicator of \
-         {target} must run there, no binlog filter may hide the schema weft, and Weft's account must not log off"
+        "the mark that Weft wrote at {target} did not appear in its binlog within {seconds} s. Check that \
+         {target} is being captured, that no binlog filter hides the schema weft, and that sql_log_bin is \
+         on for Weft's account"
     )]
     ProbeLost { target: String, seconds: u64 },
+}
+
+impl RecoveryError {
+    pub fn reason(&self) -> Reason {
+        match self {
+            RecoveryError::Target(error) => error.reason(),
+            RecoveryError::NoStart(reason)
+            | RecoveryError::StartRefused(reason)
+            | RecoveryError::NotCaptured(reason) => reason.clone(),
+            RecoveryError::NoMarks => StopCode::NodeNotReady.because(self.to_string()),
+            RecoveryError::Broken(_) => StopCode::InternalError.because(self.to_string()),
+            RecoveryError::ProbeLost { .. } => StopCode::ServerSetting.because(self.to_string()),
+        }
+    }
 }
 
 /// What a recovery needs.
@@ -122,7 +138,8 @@ pub async fn recover(context: &RecoveryContext, start: Option<Scn>) -> Result<Re
         let came_back = tokio::select! {
             came_back = comes_back => came_back,
             why = ledger.stands_still() => {
-                return Err(RecoveryError::NotCaptured { target: context.target_name.clone(), why });
+                let what = format!("the binlog of {} is not being read", context.target_name);
+                return Err(RecoveryError::NotCaptured(why.context(what)));
             }
         };
         if !came_back {
@@ -142,8 +159,10 @@ pub async fn take_over(
     pulls: StartPull,
 ) -> Result<Ready, RecoveryError> {
     if owned_once && context.target.owned_by_other().await? {
-        let reason =
-            format!("another node runs this direction to {} now; stop one of the two", context.target_name);
+        let reason = format!(
+            "another node now runs this direction to {}. If both nodes keep trying, stop one of them",
+            context.target_name
+        );
         return Err(RecoveryError::Target(TargetError::Fenced(reason)));
     }
     match recover(context, None).await {
@@ -151,8 +170,12 @@ pub async fn take_over(
             let start = ask_start(&pulls).await?;
             if let Some(check) = &context.check_start {
                 check().await.map_err(|obstacle| match obstacle {
-                    StartObstacle::NotChecked(reason) => RecoveryError::NoStart(reason),
-                    StartObstacle::Refused(reason) => RecoveryError::StartRefused(reason),
+                    StartObstacle::NotChecked(reason) => {
+                        RecoveryError::NoStart(StopCode::NodeNotReady.because(reason))
+                    }
+                    StartObstacle::Refused(reason) => {
+                        RecoveryError::StartRefused(StopCode::CheckFailed.because(reason))
+                    }
                 })?;
             }
             recover(context, Some(start)).await
@@ -166,7 +189,8 @@ async fn ask_start(pulls: &StartPull) -> Result<Scn, RecoveryError> {
     const PATIENCE: Duration = Duration::from_secs(10);
     let mut pull = pulls(PullFrom::default());
     let answer = tokio::time::timeout(PATIENCE, async {
-        let mut trouble = "the source's node did not say where the channel begins".to_owned();
+        let mut trouble =
+            StopCode::NodeNotReady.because("the source's node has not reported where the channel starts");
         while let Some(pulled) = pull.pulled.recv().await {
             match pulled {
                 Pulled::Begins { after, .. } => return Ok(after),
@@ -182,6 +206,8 @@ async fn ask_start(pulls: &StartPull) -> Result<Scn, RecoveryError> {
         }
         Err(RecoveryError::NoStart(trouble))
     });
-    let silent = |_| Err(RecoveryError::NoStart("the source's node cannot be reached".into()));
+    let silent = |_| {
+        Err(RecoveryError::NoStart(StopCode::NodeUnreachable.because("the source's node cannot be reached")))
+    };
     answer.await.unwrap_or_else(silent)
 }

@@ -23,7 +23,7 @@ use weft_core::link::floor::HeardFloor;
 use weft_core::mark::Epoch;
 use weft_core::scn::Scn;
 use weft_core::sink::held_up::{HeldUp, held_up};
-use weft_core::stop::{Stop, StopKind};
+use weft_core::stop::{Reason, Stop, StopCode, StopKind};
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_core::transaction::Body;
@@ -102,7 +102,7 @@ struct RunningShard {
 /// Why nothing comes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trouble {
-    pub reason: String,
+    pub reason: Reason,
     /// The node answers and refuses: a person must see to it.
     pub refused: bool,
 }
@@ -127,7 +127,7 @@ impl Run {
                     if let Err(same) = require_distinct_ids((from, server_id), (to, *own)) {
                         return Some(Stop {
                             scn: None,
-                            reason: same.to_string(),
+                            reason: StopCode::ServerSetting.because(same.to_string()),
                             kind: StopKind::SameServer,
                         });
                     }
@@ -156,11 +156,12 @@ impl Run {
                 Pulled::Refused { reason, .. } => self.trouble = Some(Trouble { reason, refused: true }),
                 Pulled::Restarted { after } => {
                     let cut = format!(
-                        "a large transaction was cut off by the link and is pulled again from {after}"
+                        "the link was interrupted during a large transaction, which Weft fetches again \
+                         from SCN {after}"
                     );
                     return again(match &self.trouble {
-                        Some(Trouble { reason, refused: true }) => format!("{cut}: {reason}"),
-                        _ => cut,
+                        Some(Trouble { reason, refused: true }) => reason.clone().context(cut),
+                        _ => StopCode::TransactionRestarted.because(cut),
                     });
                 }
             }
@@ -174,7 +175,7 @@ impl Run {
     fn tell_of_repeats(&mut self, first: Scn) {
         if !std::mem::replace(&mut self.has_told_of_repeats, true) {
             let (from, to, _) = &self.between;
-            tracing::info!(from, to, %first, "transactions come again from another server; they are not applied twice");
+            tracing::info!(from, to, %first, "another server repeats transactions; they are not applied twice");
         }
     }
 
@@ -191,7 +192,10 @@ impl Run {
                     let mut delivery = self.transformer.transform(delivery);
                     self.ordered.update(|ordered| ordered.stamp(&mut delivery));
                     if self.scheduler.push(delivery, bytes) == Pushed::Broken {
-                        return again(format!("{scn} came while a large transaction was not complete"));
+                        return again(
+                            StopCode::InternalError
+                                .because(format!("SCN {scn} arrived before the end of a large transaction")),
+                        );
                     }
                 }
                 Arrival::Progress(scn, source_time) => self.scheduler.progress(scn, source_time),
@@ -455,6 +459,6 @@ impl Run {
     }
 }
 
-fn again(reason: String) -> Option<Stop> {
+fn again(reason: Reason) -> Option<Stop> {
     Some(Stop { scn: None, reason, kind: StopKind::ConnectionLost })
 }

@@ -15,6 +15,7 @@ use weft_core::mark::{Epoch, Mark};
 use weft_core::scn::LogPosition;
 use weft_core::scn::Scn;
 use weft_core::sink::step::{Outcome, Step};
+use weft_core::stop::StopCode;
 use weft_core::time::Micros;
 
 use super::actor::Direction;
@@ -201,8 +202,9 @@ async fn stays_broken(board: &Board<DirectionStatus>, what: &str) {
     becomes(board, Phase::Stopped).await;
     for _ in 0..600 {
         let status = board.get();
-        let why = status.reason.clone().unwrap_or_default();
-        let tells = why.contains("an invariant is broken") && why.contains("report this");
+        let tells = status.reason.as_ref().is_some_and(|why| {
+            why.code == StopCode::InternalError && why.text.contains("an invariant is broken")
+        });
         assert!(status.phase == Phase::Stopped && tells, "{what}: {status:?}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
@@ -292,7 +294,7 @@ async fn a_refusal_of_the_source_is_not_hidden_by_the_stop_before_it() {
     let refuses = is_refused.clone();
     let pull = move |_: PullFrom| {
         let then = match refuses.load(Ordering::Relaxed) {
-            true => Pulled::Refused { reason: "that is purged".into(), retry: true },
+            true => Pulled::Refused { reason: StopCode::BinlogPurged.because("that is purged"), retry: true },
             false => Pulled::Delivery(one_row(1), 100),
         };
         PullHandle::of(vec![Pulled::Begins { after: Scn::ZERO, server_id: 1 }, then])
@@ -302,8 +304,9 @@ async fn a_refusal_of_the_source_is_not_hidden_by_the_stop_before_it() {
     becomes(&args.board, Phase::Stopped).await;
     is_refused.store(true, Ordering::Relaxed);
     tokio::time::sleep(Duration::from_secs(60)).await;
-    let why = args.board.get().reason.unwrap_or_default();
-    assert!(why.contains("an invariant is broken") && why.ends_with("; and now that is purged"), "{why}");
+    let why = args.board.get().reason.expect("it has a reason");
+    assert_eq!(why.code, StopCode::BinlogPurged);
+    assert!(why.text.contains("an invariant is broken") && why.text.ends_with("that is purged"), "{why}");
     channel.stop(None);
 }
 
@@ -311,14 +314,18 @@ async fn a_refusal_of_the_source_is_not_hidden_by_the_stop_before_it() {
 #[tokio::test(start_paused = true)]
 async fn a_large_transaction_that_a_refusal_cuts_off_has_that_as_its_reason() {
     let pull = |_: PullFrom| {
-        let refused = Pulled::Refused { reason: "the binlog is damaged".into(), retry: true };
+        let refused = Pulled::Refused {
+            reason: StopCode::BinlogUnreadable.because("the binlog is damaged"),
+            retry: true,
+        };
         PullHandle::of(vec![refused, Pulled::Restarted { after: Scn::ZERO }])
     };
     let args = args_pulling(Faulty::new(Fault::None), &watch::Sender::new(false), Arc::new(pull));
     let (channel, _) = Actor::spawn(None, Direction, args.clone()).await.expect("it starts");
     tokio::time::sleep(Duration::from_secs(2)).await;
-    let why = args.board.get().reason.unwrap_or_default();
-    assert!(why.contains("cut off") && why.ends_with(": the binlog is damaged"), "{why}");
+    let why = args.board.get().reason.expect("it has a reason");
+    assert_eq!(why.code, StopCode::BinlogUnreadable);
+    assert!(why.text.contains("large transaction") && why.text.ends_with("the binlog is damaged"), "{why}");
     channel.stop(None);
 }
 
@@ -352,13 +359,19 @@ async fn a_batch_that_is_tried_for_ever_is_stopped_and_one_that_takes_long_says_
     tokio::time::sleep(Duration::from_secs(8)).await;
     assert!(args.board.get().phase == Phase::Running && args.board.get().reason.is_some());
     becomes(&args.board, Phase::Stopped).await;
-    let why = args.board.get().reason.unwrap_or_default();
-    assert!(why.contains("bj.main") && why.contains("locks that other sessions hold"), "{why}");
+    let why = args.board.get().reason.expect("it has a reason");
+    assert!(
+        why.code == StopCode::TargetBusy && why.text.contains("bj.main") && why.text.contains("locks"),
+        "{why}"
+    );
     target.fault.send_replace(Fault::Slow(Duration::from_secs(90)));
     tokio::time::sleep(Duration::from_secs(60)).await;
     let status = args.board.get();
-    let why = status.reason.unwrap_or_default();
-    assert!(status.phase == Phase::Running && why.contains("writing the next changes for"), "{why}");
+    let why = status.reason.expect("it has a reason");
+    assert!(
+        status.phase == Phase::Running && why.code == StopCode::TargetBusy && why.text.contains("writing"),
+        "{why}"
+    );
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert_eq!((args.board.get().phase, args.board.get().reason), (Phase::Running, None));
     assert_eq!(target.committed(), [scn(1)]);

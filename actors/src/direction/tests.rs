@@ -22,6 +22,7 @@ use weft_core::scn::LogPosition;
 use weft_core::scn::Scn;
 use weft_core::sink::apply::{ApplyConfig, row_events};
 use weft_core::sink::merge::Merging;
+use weft_core::stop::StopCode;
 use weft_core::tables::TableFilter;
 use weft_core::time::Micros;
 
@@ -112,8 +113,11 @@ impl Target for Stuck {
     }
 
     fn may_rewind(&self, to: Scn) -> BoxFuture<'_, Result<(), TargetError>> {
-        let done =
-            if to < APPLIED { Ok(()) } else { Err(TargetError::Refused("nothing behind that".into())) };
+        let done = if to < APPLIED {
+            Ok(())
+        } else {
+            Err(TargetError::Refused(StopCode::StartInvalid.because("nothing behind that")))
+        };
         async { done }.boxed()
     }
 

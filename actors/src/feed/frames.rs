@@ -51,7 +51,10 @@ impl FeedFrames {
         }
         match self.numbering.holds(&*self.args.buffer) {
             true => Ok(()),
-            false => Err(FeedErrorKind::Elsewhere.error("this node holds another history now; ask again")),
+            false => {
+                Err(FeedErrorKind::Elsewhere
+                    .error("this node's event buffer was replaced; repeat the request"))
+            }
         }
     }
 
@@ -67,7 +70,7 @@ impl FeedFrames {
 
     pub fn not_captured(&self) -> FeedError {
         let instance = &self.args.instance;
-        unavailable(format!("the feed's tables of {instance} are not captured at this node now"))
+        unavailable(format!("this node is not currently capturing the feed's tables of {instance}"))
     }
 
     pub fn too_old(&mut self, position: Scn) -> FeedError {
@@ -88,7 +91,7 @@ impl FeedFrames {
         match self.args.board.get().captures {
             true => Ok(()),
             false => {
-                Err(FeedErrorKind::Elsewhere.error(format!("another node reads {}", self.args.instance)))
+                Err(FeedErrorKind::Elsewhere.error(format!("another node serves {}", self.args.instance)))
             }
         }
     }
@@ -136,7 +139,9 @@ impl FeedFrames {
             if is_of_buffer && self.since.is_none_or(|since| since > self.read_to) {
                 return Err(FeedError { kind: FeedErrorKind::Elsewhere, ..self.not_captured() });
             }
-            let frame = frame::decode(&bytes).map_err(|error| unavailable(format!("a frame: {error}")))?;
+            let frame = frame::decode(&bytes).map_err(|error| {
+                unavailable(format!("a transaction in the event buffer cannot be decoded: {error}"))
+            })?;
             if frame.header.scn.transaction() > self.read_to {
                 self.is_in_parts = frame.completes().is_none();
                 self.read_to = frame.completes().unwrap_or(self.read_to);
@@ -147,7 +152,7 @@ impl FeedFrames {
 
     pub fn of_buffer(&self, error: &BufferError) -> FeedError {
         tracing::debug!(instance = self.args.instance, %error, "a reader of a feed lost its place");
-        let detail = "this node's event buffer has dropped what comes next; ask again";
+        let detail = "this node's event buffer no longer has the next transaction; repeat the request";
         FeedErrorKind::Elsewhere.error(detail)
     }
 
@@ -155,14 +160,14 @@ impl FeedFrames {
         if let SourceError::Purged(_) = error {
             return self.too_old(self.read_to);
         }
-        tracing::warn!(instance = self.args.instance, %error, "history for a feed cannot be read");
+        tracing::warn!(instance = self.args.instance, %error, "cannot read older changes for a feed");
         unavailable(format!(
-            "older changes of {} cannot be read now: the node's log says why",
+            "older changes of {} cannot be read at the moment (the node's log has the cause)",
             self.args.instance
         ))
     }
 }
 
 pub(super) fn unavailable(what: String) -> FeedError {
-    FeedErrorKind::Unavailable.error(format!("{what}; ask again, or another node"))
+    FeedErrorKind::Unavailable.error(format!("{what}; repeat the request, or send it to another node"))
 }

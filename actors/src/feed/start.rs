@@ -11,7 +11,6 @@ use weft_core::feed::position::{CopyCursor, FeedPosition, FeedStart};
 use weft_core::feed::seek::{GtidSearch, SearchResult};
 use weft_core::gtid::Gtid;
 use weft_core::scn::Scn;
-use weft_core::stop::is_gap;
 use weft_core::transaction::TransactionHeader;
 
 use super::frames::{FeedFrames, unavailable};
@@ -45,7 +44,7 @@ pub(super) async fn find(frames: &mut FeedFrames, start: FeedStart) -> Result<Fe
             None => return Err(frames.not_captured()),
             Some(_) => {
                 require_running(frames, &frames.at(wanted))?;
-                return Err(unavailable(format!("this node has not come to SCN {wanted} yet")));
+                return Err(unavailable(format!("this node has not reached SCN {wanted} yet")));
             }
         }
     };
@@ -77,7 +76,7 @@ async fn is_woken(newest: &mut watch::Receiver<Scn>, until: Instant) -> bool {
 /// Whether anything is to come behind what the node has.
 pub(super) fn require_running(frames: &FeedFrames, at: &FeedPosition) -> Result<(), FeedError> {
     let (health, instance) = (frames.args.board.get(), &frames.args.instance);
-    if health.standstill.as_deref().is_some_and(is_gap) {
+    if health.is_at_gap() {
         let detail = format!(
             "changes of {instance} were lost, so the feed cannot continue after {}. Run weft status to see \
              how to restart capture",
@@ -85,10 +84,10 @@ pub(super) fn require_running(frames: &FeedFrames, at: &FeedPosition) -> Result<
         );
         return Err(FeedErrorKind::Lost.error(detail).with_reader_advice("Then start again with after=copy"));
     }
-    match health.standstill.is_some() || health.stands_still("").is_some() {
-        true => {
-            Err(unavailable(format!("this node gets no changes of {instance} now: weft status says why")))
-        }
+    match health.standstill.is_some() || health.is_interrupted() {
+        true => Err(unavailable(format!(
+            "this node is not receiving changes from {instance} (weft status shows why)"
+        ))),
         false => Ok(()),
     }
 }
@@ -158,7 +157,13 @@ fn next_header(
     reader: &mut dyn FrameReader,
 ) -> Result<Option<TransactionHeader>, FeedError> {
     let Some(bytes) = reader.next().map_err(|error| frames.of_buffer(&error))? else { return Ok(None) };
-    Ok(Some(frame::decode(&bytes).map_err(|error| unavailable(format!("a frame: {error}")))?.header))
+    Ok(Some(
+        frame::decode(&bytes)
+            .map_err(|error| {
+                unavailable(format!("a transaction in the event buffer cannot be decoded: {error}"))
+            })?
+            .header,
+    ))
 }
 
 /// Looks for the transaction after `after`. The frames from `earlier` to there only show which GTID domains were in use.
@@ -195,5 +200,5 @@ async fn search(
             tokio::task::yield_now().await;
         }
     }
-    search.result().ok_or_else(|| unavailable(format!("this node has not come to GTID {gtid} yet")))
+    search.result().ok_or_else(|| unavailable(format!("this node has not reached GTID {gtid} yet")))
 }

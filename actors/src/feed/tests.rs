@@ -12,7 +12,7 @@ use weft_core::feed::position::{CopyCursor, FeedPosition, FeedStart};
 use weft_core::feed::select::FeedView;
 use weft_core::gtid::{Gtid, MariaDbGtid};
 use weft_core::scn::Scn;
-use weft_core::stop::BEGIN_ANEW;
+use weft_core::stop::StopCode;
 use weft_core::tables::TableFilter;
 use weft_core::time::Micros;
 use weft_core::transaction::{Body, Transaction, TransactionHeader};
@@ -158,7 +158,7 @@ async fn a_reader_is_not_kept_at_a_node_that_gets_nothing() {
         parts += 1;
         assert!(parts < 8, "it goes on saying the same position");
     }
-    node.args.board.update(|health| health.standstill = Some(BEGIN_ANEW.to_owned()));
+    node.args.board.update(|health| health.standstill = Some(StopCode::BinlogPurged.because("it is purged")));
     assert_eq!(goes_on(&node, scn(2, 8), "0-11-4").await, Err(FeedErrorKind::Lost));
 }
 

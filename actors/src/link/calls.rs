@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout};
 use weft_core::link::handshake::Own;
 use weft_core::link::message::{CALL_BYTES_MAX, FromClient, FromServer, Hello, Purpose};
 use weft_core::site::Member;
+use weft_core::stop::{Reason, StopCode};
 
 use super::stream::{LinkError, MessageReader, MessageWriter, hear};
 use crate::pace::DEAD_AFTER;
@@ -53,7 +54,7 @@ where
                     "the reply has {} bytes, which exceeds the limit of {CALL_BYTES_MAX}",
                     answer.len()
                 );
-                return Err(LinkError::CannotServe(cause));
+                return Err(LinkError::CannotServe(StopCode::InternalError.because(cause)));
             }
             // Each MiB gets a second more: the line between two sites may be thin.
             let patience = DEAD_AFTER + Duration::from_secs(answer.len() as u64 >> 20);
@@ -168,7 +169,9 @@ async fn ask(stream: &mut dyn PeerStream, to: &Member, question: Vec<u8>) -> Res
     loop {
         match stream.receive().await? {
             FromServer::Answer(answer) => return Ok(answer),
-            FromServer::Refused { reason, .. } => return Err(PeerError::Refused(reason)),
+            FromServer::Refused { reason, .. } => {
+                return Err(PeerError::Refused(Reason::from_tagged(&reason, StopCode::Other).text));
+            }
             // The first answer on a new connection. What another node says must not count for this one.
             FromServer::Welcome { node, .. } if node != to.name => {
                 return Err(PeerError::Refused(format!(

@@ -16,6 +16,7 @@ use weft_core::buffer::row_filter::RowFilter;
 use weft_core::instance::InstanceId;
 use weft_core::link::message::Pull;
 use weft_core::scn::Scn;
+use weft_core::stop::Reason;
 use weft_core::time::Micros;
 
 use crate::binlog::args::ReplicatorArgs;
@@ -29,6 +30,7 @@ pub mod calls;
 pub mod client;
 pub mod loopback;
 pub mod puller;
+mod refusal;
 mod serve_follow;
 pub mod serve_pull;
 pub mod server;
@@ -127,7 +129,7 @@ pub trait StartPositions: Send + Sync {
 
     /// Why the source's capture stands still until a person sees to it; None: it runs, or tries again
     /// what may come right by itself.
-    fn standstill(&self) -> Option<String> {
+    fn standstill(&self) -> Option<Reason> {
         None
     }
 }

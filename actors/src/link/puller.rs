@@ -16,6 +16,7 @@ use weft_core::link::incoming::Incoming;
 use weft_core::link::message::{Hello, PROTOCOL, Pull, Purpose};
 use weft_core::mark::receipts::Receipts;
 use weft_core::scn::Scn;
+use weft_core::stop::Reason;
 
 use super::addresses::{Addresses, Turns};
 use crate::caught::caught;
@@ -184,9 +185,7 @@ impl Puller {
     async fn run(mut self) {
         // The only other way out is that nobody listens.
         if let Err(panicked) = caught(self.pull_for_ever()).await {
-            let reason = format!(
-                "fetching changes broke on this node: {panicked}; it is begun again by itself; report this"
-            );
+            let reason = Reason::internal("fetching changes from the source", panicked);
             let _ = self.tell(Pulled::Refused { reason, retry: false }).await;
         }
     }
@@ -230,7 +229,10 @@ impl Puller {
     async fn connect(&mut self, turns: &mut Turns) -> Result<PullSession, Ended> {
         let addresses = self.config.addresses.clone();
         let Some(address) = turns.next(&addresses) else {
-            return Err(Ended::unreachable(&format!("no node is known to serve {} now", self.config.source)));
+            return Err(Ended::unreachable(&format!(
+                "no node is known to serve {} at the moment",
+                self.config.source
+            )));
         };
         // Receipts follow the hello, and credit follows them, so that no frame is sent before they are checked. A node of an
         // earlier release ignores them.
@@ -259,10 +261,11 @@ impl Puller {
         let stream = tokio::select! {
             stream = self.peers.connect(address.clone(), hello) => stream,
             () = outdated => {
-                let reason = format!("{address}: no answer yet, and another node serves the source now");
+                let reason = format!("the node at {address} has not answered, and another node now serves \
+                                      the source");
                 return Err(Ended::unreachable(&reason));
             }
-            () = self.output.closed() => return Err(Ended::unreachable("nobody listens any more")),
+            () = self.output.closed() => return Err(Ended::unreachable("the direction has ended")),
         };
         let stream = stream.map_err(|cause| Ended::from_peer(&address, cause))?;
         let mut session = PullSession::new(stream, address, &self.config);
@@ -285,14 +288,14 @@ impl Puller {
         self.reconnects(ended.kind).increment(1);
         if is_news && self.trouble.as_ref() != Some(&ended) {
             let PullerConfig { channel, source, .. } = &self.config;
-            let reason = &ended.reason;
+            let (reason, code) = (&ended.reason, ended.reason.code.as_str());
             match ended.kind {
                 // As at every first start, until the source's node is ready.
                 EndKind::NotNow => {
-                    tracing::info!(%channel, %source, %reason, "the pull has to wait; it goes on by itself");
+                    tracing::info!(%channel, %source, code, %reason, "waiting for the source's node");
                 }
                 _ => {
-                    tracing::warn!(%channel, %source, %reason, "the pull was interrupted; it goes on by itself");
+                    tracing::warn!(%channel, %source, code, %reason, "lost the source's node; reconnecting");
                 }
             }
             self.trouble = Some(ended.clone());

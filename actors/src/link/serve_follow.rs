@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 use std::convert::Infallible;
+use std::fmt::Display;
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -20,6 +21,7 @@ use weft_core::link::follow::{
 };
 use weft_core::link::message::FromServer;
 use weft_core::scn::Scn;
+use weft_core::stop::{Reason, StopCode};
 use weft_core::time::Micros;
 
 use super::MasterHandle;
@@ -29,7 +31,7 @@ use crate::binlog::args::Reached;
 use crate::binlog::numbering::Numbering;
 use crate::binlog::replace::STAMPS_MAX;
 use crate::pace::PROGRESS_EVERY;
-use crate::ports::{BufferError, FrameRef, StoreError};
+use crate::ports::FrameRef;
 
 /// The other tasks of the thread get a turn after so many frames.
 const FRAMES_PER_TURN: u32 = 128;
@@ -154,7 +156,10 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
         }
         match args.board.get().captures {
             true => Ok(()),
-            false => Err(LinkError::CannotServe(format!("this node does not capture {} now", args.instance))),
+            false => Err(LinkError::CannotServe(
+                StopCode::NodeNotReady
+                    .because(format!("this node is not capturing {} at the moment", args.instance)),
+            )),
         }
     }
 
@@ -166,9 +171,13 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
     async fn first_copy(&mut self) -> Result<(), LinkError> {
         let (image, reached) = self.image().await?;
         let (after, buffer) = (reached.scn, self.master.args.buffer.clone());
-        let gone = || LinkError::CannotServe(format!("the event buffer dropped {after}"));
+        let gone = || {
+            LinkError::CannotServe(
+                StopCode::NodeNotReady.because(format!("the event buffer no longer has SCN {after}")),
+            )
+        };
         let frames = buffer.digest(after).ok_or_else(gone)?;
-        tracing::info!(instance = self.master.args.instance, %after, "a follower begins anew");
+        tracing::info!(instance = self.master.args.instance, %after, "sending a follower a new copy of the history");
         self.say(ToFollower::Begins { after, frames, gtids: reached.gtids.to_string() }).await?;
         self.send_before(after).await?;
         self.check_master()?;
@@ -195,7 +204,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
             };
             if let Some(image) = image.filter(|_| newest.is_some() && reached.scn > Scn::ZERO) {
                 let covered = reached.cover(&image, args.buffer.as_ref());
-                covered.map_err(|cause| LinkError::CannotServe(cause.to_string()))?;
+                covered.map_err(cannot_read)?;
                 // Else frames came meanwhile, and nobody knows whether the image has them.
                 if Some(reached.scn) == newest {
                     return Ok((image, reached));
@@ -238,7 +247,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
     }
 
     async fn send_frame(&mut self, frame: FrameRef) -> Result<(), LinkError> {
-        let prefix = frame::peek(&frame).map_err(|cause| LinkError::CannotServe(cause.to_string()))?;
+        let prefix = frame::peek(&frame).map_err(cannot_read)?;
         // A reader that begins behind a large transaction may still see its later parts.
         if prefix.scn.transaction() <= self.sent {
             return Ok(());
@@ -283,7 +292,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
     }
 
     async fn send_files(&mut self) -> Result<(), LinkError> {
-        let files = self.master.args.store.log_files().map_err(cannot_load)?;
+        let files = self.master.args.store.log_files().map_err(cannot_read)?;
         if files != self.files {
             self.files.clone_from(&files);
             self.queue(ToFollower::Files(files)).await?;
@@ -294,7 +303,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
     async fn send_stamps(&mut self) -> Result<(), LinkError> {
         loop {
             let stamps =
-                self.master.args.store.stamps_after(self.stamped, STAMPS_MAX).map_err(cannot_load)?;
+                self.master.args.store.stamps_after(self.stamped, STAMPS_MAX).map_err(cannot_read)?;
             let Some((last, _)) = stamps.last() else { return Ok(()) };
             self.stamped = *last;
             self.queue(ToFollower::Stamps(stamps)).await?;
@@ -332,7 +341,7 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
             file: status.file,
             horizon,
             reading_since: Micros::ZERO,
-            standstill: status.standstill,
+            standstill: status.standstill.as_ref().map(Reason::to_tagged),
             watermarks: self.moved_watermarks(),
         };
         self.standing_due = Instant::now() + PROGRESS_EVERY;
@@ -352,10 +361,6 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
     }
 }
 
-fn cannot_read(cause: BufferError) -> LinkError {
-    LinkError::CannotServe(cause.to_string())
-}
-
-fn cannot_load(cause: StoreError) -> LinkError {
-    LinkError::CannotServe(cause.to_string())
+fn cannot_read(cause: impl Display) -> LinkError {
+    LinkError::CannotServe(StopCode::NodeStorage.because(cause.to_string()))
 }

@@ -20,9 +20,11 @@ use weft_core::link::outgoing::{Outgoing, Passed, bytes_behind};
 use weft_core::mark::receipts::Receipts;
 use weft_core::schema_history::types::entry_for_target;
 use weft_core::scn::Scn;
+use weft_core::stop::{Reason, StopCode};
 use weft_core::time::Micros;
 use weft_core::transaction::RowStamp;
 
+use super::refusal::{ASK_ANOTHER, cannot_serve, not_here};
 use super::stream::{LinkError, MessageReader, MessageWriter, hear};
 use super::vouch::vouch_for;
 use super::{BACKLOG_BYTES, SOURCE_SILENT_MAX, SourceHandle};
@@ -62,7 +64,7 @@ where
             None => stored_start(source, &pull.channel).await?,
         };
         let filter = source.starts.filter(pull.filter.clone()).await;
-        let filter = filter.map_err(|cause| LinkError::CannotServe(cause.to_string()))?;
+        let filter = filter.map_err(|cause| LinkError::CannotServe(cause.reason()))?;
         let server_id = source.starts.server_id();
         writer.send(&FromServer::Begins { after, server_id }).await?;
         let server = PullServer {
@@ -94,14 +96,15 @@ where
 }
 
 async fn stored_start(source: &SourceHandle, channel: &str) -> Result<Scn, LinkError> {
-    let named = |cause: &str| format!("the start of channel {channel}: {cause}");
+    let named = |cause: Reason| cause.context(format!("cannot find where channel {channel} starts"));
+    let not_yet = |cause: String| LinkError::CannotServe(named(StopCode::NodeNotReady.because(cause)));
     match timeout(SOURCE_SILENT_MAX / 2, source.starts.channel_start(channel)).await {
         Ok(Ok(start)) => Ok(start),
-        Ok(Err(SourceError::Unreachable(cause))) => Err(LinkError::CannotServe(named(&cause))),
+        Ok(Err(SourceError::Unreachable(cause))) => Err(not_yet(cause)),
         Ok(Err(SourceError::Purged(cause) | SourceError::Refused(cause))) => {
-            Err(LinkError::CannotBegin(named(&cause)))
+            Err(LinkError::CannotBegin(named(cause)))
         }
-        Err(_) => Err(LinkError::CannotServe(named("the source did not answer in time"))),
+        Err(_) => Err(not_yet("the source did not answer in time".to_owned())),
     }
 }
 
@@ -219,7 +222,11 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
                 Err(cause) => cause,
             };
             if self.outgoing.is_midway() {
-                return Err(cannot_serve(&cause, "it will be sent again from its transaction's beginning"));
+                return Err(cannot_serve(
+                    &cause,
+                    StopCode::TransactionRestarted,
+                    "The transaction will be sent again",
+                ));
             }
             let until = match &cause {
                 BufferError::TooOld { oldest, .. } => Some(*oldest),
@@ -227,13 +234,13 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
                 BufferError::NotRising { .. } | BufferError::Write { .. } => None,
             };
             if self.source.starts.follows() {
-                return Err(cannot_serve(&cause, ASK_ANOTHER));
+                return Err(cannot_serve(&cause, StopCode::NodeNotReady, ASK_ANOTHER));
             }
             let at = self.outgoing.completed();
             match until {
                 // What was refilled and is still not served from the buffer never will be.
                 Some(until) if refilled_to != Some(at) && until > at => self.refill(until).await?,
-                _ => return Err(cannot_serve(&cause, "nothing newer can be read")),
+                _ => return Err(cannot_serve(&cause, StopCode::NodeStorage, "Nothing newer can be read")),
             }
             refilled_to = Some(self.outgoing.completed());
         }
@@ -243,8 +250,9 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
     fn check_follower(&self) -> Result<(), LinkError> {
         let starts = &self.source.starts;
         if starts.follows() && starts.passed_on(&self.channel, self.target).is_some() {
-            let reason = "this node copies the source, which passes on changes of others here";
-            return Err(LinkError::CannotServe(format!("{reason}; {ASK_ANOTHER}")));
+            return Err(not_here(
+                "this node is a follower, and cannot send changes that the source relays for other sites",
+            ));
         }
         Ok(())
     }
@@ -261,9 +269,7 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
         if source.starts.follows()
             && !matches!(timeout(FOLLOWER_LATE, self.newest.wait_for(is_there)).await, Ok(Ok(_)))
         {
-            return Err(LinkError::CannotServe(format!(
-                "this node has not copied up to {at} yet; {ASK_ANOTHER}"
-            )));
+            return Err(not_here(&format!("this node has not copied the changes up to SCN {at} yet")));
         }
         Ok(())
     }
@@ -302,7 +308,7 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
             tokio::select! {
                 changed = self.newest.changed() => {
                     if changed.is_err() {
-                        return Err(LinkError::CannotServe("the source's replicator stopped here".into()));
+                        return Err(not_here("capture has stopped on this node"));
                     }
                 }
                 () = sleep_until(self.progress_due) => self.progress().await?,
@@ -329,18 +335,20 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
     async fn refill(&mut self, until: Scn) -> Result<(), LinkError> {
         let after = self.outgoing.completed();
         let SourceHandle { refill, starts, .. } = self.source;
-        let failed = |cause: &dyn std::fmt::Display| {
+        let failed = |cause: Reason| {
             // What stops the capture is seen to first, and its reason has the advice.
-            let cause = starts.standstill().unwrap_or_else(|| cause.to_string());
-            LinkError::CannotServe(format!("{after} is older than the event buffer, and the source: {cause}"))
+            let cause = starts.standstill().unwrap_or(cause);
+            let code = if cause.is_gap() { StopCode::BufferOverrun } else { StopCode::HistoryUnavailable };
+            let text = format!("the event buffer no longer has the changes after SCN {after}");
+            LinkError::CannotServe(code.because(cause.text).context(text))
         };
         self.counters.refills.increment(1);
-        tracing::info!(channel = %self.channel, %after, %until, "refilling a pull from the source");
+        tracing::info!(channel = %self.channel, %after, %until, "reading changes from the source's binlog again");
         let opening = refill.refill(after, until);
-        let mut stream = self.meanwhile(opening).await?.map_err(|cause| failed(&cause))?;
+        let mut stream = self.meanwhile(opening).await?.map_err(|cause| failed(cause.reason()))?;
         loop {
             self.await_credit().await?;
-            let frame = self.meanwhile(stream.next()).await?.map_err(|cause| failed(&cause))?;
+            let frame = self.meanwhile(stream.next()).await?.map_err(|cause| failed(cause.reason()))?;
             self.check_numbering()?;
             match frame {
                 Some(frame) => self.pass(&frame).await?,
@@ -348,7 +356,7 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
             }
         }
         if self.outgoing.is_midway() {
-            return Err(failed(&"its frames end inside a transaction"));
+            return Err(failed(StopCode::HistoryUnavailable.because("its binlog ends inside a transaction")));
         }
         self.outgoing.passed_up_to(until);
         self.unreported = true;
@@ -398,8 +406,12 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
             true => self.outgoing.pass_unless(frame, replaced),
             false => self.outgoing.pass(frame),
         };
-        let passed = passed
-            .map_err(|cause| LinkError::CannotServe(format!("a frame of the event buffer: {cause}")))?;
+        let passed = passed.map_err(|cause| {
+            LinkError::CannotServe(
+                StopCode::NodeStorage
+                    .because(format!("a transaction in the event buffer cannot be read: {cause}")),
+            )
+        })?;
         let Passed { frame, catalog, heartbeat, rows_filtered } = passed;
         if rows_filtered > 0 {
             self.counters.rows_filtered.increment(rows_filtered);
@@ -432,7 +444,11 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
         let buffer = &*self.source.buffer;
         let (catalog, at) = (buffer.catalog(), self.outgoing.passing());
         let entry = |id: &CatalogId| {
-            let missing = || LinkError::CannotServe(format!("the schema history has no entry {}", id.0));
+            let missing = || {
+                LinkError::CannotServe(
+                    StopCode::NodeStorage.because(format!("the schema history has no entry {}", id.0)),
+                )
+            };
             let entry = entry_for_target(&catalog, &*buffer.catalog_entry(*id).ok_or_else(missing)?);
             let mut sent =
                 with_histories(&catalog, entry.clone(), after, &|scn| name_lingers_until(buffer, scn));
@@ -475,11 +491,4 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
         self.unreported = false;
         Ok(())
     }
-}
-
-/// What a reader does that a follower cannot serve.
-const ASK_ANOTHER: &str = "another node of its site serves that";
-
-fn cannot_serve(cause: &BufferError, then: &str) -> LinkError {
-    LinkError::CannotServe(format!("{cause}; {then}"))
 }

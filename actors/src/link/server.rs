@@ -7,6 +7,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 use weft_core::link::handshake::{Own, accept, accept_protocol};
 use weft_core::link::message::{FromClient, FromServer, Hello, Purpose};
+use weft_core::stop::{Reason, StopCode};
 
 use super::Sources;
 use super::calls::serve_calls;
@@ -53,7 +54,10 @@ impl LinkServer {
         // Who only lost the connection would take it for a trouble of the network.
         let outcome = caught(self.converse(&mut reader, &mut writer)).await.unwrap_or_else(|panicked| {
             let node = &self.own.node;
-            Err(LinkError::CannotServe(format!("serving broke on node {node}: {panicked}; report this")))
+            Err(LinkError::CannotServe(Reason::internal(
+                format!("serving a request on node {node}"),
+                panicked,
+            )))
         });
         if let Err(cause) = &outcome
             && let Some((reason, retry)) = worth_telling(cause)
@@ -84,7 +88,12 @@ impl LinkServer {
         match hello.purpose {
             Purpose::Status => self.serve_status(reader, writer).await,
             Purpose::Calls => {
-                let none = || LinkError::CannotServe(format!("node {} answers no calls", self.own.node));
+                let none = || {
+                    LinkError::CannotServe(
+                        StopCode::NodeNotReady
+                            .because(format!("node {} does not accept requests", self.own.node)),
+                    )
+                };
                 serve_calls(self.answers.as_deref().ok_or_else(none)?, reader, writer).await
             }
             Purpose::Pull(pull) => {
@@ -93,22 +102,25 @@ impl LinkServer {
                 let before = metrics::LINK_BYTES_UNPACKED.counter(&labels);
                 writer.set_line(pull.packed, before, metrics::LINK_BYTES_PACKED.counter(&labels));
                 if let Some(why) = self.sources.objection(&pull) {
-                    return Err(LinkError::CannotBegin(format!("node {}: {why}", self.own.node)));
+                    return Err(LinkError::CannotBegin(
+                        StopCode::PeerRefused
+                            .because(format!("node {} refuses the connection: {why}", self.own.node)),
+                    ));
                 }
                 let source = self.sources.source(&pull.source).ok_or_else(|| {
-                    LinkError::CannotServe(format!(
-                        "node {} does not read source {} now",
+                    LinkError::CannotServe(StopCode::NodeNotReady.because(format!(
+                        "node {} is not reading {} at the moment",
                         self.own.node, pull.source
-                    ))
+                    )))
                 })?;
                 serve_pull(pull, &source, self.clock.as_ref(), reader, writer).await
             }
             Purpose::Follow(follow) => {
                 let master = self.sources.master(&follow.source).ok_or_else(|| {
-                    LinkError::CannotServe(format!(
-                        "node {} does not capture {} now",
+                    LinkError::CannotServe(StopCode::NodeNotReady.because(format!(
+                        "node {} is not capturing {} at the moment",
                         self.own.node, follow.source
-                    ))
+                    )))
                 })?;
                 serve_follow(follow, &master, reader, writer).await
             }
@@ -165,10 +177,13 @@ pub async fn refuse<R, W>(
 
 /// The line for the peer and whether the cause may pass; None where nobody listens any more.
 fn worth_telling(cause: &LinkError) -> Option<(String, bool)> {
-    let retry = match cause {
+    let (reason, retry) = match cause {
         LinkError::Closed | LinkError::Io(_) => return None,
-        LinkError::Silent(_) | LinkError::CannotServe(_) => true,
-        LinkError::Codec(_) | LinkError::Refused(_) | LinkError::CannotBegin(_) => false,
+        // A caller that is not welcome may be anybody, and gets plain text.
+        LinkError::Refused(_) | LinkError::Codec(_) => return Some((cause.to_string(), false)),
+        LinkError::Silent(_) => return Some((cause.to_string(), true)),
+        LinkError::CannotServe(reason) => (reason, true),
+        LinkError::CannotBegin(reason) => (reason, false),
     };
-    Some((cause.to_string(), retry))
+    Some((reason.to_tagged(), retry))
 }

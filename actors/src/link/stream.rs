@@ -11,6 +11,7 @@ use weft_core::link::codec::{CodecError, Decoder, Encoder, LinkMessage, PREAMBLE
 use weft_core::link::handshake::HandshakeRefusal;
 use weft_core::link::message::{FromClient, FromServer};
 use weft_core::link::pack::{Packer, Unpacker};
+use weft_core::stop::Reason;
 
 use crate::pace::DEAD_AFTER;
 
@@ -36,10 +37,10 @@ pub enum LinkError {
     Refused(#[from] HandshakeRefusal),
     /// A channel that cannot begin until a person sees to it, in one line.
     #[error("{0}")]
-    CannotBegin(String),
+    CannotBegin(Reason),
     /// A pull that cannot be served now, in one line.
     #[error("{0}")]
-    CannotServe(String),
+    CannotServe(Reason),
 }
 
 /// Reads messages. [`MessageReader::next`] may be dropped at any point without losing bytes.

@@ -11,16 +11,18 @@ use crate::binlog::when::first_from;
 /// # Errors
 /// The source has lost something that the reader received, or its server must be asked and cannot be.
 pub(super) async fn vouch_for(receipts: &Receipts, source: &SourceHandle) -> Result<(), LinkError> {
-    let refusal = |lost: LostHistory| LinkError::CannotServe(lost.to_string());
+    let refusal = |lost: LostHistory| LinkError::CannotServe(lost.reason());
     let found = |scn| first_from(source.buffer.as_ref(), scn).map(|frame| Receipt::of(&frame.header));
     let missing = receipts.check_history(found).map_err(refusal)?;
     if missing.is_empty() {
         return Ok(());
     }
     let server = source.starts.primary().await.map_err(|cause| {
-        LinkError::CannotServe(format!(
-            "cannot check that the promoted server has what the target received: {cause}"
-        ))
+        LinkError::CannotServe(
+            cause
+                .reason()
+                .context("cannot check whether the promoted server has the changes that the target received"),
+        )
     })?;
     missing.check_server(&server).map_err(refusal)
 }

@@ -15,6 +15,7 @@ use weft_core::binlog::resume::CapturedServer;
 use weft_core::buffer::row_filter::RowFilter;
 use weft_core::instance::InstanceId;
 use weft_core::scn::Scn;
+use weft_core::stop::Reason;
 use weft_core::time::Micros;
 
 use super::supervisor::{Child, ChildKind, TellDead};
@@ -133,7 +134,7 @@ impl Captured {
         Arc::new(move |why, _| {
             args.board.update(|status| {
                 (status.running, status.fails_here) = (false, true);
-                (status.reason, status.standstill) = (Some(why.to_owned()), Some(why.to_owned()));
+                (status.reason, status.standstill) = (Some(why.clone()), Some(why.clone()));
             });
             show(&args);
         })
@@ -163,7 +164,7 @@ impl Captured {
         let replicator = self.running.lock().unwrap_or_else(PoisonError::into_inner).take();
         let Some(replicator) = replicator else { return };
         if replicator.stop_and_wait(None, Some(timeout)).await.is_err() {
-            tracing::warn!(instance = self.name, "the replicator did not stop in time");
+            tracing::warn!(instance = self.name, "capture did not stop in time");
         }
     }
 
@@ -254,7 +255,8 @@ impl StartPositions for Starts {
                 }
                 if asked.elapsed() > START_PATIENCE {
                     return Err(SourceError::Unreachable(format!(
-                        "{} has not stored yet where channel {channel} begins: its node is still connecting to it",
+                        "the node that serves {} is still connecting to it, and has not yet recorded where \
+                         channel {channel} starts",
                         self.args.instance
                     )));
                 }
@@ -301,11 +303,11 @@ impl StartPositions for Starts {
         !self.args.board.get().captures
     }
 
-    fn standstill(&self) -> Option<String> {
+    fn standstill(&self) -> Option<Reason> {
         self.args
             .board
             .get()
             .standstill
-            .map(|reason| format!("{} is not captured: {reason}", self.args.instance))
+            .map(|reason| reason.context(format!("the binlog of {} is not being read", self.args.instance)))
     }
 }

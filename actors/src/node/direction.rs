@@ -8,7 +8,7 @@ use ractor::{Actor, ActorRef};
 use tokio::sync::watch;
 use weft_core::scn::Scn;
 use weft_core::site::{DirectionName, SiteState};
-use weft_core::stop::is_gap;
+use weft_core::stop::Reason;
 
 use super::supervisor::{Child, ChildKind};
 use crate::board::Board;
@@ -87,7 +87,7 @@ impl RunningDirection {
     /// # Errors
     /// Why it is refused.
     pub async fn command(&self, command: Command) -> Result<(), String> {
-        let restarting = || "the direction is being started; try again in a second".to_owned();
+        let restarting = || "the direction is starting; try again in a second".to_owned();
         let actor = self.actor().ok_or_else(restarting)?;
         let answer = actor.call(|reply| DirectionMessage::Command(command, reply), None).await;
         match answer {
@@ -98,7 +98,7 @@ impl RunningDirection {
 
     /// Whether it says that changes were lost.
     pub fn is_at_gap(&self) -> bool {
-        self.board.get().reason.as_deref().is_some_and(is_gap)
+        self.board.get().is_at_gap()
     }
 
     /// Whether it runs, and has come to `tip`. It skips to there if it stands at a gap.
@@ -108,7 +108,7 @@ impl RunningDirection {
     pub async fn reach(&self, tip: Scn) -> Result<bool, String> {
         let status = self.board.get();
         // A reason that is only left over from when the target was not captured is none to skip anything.
-        if status.reason.as_deref().is_some_and(is_gap) && status.is_refused && status.watermark < Some(tip) {
+        if status.is_at_gap() && status.is_refused && status.watermark < Some(tip) {
             self.command(Command::SkipTo(tip)).await?;
         }
         Ok(status.phase.runs() && status.watermark >= Some(tip))
@@ -142,9 +142,9 @@ impl RunningDirection {
 }
 
 /// The direction stands still, and what it lacks grows with the clock.
-fn tell_dead(args: &DirectionArgs, why: &str, after: Duration) {
+fn tell_dead(args: &DirectionArgs, why: &Reason, after: Duration) {
     args.board.update(|status| {
-        (status.phase, status.reason) = (Phase::Stopped, Some(why.to_owned()));
+        (status.phase, status.reason, status.note) = (Phase::Stopped, Some(why.clone()), None);
         status.lag_us += after.as_micros() as u64;
     });
     args.metrics.show(&args.board.get(), args.clock.now());

@@ -33,7 +33,8 @@ pub enum CopyError {
 impl From<TargetError> for CopyError {
     fn from(error: TargetError) -> CopyError {
         match error {
-            TargetError::Refused(why) => CopyError::Waits(why),
+            TargetError::Refused(why) => CopyError::Waits(why.to_string()),
+            TargetError::Busy(why) => CopyError::Interrupted(why.to_string()),
             TargetError::Unreachable(why) | TargetError::Fenced(why) => CopyError::Interrupted(why),
         }
     }

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use weft_core::site::Reach;
+use weft_core::stop::StopCode;
 use weft_core::time::Micros;
 
 use super::captured::Captured;
@@ -131,12 +132,12 @@ impl Post {
                 Role::Follow => self.captured.iter().map(|captured| captured.follower()).collect(),
                 Role::Leave => return self.captured.iter().for_each(|captured| captured.rest()),
             };
-            tracing::info!(instance = self.instance, role = %now, "what this node does for the instance");
+            tracing::info!(instance = self.instance, role = %now, "this node's role for the instance changed");
             let mut working = self.start(children).await;
             tokio::select! {
                 _ = role.wait_for(|role| *role != now) => {}
                 () = must_begin_anew(working.as_mut()) => {
-                    tracing::error!(instance = self.instance, "its actors do not run; they are started again");
+                    tracing::error!(instance = self.instance, "the instance's workers have ended and will be restarted");
                 }
                 () = self.keep_showing(), if now == Role::Rest => {}
             }
@@ -161,9 +162,11 @@ impl Post {
     /// Nothing comes here any more, while other nodes go on: readers would wait for ever.
     fn send_readers_away(&self) {
         if let Some(captured) = &self.captured {
-            let reason = "this node has no part in its site now: it is cut off from the others, was removed or has not \
-                          joined yet, and neither reads nor copies";
-            let reason = format!("{reason} {}", self.instance);
+            let reason = StopCode::NodeNotReady.because(format!(
+                "this node neither captures nor copies {}, because it is cut off from the other nodes of \
+                 its site, was removed, or has not joined yet",
+                self.instance
+            ));
             captured.args.board.update(|status| status.standstill = Some(reason));
         }
     }
@@ -190,7 +193,7 @@ impl Post {
         match Actor::spawn(None, Supervisor, children).await {
             Ok((supervisor, supervising)) => Some(Working { supervisor, supervising }),
             Err(error) => {
-                tracing::error!(instance = self.instance, %error, "its actors did not start");
+                tracing::error!(instance = self.instance, %error, "the instance's workers failed to start");
                 None
             }
         }
@@ -204,7 +207,7 @@ impl Post {
         supervisor.get_cell().stop_children_and_wait(None, Some(STOP_MAX)).await;
         supervisor.stop(None);
         if !supervising.is_finished() && tokio::time::timeout(STOP_MAX, supervising).await.is_err() {
-            tracing::warn!(instance = self.instance, "its actors did not stop in time");
+            tracing::warn!(instance = self.instance, "the instance's workers did not stop in time");
         }
         self.directions.iter().for_each(|direction| direction.stopped());
     }

@@ -22,6 +22,7 @@ use ::metrics::Counter;
 use futures::future::BoxFuture;
 use ractor::{Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, SpawnErr, SupervisionEvent};
 use tokio::time::Instant;
+use weft_core::stop::{Reason, StopCode};
 
 use crate::metrics;
 
@@ -30,7 +31,7 @@ pub type StartChild = Arc<dyn Fn(ActorCell) -> BoxFuture<'static, Result<ActorCe
 
 /// Has status and metrics say that a child is dead, and why: at its death and every second until it runs. The time is
 /// how long ago that was said last.
-pub type TellDead = Arc<dyn Fn(&str, Duration) + Send + Sync>;
+pub type TellDead = Arc<dyn Fn(&Reason, Duration) + Send + Sync>;
 
 /// A child.
 #[derive(Clone)]
@@ -86,7 +87,7 @@ pub struct SupervisorState {
     /// When each child died of late.
     deaths: Vec<Vec<Instant>>,
     /// Why, by child, of those that do not run.
-    dead: BTreeMap<usize, String>,
+    dead: BTreeMap<usize, Reason>,
 }
 
 impl Actor for Supervisor {
@@ -169,13 +170,14 @@ impl SupervisorState {
             error,
             deaths = deaths.len(),
             ?pause,
-            "died; it is started again"
+            "a worker crashed and will be restarted"
         );
-        let why = format!(
-            "its {kind} died on this node: {}; it is started again by itself, {} s after it died; report this",
+        let why = StopCode::InternalError.because(format!(
+            "the {kind} worker crashed on this node: {}. It restarts automatically after {} s. Please \
+             report this bug",
             error.replace(['\n', '\r'], " "),
             pause.as_secs()
-        );
+        ));
         tell_dead(&why, Duration::ZERO);
         self.dead.insert(index, why);
         myself.send_after(pause, move || SupervisorMessage::Restart(index));
@@ -246,7 +248,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_child_that_keeps_dying_is_told_dead_all_the_time_and_is_back_once_the_cause_is_gone() {
         let left = Arc::new(AtomicUsize::new(12));
-        let told: Arc<Mutex<Vec<(String, Duration)>>> = Arc::default();
+        let told: Arc<Mutex<Vec<(Reason, Duration)>>> = Arc::default();
         let (deaths, said) = (left.clone(), told.clone());
         let child = Child {
             kind: ChildKind::Channel,
@@ -257,7 +259,7 @@ mod tests {
                     .boxed()
             }),
             tell_dead: Arc::new(move |why, after| {
-                said.lock().expect("no holder of the lock panics").push((why.to_owned(), after));
+                said.lock().expect("no holder of the lock panics").push((why.clone(), after));
             }),
         };
         let began = Instant::now();
@@ -270,7 +272,7 @@ mod tests {
         tokio::time::sleep(2 * PAUSE_MAX).await;
         let told = std::mem::take(&mut *told.lock().expect("no holder of the lock panics"));
         let (why, _) = &told[0];
-        assert!(why.contains("channel died") && why.contains("an invariant is broken"), "{why}");
+        assert!(why.code == StopCode::InternalError && why.text.contains("an invariant is broken"), "{why}");
         let summed: Duration = told.iter().map(|(_, after)| *after).sum();
         let last_pause = dead_for + PAUSE_MAX;
         assert!(

@@ -7,6 +7,7 @@ use futures::FutureExt;
 use metrics_exporter_prometheus::PrometheusBuilder;
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef};
 use tokio::sync::watch;
+use weft_core::stop::StopCode;
 use weft_core::time::Micros;
 
 use super::captured::{Captured, Inbound, Relays};
@@ -85,7 +86,7 @@ async fn a_node_that_never_gets_a_part_sends_its_readers_to_others() {
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert_eq!(args.board.get().standstill, None, "it may be about to");
     tokio::time::sleep(Duration::from_secs(2)).await;
-    assert!(args.board.get().standstill.is_some_and(|why| why.contains("neither reads nor copies")));
+    assert!(args.board.get().standstill.is_some_and(|why| why.code == StopCode::NodeNotReady));
     post.role.send_replace(Role::Serve { epoch: 1 });
     tokio::time::sleep(Duration::from_millis(1)).await;
     assert_eq!(args.board.get().standstill, None, "it has a part now");
@@ -106,7 +107,7 @@ async fn a_capture_or_a_follower_that_panics_again_and_again_stands_still_all_th
         tokio::time::sleep(Duration::from_secs(5)).await;
         for _ in 0..600 {
             let status = node.args.board.get();
-            let says = status.standstill.as_ref().is_some_and(|why| why.contains("panicked"));
+            let says = status.standstill.as_ref().is_some_and(|why| why.code == StopCode::InternalError);
             assert!(says && status.fails_here && !status.running, "{role}: {status:?}");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }

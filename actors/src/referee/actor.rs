@@ -7,6 +7,7 @@ use std::time::Duration;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use weft_core::filter::referee::Answers;
 use weft_core::key_hash::KeyHash;
+use weft_core::stop::Reason;
 
 use super::args::RefereeArgs;
 use super::hearing::{self, Heard};
@@ -153,5 +154,5 @@ fn hold_hearing(
 }
 
 fn broken(panicked: &Panicked) -> TargetError {
-    TargetError::Refused(format!("deciding broke on this node: {panicked}; report this"))
+    TargetError::Refused(Reason::internal("resolving a conflict", panicked))
 }

@@ -3,6 +3,7 @@
 use weft_core::hold::line::SideLine;
 use weft_core::hold::waiting::{HeldIn, Hold, HoldKind, WayOut};
 use weft_core::scn::Scn;
+use weft_core::stop::Reason;
 use weft_core::time::Micros;
 
 use crate::status::HeldStatus;
@@ -20,7 +21,7 @@ pub struct HeldLine {
 }
 
 /// `hold`: what the line waits at; `trouble`: what else keeps it.
-pub fn shown(of: HeldIn<'_>, line: &SideLine, hold: Option<&Hold>, trouble: Option<String>) -> HeldStatus {
+pub fn shown(of: HeldIn<'_>, line: &SideLine, hold: Option<&Hold>, trouble: Option<Reason>) -> HeldStatus {
     let outcome = |way| hold?.outcome(way, of);
     let (pass, skip) = (outcome(WayOut::Pass), outcome(WayOut::Skip));
     let why = trouble.or(hold.map(|hold| hold.why.clone()));
@@ -35,7 +36,10 @@ pub fn shown(of: HeldIn<'_>, line: &SideLine, hold: Option<&Hold>, trouble: Opti
         tables: line.tables.iter().map(ToString::to_string).collect(),
         since_ms: line.id.0 / 1_000,
         scn: hold.map(|hold| hold.scn.to_string()),
-        why: why.unwrap_or_else(|| "it catches up".to_owned()).replace(['\n', '\r'], " "),
+        code: why.as_ref().map(|why| why.code),
+        why: why
+            .map_or_else(|| "the tables are catching up".to_owned(), |why| why.text)
+            .replace(['\n', '\r'], " "),
         statement,
         rows: hold.and_then(|hold| hold.rows),
         pass,

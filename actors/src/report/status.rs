@@ -2,7 +2,7 @@
 
 use weft_core::hold::line::SideLines;
 use weft_core::scn::Scn;
-use weft_core::stop::StopKind;
+use weft_core::stop::{Reason, StopCode, StopKind};
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 
@@ -31,6 +31,8 @@ impl Phase {
 pub struct Outage {
     /// Full name.
     pub instance: String,
+    /// None: it comes from the status of a node whose release has no codes.
+    pub code: Option<StopCode>,
     /// What it is, and what to do.
     pub reason: String,
 }
@@ -39,8 +41,10 @@ pub struct Outage {
 #[derive(Debug, Clone, PartialEq)]
 pub struct DirectionStatus {
     pub phase: Phase,
-    /// With `Stopped`: what to do.
-    pub reason: Option<String>,
+    /// Why it is stopped or waits.
+    pub reason: Option<Reason>,
+    /// What it is doing, where that is no trouble: the progress of a copy, for example. Set only without a `reason`.
+    pub note: Option<String>,
     /// The change that the direction stopped at, until it is past it.
     pub stopped_at: Option<Scn>,
     pub stop_kind: Option<StopKind>,
@@ -78,6 +82,11 @@ impl DirectionStatus {
         self.stalled_by.as_ref().filter(|_| !matches!(self.phase, Phase::Paused | Phase::Stopped))
     }
 
+    /// Whether it is stopped because changes were lost.
+    pub fn is_at_gap(&self) -> bool {
+        self.reason.as_ref().is_some_and(Reason::is_gap)
+    }
+
     /// As people and their scripts are told. The actor of a stalled direction runs on.
     pub fn shown_phase(&self) -> Phase {
         if self.stall().is_some() { Phase::Stopped } else { self.phase }
@@ -112,6 +121,7 @@ impl Default for DirectionStatus {
         DirectionStatus {
             phase: Phase::Starting,
             reason: None,
+            note: None,
             stopped_at: None,
             stop_kind: None,
             is_refused: false,

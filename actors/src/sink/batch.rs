@@ -40,11 +40,12 @@ impl BatchEnd {
         match self {
             BatchEnd::Done(report) => Some(Ok(report.clone())),
             BatchEnd::Retry(RetryCause::Deadlock) => {
-                Some(Err("another session holds locks at the target; it goes on by itself once that ends"
+                Some(Err("another session holds locks at the target; the copy continues when it releases \
+                          them"
                     .to_owned()))
             }
             BatchEnd::Stop(Stop { kind: StopKind::DoesNotFit | StopKind::Refused, reason, .. }) => {
-                Some(Err(reason.clone()))
+                Some(Err(reason.to_string()))
             }
             BatchEnd::Retry(_) | BatchEnd::Stop(_) | BatchEnd::NeedPart => None,
         }

@@ -19,8 +19,7 @@ use weft_core::sink::apply::{Apply, ApplyConfig, Batch, Batcher, MarkBase, Stale
 use weft_core::sink::defer::{Deferral, GATHER_EVERY, longest};
 use weft_core::sink::queue::Queue;
 use weft_core::sink::step::{Outcome, Report, RetryCause, Step};
-use weft_core::stop::Stop;
-use weft_core::stop::StopKind;
+use weft_core::stop::{Stop, StopCode, StopKind};
 use weft_core::tables::TableName;
 
 use super::batch::{self, BatchContext, BatchEnd};
@@ -472,25 +471,24 @@ fn beside(shard: &ActorRef<ShardMessage>, work: impl Future<Output = ShardMessag
 }
 
 pub(crate) fn stop_of(error: TargetError) -> Stop {
-    let (kind, reason) = match error {
-        TargetError::Unreachable(reason) => (StopKind::ConnectionLost, reason),
-        TargetError::Refused(reason) => (StopKind::Refused, reason),
-        TargetError::Fenced(reason) => (StopKind::Fenced, reason),
+    let kind = match error {
+        TargetError::Unreachable(_) | TargetError::Busy(_) => StopKind::ConnectionLost,
+        TargetError::Refused(_) => StopKind::Refused,
+        TargetError::Fenced(_) => StopKind::Fenced,
     };
-    Stop { scn: None, reason, kind }
+    Stop { scn: None, reason: error.reason(), kind }
 }
 
 fn large_again(units: &[Unit], cause: RetryCause) -> Stop {
     let met = match cause {
-        RetryCause::Deadlock => "other sessions' locks or an ALTER",
-        RetryCause::Raced | RetryCause::Contested => "other writes of its rows",
-        RetryCause::FenceTimedOut => "commits whose binlog is not read yet",
+        RetryCause::Deadlock => "another session's locks or an ALTER",
+        RetryCause::Raced | RetryCause::Contested => "other writes to its rows",
+        RetryCause::FenceTimedOut => "commits that Weft has not yet read from the binlog",
     };
-    Stop {
-        scn: units.first().map(|unit| unit.scn),
-        reason: format!("a large transaction met {met} at the target, and is pulled again from its start"),
-        kind: StopKind::ConnectionLost,
-    }
+    let reason = StopCode::TransactionRestarted.because(format!(
+        "a large transaction ran into {met} at the target. Weft applies it again from its start"
+    ));
+    Stop { scn: units.first().map(|unit| unit.scn), reason, kind: StopKind::ConnectionLost }
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use weft_core::mark::gtids::AppliedGtids;
 use weft_core::scn::Scn;
 use weft_core::sink::apply::row_events;
 use weft_core::sink::merge::Merging;
+use weft_core::stop::{StopCode, StopKind};
 use weft_core::time::Micros;
 use weft_core::transaction::Body;
 
@@ -42,7 +43,7 @@ impl Session for Awkward {
                 self.written = rows.iter().map(|row| row.delivery.transaction.header.scn).collect();
                 let mut deadlocks = self.deadlocks.lock().expect("no test panics with it");
                 if self.written.iter().any(|scn| Some(*scn) == self.never_fits) {
-                    let reason = "no such column".to_owned();
+                    let reason = StopCode::ColumnMissing.because("no such column");
                     Outcome::Refused(Stop { scn: None, reason, kind: StopKind::DoesNotFit })
                 } else if self.written.iter().any(|scn| deadlocks.remove(scn)) {
                     Outcome::Deadlock

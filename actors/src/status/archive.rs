@@ -1,6 +1,7 @@
 //! What a node says of its archive of an instance's binlog, and of who reads it.
 
 use serde::{Deserialize, Serialize};
+use weft_core::stop::StopCode;
 
 /// The binlog archive of one instance on one node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
@@ -20,6 +21,11 @@ pub struct ArchiveStatus {
     pub bytes: u64,
     /// Why the archive is not growing or clients cannot connect, and what to do.
     pub reason: Option<String>,
+    /// The stable code of `reason`, which docs/troubleshooting/stop-codes.md explains.
+    /// If there are several, it is that of the first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, example = "node-storage")]
+    pub code: Option<StopCode>,
     /// The number of clients that are reading the binlog.
     pub attached: u64,
     /// The 100 clients that are furthest behind.

@@ -1,6 +1,7 @@
 //! What nodes say of feeds.
 
 use serde::{Deserialize, Serialize};
+use weft_core::stop::StopCode;
 
 use super::ChannelState;
 
@@ -21,6 +22,11 @@ pub struct FeedStatus {
     pub state: ChannelState,
     /// Why the feed is stopped, and what to do.
     pub reason: Option<String>,
+    /// The stable code of `reason`, which docs/troubleshooting/stop-codes.md explains.
+    /// It is absent for warnings.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, example = "sink-unreachable")]
+    pub code: Option<StopCode>,
     /// Whether `weft feed skip` would let the stopped feed continue.
     #[serde(default)]
     pub can_skip: bool,

@@ -128,7 +128,7 @@ impl DirectionTrace {
         let span = Span::below(trace.root(), trace, "stopped", now, now);
         let mut span = direction.described(span).with("weft.scn", scn.to_string());
         span.parent = span.parent.filter(|_| args.draw.drawn(scn).is_some());
-        span.trouble = Some(stop.reason.clone());
+        span.trouble = Some(stop.reason.to_string());
         args.spans.take(span);
     }
 

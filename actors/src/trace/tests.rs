@@ -7,8 +7,7 @@ use weft_core::delivery::Unit;
 use weft_core::instance::InstanceId;
 use weft_core::scn::Scn;
 use weft_core::sink::step::{Report, RetryCause, Step};
-use weft_core::stop::Stop;
-use weft_core::stop::StopKind;
+use weft_core::stop::{Stop, StopCode, StopKind};
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_core::trace::id::Draw;
@@ -246,7 +245,11 @@ fn a_transaction_whose_rows_or_parts_are_applied_apart_has_arrived_with_the_last
 #[test]
 fn a_change_that_a_direction_stops_at_is_told_of_even_if_it_was_not_drawn() {
     let ends = Ends::drawing_one_in(1_000_000_000);
-    let stop = Stop { scn: Some(scn(1)), reason: "no such table".to_owned(), kind: StopKind::DoesNotFit };
+    let stop = Stop {
+        scn: Some(scn(1)),
+        reason: StopCode::TableMissing.because("no such table"),
+        kind: StopKind::DoesNotFit,
+    };
     ends.direction.stopped(&stop);
     let told = ends.told();
     assert_eq!((told.len(), told[0].parent, told[0].trouble.as_deref()), (1, None, Some("no such table")));

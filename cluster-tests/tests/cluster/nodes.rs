@@ -55,7 +55,7 @@ async fn what_is_written_while_the_first_serving_node_is_dead_arrives_though_nob
     let serving = cluster.serving(0, 0).await;
     cluster.deployment.wait_ready(serving).await;
     cluster.deployment.kill9(serving);
-    let was_copied = cluster.deployment.log(serving).contains("a follower begins anew");
+    let was_copied = cluster.deployment.log(serving).contains("sending a follower a new copy");
     assert!(!was_copied, "{}", cluster.logs());
     cluster.servers[0].execute("INSERT INTO shop.probe VALUES (1)").await;
     wait_equal(&cluster.servers.iter().collect::<Vec<_>>(), &["shop.probe"]).await;

@@ -1,6 +1,7 @@
 //! A channel for which `weft check` reports errors is refused until they are fixed or accepted.
 
-use crate::advice::stopped;
+use weft_core::stop::StopCode;
+
 use crate::copy::{edit, weft};
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 use crate::repair::assert_says;
@@ -12,14 +13,14 @@ async fn a_channel_from_a_file_starts_once_its_errors_are_fixed_or_accepted_and_
     let tables = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY); CREATE TABLE keyless (a INT)";
     let mut pair = Pair::servers(tables, "", BOTH_WAYS).await;
     [SH, BJ].into_iter().for_each(|node| pair.deployment.start(node));
-    stopped(&pair, "orders", "--accept auto-increment --accept no-primary-key").await;
+    pair.stop(StopCode::CheckFailed, &["--accept auto-increment --accept no-primary-key"]).await;
     weft(&pair.deployment, "ready", 1).await;
     pair.sh.execute("INSERT INTO shop.t VALUES (1)").await;
 
     for server in [&pair.sh, &pair.bj] {
         server.execute("SET sql_log_bin = 0; DROP TABLE shop.keyless").await;
     }
-    stopped(&pair, "orders", "weft apply with --accept auto-increment, or").await;
+    pair.stop(StopCode::CheckFailed, &["with --accept auto-increment, or"]).await;
     assert_eq!(pair.bj.text("SELECT COUNT(*) FROM shop.t").await, ["0"]);
     let applied = weft(&pair.deployment, "apply --accept auto-increment", 0).await;
     assert_says(&applied, &["+ channels.orders.accept = [\"auto-increment\"]"]);
@@ -58,7 +59,7 @@ async fn apply_and_put_refuse_errors_and_an_unreachable_database_is_checked_when
     weft(&pair.deployment, &put_accepting("no-primary-key --accept unreachable"), 0).await;
     pair.sh.execute("CREATE TABLE crm.old (id INT PRIMARY KEY) ENGINE = MyISAM").await;
     pair.bj.restart().await;
-    let reason = stopped(&pair, "crm", "--accept not-transactional").await;
+    let reason = pair.stop_of("crm", StopCode::CheckFailed, &["--accept not-transactional"]).await;
     assert!(!reason.contains("[no-primary-key]"), "{reason}");
     pair.sh.execute("SET sql_log_bin = 0; DROP TABLE crm.old").await;
     pair.deployment.wait_ready(BJ).await;

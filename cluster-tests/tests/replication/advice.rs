@@ -56,8 +56,8 @@ async fn what_a_stopped_direction_advises_ends_the_stop(flavour: Flavour) {
     let turns = cases.iter().map(|case| case.advice.len()).max().unwrap_or_default();
     for turn in 0..turns {
         for case in &cases {
-            if let Some((words, typed)) = case.advice.get(turn) {
-                let reason = stopped(&pair, case.name, words).await;
+            if let Some((code, words, typed)) = case.advice.get(turn) {
+                let reason = pair.stop_of(case.name, *code, &[*words]).await;
                 follow(&pair, case.name, &reason, *typed).await;
             }
         }
@@ -85,7 +85,7 @@ async fn follow(pair: &Pair, name: &str, reason: &str, typed: Typed) {
         behind.split_once(to).unwrap_or_else(|| panic!("'{to}' in {reason}")).0.to_owned()
     };
     match typed {
-        Statement => at_target(&between("; ", " there, it goes on by itself")).await,
+        Statement => at_target(&between("this on that server: ", "; Weft then continues")).await,
         With(from, sql) => at_target(&sql.replace("{}", &between(from, ", as "))).await,
         Words(sql) => at_target(sql).await,
         Unlogged(sql) => at_target(&format!("SET sql_log_bin = 0; {sql}")).await,
@@ -99,24 +99,13 @@ async fn follow(pair: &Pair, name: &str, reason: &str, typed: Typed) {
             pair.sh.execute(&format!("USE {name}; {sql}")).await;
         }
         Run => {
-            at_target(&between("run there: ", "; then: weft ")).await;
-            command(pair, &between("; then: weft ", ";"));
+            at_target(&between("run this at bj.main: ", "; then run weft ")).await;
+            command(pair, &between("; then run weft ", ". "));
         }
-        Command => command(pair, &between("; then: weft ", ";")),
+        Command => command(pair, &between("; then run weft ", ". ")),
         SkipAndCopy => {
             command(pair, &format!("channel skip {name} --to bj.main"));
             command(pair, &format!("copy start {name} --to bj.main --table {name}.t --right sh.main"));
         }
     }
-}
-
-/// Waits until the direction from sh to bj stopped for a reason with these words, and gives it.
-pub async fn stopped(pair: &Pair, channel: &str, words: &str) -> String {
-    wait_until(PATIENCE, &format!("{channel} is stopped: {words}"), async || {
-        let now = pair.deployment.direction(BJ, channel, "sh.main").await?;
-        let reason = now.reason.clone().unwrap_or_default();
-        let says = now.state == ChannelState::Stopped && reason.contains(words);
-        if says { Ok(reason) } else { Err(format!("{now:?}")) }
-    })
-    .await
 }

@@ -5,6 +5,7 @@ use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server};
 use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_metric, wait_rows};
 
@@ -116,12 +117,7 @@ async fn what_may_be_an_address_waits_where_nothing_tells_its_type_until_the_tar
         pair.sh.execute(&format!("INSERT INTO shop.t VALUES (1, '{value}')")).await;
         at_both(&pair, "ALTER TABLE t MODIFY a VARCHAR(39)").await;
         pair.deployment.start(SH);
-        let advice = "may be a UUID or an IP address; alter it there to the type that the source had then";
-        let waits = async || {
-            let reason = pair.stopped().await;
-            if reason.contains(advice) { Ok(()) } else { Err(reason) }
-        };
-        wait_until(PATIENCE, "the row waits", waits).await;
+        pair.stop(StopCode::ValueDoesNotFit, &["shop.t", "may be a UUID or an IP address"]).await;
         pair.bj.execute(&format!("ALTER TABLE shop.t MODIFY a {kind}")).await;
         wait_rows(&pair.bj, "SELECT * FROM shop.t", &[&format!("1|{value}")]).await;
         pair.bj.execute("ALTER TABLE shop.t MODIFY a VARCHAR(39)").await;
@@ -141,8 +137,7 @@ async fn what_one_site_says_of_a_column_that_the_other_adds_later_ends_alike_at_
     let add = "ALTER TABLE shop.customer ADD phone VARCHAR(20), ADD plan VARCHAR(10) NULL DEFAULT 'free'";
     sh.execute(add).await;
     sh.execute("UPDATE shop.customer SET phone = '123' WHERE id = 1").await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("ADD COLUMN `phone` varchar(20)"), "{reason}");
+    pair.stop(StopCode::ColumnMissing, &["ADD COLUMN `phone` varchar(20)"]).await;
     // It knows nothing of phones, and takes none away.
     bj.execute("UPDATE shop.customer SET v = 10 WHERE id = 1; UPDATE shop.customer SET v = 20 WHERE id = 2")
         .await;
@@ -249,8 +244,7 @@ async fn null_arrives_though_the_column_that_the_target_gets_later_has_a_default
     pair.sh.execute(&format!("{add}; INSERT INTO shop.t VALUES (1, 'free')")).await;
     wait_rows(&pair.bj, "SELECT * FROM shop.t", &["1"]).await;
     pair.sh.execute("INSERT INTO shop.t VALUES (2, NULL)").await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("NULL") && reason.contains("ADD COLUMN `plan` varchar(10)"), "{reason}");
+    pair.stop(StopCode::ColumnMissing, &["NULL", "ADD COLUMN `plan` varchar(10)"]).await;
     pair.bj.execute(add).await;
     wait_both(&pair, "SELECT * FROM shop.t ORDER BY id", &["1|free", "2|NULL"]).await;
 }
@@ -312,8 +306,7 @@ async fn a_value_that_the_target_would_bend_waits_until_it_has_room() {
         for (alter, set, named, row) in alters {
             pair.sh.execute(&format!("ALTER TABLE shop.t {alter}")).await;
             pair.sh.execute(&format!("SET NAMES utf8mb4; UPDATE shop.t SET {set}")).await;
-            let reason = pair.stopped().await;
-            assert!(reason.contains(named) && reason.contains("shop.t"), "{reason}");
+            pair.stop(StopCode::ValueDoesNotFit, &[named, "shop.t"]).await;
             pair.bj.execute(&format!("ALTER TABLE shop.t {alter}")).await;
             wait_rows(&pair.bj, "SELECT d, at, e, name FROM shop.t", &[row]).await;
             pair.state(ChannelState::Running).await;

@@ -1,10 +1,11 @@
 //! Another server behind the source's address.
 
-use cluster_tests::nodes::{PATIENCE, wait_equal};
+use cluster_tests::nodes::{AnyGap, PATIENCE, wait_equal};
 use cluster_tests::oracle;
 use cluster_tests::servers::{Server, ServerOptions};
 use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
 use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_rows};
 
@@ -93,11 +94,7 @@ async fn a_replica_that_lacks_transactions_stops_the_channel() {
     pair.sh.execute("INSERT INTO shop.t VALUES (1)").await;
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
     take_over(&mut pair.sh, replica).await;
-    let reason = pair.stopped().await;
-    assert!(
-        reason.contains("(server 99) took the place of server 11") && reason.contains("lost"),
-        "{reason}"
-    );
+    pair.stop(StopCode::TransactionsLost, &["(server 99)", "server 11"]).await;
 }
 
 #[tokio::test]
@@ -121,9 +118,5 @@ async fn a_binlog_that_was_reset_stops_the_channel_even_when_it_has_grown_past_i
     .await;
     pair.deployment.process(SH).thaw();
     // The dump breaks off first; whoever begins a new one sees what the server is now.
-    wait_until(PATIENCE, "the channel says that the binlog was reset", async || {
-        let reason = pair.stopped().await;
-        if reason.contains("was reset") { Ok(()) } else { Err(reason) }
-    })
-    .await;
+    pair.stop(AnyGap, &["was reset"]).await;
 }

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use cluster_tests::nodes::{PATIENCE, program, run_program, tail, wait_equal};
 use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH};
 
@@ -204,8 +205,7 @@ async fn rows_of_a_table_without_primary_key_stop_the_channel_until_they_are_ski
     pair.deployment.accept(&["no-primary-key"]);
     pair.deployment.start_all().await;
     pair.sh.execute("INSERT INTO shop.keyless VALUES (1), (2), (2); INSERT INTO shop.t VALUES (1)").await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("PRIMARY KEY") && reason.contains("keyless"), "{reason}");
+    pair.stop(StopCode::UnusableKey, &["PRIMARY KEY", "keyless"]).await;
     pair.channel("skip");
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
 
@@ -217,19 +217,14 @@ async fn rows_of_a_table_without_primary_key_stop_the_channel_until_they_are_ski
     wait_equal(&[&pair.sh, &pair.bj], &["shop.keyless"]).await;
 
     pair.sh.execute("CREATE TABLE shop.other (a INT); INSERT INTO shop.other VALUES (1); INSERT INTO shop.t VALUES (2)").await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("\"!shop.other\"") && !reason.contains('\n'), "{reason}");
+    pair.stop(StopCode::UnusableKey, &["\"!shop.other\""]).await;
     let without = with(&config, "\"shop.*\"", "\"shop.*\", \"!shop.other\"");
     // One site alone would skip changes that the other knows of.
     assert_eq!(pair.deployment.terminate(BJ), Some(0));
     let both = std::fs::read(&config).expect("readable");
     std::fs::copy(without.path(), &config).expect("writable");
     pair.deployment.start(BJ);
-    wait_until(PATIENCE, "the direction says that the sites differ", async || {
-        let reason = pair.stopped().await;
-        if reason.contains("channel orders has different tables") { Ok(()) } else { Err(reason) }
-    })
-    .await;
+    pair.stop(StopCode::PeerRefused, &["channel orders has different tables"]).await;
     std::fs::write(&config, both).expect("writable");
     apply(&pair, without.path(), Some(0));
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;

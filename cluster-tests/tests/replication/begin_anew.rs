@@ -5,13 +5,13 @@ mod tables;
 
 use std::time::Instant;
 
-use cluster_tests::nodes::{run_program, wait_equal};
+use cluster_tests::nodes::{AnyGap, run_program, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use cluster_tests::workload::{Fate, SHARED, TABLES_SQL, WorkloadWriter};
 use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
-use weft_core::stop::BEGIN_ANEW;
+use weft_core::stop::StopCode;
 
 use super::copy::{approve, ended, make_users, weft};
 use super::mesh::assert_alike;
@@ -43,8 +43,7 @@ async fn sites_begin_anew_after_a_binlog_was_purged_before_it_was_read(flavour: 
     purge(&pair.sh).await;
     pair.deployment.start(SH);
     let Pair { sh, bj, deployment } = &pair;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("purged") && reason.contains(BEGIN_ANEW), "{reason}");
+    pair.stop(StopCode::BinlogPurged, &["weft copy start"]).await;
 
     assert_says(
         &weft(deployment, "copy start orders --to bj.main --table users", 1).await,
@@ -82,7 +81,7 @@ async fn writes_of_a_gap_that_the_other_site_replaces_are_on_record() {
         pair.sh.execute(at_sh).await;
         purge(&pair.sh).await;
         pair.deployment.start(SH);
-        assert_says(&pair.stopped().await, &[BEGIN_ANEW]);
+        pair.stop(AnyGap, &[]).await;
 
         // What the node knows of the gap outlives it.
         weft(&pair.deployment, "channel pause orders --to sh.main", 0).await;
@@ -138,7 +137,7 @@ async fn a_server_that_was_set_back_gets_its_rows_again_channel_by_channel() {
         .await;
     pair.sh.execute("DELETE FROM shop.t WHERE id = 2; INSERT INTO crm.t VALUES (1); RESET MASTER").await;
     pair.deployment.start(SH);
-    assert_says(&pair.stopped().await, &[BEGIN_ANEW]);
+    pair.stop(AnyGap, &[]).await;
     weft(&pair.deployment, "copy start orders --to bj.main --right bj.main", 0).await;
     ended(&pair.deployment).await;
     assert_eq!(pair.sh.text("SELECT id FROM shop.t").await, ["1", "2"]);
@@ -147,7 +146,7 @@ async fn a_server_that_was_set_back_gets_its_rows_again_channel_by_channel() {
     pair.deployment.start(SH);
     pair.sh.execute("INSERT INTO crm.t VALUES (2); INSERT INTO shop.t VALUES (3)").await;
     wait_rows(&pair.bj, "SELECT id FROM shop.t", &["1", "2", "3"]).await;
-    crate::advice::stopped(&pair, "notes", BEGIN_ANEW).await;
+    pair.stop_of("notes", AnyGap, &[]).await;
     weft(&pair.deployment, "copy start notes --to bj.main", 0).await;
     wait_rows(&pair.bj, "SELECT id FROM crm.t", &["1", "2"]).await;
 }

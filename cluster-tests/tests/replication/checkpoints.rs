@@ -147,7 +147,7 @@ async fn a_damaged_buffer_whose_server_is_gone_goes_on_at_the_one_that_an_operat
     pair.deployment.start(SH);
     wait_until(PATIENCE, "it has missed its server", async || {
         let log = pair.deployment.log(SH);
-        if log.contains("capture ended") { Ok(()) } else { Err(log) }
+        if log.contains("capture was interrupted") { Ok(()) } else { Err(log) }
     })
     .await;
 

@@ -3,6 +3,7 @@
 use cluster_tests::nodes::wait_equal;
 use cluster_tests::servers::{Flavour, Server};
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 
@@ -25,11 +26,7 @@ async fn at_both(pair: &Pair, sql: &str) {
 
 /// What the direction says when it stops at such a key.
 async fn stops_at_the_key(pair: &Pair) {
-    let reason = pair.stopped().await;
-    for word in ["shop.k", "column name", "key PRIMARY", "ALTER", "\"!shop.k\""] {
-        assert!(reason.contains(word), "{word} in {reason}");
-    }
-    assert!(!reason.contains('\n'), "{reason}");
+    pair.stop(StopCode::UnusableKey, &["shop.k", "column name", "key PRIMARY", "ALTER", "\"!shop.k\""]).await;
 }
 
 #[tokio::test]
@@ -58,11 +55,17 @@ async fn a_two_way_key_that_is_compared_otherwise_at_the_target_stops_until_both
     let pair = Pair::start(&table("utf8mb4_bin"), BOTH_WAYS).await;
     pair.bj.execute(&alter("utf8mb4_general_ci")).await;
     pair.sh.execute("INSERT INTO shop.k VALUES ('a', 1), ('b', 2)").await;
-    let reason = pair.stopped().await;
-    for word in ["bj.main", "shop.k", "column name", "utf8mb4_general_ci there", "utf8mb4_bin at the source"]
-    {
-        assert!(reason.contains(word), "{word} in {reason}");
-    }
+    pair.stop(
+        StopCode::KeyDiffers,
+        &[
+            "bj.main",
+            "shop.k",
+            "column name",
+            "utf8mb4_general_ci at the target",
+            "utf8mb4_bin at the source",
+        ],
+    )
+    .await;
     pair.bj.execute(&alter("utf8mb4_bin")).await;
     pair.state(ChannelState::Running).await;
     wait_equal(&[&pair.sh, &pair.bj], &["shop.k"]).await;

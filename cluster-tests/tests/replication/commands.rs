@@ -6,6 +6,7 @@ use cluster_tests::nodes::{run_program, wait_equal};
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use weft_actors::status::{ChannelState, ChannelStatus};
+use weft_core::stop::StopCode;
 
 use crate::support::{BOTH_WAYS, Pair};
 
@@ -16,15 +17,8 @@ fn channel(pair: &Pair, verb: &str) {
     assert_eq!(status, Some(0), "{out}{err}");
 }
 
-/// Waits until the direction into bj stopped for a reason with `text` in it.
-async fn wait_stopped(pair: &Pair, text: &str) -> ChannelStatus {
-    let look = async || {
-        let now = pair.deployment.direction(1, "orders", "sh.main").await?;
-        let right = now.state == ChannelState::Stopped
-            && now.reason.as_ref().is_some_and(|reason| reason.contains(text));
-        if right { Ok(now) } else { Err(format!("{now:?}")) }
-    };
-    wait_until(Duration::from_secs(30), &format!("stopped for '{text}'"), look).await
+async fn wait_stopped(pair: &Pair, code: StopCode, words: &[&str]) -> ChannelStatus {
+    pair.deployment.wait_stop((1, "orders", "sh.main"), code, words).await
 }
 
 async fn count_at_bj(pair: &Pair, table: &str) -> u64 {
@@ -71,7 +65,7 @@ async fn a_paused_direction_applies_nothing_until_it_is_resumed() {
 async fn a_missing_table_stops_the_direction_until_it_is_created_or_its_change_is_skipped() {
     let pair = Pair::start(BOTH_WAYS, false).await;
     pair.sh.execute("CREATE TABLE shop.later (id INT PRIMARY KEY); INSERT INTO shop.later VALUES (1)").await;
-    let stopped = wait_stopped(&pair, "create the table there").await;
+    let stopped = wait_stopped(&pair, StopCode::TableMissing, &["shop.later"]).await;
     assert!(
         stopped.reason.is_some_and(|reason| reason.contains("shop.later") && reason.contains("wait too"))
     );
@@ -88,7 +82,7 @@ async fn a_missing_table_stops_the_direction_until_it_is_created_or_its_change_i
 
     pair.sh.execute("CREATE TABLE shop.never (id INT PRIMARY KEY); INSERT INTO shop.never VALUES (1)").await;
     pair.sh.execute("INSERT INTO shop.log VALUES (1, 'behind it')").await;
-    wait_stopped(&pair, "shop.never").await;
+    wait_stopped(&pair, StopCode::TableMissing, &["shop.never"]).await;
     channel(&pair, "skip");
     pair.deployment.wait_state(1, "orders", "sh.main", ChannelState::Running).await;
     wait_equal(&[&pair.sh, &pair.bj], &["shop.log"]).await;
@@ -127,7 +121,7 @@ async fn a_batch_that_waits_for_a_lock_is_tried_again_and_nothing_is_skipped() {
     assert_eq!(held, [0], "the rows are locked");
     let now = pair.deployment.direction(1, "orders", "sh.main").await.expect("it answers");
     assert_eq!(now.state, ChannelState::Running, "{now:?}");
-    wait_stopped(&pair, "locks that other sessions hold").await;
+    wait_stopped(&pair, StopCode::TargetBusy, &["bj.main", "locks"]).await;
     holder.query_drop("COMMIT").await.expect("the server answers");
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t", "shop.log"]).await;
     let last = pair.bj.text("SELECT v FROM shop.t ORDER BY id").await;
@@ -144,7 +138,7 @@ async fn a_truncated_table_stops_the_direction_until_the_operator_resumes_it() {
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
     pair.sh.execute("TRUNCATE TABLE shop.t").await;
     pair.sh.execute("INSERT INTO shop.t VALUES (3, 'after', 0)").await;
-    let stopped = wait_stopped(&pair, "TRUNCATE TABLE shop.t").await;
+    let stopped = wait_stopped(&pair, StopCode::DdlNotReplicated, &["TRUNCATE TABLE shop.t"]).await;
     let scn = stopped.watermark.expect("it ran");
     tokio::time::sleep(Duration::from_secs(4)).await;
     let still = pair.deployment.direction(1, "orders", "sh.main").await.expect("it answers");

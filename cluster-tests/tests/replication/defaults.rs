@@ -4,6 +4,7 @@ use cluster_tests::nodes::{PATIENCE, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
+use weft_core::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, wait_rows};
 
@@ -64,7 +65,7 @@ async fn only_the_value_that_a_column_was_added_with_stays_away_and_the_advice_b
             if reason.contains(&format!("{table} has no column c")) { Ok(reason) } else { Err(reason) }
         })
         .await;
-        let advice = reason.split_once("ALTER").and_then(|(_, rest)| rest.split_once(" there,"));
+        let advice = reason.split_once("ALTER").and_then(|(_, rest)| rest.split_once("; Weft then"));
         bj.execute(&format!("SET NAMES utf8mb4; ALTER{}", advice.expect("it has a statement").0)).await;
         // By rows, as the advice leaves the tables with different defaults.
         let select = format!("SELECT id, HEX(c) FROM {table} ORDER BY id");
@@ -109,8 +110,7 @@ async fn null_waits_for_a_column_that_one_site_has_renamed(flavour: Flavour) {
     let (sh, bj) = (&pair.sh, &pair.bj);
     let rename = "ALTER TABLE shop.t CHANGE a b INT";
     sh.execute(&format!("{rename}; INSERT INTO shop.t VALUES (2, NULL)")).await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("no column b there, which was called a"), "{reason}");
+    pair.stop(StopCode::ColumnRenamed, &["no column b", "called a"]).await;
     bj.execute(rename).await;
     wait_rows(bj, "SELECT * FROM shop.t ORDER BY id", &["1|5", "2|NULL"]).await;
     pair.untroubled(BJ, "sh.main").await;
@@ -118,8 +118,7 @@ async fn null_waits_for_a_column_that_one_site_has_renamed(flavour: Flavour) {
     // No history tells of this one.
     bj.execute("ALTER TABLE shop.t RENAME COLUMN b TO c").await;
     sh.execute("UPDATE shop.t SET b = NULL").await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("no column b there") && reason.contains("if it is called c there"), "{reason}");
+    pair.stop(StopCode::ColumnMissing, &["no column b", "renamed to c"]).await;
     bj.execute("ALTER TABLE shop.t RENAME COLUMN c TO b").await;
     wait_rows(bj, "SELECT * FROM shop.t ORDER BY id", &["1|NULL", "2|NULL"]).await;
 }

@@ -10,6 +10,7 @@ use cluster_tests::thrift::is_thrifty;
 use cluster_tests::wait::{wait_until, watch_for};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
+use weft_core::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, insert_many, wait_rows};
 
@@ -186,7 +187,7 @@ async fn a_large_transaction_arrives_while_the_target_commits_large_ones_of_its_
     })
     .await;
     let log = pair.deployment.log(BJ);
-    assert!(!log.contains("pulled again from its start"), "{log}");
+    assert!(!log.contains(StopCode::TransactionRestarted.as_str()), "{log}");
     settle(&pair, &["shop.big", "shop.busy"]).await;
 }
 

@@ -6,6 +6,7 @@ use cluster_tests::nodes::run_program;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
 use crate::copy::weft;
 use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_rows};
@@ -35,8 +36,7 @@ async fn a_limit_holds_within_a_tenth_and_is_changed_while_it_runs() {
     let after = count().await;
     let rate = (after.0 - before.0) / (after.1 - before.1).as_secs_f64();
     assert!((900.0..1_100.0).contains(&rate), "{rate} rows a second");
-    let reason = pair.state(ChannelState::Running).await.reason;
-    assert_eq!(reason.as_deref(), Some("changes wait for the channel's limit"));
+    assert_eq!(pair.state(ChannelState::Running).await.code, Some(StopCode::Throttled));
 
     // The rest would take three minutes.
     edit_config(&pair, "rows = 1000", "bytes = '20MiB'");
@@ -63,8 +63,8 @@ async fn a_replica_that_stands_stops_the_direction_until_it_goes_on_or_is_gone(f
         wait_rows(&pair.bj, COUNT, &[held]).await;
         // The time that is promised: `replica_lag_max` and a second.
         pair.sh.execute("DO SLEEP(3); INSERT INTO shop.t VALUES ()").await;
-        let reason = pair.stopped().await;
-        assert!(reason.contains(&format!("replica {} of bj.main", replica.endpoint().address())), "{reason}");
+        pair.stop(StopCode::Throttled, &[&format!("replica {} of bj.main", replica.endpoint().address())])
+            .await;
         assert_eq!(pair.bj.text(COUNT).await, [held]);
         match held {
             "1" => replica.execute("START REPLICA").await,

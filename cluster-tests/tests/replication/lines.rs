@@ -52,7 +52,9 @@ async fn each_line_of_a_json_log_is_an_object_with_every_name_once() {
     let lines = |site| pair.deployment.log(site).lines().map(read).collect::<Vec<_>>();
     let stopped = wait_until(PATIENCE, "the log says that it stopped", async || {
         let is_cause = |reason: &Value| reason.to_string().contains("TRUNCATE TABLE");
-        let is_stop = |line: &Map<String, Value>| line["message"] == "stopped" && is_cause(&line["reason"]);
+        let is_stop = |line: &Map<String, Value>| {
+            line["message"] == "stopped" && line["code"] == "ddl-not-replicated" && is_cause(&line["reason"])
+        };
         let found = lines(BJ).into_iter().find(is_stop);
         found.ok_or_else(|| pair.deployment.log(BJ))
     })

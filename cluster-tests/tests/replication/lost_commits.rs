@@ -4,11 +4,12 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use cluster_tests::nodes::{Deployment, PATIENCE, wait_equal};
+use cluster_tests::nodes::{AnyGap, Deployment, PATIENCE, wait_equal};
 use cluster_tests::oracle;
 use cluster_tests::servers::Server;
 use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
 use crate::copy::{approve, ended, weft};
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
@@ -38,14 +39,9 @@ pub async fn put_back(server: &mut Server, place: &tempfile::TempDir) {
     server.restart().await;
 }
 
-/// Waits until the direction into bj is stopped for a reason with these words.
+/// Waits until the direction into bj is stopped at lost transactions, with these words in its reason.
 pub async fn wait_stopped(deployment: &Deployment, words: &str) {
-    wait_until(PATIENCE, words, async || {
-        let now = deployment.direction(BJ, "orders", "sh.main").await?;
-        let says = now.reason.as_ref().is_some_and(|reason| reason.contains(words));
-        if says && now.state == ChannelState::Stopped { Ok(()) } else { Err(format!("{now:?}")) }
-    })
-    .await;
+    deployment.wait_stop((BJ, "orders", "sh.main"), StopCode::TransactionsLost, &[words]).await;
 }
 
 /// As the reason says, with sh as the right one.
@@ -194,16 +190,7 @@ async fn a_source_that_lost_commits_and_made_up_for_them_before_its_node_looked_
     fill_to(&pair.sh, captured_to).await;
     insert(&pair.sh, 31..=90).await;
     pair.deployment.start(SH);
-    wait_until(PATIENCE, "the file's birth is looked at", async || {
-        let now = pair.deployment.direction(BJ, "orders", "sh.main").await?;
-        let reason = now.reason.clone().unwrap_or_default();
-        let says = now.state == ChannelState::Stopped
-            && reason.contains("binlog.")
-            && reason.contains("lost its last transactions")
-            && !reason.contains('\n');
-        if says { Ok(()) } else { Err(format!("{now:?}")) }
-    })
-    .await;
+    pair.stop(AnyGap, &["binlog.", "lost its last transactions"]).await;
     wait_rows(&pair.bj, "SELECT COUNT(*) FROM shop.t", &["20"]).await;
     begin_anew(&pair, true).await;
 }
@@ -258,7 +245,7 @@ async fn a_source_whose_crash_cut_its_binlog_short_stays_stopped_when_that_file_
     })
     .await;
     pair.deployment.start(SH);
-    wait_stopped(&pair.deployment, "lacked transactions that were captured").await;
+    wait_stopped(&pair.deployment, "found earlier to lack transactions").await;
     wait_rows(&pair.bj, "SELECT COUNT(*) FROM shop.t", &["20"]).await;
     begin_anew(&pair, false).await;
 }
@@ -279,15 +266,9 @@ async fn two_ways_a_server_that_lost_commits_stops_both_directions_and_says_so()
     // A direction that has nothing to write looks at its target no sooner.
     insert(&pair.sh, 41..=41).await;
     for (site, from, words) in
-        [(SH, "bj.main", "lost its last transactions"), (BJ, "sh.main", "bj.main is not captured")]
+        [(SH, "bj.main", "lost its last transactions"), (BJ, "sh.main", "the binlog of bj.main")]
     {
-        wait_until(PATIENCE, words, async || {
-            let now = pair.deployment.direction(site, "orders", from).await?;
-            let reason = now.reason.clone().unwrap_or_default();
-            let says = now.state == ChannelState::Stopped && reason.contains(words) && !reason.contains('\n');
-            if says { Ok(()) } else { Err(format!("{now:?}")) }
-        })
-        .await;
+        pair.deployment.wait_stop((site, "orders", from), AnyGap, &[words]).await;
     }
     // It writes past the end of the history that it lost: the places look familiar again.
     insert(&pair.bj, 101..=160).await;

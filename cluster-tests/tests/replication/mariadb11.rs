@@ -8,6 +8,7 @@ use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
 use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
+use weft_core::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 
@@ -154,8 +155,7 @@ async fn a_column_that_updates_leave_out_and_the_target_does_not_compute_stops_t
     let pair = Pair::of([Flavour::MariaDb11; 2], create, ONE_WAY).await;
     pair.bj.execute("ALTER TABLE shop.c DROP twice, ADD twice INT").await;
     pair.sh.execute("INSERT INTO shop.c (id, a) VALUES (1, 1); UPDATE shop.c SET a = 2").await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("column twice of shop.c is computed at the source"), "{reason}");
+    pair.stop(StopCode::TableDiffers, &["column twice of shop.c"]).await;
     pair.bj.execute("ALTER TABLE shop.c DROP twice, ADD twice INT AS (a * 2) STORED").await;
     wait_rows(&pair.bj, "SELECT a, twice FROM shop.c", &["2|4"]).await;
 }

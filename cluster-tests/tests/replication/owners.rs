@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use cluster_tests::nodes::{PATIENCE, tail};
+use cluster_tests::nodes::{ExpectedCode, PATIENCE, tail};
 use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
 use crate::support::{BOTH_WAYS, Pair, finish};
 
@@ -25,8 +26,9 @@ async fn a_node_that_wakes_after_another_took_its_place_leaves_it_the_direction(
     pair.deployment.process(1).thaw();
     let shut_out = async || {
         let now = pair.deployment.direction(1, "orders", "sh.main").await?;
-        let says = now.reason.clone().unwrap_or_default();
-        let right = now.state == ChannelState::Stopped && says.contains("another node runs this direction");
+        let says = now.reason.as_deref().unwrap_or_default();
+        let right = now.state == ChannelState::Stopped
+            && StopCode::TakenOver.is_met(now.code, says, &["now runs this direction to bj.main"]);
         if right { Ok(()) } else { Err(format!("{now:?}\n{}", tail(&pair.deployment.log(1)))) }
     };
     wait_until(PATIENCE, "the old owner knows that it is not any more", shut_out).await;
@@ -39,7 +41,7 @@ async fn a_node_that_wakes_after_another_took_its_place_leaves_it_the_direction(
     }
     assert_eq!(self::epoch(&pair).await, epoch, "nobody took the direction back");
     for log in [pair.deployment.log(1), other.log(1)] {
-        let ended = log.lines().filter(|line| line.contains("capture ended")).count();
+        let ended = log.lines().filter(|line| line.contains("capture was interrupted")).count();
         assert!(ended <= 3, "they end each other's dumps, {ended} times:\n{}", tail(&log));
     }
     let journals = finish(writers).await;

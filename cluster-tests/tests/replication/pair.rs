@@ -1,6 +1,6 @@
 //! Two sites with a server and a node each: what most tests begin with.
 
-use cluster_tests::nodes::{Deployment, PATIENCE, run_program};
+use cluster_tests::nodes::{Deployment, ExpectedCode, PATIENCE, run_program};
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use cluster_tests::wait::wait_until;
 use weft_actors::status::{ChannelState, ChannelStatus};
@@ -94,6 +94,17 @@ impl Pair {
     /// Waits until the direction from sh to bj stands still, and gives the reason.
     pub async fn stopped(&self) -> String {
         self.state(ChannelState::Stopped).await.reason.expect("a stopped direction has a reason")
+    }
+
+    /// Waits until it is stopped with this code and these words in its reason, and gives the reason.
+    pub async fn stop(&self, code: impl ExpectedCode, words: &[&str]) -> String {
+        self.stop_of("orders", code, words).await
+    }
+
+    /// The same for another channel's direction from sh to bj.
+    pub async fn stop_of(&self, channel: &str, code: impl ExpectedCode, words: &[&str]) -> String {
+        let status = self.deployment.wait_stop((BJ, channel, "sh.main"), code, words).await;
+        status.reason.expect("a stopped direction has a reason")
     }
 
     /// Runs `weft channel` for the direction into bj, which must do it.

@@ -3,6 +3,7 @@
 use cluster_tests::nodes::{PATIENCE, has_small_disks, run_program};
 use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
 use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_rows};
 
@@ -65,6 +66,7 @@ async fn the_full_disk_of_a_node_that_reads_is_the_reason_wherever_a_state_is_sh
     }
     let direction = pair.state(ChannelState::Stopped).await;
     assert!(direction.reason.as_ref().is_some_and(|reason| reason.contains(words)), "{direction:?}");
+    assert_eq!(direction.code, Some(StopCode::NodeStorage), "{direction:?}");
     assert_eq!(direction.waits_for.as_deref(), Some("sh.main"), "{direction:?}");
     drop(filled);
     wait_rows(&pair.bj, "SELECT id FROM shop.t", &["1"]).await;

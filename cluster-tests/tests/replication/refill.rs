@@ -7,7 +7,7 @@ use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
-use weft_core::stop::BEGIN_ANEW;
+use weft_core::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_metric, wait_rows};
 
@@ -104,9 +104,7 @@ async fn history_that_left_both_buffer_and_binlog_stops_the_channel() {
     wait_captured(&pair.deployment, &pair.sh).await;
     purge(&pair.sh).await;
     pair.deployment.start(BJ);
-    let reason = pair.stopped().await;
-    assert!(reason.contains("older than the event buffer") && reason.contains("purged"), "{reason}");
-    assert!(reason.contains(BEGIN_ANEW) && !reason.contains('\n'), "{reason}");
+    pair.stop(StopCode::BufferOverrun, &["purged", "weft copy start"]).await;
     assert_eq!(pair.bj.text("SELECT * FROM shop.t").await, ["1|seen"], "nothing behind the gap was applied");
     crate::copy::weft(&pair.deployment, "copy start orders --to bj.main", 0).await;
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
@@ -121,9 +119,7 @@ async fn a_binlog_that_was_purged_before_it_was_captured_stops_the_channel() {
     pair.sh.execute("INSERT INTO shop.t VALUES (2); FLUSH BINARY LOGS; INSERT INTO shop.t VALUES (3)").await;
     purge(&pair.sh).await;
     pair.deployment.start(SH);
-    let reason = pair.stopped().await;
-    assert!(reason.contains("purged") && reason.contains(BEGIN_ANEW), "{reason}");
-    assert!(!reason.contains('\n'), "{reason}");
+    pair.stop(StopCode::BinlogPurged, &["weft copy start"]).await;
     let rows: Vec<u64> = pair.bj.query("SELECT id FROM shop.t").await;
     assert_eq!(rows, [1], "nothing behind the gap was applied");
     assert_eq!(

@@ -106,7 +106,7 @@ async fn refuses_what_cannot_be(pair: &Pair, since: &str) {
     let before = pair.bj.text(owner).await;
     refused("2000-01-01T00:00:00Z", "does not reach back to 2000-01-01 00:00:00. Its oldest SCN");
     refused("2000-01-01T00:00:00Z", "had joined its site");
-    refused("99-1-1", "has applied nothing behind");
+    refused("99-1-1", "has applied nothing after");
     assert_eq!(pair.bj.text(owner).await, before, "the direction was interrupted");
     for server in [&pair.bj, &pair.sh] {
         server.execute("ALTER TABLE shop.loaded ADD w INT NOT NULL DEFAULT 3").await;

@@ -6,6 +6,7 @@ use cluster_tests::servers::Flavour;
 use weft::admin::insights::{ChannelTables, InstanceTables};
 use weft::admin::instances::SchemaView;
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 
@@ -28,9 +29,7 @@ async fn rows_flow_on_by_name_while_columns_come_and_go_on_one_side_and_then_the
     bj.execute("INSERT INTO shop.t VALUES (3, 'three')").await;
     wait_rows(sh, "SELECT * FROM shop.t WHERE id = 3", &["3|three|5"]).await;
     sh.execute("UPDATE shop.t SET b = 7 WHERE id = 1").await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("ALTER TABLE `shop`.`t` ADD COLUMN `b` int"), "{reason}");
-    assert!(!reason.contains('\n'), "{reason}");
+    pair.stop(StopCode::ColumnMissing, &["ALTER TABLE `shop`.`t` ADD COLUMN `b` int"]).await;
 
     // Nobody resumes it: that the target fits now is seen.
     bj.execute("ALTER TABLE shop.t ADD COLUMN b INT DEFAULT 5").await;
@@ -88,31 +87,27 @@ async fn statements_that_take_rows_away_stop_the_channel_until_it_is_resumed_or_
 
     // What is behind the statement waits; what is before it is applied.
     sh.execute("INSERT INTO shop.t VALUES (3); TRUNCATE TABLE shop.t; INSERT INTO shop.t VALUES (4)").await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("TRUNCATE") && reason.contains("shop.t"), "{reason}");
+    pair.stop(StopCode::DdlNotReplicated, &["TRUNCATE", "shop.t"]).await;
     wait_rows(bj, "SELECT * FROM shop.t ORDER BY id", &["1", "2", "3"]).await;
     // Nobody resumes it: that there is nothing left to take away is seen.
     bj.execute("TRUNCATE TABLE shop.t").await;
     wait_rows(bj, "SELECT * FROM shop.t", &["4"]).await;
 
     sh.execute("DROP TABLE shop.gone; INSERT INTO shop.t VALUES (5)").await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("DROP TABLE") && reason.contains("`gone`"), "{reason}");
+    pair.stop(StopCode::DdlNotReplicated, &["DROP TABLE", "`gone`"]).await;
     pair.channel("skip");
     wait_rows(bj, "SELECT COUNT(*) FROM shop.t WHERE id = 5", &["1"]).await;
     wait_rows(bj, "SELECT COUNT(*) FROM shop.gone", &["0"]).await;
 
     sh.execute("RENAME TABLE shop.old TO shop.new; INSERT INTO shop.new VALUES (6)").await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("RENAME") && reason.contains("shop.old"), "{reason}");
+    pair.stop(StopCode::DdlNotReplicated, &["RENAME", "shop.old"]).await;
     bj.execute("RENAME TABLE shop.old TO shop.new").await;
     pair.channel("resume");
     wait_rows(bj, "SELECT * FROM shop.new", &["6"]).await;
 
     let exchange = "ALTER TABLE shop.parts EXCHANGE PARTITION p0 WITH TABLE shop.single";
     sh.execute(&format!("{exchange}; INSERT INTO shop.parts VALUES (7)")).await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("EXCHANGE PARTITION") && reason.contains("shop.parts"), "{reason}");
+    pair.stop(StopCode::DdlNotReplicated, &["EXCHANGE PARTITION", "shop.parts"]).await;
     bj.execute(exchange).await;
     pair.channel("resume");
     wait_equal(&[sh, bj], &["shop.parts", "shop.single", "shop.t", "shop.new"]).await;

@@ -10,8 +10,8 @@ use rcgen::{
     date_time_ymd,
 };
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
-use crate::advice::stopped;
 use crate::pair::{BJ, BOTH_WAYS, Pair, SH, insert_many};
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, text VARCHAR(100))";
@@ -144,7 +144,7 @@ async fn a_certificate_that_does_not_do_is_replaced_as_the_reason_says_without_a
         secured.certify(SH, &wrong, &authority);
         secured.pair.deployment.start(SH);
         secured.pair.sh.execute(&format!("INSERT INTO shop.t VALUES ({id}, 'from sh')")).await;
-        stopped(&secured.pair, "orders", advice).await;
+        secured.pair.stop(StopCode::PeerRefused, &[advice]).await;
         secured.certify(SH, &for_address("127.0.0.1"), &authority);
         wait_equal(&[&secured.pair.sh, &secured.pair.bj], &["shop.t"]).await;
     }

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use cluster_tests::nodes::wait_equal;
+use cluster_tests::nodes::{ExpectedCode, wait_equal};
 use weft_actors::status::{ChannelState, ChannelStatus};
+use weft_core::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 
@@ -12,8 +13,8 @@ const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY)";
 /// The direction stands still and says in one line why.
 fn assert_says_why(direction: &ChannelStatus) {
     let reason = direction.reason.as_deref().unwrap_or_default();
-    let says = reason.contains("both have server_id 12") && reason.contains("SET GLOBAL server_id");
-    assert!(says && !reason.contains('\n'), "{direction:?}");
+    let words = ["server_id 12", "SET GLOBAL server_id"];
+    assert!(StopCode::ServerSetting.is_met(direction.code, reason, &words), "{direction:?}");
 }
 
 #[tokio::test]

@@ -1,8 +1,9 @@
 //! A direction with no trouble of its own that gets no changes: it is stopped, and says for whom.
 
-use cluster_tests::nodes::PATIENCE;
+use cluster_tests::nodes::{ExpectedCode, PATIENCE};
 use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
 use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_metric, wait_rows};
 
@@ -11,18 +12,18 @@ const STOPPED: &str =
     r#"weft_channel_state{channel="orders",source="sh.main",target="bj.main",state="stopped"}"#;
 const STALLED: &str = "weft_channel_stalled{";
 
-async fn wait_stopped(pair: &Pair, instance: &str, advice: &str) {
+async fn wait_stopped(pair: &Pair, instance: &str, code: StopCode, advice: &str) {
     wait_until(PATIENCE, advice, async || {
         let now = pair.deployment.direction(BJ, "orders", "sh.main").await?;
-        let says = now.reason.as_ref().is_some_and(|reason| reason.contains(advice));
+        let says = code.is_met(now.code, now.reason.as_deref().unwrap_or_default(), &[advice]);
         let stands = now.state == ChannelState::Stopped && now.waits_for.as_deref() == Some(instance);
         if says && stands { Ok(()) } else { Err(format!("{now:?}")) }
     })
     .await;
 }
 
-async fn stalls(pair: &Pair, advice: &str) {
-    wait_stopped(pair, "sh.main", advice).await;
+async fn stalls(pair: &Pair, code: StopCode, advice: &str) {
+    wait_stopped(pair, "sh.main", code, advice).await;
     for metric in [STOPPED, STALLED] {
         wait_metric(&pair.deployment, BJ, metric, |value| value == 1.0).await;
     }
@@ -41,12 +42,12 @@ async fn goes_on(pair: &Pair, id: u32) {
 async fn a_direction_is_stopped_while_its_sources_node_is_not_there_yet_or_no_more() {
     let mut pair = Pair::servers(TABLE, "", ONE_WAY).await;
     pair.deployment.start(BJ);
-    stalls(&pair, "Start a node at the site of sh.main").await;
+    stalls(&pair, StopCode::NodeUnreachable, "Start a node at the site of sh.main").await;
     pair.deployment.start(SH);
     goes_on(&pair, 1).await;
 
     pair.deployment.kill9(SH);
-    stalls(&pair, "Start a node at the site of sh.main").await;
+    stalls(&pair, StopCode::NodeUnreachable, "Start a node at the site of sh.main").await;
     // A balancer must not take one site's nodes away for the loss of another site.
     pair.deployment.wait_ready(BJ).await;
     pair.deployment.start(SH);
@@ -57,12 +58,12 @@ async fn a_direction_is_stopped_while_its_sources_node_is_not_there_yet_or_no_mo
 async fn a_direction_is_stopped_while_its_source_is_down_or_hangs() {
     let mut pair = Pair::start(TABLE, ONE_WAY).await;
     pair.sh.stop().await;
-    stalls(&pair, "start the server").await;
+    stalls(&pair, StopCode::DatabaseUnavailable, "start the server").await;
     pair.sh.restart().await;
     goes_on(&pair, 1).await;
 
     pair.sh.sigstop();
-    stalls(&pair, "sh.main is not being read").await;
+    stalls(&pair, StopCode::DatabaseUnavailable, "sh.main is not being read").await;
     pair.sh.sigcont();
     goes_on(&pair, 2).await;
 }
@@ -73,7 +74,7 @@ async fn an_idle_direction_is_stopped_while_its_target_hangs() {
     let mut pair = Pair::servers(TABLE, "heartbeat = 'off'", ONE_WAY).await;
     pair.deployment.start_all().await;
     pair.bj.sigstop();
-    wait_stopped(&pair, "bj.main", "answer").await;
+    wait_stopped(&pair, "bj.main", StopCode::DatabaseUnavailable, "answer").await;
     pair.bj.sigcont();
     goes_on(&pair, 1).await;
 }

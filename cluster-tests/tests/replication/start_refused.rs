@@ -4,10 +4,10 @@ use cluster_tests::disguise::SLOW_TO_CHECK;
 use cluster_tests::nodes::wait_equal;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server};
+use weft_core::stop::StopCode;
 
 use super::pair::{BJ, ONE_WAY, Pair, SH, wait_rows};
 use super::start_over_dump::{begin_at, check, dump, load, place};
-use crate::advice::stopped;
 use crate::copy::{edit, weft};
 use crate::repair::assert_says;
 
@@ -84,11 +84,7 @@ async fn places_that_are_not_there_are_told_by_check_and_node_alike_until_they_a
     begin_at(&pair, &start(&format!("gtid:{beyond}")));
     pair.deployment.start(SH);
     pair.deployment.start(BJ);
-    let reason = pair.stopped().await;
-    assert!(
-        reason.contains("channels.orders.start") && reason.contains("are not in the server's"),
-        "{reason}"
-    );
+    pair.stop(StopCode::StartInvalid, &["channels.orders.start", "are not in the server's"]).await;
     assert_eq!(pair.sh.text("SHOW DATABASES LIKE 'weft'").await, [""; 0], "nothing was written");
     pair.deployment.kill9(SH);
     begin_at(&pair, &start(&format!("file:{file}:4")));
@@ -117,7 +113,7 @@ async fn a_channel_that_has_begun_passes_over_another_start_and_says_so(flavour:
     pair.deployment.start(SH);
     pair.sh.execute("INSERT INTO shop.t VALUES (3)").await;
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
-    assert!(pair.deployment.log(SH).contains("has begun already"));
+    assert!(pair.deployment.log(SH).contains("has already started"));
 }
 
 async fn a_dump_whose_place_is_purged_gives_way_to_a_new_one(flavour: Flavour) {
@@ -133,7 +129,7 @@ async fn a_dump_whose_place_is_purged_gives_way_to_a_new_one(flavour: Flavour) {
     pair.sh.execute("INSERT INTO shop.t VALUES (1); FLUSH BINARY LOGS").await;
     super::refill::purge(&pair.sh).await;
     [SH, BJ].into_iter().for_each(|node| pair.deployment.start(node));
-    stopped(&pair, "orders", "take a new dump and begin at its position").await;
+    pair.stop(StopCode::StartInvalid, &["take a new dump"]).await;
     begin_over_dump(&pair).await;
     pair.sh.execute("INSERT INTO shop.t VALUES (2)").await;
     weft(&pair.deployment, "apply", 0).await;
@@ -150,7 +146,7 @@ async fn gtids_with_a_gap_give_way_to_later_ones() {
         .await;
     begin_at(&pair, &start(&scattered));
     [SH, BJ].into_iter().for_each(|node| pair.deployment.start(node));
-    stopped(&pair, "orders", "let the replica that they are of go on until it has no gaps").await;
+    pair.stop(StopCode::StartInvalid, &["until it has no gaps"]).await;
     begin_at(&pair, &start(&format!("gtid:{}", gtids(&pair.sh).await)));
     pair.sh.execute("INSERT INTO shop.t VALUES (3)").await;
     weft(&pair.deployment, "apply", 0).await;

@@ -6,8 +6,8 @@ use cluster_tests::servers::{Flavour, Server, ServerOptions, initialise};
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
-use crate::advice::stopped;
 use crate::copy::edit;
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 
@@ -62,14 +62,11 @@ async fn a_session_that_logs_no_rows_stops_only_who_replicates_its_tables() {
             ))
             .await;
             sh.execute(&format!("INSERT INTO shop.t VALUES (1{id}, 'behind it')")).await;
-            let reason = pair.stopped().await;
-            assert!(reason.contains(says) && reason.contains("shop.t equal at bj.main"), "{reason}");
-            assert!(!reason.contains('\n'), "{reason}");
+            pair.stop(StopCode::RowsNotLogged, &[says, "shop.t at bj.main"]).await;
             // The session's second change is of the other channel. The other direction goes on.
             bj.execute(&format!("INSERT INTO shop.t VALUES (2{id}, 'the other way')")).await;
             wait_rows(sh, &format!("SELECT COUNT(*) FROM shop.t WHERE id = 2{id}"), &["1"]).await;
-            let crm = pair.deployment.wait_state(BJ, "crm", "sh.main", ChannelState::Stopped).await;
-            assert!(crm.reason.is_some_and(|reason| reason.contains("crm.people")));
+            pair.stop_of("crm", StopCode::RowsNotLogged, &["crm.people"]).await;
             pair.channel("skip");
             command(&pair, "channel skip crm --to bj.main");
             wait_rows(bj, &format!("SELECT COUNT(*) FROM shop.t WHERE id = 1{id}"), &["1"]).await;
@@ -80,7 +77,7 @@ async fn a_session_that_logs_no_rows_stops_only_who_replicates_its_tables() {
 
         sh.execute("SET SESSION binlog_format = 'STATEMENT'; DELETE FROM shop.t").await;
         sh.execute("INSERT INTO crm.people (id) VALUES (9)").await;
-        assert!(pair.stopped().await.contains("DELETE FROM shop.t"));
+        pair.stop(StopCode::RowsNotLogged, &["DELETE FROM shop.t"]).await;
         wait_rows(bj, "SELECT id FROM crm.people", &["9"]).await;
     }
 }
@@ -119,8 +116,7 @@ async fn a_statement_stops_who_replicates_what_it_writes_through_a_view_a_trigge
         "INSERT INTO checksums SELECT n FROM calls",
     ] {
         run(change).await;
-        let reason = stopped(&pair, "orders", change).await;
-        assert!(reason.contains("make shop.t equal at bj.main"), "{reason}");
+        pair.stop(StopCode::RowsNotLogged, &[change, "shop.t at bj.main"]).await;
         pair.channel("skip");
     }
     // Weft's account cannot see this trigger, so only a comparison finds its row.
@@ -129,7 +125,7 @@ async fn a_statement_stops_who_replicates_what_it_writes_through_a_view_a_trigge
     // The other channel has gone on until here.
     run("DELETE FROM unread.v").await;
     for channel in ["orders", "crm"] {
-        stopped(&pair, channel, "DELETE FROM unread.v").await;
+        pair.stop_of(channel, StopCode::RowsNotLogged, &["DELETE FROM unread.v"]).await;
     }
 }
 
@@ -176,12 +172,12 @@ async fn what_the_reason_says_ends_the_stop_for_both_directions() {
         wait_equal(&[sh, bj], &["shop.t", "shop.u", "shop.w"]).await;
         for statement in ["USE shop; TRUNCATE t", "DROP TABLE shop.u", "USE shop; RENAME TABLE w TO x"] {
             sh.execute(statement).await;
-            let reason = pair.stopped().await;
-            let (_, advice) = reason.split_once("run there: ").expect("it says what to run");
-            let (sql, then) = advice.split_once("; then: weft ").expect("and what goes on");
+            let reason = pair.stop(StopCode::DdlNotReplicated, &[]).await;
+            let (_, advice) = reason.split_once("run this at bj.main: ").expect("it says what to run");
+            let (sql, then) = advice.split_once("; then run weft ").expect("and what goes on");
             assert!(sql.starts_with("SET sql_log_bin = 0; "), "{reason}");
             bj.execute(sql).await;
-            command(&pair, then.split_once(';').expect("another way follows").0);
+            command(&pair, then.split_once(". ").expect("another way follows").0);
             pair.state(ChannelState::Running).await;
         }
         sh.execute("INSERT INTO shop.t VALUES (2); INSERT INTO shop.x VALUES (2)").await;
@@ -228,8 +224,7 @@ async fn one_command_passes_over_all_statements_of_a_dump_that_was_loaded(flavou
     wait_equal(&[&pair.sh, &pair.bj], &tables).await;
     let load = "drop table if exists T; create table T (id int primary key, v int); insert into T values (1, 2), (2, 2)";
     pair.sh.execute(&of_each(load)).await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("--statements"), "{reason}");
+    pair.stop(StopCode::DdlNotReplicated, &["--statements"]).await;
     // The node tells every second how far the source has come.
     wait_until(PATIENCE, "it is known at bj how far sh has come", async || {
         let told = |status: weft_actors::status::StatusReport| {
@@ -251,7 +246,7 @@ async fn one_command_passes_over_all_statements_of_a_dump_that_was_loaded(flavou
     assert_eq!(skipped, [TABLES.to_string()], "each is on the record");
     // Those that come later stop it again.
     pair.sh.execute("drop table shop.t0").await;
-    assert!(pair.stopped().await.contains("`shop`.`t0`"));
+    pair.stop(StopCode::DdlNotReplicated, &["`shop`.`t0`"]).await;
 }
 
 #[tokio::test]
@@ -265,8 +260,7 @@ async fn a_name_that_a_latin1_client_wrote_is_the_tables() {
         let mut client = pair.sh.conn().await;
         client.query_drop("SET NAMES latin1").await.expect("the server answers");
         client.query_drop(b"TRUNCATE shop.cl\xe9".to_vec()).await.expect("the server answers");
-        let reason = pair.stopped().await;
-        assert!(reason.contains("TRUNCATE shop.clé"), "{reason}");
+        pair.stop(StopCode::DdlNotReplicated, &["TRUNCATE shop.clé"]).await;
     }
 }
 
@@ -298,5 +292,5 @@ async fn patterns_match_as_a_server_compares_names_that_ignores_case(flavour: Fl
     wait_rows(&pair.bj, "SELECT id FROM shop.orders", &["1"]).await;
     assert_eq!(pair.bj.text("SELECT COUNT(*) FROM shop.audit").await, ["0"]);
     pair.sh.execute("TRUNCATE Shop.ORDERS").await;
-    assert!(pair.stopped().await.contains("TRUNCATE TABLE `shop`.`orders`"));
+    pair.stop(StopCode::DdlNotReplicated, &["TRUNCATE TABLE `shop`.`orders`"]).await;
 }

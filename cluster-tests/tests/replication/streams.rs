@@ -7,6 +7,7 @@ use cluster_tests::nodes::wait_equal;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, has_mysql};
 use mysql_async::prelude::Queryable;
+use weft_core::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 use crate::refill::purge;
@@ -131,8 +132,7 @@ async fn a_server_whose_numbers_fell_while_it_was_not_read_stops_the_direction()
     pair.deployment.kill9(SH);
     pair.sh.execute("SET gtid_seq_no = 5; INSERT INTO shop.t VALUES (2, 'low')").await;
     pair.deployment.start(SH);
-    let reason = pair.stopped().await;
-    assert!(reason.contains("11-11-5' do not contain"), "{reason}");
+    pair.stop(StopCode::TransactionsLost, &["11-11-5' do not contain"]).await;
     assert_eq!(pair.bj.text("SELECT v FROM shop.t").await, ["high"], "nothing behind it was applied");
 }
 

@@ -13,6 +13,7 @@ use cluster_tests::wait::wait_until;
 use cluster_tests::workload::{TABLES, TABLES_SQL, WorkloadWriter, WriterJournal};
 use mysql_async::{Opts, OptsBuilder};
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, SH, wait_metric, wait_rows};
 use crate::refill::{purge, wait_captured};
@@ -214,9 +215,9 @@ async fn a_killed_primary_whose_replica_had_everything_costs_nothing(flavour: Fl
     let statements = wait_until(PATIENCE, "the reason says how to promote one", async || {
         let sources = sites.deployment.status(SH).await?.sources;
         let reasons: Vec<String> = sources.into_iter().filter_map(|source| source.reason).collect();
-        let behind = reasons.iter().find_map(|reason| reason.split_once("promote one: "));
+        let behind = reasons.iter().find_map(|reason| reason.split_once("run this on it: "));
         let (statements, _) =
-            behind.and_then(|(_, behind)| behind.split_once(" there")).ok_or(format!("{reasons:?}"))?;
+            behind.and_then(|(_, behind)| behind.split_once("; Weft then")).ok_or(format!("{reasons:?}"))?;
         Ok(statements.to_owned())
     })
     .await;
@@ -390,12 +391,13 @@ async fn a_promoted_replica_that_lacks_what_was_captured_stops_both_directions_u
         sites.replica.execute(&format!("INSERT INTO shop.log VALUES ({id}, 'of the replica')")).await;
     }
     let outward = sites.deployment.wait_state(BJ, "orders", "sh.main", ChannelState::Stopped).await;
+    assert_eq!(outward.code, Some(StopCode::TransactionsLost), "{outward:?}");
     let reason = outward.reason.unwrap_or_default();
     let lost = match flavour {
         Flavour::MariaDb | Flavour::MariaDb11 => "11-11-".to_owned(),
         Flavour::MySql => uuid,
     };
-    assert!(reason.contains("do not contain") && reason.contains(&lost), "{reason}");
+    assert!(reason.contains(&lost), "{reason}");
     sites.bj.execute("INSERT INTO shop.log VALUES (99, 'of bj')").await;
     moment().await;
     wait_rows(&sites.bj, "SELECT id FROM shop.log ORDER BY id", &["1", "2", "99"]).await;

@@ -7,6 +7,7 @@ use cluster_tests::wait::wait_until;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
 use crate::pair::{BJ, Pair, SH, wait_rows};
 
@@ -121,8 +122,7 @@ async fn a_transform_that_does_not_fit_stops_the_direction_in_one_line_and_is_fo
     pair.deployment.accept(&["transform"]);
     pair.deployment.start_all().await;
     pair.sh.execute("INSERT INTO shop.users (id, region) VALUES (1, 'east')").await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("has no column regio") && !reason.contains('\n'), "{reason}");
+    pair.stop(StopCode::TransformFailed, &["has no column regio"]).await;
     pair.channel("skip");
     pair.state(ChannelState::Running).await;
 }
@@ -135,8 +135,7 @@ async fn a_mask_that_the_target_cannot_hold_stops_the_direction_until_it_can() {
     pair.deployment.accept(&["transform"]);
     pair.deployment.start_all().await;
     pair.sh.execute("INSERT INTO shop.users (id, region, score, tel) VALUES (1, 'east', 1, '555')").await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("column phone of crm.members does not bear the mask"), "{reason}");
+    pair.stop(StopCode::ValueDoesNotFit, &["column phone of crm.members", "mask"]).await;
     pair.bj.execute("ALTER TABLE crm.members MODIFY phone CHAR(64)").await;
     wait_transformed(&pair).await;
 }

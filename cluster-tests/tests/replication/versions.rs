@@ -3,10 +3,9 @@
 use cluster_tests::disguise::{Disguise, MARIADB_12, MARIADB_12_WITH_ENGINE, MYSQL_26};
 use cluster_tests::nodes::{run_program, wait_equal};
 use cluster_tests::servers::{Flavour, has_mysql};
-use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
-use crate::advice::stopped;
-use crate::pair::{BJ, BOTH_WAYS, Pair, wait_rows};
+use crate::pair::{BOTH_WAYS, Pair, wait_rows};
 
 /// Two sites whose servers say that they are another version. Other threads than that of the test, which waits for
 /// programs, pass on what they say.
@@ -59,8 +58,7 @@ async fn mariadb_12_goes_both_ways_and_is_not_written_while_it_is_read_only() {
     pair.bj.execute("SET GLOBAL read_only = ON").await;
     let before = (pair.bj.text(written).await, pair.bj.text(marks).await);
     pair.sh.execute("INSERT INTO shop.t VALUES (100, 'while it is read-only')").await;
-    let stopped = pair.deployment.wait_state(BJ, "orders", "sh.main", ChannelState::Stopped).await;
-    assert!(stopped.reason.as_ref().is_some_and(|reason| reason.contains("read-only")), "{stopped:?}");
+    pair.stop(StopCode::ReadOnly, &["bj.main"]).await;
     assert_eq!((pair.bj.text(written).await, pair.bj.text(marks).await), before);
     pair.bj.execute("SET GLOBAL read_only = OFF").await;
     wait_rows(&pair.bj, "SELECT v FROM shop.t WHERE id = 100", &["while it is read-only"]).await;
@@ -72,7 +70,7 @@ async fn mariadb_12_is_not_captured_while_it_keeps_its_binlog_in_innodb() {
     pair.sh.execute("INSERT INTO played.variables VALUES ('binlog_storage_engine', 'innodb')").await;
     pair.sh.stop().await;
     pair.sh.restart().await;
-    stopped(&pair, "orders", "remove binlog_storage_engine from the option file").await;
+    pair.stop(StopCode::ServerSetting, &["binlog_storage_engine"]).await;
     pair.sh.execute("DELETE FROM played.variables").await;
     pair.sh.stop().await;
     pair.sh.restart().await;

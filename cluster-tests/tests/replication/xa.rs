@@ -6,7 +6,7 @@ use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server};
 use mysql_async::prelude::Queryable;
 use weft_actors::status::ChannelState;
-use weft_core::stop::BEGIN_ANEW;
+use weft_core::stop::StopCode;
 
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, insert_many, wait_rows};
 use crate::refill::purge;
@@ -162,9 +162,8 @@ async fn rows_that_were_purged_before_their_commit_stop_the_direction_with_the_n
     pair.deployment.start(SH);
     passed(&pair.sh, &pair.bj, 11).await;
     pair.sh.execute("XA COMMIT 'gone'").await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("XA COMMIT X'676f6e65',X'',1 at binlog.000002:"), "{reason}");
-    assert!(reason.contains(BEGIN_ANEW) && !reason.contains('\n'), "{reason}");
+    pair.stop(StopCode::ChangesLost, &["XA COMMIT X'676f6e65',X'',1 at binlog.000002:", "weft copy start"])
+        .await;
     let direction = pair.deployment.direction(BJ, "orders", "sh.main").await.expect("it answers");
     assert_eq!(direction.state, ChannelState::Stopped);
     crate::copy::weft(&pair.deployment, "copy start orders --to bj.main", 0).await;

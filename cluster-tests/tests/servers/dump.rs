@@ -7,6 +7,7 @@ use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
 use cluster_tests::{on_both_flavours, on_mariadb11};
 use weft_actors::ports::{Source, SourceError, StreamFrom};
+use weft_core::stop::{Reason, StopCode};
 use weft_core::time::Micros;
 
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -130,7 +131,9 @@ async fn an_event_damaged_on_disk_is_refused_with_its_place(flavour: Flavour) {
         Err(error) => error,
         Ok(mut stream) => failure(&mut stream).await,
     };
-    let SourceError::Refused(text) = &error else { panic!("{error:?}") };
+    let SourceError::Refused(Reason { code: StopCode::BinlogUnreadable, text, .. }) = &error else {
+        panic!("{error:?}")
+    };
     let place = match flavour {
         // Within a transaction only its GTID event, of 42 bytes, says where it ends.
         Flavour::MariaDb11 => format!("behind {}", began + 42),

@@ -7,6 +7,7 @@ use weft_actors::ports::{ChannelStart, EpochStart, Source, SourceError, StreamFr
 use weft_core::catalog::ForeignKey;
 use weft_core::scn::{LogPosition, Scn};
 use weft_core::stamp::ClockQuestion;
+use weft_core::stop::{Reason, StopCode};
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_mysql::connect::{ConnectError, Endpoint, SessionRole, connect};
@@ -68,12 +69,14 @@ async fn a_missing_right_is_told_in_one_line_with_the_statements(flavour: Flavou
         source.identify(None).await.expect_err("it may not see the binlog"),
         source.stream(here(&server).await, server.server_id()).await.err().expect("it may not dump"),
     ] {
-        let SourceError::Refused(text) = &error else { panic!("{error:?}") };
+        let SourceError::Refused(Reason { code: StopCode::MissingPrivilege, text, .. }) = &error else {
+            panic!("{error:?}")
+        };
         assert!(text.contains("TO 'poor'@'%'") && !text.contains('\n') && !text.contains("secret"), "{text}");
     }
     let wrong = Endpoint { password: "wrong".into(), ..poor };
     let error = ServerSource::new(wrong, "sh.main", "sh-1").identify(None).await.expect_err("wrong password");
-    assert!(matches!(&error, SourceError::Refused(text) if text.contains("Access denied")), "{error:?}");
+    assert!(matches!(&error, SourceError::Refused(why) if why.code == StopCode::LoginRefused), "{error:?}");
 }
 
 async fn a_server_that_has_no_session_to_give_now_says_why(flavour: Flavour) {

@@ -148,7 +148,10 @@ async fn each_mode_takes_the_certificates_that_it_should(flavour: Flavour) {
         let ConnectError::Refused { cause, .. } = &error else { panic!("{error:?}") };
         assert!(cause.contains("certificate"), "{error}");
         let error = dump(&server, &endpoint(&server, mode, ca)).await.expect_err("another authority");
-        assert!(matches!(&error, SourceError::Refused(cause) if cause.contains("certificate")), "{error}");
+        assert!(
+            matches!(&error, SourceError::Refused(cause) if cause.text.contains("certificate")),
+            "{error}"
+        );
     }
     let missing = endpoint(&server, VerifyIdentity, Some(Path::new("/nowhere.pem")));
     let error = dump(&server, &missing).await.expect_err("there is no such file");
@@ -160,7 +163,7 @@ async fn each_mode_takes_the_certificates_that_it_should(flavour: Flavour) {
     let error = cipher(&endpoint(&server, VerifyIdentity, Some(&ca))).await.expect_err("another host");
     assert!(matches!(&error, ConnectError::Refused { cause, .. } if cause.contains("name")), "{error}");
     let error = dump(&server, &endpoint(&server, VerifyIdentity, Some(&ca))).await.expect_err("another host");
-    assert!(matches!(&error, SourceError::Refused(cause) if cause.contains("name")), "{error}");
+    assert!(matches!(&error, SourceError::Refused(cause) if cause.text.contains("name")), "{error}");
     dump(&server, &endpoint(&server, Required, None)).await.expect("it takes whoever answers");
     let (any_host, other_ca) =
         (endpoint(&server, VerifyCa, Some(&ca)), endpoint(&server, VerifyCa, Some(&other)));
@@ -178,7 +181,7 @@ async fn an_account_may_ask_for_tls(flavour: Flavour) {
     let error = cipher(&endpoint(&server, TlsMode::Off, None)).await.expect_err("without TLS");
     assert!(matches!(error, ConnectError::AccessDenied { .. }), "{error:?}");
     let error = dump(&server, &endpoint(&server, TlsMode::Off, None)).await.expect_err("without TLS");
-    assert!(matches!(&error, SourceError::Refused(cause) if cause.contains("denied")), "{error:?}");
+    assert!(matches!(&error, SourceError::Refused(cause) if cause.text.contains("denied")), "{error:?}");
     let ca = authority.path("ca.pem");
     let cipher = cipher(&endpoint(&server, TlsMode::VerifyIdentity, Some(&ca))).await.expect("with TLS");
     assert!(!cipher.is_empty());
@@ -213,6 +216,6 @@ async fn a_password_is_shown_as_the_account_wants_it(flavour: Flavour) {
     for wrong in ["", "wrong"] {
         let endpoint = Endpoint { password: wrong.to_owned(), ..endpoint(&server, TlsMode::Off, None) };
         let error = dump(&server, &endpoint).await.expect_err("the password is wrong");
-        assert!(matches!(&error, SourceError::Refused(cause) if cause.contains("denied")), "{error:?}");
+        assert!(matches!(&error, SourceError::Refused(cause) if cause.text.contains("denied")), "{error:?}");
     }
 }

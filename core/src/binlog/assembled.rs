@@ -12,7 +12,6 @@ use super::table_map::TableMapError;
 use super::xa::Xid;
 use crate::cursor::Malformed;
 use crate::gtid::Gtid;
-use crate::stop::BEGIN_ANEW;
 use crate::time::Micros;
 use crate::transaction::Ddl;
 
@@ -142,11 +141,14 @@ pub enum AssembleError {
         /// Its first characters.
         statement: String,
     },
-    #[error("the source lost changes (an incident event); {BEGIN_ANEW}")]
+    #[error(
+        "the binlog contains an incident event, with which the server reports changes that it could not \
+         log"
+    )]
     Incident,
     #[error(
-        "a row of weft.mark is logged without all its columns, so that nobody knows whose the changes behind it are; SET GLOBAL \
-         binlog_row_image = FULL there, then {BEGIN_ANEW}"
+        "a row of weft.mark was logged without all its columns, so the origin of the changes after it is \
+         unknown. Run SET GLOBAL binlog_row_image = FULL on that server, and then resynchronize"
     )]
     PartialMark,
     #[error("a {kind:?} event came before any format description event")]

@@ -3,7 +3,7 @@
 
 use crate::flavour::Flavour;
 use crate::gtid::{Gtid, GtidPosition, MariaDbGtid};
-use crate::stop::BEGIN_ANEW;
+use crate::stop::{Reason, StopCode};
 
 /// What one server of the instance says of itself.
 #[derive(Debug, Clone, PartialEq)]
@@ -38,7 +38,7 @@ pub enum Choice {
     /// None took over yet: ask again.
     Nobody(String),
     /// A person must see to it.
-    Stop(String),
+    Stop(Reason),
 }
 
 impl Candidate {
@@ -62,19 +62,20 @@ impl Candidate {
     }
 
     /// Why it does not do where it does not hold what was captured.
-    pub(super) fn lost(&self, last: &LastCaptured) -> String {
+    pub(super) fn lost(&self, last: &LastCaptured) -> Reason {
         if last.gtids.is_empty() {
-            return format!(
-                "{} (server {}) took the place of server {}, and what was captured has no GTIDs to find its end by: \
-                 give the instance back to server {}, or set gtid_mode = ON and {BEGIN_ANEW}",
+            return StopCode::TransactionsLost.because(format!(
+                "{} (server {}) has replaced server {}, but the captured transactions have no GTIDs by \
+                 which Weft could find its position. Point the instance back to server {}, or set \
+                 gtid_mode = ON and resynchronize",
                 self.address, self.server_id, last.server_id, last.server_id
-            );
+            ));
         }
-        format!(
-            "{} (server {}) took the place of server {}, and its GTIDs '{}' do not contain '{}' that were captured: \
-             changes were lost; promote a server that has them, or {BEGIN_ANEW}",
+        StopCode::TransactionsLost.because(format!(
+            "{} (server {}) has replaced server {}, but its GTIDs '{}' do not contain the captured GTIDs \
+             '{}', so changes were lost. Promote a server that has them, or resynchronize",
             self.address, self.server_id, last.server_id, self.gtids, last.gtids
-        )
+        ))
     }
 }
 
@@ -103,11 +104,11 @@ pub fn choose(last: Option<&LastCaptured>, candidates: &[Candidate]) -> Choice {
             Choice::Stop(candidates[*one].lost(last))
         }
         ([one], _, _) => Choice::Server(*one),
-        ([one, other, ..], _, _) => Choice::Stop(format!(
-            "{} and {} both take writes and neither replicates from the other; SET GLOBAL read_only = ON on all servers \
-             of the instance but its primary",
+        ([one, other, ..], _, _) => Choice::Stop(StopCode::SeveralPrimaries.because(format!(
+            "both {} and {} accept writes, and neither replicates from the other. Run this on every server \
+             of the instance except its primary: SET GLOBAL read_only = ON",
             candidates[*one].address, candidates[*other].address
-        )),
+        ))),
     }
 }
 
@@ -138,13 +139,14 @@ fn nobody(candidates: &[Candidate]) -> String {
     let states: Vec<String> = candidates
         .iter()
         .map(|one| {
-            let why = if one.writable { "replicates from another" } else { "is read-only" };
+            let why = if one.writable { "replicates from another server" } else { "is read-only" };
             format!("{} {why}", one.address)
         })
         .collect();
     let leave = candidates.first().map_or("", |one| one.flavour.leave_replication());
     format!(
-        "no server of the instance is its primary: {}; promote one: {leave}; SET GLOBAL read_only = OFF there",
+        "the instance has no primary: {}. To promote a server, run this on it: {leave}; SET GLOBAL \
+         read_only = OFF; Weft then continues automatically",
         states.join(", ")
     )
 }
@@ -230,7 +232,8 @@ mod tests {
     fn a_promoted_server_that_lacks_what_was_captured_stops_capture_by_name() {
         let behind = server(2, true, "7-1-499", "7-1-499");
         let Choice::Stop(reason) = choose(Some(&last()), &[behind]) else { panic!("changes were lost") };
-        assert!(reason.contains("'7-1-499' do not contain '7-1-500'") && !reason.contains('\n'), "{reason}");
+        assert_eq!(reason.code, StopCode::TransactionsLost);
+        assert!(reason.text.contains("'7-1-499'") && reason.text.contains("'7-1-500'"), "{reason}");
     }
 
     /// The replica lacked 498 to 500, was promoted, and numbers its own writes from 498 on.
@@ -250,7 +253,10 @@ mod tests {
             let Choice::Stop(reason) = choose(Some(&last), &[other]) else {
                 panic!("nobody knows the place")
             };
-            assert!(reason.contains("has no GTIDs") && !reason.contains('\n'), "{reason}");
+            assert!(
+                reason.code == StopCode::TransactionsLost && reason.text.contains("gtid_mode"),
+                "{reason}"
+            );
         }
     }
 
@@ -271,14 +277,16 @@ mod tests {
         let with = |position: &str| of_mysql(server(2, true, &format!("{uuid}:{position}"), "7-1-1"));
         assert_eq!(choose(Some(&last), &[with("1-500:900")]), Choice::Server(0));
         let lacking = choose(Some(&last), &[with("1-499:501-900")]);
-        assert!(matches!(lacking, Choice::Stop(reason) if reason.contains("do not contain")));
+        assert!(matches!(lacking, Choice::Stop(reason) if reason.code == StopCode::TransactionsLost));
     }
 
     #[test]
     fn two_primaries_are_one_too_many() {
         let (two, three) = (server(2, true, "7-1-600", "7-1-600"), server(3, true, "7-1-600", "7-1-600"));
         let both = choose(Some(&last()), &[two.clone(), three.clone()]);
-        assert!(matches!(both, Choice::Stop(reason) if reason.contains("db2:3306 and db3:3306 both")));
+        let Choice::Stop(reason) = both else { panic!("{both:?}") };
+        assert_eq!(reason.code, StopCode::SeveralPrimaries);
+        assert!(reason.text.contains("db2:3306 and db3:3306"), "{reason}");
         assert!(matches!(choose(None, &[two.clone(), three.clone()]), Choice::Stop(_)));
         assert_eq!(choose(None, &[two, replica_of(2, three)]), Choice::Server(0));
     }

@@ -10,7 +10,7 @@ use crate::catalog::{CatalogEntry, CatalogItem};
 use crate::flavour::Flavour;
 use crate::gtid::{Gtid, GtidPosition};
 use crate::scn::{LogPosition, Scn};
-use crate::stop::BEGIN_ANEW;
+use crate::stop::{Reason, StopCode};
 use crate::time::Micros;
 
 /// The server that an epoch is captured from.
@@ -188,17 +188,17 @@ pub enum Resume {
     /// What is held is not the beginning of the instance's history any more: another node, which had not come
     /// as far, went on from before its end. It is to be set back `to` there, as reading those transactions again would
     /// give them other versions.
-    SetBack { to: GtidPosition, reason: String },
+    SetBack { to: GtidPosition, reason: Reason },
     /// What is held ends before an epoch whose beginning is not recorded, or before a gap that another process has skipped. Its GTIDs may name other transactions by now, so
     /// that nothing would show the gap: only a node that has the new history can go on, or an operator.
-    BeforeGap(String),
+    BeforeGap(Reason),
     /// Changes were lost; a person must see to it. One line: what and what to do.
-    Stop(String),
+    Stop(Reason),
     /// The same, and the captured server itself lost them. It is to be remembered: once it has written as
     /// much again, nothing else shows it. If it is not `certain` it is to be looked for again after a while:
     /// MySQL lists a transaction when it has committed, and that may be long after its dumps had it, where
     /// it waits for the word of a semi-synchronous replica.
-    Lost { reason: String, certain: bool },
+    Lost { reason: Reason, certain: bool },
 }
 
 /// The flavour of the server that wrote what was captured last; None: nothing was captured yet.
@@ -215,12 +215,12 @@ pub fn resume(captured: &CaptureProgress, answering: &Answering) -> Resume {
         Resume::At { .. } | Resume::After { .. }
             if captured.lost && answering.server.server_id == captured.server.server_id =>
         {
-            let reason = format!(
-                "{} lacked transactions that were captured when it was looked at before, and has written others since: \
-                 the server lost its last transactions, was replaced, or its binlog was reset; promote a server that has \
-                 them, or {BEGIN_ANEW}",
+            let reason = StopCode::TransactionsLost.because(format!(
+                "{} was found earlier to lack transactions that had been captured, and has written others \
+                 since. The server has lost its last transactions or was replaced, or its binlog was \
+                 reset. Promote a server that has them, or resynchronize",
                 answering.server.address
-            );
+            ));
             Resume::Lost { reason, certain: true }
         }
         Resume::Lost { reason, certain } => Resume::Lost { reason, certain: certain || captured.lost },
@@ -230,28 +230,28 @@ pub fn resume(captured: &CaptureProgress, answering: &Answering) -> Resume {
 
 fn by_what_it_says(captured: &CaptureProgress, answering: &Answering) -> Resume {
     if let Some(epoch) = captured.gap_end {
-        return Resume::BeforeGap(format!(
-            "capture was to go on behind lost changes in epoch {epoch}, and this node has only what was before them; \
-             {BEGIN_ANEW}"
-        ));
+        return Resume::BeforeGap(StopCode::ChangesLost.because(format!(
+            "capture was restarted after lost changes in epoch {epoch}, but this node has only the history \
+             from before them"
+        )));
     }
     // A reader in that epoch may lack transactions that this node holds under an older one, and would never get them.
     if let Some(epoch) = captured.unrecorded {
-        return Resume::BeforeGap(format!(
-            "this node missed the switch of primaries that began epoch {epoch}, and `weft.capture` does not record where \
-             that epoch began, so readers could miss changes; start a node of this site that has the newer history, or \
-             {BEGIN_ANEW}"
-        ));
+        return Resume::BeforeGap(StopCode::ChangesLost.because(format!(
+            "this node missed the switch of primaries that began epoch {epoch}, and weft.capture does not \
+             record where that epoch began, so readers could miss changes. Start a node of this site that \
+             has the newer history, or resynchronize"
+        )));
     }
     if let Some(flavour) = captured.flavour.filter(|flavour| *flavour != answering.server.flavour) {
-        return Resume::Stop(format!(
-            "{} is a {} server, and {flavour} was captured: neither reads the other's GTIDs; give the instance back to \
-             its server, or {BEGIN_ANEW}",
+        return Resume::Stop(StopCode::TransactionsLost.because(format!(
+            "{} is a {} server, but the captured transactions are from {flavour}, and neither can read the \
+             other's GTIDs. Point the instance back to its former server, or resynchronize",
             answering.server.address, answering.server.flavour
-        ));
+        )));
     }
     let Some((log_base, log_index)) = split_log_name(&answering.file) else {
-        return Resume::Stop(format!("the binlog file '{}' has no number at its end", answering.file));
+        return Resume::Stop(unnumbered_file(&answering.file));
     };
     // The switch to this server was noted, and nothing came since, or not to this node: `scn` is a place in
     // another server's files, or none.
@@ -263,11 +263,11 @@ fn by_what_it_says(captured: &CaptureProgress, answering: &Answering) -> Resume 
     }
     let gtids = &answering.server.gtids;
     if (log_index, answering.position) < (captured.scn.log_index, captured.scn.log_pos) {
-        let reason = format!(
-            "the binlog ends at {}:{}, before {} that was already captured: the server lost its last transactions \
-             or its binlog was reset; {BEGIN_ANEW}",
+        let reason = StopCode::TransactionsLost.because(format!(
+            "the binlog ends at {}:{}, but SCN {} was already captured. The server has lost its last \
+             transactions, or its binlog was reset",
             answering.file, answering.position, captured.scn
-        );
+        ));
         return Resume::Lost { reason, certain: true };
     }
     // After a crash the server goes on in a new file, and gives the GTIDs that it lost to other transactions. Only
@@ -278,23 +278,23 @@ fn by_what_it_says(captured: &CaptureProgress, answering: &Answering) -> Resume 
             && (1..captured.scn.log_pos).contains(&end.log_pos)
     };
     if let Some(end) = answering.ends.iter().find(is_cut) {
-        let reason = format!(
-            "{} ends at {}, before {} that was already captured: the server lost its last transactions; promote a \
-             server that has them, or {BEGIN_ANEW}",
+        let reason = StopCode::TransactionsLost.because(format!(
+            "the binlog file {} ends at {}, but SCN {} was already captured. The server has lost its last \
+             transactions. Promote a server that has them, or resynchronize",
             log_name(log_base, end.log_index),
             end.log_pos,
             captured.scn
-        );
+        ));
         return Resume::Lost { reason, certain: true };
     }
     // A binlog that was reset begins again at its first file, and after a while it is longer than what was
     // captured; its GTIDs begin again too.
     if !gtids.can_follow(&captured.gtids) {
-        let reason = format!(
-            "the server's GTIDs '{}' do not contain '{}' that were captured: its binlog was reset, or it was set back \
-             to an older state; {BEGIN_ANEW}",
+        let reason = StopCode::TransactionsLost.because(format!(
+            "the server's GTIDs '{}' do not contain the captured GTIDs '{}'. Its binlog was reset, or it \
+             was restored to an older state",
             gtids, captured.gtids
-        );
+        ));
         return Resume::Lost { reason, certain: lists_at_once(&answering.server) };
     }
     // What is purged may all have been captured, and the GTIDs tell: the server refuses them where it was not.
@@ -318,10 +318,10 @@ fn by_gtid(captured: &CaptureProgress, answering: &Candidate, log_base: &str) ->
         };
     }
     if let Some(Beginning { epoch, gtids, .. }) = &captured.overtaken_by {
-        let reason = format!(
-            "another node went on with the instance in epoch {epoch} from '{gtids}', before the end of what is held here: \
-             the rest is read again"
-        );
+        let reason = StopCode::HistoryReread.because(format!(
+            "another node continued capture in epoch {epoch} from the GTIDs '{gtids}', which is before the \
+             end of this node's event buffer. This node reads the transactions after them again"
+        ));
         return Resume::SetBack { to: gtids.clone(), reason };
     }
     // What a node lacks from before an epoch comes behind all readers that have got into that one, or they
@@ -340,6 +340,14 @@ fn lists_at_once(server: &Candidate) -> bool {
 pub fn split_log_name(name: &str) -> Option<(&str, u32)> {
     let (base, number) = name.rsplit_once('.')?;
     Some((base, number.parse().ok()?))
+}
+
+/// Why a binlog file that [`split_log_name`] cannot take apart is not captured.
+pub fn unnumbered_file(name: &str) -> Reason {
+    StopCode::ServerSetting.because(format!(
+        "the name of the binlog file '{name}' does not end in a number. Restart the server with a log_bin \
+         name that has no dots"
+    ))
 }
 
 /// The inverse of [`split_log_name`], with the six digits that servers write.

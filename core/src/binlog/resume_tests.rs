@@ -1,4 +1,5 @@
 use super::*;
+use crate::stop::{Reason, StopCode};
 
 fn gtids(text: &str) -> GtidPosition {
     text.parse().expect("a GTID position")
@@ -70,7 +71,7 @@ fn a_node_that_missed_the_beginning_anew_does_not_go_on_by_its_gtids() {
     let anew = || Begun { scn: Scn::of_transaction(2, 9, 4_000), ..begun(2, 11) };
     for newest in [50, 100, 120] {
         let resumed = returns(Some(held(newest)), anew(), 11);
-        assert!(matches!(&resumed, Resume::BeforeGap(why) if why.contains(BEGIN_ANEW)), "{resumed:?}");
+        assert!(matches!(&resumed, Resume::BeforeGap(why) if why.is_gap()), "{resumed:?}");
     }
     assert_eq!(returns(None, anew(), 11), Resume::At { file: "log.000009".into(), position: 4_000 });
 }
@@ -86,7 +87,7 @@ fn a_node_that_has_all_from_before_the_switch_goes_on_in_the_same_epoch_as_the_o
 #[test]
 fn a_node_that_held_more_than_was_gone_on_with_is_set_back() {
     assert!(
-        matches!(returns(Some(held(120)), begun(2, 12), 12), Resume::SetBack { reason, .. } if reason.contains("epoch 2"))
+        matches!(returns(Some(held(120)), begun(2, 12), 12), Resume::SetBack { reason, .. } if reason.text.contains("epoch 2"))
     );
     // What left no frame is read again nowhere.
     let silent = BufferedHistory { gtids: gtids("11-11-120"), ..held(100) };
@@ -136,7 +137,7 @@ fn a_node_that_missed_a_hundred_switches_is_set_back_to_the_earliest_of_them() {
 fn a_node_that_missed_a_switch_which_is_not_recorded_does_not_capture() {
     for earlier in ["", "3 after 11-11-100"] {
         let resumed = returns(Some(held(50)), begun_behind(earlier), 12);
-        let names_it = |why: &str| why.contains("epoch 2") && why.contains(BEGIN_ANEW);
+        let names_it = |why: &Reason| why.text.contains("epoch 2") && why.is_gap();
         assert!(matches!(&resumed, Resume::BeforeGap(why) if names_it(why)), "{resumed:?}");
     }
     let was_there = BufferedHistory { server: Some(begun(3, 11).server), ..held(50) };
@@ -147,7 +148,7 @@ fn a_node_that_missed_a_switch_which_is_not_recorded_does_not_capture() {
 #[test]
 fn a_switch_behind_a_gap_does_not_hide_it_from_a_node_that_missed_both() {
     let returns = |held| returns(Some(held), begun_behind("1 anew \n2 anew 11-11-60\n3 after 11-11-70"), 12);
-    assert!(matches!(returns(held(50)), Resume::BeforeGap(why) if why.contains("epoch 2")));
+    assert!(matches!(returns(held(50)), Resume::BeforeGap(why) if why.text.contains("epoch 2")));
     let behind_it = BufferedHistory { scn: Scn::of_transaction(2, 3, 400), ..held(65) };
     assert_eq!(returns(behind_it), after("11-11-65", 5));
 }
@@ -207,7 +208,7 @@ fn a_place_in_a_purged_file_is_found_by_gtid_in_the_same_epoch() {
 fn a_server_that_lost_its_last_transactions_stops_capture() {
     let back = Answering { position: 1_000, ..answering() };
     assert!(
-        matches!(resume(&captured(), &back), Resume::Lost { reason, certain: true } if reason.contains("lost its last"))
+        matches!(resume(&captured(), &back), Resume::Lost { reason, certain: true } if reason.code == StopCode::TransactionsLost)
     );
     let reset = Answering { file: "binlog.000001".into(), position: 9_999, ..answering() };
     assert!(matches!(resume(&captured(), &reset), Resume::Lost { certain: true, .. }));
@@ -229,7 +230,7 @@ fn a_file_that_a_crash_cut_short_stops_capture_also_once_it_is_purged() {
 fn a_binlog_that_was_reset_and_has_grown_past_the_place_stops_capture() {
     let reset = Answering { file: "binlog.000009".into(), server: server(11, "11-11-20"), ..answering() };
     assert!(
-        matches!(resume(&captured(), &reset), Resume::Lost { reason, certain: true } if reason.contains("was reset"))
+        matches!(resume(&captured(), &reset), Resume::Lost { reason, certain: true } if reason.code == StopCode::TransactionsLost)
     );
     let empty = Answering { server: server(11, ""), ..reset };
     assert!(matches!(resume(&captured(), &empty), Resume::Lost { certain: true, .. }));
@@ -245,7 +246,7 @@ fn another_server_goes_on_by_gtid_in_the_next_epoch_if_it_has_everything() {
     assert_eq!(resume(&captured(), &other), after);
     let behind = Answering { server: server(12, "11-12-499"), ..other };
     assert!(
-        matches!(resume(&captured(), &behind), Resume::Stop(reason) if reason.contains("do not contain"))
+        matches!(resume(&captured(), &behind), Resume::Stop(reason) if reason.code == StopCode::TransactionsLost)
     );
 }
 
@@ -255,7 +256,7 @@ fn a_server_of_the_other_flavour_stops_capture() {
     let of_mysql = CaptureProgress { gtids: gtids(""), flavour: Some(Flavour::MySql), ..captured() };
     let other = Answering { server: server(12, "11-12-501"), ..answering() };
     assert!(
-        matches!(resume(&of_mysql, &other), Resume::Stop(reason) if reason.contains("MariaDB server, and MySQL was"))
+        matches!(resume(&of_mysql, &other), Resume::Stop(reason) if reason.is_gap() && reason.text.contains("MariaDB server"))
     );
 }
 

@@ -9,7 +9,7 @@ use super::event::{EventHeader, EventType};
 use super::query::leading;
 use super::table_map::TableMap;
 use crate::gtid::{Gtid, GtidPosition};
-use crate::stop::BEGIN_ANEW;
+use crate::stop::{Reason, StopCode};
 use crate::tables::{TableName, WEFT_SCHEMA};
 use crate::time::Micros;
 use crate::transaction::{Body, Transaction};
@@ -28,11 +28,12 @@ pub enum ReuseFinding {
 }
 
 /// Why capture stops at the server with this address.
-pub fn reuse_reason(address: &str, gtid: &Gtid) -> String {
-    format!(
-        "{address} has another transaction under GTID {gtid} than the one that was captured: the previous primary lost its last \
-         transactions in a crash and used their GTIDs again; set sync_binlog = 1, and {BEGIN_ANEW}"
-    )
+pub fn reuse_reason(address: &str, gtid: &Gtid) -> Reason {
+    StopCode::TransactionsLost.because(format!(
+        "{address} has another transaction under GTID {gtid} than the one that was captured. The previous \
+         primary lost its last transactions in a crash, and used their GTIDs again. Set sync_binlog = 1, \
+         and resynchronize"
+    ))
 }
 
 /// Reads the beginning of a dump from [`ReuseCheck::start`].

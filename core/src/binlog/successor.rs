@@ -42,7 +42,7 @@ pub fn succeed(
             return Err(replicates(new, &format!("server {}", last.server_id)));
         }
         if new.server_id != last.server_id && !new.holds(&last.gtids) {
-            return Err(new.lost(last));
+            return Err(new.lost(last).text);
         }
     }
     for other in others.iter().filter(|other| other.server_id != new.server_id) {

@@ -6,7 +6,7 @@ use crate::binlog::table_map::TableMapError;
 use crate::binlog::xa::Xid;
 use crate::cursor::Malformed;
 use crate::stamp::ScanError;
-use crate::stop::{BEGIN_ANEW, is_gap};
+use crate::stop::{Reason, StopCode};
 
 /// The engine is of no use after any of them, and another meets the same until a person has seen to it.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
@@ -24,30 +24,39 @@ pub enum EngineError {
     #[error("rows came before the format description event")]
     RowsBeforeFormat,
     #[error(
-        "the server's {file} is another file than the one of that name that was captured: the server lost its last \
-         transactions, or was set back to an older state; {BEGIN_ANEW}"
+        "the server's binlog file {file} is not the file that was captured under that name. The server has \
+         lost its last transactions, or was restored to an older state"
     )]
     FileReplaced { file: String },
     #[error(
-        "more than {most} XA transactions are prepared; commit or roll back those that XA RECOVER lists, then {BEGIN_ANEW}"
+        "more than {most} XA transactions are prepared. Commit or roll back those that XA RECOVER lists, \
+         and then resynchronize"
     )]
     TooManyPrepared { most: usize },
     #[error(
-        "XA COMMIT {xid} at {file}:{position} is about rows that no binlog file of the server has any more, so that they \
-         cannot be replicated; {BEGIN_ANEW}"
+        "XA COMMIT {xid} at {file}:{position} commits rows that are no longer in any binlog file of the \
+         server, so they cannot be replicated"
     )]
     PreparedPurged { xid: Xid, file: String, position: u64 },
 }
 
 impl EngineError {
-    /// What it is, and a way on. What the binlog has stays there, so that most can only be left behind.
-    pub fn reason(&self) -> String {
+    /// An event stays in the binlog, so most of these errors are gaps: capture can only be restarted after them.
+    pub fn reason(&self) -> Reason {
         let what = self.to_string();
         match self {
             EngineError::Table(TableMapError::NoNames(_))
-            | EngineError::Scan(ScanError::TableMap(TableMapError::NoNames(_))) => what,
-            _ if is_gap(&what) => what,
-            _ => format!("{what}; where no later release of Weft reads that, {BEGIN_ANEW}"),
+            | EngineError::Scan(ScanError::TableMap(TableMapError::NoNames(_))) => {
+                StopCode::DefinitionUnknown.because(what)
+            }
+            EngineError::FileReplaced { .. } => StopCode::TransactionsLost.because(what),
+            EngineError::Assemble(AssembleError::Incident | AssembleError::PartialMark)
+            | EngineError::Scan(ScanError::OwnTable { .. })
+            | EngineError::TooManyPrepared { .. }
+            | EngineError::PreparedPurged { .. } => StopCode::ChangesLost.because(what),
+            _ => StopCode::BinlogUnreadable
+                .because(what)
+                .and("Upgrade Weft if a later release can read this, or resynchronize"),
         }
     }
 }
@@ -67,8 +76,9 @@ mod tests {
             ScanError::WrongCarried.into(),
             EngineError::TooManyPrepared { most: 1 },
         ] {
-            assert_eq!(error.reason().matches(BEGIN_ANEW).count(), 1, "{}", error.reason());
+            assert!(EngineError::reason(&error).is_gap(), "{error}");
         }
-        assert!(!is_gap(&EngineError::from(TableMapError::NoNames(TableName::new("d", "t"))).reason()));
+        let unnamed = EngineError::from(TableMapError::NoNames(TableName::new("d", "t")));
+        assert_eq!(unnamed.reason().code, StopCode::DefinitionUnknown);
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::stop::{Reason, StopCode};
 use crate::tables::{NameCase, TableFilter, TableName, WEFT_SCHEMA};
 
 /// Why the instance is not captured while these tables are `unlogged`; None: none of them is `sent` to others or Weft's own.
@@ -10,22 +11,22 @@ pub fn refuse_unlogged(
     unlogged: &[TableName],
     sent: &[TableFilter],
     names: NameCase,
-) -> Option<String> {
+) -> Option<Reason> {
     let sent: Vec<TableFilter> = sent.iter().map(|filter| names.filter(filter.clone())).collect();
     let is_sent = |table: &&TableName| sent.iter().any(|filter| filter.chooses(table));
     let schemas: BTreeSet<&str> =
         unlogged.iter().filter(is_sent).map(|table| table.schema.as_str()).collect();
-    let mend = "start the server without binlog_do_db and binlog_ignore_db";
+    let fix = "Restart the server without binlog_do_db and binlog_ignore_db";
     if schemas.is_empty() {
         let hides_marks = unlogged.iter().any(|table| table.schema == WEFT_SCHEMA);
-        return hides_marks
-            .then(|| format!("a binlog filter at {instance} hides the schema {WEFT_SCHEMA}; {mend}"));
+        let text = format!("a binlog filter at {instance} hides the schema {WEFT_SCHEMA}. {fix}");
+        return hides_marks.then(|| StopCode::ServerSetting.because(text));
     }
-    Some(format!(
-        "a binlog filter at {instance} hides the replicated schema {}; {mend}; what is written there until then reaches no \
-         other site: weft verify names those rows",
+    Some(StopCode::ServerSetting.because(format!(
+        "a binlog filter at {instance} hides the replicated schema {}. {fix}. Rows that are written until \
+         then do not reach the other sites, and weft verify finds them",
         Vec::from_iter(schemas).join(", ")
-    ))
+    )))
 }
 
 #[cfg(test)]
@@ -38,9 +39,7 @@ mod tests {
             refuse_unlogged("sh.main", &[TableName::new(schema, "t")], &[TableFilter::new(["Shop.*"])], names)
         };
         assert_eq!([refusal("logs", NameCase::Ignored), refusal("shop", NameCase::Matters)], [None, None]);
-        assert!(
-            refusal("shop", NameCase::Ignored).is_some_and(|why| why.contains("replicated schema shop;"))
-        );
-        assert!(refusal("weft", NameCase::Matters).is_some_and(|why| why.contains("the schema weft;")));
+        assert!(refusal("shop", NameCase::Ignored).is_some_and(|why| why.text.contains("schema shop")));
+        assert!(refusal("weft", NameCase::Matters).is_some_and(|why| why.text.contains("schema weft")));
     }
 }

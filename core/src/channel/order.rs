@@ -13,7 +13,7 @@ use crate::delivery::Delivery;
 use crate::key::KeyHasher;
 use crate::key::exact::unweighed;
 use crate::key_hash::KeyHash;
-use crate::stop::{Stop, StopKind};
+use crate::stop::{Stop, StopCode, StopKind};
 use crate::tables::TableName;
 use crate::transaction::{Body, UniqueStamp};
 
@@ -75,7 +75,8 @@ impl OrderedTables {
         }
         let names = Vec::from_iter(need.iter().map(ToString::to_string)).join(", ");
         self.found.extend(need.into_iter().cloned());
-        let reason = format!("the target has a unique key of {names} that the source has not, or no more");
+        let reason = StopCode::TableDiffers
+            .because(format!("the target has a unique key in {names} that the source does not have"));
         Err(Stop { scn: None, reason, kind: StopKind::Unordered })
     }
 }
@@ -121,7 +122,7 @@ mod tests {
         let mut ordered = OrderedTables::default();
         for _ in 0..2 {
             let stop = ordered.admit([(&without, &with)]).expect_err("what is scheduled has no order");
-            assert!(stop.kind == StopKind::Unordered && stop.reason.contains("shop.t"), "{stop:?}");
+            assert!(stop.kind == StopKind::Unordered && stop.reason.text.contains("shop.t"), "{stop:?}");
         }
         ordered.begin();
         // The source's key came amid these rows.

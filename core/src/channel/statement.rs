@@ -1,8 +1,6 @@
 //! The statement of the source that a direction stands at: whether it matters at the target, and what an operator
 //! can do about it.
 
-use std::fmt::Write as _;
-
 use crate::binlog::classify::{ALL_TABLES, Statement, classify};
 use crate::binlog::missing_rows::lacks_columns;
 use crate::binlog::sql::SqlTokens;
@@ -10,8 +8,7 @@ use crate::ddl::row_move::Crossing;
 use crate::filter::transform::Transforms;
 use crate::paste::sql_line;
 use crate::scn::Scn;
-use crate::stop::Stop;
-use crate::stop::StopKind;
+use crate::stop::{Stop, StopCode, StopKind};
 use crate::tables::may_be_chosen;
 use crate::tables::{TableFilter, TableName};
 use crate::transaction::Ddl;
@@ -70,60 +67,56 @@ impl Direction<'_> {
         tables.into_iter().map(at_target).collect()
     }
 
-    /// Why the direction stands there, and what ends that.
+    /// Why the direction stops at the statement, and how an operator ends that.
     pub fn stop_at(&self, scn: Scn, statement: &Ddl) -> Stop {
         let Direction { channel, target, .. } = self;
         let quoted: String = one_line(&statement.statement).chars().take(QUOTED_CHARS_MAX).collect();
         let tables = self.tables_of(statement).iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-        let equal =
-            format!("make {} equal at {target}", if tables.is_empty() { "what it changed" } else { &tables });
+        let changed = if tables.is_empty() { "the tables that it changed" } else { &tables };
+        let repeat = format!("Make the same change to {changed} at {target}");
         let cause = match classify(&statement.schema, &statement.statement) {
-            _ if lacks_columns(statement) => format!(
-                "the source changed {tables} in a session whose binlog_row_image is not FULL, which is not replicated: \
-                 SET SESSION binlog_row_image = FULL there; {equal}"
-            ),
-            Statement::DataChange(_) | Statement::Begin => format!(
-                "the source logged '{quoted}' as a statement, which is not replicated: that session's binlog_format is \
-                 not ROW; {equal}"
-            ),
-            _ if let Some(crossing) = Crossing::in_channel(statement, scn, self.tables) => {
-                self.cause_of_crossing(&quoted, &crossing)
-            }
-            _ => match self.like_at_target(statement) {
-                Some(like) => format!(
-                    "the source ran '{quoted}', which is not replicated; if {target} shall have it too, run there: \
-                     SET sql_log_bin = 0; {like}"
-                ),
-                None => format!(
-                    "the source ran '{quoted}', which is not replicated; if {target} shall have it too, run it there \
-                     behind SET sql_log_bin = 0"
-                ),
-            },
+            _ if lacks_columns(statement) => StopCode::RowsNotLogged.because(format!(
+                "the source changed {tables} at SCN {scn} in a session whose binlog_row_image is not FULL, \
+                 so the rows cannot be replicated. Make that session use binlog_row_image = FULL. {repeat}"
+            )),
+            Statement::DataChange(_) | Statement::Begin => StopCode::RowsNotLogged.because(format!(
+                "the source logged '{quoted}' at SCN {scn} as a statement, which cannot be replicated. \
+                 Make that session use binlog_format = ROW. {repeat}"
+            )),
+            _ => StopCode::DdlNotReplicated.because(format!(
+                "the source ran '{quoted}' at SCN {scn}, which the channel does not replicate{}",
+                self.advice_for_ddl(scn, statement)
+            )),
         };
-        let mut reason = cause;
-        let _ = write!(
-            reason,
-            "; then: weft channel resume {channel} --to {target}; or skip it: weft channel skip {channel} --to \
-             {target} (SCN {scn}; with --statements over all that wait)"
+        let text = format!(
+            "{}; then run weft channel resume {channel} --to {target}. To leave {target} as it is, run \
+             weft channel skip {channel} --to {target} instead, and add --statements to skip all \
+             statements that are waiting",
+            cause.text
         );
-        Stop { scn: Some(scn), reason, kind: StopKind::Ddl }
+        Stop { scn: Some(scn), reason: cause.code.because(text), kind: StopKind::Ddl }
     }
 
-    /// The target may not have the tables outside the channel, so the advice does not use them.
-    fn cause_of_crossing(&self, quoted: &str, crossing: &Crossing) -> String {
+    /// The sentences that say how to repeat the statement at the target, each with a period before it. The target may not
+    /// have the tables outside the channel, so they do not use those.
+    fn advice_for_ddl(&self, scn: Scn, statement: &Ddl) -> String {
         let target = self.target;
-        let substitute = crossing.substitute.as_ref().map(|substitute| match self.transforms.is_empty() {
-            true => format!(
-                "if {target} shall have it too, run there: SET sql_log_bin = 0; {}",
-                sql_line(substitute)
-            ),
-            false => {
-                format!("if {target} shall have it too, do the same to its tables after SET sql_log_bin = 0")
+        let run = |sql: String| {
+            format!("To make the same change, run this at {target}: SET sql_log_bin = 0; {sql}")
+        };
+        let by_hand = || format!("Make the same change at {target} in a session with SET sql_log_bin = 0");
+        let sentences = match Crossing::in_channel(statement, scn, self.tables) {
+            Some(crossing) => {
+                let substitute =
+                    crossing.substitute.as_ref().map(|substitute| match self.transforms.is_empty() {
+                        true => run(sql_line(substitute)),
+                        false => by_hand(),
+                    });
+                [crossing.announcement(target), substitute]
             }
-        });
-        let cause = format!("the source ran '{quoted}', which is not replicated");
-        let parts = [Some(cause), crossing.announcement(target), substitute];
-        one_line(&parts.into_iter().flatten().collect::<Vec<_>>().join("; "))
+            None => [None, Some(self.like_at_target(statement).map_or_else(by_hand, run))],
+        };
+        one_line(&sentences.into_iter().flatten().flat_map(|one| [". ".to_owned(), one]).collect::<String>())
     }
 
     /// The statement as it can be typed at the target; None: a line does not hold it.
@@ -204,21 +197,24 @@ mod tests {
     fn the_reason_has_what_to_run_at_the_target_and_the_commands_that_go_on() {
         let reason =
             |text: &str| with(|direction| direction.stop_at(Scn::of_transaction(1, 2, 3), &ddl(text)).reason);
-        let then = "; then: weft channel resume orders --to bj.main; or skip it: weft channel skip orders --to bj.main";
-        for (text, advice) in [
-            ("TRUNCATE\nt", "run there: SET sql_log_bin = 0; TRUNCATE TABLE `shop`.`t`"),
+        let then = "; then run weft channel resume orders --to bj.main";
+        for (text, code, advice) in [
+            ("TRUNCATE\nt", StopCode::DdlNotReplicated, "SET sql_log_bin = 0; TRUNCATE TABLE `shop`.`t`"),
             (
                 "DROP TABLE t, old",
-                "run there: SET sql_log_bin = 0; DROP TABLE IF EXISTS `shop`.`t`, `crm`.`new`",
+                StopCode::DdlNotReplicated,
+                "SET sql_log_bin = 0; DROP TABLE IF EXISTS `shop`.`t`, `crm`.`new`",
             ),
-            (
-                "RENAME TABLE other.t TO t",
-                "rows into shop.t that are not in the binlog, so Weft then copies them to bj.main",
-            ),
-            ("INSERT INTO t VALUES (1)", "binlog_format is not ROW; make shop.t equal at bj.main"),
+            ("RENAME TABLE other.t TO t", StopCode::DdlNotReplicated, "copies them to bj.main"),
+            ("INSERT INTO t VALUES (1)", StopCode::RowsNotLogged, "shop.t at bj.main"),
         ] {
             let reason = reason(text);
-            assert!(reason.contains(&format!("{advice}{then}")) && !reason.contains('\n'), "{reason}");
+            assert_eq!(reason.code, code, "{reason}");
+            assert!(
+                reason.text.contains(&format!("{advice}{then}")) && !reason.text.contains('\n'),
+                "{reason}"
+            );
+            assert!(reason.text.contains("weft channel skip orders --to bj.main"), "{reason}");
         }
     }
 }

@@ -102,7 +102,10 @@ impl Crossing {
     pub fn announcement(&self, target: &str) -> Option<String> {
         let tables = self.entered.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
         (!tables.is_empty()).then(|| {
-            format!("it brought rows into {tables} that are not in the binlog, so Weft then copies them to {target}")
+            format!(
+                "The statement brought rows into {tables} that are not in the binlog, so Weft afterwards \
+                 copies them to {target}"
+            )
         })
     }
 }

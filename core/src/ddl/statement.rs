@@ -102,11 +102,11 @@ impl SchemaChange {
         let verb = if words.accept(&["TRUNCATE"]) {
             Verb::Truncate
         } else if words.accept(&["RENAME"]) {
-            Verb::Grave("it renames a table")
+            Verb::Grave("the statement renames a table")
         } else if !words.accept(&["CREATE", "ALTER", "DROP"]) {
             Verb::MissingRows
         } else if is_schema {
-            if is_destructive { Verb::Grave("it drops a whole schema") } else { Verb::Schema }
+            if is_destructive { Verb::Grave("the statement drops a whole database") } else { Verb::Schema }
         } else if all.begins(&["ALTER"]) {
             return self.alter(words);
         } else if !is_destructive && words.behind("TABLE").is_none() {
@@ -121,7 +121,7 @@ impl SchemaChange {
         {
             Verb::MissingRows
         } else if is_destructive {
-            Verb::Grave("it replaces a table")
+            Verb::Grave("the statement replaces a table")
         } else {
             return self.create(words);
         };
@@ -166,9 +166,11 @@ impl SchemaChange {
         let said = || words.list().filter(|clause| !is_hint(*clause));
         self.wording = format!("alter {}", wording(said()));
         if manner.has(&["IGNORE"]) {
-            return Verb::Grave("it deletes the rows that do not fit, which may be others at each site");
+            return Verb::Grave(
+                "ALTER IGNORE deletes the rows that do not fit, and these may differ between the sites",
+            );
         } else if self.ddl.kind == DdlKind::Destructive {
-            return Verb::Grave("it renames a table, or may remove rows or partitions");
+            return Verb::Grave("the statement renames a table, or may remove rows or partitions");
         }
         let text = said().map(Words::text).collect::<Vec<_>>().join(", ");
         Verb::Alter { clauses: said().flat_map(clause::read).collect(), text }

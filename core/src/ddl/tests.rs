@@ -61,6 +61,8 @@ fn judged(text: &str) -> String {
     let letter = |two_way| {
         let settings = Some(&settings);
         let around = Circumstances {
+            source: "sh.main",
+            target: "bj.main",
             two_way,
             tables: &tables,
             settings,

@@ -270,7 +270,7 @@ impl FeedEngine {
 
     fn transformed(&mut self, rows: Delivery) -> Result<Arc<Delivery>, String> {
         let rows = self.transformer.transform(Arc::new(rows));
-        rows.refused.as_deref().map_or(Ok(()), |why| Err(why.to_owned())).map(|()| rows)
+        rows.refused.as_deref().map_or(Ok(()), |why| Err(why.to_string())).map(|()| rows)
     }
 
     /// Takes the chunk that is held if its place has come, which it has once all frames up to `read_to` are written.

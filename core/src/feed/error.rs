@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::position::FeedPosition;
+use crate::stop::StopCode;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("{detail}")]
@@ -44,6 +45,19 @@ impl FeedErrorKind {
             FeedErrorKind::TooOld => 410,
             FeedErrorKind::Unreadable => 422,
             FeedErrorKind::Unavailable | FeedErrorKind::Elsewhere => 503,
+        }
+    }
+
+    /// The code of a feed whose sink gets no further for this.
+    pub const fn stop_code(self) -> StopCode {
+        match self {
+            FeedErrorKind::Foreign | FeedErrorKind::Lost | FeedErrorKind::TooOld => {
+                StopCode::FeedPositionLost
+            }
+            FeedErrorKind::Unreadable => StopCode::FeedChangeRejected,
+            FeedErrorKind::NoSuchFeed | FeedErrorKind::Unavailable | FeedErrorKind::Elsewhere => {
+                StopCode::NodeNotReady
+            }
         }
     }
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::binlog::classify::ALL_TABLES;
 use crate::scn::Scn;
+use crate::stop::Reason;
 use crate::tables::TableName;
 use crate::time::Micros;
 
@@ -34,7 +35,7 @@ pub struct SideLine {
     pub begins: Scn,
     /// The transaction that it parted for.
     pub held_at: Scn,
-    pub why: String,
+    pub why: Reason,
     /// The oldest first.
     pub orders: Vec<LineOrder>,
 }

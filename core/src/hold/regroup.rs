@@ -4,6 +4,7 @@ use super::line::{LineId, LineOrder};
 use crate::channel::recovery::{StoredWatermark, gtids_of, start_after};
 use crate::mark::{Epoch, Mark};
 use crate::scn::Scn;
+use crate::stop::Reason;
 use crate::tables::TableName;
 
 /// A line, and how far its node has seen it come.
@@ -17,7 +18,7 @@ pub struct LineAt {
 #[derive(Debug, Clone, PartialEq)]
 pub enum Regroup {
     /// A new side line takes these tables, from where the main line is.
-    Part { main: StoredWatermark, tables: Vec<TableName>, held_at: Scn, why: String, orders: Vec<LineOrder> },
+    Part { main: StoredWatermark, tables: Vec<TableName>, held_at: Scn, why: Reason, orders: Vec<LineOrder> },
     /// `from` gives its tables to `into`, and ends. Neither has anything left to do below the other's watermark.
     Join { from: (LineId, StoredWatermark), into: LineAt },
 }

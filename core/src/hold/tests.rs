@@ -20,6 +20,7 @@ use crate::key_hash::KeyHash;
 use crate::mark::gtids::{GtidSeries, PulledGtid};
 use crate::mark::{Epoch, Mark, ScnRange};
 use crate::scn::Scn;
+use crate::stop::StopCode;
 use crate::tables::{TableFilter, TableName};
 use crate::time::Micros;
 use crate::transaction::{Body, RowKind, RowStamp, Rows, Span, TableUse, Transaction, TransactionHeader};
@@ -43,7 +44,7 @@ fn lines(all: &[&str]) -> SideLines {
         tables: tables.split(' ').map(table).collect(),
         begins: Scn::ZERO,
         held_at: Scn::ZERO,
-        why: String::new(),
+        why: StopCode::Other.because(""),
         orders: Vec::new(),
     };
     SideLines((0..).zip(all).map(line).collect())
@@ -152,7 +153,8 @@ fn recorded(intake: &mut Intake) -> Vec<u64> {
 #[test]
 fn skipping_a_change_that_is_held_at_one_of_its_rows_leaves_it_out_and_records_it() {
     let kind = HoldKind::Misfit { missing: None };
-    let hold = Hold { scn: scn(1).with_row(1), kind, why: String::new(), statement: None, rows: None };
+    let hold =
+        Hold { scn: scn(1).with_row(1), kind, why: StopCode::Other.because(""), statement: None, rows: None };
     for (consistency, skipped, applied) in
         [(Consistency::Transaction, vec![1, 1], vec![2]), (Consistency::Row, vec![1], vec![1, 2])]
     {

@@ -7,6 +7,7 @@ use super::line::{BlownFuse, LineId, LineOrder, Stretch};
 use crate::delivery::Consistency;
 use crate::paste::shell_word;
 use crate::scn::Scn;
+use crate::stop::Reason;
 use crate::tables::TableName;
 use crate::time::Micros;
 
@@ -15,7 +16,7 @@ use crate::time::Micros;
 pub struct Hold {
     pub scn: Scn,
     pub kind: HoldKind,
-    pub why: String,
+    pub why: Reason,
     pub statement: Option<String>,
     /// How many rows it takes away at the target, where that was counted.
     pub rows: Option<u64>,
@@ -85,42 +86,49 @@ impl Hold {
     /// What this way out does; None: it is not possible for this hold.
     pub fn outcome(&self, way: WayOut, of: HeldIn<'_>) -> Option<String> {
         let HeldIn { channel, target, two_way, .. } = of;
-        let then_repair = format!("the sites differ until you run weft repair {channel} --apply");
+
         Some(match (&self.kind, way) {
-            (HoldKind::Passable { destroys: true }, WayOut::Pass) if two_way => format!(
-                "runs it at {target}; rows that were written at {target} after the statement may be deleted only \
-                 there, so the table is unverified until Weft has compared it"
-            ),
+            (HoldKind::Passable { destroys: true }, WayOut::Pass) if two_way => {
+                format!(
+                    "runs the statement at {target}. This may also delete rows that were written at \
+                     {target} after the statement ran at the source, so the table is unverified until Weft \
+                     has compared it"
+                )
+            }
             (HoldKind::Passable { .. }, WayOut::Pass) => {
-                format!("runs it at {target}, also where it locks the table")
+                format!("runs the statement at {target}, even if it locks the table")
             }
             (HoldKind::Passable { .. } | HoldKind::Unrunnable, WayOut::Skip) => {
                 format!(
-                    "goes on without running it at {target}, which keeps the table as it is; the sites differ from then \
-                     on unless you make the same change there"
+                    "continues without running the statement at {target}, which keeps the table as it is. \
+                     The sites then differ, unless you make the same change at {target}"
                 )
             }
             (HoldKind::Fuse(_), WayOut::Pass) => format!("deletes the rows at {target} too"),
             (HoldKind::Fuse(BlownFuse { table, .. }), WayOut::Skip) if two_way => format!(
-                "{target} keeps the rows; to restore them at the other sites, run weft repair {channel} --table {} \
-                 --right {target} --undo --apply",
+                "keeps the rows at {target}. To restore them at the other sites, run weft repair {channel} \
+                 --table {} --right {target} --undo --apply",
                 shell_word(&table.to_string())
             ),
             (HoldKind::Fuse(_), WayOut::Skip) => {
-                format!("{target} keeps the rows, and differs from its source")
+                format!("keeps the rows at {target}, which then differs from its source")
             }
-            (HoldKind::Misfit { missing: Some(table) }, WayOut::Skip) => format!(
-                "goes on without the rows of {table} that wait, and records them in the conflict log; the sites differ \
-                 until you run weft copy start {channel} --to {target}"
-            ),
+            (HoldKind::Misfit { missing: Some(table) }, WayOut::Skip) => {
+                format!(
+                    "continues without the waiting rows of {table}, and records them in the conflict log. \
+                     The sites differ until you run weft copy start {channel} --to {target}"
+                )
+            }
             (HoldKind::Misfit { .. }, WayOut::Skip) => {
                 format!(
-                    "goes on without this change, and records its rows in the conflict log; {then_repair}"
+                    "continues without this change, and records its rows in the conflict log. The sites \
+                     differ until you run weft repair {channel} --apply"
                 )
             }
             (HoldKind::Gap, WayOut::Skip) => {
                 format!(
-                    "goes on from now; the sites differ until you run weft copy start {channel} --to {target}"
+                    "continues from the current position. The sites differ until you run weft copy start \
+                     {channel} --to {target}"
                 )
             }
             _ => return None,

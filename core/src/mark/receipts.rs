@@ -9,7 +9,7 @@ use super::series::{GtidSeries, PulledGtid};
 use crate::binlog::primary::Candidate;
 use crate::gtid::{Gtid, Interval};
 use crate::scn::Scn;
-use crate::stop::BEGIN_ANEW;
+use crate::stop::{Reason, StopCode};
 use crate::time::Micros;
 use crate::transaction::TransactionHeader;
 
@@ -78,15 +78,23 @@ pub struct Receipts(Vec<Receipt>);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LostHistory {
     #[error(
-        "the target received the transaction at {0}, but the source's binlog now has other transactions at that position: the \
-         database and its nodes lost their last commits, or were restored from a backup; {BEGIN_ANEW}"
+        "the target received the transaction at SCN {0}, but the source's binlog now has other \
+         transactions at that position. The database and its nodes lost their last commits, or were \
+         restored from a backup"
     )]
     Rewritten(Scn),
     #[error(
-        "the target received the change at {scn} from server {server_id}, but the promoted server {address} does not have it: \
-         changes were lost in the failover; promote a server that has them, or {BEGIN_ANEW}"
+        "the target received the change at SCN {scn} from server {server_id}, but the promoted server \
+         {address} does not have it, so changes were lost in the failover. Promote a server that has them, \
+         or resynchronize"
     )]
     NotReplicated { scn: Scn, server_id: u32, address: String },
+}
+
+impl LostHistory {
+    pub fn reason(&self) -> Reason {
+        StopCode::TransactionsLost.because(self.to_string())
+    }
 }
 
 impl Receipts {
@@ -235,7 +243,7 @@ mod tests {
         let promoted = server("0-2-900", &[Gtid::mariadb(0, 1, 5), Gtid::mariadb(0, 2, 900)]);
         assert_eq!(of(&[change(0, 5)]).check_server(&promoted), Ok(()));
         let lost = of(&[change(0, 6)]).check_server(&promoted).expect_err("server 2 has used that number");
-        assert!(crate::stop::is_gap(&lost.to_string()) && lost.to_string().contains("db2:3306"));
+        assert!(lost.reason().is_gap() && lost.to_string().contains("db2:3306"));
     }
 
     #[test]

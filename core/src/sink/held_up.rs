@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::step::{RetryCause, Step};
+use crate::stop::{Reason, StopCode};
 
 /// What is done sooner is not told of.
 const TOLD_AFTER: Duration = Duration::from_secs(5);
@@ -58,8 +59,7 @@ impl Doing {
 /// Why changes do not arrive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HeldUp {
-    /// One line: what, where, for how long, and where to look.
-    pub reason: String,
+    pub reason: Reason,
     /// They are tried again and again, and do not get on: the direction is as good as stopped.
     pub stands: bool,
 }
@@ -73,37 +73,43 @@ pub fn held_up(target: &str, in_hand: &InHand) -> Option<HeldUp> {
     if let Some((doing, for_long)) = in_hand.doing.filter(|(_, for_long)| *for_long >= least) {
         let seconds = for_long.as_secs();
         let reason = match doing {
-            Doing::AwaitingLedger => format!(
-                "{target}: the next changes have waited {seconds} s until what was committed there before is read from \
-                 its binlog; they go on by themselves"
-            ),
-            other => format!(
-                "{target} has been {} the next changes for {seconds} s, and is waited for as long as it works; SHOW \
-                 PROCESSLIST there says what it does",
-                verb(other)
-            ),
+            Doing::AwaitingLedger => {
+                format!(
+                    "the next changes have waited {seconds} s for Weft to read the binlog of {target} up \
+                     to its latest commit. They continue automatically"
+                )
+            }
+            other => {
+                format!(
+                    "{target} has been {} the next changes for {seconds} s. Weft waits for as long as the \
+                     server is working. To see what it is doing, run SHOW PROCESSLIST at {target}",
+                    verb(other)
+                )
+            }
         };
-        return Some(HeldUp { reason, stands: false });
+        return Some(HeldUp { reason: StopCode::TargetBusy.because(reason), stands: false });
     }
     let seconds = in_hand.taken.as_secs();
     let met = match in_hand.retried? {
         RetryCause::Deadlock => {
-            "meet locks that other sessions hold on their rows or tables; SHOW PROCESSLIST there names long \
-             transactions and ALTERs"
+            "other sessions hold locks on their rows or tables. Look for long transactions and ALTER \
+             statements in SHOW PROCESSLIST"
         }
-        RetryCause::FenceTimedOut => "come while its binlog is written faster than this node reads it",
-        RetryCause::Raced => "meet rows that others insert or delete at the same time",
-        RetryCause::Contested => "want unique values that other rows have",
+        RetryCause::FenceTimedOut => "its binlog is written faster than this node can read it",
+        RetryCause::Raced => "other sessions insert or delete the same rows at the same time",
+        RetryCause::Contested => "other rows have the unique values that they need",
     };
-    let reason =
-        format!("{target}: for {seconds} s the next changes {met}; they are tried again by themselves");
+    let reason = StopCode::TargetBusy.because(format!(
+        "{target} has not accepted the next changes for {seconds} s, because {met}. Weft retries \
+         automatically"
+    ));
     Some(HeldUp { reason, stands: in_hand.taken >= STANDS_AFTER })
 }
 
 fn verb(doing: Doing) -> &'static str {
     match doing {
         Doing::Connecting => "opening a session for",
-        Doing::AwaitingLedger | Doing::Reading => "looking after",
+        Doing::AwaitingLedger | Doing::Reading => "reading the rows of",
         Doing::Locking => "locking the rows of",
         Doing::Writing => "writing",
         Doing::Committing => "committing",
@@ -129,11 +135,16 @@ mod tests {
         };
         assert!(!locked(8, None).stands, "that happens too, and is told");
         let stands = locked(30, Some((Doing::Locking, seconds(5))));
-        assert!(stands.stands && stands.reason.contains("bj.main: for 30 s"), "{stands:?}");
+        assert!(
+            stands.stands && stands.reason.text.contains("bj.main") && stands.reason.text.contains("30 s"),
+            "{stands:?}"
+        );
         assert!(locked(30, None).stands);
         let gets_on = locked(90, Some((Doing::Writing, seconds(60))));
         assert!(
-            !gets_on.stands && gets_on.reason.contains("writing the next changes for 60 s"),
+            !gets_on.stands
+                && gets_on.reason.code == StopCode::TargetBusy
+                && gets_on.reason.text.contains("60 s"),
             "{gets_on:?}"
         );
         let slow = InHand { taken: seconds(9), doing: Some((Doing::Committing, seconds(8))), retried: None };

@@ -11,6 +11,7 @@ use crate::catalog::{Column, TableVersion};
 use crate::ddl::column_history::{ColumnHistory, is_dispensable};
 use crate::ddl::lineage::Lineage;
 use crate::scn::Scn;
+use crate::stop::{Reason, StopCode};
 use crate::tables::{TableName, quote};
 use crate::time::Micros;
 
@@ -37,30 +38,44 @@ pub enum TargetAlters {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NamesDiffer {
     #[error(
-        "the name {column} went to another column of {table} {ahead}, and not {behind}; alter the table {behind} the same way, it \
-         goes on by itself. If its columns are as they should be at all sites, say so at each, in a session that logs: {word}; \
-         then weft repair it"
+        "the name {column} was given to another column of {table} {ahead}, but not {behind}. Alter the \
+         table {behind} in the same way, and Weft continues automatically. If the columns are already as \
+         they should be at all sites, confirm that by running this at each site, with binary logging on: \
+         {word}; then run weft repair for the table"
     )]
     HandedOver { table: TableName, column: String, ahead: &'static str, behind: &'static str, word: String },
     #[error(
-        "the name {column} went to another column of {table} at the source; alter the table there the same way, and say so at \
-         the source, in a session that logs: {word}; it goes on by itself. If it was altered there before the older rows had \
-         arrived, weft repair it"
+        "the name {column} was given to another column of {table} at the source. Alter the table at the \
+         target in the same way, and confirm that by running this at the source, with binary logging on: \
+         {word}; Weft then continues automatically. If the target's table was altered before the older \
+         rows had arrived, run weft repair for it"
     )]
     HandedOverUnseen { table: TableName, column: String, word: String },
     #[error(
-        "{table} has no column {column} there, which was called {former} at the source; alter the table there as at the \
-         source, it goes on by itself"
+        "{table} at the target has no column {column}, which was previously called {former} at the source. \
+         Alter the table at the target in the same way, and Weft continues automatically"
     )]
     Renamed { table: TableName, column: String, former: String },
     #[error(
-        "column {column} of {table} is computed there, and takes values at the source; alter the table there as at the source, \
-         it goes on by itself"
+        "column {column} of {table} is a generated column at the target, but stores values at the source. \
+         Alter the table at the target to match the source, and Weft continues automatically"
     )]
     Computed { table: TableName, column: String },
 }
 
-const THERE: &str = "there";
+impl NamesDiffer {
+    pub fn reason(&self) -> Reason {
+        let (code, table) = match self {
+            NamesDiffer::HandedOver { table, .. }
+            | NamesDiffer::HandedOverUnseen { table, .. }
+            | NamesDiffer::Renamed { table, .. } => (StopCode::ColumnRenamed, table),
+            NamesDiffer::Computed { table, .. } => (StopCode::TableDiffers, table),
+        };
+        code.because(self.to_string()).about([table])
+    }
+}
+
+const AT_TARGET: &str = "at the target";
 const AT_SOURCE: &str = "at the source";
 
 impl TargetNames<'_> {
@@ -107,7 +122,7 @@ impl TargetNames<'_> {
         let here: Vec<_> = self.lineage.handovers(&name).collect();
         let Some(next) = here.get(history.handovers_before) else {
             let is_behind = here.len() < history.handovers_before && written.0 < history.lingers_until_us;
-            return if is_behind { Err(self.handed_over(&name, AT_SOURCE, THERE)) } else { Ok(()) };
+            return if is_behind { Err(self.handed_over(&name, AT_SOURCE, AT_TARGET)) } else { Ok(()) };
         };
         if history.handovers_before + history.handovers_since >= here.len() {
             match self.lineage.name_after(next) {
@@ -115,7 +130,7 @@ impl TargetNames<'_> {
                 None => leave_out(column),
             }
         } else if here.last().is_some_and(|last| written < (self.lingers_until)(last.since)) {
-            return Err(self.handed_over(&name, THERE, AT_SOURCE));
+            return Err(self.handed_over(&name, AT_TARGET, AT_SOURCE));
         }
         Ok(())
     }

@@ -148,9 +148,9 @@ fn only_a_name_that_another_column_gets_has_rows_wait() {
         (&["DROP KEY a, DROP CONSTRAINT b", "ADD KEY a (a), CHANGE b B INT"], false),
     ] {
         let forth = two_ways(&told("id a b c", statements.len(), statements), "id a b c", &[]);
-        assert_eq!(forth.contains("at the source, and not there"), waits, "{statements:?}: {forth}");
+        assert_eq!(forth.contains("at the source, but not at the target"), waits, "{statements:?}: {forth}");
         let back = two_ways(&table("id a b c"), "id a b c", statements);
-        assert_eq!(back.contains("there, and not at the source"), waits, "{statements:?}: {back}");
+        assert_eq!(back.contains("at the target, but not at the source"), waits, "{statements:?}: {back}");
     }
 }
 
@@ -161,7 +161,9 @@ fn nothing_waits_for_what_one_site_did_long_ago_or_what_came_in_step_with_the_ro
     assert_eq!(met(&behind, LINGERS_UNTIL, &plain, &[], TargetAlters::Captured), "id a");
     assert_eq!(met(&plain, LINGERS_UNTIL, &plain, &again, TargetAlters::Captured), "id a");
     assert_eq!(met(&behind, Micros(1), &plain, &[], TargetAlters::InStep), "id a");
-    assert!(met(&behind, Micros(1), &plain, &[], TargetAlters::Unknown).contains("say so at the source"));
+    assert!(
+        met(&behind, Micros(1), &plain, &[], TargetAlters::Unknown).contains("running this at the source")
+    );
 }
 
 #[test]
@@ -188,6 +190,6 @@ fn values_wait_while_the_target_computes_what_the_source_has_made_plain() {
             &[],
             TargetAlters::Unknown,
         );
-        assert_eq!(met.contains("is computed there"), waits, "{behind} {known}: {met}");
+        assert_eq!(met.contains("is a generated column at the target"), waits, "{behind} {known}: {met}");
     }
 }

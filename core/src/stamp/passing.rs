@@ -6,7 +6,6 @@ use crate::cursor::Malformed;
 use crate::flavour::Flavour;
 use crate::mark::Epoch;
 use crate::mark::codec::MarkError;
-use crate::stop::BEGIN_ANEW;
 use crate::tables::TableName;
 
 /// Whose mark came by.
@@ -39,8 +38,8 @@ pub enum ScanError {
     #[error("a row of weft.mark cannot be read: {0}")]
     Mark(#[from] MarkError),
     #[error(
-        "weft.{table} has another shape than this release gives it; alter it to what weft check --print-schema prints, then \
-         {BEGIN_ANEW}"
+        "the table weft.{table} does not have the definition that this release of Weft needs. Alter it to \
+         match the output of weft check --print-schema, and then resynchronize"
     )]
     OwnTable { table: &'static str },
     #[error("a rows event refers to table id {0}, which no table map before it names")]

@@ -19,12 +19,12 @@ pub struct Reason {
     /// One line without a final period: what happened, to which object at which site, and what to do.
     pub text: String,
     /// The tables whose rows are the cause, by their names at the target. Empty if they are not known.
-    pub tables: Vec<TableName>,
+    pub tables: Box<[TableName]>,
 }
 
 impl StopCode {
     pub fn because(self, text: impl Into<String>) -> Reason {
-        Reason { code: self, text: text.into(), tables: Vec::new() }
+        Reason { code: self, text: text.into(), tables: Box::default() }
     }
 }
 
@@ -33,7 +33,7 @@ impl Reason {
     pub fn internal(work: impl fmt::Display, error: impl fmt::Display) -> Reason {
         let error = error.to_string().replace(['\n', '\r'], " ");
         StopCode::InternalError.because(format!(
-            "{work} failed with an internal error: {error}. Weft retries automatically. Please report this, with the \
+            "{work} failed: {error}. Weft retries automatically. Please report this bug, and include the \
              node's log"
         ))
     }
@@ -58,7 +58,7 @@ impl Reason {
     #[must_use]
     pub fn about<'a>(mut self, tables: impl IntoIterator<Item = &'a TableName>) -> Reason {
         if self.tables.is_empty() {
-            self.tables.extend(tables.into_iter().cloned());
+            self.tables = tables.into_iter().cloned().collect();
         }
         self
     }
@@ -91,6 +91,6 @@ mod tests {
     fn the_tables_that_were_named_closest_to_the_cause_are_kept() {
         let (one, other) = (TableName::new("shop", "a"), TableName::new("shop", "b"));
         let reason = StopCode::TableMissing.because("").about([&one]).about([&one, &other]);
-        assert_eq!(reason.tables, [one]);
+        assert_eq!(*reason.tables, [one]);
     }
 }

@@ -10,7 +10,7 @@ use weft_core::key::hasher::value_of_all_rows_before;
 use weft_core::key_hash::KeyHash;
 use weft_core::scn::Scn;
 use weft_core::sink::step::{Outcome, Step};
-use weft_core::stop::StopKind;
+use weft_core::stop::{StopCode, StopKind};
 use weft_core::transaction::{Body, UniqueStamp};
 
 use super::paths::{batch, lww, row, update};
@@ -36,7 +36,7 @@ fn rows_without_a_key_stop_the_shard_instead_of_being_folded_into_one() {
         let Step::Stop(stop) = apply.next(Outcome::Ok, &ledger) else { panic!("it stops") };
         assert_eq!(stop.kind, StopKind::DoesNotFit);
         assert_eq!(stop.scn.map(Scn::transaction), Some(scn(30)));
-        assert!(stop.reason.contains("PRIMARY KEY"), "{}", stop.reason);
+        assert_eq!((stop.reason.code, stop.reason.tables.len()), (StopCode::UnusableKey, 1));
     }
 }
 
@@ -100,7 +100,11 @@ fn a_change_that_an_earlier_release_could_not_weigh_stops_the_shard_where_versio
     let ledger = weft_core::ledger::Ledger::default();
     assert!(matches!(apply.next(Outcome::Ok, &ledger), Step::RollBack));
     let Step::Stop(stop) = apply.next(Outcome::Ok, &ledger) else { panic!("it stops") };
-    assert!(stop.reason.contains("shop.t") && stop.reason.contains("earlier release"), "{}", stop.reason);
+    assert!(
+        stop.reason.text.contains("shop.t") && stop.reason.text.contains("earlier release"),
+        "{}",
+        stop.reason
+    );
 }
 
 /// Two spellings of one key had two hashes, so that each site kept its own row and nothing was said.
@@ -113,8 +117,9 @@ fn a_key_that_cannot_be_weighed_stops_the_shard_where_versions_decide() {
     assert!(matches!(apply.next(Outcome::Ok, &ledger), Step::RollBack));
     let Step::Stop(stop) = apply.next(Outcome::Ok, &ledger) else { panic!("it stops") };
     assert_eq!((stop.kind, stop.scn.map(Scn::transaction)), (StopKind::DoesNotFit, Some(scn(30))));
+    assert_eq!(stop.reason.code, StopCode::UnusableKey);
     for word in ["shop.t", "column name", "key PRIMARY", "9999", "ALTER", "!shop.t"] {
-        assert!(stop.reason.contains(word), "{word} in {}", stop.reason);
+        assert!(stop.reason.text.contains(word), "{word} in {}", stop.reason);
     }
 }
 
@@ -131,8 +136,9 @@ fn a_unique_key_over_a_prefix_stops_the_shard_where_versions_decide() {
     assert!(matches!(apply.next(Outcome::Ok, &ledger), Step::RollBack));
     let Step::Stop(stop) = apply.next(Outcome::Ok, &ledger) else { panic!("it stops") };
     assert_eq!((stop.kind, stop.scn.map(Scn::transaction)), (StopKind::DoesNotFit, Some(scn(30))));
-    for word in ["shop.t", "unique key start", "whole columns", "!shop.t"] {
-        assert!(stop.reason.contains(word), "{word} in {}", stop.reason);
+    assert_eq!(stop.reason.code, StopCode::UnusableKey);
+    for word in ["shop.t", "unique key start", "!shop.t"] {
+        assert!(stop.reason.text.contains(word), "{word} in {}", stop.reason);
     }
 }
 

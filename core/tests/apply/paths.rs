@@ -12,8 +12,7 @@ use weft_core::scn::{LogPosition, Scn};
 use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase, row_events};
 use weft_core::sink::merge::Merging;
 use weft_core::sink::step::{Found, Outcome, RetryCause, Step};
-use weft_core::stop::Stop;
-use weft_core::stop::StopKind;
+use weft_core::stop::{Stop, StopCode, StopKind};
 use weft_core::time::Micros;
 use weft_core::transaction::Part;
 use weft_core::version::Version;
@@ -228,11 +227,7 @@ fn a_row_that_cannot_be_read_stops_as_one_that_can_be_skipped() {
     script.run(batch_of(config, &[delete(10, 1, 8, None)]));
     let stop = script.stop();
     assert_eq!((stop.scn, stop.kind), (Some(Scn { row: 1, ..scn(10) }), StopKind::DoesNotFit));
-    assert!(
-        stop.reason.contains("cannot be read") && stop.reason.contains("skip this change"),
-        "{}",
-        stop.reason
-    );
+    assert_eq!(stop.reason.code, StopCode::RowUnreadable);
     assert!(script.marks.is_empty() && script.writes.is_empty());
 }
 
@@ -412,7 +407,11 @@ fn failures_end_the_batch_as_their_kind_demands() {
     assert!(matches!(last, Step::Retry(RetryCause::Deadlock)));
     let (_, last) = run("Write", Outcome::MissingRow);
     assert!(matches!(last, Step::Retry(RetryCause::Raced)));
-    let refused = Stop { scn: None, reason: "no such table".into(), kind: StopKind::DoesNotFit };
+    let refused = Stop {
+        scn: None,
+        reason: StopCode::TableMissing.because("no such table"),
+        kind: StopKind::DoesNotFit,
+    };
     let (_, last) = run("Write", Outcome::Refused(refused));
     assert!(matches!(last, Step::Stop(stop) if stop.scn == Some(scn(10))));
 }

@@ -6,6 +6,7 @@ use weft_core::ddl::column_history::ColumnHistory;
 use weft_core::paste::{is_one_expression, sql_line};
 use weft_core::sink::column_default::ColumnDefault;
 use weft_core::sink::names::NamesDiffer;
+use weft_core::stop::StopCode;
 use weft_core::tables::{TableName, quote};
 
 use super::TargetOptions;
@@ -49,28 +50,31 @@ impl Absent {
     ) -> StepFailure {
         let Absent { column, former_name, in_its_place, .. } = self;
         let has = if values[self.at] == Value::Null {
-            "NULL in it, which it was not added with"
+            "NULL in it, which is not the value that the column was added with"
         } else {
             "a value in it"
         };
         let place = options.place();
         if let Some(former) = former_name.clone() {
             let why = NamesDiffer::Renamed { table: table.clone(), column: column.name.clone(), former };
-            return StepFailure::does_not_fit(format!("{place}: {why}"));
+            return StepFailure::does_not_fit(why.reason().context(place));
         }
-        let unless =
-            in_its_place.as_ref().map(|name| format!("if it is called {name} there, rename it back, else "));
-        let unless = unless.unwrap_or_default();
-        StepFailure::does_not_fit(format!(
-            "{place}: {table} has no column {} there, and a row has {has}; {unless}{} there, it goes on by itself",
-            column.name,
-            sql_line(&format!(
-                "ALTER TABLE {} ADD COLUMN {} {}",
-                table.quoted(),
-                quote(&column.name),
-                definition(column)
-            ))
-        ))
+        let advice = match in_its_place {
+            Some(name) => format!("If the column was renamed to {name}, rename it back. Otherwise, run"),
+            None => "Run".to_owned(),
+        };
+        let name = &column.name;
+        let add = sql_line(&format!(
+            "ALTER TABLE {} ADD COLUMN {} {}",
+            table.quoted(),
+            quote(name),
+            definition(column)
+        ));
+        let reason = StopCode::ColumnMissing.because(format!(
+            "{table} has no column {name} at {place}, but a row has {has}. {advice} this on that server: \
+             {add}; Weft then continues automatically"
+        ));
+        StepFailure::does_not_fit(reason.about([table]))
     }
 }
 

@@ -187,8 +187,8 @@ pub(super) fn fits_packet(sql: &str, packet_bytes: usize) -> Result<(), String> 
         return Ok(());
     }
     Err(format!(
-        "a row takes a statement of {} bytes, and max_allowed_packet is {packet_bytes}; SET GLOBAL max_allowed_packet = {} \
-         there, and the same in its option file",
+        "a row needs a statement of {} bytes, but max_allowed_packet is {packet_bytes}. Run SET GLOBAL \
+         max_allowed_packet = {} on that server, and set the same value in its option file",
         sql.len(),
         needed.next_power_of_two()
     ))
@@ -255,7 +255,7 @@ async fn judge(
         StepFailure::refused(recover::read_only(options))
     } else if replays && !conn.replays_faithfully().await.map_err(failed)? {
         StepFailure::Lost(format!(
-            "{}: its settings for replicas were changed; new sessions write by SQL",
+            "the replica settings of {} have changed, so new sessions apply rows as SQL statements",
             options.place()
         ))
     } else {

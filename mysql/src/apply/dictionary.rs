@@ -38,11 +38,11 @@ impl<'a> Dictionary<'a> {
     async fn open(&mut self) -> Result<Conn, StepFailure> {
         let options = self.options;
         // As a lost session it would be opened anew, fail here again, and show no reason. If it is lost too, the rollback tells.
-        let refused = |error| StepFailure::refused(TargetError::from(error).to_string());
+        let refused = |error| StepFailure::refused(TargetError::from(error).reason());
         let mut conn = connect(&options.endpoint, SessionRole::Apply).await.map_err(refused)?;
-        let failed = |error| options.failure(&error, "asking which server answers");
+        let failed = |error| options.failure(&error, "reading the server id");
         if server_id(&mut conn).await.map_err(failed)? != server_id(self.own).await.map_err(failed)? {
-            return Err(StepFailure::Lost(format!("{}: another server answers there now", options.place())));
+            return Err(StepFailure::Lost(format!("a different server now answers at {}", options.place())));
         }
         Ok(conn)
     }

@@ -19,7 +19,7 @@ use weft_core::filter::verdict::Verdict;
 use weft_core::key_hash::KeyHash;
 use weft_core::scn::LogPosition;
 use weft_core::sink::step::Isolation;
-use weft_core::stop::StopKind;
+use weft_core::stop::{StopCode, StopKind};
 use weft_core::tables::TableName;
 
 use held::{HeldRow, LocatedRow};
@@ -243,7 +243,10 @@ async fn find(
 ) -> Result<(LocatedRow, Option<Row>), StepFailure> {
     let shape = Shapes::sharing(shapes.clone()).prove(conn, ahead, options, &case.table).await?;
     let names = case.row_key.iter().map(|(name, _)| name.as_str());
-    let key = shape.key_columns(names).map_err(StepFailure::does_not_fit)?;
+    let key = shape.key_columns(names).map_err(|column| {
+        let text = format!("{} has no column {column} at {}", case.table, options.place());
+        StepFailure::does_not_fit(StopCode::ColumnMissing.because(text))
+    })?;
     let values: Vec<String> = case.row_key.iter().map(|(_, literal)| literal.clone()).collect();
     // One that no packet holds is none of those on record, and its beginning shows as much.
     let row = format!("IFNULL({},{})", json::expression(&shape), json::beginnings(&shape, BEGINNING_CHARS));
@@ -254,7 +257,11 @@ async fn find(
         .map_err(|error| options.failure(&error, &format!("holding a row of {}", case.table)))?;
     let row = match text {
         Some(text) => Some(serde_json::from_str(&text).map_err(|_| {
-            StepFailure::refused(format!("{}: a row of {} is no JSON", options.place(), case.table))
+            StepFailure::refused(StopCode::ServerError.because(format!(
+                "{} did not return a row of {} as valid JSON",
+                options.place(),
+                case.table
+            )))
         })?),
         None => None,
     };
@@ -299,7 +306,7 @@ async fn limited<T>(
 ) -> Result<T, TargetError> {
     let limit = options.silence_max;
     tokio::time::timeout(limit, work).await.unwrap_or_else(|_| {
-        let reason = format!("{}: no answer within {} s", options.place(), limit.as_secs());
+        let reason = format!("{} did not answer within {} s", options.place(), limit.as_secs());
         Err(TargetError::Unreachable(reason))
     })
 }
@@ -310,7 +317,7 @@ fn failed(options: &TargetOptions, error: &mysql_async::Error) -> TargetError {
 
 /// The primary is another server than when the work began.
 fn moved(options: &TargetOptions) -> TargetError {
-    TargetError::Unreachable(format!("{}: another server is the primary now", options.place()))
+    TargetError::Unreachable(format!("{} is no longer the primary", options.place()))
 }
 
 fn keep(idle: &Idle, seat: Seat) {
@@ -329,10 +336,10 @@ async fn position(options: &TargetOptions, conn: &mut Conn) -> Result<LogPositio
 
 /// All records of a key are read for as long as one of them is open.
 fn unreadable(options: &TargetOptions, key_hash: &str, what: &str) -> TargetError {
-    TargetError::Refused(format!(
-        "{}: {what} in weft.conflict cannot be read; UPDATE weft.conflict SET ruling = 'abandoned' WHERE ruling = 'open' \
-         AND key_hash = '{}' there",
+    TargetError::Refused(StopCode::WeftSchema.because(format!(
+        "{what} in weft.conflict at {} cannot be read. Run this on that server: UPDATE weft.conflict SET \
+         ruling = 'abandoned' WHERE ruling = 'open' AND key_hash = '{}'; Weft then continues automatically",
         options.place(),
         key_hash.escape_default()
-    ))
+    )))
 }

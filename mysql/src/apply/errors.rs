@@ -7,11 +7,13 @@
 //! missing row, 1146 for a missing table, 1347 for a view, and 1105 ("Unknown error") or 1677 for a
 //! column whose type cannot be converted.
 
+use std::fmt::Display;
+
 use weft_core::catalog::TableVersion;
 use weft_core::key_hash::KeyHash;
 use weft_core::sink::step::Outcome;
-use weft_core::stop::Stop;
-use weft_core::stop::StopKind;
+use weft_core::stop::{Reason, Stop, StopCode, StopKind};
+use weft_core::tables::TableName;
 
 use crate::connect::is_connection_lost;
 
@@ -29,26 +31,39 @@ pub(super) enum StepFailure {
     #[error("lock wait timeout")]
     LockTimedOut,
     /// A table was altered since its shape was read: run the batch again.
-    #[error("a table was altered meanwhile")]
+    #[error("a table was altered at the same time")]
     Reshaped,
-    #[error("another owner has taken over")]
+    #[error("another node has taken over")]
     Fenced,
     #[error("{0}")]
     Lost(String),
     /// A row breaks a CHECK; with the keys of those that do, if they are merged ones.
     #[error("{reason}")]
-    BreaksCheck { merged: Vec<KeyHash>, reason: String },
+    BreaksCheck { merged: Vec<KeyHash>, reason: Reason },
     #[error("{reason}")]
-    Refused { kind: StopKind, reason: String },
+    Refused { kind: StopKind, reason: Reason },
 }
 
 impl StepFailure {
-    pub(super) fn does_not_fit(reason: String) -> StepFailure {
+    pub(super) fn does_not_fit(reason: Reason) -> StepFailure {
         StepFailure::Refused { kind: StopKind::DoesNotFit, reason }
     }
 
-    pub(super) fn refused(reason: String) -> StepFailure {
+    pub(super) fn refused(reason: Reason) -> StepFailure {
         StepFailure::Refused { kind: StopKind::Refused, reason }
+    }
+
+    /// Names the tables whose rows failed, so that only these are held.
+    pub(super) fn about<'a>(self, tables: impl IntoIterator<Item = &'a TableName>) -> StepFailure {
+        match self {
+            StepFailure::Refused { kind, reason } => {
+                StepFailure::Refused { kind, reason: reason.about(tables) }
+            }
+            StepFailure::BreaksCheck { merged, reason } => {
+                StepFailure::BreaksCheck { merged, reason: reason.about(tables) }
+            }
+            other => other,
+        }
     }
 
     /// A generated column that does not hold what a merged row gives it is as good as a CHECK. Servers quote its name in
@@ -61,7 +76,7 @@ impl StepFailure {
                 .any(|column| column.generated && reason.contains(&format!("'{}'", column.name)))
         };
         match self {
-            StepFailure::Refused { kind: StopKind::DoesNotFit, reason } if names_generated(&reason) => {
+            StepFailure::Refused { kind: StopKind::DoesNotFit, reason } if names_generated(&reason.text) => {
                 StepFailure::BreaksCheck { merged: Vec::new(), reason }
             }
             other => other,
@@ -86,89 +101,94 @@ impl StepFailure {
 
 /// Says what an error means; `place` is the target's name and `doing` what was tried, for the text.
 pub(super) fn classify(error: &mysql_async::Error, place: &str, doing: &str) -> StepFailure {
+    let failed = |cause: &dyn Display| format!("{doing} failed at {place}: {cause}");
     let server = match error {
         mysql_async::Error::Server(server) => server,
         mysql_async::Error::Driver(mysql_async::DriverError::PacketTooLarge) => {
-            return StepFailure::refused(format!(
-                "{place}: {doing}: a row is too long; raise max_allowed_packet there"
-            ));
+            let reason = StopCode::ServerLimit.because(failed(&"a row is too large"));
+            return StepFailure::refused(reason.and("Raise max_allowed_packet on that server"));
         }
         // An answer that was not expected: the session is as good as before, and another would answer the same.
         mysql_async::Error::Other(unexpected) => {
-            return StepFailure::refused(format!("{place}: {doing}: {unexpected}"));
+            return StepFailure::refused(StopCode::ServerError.because(failed(unexpected)));
         }
         // The packets of a statement that is too long for the server break the connection; whatever
         // else goes wrong below the protocol leaves the connection in an unknown state too.
-        other => return StepFailure::Lost(format!("{place}: {doing}: {other}")),
+        other => return StepFailure::Lost(failed(other)),
     };
     // One line, whatever the server says.
     let message = server.message.replace(['\n', '\r'], " ");
-    let what = format!("{place}: {doing}: {message} ({})", server.code);
+    let what = failed(&format!("{message} ({})", server.code));
     match server.code {
         1022 | 1062 | 1586 | 1761 | 1762 => StepFailure::DuplicateKey,
         1032 => StepFailure::MissingRow,
         1205 => StepFailure::LockTimedOut,
         1020 | 1213 | 3101 => StepFailure::Deadlock,
         _ if is_connection_lost(error) => StepFailure::Lost(what),
-        1290 | 1792 | 1836 => StepFailure::refused(format!(
-            "{what}; make the target writable (SET GLOBAL read_only = OFF) or point the instance at its \
-             primary"
-        )),
-        1044 | 1045 | 1142 | 1143 | 1227 | 1370 | 1410 => StepFailure::refused(format!(
-            "{what}; grant what it names to Weft's account there, for example GRANT SELECT, INSERT, UPDATE, \
-             DELETE on the tables; weft check names the privileges for replay"
-        )),
-        1021 | 1114 => StepFailure::refused(format!("{what}; free space there, it goes on by itself")),
-        1153 => StepFailure::refused(format!("{what}; raise max_allowed_packet there")),
-        1197 => {
-            StepFailure::refused(format!("{what}; raise max_binlog_cache_size there, it goes on by itself"))
-        }
-        1461 => {
-            StepFailure::refused(format!("{what}; raise max_prepared_stmt_count there, it goes on by itself"))
-        }
-        // Who made them by hand would say that the channel never ran.
-        1049 | 1146 if message.contains("'weft.") || message.contains("'weft'") => {
-            StepFailure::refused(format!(
-                "{what}; Weft's own tables are missing there: restart the node that runs this direction, which creates them"
-            ))
-        }
-        1049 => StepFailure::does_not_fit(format!(
-            "{what}; create the database and its tables there, it goes on by itself"
-        )),
-        1146 => StepFailure::does_not_fit(format!(
-            "{what}; create the table there, or have weft copy start do that with --table; it goes on by itself"
-        )),
-        1347 => StepFailure::does_not_fit(format!("{what}; create the table there, it goes on by itself")),
-        1054 | 1105 | 1110 | 1136 | 1363 | 1535 | 1677 | 3105 => StepFailure::does_not_fit(format!(
-            "{what}; alter the table there to the shape that it has at the source, it goes on by itself"
-        )),
-        1364 => StepFailure::does_not_fit(format!("{what}; give it a default there, it goes on by itself")),
-        1048 | 1264 | 1265 | 1292 | 1366 | 1406 | 1416 | 1690 | 3140 | 3141 | 3144 | 3643 | 4078 | 6136 => {
-            let reason = format!(
-                "{what}; alter the column there so that it holds the source's values, it goes on by itself"
-            );
-            match server.code {
-                // No value but an expression is out of range, as `stock - reserved` of unsigned numbers.
-                1690 => StepFailure::BreaksCheck { merged: Vec::new(), reason },
-                _ => StepFailure::does_not_fit(reason),
+        number => {
+            let (code, remedy) = remedy(number, &message);
+            let reason = code.because(what).and(remedy);
+            match (number, code) {
+                // With 1690 no value but an expression is out of range, as `stock - reserved` of unsigned numbers.
+                (1690 | 3819 | 4025, _) => StepFailure::BreaksCheck { merged: Vec::new(), reason },
+                (
+                    _,
+                    StopCode::TableMissing
+                    | StopCode::TableDiffers
+                    | StopCode::ValueDoesNotFit
+                    | StopCode::RowRejected,
+                ) => StepFailure::does_not_fit(reason),
+                _ => StepFailure::refused(reason),
             }
         }
-        3819 | 4025 => StepFailure::BreaksCheck {
-            merged: Vec::new(),
-            reason: format!("{what}; drop that constraint there, it goes on by itself"),
-        },
-        1526 => {
-            StepFailure::does_not_fit(format!("{what}; add a partition for it there, it goes on by itself"))
+    }
+}
+
+/// The code for a server's error that stops a direction, and what to do about it.
+fn remedy(number: u16, message: &str) -> (StopCode, &'static str) {
+    match number {
+        1290 | 1792 | 1836 => (
+            StopCode::ReadOnly,
+            "Run SET GLOBAL read_only = OFF on that server, or point the instance at its primary",
+        ),
+        1044 | 1045 | 1142 | 1143 | 1227 | 1370 | 1410 => (
+            StopCode::MissingPrivilege,
+            "Grant the missing privilege to Weft's account on that server, for example GRANT SELECT, \
+             INSERT, UPDATE, DELETE on the tables. Run weft check to see the privileges for applying row \
+             events",
+        ),
+        1021 | 1114 => (StopCode::ServerLimit, "Free some disk space on that server"),
+        1153 => (StopCode::ServerLimit, "Raise max_allowed_packet on that server"),
+        1197 => (StopCode::ServerLimit, "Raise max_binlog_cache_size on that server"),
+        1461 => (StopCode::ServerLimit, "Raise max_prepared_stmt_count on that server"),
+        // Tables that somebody created by hand would say that the channel never ran.
+        1049 | 1146 if message.contains("'weft.") || message.contains("'weft'") => (
+            StopCode::WeftSchema,
+            "Weft's own tables are missing. Restart the node that runs this direction, which creates them",
+        ),
+        1049 => (StopCode::TableMissing, "Create the database and its tables on that server"),
+        1146 => (
+            StopCode::TableMissing,
+            "Create the table on that server, or let weft copy start with --table create it",
+        ),
+        1347 => (StopCode::TableMissing, "Replace the view with a table on that server"),
+        1054 | 1105 | 1110 | 1136 | 1363 | 1535 | 1677 | 3105 => {
+            (StopCode::TableDiffers, "Alter the table on that server to match the source's definition")
         }
+        1364 => (StopCode::TableDiffers, "Give the column a default value on that server"),
+        1785 => (StopCode::TableDiffers, "Alter that table to ENGINE = InnoDB on that server"),
+        1048 | 1264 | 1265 | 1292 | 1366 | 1406 | 1416 | 1690 | 3140 | 3141 | 3144 | 3643 | 4078 | 6136 => (
+            StopCode::ValueDoesNotFit,
+            "Alter the column on that server so that it holds the source's values",
+        ),
+        3819 | 4025 => (StopCode::RowRejected, "Drop that constraint on that server"),
+        1526 => (StopCode::RowRejected, "Add a partition for the value on that server"),
         // What SIGNAL says.
-        1644 => StepFailure::does_not_fit(format!(
-            "{what}; a trigger there refuses the row: alter it or drop it, it goes on by itself"
-        )),
-        1785 => StepFailure::does_not_fit(format!(
-            "{what}; ALTER that table there to ENGINE = InnoDB, it goes on by itself"
-        )),
-        1451 | 1452 => StepFailure::does_not_fit(format!("{what}; mend the rows that the foreign key names")),
-        _ => StepFailure::refused(format!("{what}; see the server's error log")),
+        1644 => {
+            (StopCode::RowRejected, "A trigger on that server rejects the row. Change or drop the trigger")
+        }
+        1451 | 1452 => (StopCode::RowRejected, "Fix the rows that violate the foreign key on that server"),
+        _ => (StopCode::ServerError, "See the error log of that server"),
     }
 }
 
@@ -191,18 +211,27 @@ mod tests {
         assert_eq!(of(1032), StepFailure::MissingRow);
         assert_eq!([of(1205), of(1213)], [StepFailure::LockTimedOut, StepFailure::Deadlock]);
         assert!(matches!(of(1927), StepFailure::Lost(_)));
-        for (code, kind) in [
-            (1105, StopKind::DoesNotFit),
-            (1146, StopKind::DoesNotFit),
-            (1290, StopKind::Refused),
-            (1227, StopKind::Refused),
-            (1114, StopKind::Refused),
-            (9999, StopKind::Refused),
+        for (number, kind, code) in [
+            (1105, StopKind::DoesNotFit, StopCode::TableDiffers),
+            (1146, StopKind::DoesNotFit, StopCode::TableMissing),
+            (1406, StopKind::DoesNotFit, StopCode::ValueDoesNotFit),
+            (1644, StopKind::DoesNotFit, StopCode::RowRejected),
+            (1290, StopKind::Refused, StopCode::ReadOnly),
+            (1227, StopKind::Refused, StopCode::MissingPrivilege),
+            (1114, StopKind::Refused, StopCode::ServerLimit),
+            (9999, StopKind::Refused, StopCode::ServerError),
         ] {
-            let StepFailure::Refused { kind: seen, reason } = of(code) else { panic!("{code} is refused") };
-            assert_eq!(seen, kind, "{code}");
-            assert!(reason.starts_with("bj.main: writing shop.orders: said so"), "{reason}");
-            assert!(reason.contains("; ") && !reason.contains('\n'), "{reason}");
+            let StepFailure::Refused { kind: seen, reason } = of(number) else {
+                panic!("{number} is refused")
+            };
+            assert_eq!((seen, reason.code), (kind, code), "{number}");
+            assert!(
+                ["bj.main", "shop.orders", "said so"].iter().all(|part| reason.text.contains(part)),
+                "{reason}"
+            );
+        }
+        for number in [1690, 3819, 4025] {
+            assert!(matches!(of(number), StepFailure::BreaksCheck { .. }), "{number}");
         }
     }
 
@@ -214,7 +243,11 @@ mod tests {
         else {
             panic!("it is refused")
         };
-        assert_eq!(reason, "bj.main: reading the shape of shop.t: NULL in column COLUMN_NAME");
+        assert_eq!(reason.code, StopCode::ServerError);
+        assert!(
+            reason.text.contains("shop.t") && reason.text.contains("NULL in column COLUMN_NAME"),
+            "{reason}"
+        );
     }
 
     #[test]

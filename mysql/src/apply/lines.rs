@@ -65,9 +65,9 @@ async fn shut_out(
 
 fn has_moved(options: &TargetOptions) -> TargetError {
     TargetError::Fenced(format!(
-        "{}: the marks of {} have changed meanwhile",
-        options.place(),
-        options.marks()
+        "another node has changed the marks of {} at {}",
+        options.marks(),
+        options.place()
     ))
 }
 
@@ -96,8 +96,8 @@ async fn part(
     let TargetOptions { channel, source, .. } = options;
     let (tables, orders) =
         (serde_json::json!(line.tables).to_string(), line.orders.iter().map(text).collect::<String>());
-    let row =
-        (channel, source, epoch.0, begins.to_string(), line.held_at.to_string(), tables, line.why, orders);
+    let why = line.why.to_tagged();
+    let row = (channel, source, epoch.0, begins.to_string(), line.held_at.to_string(), tables, why, orders);
     let insert = "INSERT INTO weft.line (channel, source, id, begins, held_at, tables, why, orders) VALUES (?, ?, ?, ?, ?, ?, ?, ?)";
     conn.exec_drop(insert, row).await.map_err(failed(options))?;
     let guard = "INSERT IGNORE INTO weft.mark (channel, source, shard, epoch, body) VALUES (?, ?, ?, 0, '')";
@@ -164,7 +164,7 @@ pub(super) async fn add_order(
             .map_err(failed(options))?;
         if conn.affected_rows() == 0 {
             return Err(TargetError::Fenced(
-                "the tables are not held so any more; look at weft held list".to_owned(),
+                "these tables are no longer held for that reason. Check weft held list".to_owned(),
             ));
         }
         if let Some((scn, what)) = skips {

@@ -29,7 +29,7 @@ pub(super) async fn shut_out(
     shard: u16,
 ) -> Result<(), TargetError> {
     let name = owner_lock(&options.marks(), &options.source, shard);
-    let failed = |error| TargetError::from(options.failure(&error, "taking the channel over"));
+    let failed = |error| TargetError::from(options.failure(&error, "taking over the direction"));
     let began = std::time::Instant::now();
     loop {
         let holder: Option<Option<u64>> =
@@ -86,9 +86,9 @@ pub(super) async fn take(conn: &mut Conn, options: &TargetOptions, shard: u16) -
         return Ok(());
     }
     Err(TargetError::Fenced(format!(
-        "{}: another owner holds shard {shard} of channel {}",
-        options.place(),
-        options.channel
+        "another node holds shard {shard} of channel {} at {}",
+        options.channel,
+        options.place()
     )))
 }
 
@@ -104,7 +104,7 @@ pub(super) async fn owned_by_other(
 ) -> Result<bool, TargetError> {
     const LOOKS: u32 = 10;
     const PAUSE: Duration = Duration::from_millis(300);
-    let failed = |error| TargetError::from(options.failure(&error, "looking for the channel's owner"));
+    let failed = |error| TargetError::from(options.failure(&error, "checking which node runs the direction"));
     let conn = connect(&options.endpoint, SessionRole::Control).await?;
     watched(options, conn, |mut conn| async move {
         let mut other = false;

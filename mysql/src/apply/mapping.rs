@@ -4,6 +4,7 @@ use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion, is_same_column};
 use weft_core::ddl::column_history::is_dispensable;
 use weft_core::sink::fit::{ColumnFit, Unfit};
+use weft_core::stop::StopCode;
 use weft_core::tables::{TableName, quote};
 use weft_core::time::Micros;
 
@@ -14,8 +15,10 @@ use super::sql::KeyColumn;
 use super::{TargetOptions, values};
 
 /// Versions are kept by the hash of a key: those under one key say nothing of rows under another.
-pub(super) const KEY_OF_ITS_TIME: &str = "Where the source has changed its key since it wrote these rows, do so only until they \
-                                          have arrived. If two sites wrote while their keys differed, weft repair the table";
+pub(super) const KEY_OF_ITS_TIME: &str = "If the key has changed at the source since these rows were \
+                                          written, keep the old key only until they have arrived. If two \
+                                          sites wrote while their keys differed, run weft repair for the \
+                                          table";
 
 /// The columns of one version of a table, and where their values go.
 pub(super) struct Mapping<'a> {
@@ -172,29 +175,29 @@ impl<'a> Mapping<'a> {
     }
 
     fn left_out(&self, name: &str) -> StepFailure {
-        StepFailure::does_not_fit(format!(
-            "{}: column {name} of {} is computed at the source, which leaves it out of updates; have it computed there as \
-             well, or drop it there, and it goes on by itself",
-            self.options.place(),
-            self.source.name
-        ))
+        StepFailure::does_not_fit(StopCode::TableDiffers.because(format!(
+            "column {name} of {} is a generated column at the source, which does not log it in updates. \
+             Make it a generated column at {} too, or drop it. Weft then continues automatically",
+            self.source.name,
+            self.options.place()
+        )))
     }
 
     fn would_bend(&self, name: &str, column: &Column, value: &Value<'_>, cause: &str) -> StepFailure {
         let wanted = match &column.column_type {
             Some(column_type) if *value == Value::Null => {
-                format!("to {column_type} NULL, as the source had it then,")
+                format!("to {column_type} NULL, as the source had it then")
             }
-            Some(column_type) => format!("to {column_type}, as the source had it then,"),
-            None if column.may_be_address() => "to the type that the source had then,".to_owned(),
+            Some(column_type) => format!("to {column_type}, as the source had it then"),
+            None if column.may_be_address() => "to the type that the source had then".to_owned(),
             None => "so that it holds the source's values".to_owned(),
         };
-        StepFailure::does_not_fit(format!(
-            "{}: column {name} of {} would not keep what a row has: {cause}; alter it there {wanted} and it goes on by \
-             itself",
-            self.options.place(),
-            self.source.name
-        ))
+        StepFailure::does_not_fit(StopCode::ValueDoesNotFit.because(format!(
+            "column {name} of {} at {} cannot hold the value of a row: {cause}. Alter the column {wanted}. \
+             Weft then continues automatically",
+            self.source.name,
+            self.options.place()
+        )))
     }
 }
 
@@ -218,14 +221,15 @@ fn key_of(
 pub(super) fn another_key(options: &TargetOptions, source: &TableVersion, shape: &Shape) -> StepFailure {
     let drop = if shape.table.primary_key.is_empty() { "" } else { "DROP PRIMARY KEY, " };
     let columns = source.primary_key.iter().map(|at| quote(&source.columns[usize::from(*at)].name));
-    StepFailure::does_not_fit(format!(
-        "{}: the primary key of {} is another one there than at the source; ALTER TABLE {} {drop}ADD PRIMARY KEY ({}) \
-         there, it goes on by itself. {KEY_OF_ITS_TIME}",
-        options.place(),
+    let reason = StopCode::KeyDiffers.because(format!(
+        "the primary key of {} at {} differs from the source's. Run this on that server: ALTER TABLE {} \
+         {drop}ADD PRIMARY KEY ({}); Weft then continues automatically. {KEY_OF_ITS_TIME}",
         source.name,
+        options.place(),
         source.name.quoted(),
         columns.collect::<Vec<_>>().join(", ")
-    ))
+    ));
+    StepFailure::does_not_fit(reason.about([&source.name]))
 }
 
 /// A server that is not strict would cut a masked value to what the column holds.
@@ -234,12 +238,13 @@ fn masks_fit(options: &TargetOptions, table: &TableName, shape: &Shape) -> Resul
     for column in &shape.table.columns {
         let Some(mask) = transform.mask(&column.name) else { continue };
         mask.fits(column.column_type.as_deref().unwrap_or_default(), column.nullable).map_err(|cause| {
-            StepFailure::does_not_fit(format!(
-                "{}: column {} of {table} does not bear the mask that the channel puts on it: {cause}; alter it there, \
-                 it goes on by itself",
-                options.place(),
-                column.name
-            ))
+            let reason = StopCode::ValueDoesNotFit.because(format!(
+                "column {} of {table} at {} cannot hold the values of the channel's mask: {cause}. Alter \
+                 the column on that server. Weft then continues automatically",
+                column.name,
+                options.place()
+            ));
+            StepFailure::does_not_fit(reason.about([table]))
         })?;
     }
     Ok(())

@@ -4,6 +4,7 @@ use weft_actors::ports::TargetError;
 use weft_core::hold::line::{LineId, SideLine, SideLines};
 use weft_core::hold::regroup::LineMarks;
 use weft_core::mark::{Epoch, Mark};
+use weft_core::stop::{Reason, StopCode};
 use weft_core::time::Micros;
 
 use super::TargetOptions;
@@ -14,7 +15,7 @@ use crate::conn::Conn;
 pub const LINES_GUARD: u16 = u16::MAX;
 
 fn failed(options: &TargetOptions, error: &mysql_async::Error) -> TargetError {
-    options.failure(error, "taking the channel over").into()
+    options.failure(error, "taking over the direction").into()
 }
 
 /// Shard, epoch and body of each.
@@ -52,15 +53,15 @@ pub(super) fn decoded(
 /// The mark in a row, as it stands alone: no rows follow in this transaction, so it names none.
 fn decode(options: &TargetOptions, shard: u16, body: &[u8]) -> Result<Mark, TargetError> {
     let mark = Mark::decode(body).map_err(|error| {
-        TargetError::Refused(format!(
-            "{}: the mark of shard {shard} of channel {} cannot be read: {error}; if it is damaged, DELETE FROM weft.mark WHERE \
-             channel = '{}' AND source = '{}' AND shard = {shard} there, then weft repair the channel, as changes may \
-             come a second time",
-            options.place(),
+        TargetError::Refused(StopCode::WeftSchema.because(format!(
+            "the mark of shard {shard} of channel {} at {} cannot be read: {error}. If it is damaged, run \
+             this on that server: DELETE FROM weft.mark WHERE channel = '{}' AND source = '{}' AND shard = \
+             {shard}; then run weft repair for the channel, because changes may be applied a second time",
             options.channel,
+            options.place(),
             options.marks(),
             options.source
-        ))
+        )))
     })?;
     Ok(Mark { named: Vec::new(), evictions: Vec::new(), carried: Vec::new(), ..mark })
 }
@@ -106,12 +107,13 @@ pub(super) async fn lines(
     let rows: Vec<LineRow> = conn.exec(select, of).await.map_err(|error| failed(options, &error))?;
     let lines = rows.into_iter().map(line_of).collect::<Option<Vec<_>>>().filter(|lines| !lines.is_empty());
     lines.map(SideLines).ok_or_else(|| {
-        TargetError::Refused(format!(
-            "{}: weft.line does not say which tables of channel {} are held; delete the channel's rows there and the one \
-             of shard {LINES_GUARD} in weft.mark, then make the tables equal with weft copy start",
+        TargetError::Refused(StopCode::WeftSchema.because(format!(
+            "weft.line at {} does not record which tables of channel {} are held. Delete the channel's \
+             rows from weft.line, and its row with shard {LINES_GUARD} from weft.mark. Then make the \
+             tables equal with weft copy start",
             options.place(),
             options.channel
-        ))
+        )))
     })
 }
 
@@ -121,5 +123,6 @@ fn line_of((id, begins, held_at, tables, why, orders): LineRow) -> Option<SideLi
     let orders = orders.lines().map(|order| serde_json::from_str(order).ok()).collect::<Option<_>>()?;
     let (begins, held_at, tables) =
         (begins.parse().ok()?, held_at.parse().ok()?, serde_json::from_str(&tables).ok()?);
+    let why = Reason::from_tagged(&why, StopCode::Other);
     Some(SideLine { id: LineId(id), tables, begins, held_at, why, orders })
 }

@@ -30,7 +30,7 @@ pub(super) async fn close_undecided(conn: &mut Conn, options: &TargetOptions) ->
         ),
     )
     .await
-    .map_err(|error| options.failure(&error, "closing conflicts that nobody decides").into())
+    .map_err(|error| options.failure(&error, "closing conflicts that no site resolves").into())
 }
 
 /// The changes with this verdict above the watermark.
@@ -46,7 +46,7 @@ pub(super) async fn recorded(
             (&options.channel, &options.source, verdict, watermark.to_string()),
         )
         .await
-        .map_err(|error| options.failure(&error, "reading what operators had done"))?;
+        .map_err(|error| options.failure(&error, "reading the skipped changes and rewinds"))?;
     Ok(texts.iter().filter_map(|text| text.parse().ok()).collect())
 }
 
@@ -75,5 +75,5 @@ pub(super) async fn note(
         record,
     )
     .await
-    .map_err(|error| options.failure(&error, "recording what an operator had done").into())
+    .map_err(|error| options.failure(&error, "recording an operator's command").into())
 }

@@ -14,6 +14,7 @@ use weft_core::flavour::Flavour;
 use weft_core::key::TableKeys;
 use weft_core::key::collation::misorders_char;
 use weft_core::key_hash::KeyHash;
+use weft_core::stop::StopCode;
 use weft_core::tables::quote;
 use weft_core::verify::text_key::stored_form;
 use weft_core::verify::{RowKey, from_hex};
@@ -202,7 +203,8 @@ async fn in_charset(
 
 fn unfit(options: &TargetOptions, table: &TableVersion, cause: &dyn Display) -> StepFailure {
     let (place, name) = (options.place(), &table.name);
-    StepFailure::does_not_fit(format!(
-        "{place}: {name}: {cause}; mend that, or bring such rows over yourself"
-    ))
+    let reason = StopCode::RowUnreadable.because(format!(
+        "a row of {name} at {place} cannot be converted: {cause}. Fix that, or copy such rows yourself"
+    ));
+    StepFailure::does_not_fit(reason.about([name]))
 }

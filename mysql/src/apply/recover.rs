@@ -6,6 +6,7 @@ use weft_core::flavour::Flavour;
 use weft_core::hold::regroup::LineMarks;
 use weft_core::mark::{Epoch, Mark};
 use weft_core::scn::{LogPosition, Scn};
+use weft_core::stop::{Reason, StopCode};
 use weft_core::time::Micros;
 
 use super::{TargetOptions, lock, marks, notes, working};
@@ -84,7 +85,7 @@ pub(super) async fn server_id(conn: &mut Conn) -> Result<u32, mysql_async::Error
 }
 
 fn failed(options: &TargetOptions, error: &mysql_async::Error) -> TargetError {
-    options.failure(error, "taking the channel over").into()
+    options.failure(error, "taking over the direction").into()
 }
 
 /// The shards configured now and those that ever had a mark here: a direction that had more of them
@@ -109,16 +110,16 @@ pub(super) fn refuse_without_rows(
     format: &str,
 ) -> Result<(), TargetError> {
     // Where it has no format to choose, it logs rows.
-    let mend = match (format, sql_log_bin) {
+    let fix = match (format, sql_log_bin) {
         ("ROW" | "", "ON") => return Ok(()),
-        (_, "ON") => "SET GLOBAL binlog_format = ROW",
-        _ => "take sql_log_bin out of init_connect",
+        (_, "ON") => "Run SET GLOBAL binlog_format = ROW",
+        _ => "Remove sql_log_bin from init_connect",
     };
-    Err(TargetError::Refused(format!(
-        "{}: sessions there do not log rows (binlog_format = {format}, sql_log_bin = {sql_log_bin}); {mend} there, it goes \
-         on by itself",
+    Err(TargetError::Refused(StopCode::ServerSetting.because(format!(
+        "sessions at {} do not log rows (binlog_format = {format}, sql_log_bin = {sql_log_bin}). {fix} on \
+         that server. Weft then continues automatically",
         options.place()
-    )))
+    ))))
 }
 
 pub(super) async fn is_read_only(conn: &mut Conn) -> Result<bool, mysql_async::Error> {
@@ -126,12 +127,12 @@ pub(super) async fn is_read_only(conn: &mut Conn) -> Result<bool, mysql_async::E
 }
 
 /// Why a read-only server is refused.
-pub(super) fn read_only(options: &TargetOptions) -> String {
-    format!(
-        "{}: the server is read-only and is not written; point the instance at its primary, or SET GLOBAL \
-         read_only = OFF there",
+pub(super) fn read_only(options: &TargetOptions) -> Reason {
+    StopCode::ReadOnly.because(format!(
+        "{} is read-only, so Weft does not write to it. Point the instance at its primary, or run SET \
+         GLOBAL read_only = OFF on that server",
         options.place()
-    )
+    ))
 }
 
 /// What the marks were raised to, and what they were before.

@@ -5,6 +5,7 @@ use weft_actors::ports::TargetError;
 use weft_core::hold::regroup::LineMarks;
 use weft_core::mark::{Epoch, Mark};
 use weft_core::scn::Scn;
+use weft_core::stop::StopCode;
 use weft_core::time::Micros;
 
 use super::recover::{owned_shards, refuse_read_only};
@@ -21,7 +22,7 @@ pub(super) async fn may_rewind(options: &TargetOptions, to: Scn) -> Result<(), T
         refuse_read_only(&mut conn, options).await?;
         let rows = marks::read(&mut conn, options, "").await?;
         reached_behind(&mut conn, options, to, &marks::decoded(options, &rows)?.marks).await?;
-        let failed = |error| TargetError::from(options.failure(&error, "looking how far the channel is"));
+        let failed = |error| TargetError::from(options.failure(&error, "reading the direction's position"));
         conn.disconnect().await.map_err(failed)
     })
     .await
@@ -42,10 +43,11 @@ async fn reached_behind(
     if to < reached {
         return Ok(reached);
     }
-    Err(TargetError::Refused(format!(
-        "channel {} to {} has applied nothing behind {to}: the newest change that it applied is {reached}",
+    Err(TargetError::Refused(StopCode::StartInvalid.because(format!(
+        "channel {} to {} has applied nothing after SCN {to}. The newest change that it has applied is \
+         {reached}",
         options.channel, options.target
-    )))
+    ))))
 }
 
 /// See [`weft_actors::ports::Target::rewind`]; gives the epoch of the marks.
@@ -93,13 +95,13 @@ impl HeldMarks {
         }
         conn.query_drop("START TRANSACTION")
             .await
-            .map_err(|error| options.failure(&error, "beginning again"))?;
+            .map_err(|error| options.failure(&error, "moving the direction's position"))?;
         let LineMarks { epoch: before, marks } = marks::lock(&mut conn, options).await?;
         Ok(HeldMarks { conn, before, marks })
     }
 
     async fn commit(mut self, options: &TargetOptions) -> Result<Epoch, TargetError> {
-        let failed = |error| options.failure(&error, "beginning again");
+        let failed = |error| options.failure(&error, "moving the direction's position");
         let epoch = marks::write(&mut self.conn, options, self.before, &self.marks).await?;
         self.conn.query_drop("COMMIT").await.map_err(failed)?;
         self.conn.disconnect().await.map_err(failed)?;

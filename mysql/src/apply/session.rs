@@ -45,6 +45,7 @@ use weft_core::catalog::TableVersion;
 use weft_core::channel::order::OrderedTables;
 use weft_core::mark::{Epoch, Mark};
 use weft_core::sink::step::{Outcome, Step};
+use weft_core::stop::StopCode;
 use weft_core::tables::TableName;
 
 use super::ahead::{self, Ahead};
@@ -147,14 +148,17 @@ impl TargetSession {
 
     /// The table's shape, which stays so until the end of the transaction.
     pub(super) async fn shape(&mut self, table: &TableName) -> Result<Arc<Shape>, StepFailure> {
-        let shape = self.shapes.prove(&mut self.conn, &mut self.ahead, &self.options, table).await?;
+        let proved = self.shapes.prove(&mut self.conn, &mut self.ahead, &self.options, table).await;
+        let shape = proved.map_err(|failure| failure.about([table]))?;
         if self.options.by_version && !shape.is_transactional {
-            return Err(StepFailure::does_not_fit(format!(
-                "{}: {table} is not transactional there, so that its rows would come back as new writes; ALTER TABLE {} \
-                 ENGINE = InnoDB there, it goes on by itself",
+            let reason = StopCode::TableDiffers.because(format!(
+                "{table} is not transactional at {}, so its rows would be replicated back as new writes. \
+                 Run this on that server: ALTER TABLE {} ENGINE = InnoDB; Weft then continues \
+                 automatically",
                 self.options.place(),
                 table.quoted()
-            )));
+            ));
+            return Err(StepFailure::does_not_fit(reason.about([table])));
         }
         Ok(shape)
     }
@@ -245,7 +249,7 @@ impl TargetSession {
 
     async fn is_writable(&mut self) -> Result<Outcome, StepFailure> {
         let read_only = recover::is_read_only(&mut self.conn).await;
-        match read_only.map_err(|error| self.options.failure(&error, "looking whether it takes writes"))? {
+        match read_only.map_err(|error| self.options.failure(&error, "checking read_only"))? {
             false => Ok(Outcome::Ok),
             true => Err(StepFailure::refused(recover::read_only(&self.options))),
         }
@@ -321,6 +325,16 @@ impl TargetSession {
         self.ahead.run(&mut self.conn, &self.options, "", "").await.map(drop)
     }
 
+    /// The rows of one statement that reads or locks rows of `table`. `doing` is followed by the table's name.
+    pub(super) async fn rows_of(
+        &mut self,
+        table: &TableName,
+        sql: &str,
+        doing: &str,
+    ) -> Result<Vec<Row>, StepFailure> {
+        self.rows(sql, &format!("{doing} {table}")).await.map_err(|failure| failure.about([table]))
+    }
+
     /// The rows of one statement.
     pub(super) async fn rows(&mut self, sql: &str, doing: &str) -> Result<Vec<Row>, StepFailure> {
         Ok(self.ask(sql, doing).await?.pop().map(|(_, rows)| rows).unwrap_or_default())
@@ -328,22 +342,23 @@ impl TargetSession {
 
     fn fits_packet(&self, sql: &str, doing: &str) -> Result<(), StepFailure> {
         ahead::fits_packet(sql, self.packet_bytes).map_err(|advice| {
-            StepFailure::does_not_fit(format!(
-                "{}: {doing}: {advice}, it goes on by itself",
-                self.options.place()
-            ))
+            StepFailure::does_not_fit(
+                StopCode::ServerLimit
+                    .because(format!("{doing} failed at {}: {advice}", self.options.place())),
+            )
         })
     }
 
     /// Something cannot be kept, as no packet holds it. In hexadecimal it has twice its length.
-    fn too_long(&self, what: &str) -> StepFailure {
-        StepFailure::does_not_fit(format!(
-            "{}: {what} is too long to be kept with max_allowed_packet = {}; SET GLOBAL max_allowed_packet = {} there, and \
-             the same in its option file, it goes on by itself",
+    fn too_long(&self, table: &TableName, what: &str) -> StepFailure {
+        let reason = StopCode::ServerLimit.because(format!(
+            "{what} is too large to be saved at {} with max_allowed_packet = {}. Run SET GLOBAL \
+             max_allowed_packet = {} on that server, and set the same value in its option file",
             self.options.place(),
             self.packet_bytes,
             (4 * self.packet_bytes).min(PACKET_BYTES_MAX)
-        ))
+        ));
+        StepFailure::does_not_fit(reason.about([table]))
     }
 
     async fn simple(&mut self, sql: &str, doing: &str) -> Result<Outcome, StepFailure> {

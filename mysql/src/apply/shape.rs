@@ -20,6 +20,7 @@ use std::sync::Arc;
 
 use weft_core::catalog::TableVersion;
 use weft_core::flavour::Flavour;
+use weft_core::stop::StopCode;
 use weft_core::tables::TableName;
 
 use super::TargetOptions;
@@ -212,7 +213,7 @@ impl Shapes {
         options: &TargetOptions,
     ) -> Result<(), StepFailure> {
         let Some(before) = self.assumed.opened else { return Ok(()) };
-        let failed = |error| options.failure(&error, "looking whether tables were altered");
+        let failed = |error| options.failure(&error, "checking whether tables were altered");
         let opened = Opened::read(conn).await.map_err(failed)?;
         if opened != before {
             let tables: Vec<TableName> = self.assumed.tables.keys().cloned().collect();
@@ -255,13 +256,13 @@ impl Shapes {
         if self.assume(tables).await {
             return Ok(());
         }
-        let failed = |error| options.failure(&error, "locking the shapes of tables");
+        let failed = |error| options.failure(&error, "locking table definitions");
         // Those that nobody knows are to be compared in any case, and locked for it.
         let (seen, new) = self.known.parted(tables).await;
         self.compare(conn, ahead, options, &new).await?;
         for some in seen.chunks(ASKED_AT_ONCE) {
             let locks: Vec<String> = some.iter().map(|table| format!("({})", lock(table))).collect();
-            ahead.run(conn, options, &locks.join(" UNION ALL "), "locking the shapes of tables").await?;
+            ahead.run(conn, options, &locks.join(" UNION ALL "), "locking table definitions").await?;
         }
         let opened = Opened::read(conn).await.map_err(failed)?;
         let unchanged = self.known.unchanged(&seen, opened).await;
@@ -284,8 +285,8 @@ impl Shapes {
     ) -> Result<(), StepFailure> {
         for some in tables.chunks(ASKED_AT_ONCE) {
             let doing = match some {
-                [table] => format!("reading the shape of {table}"),
-                _ => "reading the shapes of tables".to_owned(),
+                [table] => format!("reading the definition of {table}"),
+                _ => "reading table definitions".to_owned(),
             };
             let failed = |error| options.failure(&error, &doing);
             let questions: Vec<String> = some.iter().map(|table| self.question.about(table)).collect();
@@ -293,10 +294,12 @@ impl Shapes {
             let mut defined = Vec::with_capacity(some.len());
             for (table, definition) in some.iter().zip(self.question.definitions(&answers)) {
                 let definition = definition.ok_or_else(|| {
-                    StepFailure::does_not_fit(format!(
-                        "{}: {table} is a view or a sequence there; drop that and create the table, it goes on by itself",
+                    let reason = StopCode::TableMissing.because(format!(
+                        "{table} is a view or a sequence at {}. Drop it, and create the table. Weft then \
+                         continues automatically",
                         options.place()
-                    ))
+                    ));
+                    StepFailure::does_not_fit(reason.about([*table]))
                 })?;
                 defined.push((*table, definition));
             }

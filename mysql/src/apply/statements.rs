@@ -60,7 +60,7 @@ pub(super) async fn open(
 
 impl DdlSession {
     fn failed(&self, error: &Error) -> TargetError {
-        self.options.failure(error, "keeping the record of a statement").into()
+        self.options.failure(error, "recording a statement in weft.ddl").into()
     }
 
     async fn write(
@@ -112,7 +112,8 @@ impl DdlSession {
         let refusal = match ran {
             Ok(true) => None,
             Ok(false) => Some(StatementRefusal::Other(format!(
-                "{} took over {RESERVED_S} s to tell what was done to the table there; it is tried again by itself",
+                "it took more than {RESERVED_S} s to find out whether the table was altered at {}. Weft \
+                 retries automatically",
                 self.options.target
             ))),
             Err(refusal) => Some(self.explain(&refusal).await),
@@ -124,30 +125,32 @@ impl DdlSession {
     }
 
     async fn explain(&mut self, refusal: &ServerError) -> StatementRefusal {
-        let said = format!("{} says: {} ({})", self.options.target, refusal.message, refusal.code);
+        let said =
+            format!("{} refused the statement: {} ({})", self.options.target, refusal.message, refusal.code);
         StatementRefusal::Other(match refusal.code {
             1022 | 1062 | 1586 | 1859 => {
                 return StatementRefusal::Duplicates(format!(
-                    "{said}; it runs by itself once no two rows there have one value"
+                    "{said}. It runs automatically once the duplicate values are gone"
                 ));
             }
             1050 | 1054 | 1060 | 1061 | 1068 | 1091 | 1826 => {
-                return StatementRefusal::OtherShape(format!("{said}; it is tried again by itself"));
+                return StatementRefusal::OtherShape(format!("{said}. Weft retries automatically"));
             }
             LOCK_WAIT_TIMEOUT => {
                 let by = self.oldest_transaction().await;
                 return StatementRefusal::InUse(format!(
-                    "its table is in use at {}{by}; it is tried again by itself",
+                    "the table is in use at {}{by}. Weft retries automatically",
                     self.options.target
                 ));
             }
-            1845 | 1846 => format!("it would stop applications from writing the table; {said}"),
+            1845 | 1846 => format!("the statement would block writes to the table, so {said}"),
             1044 | 1142 | 1227 => {
                 format!(
-                    "{said}; GRANT CREATE, ALTER, DROP, INDEX, REFERENCES on the channel's schemas to Weft's account there"
+                    "{said}. On that server, GRANT CREATE, ALTER, DROP, INDEX, REFERENCES on the channel's \
+                     schemas to Weft's account"
                 )
             }
-            _ => format!("{said}; it is tried again by itself"),
+            _ => format!("{said}. Weft retries automatically"),
         })
     }
 
@@ -157,7 +160,7 @@ impl DdlSession {
                       trx_mysql_thread_id > 0 ORDER BY trx_started LIMIT 1";
         match self.conn.query_first::<(u64, String), _>(oldest).await {
             Ok(Some((id, since))) => format!(", where session {id} has had a transaction open since {since}"),
-            _ => " by a session that SHOW PROCESSLIST shows".to_owned(),
+            _ => " by another session (see SHOW PROCESSLIST)".to_owned(),
         }
     }
 }
@@ -253,7 +256,7 @@ impl StatementSession for DdlSession {
                 self.conn.exec_first(select, of).await.map_err(|error| self.failed(&error))?;
             if stored != Some(epoch.0) {
                 return Err(TargetError::Fenced(format!(
-                    "{}: another owner has taken over",
+                    "another node has taken over this direction at {}",
                     self.options.place()
                 )));
             }

@@ -5,6 +5,7 @@ use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion};
 use weft_core::sink::fit::ColumnFit;
 use weft_core::sink::literal::{LiteralError, write_literal};
+use weft_core::stop::StopCode;
 
 use super::TargetOptions;
 use super::errors::StepFailure;
@@ -16,11 +17,12 @@ pub(super) fn decode<'a>(
     image: &'a [u8],
 ) -> Result<Vec<Value<'a>>, StepFailure> {
     Values::new(&table.columns, image).collect::<Result<Vec<_>, _>>().map_err(|error| {
-        StepFailure::does_not_fit(format!(
-            "{}: a row of {} cannot be read: {error}; skip this change, then copy the table again",
-            options.place(),
-            table.name
-        ))
+        let reason = StopCode::RowUnreadable.because(format!(
+            "a row of {} for {} cannot be read: {error}. Skip this change, and then copy the table again",
+            table.name,
+            options.place()
+        ));
+        StepFailure::does_not_fit(reason.about([&table.name]))
     })
 }
 
@@ -38,12 +40,13 @@ pub(super) fn literal(
 
 /// Why a row cannot go by SQL.
 pub(super) fn no_literal(options: &TargetOptions, table: &TableVersion, error: &LiteralError) -> StepFailure {
-    StepFailure::does_not_fit(format!(
-        "{}: a row of {} cannot be written as SQL: {error}; give the table the same shape on both sides, so that its \
-         rows are replayed",
-        options.place(),
-        table.name
-    ))
+    let reason = StopCode::TableDiffers.because(format!(
+        "a row of {} cannot be written as SQL at {}: {error}. Give the table the same definition at both \
+         sites, so that its rows are applied as row events",
+        table.name,
+        options.place()
+    ));
+    StepFailure::does_not_fit(reason.about([&table.name]))
 }
 
 /// The number that a list's row got, which the statement selects first.
@@ -58,9 +61,9 @@ pub(super) fn row_number(
     let number = row.get_opt(0).and_then(Result::ok).filter(|number| *number < count);
     number.ok_or_else(|| {
         let place = options.place();
-        StepFailure::refused(format!(
-            "{place}: asked for rows by a list of {count}, the server answers with another"
-        ))
+        StepFailure::refused(StopCode::ServerError.because(format!(
+            "{place} returned a row that is not among the {count} rows that Weft asked for"
+        )))
     })
 }
 

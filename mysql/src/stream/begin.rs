@@ -7,6 +7,7 @@ use mysql_common::packets::binlog_request::BinlogRequest;
 use weft_actors::ports::{SourceError, StreamFrom};
 use weft_core::flavour::Flavour;
 use weft_core::gtid::GtidPosition;
+use weft_core::stop::StopCode;
 
 use super::failure::broken;
 use super::{ReplicaId, SEEK_MAX, SILENCE_MAX, within};
@@ -117,10 +118,10 @@ async fn gtid_at(
         .map_err(|error| broken(endpoint, &error))?;
     // An empty one would dump everything from the beginning.
     gtid.filter(|gtid| !gtid.is_empty()).ok_or_else(|| {
-        SourceError::Purged(format!(
-            "{} knows no transaction that ends at {file}:{position}",
+        SourceError::Purged(StopCode::ServerError.because(format!(
+            "the binlog of {} has no transaction that ends at {file}:{position}",
             endpoint.address()
-        ))
+        )))
     })
 }
 
@@ -129,7 +130,10 @@ fn sids(endpoint: &Endpoint, gtid: &GtidPosition) -> Result<Vec<Sid<'static>>, S
     let text = gtid.to_string();
     let parts = text.split(',').filter(|part| !part.is_empty());
     parts.map(str::parse).collect::<Result<_, std::io::Error>>().map_err(|error| {
-        SourceError::Refused(format!("GTIDs '{text}' cannot be asked of {}: {error}", endpoint.address()))
+        SourceError::Refused(StopCode::ServerError.because(format!(
+            "the GTIDs '{text}' cannot be sent to {} in a dump request: {error}",
+            endpoint.address()
+        )))
     })
 }
 

@@ -2,7 +2,7 @@
 
 use mysql_async::{DriverError, Error, ServerError};
 use weft_actors::ports::SourceError;
-use weft_core::stop::BEGIN_ANEW;
+use weft_core::stop::StopCode;
 
 use crate::connect::{Endpoint, cause, is_connection_lost};
 use crate::schema::account;
@@ -24,7 +24,7 @@ const PURGED: [&str; 4] = [
     "could not open log file",
 ];
 
-const IF_DAMAGED: &str = "put a sound copy of a damaged file in its place";
+const IF_DAMAGED: &str = "If a file is damaged, replace it with a good copy. Otherwise, resynchronize";
 
 /// What a failed statement or event of the dump means.
 pub(super) fn broken(endpoint: &Endpoint, error: &Error) -> SourceError {
@@ -32,7 +32,7 @@ pub(super) fn broken(endpoint: &Endpoint, error: &Error) -> SourceError {
     match error {
         Error::Server(server) => refused(endpoint, server, error),
         error if is_connection_lost(error) => {
-            SourceError::Unreachable(format!("binlog dump of {address}: {}", cause(error)))
+            SourceError::Unreachable(format!("the binlog dump from {address} failed: {}", cause(error)))
         }
         // Longer than what the protocol allows, or another kind of packet.
         Error::Driver(DriverError::UnexpectedPacket { .. }) => unframed(address, "it has no event header"),
@@ -56,35 +56,38 @@ fn refused(endpoint: &Endpoint, server: &ServerError, error: &Error) -> SourceEr
     let cause = cause(error);
     match server.code {
         _ if is_same_id(error) || is_connection_lost(error) => {
-            SourceError::Unreachable(format!("binlog dump of {address}: {cause}"))
+            SourceError::Unreachable(format!("the binlog dump from {address} failed: {cause}"))
         }
         ER_MASTER_FATAL_ERROR_READING_BINLOG => {
             let text = server.message.to_lowercase();
             match PURGED.iter().any(|part| text.contains(part)) {
-                true => SourceError::Purged(format!(
-                    "{address} has purged the binlog needed: {cause}; start a node of the site that had come further, if \
-                     there is one, or {BEGIN_ANEW}"
-                )),
-                false => SourceError::Refused(format!(
-                    "{address} cannot dump its binlog from there: {cause}; the server lost its last transactions, or its binlog \
-                     was reset or damaged; {IF_DAMAGED}, or {BEGIN_ANEW}"
-                )),
+                true => SourceError::Purged(StopCode::BinlogPurged.because(format!(
+                    "{address} has purged binlog files that Weft still needs: {cause}. If another node of \
+                     the site has read further, start that node. Otherwise, resynchronize"
+                ))),
+                false => SourceError::Refused(StopCode::BinlogUnreadable.because(format!(
+                    "{address} cannot send its binlog from Weft's position: {cause}. The server has lost \
+                     its last transactions, or its binlog was reset or damaged. {IF_DAMAGED}"
+                ))),
             }
         }
-        1045 | 1227 => SourceError::Refused(format!(
-            "{address} refuses a binlog dump: {cause}; as an administrator run: GRANT REPLICATION SLAVE ON *.* TO {}",
+        1045 | 1227 => SourceError::Refused(StopCode::MissingPrivilege.because(format!(
+            "{address} refuses a binlog dump: {cause}. As an administrator, run: GRANT REPLICATION SLAVE \
+             ON *.* TO {}",
             account(&endpoint.user)
-        )),
-        _ => SourceError::Refused(format!("{address} refuses a binlog dump: {cause}")),
+        ))),
+        _ => SourceError::Refused(
+            StopCode::ServerError.because(format!("{address} refuses a binlog dump: {cause}")),
+        ),
     }
 }
 
 /// An event that cannot be taken for one.
 pub(super) fn unframed(address: &str, what: &str) -> SourceError {
-    SourceError::Refused(format!(
-        "the binlog dump of {address} sent an event that cannot be read: {what}; check the file with mariadb-binlog or \
-         mysqlbinlog; {IF_DAMAGED}, or {BEGIN_ANEW}"
-    ))
+    SourceError::Refused(StopCode::BinlogUnreadable.because(format!(
+        "{address} sent a binlog event that cannot be read: {what}. Check the file with mariadb-binlog or \
+         mysqlbinlog. {IF_DAMAGED}"
+    )))
 }
 
 #[cfg(test)]
@@ -115,7 +118,10 @@ mod tests {
         ];
         for text in purged {
             let error = broken(&endpoint(), &server(1236, text));
-            assert!(matches!(error, SourceError::Purged(_)), "{error:?}");
+            assert!(
+                matches!(&error, SourceError::Purged(reason) if reason.code == StopCode::BinlogPurged),
+                "{error:?}"
+            );
         }
         let never = "Error: connecting slave requested to start from GTID 1-1-99, which is not in the master's binlog";
         assert!(matches!(broken(&endpoint(), &server(1236, never)), SourceError::Refused(_)));

@@ -13,6 +13,7 @@ use weft_core::archive::copy::ArchiveStep;
 use weft_core::archive::file::{ArchiveFile, ArchivePlace};
 use weft_core::archive::listing::Listing;
 use weft_core::site::Member;
+use weft_core::stop::{Reason, StopCode};
 
 use super::kept::{ArchiveTask, KeptArchive};
 use crate::node::rpc::{NodeRequest, Payload, RequestKind, Rpc};
@@ -135,7 +136,7 @@ enum Copied {
     All(bool),
 }
 
-async fn copy_from(kept: &KeptArchive, rpc: &Rpc, other: &Member, follows: bool) -> Result<Copied, String> {
+async fn copy_from(kept: &KeptArchive, rpc: &Rpc, other: &Member, follows: bool) -> Result<Copied, Reason> {
     let archive = kept.archive();
     let (end, parted) = (archive.listing().end(), archive.listing().parted);
     let (instance, node) = (kept.plan.instance.clone(), kept.plan.node.clone());
@@ -143,10 +144,10 @@ async fn copy_from(kept: &KeptArchive, rpc: &Rpc, other: &Member, follows: bool)
     let keeps_up_from = end.filter(|_| !archive.is_failing());
     let request =
         ArchiveRequest { instance, node, newest: archive.written(), end: keeps_up_from, parted, follows };
-    let asked = rpc
-        .ask(other, &request)
-        .await
-        .map_err(|error| format!("the archive cannot be copied from node {}: {error}", other.name));
+    let asked = rpc.ask(other, &request).await.map_err(|error| {
+        StopCode::NodeUnreachable
+            .because(format!("the archive cannot be copied from node {}: {error}", other.name))
+    });
     let ArchivePart(PartHead { serves, end: theirs, parted, order }, bytes) = asked?;
     let is_master = serves && follows;
     // Also a node that is about to serve gives way to a history that has gone on into later files.
@@ -160,7 +161,7 @@ async fn copy_from(kept: &KeptArchive, rpc: &Rpc, other: &Member, follows: bool)
         PartOrder::Drop if is_master || is_further => block_in_place(|| archive.drop_newest()),
         PartOrder::Drop | PartOrder::Rest => return Ok(Copied::All(serves)),
     };
-    done.map(|()| Copied::More).map_err(|error| error.to_string())
+    done.map(|()| Copied::More).map_err(|error| StopCode::NodeStorage.because(error.to_string()))
 }
 
 /// Copies from who serves the instance, for ever.
@@ -174,11 +175,11 @@ pub(super) async fn follow(kept: &KeptArchive, rpc: &Rpc) {
         };
         let failure = match copied {
             Ok(Copied::More | Copied::All(true)) => None,
-            Ok(Copied::All(false)) => Some(format!(
+            Ok(Copied::All(false)) => Some(StopCode::NodeUnreachable.because(format!(
                 "the archive cannot be copied, because no reachable node serves {}. Run weft status to see \
                  why",
                 kept.plan.instance
-            )),
+            ))),
             Err(why) => Some(why),
         };
         failures = if failure.is_some() { failures + 1 } else { 0 };

@@ -7,6 +7,7 @@ use tokio::net::TcpListener;
 use tokio::task::{block_in_place, spawn_blocking};
 use tokio::time::sleep;
 use weft_actors::caught::caught;
+use weft_core::stop::{Reason, StopCode};
 use weft_mysql::serve::{BinlogServer, GrantedRights, ServerOptions};
 use weft_storage::data::write_atomically;
 
@@ -25,20 +26,14 @@ const BROKEN_FOR: Duration = Duration::from_secs(10);
 pub(super) async fn keep(kept: Arc<KeptArchive>, rpc: Rpc) {
     // What an event breaks it breaks again after a restart: replication need not end for that.
     while let Err(panicked) = caught(keep_loaded(&kept, &rpc)).await {
-        kept.complain(
-            ArchiveTask::Filling,
-            Some(format!(
-                "an internal error interrupted archiving ({panicked}). Archiving restarts automatically. \
-                 Please report this bug"
-            )),
-        );
+        kept.complain(ArchiveTask::Filling, Some(Reason::internal("archiving the binlog", panicked)));
         sleep(BROKEN_FOR).await;
     }
 }
 
 async fn keep_loaded(kept: &Arc<KeptArchive>, rpc: &Rpc) {
     while let Err(error) = block_in_place(|| kept.archive().load()) {
-        kept.complain(ArchiveTask::Filling, Some(error.to_string()));
+        kept.complain(ArchiveTask::Filling, Some(StopCode::NodeStorage.because(error.to_string())));
         sleep(AGAIN_AFTER).await;
     }
     kept.complain(ArchiveTask::Filling, None);
@@ -82,7 +77,8 @@ async fn tidy(kept: &KeptArchive) {
     loop {
         let (archive, keep_bytes) = (kept.archive().clone(), kept.plan.keep_bytes);
         let Ok(tidied) = spawn_blocking(move || archive.tidy(keep_bytes)).await else { return };
-        kept.complain(ArchiveTask::Tidying, tidied.as_ref().err().map(ToString::to_string));
+        let failure = tidied.as_ref().err().map(|error| StopCode::NodeStorage.because(error.to_string()));
+        kept.complain(ArchiveTask::Tidying, failure);
         tidied.iter().for_each(|(bytes, _)| kept.stored_bytes.set(*bytes));
         if !matches!(tidied, Ok((_, true))) {
             sleep(TIDY_EVERY).await;
@@ -122,7 +118,7 @@ async fn listen(kept: &KeptArchive, BinlogListener { address, accounts, .. }: &B
                     "the binlog server cannot listen on {address}: {error}. Free the port, or set another \
                      address in the instance's binlog.listen"
                 );
-                kept.complain(ArchiveTask::Listening, Some(why));
+                kept.complain(ArchiveTask::Listening, Some(StopCode::BinlogServerClosed.because(why)));
                 sleep(AGAIN_AFTER).await;
             }
         }

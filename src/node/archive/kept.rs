@@ -10,6 +10,7 @@ use weft_actors::status::archive::ArchiveStatus;
 use weft_core::archive::copy::ArchiveCopies;
 use weft_core::binlog::resume::CapturedServer;
 use weft_core::site::Member;
+use weft_core::stop::{Reason, StopCode};
 use weft_mysql::serve::BinlogServer;
 use weft_mysql::servers::Servers;
 use weft_storage::archive::DiskArchive;
@@ -27,7 +28,9 @@ pub(super) struct ArchiveDuty {
     pub captured: Option<CapturedServer>,
     pub capture_runs: bool,
     /// Why capture waits for a person.
-    pub standstill: Option<String>,
+    pub standstill: Option<Reason>,
+    /// Then a gap is ended by resynchronizing that channel.
+    pub is_read_by_channel: bool,
     /// The living nodes of the site, who serves the instance first.
     pub others: Vec<Member>,
 }
@@ -52,7 +55,7 @@ pub(super) struct KeptArchive {
     pub server: OnceLock<BinlogServer>,
     /// Its files are read, and its port, if it has one, takes clients.
     pub is_open: Board<bool>,
-    reasons: Board<BTreeMap<ArchiveTask, String>>,
+    reasons: Board<BTreeMap<ArchiveTask, Reason>>,
 }
 
 impl KeptArchive {
@@ -80,15 +83,30 @@ impl KeptArchive {
     }
 
     /// None: it gets on again.
-    pub fn complain(&self, task: ArchiveTask, reason: Option<String>) {
+    pub fn complain(&self, task: ArchiveTask, reason: Option<Reason>) {
         self.reasons.update(|reasons| match reason {
             Some(reason) if reasons.get(&task) != Some(&reason) => {
-                tracing::warn!(instance = self.plan.instance, "the binlog archive has a problem: {reason}");
+                let (code, text) = (reason.code.as_str(), self.display(&reason));
+                tracing::warn!(
+                    instance = self.plan.instance,
+                    code,
+                    "the binlog archive has a problem: {text}"
+                );
                 reasons.insert(task, reason);
             }
             Some(_) => {}
             None => drop(reasons.remove(&task)),
         });
+    }
+
+    fn display(&self, reason: &Reason) -> String {
+        match self.duty.borrow().is_read_by_channel {
+            true => reason.to_string(),
+            false => reason.display_with(&format!(
+                "To continue without the lost changes, run weft instance skip {}",
+                self.plan.instance
+            )),
+        }
     }
 
     pub fn status(&self) -> ArchiveStatus {
@@ -100,6 +118,9 @@ impl KeptArchive {
         if let Some(lead) = lead {
             replicas.iter_mut().for_each(|replica| lead.add_to(replica, &listing));
         }
+        let refusal = self.server.get().and_then(BinlogServer::refusal);
+        let refusal = refusal.map(|text| StopCode::BinlogServerClosed.because(text));
+        let reasons: Vec<Reason> = self.reasons.get().into_values().chain(refusal).collect();
         ArchiveStatus {
             instance: self.plan.instance.clone(),
             node: self.plan.node.clone(),
@@ -108,12 +129,8 @@ impl KeptArchive {
             end: listing.history().next().map(|(file, end)| format!("{}:{end}", file.name())),
             gtid: listing.gtids.position().to_string(),
             bytes: self.stored_bytes.get(),
-            reason: self
-                .reasons
-                .get()
-                .into_values()
-                .chain(self.server.get().and_then(BinlogServer::refusal))
-                .reduce(|all, one| format!("{all}; {one}")),
+            reason: reasons.iter().map(|one| self.display(one)).reduce(|all, one| format!("{all}; {one}")),
+            code: reasons.first().map(|first| first.code),
             attached,
             replicas,
         }

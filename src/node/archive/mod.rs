@@ -30,7 +30,6 @@ use weft_actors::metrics;
 use weft_actors::status::archive::ArchiveStatus;
 use weft_core::binlog::resume::CapturedServer;
 use weft_core::site::Member;
-use weft_core::stop::BEGIN_ANEW;
 use weft_core::time::Micros;
 
 use crate::admin::CommandError;
@@ -178,10 +177,8 @@ fn duty(runtime: &Runtime, instance: &str) -> ArchiveDuty {
             .filter(|_| health.captures)
             .and_then(|args| CapturedServer::newest_of(&args.buffer.catalog())),
         capture_runs: health.captures && health.running,
-        standstill: health.standstill.map(|why| match neighbours.deployment.is_read_by_channel(instance) {
-            true => why,
-            false => why.replace(BEGIN_ANEW, &format!("begin anew: run `weft instance skip {instance}`")),
-        }),
+        standstill: health.standstill,
+        is_read_by_channel: neighbours.deployment.is_read_by_channel(instance),
         others: others.map(|(name, peer)| Member { name, peer, zone: String::new() }).collect(),
     }
 }

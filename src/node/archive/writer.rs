@@ -16,6 +16,7 @@ use weft_core::binlog::begin::FIRST_EVENT;
 use weft_core::binlog::primary::Promotion;
 use weft_core::binlog::resume::CapturedServer;
 use weft_core::gtid::GtidState;
+use weft_core::stop::{Reason, StopCode};
 use weft_mysql::archive::{ArchiveSource, ServerBinlog};
 
 use super::kept::{ArchiveDuty, ArchiveTask, KeptArchive};
@@ -40,7 +41,20 @@ enum WriteError {
     Order(#[from] OutOfOrder),
     /// It goes on when capture does.
     #[error("{0}")]
-    Stands(String),
+    Stands(Reason),
+}
+
+impl WriteError {
+    fn reason(&self) -> Reason {
+        match self {
+            WriteError::Source(error) => error.reason(),
+            WriteError::Stands(reason) => reason.clone(),
+            WriteError::Store(_) => StopCode::NodeStorage.because(self.to_string()),
+            WriteError::Intake(_) | WriteError::Order(_) => {
+                StopCode::ArchiveUnusable.because(self.to_string())
+            }
+        }
+    }
 }
 
 pub(super) struct ArchiveWriter<'a> {
@@ -76,7 +90,7 @@ impl ArchiveWriter<'_> {
                 } else {
                     STANDS_FOR
                 };
-                self.kept.complain(ArchiveTask::Filling, Some(error.to_string()));
+                self.kept.complain(ArchiveTask::Filling, Some(error.reason()));
                 sleep(pause).await;
             };
             tokio::select! {
@@ -287,10 +301,10 @@ impl ArchiveWriter<'_> {
 
 fn stands(duty: &ArchiveDuty, server: &str) -> WriteError {
     let lacks = || {
-        format!(
-            "server {server} lacks transactions that are already archived. The archive resumes when capture \
-             does"
-        )
+        StopCode::ArchiveUnusable.because(format!(
+            "server {server} lacks transactions that are already archived. The archive resumes when \
+             capture does"
+        ))
     };
     WriteError::Stands(duty.standstill.clone().unwrap_or_else(lacks))
 }

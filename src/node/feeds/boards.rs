@@ -8,6 +8,7 @@ use weft_actors::feed::reader::ReaderPlace;
 use weft_actors::status::ChannelState;
 use weft_core::feed::error::{FeedError, FeedErrorKind};
 use weft_core::feed::position::FeedPosition;
+use weft_core::stop::Reason;
 use weft_core::time::Micros;
 
 use crate::admin::feeds::FeedRequest;
@@ -43,7 +44,7 @@ pub(super) struct ReaderSeat {
 #[derive(Debug, Clone)]
 pub(super) struct SinkStanding {
     pub state: ChannelState,
-    pub reason: Option<String>,
+    pub reason: Option<Reason>,
     /// What `weft feed skip` would do.
     pub skip: Option<Skippable>,
     pub position: Option<FeedPosition>,

@@ -19,7 +19,7 @@ use weft_core::filter::transform::Fitted;
 use weft_core::schema_history::at::tables_at;
 use weft_core::site::SiteCommand;
 use weft_core::site::feed::FeedChange;
-use weft_core::stop::is_gap;
+use weft_core::stop::Reason;
 
 use super::boards::{FeedBoards, SkipTo, Skippable};
 use super::local::{self, capture, known};
@@ -170,9 +170,9 @@ impl FeedOrders {
 /// Has a capture that stands behind lost changes go on where the binlog ends; false: it does not stand so. Where channels read
 /// from the instance, that is for their copy to say.
 async fn give_up_lost(runtime: &Runtime, args: &ReplicatorArgs) -> Result<bool, CommandError> {
-    let Some(why) = args.board.get().standstill.filter(|why| is_gap(why)) else { return Ok(false) };
+    let Some(why) = args.board.get().standstill.filter(Reason::is_gap) else { return Ok(false) };
     if runtime.neighbours.deployment.is_read_by_channel(&args.instance) {
-        return Err(refused(why));
+        return Err(refused(why.to_string()));
     }
     gap::give_up(args);
     let until = Instant::now() + ANEW_WITHIN;

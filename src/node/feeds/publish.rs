@@ -24,6 +24,7 @@ use weft_core::feed::outbox::{Outbox, OutgoingBatch, QueueMessage, SinkProgress}
 use weft_core::feed::position::{CopyCursor, FeedPosition, FeedStart};
 use weft_core::site::feed::{FeedChange, FeedState};
 use weft_core::site::{SiteCommand, SiteState};
+use weft_core::stop::{Reason, StopCode};
 use weft_sinks::{Message, Publisher, SinkError, SinkKind};
 
 use super::boards::{SinkStanding, SkipTo, Skippable};
@@ -60,7 +61,7 @@ enum Interruption {
     },
     /// One of several messages was refused: fewer go next.
     Narrowed,
-    Other(String),
+    Other(Reason),
 }
 
 struct Sending {
@@ -135,6 +136,14 @@ pub(super) async fn keep_sending(
     }
 }
 
+fn code_of(error: &SinkError) -> StopCode {
+    match error {
+        SinkError::Unreachable { .. } => StopCode::SinkUnreachable,
+        SinkError::Stopped(_) | SinkError::Refused { .. } => StopCode::SinkRefused,
+        SinkError::Fenced(_) => StopCode::TakenOver,
+    }
+}
+
 pub(super) fn read_progress(text: &str) -> Option<SinkProgress> {
     serde_json::from_str(text).ok()
 }
@@ -165,7 +174,9 @@ impl Sending {
         let reach =
             FeedChange::Reach { instance, epoch, moves, progress: progress_text(&progress), is_committed };
         let agreed = self.group.propose(SiteCommand::Feed(self.feed.name.clone(), reach)).await;
-        agreed.map(drop).map_err(|error| Interruption::Other(error.to_string()))
+        agreed
+            .map(drop)
+            .map_err(|error| Interruption::Other(StopCode::NodeNotReady.because(error.to_string())))
     }
 
     async fn keep_trying(&self) {
@@ -175,10 +186,7 @@ impl Sending {
             let ended = match caught(self.attempt()).await {
                 Ok(Err(Interruption::Narrowed)) => continue,
                 Ok(Err(ended)) => ended,
-                Err(panic) => Interruption::Other(format!(
-                    "an internal error interrupted the feed ({panic}). Please report this bug, and include \
-                     the node's log"
-                )),
+                Err(panic) => Interruption::Other(Reason::internal("sending the feed", panic)),
             };
             if self.progress.get() != before
                 || self.board.get().state != ChannelState::Stopped && pause == AGAIN_FIRST
@@ -205,31 +213,36 @@ impl Sending {
         let (reason, skip) = match ended {
             Interruption::Feed(error) => {
                 let cause = error.cause();
+                let reason = error.kind.stop_code().because(cause);
                 match (error.position.as_deref(), error.kind) {
                     (Some(position), _) => (
-                        format!(
-                            "{cause}. To continue without these changes, run weft feed skip {name}. \
-                             {resend}"
-                        ),
+                        reason
+                            .and(format!("To continue without these changes, run weft feed skip {name}"))
+                            .and(resend),
                         Some(Skippable { to: SkipTo::Position(position.clone()), cause: cause.to_owned() }),
                     ),
-                    (None, FeedErrorKind::Lost | FeedErrorKind::Foreign) => {
-                        (format!("{cause}. {resend}"), None)
-                    }
-                    (None, _) => (error.detail.clone(), None),
+                    (None, FeedErrorKind::Lost | FeedErrorKind::Foreign) => (reason.and(resend), None),
+                    (None, _) => (reason, None),
                 }
             }
             Interruption::Refused { id, why } => (
-                format!("{why}. To continue without this message, run weft feed skip {name}"),
+                StopCode::FeedChangeRejected
+                    .because(format!("{why}. To continue without this message, run weft feed skip {name}")),
                 Some(Skippable { to: SkipTo::Message(id.clone()), cause: why.clone() }),
             ),
-            Interruption::Sink(error) => (error.to_string(), None),
+            Interruption::Sink(error) => (code_of(error).because(error.to_string()), None),
             Interruption::Narrowed => return,
             Interruption::Other(why) => (why.clone(), None),
         };
         self.board.update(|standing| {
             if standing.reason.as_ref() != Some(&reason) {
-                tracing::warn!(feed = name, reason, "the feed is stopped, and Weft keeps retrying");
+                let code = reason.code.as_str();
+                tracing::warn!(
+                    feed = name,
+                    code,
+                    reason = reason.text,
+                    "the feed is stopped, and Weft keeps retrying"
+                );
             }
             (standing.state, standing.reason, standing.skip) = (ChannelState::Stopped, Some(reason), skip);
         });
@@ -241,15 +254,18 @@ impl Sending {
             return Ok(known);
         }
         // This node's own copy of the state may lack what another one stored last.
-        let state = self.group.read().await.map_err(|error| Interruption::Other(error.to_string()))?;
+        let state = self
+            .group
+            .read()
+            .await
+            .map_err(|error| Interruption::Other(StopCode::NodeNotReady.because(error.to_string())))?;
         let state = state.feeds.get(&self.feed.name).cloned().unwrap_or_default();
         if let Some(stored) = &state.progress {
             let odd = || {
-                Interruption::Other(
+                Interruption::Other(StopCode::FeedPositionLost.because(
                     "the feed's position was stored by a later release of Weft. Run that release on this \
-                     node"
-                        .to_owned(),
-                )
+                     node",
+                ))
             };
             return Ok((read_progress(stored).ok_or_else(odd)?, state.is_committed));
         }
@@ -276,12 +292,12 @@ impl Sending {
         let committed = committed.as_deref().and_then(read_progress);
         let must_have = was_committed && self.sink().is_exact;
         let progress = agreed.clone().or_committed(committed, must_have).ok_or_else(|| {
-            Interruption::Other(format!(
+            Interruption::Other(StopCode::FeedPositionLost.because(format!(
                 "the sink has lost the feed's position, and may have lost messages too. To send all rows \
                  again, run weft feed rewind {} --to copy. To continue from the last known position, use \
                  --to {} instead",
                 self.feed.name, agreed.position
-            ))
+            )))
         })?;
         let after = FeedStart::After(progress.position.clone());
         let reader = local::open(&self.runtime, &self.feed.name, after, None).await;

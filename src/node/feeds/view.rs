@@ -7,7 +7,7 @@ use weft_actors::metrics;
 use weft_actors::ports::Clock;
 use weft_actors::status::ChannelState;
 use weft_actors::status::feed::{FeedStatus, READERS_LISTED_MAX, ReaderStatus};
-use weft_core::stop::{BEGIN_ANEW, is_gap};
+use weft_core::stop::StopCode;
 use weft_core::time::Micros;
 
 use super::boards::{FeedBoards, ReaderBoard};
@@ -48,6 +48,7 @@ pub(super) fn own(runtime: &Runtime, boards: &FeedBoards) -> Vec<FeedStatus> {
             node: None,
             state: ChannelState::Stopped,
             reason: Some(format!("no reachable node serves {}. Check its site in weft status", feed.from)),
+            code: Some(StopCode::NodeUnreachable),
             can_skip: false,
             has_lost_changes: false,
             oldest: None,
@@ -69,28 +70,32 @@ fn add_served(status: &mut FeedStatus, runtime: &Runtime, feed: &Feed, boards: &
     let (health, deployment) = (args.board.get(), &runtime.neighbours.deployment);
     let range = range(args, &deployment.view(feed, None)).map(|range| range.map(|at| at.to_string()).into());
     (status.oldest, status.newest) = Option::<(String, String)>::unzip(range);
-    (status.node, status.reason) = (Some(runtime.neighbours.own.clone()), None);
+    (status.node, status.reason, status.code) = (Some(runtime.neighbours.own.clone()), None, None);
     status.state = if health.running { ChannelState::Running } else { ChannelState::Starting };
     if feed.to.is_some() {
         let sink = boards.sink(&feed.name).get();
         status.can_skip = sink.skip.is_some();
-        (status.state, status.reason, status.messages_sent) = (sink.state, sink.reason, sink.messages);
+        (status.state, status.messages_sent) = (sink.state, sink.messages);
+        (status.code, status.reason) = sink.reason.map(|reason| (reason.code, reason.text)).unzip();
         (status.position, status.lag_ms) = (sink.position.map(|at| at.to_string()), sink.time.map(lag_ms));
     }
-    let stands = health.stands_still("").filter(|why| !why.is_empty()).or(health.standstill);
-    if let Some(mut why) = stands.filter(|_| status.state != ChannelState::Paused) {
-        status.has_lost_changes = is_gap(&why) && !deployment.is_read_by_channel(&feed.from);
+    let stands = health.reason.clone().filter(|_| health.is_interrupted()).or(health.standstill);
+    if let Some(why) = stands.filter(|_| status.state != ChannelState::Paused) {
+        status.has_lost_changes = why.is_gap() && !deployment.is_read_by_channel(&feed.from);
         // A sink is rewound instead, so that it receives all rows again.
         status.can_skip = status.has_lost_changes && feed.to.is_none();
-        if status.has_lost_changes {
-            let anew = match feed.to {
-                Some(_) => format!("begin anew: weft feed rewind {} --to copy", feed.name),
-                None => format!("begin anew: weft feed skip {}, then readers copy", feed.name),
-            };
-            why = why.replace(BEGIN_ANEW, &anew);
-        }
-        (status.state, status.reason) =
-            (ChannelState::Stopped, Some(format!("the binlog of {} is not being read: {why}", feed.from)));
+        let (why, name) = (why.context(format!("the binlog of {} is not being read", feed.from)), &feed.name);
+        let text = match (status.has_lost_changes, &feed.to) {
+            (false, _) => why.to_string(),
+            (true, Some(_)) => {
+                why.display_with(&format!("To resynchronize, run weft feed rewind {name} --to copy"))
+            }
+            (true, None) => why.display_with(&format!(
+                "To resynchronize, run weft feed skip {name}. Readers must then start again with \
+                 after=copy"
+            )),
+        };
+        (status.state, status.code, status.reason) = (ChannelState::Stopped, Some(why.code), Some(text));
     } else if status.reason.is_none() {
         status.reason = runtime.unlogged[&feed.from].get().remove(&format!("feed {}", feed.name));
     }

@@ -23,7 +23,7 @@ use weft_core::moment::{Moment, NotAMoment};
 use weft_core::schema_history::at::{TableAt, altered_since, tables_at};
 use weft_core::scn::Scn;
 use weft_core::site::DirectionName;
-use weft_core::stop::is_gap;
+use weft_core::stop::Reason;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_mysql::apply::table_session::TableSession;
@@ -273,7 +273,7 @@ impl forward::InstanceRequest for InstanceQuery {
 /// Where channels read from the instance, that is for their copy to say.
 fn skip(runtime: &Runtime, instance: &str) -> Result<(), CommandError> {
     let lost = capture_of(runtime, instance)
-        .and_then(|args| Some((args, args.board.get().standstill.filter(|why| is_gap(why))?)));
+        .and_then(|args| Some((args, args.board.get().standstill.filter(Reason::is_gap)?)));
     let (args, why) = lost.ok_or_else(|| {
         refused(format!(
             "capture of {instance} is not stopped at lost changes, so there is nothing to skip. Check its \
@@ -281,7 +281,7 @@ fn skip(runtime: &Runtime, instance: &str) -> Result<(), CommandError> {
         ))
     })?;
     if runtime.neighbours.deployment.is_read_by_channel(instance) {
-        return Err(refused(why));
+        return Err(refused(why.to_string()));
     }
     gap::give_up(args);
     Ok(())

@@ -236,7 +236,7 @@ async fn require_running(direction: &RunningDirection) -> Result<(), CommandErro
             let RunningDirection { channel, to, .. } = direction;
             return Err(CommandError::Conflict(format!(
                 "channel {channel} to {to} was not paused, and is still stopped: {}",
-                status.reason.unwrap_or_default()
+                status.reason.map(|reason| reason.to_string()).unwrap_or_default()
             )));
         }
         sleep(LOOK_EVERY).await;

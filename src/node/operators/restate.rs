@@ -8,6 +8,7 @@ use weft_actors::node::post::Post;
 use weft_actors::ports::{SourceError, TargetError};
 use weft_actors::report::status::Phase;
 use weft_core::repair::LedgerTimes;
+use weft_core::stop::StopCode;
 use weft_core::tables::TableName;
 use weft_core::verify::{RowKey, successors};
 use weft_mysql::apply::table_session::TableSession;
@@ -38,7 +39,7 @@ impl InstanceRequest for RepairRequest {
         let post = runtime.posts.iter().find(|post| post.instance == instance).expect("it is served here");
         match tokio::time::timeout(SILENCE_MAX, Box::pin(carry_out(self, runtime, post))).await {
             Ok(Ok(answer)) => Ok(answer),
-            Ok(Err(TargetError::Refused(why))) => Ok(RepairAnswer::Unfit(why)),
+            Ok(Err(TargetError::Refused(why))) => Ok(RepairAnswer::Unfit(why.to_string())),
             Ok(Err(error)) => Err(refused(error.to_string())),
             Err(_) => Err(refused(format!("{instance} does not respond"))),
         }
@@ -51,8 +52,13 @@ async fn carry_out(
     post: &Post,
 ) -> Result<RepairAnswer, TargetError> {
     let capture = post.captured.as_ref().map(|captured| &*captured.args);
-    let source =
-        || capture.ok_or_else(|| TargetError::Refused(format!("no channel reads from {}", post.instance)));
+    let source = || {
+        capture.ok_or_else(|| {
+            TargetError::Refused(
+                StopCode::NodeNotReady.because(format!("no channel reads from {}", post.instance)),
+            )
+        })
+    };
     Ok(match request {
         RepairRequest::Watermark { channel, from, table, unless_copying } => {
             watermark(post, (&channel, &from), table.as_ref(), unless_copying)?
@@ -121,10 +127,10 @@ fn watermark(
     let is_copying = direction.is_some_and(|direction| direction.copy.standing.get().is_some());
     let state = match direction.map(|direction| direction.board.get()) {
         Some(status) if table.is_some_and(|table| status.holds(table)) => {
-            return Err(TargetError::Refused(format!(
+            return Err(TargetError::Refused(StopCode::TargetBusy.because(format!(
                 "changes to the table are held at {}. To see why, run weft held list",
                 post.instance
-            )));
+            ))));
         }
         Some(status) if unless_copying && is_copying && status.phase.runs() => "is copying existing rows",
         Some(status) if status.phase.runs() => return Ok(RepairAnswer::Scn(status.watermark)),

@@ -5,9 +5,17 @@ use weft_actors::node::post::{Post, Role};
 use weft_actors::report::status::{DirectionStatus, Outage, Phase};
 use weft_actors::site::{Group, removed_line};
 use weft_actors::status::{ChannelState, SourceRole, SourceStatus, StatusReport};
-use weft_core::stop::StopKind;
+use weft_core::stop::{Reason, StopCode, StopKind};
 
 use crate::node::runtime::Runtime;
+
+/// The fields `code` and `reason` of a direction in the status.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Explanation {
+    /// None: the text reports progress, or comes from a node whose release has no codes.
+    pub code: Option<StopCode>,
+    pub text: String,
+}
 
 /// Why the node does nothing for its site, whatever its databases do.
 pub fn of_node(site: &str, node: &str, group: &Group, runtime: &Runtime) -> Vec<String> {
@@ -26,13 +34,16 @@ pub fn of_node(site: &str, node: &str, group: &Group, runtime: &Runtime) -> Vec<
 }
 
 /// Why no changes of the instance come into what this node keeps.
-pub fn of_source(post: &Post) -> Option<String> {
+pub fn of_source(post: &Post) -> Option<Reason> {
     let meanwhile = if post.is_served() {
         "the node is still connecting to the database"
     } else {
         "the node is still copying the event buffer from the serving node"
     };
-    post.captured.as_ref()?.args.board.get().stands_still(meanwhile)
+    let health = post.captured.as_ref()?.args.board.get();
+    health
+        .is_interrupted()
+        .then(|| health.reason.unwrap_or_else(|| StopCode::NodeNotReady.because(meanwhile)))
 }
 
 /// Why the node does not do what it has for the instance, but for its directions.
@@ -52,37 +63,40 @@ pub fn of_post(post: &Post) -> Option<String> {
 
 /// What a direction says of itself. At a change that it is stopped at, all its tables wait; one that does not fit, or a
 /// statement, could wait alone.
-pub fn of_direction(status: &DirectionStatus) -> Option<String> {
+pub fn of_direction(status: &DirectionStatus) -> Option<Explanation> {
     if let Some(outage) = status.stall() {
-        return Some(outage.reason.clone());
+        return Some(Explanation { code: outage.code, text: outage.reason.clone() });
     }
-    let Some(reason) = status.reason.clone() else { return of_held(status) };
+    let Some(mut reason) = status.reason.clone() else {
+        return status.note.clone().map(|text| Explanation { code: None, text }).or_else(|| of_held(status));
+    };
     let could_be_held = status.stop_kind.is_some_and(|kind| kind.is_of_rows() || kind == StopKind::Ddl);
-    if status.phase != Phase::Stopped || status.stopped_at.is_none() || !could_be_held {
-        return Some(reason);
+    if status.phase == Phase::Stopped && status.stopped_at.is_some() && could_be_held {
+        reason = reason.and(
+            "The channel's other tables wait too. They would keep replicating with ddl = \"replicate\" or \
+             \"ignore\" in the channel",
+        );
     }
-    Some(format!(
-        "{reason}. The channel's other tables wait too. They would keep replicating with ddl = \
-         \"replicate\" or \"ignore\" in the channel"
-    ))
+    Some(Explanation { code: Some(reason.code), text: reason.to_string() })
 }
 
 /// The first that waits for an operator, or else the first.
-fn of_held(status: &DirectionStatus) -> Option<String> {
+fn of_held(status: &DirectionStatus) -> Option<Explanation> {
     const NAMED_MAX: usize = 3;
     let held = status.held.iter().map(|held| &held.shown).min_by_key(|held| held.number.is_none())?;
     let others = status.held.iter().map(|held| held.line.tables.len()).sum::<usize>()
         - held.tables.len().min(NAMED_MAX);
     let more = if others > 0 { format!(" and {others} more") } else { String::new() };
     let tables = held.tables[..held.tables.len().min(NAMED_MAX)].join(", ");
-    Some(format!("changes to {tables}{more} are held: {}. For details, see weft held list", held.why))
+    let text = format!("changes to {tables}{more} are held: {}. For details, see weft held list", held.why);
+    Some(Explanation { code: held.code, text })
 }
 
 /// Why a direction that this node serves does not run. A stalled one does: the node is ready while another site is away.
 pub fn of_standing(direction: &RunningDirection) -> Option<String> {
     let status = direction.board.get();
     let stands = matches!(status.phase, Phase::Starting | Phase::Stopped);
-    let why = of_direction(&status).unwrap_or_else(|| "it is still starting".to_owned());
+    let why = of_direction(&status).map_or_else(|| "it is still starting".to_owned(), |why| why.text);
     stands.then(|| format!("channel {} is not running: {why}", direction.name()))
 }
 
@@ -99,15 +113,16 @@ fn down(report: &StatusReport, instance: &str) -> Option<Outage> {
         "{instance} does not answer, or does not accept writes. Bring the database back up, or promote a \
          replica"
     );
-    Some(Outage { instance: instance.clone(), reason })
+    Some(Outage { instance: instance.clone(), code: Some(StopCode::DatabaseUnavailable), reason })
 }
 
 fn unread(report: &StatusReport, instance: &str) -> Option<Outage> {
-    let Some(why) = master(report, instance).and_then(|source| source.reason.as_ref()) else {
+    let Some(SourceStatus { reason: Some(why), code, .. }) = master(report, instance) else {
         return down(report, instance);
     };
     Some(Outage {
         instance: instance.to_owned(),
+        code: *code,
         reason: format!("the binlog of {instance} is not being read: {why}"),
     })
 }
@@ -126,7 +141,7 @@ pub fn outage(
             "the node that serves {from} cannot be reached: {why}. Start a node at the site of {from}, or \
              allow connections to its peer address. Replication then resumes automatically"
         );
-        Some(Outage { instance: from.clone(), reason })
+        Some(Outage { instance: from.clone(), code: Some(StopCode::NodeUnreachable), reason })
     };
     down(report, &direction.to).or_else(|| unread(report, from)).or_else(unreached)
 }
@@ -151,7 +166,9 @@ pub fn pass_on(report: &mut StatusReport) {
                 source.into_iter().flat_map(|source| [&source.unlogged, &source.auto_increment]);
             let warning = warnings.find_map(|by_channel| by_channel.get(&channel.name));
             let warning = warning.map(|warning| format!("at {}, {warning}", channel.from));
-            channel.reason = waited_for.or(unread.as_ref()).map(|outage| outage.reason.clone()).or(warning);
+            let outage = waited_for.or(unread.as_ref());
+            channel.code = outage.and_then(|outage| outage.code);
+            channel.reason = outage.map(|outage| outage.reason.clone()).or(warning);
         }
     }
     report.channels = channels;
@@ -166,25 +183,25 @@ mod tests {
     /// One table that does not fit stops all of its channel, and only the node's log could tell.
     #[test]
     fn a_direction_that_is_stopped_at_a_change_says_that_other_tables_wait_and_how_they_would_not() {
-        let reason = Some("create the table there".to_owned());
+        let reason = Some(StopCode::TableMissing.because("create the table"));
         let mut status = DirectionStatus { phase: Phase::Stopped, reason, ..DirectionStatus::default() };
-        assert_eq!(
-            of_direction(&status).as_deref(),
-            Some("create the table there"),
-            "it is no change's fault"
-        );
+        let plain =
+            Some(Explanation { code: Some(StopCode::TableMissing), text: "create the table".to_owned() });
+        assert_eq!(of_direction(&status), plain, "it is no change's fault");
         (status.stopped_at, status.stop_kind) = (Some(Scn::ZERO), Some(StopKind::ConnectionLost));
-        assert_eq!(of_direction(&status), status.reason, "no key spares a large transaction its deadlock");
+        assert_eq!(of_direction(&status), plain, "no key spares a large transaction its deadlock");
         status.stop_kind = Some(StopKind::DoesNotFit);
-        let told = of_direction(&status).expect("it has one");
-        assert!(told.starts_with("create the table there. The channel's other tables wait too"), "{told}");
+        let Explanation { code, text } = of_direction(&status).expect("it has one");
+        assert_eq!(code, Some(StopCode::TableMissing));
+        assert!(text.starts_with("create the table") && text.contains("ddl = "), "{text}");
     }
 
     /// With a full disk at the node that reads its source, a direction was running, and 0 B behind.
     #[test]
     fn a_direction_whose_source_is_not_read_has_that_reason_and_others_have_their_own() {
         let source = r#"{ "instance": "sh.main", "role": "master", "node": "sh-1", "scn": null, "oldest_scn": null,
-            "gtid": "", "file": null, "buffer_bytes": 0, "buffer_transactions": 0, "lag_ms": 0, "reason": "disk full" }"#;
+            "gtid": "", "file": null, "buffer_bytes": 0, "buffer_transactions": 0, "lag_ms": 0, "reason": "disk full",
+            "code": "node-storage" }"#;
         let channel = |from: &str, reason: &str| {
             format!(
                 r#"{{ "name": "orders", "from": "{from}", "to": "gz.main", "node": "gz-1", "state": "running",
@@ -204,6 +221,8 @@ mod tests {
         pass_on(&mut report);
         let reasons: Vec<Option<&str>> = report.channels.iter().map(|one| one.reason.as_deref()).collect();
         assert_eq!(reasons, [Some("the binlog of sh.main is not being read: disk full"), None, Some("slow")]);
+        let codes: Vec<Option<StopCode>> = report.channels.iter().map(|one| one.code).collect();
+        assert_eq!(codes, [Some(StopCode::NodeStorage), None, None]);
         let waits: Vec<Option<&str>> = report.channels.iter().map(|one| one.waits_for.as_deref()).collect();
         assert_eq!(waits, [Some("sh.main"), None, Some("sh.main")]);
 

@@ -14,6 +14,7 @@ use weft_actors::report::status::{DirectionStatus, Phase};
 use weft_actors::site::Group;
 use weft_actors::status::{ChannelState, ChannelStatus, NodeStatus, SourceRole, SourceStatus, StatusReport};
 use weft_core::site::audit::Record;
+use weft_core::stop::Reason;
 
 use crate::admin::binlogs::Binlogs;
 use crate::admin::conflicts::Conflicts;
@@ -127,6 +128,7 @@ impl NodeState {
         let args: &ReplicatorArgs = &post.captured.as_ref()?.args;
         let status = args.board.get();
         let (buffer_bytes, buffer_transactions) = args.buffer.size();
+        let reason = reasons::of_source(post);
         Some(SourceStatus {
             instance: args.instance.clone(),
             role: if post.is_served() { SourceRole::Master } else { SourceRole::Follower },
@@ -138,7 +140,8 @@ impl NodeState {
             buffer_bytes,
             buffer_transactions,
             lag_ms: status.heartbeat.map(|_| status.lag_us(WallClock.now()) / 1_000),
-            reason: reasons::of_source(post),
+            reason: reason.as_ref().map(Reason::to_string),
+            code: reason.map(|reason| reason.code),
             unlogged: runtime.unlogged[&post.instance].get(),
             auto_increment: runtime.auto_increment[&post.instance].get(),
             last_heard_ms: None,
@@ -157,13 +160,15 @@ impl NodeState {
         watched.into_iter().for_each(|watched| watched.update(|watched| verify = watched.status.clone()));
         let cut_off = (status.is_cut_off && status.phase.runs()).then_some(&direction.from);
         let waits_for = status.stall().map(|outage| &outage.instance).or(cut_off).cloned();
+        let why = reasons::of_direction(&status);
         ChannelStatus {
             name: direction.channel.clone(),
             from: direction.from.clone(),
             to: direction.to.clone(),
             node: self.node.id.clone(),
             state: state_of(&status),
-            reason: reasons::of_direction(&status),
+            code: why.as_ref().and_then(|why| why.code),
+            reason: why.map(|why| why.text),
             watermark: status.lowest_watermark().map(|scn| scn.to_string()),
             lag_ms: Some(status.greatest_lag_us() / 1_000),
             lag_bytes: Some(status.lag_bytes),

@@ -28,6 +28,7 @@ use weft_core::ledger::Ledger;
 use weft_core::link::handshake::Own;
 use weft_core::link::message::{FromClient, FromServer, Hello, PROTOCOL, Purpose};
 use weft_core::scn::Scn;
+use weft_core::stop::StopCode;
 use weft_core::tables::{TableFilter, TableName};
 use weft_core::transaction::Transaction;
 
@@ -64,7 +65,10 @@ impl StartPositions for TestInstance {
 impl Refill for TestInstance {
     fn refill(&self, after: Scn, until: Scn) -> BoxFuture<'_, Result<Box<dyn FrameStream>, SourceError>> {
         async move {
-            let reader = self.0.reader(after).map_err(|cause| SourceError::Purged(cause.to_string()))?;
+            let reader = self
+                .0
+                .reader(after)
+                .map_err(|cause| SourceError::Purged(StopCode::BinlogPurged.because(cause.to_string())))?;
             Ok(Box::new(Until { reader, until }) as Box<dyn FrameStream>)
         }
         .boxed()
@@ -79,7 +83,10 @@ struct Until {
 impl FrameStream for Until {
     fn next(&mut self) -> BoxFuture<'_, Result<Option<FrameRef>, SourceError>> {
         async {
-            let frame = self.reader.next().map_err(|cause| SourceError::Purged(cause.to_string()))?;
+            let frame = self
+                .reader
+                .next()
+                .map_err(|cause| SourceError::Purged(StopCode::BinlogPurged.because(cause.to_string())))?;
             Ok(frame
                 .filter(|frame| frame::peek(frame).expect("a sound frame").scn.transaction() <= self.until))
         }

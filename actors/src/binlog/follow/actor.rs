@@ -10,6 +10,7 @@ use ractor::{Actor, ActorProcessingErr, ActorRef};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use weft_core::stop::{Reason, StopCode};
 
 use super::args::FollowerArgs;
 use super::history::History;
@@ -77,7 +78,7 @@ impl Actor for Follower {
                 // They go on for ever, unless one panics: nothing would be checkpointed, or forgotten.
                 state.tasks.try_join_next().transpose()?;
             }
-            FollowerMessage::Broken => return Err("copying from the master panicked".into()),
+            FollowerMessage::Broken => return Err("copying from the serving node crashed".into()),
         }
         Ok(())
     }
@@ -101,12 +102,13 @@ async fn copy_for_ever(args: &Arc<FollowerArgs>) -> Infallible {
     let mut good_at = Instant::now();
     // Whoever chooses the next master wants to know what is held here, also while there is none to follow.
     if let Err(error) = History::open(&args.capture).await {
-        tell(args, &error.to_string(), good_at);
+        tell(args, error.reason(), good_at);
     }
     let mut progress = CopyProgress::default();
     loop {
         let Some(address) = master.borrow_and_update().clone() else {
-            tell(args, "no node captures the instance now", good_at);
+            let reason = format!("no node serves {} at the moment", args.capture.instance);
+            tell(args, StopCode::NodeNotReady.because(reason), good_at);
             changed(&mut master).await;
             continue;
         };
@@ -123,9 +125,10 @@ async fn copy_for_ever(args: &Arc<FollowerArgs>) -> Infallible {
             backoff.reset();
             continue;
         };
-        tracing::warn!(instance = args.capture.instance, address, %error, "copying ended; it is tried again");
+        let (instance, code) = (&args.capture.instance, error.reason().code.as_str());
+        tracing::warn!(instance, address, code, %error, "copying from the serving node will be retried");
         args.capture.board.update(|status| status.fails_here = fails_here);
-        tell(args, &error.to_string(), good_at);
+        tell(args, error.reason(), good_at);
         progress.spoilt |= error.spoils_copy();
         tokio::select! {
             () = tokio::time::sleep(backoff.next(rand::random())) => {}
@@ -141,11 +144,11 @@ async fn changed(master: &mut watch::Receiver<Option<String>>) {
     }
 }
 
-fn tell(args: &FollowerArgs, reason: &str, good_at: Instant) {
+fn tell(args: &FollowerArgs, reason: Reason, good_at: Instant) {
     args.capture.board.update(|status| {
-        (status.running, status.reason) = (false, Some(reason.to_owned()));
+        (status.running, status.reason) = (false, Some(reason.clone()));
         if status.fails_here || good_at.elapsed() >= STALE_AFTER {
-            status.standstill = Some(format!("this node copies it and does not get on: {reason}"));
+            status.standstill = Some(reason.context("this node cannot copy changes from the serving node"));
         }
     });
 }

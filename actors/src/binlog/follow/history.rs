@@ -9,6 +9,7 @@ use weft_core::catalog::CatalogEntry;
 use weft_core::link::follow::{FollowedPosition, FollowerHistory, NamedWatermark};
 use weft_core::scn::Scn;
 use weft_core::stamp;
+use weft_core::stop::{Reason, StopCode};
 use weft_core::time::Micros;
 use weft_core::transaction::{Body, Transaction};
 
@@ -53,7 +54,8 @@ impl History {
     /// The next frame of the master.
     pub async fn frame(&mut self, frame: &[u8]) -> Result<(), CaptureError> {
         self.args.buffer.append_frame(frame)?;
-        let prefix = frame::peek(frame).map_err(|cause| CaptureError::Stopped(cause.to_string()))?;
+        let prefix = frame::peek(frame)
+            .map_err(|cause| CaptureError::damaged("a transaction from the serving node", cause))?;
         if prefix.completes().is_some() { self.take_in().await } else { Ok(()) }
     }
 
@@ -113,8 +115,9 @@ impl History {
         if let Some(gtids) = gtids
             && args.buffer.newest() == Some(scn)
         {
-            let gtids =
-                gtids.parse().map_err(|error| CaptureError::Stopped(format!("the master: {error}")))?;
+            let gtids = gtids
+                .parse()
+                .map_err(|error| CaptureError::damaged("the serving node's GTID position", error))?;
             args.reached.update(|reached| *reached = Reached { scn, gtids });
         }
         args.ledger.write(|ledger| {
@@ -134,6 +137,7 @@ impl History {
             args.ledger.blocking(save).await?;
         }
         let gtid = args.reached.get().gtids.to_string();
+        let standstill = standstill.map(|line| Reason::from_tagged(&line, StopCode::Other));
         args.board.update(|status| {
             (status.running, status.reason, status.fails_here) = (true, standstill.clone(), false);
             (status.standstill, status.lacks_history) = (standstill, false);
@@ -146,10 +150,13 @@ impl History {
     /// The master's history begins with something else than what is held: that only serves until the copy is whole,
     /// and should no other node hold more.
     pub fn is_superseded(&self) {
-        const WHY: &str = "this node copies it anew; another one of the site serves it";
+        let reason = Some(StopCode::NodeNotReady.because(
+            "this node is replacing its history with a new copy. Another node of the site serves the \
+             instance",
+        ));
         self.args.board.update(|status| {
             (status.running, status.is_superseded) = (false, true);
-            (status.reason, status.standstill) = (Some(WHY.to_owned()), Some(WHY.to_owned()));
+            (status.reason, status.standstill) = (reason.clone(), reason);
         });
     }
 
@@ -166,7 +173,10 @@ impl History {
 
 fn open(args: &ReplicatorArgs) -> Result<Option<FollowerHistory>, CaptureError> {
     if let Restored::Lacking { .. } = restore_ledger(args)? {
-        tracing::warn!(instance = args.instance, "versions are lost here: the master's are copied");
+        tracing::warn!(
+            instance = args.instance,
+            "this node has lost its row versions, and copies them from the serving node"
+        );
         return Ok(None);
     }
     let Some(scn) = args.buffer.newest() else {

@@ -11,6 +11,7 @@ use weft_core::ledger::checkpoint::CheckpointError;
 use weft_core::link::credit::Window;
 use weft_core::link::follow::{Follow, FollowerHistory, ToFollower};
 use weft_core::link::message::{FromClient, FromServer, Hello, PROTOCOL, Purpose};
+use weft_core::stop::{Reason, StopCode};
 
 use super::args::FollowerArgs;
 use super::history::History;
@@ -26,20 +27,34 @@ pub(super) enum FollowError {
     #[error(transparent)]
     Peer(#[from] PeerError),
     #[error("{0}")]
-    Refused(String),
-    #[error("the master said nothing for {} s", .0.as_secs())]
+    Refused(Reason),
+    #[error("the serving node sent nothing for {} s", .0.as_secs())]
     Silent(Duration),
-    #[error("the master said what does not come here: {0}")]
+    #[error("the serving node sent an unexpected message: {0}")]
     Protocol(&'static str),
-    #[error("the master's frames: {0}")]
+    #[error("the serving node sent an invalid transaction: {0}")]
     Frame(#[from] FrameError),
-    #[error("the master's ledger: {0}")]
+    #[error("the serving node sent an invalid ledger: {0}")]
     Ledger(#[from] CheckpointError),
     #[error(transparent)]
     Kept(#[from] CaptureError),
 }
 
 impl FollowError {
+    pub fn reason(&self) -> Reason {
+        match self {
+            FollowError::Refused(reason) => reason.clone(),
+            FollowError::Kept(error) => error.reason(),
+            FollowError::Peer(PeerError::Refused(text)) => StopCode::PeerRefused.because(text),
+            FollowError::Peer(PeerError::Unreachable(_)) | FollowError::Silent(_) => {
+                StopCode::NodeUnreachable.because(self.to_string())
+            }
+            FollowError::Protocol(_) | FollowError::Frame(_) | FollowError::Ledger(_) => {
+                StopCode::InternalError.because(self.to_string())
+            }
+        }
+    }
+
     /// Whether what is kept here cannot be read or written.
     pub fn is_of_this_node(&self) -> bool {
         matches!(self, FollowError::Kept(error) if error.is_of_this_node())
@@ -117,13 +132,15 @@ impl FollowSession<'_> {
     async fn take(&mut self, message: FromServer) -> Result<(), FollowError> {
         match (message, &mut self.stage) {
             (FromServer::Welcome { .. }, FollowStage::Asked) => Ok(()),
-            (FromServer::Refused { reason, .. }, _) => Err(FollowError::Refused(reason)),
+            (FromServer::Refused { reason, .. }, _) => {
+                Err(FollowError::Refused(Reason::from_tagged(&reason, StopCode::Other)))
+            }
             (message, FollowStage::Copying(copy)) => {
                 copy.keep(&message)?;
                 match message {
                     FromServer::ToFollower(message) => self.copy(*message).await,
                     FromServer::Catalog(_) => Ok(()),
-                    _ => Err(FollowError::Protocol("a message of another stage")),
+                    _ => Err(FollowError::Protocol("it belongs to another stage of the copy")),
                 }
             }
             (FromServer::ToFollower(message), _) => self.hear(*message).await,
@@ -136,19 +153,23 @@ impl FollowSession<'_> {
                 }
                 Ok(())
             }
-            _ => Err(FollowError::Protocol("a message of another stage")),
+            _ => Err(FollowError::Protocol("it belongs to another stage of the copy")),
         }
     }
 
     async fn hear(&mut self, message: ToFollower) -> Result<(), FollowError> {
         match (message, &mut self.stage) {
             (ToFollower::NotYet, FollowStage::Asked) => {
-                let reason = "the master has not captured yet what is held here, or nothing";
-                self.args.capture.board.update(|status| status.reason = Some(reason.to_owned()));
+                let reason = StopCode::NodeNotReady
+                    .because("the serving node has not yet captured as far as this node");
+                self.args.capture.board.update(|status| status.reason = Some(reason));
             }
             (ToFollower::GoesOn, FollowStage::Asked) => self.stage = FollowStage::Following,
             (begins @ ToFollower::Begins { .. }, FollowStage::Asked) => {
-                tracing::info!(instance = self.args.capture.instance, "copying the master's ledger");
+                tracing::info!(
+                    instance = self.args.capture.instance,
+                    "copying the ledger from the serving node"
+                );
                 self.history.is_superseded();
                 self.stage = FollowStage::Copying(HistoryCopy::begin(&self.args.capture, begins)?);
             }
@@ -159,7 +180,7 @@ impl FollowSession<'_> {
             (ToFollower::Standing(standing), FollowStage::Following) => {
                 self.line.meanwhile(self.history.stand(standing, &self.args.watermarks)).await??;
             }
-            _ => return Err(FollowError::Protocol("a part of another stage")),
+            _ => return Err(FollowError::Protocol("it has data for another stage of the copy")),
         }
         Ok(())
     }

@@ -13,6 +13,7 @@ use weft_core::ledger::LedgerView;
 use weft_core::mark::Epoch;
 use weft_core::mark::gtids::{GtidSeries, PulledGtid};
 use weft_core::scn::Scn;
+use weft_core::stop::StopCode;
 use weft_core::time::Micros;
 use weft_core::version::Version;
 
@@ -150,12 +151,16 @@ async fn a_follower_that_has_lost_versions_takes_those_of_its_master() {
 #[tokio::test(start_paused = true)]
 async fn a_follower_that_waits_for_a_master_which_stands_still_tells_its_readers_why() {
     let (site, a, mut b) = (Arc::new(SitePipes::default()), node("a"), node("b"));
-    a.args.board.update(|status| (status.captures, status.standstill) = (true, Some("it is purged".into())));
+    let purged = StopCode::BinlogPurged.because("it is purged");
+    a.args.board.update(|status| (status.captures, status.standstill) = (true, Some(purged.clone())));
     a.listen(&site, []);
     b.follow(&site, "a").await;
     tokio::time::sleep(Duration::from_secs(15)).await;
     let standstill = b.args.board.get().standstill;
-    assert!(standstill.as_ref().is_some_and(|why| why.contains("it is purged")), "{standstill:?}");
+    assert!(
+        standstill.as_ref().is_some_and(|why| why.code == purged.code && why.text.ends_with(&purged.text)),
+        "{standstill:?}"
+    );
 }
 
 /// Its master goes on to speak to it: that alone must not keep its readers waiting for what it will never have.

@@ -28,7 +28,9 @@ impl DirectionState {
         match command {
             Command::MayRewind(_) | Command::Rewind(_) if !self.lines.0.is_empty() => {
                 let _ =
-                    reply.send(Err("tables of it are held; see to them first: weft held list".to_owned()));
+                    reply
+                        .send(Err("the direction has held tables. Resolve them first (see weft held list)"
+                            .to_owned()));
             }
             Command::WayOut(number, way) => self.take_way_out((number, way), reply),
             Command::RunUntil(scn) => drop(reply.send(self.run_until(myself, scn))),
@@ -42,7 +44,7 @@ impl DirectionState {
                 self.skip(myself, scn, Settlement::Ran, reply);
             }
             Command::Resume(None) if self.is_stopped_by_ddl() => {
-                let seen = "look at weft status, then repeat the command";
+                let seen = "check weft status, and then repeat the command";
                 let _ = reply.send(Err(format!("the direction has just stopped at a statement: {seen}")));
             }
             Command::Resume(_) => {
@@ -71,7 +73,7 @@ impl DirectionState {
         self.pause();
         if let Some(watermark) = self.args.board.get().watermark.filter(|watermark| *watermark >= before) {
             return Err(format!(
-                "the direction is paused, but has applied everything up to {watermark} already"
+                "the direction is paused, but has already applied everything up to SCN {watermark}"
             ));
         }
         self.before = Some((before, false));
@@ -117,12 +119,14 @@ impl DirectionState {
         let stopped_at = self.stopped_at.as_ref().and_then(|stop| stop.scn.map(|scn| (scn, &stop.reason)));
         let (scn, what) = match stopped_at {
             None => {
-                let past = "it was skipped already, or could be applied";
-                let _ = reply.send(Err(format!("the direction is not stopped at {wanted} any more: {past}")));
+                let past = "the change was already skipped or applied";
+                let _ =
+                    reply.send(Err(format!("the direction is no longer stopped at SCN {wanted}: {past}")));
                 return;
             }
             Some((scn, _)) if wanted.transaction() != scn.transaction() => {
-                let _ = reply.send(Err(format!("the direction is stopped at {scn}, not at {wanted}")));
+                let _ =
+                    reply.send(Err(format!("the direction is stopped at SCN {scn}, not at SCN {wanted}")));
                 return;
             }
             Some((scn, reason)) => {
@@ -170,11 +174,11 @@ impl DirectionState {
     ) {
         if self.leaving {
             // Its next owner would be shut out.
-            let line = "the direction was handed over meanwhile; repeat the command";
+            let line = "the direction has just moved to another node. Repeat the command";
             let _ = reply.send(Err(line.to_owned()));
             return;
         }
-        tracing::info!(direction = self.args.direction(), %to, "beginning again, as an operator says");
+        tracing::info!(direction = self.args.direction(), %to, "moving the position, as an operator requested");
         self.rest();
         let (target, myself) = (self.args.target.clone(), myself.clone());
         task::spawn(async move {
@@ -196,6 +200,8 @@ impl DirectionState {
 async fn answer(done: impl Future<Output = Result<(), TargetError>>) -> Result<(), String> {
     match caught(done).await {
         Ok(done) => done.map_err(|error| error.to_string()),
-        Err(panicked) => Err(format!("that broke on the direction's node: {panicked}; report this")),
+        Err(panicked) => {
+            Err(format!("the command failed on the direction's node: {panicked}. Please report this bug"))
+        }
     }
 }

@@ -20,7 +20,7 @@ use weft_core::hold::intake::Gate;
 use weft_core::hold::line::LineOrder;
 use weft_core::hold::waiting::{Hold, HoldKind};
 use weft_core::scn::Scn;
-use weft_core::stop::{Stop, StopKind, is_gap};
+use weft_core::stop::{Reason, Stop, StopCode, StopKind};
 use weft_core::tables::TableName;
 
 use self::statement::{StatementCase, waits};
@@ -47,8 +47,8 @@ impl DirectionState {
         let (args, epoch) = (self.args.clone(), run.epoch());
         match gate {
             Gate::Statement(statement) => {
-                let runs =
-                    waits(&statement, HoldKind::Running, format!("it is running at {}", args.target_name));
+                let why = format!("the statement is running at {}", args.target_name);
+                let runs = waits(&statement, HoldKind::Running, StopCode::DdlInProgress.because(why));
                 let (incarnation, scn) = (self.incarnation, statement.scn);
                 if args.holding().policy == DdlPolicy::Replicate {
                     myself.send_after(STATEMENT_MAX, move || {
@@ -62,7 +62,8 @@ impl DirectionState {
                 });
             }
             Gate::Shared(statement) => {
-                let why = "it is about other tables too, which wait at something before it";
+                let why = StopCode::DdlInProgress
+                    .because("the statement also affects tables that are held at an earlier change");
                 self.found(myself, waits(&statement, HoldKind::Shared, why), Duration::ZERO);
             }
             Gate::Losses(losses) => {
@@ -88,7 +89,11 @@ impl DirectionState {
     ) {
         if stop.kind == StopKind::Unordered {
             let direction = self.args.direction();
-            tracing::info!(direction, why = stop.reason, "changes of tables are applied one after the other");
+            tracing::info!(
+                direction,
+                why = stop.reason.text,
+                "changes to these tables will be applied serially"
+            );
             return self.begin_anew(myself);
         }
         let holds =
@@ -114,9 +119,8 @@ impl DirectionState {
     ) {
         let (myself, incarnation, began) = (myself.clone(), self.incarnation, Instant::now());
         task::spawn(async move {
-            let broke = |panicked| {
-                Err(TargetError::Refused(format!("that broke on this node: {panicked}; report this")))
-            };
+            let broke =
+                |panicked| Err(TargetError::Refused(Reason::internal("examining a change", panicked)));
             let finding = caught(finding).await.unwrap_or_else(broke).into();
             let _ = myself.cast(DirectionMessage::Found(incarnation, finding, began.elapsed()));
         });
@@ -186,7 +190,8 @@ impl DirectionState {
         side.report.update(|report| {
             if report.hold.as_ref().is_none_or(|told| (told.scn, &told.kind) != (hold.scn, &hold.kind)) {
                 let Hold { scn, why, statement, .. } = &hold;
-                tracing::warn!(direction = self.args.direction(), %scn, why, statement, "tables are held");
+                let (code, why) = (why.code.as_str(), &why.text);
+tracing::warn!(direction = self.args.direction(), %scn, code, why, statement, "tables are held");
             }
             report.hold = Some(hold);
         });
@@ -206,10 +211,14 @@ impl DirectionState {
         let Some(side) = self.args.side() else { return };
         let Life::Running(run) = &self.life else { return side.report.update(|report| report.place = None) };
         let watermark = run.watermark();
-        let gap = run.trouble().filter(|trouble| trouble.refused && is_gap(&trouble.reason)).map(|_| Hold {
+        let gap = run.trouble().filter(|trouble| trouble.refused && trouble.reason.is_gap());
+        let gap = gap.map(|trouble| Hold {
             scn: watermark,
             kind: HoldKind::Gap,
-            why: "the source has lost changes that waited".to_owned(),
+            why: trouble
+                .reason
+                .code
+                .because(format!("{} no longer has the changes that were held", self.args.source)),
             statement: None,
             rows: None,
         });

@@ -71,25 +71,29 @@ impl DirectionState {
             .stopped_at
             .as_ref()
             .filter(|stop| refusal.is_none() || stop.kind != StopKind::ConnectionLost);
-        let (phase, reason) = match (&self.life, stop) {
-            (Life::Resting, _) if self.is_to_rest() => {
-                (Phase::Paused, self.before.map(|(scn, _)| format!("everything before SCN {scn} is applied")))
-            }
+        let (phase, reason, note) = match (&self.life, stop) {
+            (Life::Resting, _) if self.is_to_rest() => (
+                Phase::Paused,
+                None,
+                self.before.map(|(scn, _)| format!("everything before SCN {scn} is applied")),
+            ),
             (_, None) if self.is_regrouping => return,
             (_, Some(Stop { reason, .. })) => {
-                let both = refusal.map(|refusal| format!("{reason}; and now {refusal}"));
-                (Phase::Stopped, both.or_else(|| Some(reason.clone())))
+                // The refusal has to be ended first, so the code is its code.
+                let both =
+                    refusal.map(|refusal| refusal.clone().context(format!("{}. In addition", reason.text)));
+                (Phase::Stopped, both.or_else(|| Some(reason.clone())), None)
             }
             (Life::Running(run), None) => {
                 standing(run, self.args.copy.standing.get().or_else(|| self.args.copy.incomplete.get()))
             }
-            (_, None) => (Phase::Starting, self.waiting.as_ref().map(|(reason, _)| reason.clone())),
+            (_, None) => (Phase::Starting, self.waiting.as_ref().map(|(reason, _)| reason.clone()), None),
         };
         let (stopped_at, refused) = (stop.and_then(|stop| stop.scn), trouble.map(|trouble| trouble.refused));
         self.args.board.update(|status| {
             (status.is_refused, status.is_cut_off) = (refused == Some(true), refused == Some(false));
             (status.phase, status.reason, status.stopped_at) = (phase, reason, stopped_at);
-            status.stop_kind = stop.map(|stop| stop.kind);
+            (status.stop_kind, status.note) = (stop.map(|stop| stop.kind), note);
         });
     }
 }

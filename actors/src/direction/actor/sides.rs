@@ -17,6 +17,7 @@ use weft_core::hold::line::{LineId, LineOrder, SideLine, everything};
 use weft_core::hold::regroup::{LineAt, Regroup};
 use weft_core::hold::waiting::{HeldIn, Hold, HoldKind, WayOut};
 use weft_core::scn::Scn;
+use weft_core::stop::{Reason, StopCode};
 use weft_core::tables::{TableName, may_be_chosen};
 use weft_core::unverified::{Doubt, DoubtCause};
 
@@ -179,7 +180,8 @@ impl DirectionState {
             let orders =
                 if let HoldKind::Fuse(blown) = kind { vec![LineOrder::Blown(blown)] } else { Vec::new() };
             let names = tables.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-            tracing::info!(direction = args.direction(), %scn, tables = names, why, "tables get a side line");
+            let (direction, code) = (args.direction(), why.code.as_str());
+            tracing::info!(direction, %scn, tables = names, code, why = why.text, "moved tables to a held-table queue");
             holding
                 .target
                 .regroup(Regroup::Part { main, tables, held_at: scn.transaction(), why, orders })
@@ -196,9 +198,7 @@ impl DirectionState {
         self.rest();
         let (myself, incarnation, mut regrouping) = (myself.clone(), self.incarnation, JoinSet::new());
         task::spawn_in(&mut regrouping, async move {
-            let broke = |panicked| {
-                Err(TargetError::Refused(format!("that broke on this node: {panicked}; report this")))
-            };
+            let broke = |panicked| Err(TargetError::Refused(Reason::internal("holding tables", panicked)));
             let _ = myself
                 .cast(DirectionMessage::Regrouped(incarnation, caught(work).await.unwrap_or_else(broke)));
         });
@@ -223,7 +223,7 @@ impl DirectionState {
             let ends = into.line.is_none();
             target.regroup(Regroup::Join { from, into }).await?;
             if ends {
-                tracing::info!(direction, %line, "the tables of a side line have caught up");
+                tracing::info!(direction, %line, "held tables have caught up");
             }
             Ok(())
         });
@@ -291,8 +291,9 @@ impl DirectionState {
             Some((*line, side.actor.clone(), side.report.clone(), hold))
         });
         let Some((line, actor, report, hold)) = found else {
-            let _ = reply
-                .send(Err(format!("nothing waits as {number} for that any more; look at weft held list")));
+            let _ = reply.send(Err(format!(
+                "hold {number} no longer exists, or does not allow this command. Check weft held list"
+            )));
             return;
         };
         let waiting_to = self.sides.bound.get();
@@ -312,7 +313,7 @@ impl DirectionState {
         task::spawn(async move {
             let what = format!(
                 "skipped: {}",
-                hold.statement.iter().chain([&hold.why]).cloned().collect::<Vec<_>>().join(": ")
+                hold.statement.iter().chain([&hold.why.text]).cloned().collect::<Vec<_>>().join(": ")
             );
             let skips = (way == WayOut::Skip).then_some((hold.scn, what.as_str()));
             let order = hold.order(way, waiting_to, args.schedule.consistency);
@@ -321,7 +322,10 @@ impl DirectionState {
                 // A passed statement stays in the status until it has run, because the target may still refuse it.
                 let passed = matches!(order, LineOrder::PassStatement(_)).then(|| Hold {
                     kind: HoldKind::Running,
-                    why: format!("it was passed, and is running at {} or is about to", args.target_name),
+                    why: StopCode::DdlInProgress.because(format!(
+                        "the statement was passed, and is running at {} or about to start",
+                        args.target_name
+                    )),
                     ..hold.clone()
                 });
                 report.update(|report| {

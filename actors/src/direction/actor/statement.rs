@@ -8,7 +8,7 @@ use weft_core::channel::statement::Direction;
 use weft_core::ddl::settlement::Settlement;
 use weft_core::ddl::statement::SchemaChange;
 use weft_core::scn::Scn;
-use weft_core::stop::{Stop, StopKind};
+use weft_core::stop::{Reason, Stop, StopKind};
 use weft_core::transaction::{Body, Ddl};
 
 use super::gate::aftermath;
@@ -61,8 +61,10 @@ impl DirectionState {
         reply: RpcReplyPort<Result<(), String>>,
     ) {
         if self.stopped_at.as_ref().is_none_or(|stop| stop.kind != StopKind::Ddl) {
-            let _ = reply
-                .send(Err("the direction is not stopped at a statement; look at weft status".to_owned()));
+            let _ =
+                reply
+                    .send(Err("the direction is not stopped at a statement. Check its state in weft status"
+                        .to_owned()));
             return;
         }
         self.skips_through = self.skips_through.max(through);
@@ -73,9 +75,7 @@ impl DirectionState {
 }
 
 fn broken(scn: Scn, panicked: &Panicked) -> Stop {
-    let reason = format!(
-        "looking at the statement at SCN {scn} broke on this node: {panicked}; it is tried again by itself; report this"
-    );
+    let reason = Reason::internal(format!("examining the statement at SCN {scn}"), panicked);
     Stop { scn: Some(scn), reason, kind: StopKind::Broken }
 }
 
@@ -95,13 +95,13 @@ async fn judge(args: &Arc<DirectionArgs>, scn: Scn, statement: &Ddl, is_skipped:
             args.target.record_skip(scn, &format!("skipped: {}", stop.reason)).await
         };
         let recorded = recording.await;
-        return recorded.err().map(|error| Stop { reason: error.to_string(), ..stop });
+        return recorded.err().map(|error| Stop { reason: error.reason(), ..stop });
     }
     let Some(taken) = direction.taken_by(statement) else { return Some(stop) };
     match args.target.has_any(&taken).await {
         Ok(false) => {
             let (direction, statement) = (args.direction(), &statement.statement);
-            tracing::info!(direction, %scn, statement, "a statement of the source changes nothing at the target");
+            tracing::info!(direction, %scn, statement, "ignoring a statement that changes nothing at the target");
             None
         }
         Ok(true) | Err(_) => Some(stop),

@@ -151,9 +151,9 @@ impl RepeatWatch {
         }
         let doubt = Doubt::of_all(DoubtCause::AppliedTwice);
         while is_doubtful && let Err(error) = self.target.mark_unverified(&doubt).await {
-            let reason = format!(
-                "changes may be applied twice, and the tables cannot be marked as unverified: {error}"
-            );
+            let reason = error
+                .reason()
+                .context("changes may be applied twice, and the tables cannot be marked as unverified");
             tell(Pulled::Disconnected { reason });
             tokio::time::sleep(MARK_RETRY).await;
         }

@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep_until};
 use weft_core::buffer::frame;
 use weft_core::link::message::{FromClient, FromServer};
 use weft_core::mark::receipts::Receipt;
+use weft_core::stop::{Reason, StopCode};
 
 use super::{ConsumerGone, Puller, PullerConfig};
 use crate::link::SOURCE_SILENT_MAX;
@@ -30,7 +31,7 @@ const SILENT_ELSEWHERE_MAX: Duration = Duration::from_millis(1500);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Ended {
     pub(super) kind: EndKind,
-    pub(super) reason: String,
+    pub(super) reason: Reason,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,20 +63,22 @@ impl EndKind {
 
 impl Ended {
     pub(super) fn unreachable(reason: &str) -> Ended {
-        Ended { kind: EndKind::Unreachable, reason: reason.to_owned() }
+        Ended { kind: EndKind::Unreachable, reason: StopCode::NodeUnreachable.because(reason) }
+    }
+
+    fn refused(reason: &str) -> Ended {
+        Ended { kind: EndKind::Refused, reason: StopCode::PeerRefused.because(reason) }
     }
 
     pub(super) fn from_peer(address: &str, cause: PeerError) -> Ended {
         match cause {
             PeerError::Unreachable(cause) => Ended::unreachable(&format!("{address}: {cause}")),
-            PeerError::Refused(cause) => {
-                Ended { kind: EndKind::Refused, reason: format!("{address}: {cause}") }
-            }
+            PeerError::Refused(cause) => Ended::refused(&format!("{address}: {cause}")),
         }
     }
 
     fn protocol(cause: impl std::fmt::Display) -> Ended {
-        Ended { kind: EndKind::Protocol, reason: cause.to_string() }
+        Ended { kind: EndKind::Protocol, reason: StopCode::InternalError.because(cause.to_string()) }
     }
 
     pub(super) fn is_refusal(&self) -> bool {
@@ -108,8 +111,8 @@ impl From<Ended> for Stop {
 impl From<PeerError> for Stop {
     fn from(cause: PeerError) -> Stop {
         Stop::Ended(match cause {
-            PeerError::Unreachable(reason) => Ended { kind: EndKind::Unreachable, reason },
-            PeerError::Refused(reason) => Ended { kind: EndKind::Refused, reason },
+            PeerError::Unreachable(reason) => Ended::unreachable(&reason),
+            PeerError::Refused(reason) => Ended::refused(&reason),
         })
     }
 }
@@ -202,18 +205,21 @@ impl PullSession {
         if !elsewhere && silent_for < SOURCE_SILENT_MAX {
             return Ok(());
         }
-        let reason = format!("{}: the source's node said nothing for {silent_for:?}", self.address);
+        let reason = StopCode::NodeUnreachable
+            .because(format!("the source's node at {} sent nothing for {silent_for:?}", self.address));
         Err(Ended { kind: EndKind::Silent, reason }.into())
     }
 
     async fn take(&mut self, puller: &mut Puller, message: FromServer) -> Result<bool, Stop> {
         if let FromServer::Refused { reason, retry } = message {
             let kind = if retry { EndKind::NotNow } else { EndKind::Refused };
-            return Err(Ended { kind, reason }.into());
+            // A refusal in the handshake has no code, and neither has anything that an earlier release says.
+            let untagged = if self.welcome { StopCode::Other } else { StopCode::PeerRefused };
+            return Err(Ended { kind, reason: Reason::from_tagged(&reason, untagged) }.into());
         }
         if !self.welcome {
             let FromServer::Welcome { .. } = message else {
-                return Err(Ended::protocol("the source's node did not say welcome").into());
+                return Err(Ended::protocol("the source's node did not complete the handshake").into());
             };
             self.welcome = true;
             return Ok(false);
@@ -260,7 +266,7 @@ impl PullSession {
             | FromServer::Answer(_)
             | FromServer::Refused { .. }
             | FromServer::ToFollower(_) => {
-                Err(Ended::protocol("the source's node said what is no part of a pull").into())
+                Err(Ended::protocol("the source's node sent an unexpected message").into())
             }
         }
     }

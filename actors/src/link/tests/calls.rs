@@ -107,7 +107,7 @@ async fn the_answer_of_another_node_does_not_count() {
     let moved = Member { name: "sh-3".into(), ..to() };
     let refused = calls.call(&moved, vec![0]).await;
     let Err(CallError::Unanswered(reason)) = refused else { panic!("{refused:?}") };
-    assert_eq!(reason, "sh-1:7400 leads to node sh-1 and not to sh-3; check the peer address");
+    assert!(reason.contains("sh-1:7400 is sh-1, not sh-3"), "{reason}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -115,7 +115,7 @@ async fn a_node_that_answers_no_calls_says_so() {
     let (calls, _peers) = calls(None, &[]);
     let refused = calls.call(&to(), vec![0]).await;
     assert!(
-        matches!(&refused, Err(CallError::Unanswered(reason)) if reason.contains("sh-1 answers no calls")),
+        matches!(&refused, Err(CallError::Unanswered(reason)) if reason.contains("sh-1 does not accept requests")),
         "{refused:?}"
     );
 }

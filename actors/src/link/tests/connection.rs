@@ -39,7 +39,7 @@ async fn a_node_of_the_same_name_and_an_unknown_protocol_are_refused() {
     assert!(matches!(&same, FromServer::Refused { reason, .. } if reason.contains("own name")), "{same:?}");
     let future = answer_to(Hello { protocol: 77, ..hello(Purpose::Status) }).await;
     assert!(
-        matches!(&future, FromServer::Refused { reason, .. } if reason.contains("offered 77")),
+        matches!(&future, FromServer::Refused { reason, .. } if reason.contains("version 77")),
         "{future:?}"
     );
 }

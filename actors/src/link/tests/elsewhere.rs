@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use tokio::time::{Instant, timeout};
 use weft_core::link::message::{FromClient, FromServer};
+use weft_core::stop::StopCode;
 
 use super::*;
 use crate::link::puller::{PullHandle, spawn};
@@ -77,7 +78,8 @@ impl Moving {
         loop {
             let pulled = timeout(Duration::from_secs(60), self.handle.pulled.recv()).await.expect("in time");
             if let Some(Pulled::Disconnected { reason }) = pulled {
-                return reason;
+                assert_eq!(reason.code, StopCode::NodeUnreachable);
+                return reason.text;
             }
         }
     }
@@ -95,7 +97,7 @@ fn list(listed: &Mutex<Vec<String>>, addresses: &[&str]) {
 async fn a_node_that_says_nothing_is_given_up_after_three_seconds() {
     let began = Instant::now();
     let reason = Moving::from(&["mute"]).disconnected().await;
-    assert!(reason.contains("mute: the source's node said nothing for 3s"), "{reason}");
+    assert!(reason.contains("mute") && reason.contains("3s"), "{reason}");
     assert_eq!(began.elapsed().as_secs(), 3);
 }
 
@@ -134,7 +136,7 @@ async fn a_call_without_an_answer_is_dropped_once_another_serves_the_source() {
 async fn a_pull_that_waits_to_try_again_turns_to_a_new_node_at_once() {
     let mut pull = Moving::from(&[]);
     let reason = pull.disconnected().await;
-    assert_eq!(reason, "no node is known to serve sh.main now");
+    assert!(reason.contains("sh.main"), "{reason}");
     list(&pull.listed, &["nowhere"]);
     tokio::time::sleep(Duration::from_secs(60)).await;
     let began = Instant::now();

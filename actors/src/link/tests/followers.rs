@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout, timeout_at};
+use weft_core::stop::StopCode;
 
 use super::*;
 use crate::link::puller::{PullHandle, spawn};
@@ -26,8 +27,8 @@ async fn first(handle: &mut PullHandle) -> Result<Scn, String> {
         let pulled = pulled.expect("in time").expect("it goes on for ever");
         match &pulled {
             Pulled::Refused { reason, retry } => {
-                assert!(retry, "{reason}");
-                return Err(reason.clone());
+                assert!(*retry && reason.code == StopCode::NodeNotReady, "{reason}");
+                return Err(reason.text.clone());
             }
             pulled => match delivered(pulled) {
                 Some(scn) => return Ok(scn),
@@ -50,7 +51,7 @@ async fn a_reader_that_is_a_moment_ahead_is_waited_for_and_one_that_is_further_i
     fixture.append(10..=13, 10);
     assert_eq!(first(&mut ahead).await, Ok(scn(13)));
     let refused = first(&mut pull(&fixture, 20)).await.expect_err("nothing comes");
-    assert!(refused.contains("not copied") && refused.contains("another node"), "{refused}");
+    assert!(refused.contains("not copied"), "{refused}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -59,7 +60,7 @@ async fn a_reader_that_is_older_than_the_copy_is_sent_on_and_the_source_left_alo
     let forgotten = fixture.buffer.forget_up_to(scn(6));
     fixture.history.forgotten.lock().expect("no panic").extend(forgotten);
     let refused = first(&mut pull(&fixture, 2)).await.expect_err("it does not read the source");
-    assert!(refused.contains("another node"), "{refused}");
+    assert!(refused.contains("event buffer"), "{refused}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -67,7 +68,7 @@ async fn what_the_source_passes_on_comes_from_its_master_alone() {
     let fixture = follower();
     fixture.history.passes_on.store(true, Ordering::Relaxed);
     let refused = first(&mut pull(&fixture, 4)).await.expect_err("it cannot say how far others are");
-    assert!(refused.contains("passes on"), "{refused}");
+    assert!(refused.contains("relays"), "{refused}");
     fixture.history.follows.store(false, Ordering::Relaxed);
     let mut served = pull(&fixture, 8);
     assert_eq!(first(&mut served).await, Ok(scn(9)));

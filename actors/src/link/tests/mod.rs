@@ -24,6 +24,7 @@ use weft_core::ledger::Ledger;
 use weft_core::link::handshake::Own;
 use weft_core::link::message::{Hello, PROTOCOL, Pull, Purpose};
 use weft_core::scn::Scn;
+use weft_core::stop::Reason;
 use weft_core::tables::{TableFilter, TableName};
 use weft_core::time::Micros;
 
@@ -64,7 +65,7 @@ pub(super) struct SourceHistory {
     pub(super) follows: Arc<AtomicBool>,
     /// The source passes on what others changed.
     pub(super) passes_on: Arc<AtomicBool>,
-    pub(super) standstill: Board<Option<String>>,
+    pub(super) standstill: Board<Option<Reason>>,
     /// So long a refill takes to begin, or to fail.
     pub(super) slow: Board<Duration>,
     /// A refill panics.
@@ -100,7 +101,7 @@ impl StartPositions for SourceHistory {
         self.readers.update(|readers| readers.push(place));
     }
 
-    fn standstill(&self) -> Option<String> {
+    fn standstill(&self) -> Option<Reason> {
         self.standstill.get()
     }
 

@@ -7,6 +7,7 @@ use futures::FutureExt;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 use weft_core::link::message::{FromClient, FromServer};
+use weft_core::stop::StopCode;
 
 use super::*;
 use crate::link::puller::{PULLED_MAX, PullHandle, spawn};
@@ -164,7 +165,9 @@ async fn a_refusal_is_told_once_and_the_pull_goes_on_when_it_passes() {
     *fixture.history.failing.lock().expect("no panic") = Some(SourceError::Unreachable("gone".into()));
     let mut handle = spawn(PipePeers::new(fixture.server.clone(), 4096, []), config(Some(scn(1)), 1 << 20));
     assert!(matches!(next(&mut handle).await, Pulled::Begins { .. }));
-    assert!(matches!(next(&mut handle).await, Pulled::Refused { reason, .. } if reason.contains("gone")));
+    assert!(
+        matches!(next(&mut handle).await, Pulled::Refused { reason, .. } if reason.text.contains("gone"))
+    );
     let repeated = timeout(Duration::from_secs(30), handle.pulled.recv()).await;
     assert!(repeated.is_err(), "{repeated:?}");
     fixture.history.forgotten.lock().expect("no panic").extend(forgotten);
@@ -184,7 +187,7 @@ async fn a_node_that_does_not_read_the_source_says_so_compressed_or_not() {
         let mut handle = spawn(PipePeers::new(Fixture::new().server, 4096, []), config);
         let told = next(&mut handle).await;
         let Pulled::Refused { reason, retry: true } = &told else { panic!("{packed}: {told:?}") };
-        assert!(reason.contains("does not read source sh.other"), "{reason}");
+        assert!(reason.code == StopCode::NodeNotReady && reason.text.contains("sh.other"), "{reason}");
     }
 }
 

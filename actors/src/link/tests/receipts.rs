@@ -3,7 +3,7 @@
 use weft_core::flavour::Flavour;
 use weft_core::gtid::Gtid;
 use weft_core::mark::receipts::{Receipt, Receipts};
-use weft_core::stop::is_gap;
+use weft_core::stop::{Reason, StopCode};
 use weft_core::transaction::Transaction;
 
 use super::*;
@@ -24,7 +24,7 @@ fn source_with(history: &[Transaction]) -> Fixture {
 }
 
 /// The first delivery to a reader that has received these transactions, or why it is refused.
-async fn continues(fixture: &Fixture, received: &[Transaction]) -> Result<Scn, String> {
+async fn continues(fixture: &Fixture, received: &[Transaction]) -> Result<Scn, Reason> {
     let mut receipts = Receipts::default();
     received.iter().for_each(|transaction| receipts.note(Receipt::of(&transaction.header)));
     let config = PullerConfig { receipts: Some(receipts.clone()), ..config(receipts.newest(), 1 << 20) };
@@ -49,7 +49,10 @@ async fn a_reader_continues_only_if_the_binlog_has_the_same_transaction_at_its_p
     written_later.header.commit_time = Micros::from_secs(9_000);
     let restored = source_with(&[change(scn(1), 1, 1), written_later, change(scn(3), 1, 3)]);
     let reason = continues(&restored, &received).await.expect_err("it would skip a transaction");
-    assert!(is_gap(&reason) && reason.contains("other transactions at that position"), "{reason}");
+    assert!(
+        reason.code == StopCode::TransactionsLost && reason.text.contains(&scn(2).to_string()),
+        "{reason}"
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -60,7 +63,9 @@ async fn after_a_promotion_a_reader_continues_only_if_the_new_primary_has_its_ch
     assert_eq!(continues(&fixture, &only_a_heartbeat_more).await, Ok(promoted), "no server is asked");
 
     let received = [change(scn(2), 1, 2)];
-    assert!(continues(&fixture, &received).await.is_err_and(|why| why.contains("down") && !is_gap(&why)));
+    assert!(
+        continues(&fixture, &received).await.is_err_and(|why| why.text.contains("down") && !why.is_gap())
+    );
     for (replicated, is_lost) in [(2, false), (1, true)] {
         fixture.history.primary.set(Some(Candidate {
             address: "db2:3306".into(),
@@ -71,7 +76,7 @@ async fn after_a_promotion_a_reader_continues_only_if_the_new_primary_has_its_ch
             gtids: "0-2-9".parse().expect("a position"),
             written: vec![Gtid::mariadb(0, 1, replicated), Gtid::mariadb(0, 2, 9)],
         }));
-        let outcome = continues(&fixture, &received).await.map_err(|why| is_gap(&why));
+        let outcome = continues(&fixture, &received).await.map_err(|why| why.is_gap());
         assert_eq!(outcome, if is_lost { Err(true) } else { Ok(promoted) });
     }
 }

@@ -1,6 +1,7 @@
 //! A direction shows what its pull said last. While it is refused, that is the refusal.
 
 use tokio::time::{Instant, timeout_at};
+use weft_core::stop::{Reason, StopCode};
 use weft_core::transaction::Part;
 
 use super::*;
@@ -30,7 +31,8 @@ fn purged() -> Fixture {
     let fixture = Fixture::new();
     fixture.append(1..=9, 10);
     fixture.buffer.forget_up_to(scn(6));
-    *fixture.history.failing.lock().expect("no panic") = Some(SourceError::Purged("it is purged".into()));
+    *fixture.history.failing.lock().expect("no panic") =
+        Some(SourceError::Purged(StopCode::BinlogPurged.because("it is purged")));
     fixture
 }
 
@@ -39,7 +41,7 @@ fn peers(fixture: &Fixture) -> Arc<PipePeers> {
 }
 
 /// The first refusal, behind which nothing may be said for minutes.
-async fn lasting_refusal(mut handle: PullHandle) -> String {
+async fn lasting_refusal(mut handle: PullHandle) -> Reason {
     let (end, mut refusal) = (Instant::now() + Duration::from_secs(300), None);
     while let Ok(Some(pulled)) = timeout_at(end, handle.pulled.recv()).await {
         assert!(refusal.is_none(), "{pulled:?} hides {refusal:?}");
@@ -57,7 +59,7 @@ async fn progress_that_comes_before_each_refusal_does_not_hide_it() {
         let fixture = purged();
         fixture.history.slow.set(Duration::from_secs(seconds));
         let reason = lasting_refusal(spawn(peers(&fixture), config(Some(scn(2)), 1 << 20))).await;
-        assert!(reason.contains("it is purged"), "{reason}");
+        assert!(reason.code == StopCode::BufferOverrun && reason.text.contains("it is purged"), "{reason}");
     }
 }
 
@@ -67,7 +69,8 @@ async fn a_server_that_panics_refuses_and_says_why() {
     let fixture = purged();
     fixture.history.breaks.set(true);
     let reason = lasting_refusal(spawn(peers(&fixture), config(Some(scn(2)), 1 << 20))).await;
-    assert!(reason.contains("node sh-1") && reason.contains("an invariant is broken"), "{reason}");
+    assert_eq!(reason.code, StopCode::InternalError);
+    assert!(reason.text.contains("node sh-1") && reason.text.contains("an invariant is broken"), "{reason}");
 }
 
 /// Whether a refusal stands after ten seconds more; None: nothing was said of that.
@@ -86,7 +89,7 @@ async fn is_refused(handle: &mut PullHandle) -> Option<bool> {
 #[tokio::test(start_paused = true)]
 async fn a_refusal_ends_though_the_source_has_nothing_new() {
     let fixture = purged();
-    fixture.history.standstill.set(Some("the disk is full".into()));
+    fixture.history.standstill.set(Some(StopCode::NodeStorage.because("the disk is full")));
     let mut pull = spawn(peers(&fixture), config(Some(scn(9)), 1 << 20));
     assert_eq!(is_refused(&mut pull).await, Some(true));
     fixture.history.standstill.set(None);
@@ -135,15 +138,15 @@ async fn followers_that_send_the_pull_on_or_are_down_do_not_hide_it() {
     let addresses = Addresses::fixed(["sh-1", "sh-2", "sh-3"].map(String::from).into());
     let pull = spawn(Arc::new(nodes), PullerConfig { addresses, ..config(Some(scn(2)), 1 << 20) });
     let reason = lasting_refusal(pull).await;
-    assert!(reason.contains("it is purged"), "{reason}");
+    assert!(reason.code == StopCode::BufferOverrun && reason.text.contains("it is purged"), "{reason}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_refill_that_fails_says_why_the_capture_stands() {
     let fixture = purged();
-    fixture.history.standstill.set(Some("promote another".into()));
+    fixture.history.standstill.set(Some(StopCode::TransactionsLost.because("promote another")));
     let reason = lasting_refusal(spawn(peers(&fixture), config(Some(scn(2)), 1 << 20))).await;
-    assert!(reason.contains("promote another"), "{reason}");
+    assert!(reason.is_gap() && reason.text.contains("promote another"), "{reason}");
 }
 
 #[tokio::test(start_paused = true)]

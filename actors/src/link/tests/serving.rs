@@ -7,6 +7,7 @@ use tokio::time::timeout;
 use weft_core::buffer::frame;
 use weft_core::catalog::CatalogId;
 use weft_core::link::message::{FromClient, FromServer};
+use weft_core::stop::{Reason, StopCode};
 
 use super::*;
 use crate::link::client::Connection;
@@ -170,11 +171,13 @@ async fn a_refill_that_fails_is_refused_with_the_cause_and_may_be_tried_again() 
     let fixture = Fixture::new();
     fixture.append(1..=9, 10);
     fixture.buffer.forget_up_to(scn(6));
-    *fixture.history.failing.lock().expect("no panic") = Some(SourceError::Purged("binlog purged".into()));
+    *fixture.history.failing.lock().expect("no panic") =
+        Some(SourceError::Purged(StopCode::BinlogPurged.because("binlog purged")));
     let mut stream = connect(&fixture, Some(scn(1)), 1 << 20).await;
     let messages = quiet(&mut stream).await;
     let Some(FromServer::Refused { reason, retry: true }) = messages.last() else { panic!("{messages:?}") };
-    assert!(reason.contains("binlog purged") && reason.contains("older"), "{reason}");
+    let reason = Reason::from_tagged(reason, StopCode::Other);
+    assert!(reason.code == StopCode::BufferOverrun && reason.text.contains("binlog purged"), "{reason}");
 }
 
 /// All were worked out first. The client gave the silent node up meanwhile, and each new connection began with them again.

@@ -103,7 +103,7 @@ impl BatchTrace {
             Step::Stop(stop) => {
                 let at = stop.scn.map(Scn::transaction);
                 batch.changes.retain(|scn, _| at.is_none_or(|at| at == *scn));
-                shard.tell(batch, now, &Err(&stop.reason));
+                shard.tell(batch, now, &Err(&stop.reason.text));
                 *guard = None;
             }
             _ => {}

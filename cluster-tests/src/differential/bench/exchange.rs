@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use mysql_async::prelude::Queryable;
 use weft_actors::status::{ChannelState, ChannelStatus, HeldStatus};
+use weft_core::stop::StopCode;
 
 use super::headway::Headway;
 use super::packets::SET_PACKET;
@@ -101,7 +102,8 @@ impl Bench {
     /// Passes what is meant to wait for an operator, and raises the size of packets. Whatever else holds a table fails its case.
     async fn pass_held(&self, channel: Channel) {
         let is_meant = |statement: &String, why: &str| {
-            let two_ways = statement.contains("MODIFY COLUMN") || why.contains("would stop applications");
+            let two_ways =
+                statement.contains("MODIFY COLUMN") || why.contains("(1845)") || why.contains("(1846)");
             statement.contains("RENAME COLUMN") || two_ways && !channel.orders_ddl()
         };
         for CaseDirection { name, from, to } in channel.directions() {
@@ -136,14 +138,14 @@ impl Bench {
     /// That of one which waits for locks begins again while its target is `busy` with a large transaction.
     async fn time_stops(&self, since: &mut StoppedSince, busy: &[String]) -> Result<(), Difference> {
         let (now, before) = (Instant::now(), std::mem::take(since));
-        for ChannelStatus { name, from, to, reason, stopped_at, .. } in self.stopped().await? {
+        for ChannelStatus { name, from, to, reason, code, stopped_at, .. } in self.stopped().await? {
             let (is_busy, reason) = (busy.contains(&to), reason.unwrap_or_default());
             if self.raise_packets(&to, &reason).await {
                 continue;
             }
             let direction = [name, from, to];
             // It shows so for as long as the transaction takes.
-            if reason.contains("pulled again") || is_busy && reason.contains("meet locks") {
+            if code == Some(StopCode::TransactionRestarted) || is_busy && code == Some(StopCode::TargetBusy) {
                 continue;
             }
             let began = before.get(&direction).copied().unwrap_or(now);

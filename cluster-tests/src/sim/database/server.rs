@@ -72,7 +72,7 @@ impl Database {
             Resume::Stop(reason)
             | Resume::SetBack { reason, .. }
             | Resume::BeforeGap(reason)
-            | Resume::Lost { reason, .. } => Err(reason.clone()),
+            | Resume::Lost { reason, .. } => Err(reason.to_string()),
         }
     }
 

@@ -2,35 +2,33 @@
 
 use std::collections::BTreeMap;
 
-use weft_actors::binlog::error::VERSIONS_DROPPED;
 use weft_actors::node::post::Post;
 use weft_actors::report::status::DirectionStatus;
 use weft_core::scn::Scn;
-use weft_core::stop::BEGIN_ANEW;
+use weft_core::stop::{Reason, StopCode};
 
 use super::{Broken, Failure};
 use crate::sim::coverage::{Situation, saw, saw_if};
 use crate::sim::instance::Instance;
 
-const BEFORE_BUFFER: &str = "older than the event buffer";
-
 /// Why capture stands still until a person comes; None: it does not.
-pub fn halted(post: &Post) -> Option<String> {
+pub fn halted(post: &Post) -> Option<Reason> {
     let health = post.captured.as_ref()?.args.board.get();
-    health.standstill.filter(|why| health.lacks_history || why.contains(BEGIN_ANEW))
+    health.standstill.filter(|why| health.lacks_history || why.is_gap())
 }
 
 /// Whether the direction wants history that neither the event buffer nor the source has any more.
 pub fn lacks_history(status: &DirectionStatus) -> bool {
-    status.reason.as_ref().is_some_and(|why| why.contains(BEFORE_BUFFER) && why.contains(BEGIN_ANEW))
+    status.reason.as_ref().is_some_and(|why| why.code == StopCode::BufferOverrun)
 }
 
 /// Whether the direction waits for what only the source's server can give: a refill, or where the channel begins.
-pub fn waits_for_server(status: &DirectionStatus) -> bool {
-    status
-        .reason
-        .as_ref()
-        .is_some_and(|why| why.contains(BEFORE_BUFFER) || why.contains("the start of channel"))
+pub fn waits_for_server(status: &DirectionStatus, is_target_halted: bool) -> bool {
+    status.reason.as_ref().is_some_and(|why| match why.code {
+        StopCode::BufferOverrun | StopCode::HistoryUnavailable => true,
+        // It has not begun to pull. A gap is then the source's answer about the start, unless it is the target's own.
+        code => !status.is_refused && !is_target_halted && (code.is_gap() || code == StopCode::NodeNotReady),
+    })
 }
 
 /// Looks at whoever serves one instance.
@@ -38,7 +36,7 @@ pub fn waits_for_server(status: &DirectionStatus) -> bool {
 pub struct StopOracle {
     /// By node and source: the change that the direction stood at, and why it stood. Two nodes may serve for a while, and one that
     /// is shut out still names the change of its last stop.
-    seen: BTreeMap<(usize, String), (Option<Scn>, Option<String>)>,
+    seen: BTreeMap<(usize, String), (Option<Scn>, Option<Reason>)>,
     was_halted: bool,
     was_set_back: bool,
 }
@@ -49,13 +47,12 @@ impl StopOracle {
     /// # Errors
     /// The run is at the limit of the guarantees.
     pub fn overtaken(&mut self, post: &Post) -> Result<(), Failure> {
-        let why =
-            post.captured.as_ref().and_then(|captured| captured.args.board.get().reason).unwrap_or_default();
-        if why.contains(VERSIONS_DROPPED) {
+        let why = post.captured.as_ref().and_then(|captured| captured.args.board.get().reason);
+        if let Some(why) = why.as_ref().filter(|why| why.code == StopCode::VersionsDropped) {
             saw(Situation::VersionsDropped);
-            return Err(Failure::new(Broken::AtLimit, why));
+            return Err(Failure::new(Broken::AtLimit, why.to_string()));
         }
-        let is_set_back = why.contains("the rest is read again");
+        let is_set_back = why.is_some_and(|why| why.code == StopCode::HistoryReread);
         saw_if(is_set_back && !self.was_set_back, Situation::SetBack);
         self.was_set_back = is_set_back;
         Ok(())
@@ -84,11 +81,13 @@ impl StopOracle {
             let before = std::mem::replace(seen, now);
             let Some(why) = status.reason.as_ref().filter(|_| status.reason != before.1) else { continue };
             let what = format!("{}>{}: {why}", direction.from, direction.to);
+            let is_restarted = why.code == StopCode::TransactionRestarted;
             // Every change of the model fits: only one that goes in parts may have to come again.
-            if status.stopped_at.is_some() && status.stopped_at != before.0 && !why.contains("pulled again") {
+            if status.stopped_at.is_some() && status.stopped_at != before.0 && !is_restarted {
                 return Err(Failure::new(Broken::StoppedForNothing, what));
             }
-            saw_if(why.contains("cut off by the link"), Situation::LargeCut);
+            // One that the target interrupts has its SCN, and one that the source takes back is a refusal.
+            saw_if(is_restarted && status.stopped_at.is_none() && !status.is_refused, Situation::LargeCut);
             saw_if(lacks_history(&status), Situation::RefillRefused);
             news.push(what);
         }

@@ -18,7 +18,7 @@ use weft_core::catalog::UniqueKey;
 use weft_core::gtid::Gtid;
 use weft_core::scn::{LogPosition, Scn};
 use weft_core::stamp::ClockQuestion;
-use weft_core::stop::BEGIN_ANEW;
+use weft_core::stop::StopCode;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 
@@ -44,7 +44,7 @@ fn unreachable() -> SourceError {
 }
 
 fn lost(why: &str) -> SourceError {
-    SourceError::Purged(format!("{why}; {BEGIN_ANEW}"))
+    SourceError::Purged(StopCode::BinlogPurged.because(why))
 }
 
 pub(super) fn facts(table: &TableName) -> TableFacts {

@@ -168,7 +168,8 @@ impl World {
             server.purged > 0 && held.flatten() < Some(source.instances[to.group].frames.newest_change);
         has_cause
             && self.status(from, to).is_some_and(|status| {
-                lacks_history(&status) || source.is_halted() && (waits_for_server(&status) || are_frames_gone)
+                let waits = waits_for_server(&status, self.sites[to.site].is_halted());
+                lacks_history(&status) || source.is_halted() && (waits || are_frames_gone)
             })
     }
 

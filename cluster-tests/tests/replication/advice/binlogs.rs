@@ -7,8 +7,8 @@ use cluster_tests::nodes::{PATIENCE, run_program};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};
 use cluster_tests::wait::wait_until;
+use weft_core::stop::StopCode;
 
-use super::stopped;
 use super::tables::copy_again;
 use crate::copy::weft;
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
@@ -38,11 +38,11 @@ async fn a_server_that_comes_back_with_a_binlog_filter_stops_its_directions_unti
     pair.sh
         .execute("INSERT INTO shop.t (id) VALUES (1); CREATE DATABASE logs; CREATE TABLE logs.t (id INT)")
         .await;
-    stopped(&pair, "orders", "sh.main hides the replicated schema shop; start the server without").await;
+    pair.stop(StopCode::ServerSetting, &["sh.main hides the replicated schema shop"]).await;
 
     tokio::join!(restart(&mut pair.sh, HARMLESS), restart(&mut pair.bj, "--binlog-do-db=shop"));
     pair.sh.execute("INSERT INTO shop.t (id) VALUES (2)").await;
-    stopped(&pair, "orders", "bj.main hides the schema weft; start the server without").await;
+    pair.stop(StopCode::ServerSetting, &["bj.main hides the schema weft"]).await;
 
     restart(&mut pair.bj, HARMLESS).await;
     wait_rows(&pair.bj, IDS, &["2"]).await;
@@ -61,7 +61,7 @@ async fn a_damaged_binlog_file_is_read_once_a_sound_copy_is_in_its_place(flavour
     let file = File::options().write(true).open(&path).expect("the server's own");
     file.write_all_at(b"P", at as u64).expect("writable");
     pair.deployment.start(SH);
-    stopped(&pair, "orders", "put a sound copy of a damaged file in its place").await;
+    pair.stop(StopCode::BinlogUnreadable, &["good copy"]).await;
     file.write_all_at(&sound, 0).expect("writable");
     wait_rows(&pair.bj, "SELECT * FROM shop.t", &["1|precious"]).await;
 }
@@ -85,8 +85,7 @@ async fn a_row_that_cannot_be_read_is_skipped_and_copied(flavour: Flavour) {
     let file = File::options().write(true).open(&path).expect("the server's own");
     file.write_all_at(&f64::NAN.to_le_bytes(), at as u64).expect("writable");
     pair.deployment.start(SH);
-    let reason = stopped(&pair, "orders", "skip this change, then copy its table again").await;
-    assert!(reason.contains("cannot be read"), "{reason}");
+    pair.stop(StopCode::RowUnreadable, &["SCN"]).await;
     pair.channel("skip");
     wait_rows(&pair.bj, IDS, &["1", "3"]).await;
     copy_again(&pair, "shop.t").await;
@@ -106,7 +105,7 @@ async fn a_mysql_server_whose_binlog_has_no_numbers_is_given_another_name_for_it
     [SH, BJ].into_iter().for_each(|node| pair.deployment.start(node));
     wait_until(PATIENCE, "the node has checked", async || pair.deployment.status(SH).await).await;
     pair.sh.restart_with(ServerOptions::of(Flavour::MySql, 11).arg("--log-bin=db1.example.org")).await;
-    stopped(&pair, "orders", advised).await;
+    pair.stop(StopCode::ServerSetting, &[advised]).await;
     let found = weft(&pair.deployment, "check", 1).await;
     assert!(found.contains("error    [binlog-name] at sh.main") && found.contains(advised), "{found}");
     restart(&mut pair.sh, "--log-bin=db1").await;

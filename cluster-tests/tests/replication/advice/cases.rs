@@ -1,6 +1,7 @@
 //! Tables that do not fit, and sessions that log no rows: what each reason says, and what is typed then.
 
 use cluster_tests::servers::Flavour;
+use weft_core::stop::StopCode;
 
 /// What somebody types who reads a reason.
 #[derive(Debug, Clone, Copy)]
@@ -39,8 +40,8 @@ pub struct Case {
     pub target: &'static str,
     /// What the source writes then.
     pub write: &'static str,
-    /// Words of each reason in turn, and what is typed then.
-    pub advice: &'static [(&'static str, Typed)],
+    /// The code of each stop in turn, words of its reason, and what is typed then.
+    pub advice: &'static [(StopCode, &'static str, Typed)],
     /// What the source writes in the end, where what stopped the direction is skipped.
     pub after: &'static str,
     /// What is alike at both sites then.
@@ -79,23 +80,23 @@ pub const CASES: &[Case] = &[
         target: "CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1)",
         write: "INSERT INTO t VALUES (2, 'paid', 7, 8, NULL)",
         advice: &[
-            ("no column plan there", Statement),
-            ("no column n there", Statement),
-            ("no column d there", Statement),
-            ("no column at there", Statement),
+            (StopCode::ColumnMissing, "no column plan at bj.main", Statement),
+            (StopCode::ColumnMissing, "no column n at bj.main", Statement),
+            (StopCode::ColumnMissing, "no column d at bj.main", Statement),
+            (StopCode::ColumnMissing, "no column at at bj.main", Statement),
         ],
         ..ONE_WAY
     },
     Case {
         name: "table_lacks",
         target: "SELECT 1",
-        advice: &[("create the table there", Create)],
+        advice: &[(StopCode::TableMissing, ".t", Create)],
         ..ONE_WAY
     },
     Case {
         name: "database_lacks",
         target: "DROP DATABASE database_lacks",
-        advice: &[("create the ", Create)],
+        advice: &[(StopCode::TableMissing, "database_lacks", Create)],
         ..ONE_WAY
     },
     Case {
@@ -103,14 +104,17 @@ pub const CASES: &[Case] = &[
         only: Some(Flavour::MariaDb),
         write: "INSERT INTO t VALUES (1, 1); CREATE OR REPLACE DATABASE replaced; \
                 CREATE TABLE replaced.t (id INT PRIMARY KEY, v INT); INSERT INTO replaced.t VALUES (2, 2)",
-        advice: &[("the source ran 'CREATE OR REPLACE DATABASE", Run), ("create the table there", Create)],
+        advice: &[
+            (StopCode::DdlNotReplicated, "CREATE OR REPLACE DATABASE", Run),
+            (StopCode::TableMissing, ".t", Create),
+        ],
         ..ONE_WAY
     },
     Case {
         name: "no_engine",
         only: Some(Flavour::MySql),
         target: "CREATE TABLE t (id INT PRIMARY KEY, v INT) ENGINE = MyISAM",
-        advice: &[("ALTER that table there to ENGINE = InnoDB", Words("ALTER TABLE t ENGINE = InnoDB"))],
+        advice: &[(StopCode::TableDiffers, "ENGINE = InnoDB", Words("ALTER TABLE t ENGINE = InnoDB"))],
         ..ONE_WAY
     },
     Case {
@@ -118,7 +122,7 @@ pub const CASES: &[Case] = &[
         only: Some(Flavour::MariaDb),
         two_ways: true,
         target: "CREATE TABLE t (id INT PRIMARY KEY, v INT) ENGINE = Aria",
-        advice: &[("its rows would come back", Statement)],
+        advice: &[(StopCode::TableDiffers, "ENGINE = InnoDB", Statement)],
         ..ONE_WAY
     },
     Case {
@@ -141,7 +145,7 @@ pub const CASES: &[Case] = &[
         source: "CREATE TABLE t (id INT, e ENUM('', 'a'), PRIMARY KEY (id, e))",
         target: "CREATE TABLE t (e ENUM('', 'a'), id INT, PRIMARY KEY (id, e))",
         write: "SET sql_mode = ''; INSERT INTO t VALUES (1, 'none of them'); UPDATE t SET id = 2",
-        advice: &[("give the table the same shape", Words("ALTER TABLE t MODIFY id INT FIRST"))],
+        advice: &[(StopCode::TableDiffers, "no_literal.t", Words("ALTER TABLE t MODIFY id INT FIRST"))],
         columns: "id, e + 0",
         ..ONE_WAY
     },
@@ -163,7 +167,7 @@ pub const CASES: &[Case] = &[
                  SET GLOBAL mysql56_temporal_format = ON",
         target: "CREATE TABLE t (id DATETIME PRIMARY KEY, v INT UNIQUE); INSERT INTO t VALUES ('2001-01-01', 1000)",
         write: "INSERT INTO t VALUES ('2002-01-01', 1000)",
-        advice: &[("settle the conflict by hand there", Words("DELETE FROM t WHERE v = 1000"))],
+        advice: &[(StopCode::RowRejected, "cannot_evict.t", Words("DELETE FROM t WHERE v = 1000"))],
         ..ONE_WAY
     },
     Case {
@@ -172,34 +176,45 @@ pub const CASES: &[Case] = &[
         source: "CREATE TABLE t (id INT PRIMARY KEY, g POINT)",
         target: "CREATE TABLE t (g POINT SRID 4326, id INT PRIMARY KEY)",
         write: "INSERT INTO t VALUES (1, POINT(1, 2))",
-        advice: &[("(3643); alter the column there", Words("ALTER TABLE t MODIFY g POINT"))],
+        advice: &[(StopCode::ValueDoesNotFit, "(3643)", Words("ALTER TABLE t MODIFY g POINT"))],
         columns: "id, HEX(g)",
         ..ONE_WAY
     },
     Case {
         name: "is_a_view",
         target: "CREATE VIEW t AS SELECT 1 AS id",
-        advice: &[("drop that and create the table", Words("DROP VIEW t")), ("create the table", Create)],
+        advice: &[
+            (StopCode::TableMissing, "is a view", Words("DROP VIEW t")),
+            (StopCode::TableMissing, "is_a_view.t", Create),
+        ],
         ..ONE_WAY
     },
     Case {
         name: "no_default",
         target: "CREATE TABLE t (id INT PRIMARY KEY, v INT, z INT NOT NULL)",
-        advice: &[("'z' doesn't have a default value", Words("ALTER TABLE t ALTER z SET DEFAULT 0"))],
+        advice: &[(
+            StopCode::TableDiffers,
+            "'z' doesn't have a default value",
+            Words("ALTER TABLE t ALTER z SET DEFAULT 0"),
+        )],
         columns: "id, v",
         ..ONE_WAY
     },
     Case {
         name: "out_of_range",
         target: "CREATE TABLE t (id INT PRIMARY KEY, v TINYINT)",
-        advice: &[("'v' at row 1 (1264); alter the column there", Words("ALTER TABLE t MODIFY v INT"))],
+        advice: &[(StopCode::ValueDoesNotFit, "'v' at row 1 (1264)", Words("ALTER TABLE t MODIFY v INT"))],
         ..ONE_WAY
     },
     Case {
         name: "not_null",
         target: "CREATE TABLE t (id INT PRIMARY KEY, v INT NOT NULL)",
         write: "INSERT INTO t VALUES (1, NULL)",
-        advice: &[("NULL; alter it there to", With("alter it there to ", "ALTER TABLE t MODIFY v {}"))],
+        advice: &[(
+            StopCode::ValueDoesNotFit,
+            "column v of not_null.t",
+            With("Alter the column to ", "ALTER TABLE t MODIFY v {}"),
+        )],
         ..ONE_WAY
     },
     Case {
@@ -208,7 +223,8 @@ pub const CASES: &[Case] = &[
         target: "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(9) CHARACTER SET latin1)",
         write: "SET NAMES utf8mb4; INSERT INTO t VALUES (1, '東')",
         advice: &[(
-            "alter the column there",
+            StopCode::ValueDoesNotFit,
+            "lost_character.t",
             Words("ALTER TABLE t MODIFY v VARCHAR(9) CHARACTER SET utf8mb4"),
         )],
         ..ONE_WAY
@@ -218,20 +234,24 @@ pub const CASES: &[Case] = &[
         source: "CREATE TABLE t (id INT PRIMARY KEY, v DECIMAL(12,4))",
         target: "CREATE TABLE t (id INT PRIMARY KEY, v DECIMAL(10,2))",
         write: "INSERT INTO t VALUES (1, 1.2345)",
-        advice: &[("4 decimal places", With("alter it there to ", "ALTER TABLE t MODIFY v {}"))],
+        advice: &[(
+            StopCode::ValueDoesNotFit,
+            "4 decimal places",
+            With("Alter the column to ", "ALTER TABLE t MODIFY v {}"),
+        )],
         ..ONE_WAY
     },
     Case {
         name: "constraint_fails",
         target: "CREATE TABLE t (id INT PRIMARY KEY, v BIGINT, CONSTRAINT small CHECK (v < 10))",
-        advice: &[("drop that constraint there", Words("ALTER TABLE t DROP CONSTRAINT small"))],
+        advice: &[(StopCode::RowRejected, "small", Words("ALTER TABLE t DROP CONSTRAINT small"))],
         ..ONE_WAY
     },
     Case {
         name: "trigger_refuses",
         target: "CREATE TABLE t (id INT PRIMARY KEY, v BIGINT); CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SIGNAL \
                  SQLSTATE '45000' SET MESSAGE_TEXT = 'closed'",
-        advice: &[("closed (1644); a trigger there refuses the row", Words("DROP TRIGGER g"))],
+        advice: &[(StopCode::RowRejected, "closed (1644)", Words("DROP TRIGGER g"))],
         ..ONE_WAY
     },
     Case {
@@ -239,7 +259,8 @@ pub const CASES: &[Case] = &[
         target: "CREATE TABLE t (id INT PRIMARY KEY, v BIGINT); CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW INSERT \
                  INTO audit VALUES (1)",
         advice: &[(
-            "audit' doesn't exist (1146); create the table there",
+            StopCode::TableMissing,
+            "audit' doesn't exist (1146)",
             Words("CREATE TABLE audit (n INT)"),
         )],
         ..ONE_WAY
@@ -250,7 +271,8 @@ pub const CASES: &[Case] = &[
                  (10))",
         source: "CREATE TABLE t (id INT, v INT, PRIMARY KEY (id, v))",
         advice: &[(
-            "value 1000 (1526); add a partition for it there",
+            StopCode::RowRejected,
+            "value 1000 (1526)",
             Words("ALTER TABLE t ADD PARTITION (PARTITION q VALUES LESS THAN MAXVALUE)"),
         )],
         ..ONE_WAY
@@ -258,27 +280,31 @@ pub const CASES: &[Case] = &[
     Case {
         name: "another_key",
         target: "CREATE TABLE t (id INT, v INT PRIMARY KEY)",
-        advice: &[("the primary key of another_key.t is another one", Statement)],
+        advice: &[(StopCode::KeyDiffers, "another_key.t", Statement)],
         ..ONE_WAY
     },
     Case {
         name: "no_key",
         target: "CREATE TABLE t (id INT, v INT)",
-        advice: &[("the primary key of no_key.t is another one", Statement)],
+        advice: &[(StopCode::KeyDiffers, "no_key.t", Statement)],
         ..ONE_WAY
     },
     Case {
         name: "value_taken",
         source: "CREATE TABLE t (id INT PRIMARY KEY, v INT UNIQUE)",
         target: "CREATE TABLE t (id INT PRIMARY KEY, v INT UNIQUE); INSERT INTO t VALUES (9, 1000)",
-        advice: &[("the row (id = 1) of value_taken.t", Words("DELETE FROM t WHERE v = 1000"))],
+        advice: &[(
+            StopCode::RowRejected,
+            "the row (id = 1) of value_taken.t",
+            Words("DELETE FROM t WHERE v = 1000"),
+        )],
         ..ONE_WAY
     },
     Case {
         name: "key_of_another_type",
         two_ways: true,
         target: "CREATE TABLE t (id VARCHAR(9) PRIMARY KEY, v INT)",
-        advice: &[("id of its primary key has type varchar(9) there", Words("ALTER TABLE t MODIFY id INT"))],
+        advice: &[(StopCode::KeyDiffers, "varchar(9) at the target", Words("ALTER TABLE t MODIFY id INT"))],
         ..ONE_WAY
     },
     Case {
@@ -286,8 +312,8 @@ pub const CASES: &[Case] = &[
         two_ways: true,
         target: "CREATE TABLE t (v INT PRIMARY KEY)",
         advice: &[
-            ("has no column id there, which is in a key", Words("ALTER TABLE t ADD id INT FIRST")),
-            ("the primary key of key_lacks.t is another one", Statement),
+            (StopCode::ColumnMissing, "no column id at bj.main", Words("ALTER TABLE t ADD id INT FIRST")),
+            (StopCode::KeyDiffers, "key_lacks.t", Statement),
         ],
         ..ONE_WAY
     },
@@ -298,12 +324,13 @@ pub const CASES: &[Case] = &[
         target: "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20), UNIQUE k (v(5)))",
         advice: &[
             (
-                "make the key over whole columns at all sites",
+                StopCode::UnusableKey,
+                "unique key k",
                 Everywhere(
                     "ALTER TABLE t DROP KEY k, MODIFY v VARCHAR(20) COLLATE utf8mb4_bin, ADD UNIQUE k (v)",
                 ),
             ),
-            ("skip this change, then copy the table again", SkipAndCopy),
+            (StopCode::UnusableKey, "!key_on_prefix.t", SkipAndCopy),
         ],
         after: "INSERT INTO t VALUES (2, 2000)",
         ..ONE_WAY
@@ -319,8 +346,8 @@ pub const CASES: &[Case] = &[
         name: "as_statement",
         write: "SET SESSION binlog_format = 'STATEMENT'; INSERT INTO t VALUES (1, 1000)",
         advice: &[
-            ("make as_statement.t equal at bj.main", Words("INSERT INTO t VALUES (1, 1000)")),
-            ("binlog_format is not ROW", Command),
+            (StopCode::RowsNotLogged, "as_statement.t at bj.main", Words("INSERT INTO t VALUES (1, 1000)")),
+            (StopCode::RowsNotLogged, "binlog_format = ROW", Command),
         ],
         after: "INSERT INTO t VALUES (2, 2000)",
         ..ONE_WAY
@@ -331,8 +358,8 @@ pub const CASES: &[Case] = &[
         target: "CREATE TABLE t (id INT PRIMARY KEY, v INT); INSERT INTO t VALUES (1, 1)",
         write: "SET SESSION binlog_row_image = 'MINIMAL'; UPDATE t SET v = 2",
         advice: &[
-            ("make row_image.t equal at bj.main", Words("UPDATE t SET v = 2")),
-            ("SET SESSION binlog_row_image = FULL there", Command),
+            (StopCode::RowsNotLogged, "row_image.t at bj.main", Words("UPDATE t SET v = 2")),
+            (StopCode::RowsNotLogged, "binlog_row_image = FULL", Command),
         ],
         after: "SET SESSION binlog_row_image = FULL; UPDATE t SET v = 3",
         ..ONE_WAY
@@ -343,8 +370,8 @@ pub const CASES: &[Case] = &[
         target: PARTS,
         write: SWAP,
         advice: &[
-            ("run it there behind SET sql_log_bin = 0", Unlogged(SWAP)),
-            ("the source ran 'RENAME TABLE", Command),
+            (StopCode::DdlNotReplicated, "in a session with SET sql_log_bin = 0", Unlogged(SWAP)),
+            (StopCode::DdlNotReplicated, "RENAME TABLE", Command),
         ],
         after: "INSERT INTO t VALUES (2, 2)",
         ..ONE_WAY
@@ -353,7 +380,7 @@ pub const CASES: &[Case] = &[
         name: "deduplicated",
         only: Some(Flavour::MariaDb),
         write: "INSERT INTO t VALUES (1, 1), (2, 1); ALTER IGNORE TABLE t ADD UNIQUE (v)",
-        advice: &[("the source ran 'ALTER IGNORE TABLE", Run)],
+        advice: &[(StopCode::DdlNotReplicated, "ALTER IGNORE TABLE", Run)],
         ..ONE_WAY
     },
     Case {
@@ -362,7 +389,7 @@ pub const CASES: &[Case] = &[
         write: "INSERT INTO t VALUES (1, 1); BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1062 DO 0; CREATE OR REPLACE \
                 TABLE t (id INT PRIMARY KEY) SELECT 1 AS id UNION ALL SELECT 1; END; \
                 CREATE TABLE t (id INT PRIMARY KEY, v INT); INSERT INTO t VALUES (2, 2)",
-        advice: &[("the source ran 'DROP TABLE", Run), ("create the table there", Create)],
+        advice: &[(StopCode::DdlNotReplicated, "DROP TABLE", Run), (StopCode::TableMissing, ".t", Create)],
         ..ONE_WAY
     },
     Case {
@@ -370,7 +397,7 @@ pub const CASES: &[Case] = &[
         source: PARTS,
         target: PARTS,
         write: "ALTER TABLE t EXCHANGE PARTITION p WITH TABLE u",
-        advice: &[("the source ran 'ALTER TABLE t EXCHANGE PARTITION", Run)],
+        advice: &[(StopCode::DdlNotReplicated, "ALTER TABLE t EXCHANGE PARTITION", Run)],
         after: "INSERT INTO t VALUES (2, 2)",
         ..ONE_WAY
     },

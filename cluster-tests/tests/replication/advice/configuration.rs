@@ -1,8 +1,8 @@
 //! Files that nodes were first started with, so that no dry run has refused them.
 
 use cluster_tests::nodes::Deployment;
+use weft_core::stop::StopCode;
 
-use super::stopped;
 use crate::copy::{edit, ended, weft};
 use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_rows};
 
@@ -19,7 +19,7 @@ async fn a_start_before_what_was_captured_gives_way_to_a_copy() {
     let start = format!("start = {{ 'sh.main' = 'file:{file}:{position}' }}");
     pair.deployment = Deployment::new(&["sh", "bj"], &[&pair.sh, &pair.bj], "", &format!("{ONE_WAY}{start}"));
     [SH, BJ].into_iter().for_each(|node| pair.deployment.start(node));
-    stopped(&pair, "orders", "write start = \"copy\" instead").await;
+    pair.stop(StopCode::StartInvalid, &["start = \"copy\""]).await;
     edit(&pair.deployment, &start, "start = \"copy\"");
     weft(&pair.deployment, "apply", 0).await;
     ended(&pair.deployment).await;
@@ -34,7 +34,7 @@ async fn a_peer_address_that_leads_to_another_cluster_is_corrected() {
     other.deployment.start(SH);
     pair.deployment.reach_through(BJ, SH, other.deployment.peer_port(SH));
     pair.deployment.start(BJ);
-    stopped(&pair, "orders", "cluster 'test'; check the peer address").await;
+    pair.stop(StopCode::PeerRefused, &["cluster 'test'"]).await;
 
     assert_eq!(pair.deployment.terminate(BJ), Some(0));
     pair.deployment.reach_through(BJ, SH, pair.deployment.peer_port(SH));

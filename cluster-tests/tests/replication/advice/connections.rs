@@ -12,9 +12,9 @@ use tokio::net::TcpStream;
 use weft_actors::status::ChannelState;
 use weft_core::link::codec::preamble;
 use weft_core::link::message::PROTOCOL;
+use weft_core::stop::StopCode;
 
 use super::servers::ACCOUNT;
-use super::stopped;
 use crate::copy::edit;
 use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_rows};
 
@@ -50,8 +50,7 @@ async fn a_host_that_is_blocked_for_broken_handshakes_is_flushed() {
     })
     .await;
     pair.channel("resume");
-    let reason = stopped(&pair, "orders", "flush the server's host cache").await;
-    assert!(reason.contains("admin flush-hosts"), "{reason}");
+    pair.stop(StopCode::LoginRefused, &["host cache", "admin flush-hosts"]).await;
     assert!(
         pair.bj.aim(Command::new("mariadb-admin")).arg("flush-hosts").status().expect("it runs").success()
     );
@@ -67,7 +66,7 @@ async fn a_node_that_is_releases_ahead_is_served_once_it_speaks_as_the_others() 
     pair.deployment.reach_through(BJ, SH, proxy.port());
     [SH, BJ].into_iter().for_each(|node| pair.deployment.start(node));
     pair.deployment.wait_ready(SH).await;
-    stopped(&pair, "orders", "upgrade one release at a time").await;
+    pair.stop(StopCode::PeerRefused, &["one release at a time"]).await;
     proxy.open_with(&preamble(PROTOCOL));
     assert_arrives(&pair).await;
 }
@@ -79,7 +78,7 @@ async fn a_peer_address_that_leads_to_the_caller_itself_is_corrected() {
     pair.deployment.reach_through(BJ, SH, proxy.port());
     [SH, BJ].into_iter().for_each(|node| pair.deployment.start(node));
     pair.deployment.wait_ready(SH).await;
-    stopped(&pair, "orders", "give every node its own name").await;
+    pair.stop(StopCode::PeerRefused, &["its own name"]).await;
     proxy.lead_to(pair.deployment.peer_port(SH));
     assert_arrives(&pair).await;
 }

@@ -7,8 +7,8 @@ use cluster_tests::nodes::{Deployment, PATIENCE, first_release, program};
 use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
 use weft_core::scn::Scn;
+use weft_core::stop::StopCode;
 
-use super::stopped;
 use super::tables::copy_again;
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 use crate::refill::purge;
@@ -74,7 +74,7 @@ async fn what_is_purged_is_not_missed_once_a_node_runs_that_had_come_further() {
     [behind, empty].into_iter().for_each(|node| nodes.start(node));
     wait_until(PATIENCE, "the direction says what to do", async || {
         let said = format!("{:?}", nodes.status(asked).await?.channels);
-        if said.contains("start a node of the site that had come further") { Ok(()) } else { Err(said) }
+        if said.contains("has read further, start that node") { Ok(()) } else { Err(said) }
     })
     .await;
     nodes.start(further);
@@ -95,13 +95,13 @@ async fn keys_that_the_released_build_could_not_weigh_go_both_ways_once_its_site
     pair.deployment.start(BJ);
     pair.deployment.wait_ready(BJ).await;
     pair.sh.execute("INSERT INTO shop.t VALUES ('a')").await;
-    let advised = "upgrade the nodes of the source's site, skip this change, then copy the table again";
-    stopped(&pair, "orders", advised).await;
+    let advised = "Upgrade the nodes of the source's site";
+    pair.stop(StopCode::UnusableKey, &["shop.t", advised]).await;
     assert_eq!(pair.deployment.terminate(SH), Some(0));
     pair.deployment.sites[SH].program = program();
     pair.deployment.start(SH);
     pair.deployment.wait_ready(SH).await;
-    stopped(&pair, "orders", advised).await;
+    pair.stop(StopCode::UnusableKey, &["shop.t", advised]).await;
     pair.channel("skip");
     copy_again(&pair, "shop.t").await;
     pair.sh.execute("INSERT INTO shop.t VALUES ('b')").await;

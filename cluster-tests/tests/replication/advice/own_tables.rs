@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use cluster_tests::nodes::{PATIENCE, wait_equal};
+use cluster_tests::nodes::{AnyGap, PATIENCE, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, kill_sessions};
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
-use weft_core::stop::BEGIN_ANEW;
+use weft_core::stop::StopCode;
 
-use super::stopped;
 use crate::copy::{ended, waits_for, weft};
 use crate::ddl::support::wait_held;
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
@@ -29,7 +28,7 @@ async fn a_server_that_logged_minimal_rows_for_a_while_is_captured_on(flavour: F
     kill_sessions(&mut operator, "root").await;
     pair.sh.execute("INSERT INTO shop.t VALUES (1, 1)").await;
     let advice = "SET GLOBAL binlog_row_image = FULL";
-    stopped(&pair, "orders", &format!("{advice} there, it goes on by itself")).await;
+    pair.stop(StopCode::ServerSetting, &["bj.main", advice]).await;
     wait_heartbeat(&pair.bj).await;
     // It writes no mark, and so need not wait.
     command(&pair, "conflicts list bj.main");
@@ -68,13 +67,12 @@ async fn what_is_advised_of_own_tables_that_were_altered_ends_the_stop() {
         .execute("ALTER TABLE weft.start RENAME COLUMN channel TO other; INSERT INTO shop.t VALUES (1, 1)")
         .await;
     pair.deployment.start(SH);
-    stopped(&pair, "orders", "give its tables the columns that weft check --print-schema prints").await;
+    pair.stop(StopCode::WeftSchema, &["weft check --print-schema"]).await;
     pair.sh.execute("ALTER TABLE weft.start RENAME COLUMN other TO channel").await;
     wait_rows(&pair.bj, "SELECT id FROM shop.t", &["1"]).await;
 
     pair.sh.execute("ALTER TABLE weft.heartbeat MODIFY written VARCHAR(30) NOT NULL").await;
-    let reason = stopped(&pair, "orders", "alter it to what weft check --print-schema prints").await;
-    assert!(reason.contains(BEGIN_ANEW), "{reason}");
+    pair.stop(StopCode::ChangesLost, &["weft.heartbeat", "weft check --print-schema"]).await;
     pair.sh.execute("INSERT INTO shop.t VALUES (2, 2); ALTER TABLE weft.heartbeat MODIFY written BIGINT UNSIGNED NOT NULL").await;
     command(&pair, "copy start orders --to bj.main");
     ended(&pair.deployment).await;
@@ -94,8 +92,7 @@ async fn a_capture_begins_anew_behind_a_mark_that_it_cannot_read() {
         ("INSERT INTO weft.mark VALUES ('c', 'gz.main', 1, 1, X'63')", "upgrade this node"),
     ]) {
         pair.sh.execute(&format!("{breaks}; INSERT INTO shop.t VALUES ({id}, 1)")).await;
-        let reason = stopped(&pair, "orders", words).await;
-        assert!(reason.contains(BEGIN_ANEW), "{reason}");
+        pair.stop(AnyGap, &[words]).await;
         command(&pair, "copy start orders --to bj.main");
         ended(&pair.deployment).await;
         wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
@@ -114,8 +111,8 @@ async fn damage(pair: &mut Pair, site: usize, statement: &str) {
 /// Runs the statement of the reason at the target.
 async fn delete_as_advised(pair: &Pair, table: &str) {
     let delete = format!("DELETE FROM {table} ");
-    let reason = stopped(pair, "orders", &delete).await;
-    let condition = reason.split_once(&delete).and_then(|(_, rest)| rest.split_once(" there"));
+    let reason = pair.stop(StopCode::WeftSchema, &[&delete]).await;
+    let condition = reason.split_once(&delete).and_then(|(_, rest)| rest.split_once(';'));
     pair.bj.execute(&format!("{delete}{}", condition.expect("it says where").0)).await;
 }
 
@@ -140,7 +137,7 @@ async fn a_damaged_mark_is_deleted_as_the_reason_says() {
 async fn what_is_advised_of_a_damaged_start_line_or_copy_ends_the_stop() {
     let mut pair = Pair::start(TABLE, &format!("{ONE_WAY}ddl = 'ignore'\n")).await;
     damage(&mut pair, SH, "UPDATE weft.start SET after_scn = CONCAT('x', after_scn)").await;
-    stopped(&pair, "orders", "correct after_scn there").await;
+    pair.stop(StopCode::WeftSchema, &["after_scn"]).await;
     pair.sh.execute("UPDATE weft.start SET after_scn = MID(after_scn, 2)").await;
     pair.untroubled(BJ, "sh.main").await;
 
@@ -148,7 +145,7 @@ async fn what_is_advised_of_a_damaged_start_line_or_copy_ends_the_stop() {
     pair.sh.execute("INSERT INTO shop.t VALUES (1, 1000)").await;
     wait_held(&pair.deployment, "bj.main", "shop.t").await;
     damage(&mut pair, BJ, "UPDATE weft.line SET tables = 'x'; ALTER TABLE shop.t MODIFY v INT").await;
-    stopped(&pair, "orders", "delete the channel's rows there and the one of shard 65535 in weft.mark").await;
+    pair.stop(StopCode::WeftSchema, &["weft.line", "shard 65535"]).await;
     pair.bj.execute("DELETE FROM weft.line; DELETE FROM weft.mark WHERE shard = 65535").await;
     pair.untroubled(BJ, "sh.main").await;
     command(&pair, "copy start orders --to bj.main");

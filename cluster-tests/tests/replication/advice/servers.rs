@@ -6,8 +6,8 @@ use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, OptsBuilder};
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
-use super::stopped;
 use crate::copy::{edit, ended};
 use crate::pair::{BJ, ONE_WAY, Pair, SH, wait_metric, wait_rows};
 use crate::statements::command;
@@ -16,6 +16,7 @@ use crate::statements::command;
 struct Setting {
     at_source: bool,
     breaks: &'static str,
+    code: StopCode,
     /// The reason has this.
     words: &'static str,
     /// What the words stand for, typed at that server; None: the words themselves.
@@ -25,6 +26,7 @@ struct Setting {
 const LOCKED: Setting = Setting {
     at_source: false,
     breaks: "ALTER USER weft@'%' ACCOUNT LOCK",
+    code: StopCode::LoginRefused,
     words: "ALTER USER 'weft'@'%' ACCOUNT UNLOCK",
     typed: None,
 };
@@ -32,6 +34,7 @@ const LOCKED: Setting = Setting {
 const AUDITED: Setting = Setting {
     at_source: false,
     breaks: "SET GLOBAL init_connect = 'INSERT INTO audit.logins VALUES (USER())'",
+    code: StopCode::DatabaseUnavailable,
     words: "correct init_connect",
     typed: Some("SET GLOBAL init_connect = ''"),
 };
@@ -39,6 +42,7 @@ const AUDITED: Setting = Setting {
 const EXPIRED: Setting = Setting {
     at_source: true,
     breaks: "ALTER USER weft@'%' PASSWORD EXPIRE",
+    code: StopCode::LoginRefused,
     words: "ALTER USER 'weft'@'%' IDENTIFIED BY '…'",
     typed: Some("ALTER USER 'weft'@'%' IDENTIFIED BY 'p'"),
 };
@@ -47,19 +51,22 @@ const SETTINGS: &[Setting] = &[
     Setting {
         at_source: false,
         breaks: "SET GLOBAL read_only = ON",
+        code: StopCode::ReadOnly,
         words: "SET GLOBAL read_only = OFF",
         typed: None,
     },
     Setting {
         at_source: false,
         breaks: "SET GLOBAL binlog_format = 'STATEMENT'",
+        code: StopCode::ServerSetting,
         words: "SET GLOBAL binlog_format = ROW",
         typed: None,
     },
     Setting {
         at_source: false,
         breaks: "SET GLOBAL init_connect = 'SET sql_log_bin = 0'",
-        words: "take sql_log_bin out of init_connect",
+        code: StopCode::ServerSetting,
+        words: "Remove sql_log_bin from init_connect",
         typed: Some("SET GLOBAL init_connect = ''"),
     },
     LOCKED,
@@ -68,42 +75,49 @@ const SETTINGS: &[Setting] = &[
     Setting {
         at_source: false,
         breaks: "SET GLOBAL max_prepared_stmt_count = 0",
-        words: "raise max_prepared_stmt_count there",
+        code: StopCode::ServerLimit,
+        words: "Raise max_prepared_stmt_count",
         typed: Some("SET GLOBAL max_prepared_stmt_count = DEFAULT"),
     },
     Setting {
         at_source: false,
         breaks: "SET GLOBAL max_binlog_cache_size = 65536",
-        words: "raise max_binlog_cache_size there",
+        code: StopCode::ServerLimit,
+        words: "Raise max_binlog_cache_size",
         typed: Some("SET GLOBAL max_binlog_cache_size = DEFAULT"),
     },
     Setting {
         at_source: false,
         breaks: "SET GLOBAL max_allowed_packet = 1048576",
+        code: StopCode::ServerLimit,
         words: "SET GLOBAL max_allowed_packet = 4194304",
         typed: None,
     },
     Setting {
         at_source: false,
         breaks: "REVOKE SELECT, INSERT, UPDATE, DELETE ON shop.* FROM weft@'%'",
+        code: StopCode::MissingPrivilege,
         words: "GRANT SELECT, INSERT, UPDATE, DELETE on the tables",
         typed: Some("GRANT SELECT, INSERT, UPDATE, DELETE ON shop.* TO weft@'%'"),
     },
     Setting {
         at_source: false,
         breaks: "ALTER USER weft@'%' WITH MAX_USER_CONNECTIONS 1",
+        code: StopCode::DatabaseUnavailable,
         words: "raise the account's resource limit",
         typed: Some("ALTER USER weft@'%' WITH MAX_USER_CONNECTIONS 100"),
     },
     Setting {
         at_source: true,
         breaks: "REVOKE REPLICATION SLAVE ON *.* FROM weft@'%'",
+        code: StopCode::MissingPrivilege,
         words: "GRANT REPLICATION SLAVE ON *.* TO 'weft'@'%'",
         typed: None,
     },
     Setting {
         at_source: true,
         breaks: "REVOKE ALL ON weft.* FROM weft@'%'",
+        code: StopCode::MissingPrivilege,
         words: "CREATE DATABASE IF NOT EXISTS weft; GRANT ALL PRIVILEGES ON weft.* TO 'weft'@'%'; GRANT \
                 SELECT, REPLICATION SLAVE, BINLOG MONITOR ON *.* TO 'weft'@'%'",
         typed: None,
@@ -141,8 +155,7 @@ async fn what_is_advised_about_servers_and_the_configuration_ends_the_stop() {
     pair.sh.execute("INSERT INTO crm.people VALUES (1, 1)").await;
     // As a binlog that is read back in has it.
     pair.sh.execute("SET timestamp = UNIX_TIMESTAMP() - 3600; INSERT INTO crm.notes VALUES (1, 1)").await;
-    let reason = stopped(&pair, "notes", "skip this change, then copy the table again").await;
-    assert!(reason.contains("table crm.notes"), "{reason}");
+    pair.stop_of("notes", StopCode::ConflictWindow, &["crm.notes"]).await;
     command(&pair, "channel skip notes --to bj.main");
     command(&pair, "copy start notes --to bj.main --table crm.notes --right sh.main");
     ended(&pair.deployment).await;
@@ -151,7 +164,7 @@ async fn what_is_advised_about_servers_and_the_configuration_ends_the_stop() {
 
     break_and_mend(&pair, SETTINGS).await;
 
-    stopped(&pair, "people", "has no column regio; correct the transform").await;
+    pair.stop_of("people", StopCode::TransformFailed, &["has no column regio"]).await;
 
     // Nobody told Weft of the new password.
     for server in [&pair.sh, &pair.bj] {
@@ -160,7 +173,7 @@ async fn what_is_advised_about_servers_and_the_configuration_ends_the_stop() {
     new_sessions(&pair, true).await;
     new_sessions(&pair, false).await;
     pair.sh.execute("INSERT INTO shop.t VALUES (100, 'x')").await;
-    stopped(&pair, "orders", "correct the instance's user or password").await;
+    pair.stop(StopCode::LoginRefused, &["user or password"]).await;
     std::fs::write(&config, text.replace("weft:p@", "weft:q@").replace("regio =", "region ="))
         .expect("writable");
     // The advised packet size at bj is still below that of sh.
@@ -176,13 +189,13 @@ async fn what_is_advised_about_servers_and_the_configuration_ends_the_stop() {
     let altered = "INSERT INTO shop.new VALUES (1, 1); ALTER TABLE shop.new ADD w INT";
     pair.sh.execute(&format!("SET GLOBAL binlog_row_metadata = NO_LOG; {table}; {altered}")).await;
     pair.deployment.start(SH);
-    stopped(&pair, "orders", "restore the columns that it had").await;
+    pair.stop(StopCode::DefinitionUnknown, &["shop.new"]).await;
     pair.sh.execute("ALTER TABLE shop.new DROP w").await;
     wait_rows(&pair.bj, "SELECT id, v FROM shop.new", &["1|1"]).await;
 
     pair.bj.execute("SET sql_log_bin = 0; DROP DATABASE weft").await;
     pair.sh.execute("INSERT INTO shop.t VALUES (101, 'x')").await;
-    stopped(&pair, "orders", "restart the node that runs this direction").await;
+    pair.stop(StopCode::WeftSchema, &["Restart the node that runs this direction"]).await;
     assert_eq!(pair.deployment.terminate(BJ), Some(0));
     pair.deployment.start(BJ);
     wait_rows(&pair.bj, "SELECT id FROM shop.t WHERE id = 101", &["101"]).await;
@@ -194,7 +207,7 @@ async fn what_is_advised_about_servers_and_the_configuration_ends_the_stop() {
 
 /// Breaks each, reads the reason, does what it says, and sees rows arrive again.
 async fn break_and_mend(pair: &Pair, settings: &[Setting]) {
-    for (id, Setting { at_source, breaks, words, typed }) in settings.iter().enumerate() {
+    for (id, Setting { at_source, breaks, code, words, typed }) in settings.iter().enumerate() {
         let server = if *at_source { &pair.sh } else { &pair.bj };
         // Whoever knocks at a full server takes the operator's spare session for a moment.
         let mut operator = server.conn().await;
@@ -205,7 +218,7 @@ async fn break_and_mend(pair: &Pair, settings: &[Setting]) {
                 "INSERT INTO shop.t VALUES ({id}, REPEAT('x', 2000000)), (-1 - {id}, REPEAT('x', 50000))"
             ))
             .await;
-        stopped(pair, "orders", words).await;
+        pair.stop(*code, &[*words]).await;
         if breaks.contains("offline_mode") || breaks.contains("MAX_USER_CONNECTIONS") {
             wait_until(PATIENCE, "weft check says the same", async || {
                 let (_, out, _) =
@@ -226,18 +239,21 @@ const OF_MYSQL: &[Setting] = &[
     Setting {
         at_source: false,
         breaks: "SET GLOBAL offline_mode = ON",
+        code: StopCode::DatabaseUnavailable,
         words: "SET GLOBAL offline_mode = OFF",
         typed: None,
     },
     Setting {
         at_source: false,
         breaks: "SET GLOBAL max_connections = 1",
+        code: StopCode::DatabaseUnavailable,
         words: "raise max_connections",
         typed: Some("SET GLOBAL max_connections = 151"),
     },
     Setting {
         at_source: false,
         breaks: "SET GLOBAL require_secure_transport = ON",
+        code: StopCode::LoginRefused,
         words: "docs/quick-start.md",
         typed: Some("SET GLOBAL require_secure_transport = OFF"),
     },
@@ -267,7 +283,7 @@ async fn what_is_advised_of_a_mysql_server_that_gives_no_session_ends_the_stop()
     let options = ServerOptions::of(Flavour::MySql, pair.sh.server_id());
     pair.sh.stop().await;
     pair.sh.restart_with(options.clone().arg("--skip-log-bin")).await;
-    stopped(&pair, "orders", "start it with log_bin = binlog and binlog_format = ROW").await;
+    pair.stop(StopCode::ServerSetting, &["log_bin = binlog"]).await;
     pair.sh.stop().await;
     pair.sh.restart_with(options).await;
     pair.sh.execute("INSERT INTO shop.t VALUES (100, 'x')").await;
@@ -289,7 +305,7 @@ async fn rows_arrive_once_space_is_freed_at_a_target_that_was_full() {
     pair.deployment.accept(&["no-primary-key"]);
     pair.deployment.start_all().await;
     pair.sh.execute(&format!("INSERT INTO shop.t {rows}12000")).await;
-    stopped(&pair, "orders", "free space there, it goes on by itself").await;
+    pair.stop(StopCode::ServerLimit, &["disk space"]).await;
     pair.bj.execute("DROP TABLE shop.filler").await;
     wait_rows(&pair.bj, "SELECT COUNT(*) FROM shop.t", &["12000"]).await;
 }
@@ -310,7 +326,7 @@ async fn an_account_that_is_blocked_for_mistyped_passwords_is_let_in_as_the_reas
     .await;
     new_sessions(&pair, false).await;
     pair.sh.execute("INSERT INTO shop.t VALUES (1)").await;
-    stopped(&pair, "orders", "run FLUSH PRIVILEGES").await;
+    pair.stop(StopCode::LoginRefused, &["FLUSH PRIVILEGES"]).await;
     pair.bj.execute("FLUSH PRIVILEGES").await;
     wait_rows(&pair.bj, "SELECT id FROM shop.t", &["1"]).await;
 }
@@ -330,9 +346,8 @@ async fn of_two_servers_that_take_writes_one_is_set_read_only_as_the_reason_says
     std::fs::write(&config, text.replace(&one, &both)).expect("writable");
     pair.deployment.start(SH);
     pair.deployment.start(BJ);
-    let reason = stopped(&pair, "orders", "on all servers of the instance but its primary").await;
-    let statement = reason.split("; ").find(|part| part.starts_with("SET GLOBAL")).expect("it has one");
-    second.execute(statement.split(" on all").next().expect("words")).await;
+    let reason = pair.stop(StopCode::SeveralPrimaries, &["sh.main"]).await;
+    second.execute(reason.split_once("except its primary: ").expect("it has a statement").1).await;
     pair.state(ChannelState::Running).await;
     pair.sh.execute("INSERT INTO shop.t VALUES (1)").await;
     wait_rows(&pair.bj, "SELECT id FROM shop.t", &["1"]).await;

@@ -3,11 +3,11 @@
 use cluster_tests::nodes::{PATIENCE, wait_equal};
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
+use weft_core::stop::StopCode;
 
-use super::stopped;
 use crate::copy::{edit, ended, weft};
 use crate::ddl::support::{
-    TABLES, assert_goes_on, pass, take, wait_alike, wait_held, wait_settled, wide_table,
+    TABLES, assert_goes_on, pass, take, wait_alike, wait_held, wait_hold, wait_settled, wide_table,
 };
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, wait_rows};
 use crate::repair::assert_says;
@@ -20,8 +20,7 @@ async fn many_rows_that_were_written_without_a_key_are_got_past_and_copied() {
     let pair = Pair::start(&format!("{TABLES}; CREATE TABLE keyless (a INT)"), &channel).await;
     let inserts = (1..=20).map(|a| format!("INSERT INTO shop.keyless VALUES ({a});"));
     pair.sh.execute(&format!("{} INSERT INTO shop.t VALUES (1, 1)", String::from_iter(inserts))).await;
-    let reason = stopped(&pair, "orders", "give the table a PRIMARY KEY at all sites").await;
-    assert_says(&reason, &["where many follow, take the table out of the channel with \"!shop.keyless\""]);
+    pair.stop(StopCode::UnusableKey, &["PRIMARY KEY", "\"!shop.keyless\""]).await;
     for server in [&pair.sh, &pair.bj] {
         server.execute("ALTER TABLE shop.keyless ADD PRIMARY KEY (a)").await;
     }
@@ -55,14 +54,12 @@ async fn with_another_ddl_the_other_tables_go_on_and_what_does_not_fit_can_be_sk
          INSERT INTO new VALUES (1, 1); INSERT INTO new VALUES (2, 2); INSERT INTO free VALUES (1, 1)",
     )
     .await;
-    stopped(&pair, "orders", "with ddl = \"replicate\" or \"ignore\" in the channel").await;
+    pair.stop(StopCode::ValueDoesNotFit, &["with ddl = \"replicate\" or \"ignore\" in the channel"]).await;
     edit(deployment, "[channels.orders]\n", "[channels.orders]\nddl = \"ignore\"\n");
     weft(deployment, "apply", 0).await;
     wait_rows(bj, "SELECT id FROM shop.free", &["1"]).await;
 
-    for (table, skips) in
-        [("shop.t", "goes on without this change"), ("shop.new", "without the rows of shop.new")]
-    {
+    for (table, skips) in [("shop.t", "without this change"), ("shop.new", "rows of shop.new")] {
         let held = wait_held(deployment, "bj.main", table).await;
         assert_says(held.skip.as_deref().unwrap_or_default(), &[skips]);
         take(deployment, "skip", &held).await;
@@ -89,18 +86,18 @@ async fn what_is_advised_of_a_statement_that_the_target_refuses_has_it_run() {
     let Pair { sh, bj, deployment } = &pair;
     bj.execute("REVOKE ALTER ON shop.* FROM weft@'%'").await;
     sh.execute("ALTER TABLE shop.t ADD w INT").await;
-    wait_held(deployment, "bj.main", &format!("{grant} on the channel's schemas")).await;
+    wait_hold(deployment, "bj.main", StopCode::DdlFailed, grant).await;
     bj.execute(&format!("{grant} ON shop.* TO weft@'%'")).await;
     wait_settled(bj, "ADD w", "ran").await;
 
     bj.execute("SET sql_log_bin = 0; INSERT INTO shop.t (id, w) VALUES (1, 7), (2, 7)").await;
     sh.execute("ALTER TABLE shop.t ADD UNIQUE (w)").await;
-    wait_held(deployment, "bj.main", "it runs by itself once no two rows there have one value").await;
+    wait_hold(deployment, "bj.main", StopCode::DdlFailed, "Duplicate entry").await;
     bj.execute("SET sql_log_bin = 0; DELETE FROM shop.t WHERE w = 7").await;
     wait_settled(bj, "ADD UNIQUE", "ran").await;
 
     sh.execute("ALTER TABLE shop.notes ADD FULLTEXT (v)").await;
-    pass(deployment, "it would stop applications from writing the table").await;
+    pass(deployment, "would block writes").await;
     wait_alike(deployment, &[sh, bj]).await;
 }
 
@@ -111,10 +108,10 @@ async fn a_statement_about_a_table_that_the_fuse_holds_is_run_by_hand_and_skippe
     let Pair { sh, bj, deployment } =
         &Pair::start(&format!("{TABLES}; {}", wide_table("big", 500)), &channel).await;
     sh.execute("USE shop; DELETE FROM big WHERE id > 100").await;
-    let deletes = wait_held(deployment, "bj.main", "than the fuse allows").await;
+    let deletes = wait_hold(deployment, "bj.main", StopCode::MassDelete, "shop.big").await;
     sh.execute("USE shop; TRUNCATE big; INSERT INTO big VALUES (1, 1, 'new')").await;
     take(deployment, "pass", &deletes).await;
-    let statement = wait_held(deployment, "bj.main", "behind SET sql_log_bin = 0, then skip it").await;
+    let statement = wait_hold(deployment, "bj.main", StopCode::DdlNotReplicated, "SET sql_log_bin = 0").await;
     assert_goes_on(sh, bj).await;
     bj.execute("SET sql_log_bin = 0; TRUNCATE shop.big; SET sql_log_bin = 1").await;
     take(deployment, "skip", &statement).await;
@@ -129,8 +126,11 @@ async fn an_interrupted_swap_of_like_tables_is_run_by_hand_and_skipped() {
     reader.query_drop("BEGIN; SELECT * FROM shop.t").await.expect("it answers");
     let swap = "USE shop; RENAME TABLE t TO x, u TO t, x TO u";
     pair.sh.execute(&format!("{swap}; INSERT INTO t VALUES (2, 2)")).await;
-    let number = wait_held(&pair.deployment, "bj.main", "it renames a table").await.number.expect("it waits");
-    assert_says(&weft(&pair.deployment, &format!("held pass {number}"), 1).await, &["its table is in use"]);
+    let number = wait_hold(&pair.deployment, "bj.main", StopCode::DdlNeedsApproval, "renames a table")
+        .await
+        .number
+        .expect("it waits");
+    assert_says(&weft(&pair.deployment, &format!("held pass {number}"), 1).await, &["in use at bj.main"]);
     let running = "SELECT ID FROM information_schema.PROCESSLIST WHERE STATE LIKE '%metadata lock' AND INFO LIKE '%RENAME%'";
     wait_until(PATIENCE, "the node is frozen amid the statement", async || {
         pair.deployment.process(BJ).freeze();
@@ -145,8 +145,8 @@ async fn an_interrupted_swap_of_like_tables_is_run_by_hand_and_skipped() {
     wait_rows(&pair.bj, running, &[]).await;
     reader.query_drop("COMMIT").await.expect("it answers");
     pair.deployment.start(BJ);
-    let held = wait_held(&pair.deployment, "bj.main", "the tables do not show whether it ran").await;
-    assert_says(&held.why, &["behind SET sql_log_bin = 0, then skip it"]);
+    let held = wait_hold(&pair.deployment, "bj.main", StopCode::DdlUnrunnable, "interrupted").await;
+    assert_says(&held.why, &["SET sql_log_bin = 0"]);
     pair.bj.execute(&format!("SET sql_log_bin = 0; {swap}")).await;
     take(&pair.deployment, "skip", &held).await;
     wait_alike(&pair.deployment, &[&pair.sh, &pair.bj]).await;

@@ -4,15 +4,13 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::process::Command;
 
-use cluster_tests::nodes::PATIENCE;
+use cluster_tests::nodes::AnyGap;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, ServerOptions, has_mysql};
-use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
-use weft_core::stop::BEGIN_ANEW;
+use weft_core::stop::StopCode;
 
 use super::tables::in_a_gap;
-use crate::advice::stopped;
 use crate::copy::{edit, ended, weft};
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
 use crate::refill::purge;
@@ -68,7 +66,7 @@ pub fn lose_disk(pair: &mut Pair) {
 /// Something is lost at sh, and `lacking` lacks some of these rows. In the end no site does, and restarts change nothing.
 async fn begin_anew(mut pair: Pair, lacking: &str, ids: &str) {
     insert(&pair.bj, 10).await;
-    stopped(&pair, "orders", BEGIN_ANEW).await;
+    pair.stop(AnyGap, &["weft copy start"]).await;
     weft(&pair.deployment, &format!("copy start orders --to {lacking}"), 0).await;
     ended(&pair.deployment).await;
     both_have(&pair, &format!("{ids},10")).await;
@@ -129,7 +127,7 @@ async fn set_back_before_a_gap(parts: &[&str]) -> Pair {
 #[tokio::test]
 async fn a_node_knows_of_a_gap_and_holds_only_what_was_before_it() {
     let pair = set_back_before_a_gap(&["buffer", "ledger"]).await;
-    stopped(&pair, "orders", "only what was before them").await;
+    pair.stop(AnyGap, &["history from before them"]).await;
     begin_anew(pair, "bj.main", "1,2,3,4,5,6,7,8").await;
 }
 
@@ -199,7 +197,7 @@ async fn the_instance_is_given_back_to_its_server_from_one_of_the_other_flavour(
     let own = pair.deployment.directory.path().join("own");
     pair.sh.leave_to(&own).await;
     pair.sh.replace(None, ServerOptions::of(Flavour::MySql, 11)).await;
-    stopped(&pair, "orders", "give the instance back to its server").await;
+    pair.stop(StopCode::TransactionsLost, &["is a MySQL server"]).await;
     pair.sh.replace(Some(&own), ServerOptions::new(11)).await;
     exchange(&pair, 3).await;
     both_have(&pair, "1,2,3,4").await;
@@ -217,7 +215,7 @@ async fn a_mysql_server_without_gtids_is_replaced() {
     pair.deployment.start_all().await;
     exchange(&pair, 1).await;
     pair.sh.replace(None, ServerOptions::of(Flavour::MySql, 13)).await;
-    stopped(&pair, "orders", "set gtid_mode = ON and begin anew").await;
+    pair.stop(StopCode::TransactionsLost, &["gtid_mode = ON"]).await;
     begin_anew(pair, "sh.main", "1,2").await;
 }
 
@@ -309,7 +307,7 @@ async fn a_primary_comes_back_without_its_last_commits_and_a_replica_that_has_th
     replica.execute(&format!("STOP {}", word(&replica))).await;
     pair.sh.replace(Some(&backup), ServerOptions::of(flavour, 11)).await;
     pair.deployment.start(SH);
-    stopped(&pair, "orders", "lost its last transactions").await;
+    pair.stop(AnyGap, &["lost its last transactions"]).await;
 
     let mut gone = std::mem::replace(&mut pair.sh, replica);
     gone.kill9();
@@ -341,11 +339,7 @@ async fn the_binlog_tells_of_an_incident() {
     insert(&pair.sh, 3).await;
     // The way back ran all the while, and said that the binlog was written too fast.
     insert(&pair.bj, 4).await;
-    wait_until(PATIENCE, "the way back says why it stands", async || {
-        let reason = pair.deployment.direction(SH, "orders", "bj.main").await?.reason.unwrap_or_default();
-        if reason.contains("an incident event") { Ok(()) } else { Err(reason) }
-    })
-    .await;
+    pair.deployment.wait_stop((SH, "orders", "bj.main"), StopCode::ChangesLost, &["incident event"]).await;
     begin_anew(pair, "bj.main", "1,2,3,4").await;
 }
 
@@ -356,7 +350,7 @@ async fn the_target_of_a_one_way_channel_is_gone_for_good(flavour: Flavour) {
     both_have(&pair, "1,2").await;
     pair.bj.replace(None, ServerOptions::of(flavour, 14)).await;
     insert(&pair.sh, 3).await;
-    stopped(&pair, "orders", "own tables are missing there").await;
+    pair.stop(StopCode::WeftSchema, &["own tables are missing"]).await;
     weft(&pair.deployment, "copy start orders --to bj.main", 0).await;
     ended(&pair.deployment).await;
     insert(&pair.sh, 4).await;
@@ -386,7 +380,7 @@ async fn more_xa_transactions_are_prepared_than_a_node_holds() {
     }
     // The capture gets past them by beginning again; the search for the rows of this one does not.
     pair.sh.execute("XA COMMIT '3'").await;
-    stopped(&pair, "orders", "commit or roll back those that XA RECOVER lists").await;
+    pair.stop(StopCode::ChangesLost, &["XA RECOVER"]).await;
     assert_eq!(pair.sh.text("XA RECOVER").await, ["1|1|0|4"]);
     pair.sh.execute("XA COMMIT '4'").await;
     begin_anew(pair, "bj.main", "1,2,3,4").await;

@@ -1,13 +1,12 @@
 //! What a gap leaves in the way: rows that the target should not have any more, tables that were altered or held.
 
-use cluster_tests::nodes::wait_equal;
+use cluster_tests::nodes::{AnyGap, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
-use weft_core::stop::BEGIN_ANEW;
+use weft_core::stop::StopCode;
 
-use crate::advice::stopped;
 use crate::copy::{Churn, approve, ended, make_users, waits_for, weft};
-use crate::ddl::support::{TABLES, TWO_WAYS, assert_goes_on, take, wait_alike, wait_held};
+use crate::ddl::support::{TABLES, TWO_WAYS, assert_goes_on, take, wait_alike, wait_held, wait_hold};
 use crate::pair::{ONE_WAY, Pair, SH, wait_rows};
 use crate::refill::purge;
 
@@ -21,7 +20,7 @@ pub async fn in_a_gap(pair: &mut Pair, sql: &str) {
     pair.sh.execute(&format!("USE shop; {sql}; FLUSH BINARY LOGS")).await;
     purge(&pair.sh).await;
     pair.deployment.start(SH);
-    stopped(pair, "orders", BEGIN_ANEW).await;
+    pair.stop(AnyGap, &[]).await;
 }
 
 /// The direction stopped at each of them, and the comparison waited for the direction.
@@ -60,7 +59,7 @@ async fn one_way_unique_values_that_changed_hands_in_the_gap_stop_nothing(flavou
     // With the copy ends its leave to delete rows.
     pair.bj.execute("INSERT INTO shop.users VALUES (7000, 'own', 7000)").await;
     pair.sh.execute("INSERT INTO shop.users VALUES (7001, 'new', 7000)").await;
-    stopped(&pair, "orders", "has a unique value that another row has").await;
+    pair.stop(StopCode::RowRejected, &["unique value"]).await;
 }
 
 #[tokio::test]
@@ -69,7 +68,7 @@ async fn a_copy_frees_a_table_that_is_held_at_a_unique_value() {
     let pair = Pair::start(create, &format!("{ONE_WAY}ddl = 'replicate'\n")).await;
     pair.bj.execute("UPDATE shop.t SET u = 3 WHERE id = 1").await;
     pair.sh.execute("INSERT INTO shop.t VALUES (3, 3)").await;
-    wait_held(&pair.deployment, "bj.main", "has a unique value that another row has").await;
+    wait_hold(&pair.deployment, "bj.main", StopCode::RowRejected, "unique value").await;
     weft(&pair.deployment, "copy start orders --to bj.main", 0).await;
     ended(&pair.deployment).await;
     assert_eq!(pair.bj.text("SELECT * FROM shop.t ORDER BY id").await, ["1|1", "2|2", "3|3"]);
@@ -84,7 +83,7 @@ async fn two_values_that_are_one_at_the_target_alone_stop_the_direction_also_in_
     let mut pair = Pair::servers(create, "", &format!("{ONE_WAY}start = 'copy'\n")).await;
     pair.sh.execute(&format!("{widen}; INSERT INTO shop.t VALUES (2, 'A')")).await;
     pair.deployment.start_all().await;
-    stopped(&pair, "orders", "has a unique value that another row has").await;
+    pair.stop(StopCode::RowRejected, &["unique value"]).await;
     pair.bj.execute(widen).await;
     ended(&pair.deployment).await;
     assert_eq!(pair.bj.text("SELECT * FROM shop.t ORDER BY id").await, ["1|a", "2|A"]);
@@ -114,7 +113,7 @@ async fn a_table_that_was_held_before_the_gap_goes_on_as_its_reason_says() {
     in_a_gap(&mut pair, "INSERT INTO t VALUES (1, 1); INSERT INTO free VALUES (1, 1)").await;
     weft(&pair.deployment, "copy start orders --to bj.main --right sh.main", 0).await;
     assert_goes_on(&pair.sh, &pair.bj).await;
-    let held = wait_held(&pair.deployment, "bj.main", "has lost changes that waited").await;
+    let held = wait_hold(&pair.deployment, "bj.main", AnyGap, "sh.main").await;
     take(&pair.deployment, "skip", &held).await;
     approve(&pair.deployment).await;
     ended(&pair.deployment).await;

@@ -4,19 +4,21 @@ use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
 use std::process::Command;
 
-use cluster_tests::nodes::{PATIENCE, program};
+use cluster_tests::nodes::{ExpectedCode, PATIENCE, program};
 use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
 use mysql_async::Conn;
+use weft_core::stop::StopCode;
 
 use super::site::{BINLOG, Site, login, options, primary};
 
-/// Waits for a reason with these words, or for none.
-async fn wait_reason(site: &Site, words: Option<&str>) {
-    wait_until(PATIENCE, &format!("the archive says {words:?}"), async || {
-        match (site.archive(0).await?.reason, words) {
+/// Waits for a reason with this code and these words, or for none.
+async fn wait_reason(site: &Site, wanted: Option<(StopCode, &str)>) {
+    wait_until(PATIENCE, &format!("the archive says {wanted:?}"), async || {
+        let archive = site.archive(0).await?;
+        match (archive.reason, wanted) {
             (None, None) => Ok(()),
-            (Some(reason), Some(words)) if reason.contains(words) => Ok(()),
+            (Some(reason), Some((code, words))) if code.is_met(archive.code, &reason, &[words]) => Ok(()),
             (other, _) => Err(format!("{other:?}")),
         }
     })
@@ -29,7 +31,7 @@ async fn clients_attach_once_the_port_is_freed() {
     let mut site = Site::new(1, &[&server], "", BINLOG);
     let squatter = TcpListener::bind((Ipv4Addr::LOCALHOST, site.port(0))).expect("it is kept for this test");
     site.nodes.start(0);
-    wait_reason(&site, Some("binlog.listen")).await;
+    wait_reason(&site, Some((StopCode::BinlogServerClosed, "binlog.listen"))).await;
     // Its channels and feeds do not wait for the port.
     site.nodes.wait_ready(0).await;
     drop(squatter);
@@ -51,7 +53,7 @@ async fn an_archive_that_was_kept_from_an_earlier_installation_is_moved_away() {
     fs::remove_dir_all(&archive).and_then(|()| fs::rename(&kept, &archive)).expect("the nodes are down");
     let site = &mut sites[1];
     site.nodes.start_all().await;
-    wait_reason(site, Some("move the archive directory away")).await;
+    wait_reason(site, Some((StopCode::ArchiveUnusable, "move the archive directory away"))).await;
     assert_eq!(site.nodes.terminate(0), Some(0));
     fs::rename(&archive, &kept).expect("the node is down");
     site.nodes.start_all().await;

@@ -1,11 +1,12 @@
 //! Real replicas go on over the deaths of nodes and of primaries, also by file and position.
 
-use cluster_tests::nodes::PATIENCE;
+use cluster_tests::nodes::{AnyGap, ExpectedCode, PATIENCE};
 use cluster_tests::servers::{Flavour, Server};
 use cluster_tests::thrift::is_thrifty;
 use cluster_tests::wait::wait_until;
 use cluster_tests::{on_both_flavours, on_mariadb11};
 use mysql_async::prelude::Queryable;
+use weft_core::stop::StopCode;
 
 use super::site::{BINLOG, Site, attach, options, primary, replica_status, wait_replicated, with_standby};
 use super::wire::{ENDS, RawClient, by_position};
@@ -132,20 +133,22 @@ async fn a_node_is_not_ready_again_until_clients_can_attach() {
     assert!(RawClient::connect(site.port(0)).query("SHOW BINARY LOGS").is_ok());
 }
 
-async fn wait_reason(site: &Site, said: &str) {
+async fn wait_reason(site: &Site, code: impl ExpectedCode, said: &str) {
     wait_until(PATIENCE, said, async || {
-        let reason = site.archive(0).await?.reason.unwrap_or_default();
-        reason.contains(said).then_some(()).ok_or(reason)
+        let archive = site.archive(0).await?;
+        let reason = archive.reason.unwrap_or_default();
+        code.is_met(archive.code, &reason, &[said]).then_some(()).ok_or(reason)
     })
     .await;
 }
 
 /// The archive tells what capture said a moment ago, and an operator's command goes by what it says now.
-async fn wait_reason_of_capture(site: &Site, said: &str) {
+async fn wait_reason_of_capture(site: &Site, code: impl ExpectedCode, said: &str) {
     wait_until(PATIENCE, said, async || {
         let sources = site.nodes.status(0).await?.sources;
-        let reason = sources.into_iter().find_map(|source| source.reason).unwrap_or_default();
-        reason.contains(said).then_some(()).ok_or(reason)
+        let (found, reason) =
+            sources.into_iter().find_map(|source| Some((source.code, source.reason?))).unwrap_or_default();
+        code.is_met(found, &reason, &[said]).then_some(()).ok_or(reason)
     })
     .await;
 }
@@ -191,12 +194,12 @@ async fn nobody_gets_what_a_promoted_replica_lacks_until_that_is_taken_back_or_g
     first.kill9();
     promote(&standby).await;
     assert_eq!(sent(&site, &from, &words), Ok(vec!["shared"]), "before the archive's writer has seen it");
-    wait_reason(&site, "changes were lost").await;
+    wait_reason(&site, StopCode::TransactionsLost, "GTIDs").await;
     site.nodes.kill9(0);
     site.nodes.start(0);
     wait_listening(site.port(0));
     assert_eq!(sent(&site, &from, &words), Ok(vec!["shared"]), "at a node that has forgotten it");
-    wait_reason(&site, "changes were lost").await;
+    wait_reason(&site, StopCode::TransactionsLost, "GTIDs").await;
 
     // As a replica again it is given the rest, and here takes the first half of it.
     standby.execute("SET GLOBAL read_only = ON").await;
@@ -204,7 +207,7 @@ async fn nobody_gets_what_a_promoted_replica_lacks_until_that_is_taken_back_or_g
         sent(&site, &from, &words).ok().filter(|sent| sent.len() == 3).ok_or_else(String::new)
     })
     .await;
-    wait_reason_of_capture(&site, "no server of the instance is its primary").await;
+    wait_reason_of_capture(&site, StopCode::DatabaseUnavailable, "no primary").await;
     let file = site.nodes.directory.path().join(&from.0);
     std::fs::write(&file, site.instance(0, &["binlog", "sh.main", &from.0])).expect("writable");
     let gtids = standby
@@ -219,8 +222,8 @@ async fn nobody_gets_what_a_promoted_replica_lacks_until_that_is_taken_back_or_g
     let rest = super::site::output(flavour.binlog_printer().arg(only).arg(&file));
     super::guide::run_sql(&standby, &rest);
     promote(&standby).await;
-    wait_reason_of_capture(&site, "changes were lost").await;
-    wait_reason(&site, "changes were lost").await;
+    wait_reason_of_capture(&site, StopCode::TransactionsLost, "GTIDs").await;
+    wait_reason(&site, StopCode::TransactionsLost, "GTIDs").await;
 
     give_up(&site);
     standby.execute("INSERT INTO shop.t VALUES (4, 'promoted')").await;
@@ -288,7 +291,7 @@ async fn the_archive_stops_where_a_crashed_server_has_lost_the_end_of_its_binlog
     // MySQL says that its tables have what its binlog lacks.
     let mut expected = if flavour.is_mariadb() { vec!["stays"] } else { vec!["stays", "is lost"] };
     if flavour.is_mariadb() {
-        wait_reason(&site, "weft instance skip sh.main").await;
+        wait_reason(&site, AnyGap, "weft instance skip sh.main").await;
         assert_eq!(sent(&site, &from, &words).as_ref(), Ok(&expected));
         give_up(&site);
     }

@@ -131,7 +131,7 @@ async fn a_direction_at_the_start_of_an_epoch_gets_what_left_the_buffer(flavour:
     bj.execute("SET sql_log_bin = 0; RENAME TABLE shop.away TO shop.t").await;
     nodes.start(BJ);
     wait_rows(&bj, "SELECT * FROM shop.t", &["1|seen", "2|second"]).await;
-    let is_from_start = |line: &str| line.contains("read from the source again") && line.contains(START);
+    let is_from_start = |line: &str| line.contains("changes from the binlog again") && line.contains(START);
     assert!(nodes.log(SH).lines().any(is_from_start), "{}", nodes.log(SH));
 }
 
@@ -175,7 +175,7 @@ async fn a_site_that_was_away_gets_the_first_versions_from_a_node_that_was_set_b
     wait_rows(&bj, "SELECT COUNT(*) FROM shop.t", &["2"]).await;
     assert_eq!(bj.text("SELECT * FROM shop.t").await, ["1|later", "2|further"]);
     let log = nodes.log(SH);
-    assert!(log.contains("the rest is read again") && log.contains(FROM_ARCHIVE), "{log}");
+    assert!(log.contains("another node continued capture") && log.contains(FROM_ARCHIVE), "{log}");
 }
 
 async fn capture_that_was_behind_reads_what_is_purged_from_the_archive(flavour: Flavour) {

@@ -112,7 +112,7 @@ async fn statements_run_in_a_session_of_the_clients_own_with_its_rights_also_for
         site.archive(0)
             .await?
             .reason
-            .filter(|why| why.contains("refuses repl from this node"))
+            .filter(|why| why.contains("repl from this node"))
             .ok_or_else(String::new)
     };
     wait_until(PATIENCE, "the status names the account", is_told).await;

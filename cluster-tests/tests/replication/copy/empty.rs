@@ -6,6 +6,7 @@ use cluster_tests::nodes::{program, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, has_mysql};
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
 use super::{COPY, Churn, USERS, beyond, edit, ended, make_users, one_side, wait_copies, waits_for, weft};
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_metric, wait_rows};
@@ -153,8 +154,8 @@ async fn a_table_that_cannot_be_made_or_filled_as_it_is_says_what_to_do() {
     pair.deployment.start_all().await;
     let Pair { sh, bj, deployment } = &pair;
     for (words, typed) in [
-        ("shop.old is not transactional there", "ALTER TABLE shop.old ENGINE = InnoDB"),
-        ("'shop.next' doesn't exist; create that there", "CREATE SEQUENCE shop.next"),
+        ("shop.old is not transactional", "ALTER TABLE shop.old ENGINE = InnoDB"),
+        ("'shop.next' doesn't exist; create that object", "CREATE SEQUENCE shop.next"),
         ("you must restore them", moods),
     ] {
         waits_for(deployment, words).await;
@@ -163,7 +164,7 @@ async fn a_table_that_cannot_be_made_or_filled_as_it_is_says_what_to_do() {
     ended(deployment).await;
 
     sh.execute("CREATE TABLE shop.later (id INT PRIMARY KEY) SELECT 1 id").await;
-    assert_says(&pair.stopped().await, &["or have weft copy start do that with --table"]);
+    pair.stop(StopCode::TableMissing, &["shop.later", "weft copy start with --table"]).await;
     weft(deployment, "copy start orders --to bj.main --table later", 0).await;
     ended(deployment).await;
     weft(deployment, "verify", 0).await;
@@ -177,7 +178,7 @@ async fn the_guides_account_is_told_what_it_lacks_to_make_a_table() {
     tokio::join!(pair.sh.execute(&accounts), pair.bj.execute(&accounts));
     edit(&pair.deployment, "//root@", "//weft@");
     pair.deployment.start_all().await;
-    waits_for(&pair.deployment, "grant CREATE, REFERENCES on its schema to Weft's account there").await;
+    waits_for(&pair.deployment, "grant CREATE, REFERENCES on its schema to Weft's account").await;
     pair.bj.execute("GRANT CREATE, REFERENCES ON shop.* TO weft@'%'").await;
     assert_eq!(ended(&pair.deployment).await["rows"], 10);
 }

@@ -8,10 +8,10 @@ use cluster_tests::thrift::is_thrifty;
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use serde_json::Value;
+use weft_core::stop::StopCode;
 
 use super::{COPY, Churn, USERS, beyond, edit, ended, make_users, one_side, wait_copies, waits_for, weft};
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
-use crate::repair::assert_says;
 
 const RATE: u64 = 1_000;
 
@@ -147,7 +147,7 @@ async fn tables_are_altered_truncated_and_dropped_under_their_copy() {
     let Pair { sh, bj, deployment } = &pair;
     let at_both = async |statement: &str| {
         sh.execute(statement).await;
-        assert_says(&pair.stopped().await, &[statement]);
+        pair.stop(StopCode::DdlNotReplicated, &[statement]).await;
         bj.execute(statement).await;
     };
     beyond(deployment, RATE / 2).await;
@@ -159,7 +159,7 @@ async fn tables_are_altered_truncated_and_dropped_under_their_copy() {
     let alter = "ALTER TABLE shop.users MODIFY id VARCHAR(9), ADD w INT DEFAULT 7";
     sh.execute(&format!("{alter}; SET sql_log_bin = 0; UPDATE shop.users SET w = 8 WHERE id = '13000'"))
         .await;
-    waits_for(deployment, "it goes on by itself").await;
+    waits_for(deployment, "continues automatically").await;
     bj.execute(alter).await;
     wait_rows(bj, "SELECT w FROM shop.users WHERE id = '13000'", &["8"]).await;
     bj.execute("TRUNCATE shop.users").await;

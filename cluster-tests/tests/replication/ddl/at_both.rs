@@ -3,9 +3,10 @@
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, has_mysql};
 use mysql_async::prelude::Queryable;
+use weft_core::stop::StopCode;
 
 use super::support::{
-    TABLES, TWO_WAYS, assert_goes_on, both, logged, take, wait_alike, wait_held, wait_settled,
+    TABLES, TWO_WAYS, assert_goes_on, both, logged, take, wait_alike, wait_held, wait_hold, wait_settled,
 };
 use crate::pair::{Pair, wait_rows};
 use crate::repair::assert_says;
@@ -43,7 +44,8 @@ async fn a_statement_that_the_target_is_running_itself_is_not_run_behind_that(fl
 async fn a_statement_is_held_behind_another_that_the_target_is_running_itself(flavour: Flavour) {
     let pair = Pair::of([flavour; 2], TABLES, TWO_WAYS).await;
     alter_at_both(&pair, "ALTER TABLE shop.t DROP v", "ALTER TABLE shop.t CHANGE v old INT, ADD v INT").await;
-    let held = wait_held(&pair.deployment, "bj.main", "altered here at the same time").await;
+    let held =
+        wait_hold(&pair.deployment, "bj.main", StopCode::DdlNeedsApproval, "also altered at bj.main").await;
     assert_says(&held.why, &["CHANGE v old"]);
     assert_eq!(logged(&pair.bj, "DROP v").await, 0);
 }
@@ -133,7 +135,7 @@ async fn a_statement_that_was_left_out_holds_the_next_one_from_there_and_no_more
     bj.execute(&format!("SET sql_log_bin = 0; {widen}")).await;
     bj.execute("ALTER TABLE shop.t ADD w INT").await;
     let held = wait_held(deployment, "sh.main", "ADD w").await;
-    assert_says(&held.why, &["by what its source has left out", widen]);
+    assert_says(&held.why, &["bj.main has not run", widen]);
     take(deployment, "pass", &held).await;
     bj.execute("ALTER TABLE shop.t ADD later INT").await;
     wait_settled(sh, "ADD later", "ran").await;

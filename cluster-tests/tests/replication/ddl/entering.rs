@@ -2,6 +2,7 @@
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
+use weft_core::stop::StopCode;
 
 use super::support::{ONE_WAY, TWO_WAYS, pass, wait_alike};
 use crate::pair::{Pair, wait_rows};
@@ -87,8 +88,9 @@ async fn a_channel_that_ignores_ddl_copies_a_table_that_is_renamed_into_it() {
 async fn a_stopped_channel_copies_the_table_after_its_advice_is_followed() {
     let pair = Pair::start(PRICE, &ONE_WAY.replace("replicate", "stop")).await;
     pair.sh.execute(&format!("{WORK}; {SWAP}")).await;
-    let reason = pair.stopped().await;
-    let advice = reason.split_once("run there: ").and_then(|(_, rest)| rest.split_once("; then: "));
+    let reason = pair.stop(StopCode::DdlNotReplicated, &[]).await;
+    let advice =
+        reason.split_once("run this at bj.main: ").and_then(|(_, rest)| rest.split_once("; then run "));
     pair.bj.execute(advice.expect("it says what to run").0).await;
     pair.channel("resume");
     wait_alike(&pair.deployment, &[&pair.sh, &pair.bj]).await;

@@ -4,9 +4,10 @@ use cluster_tests::nodes::{Deployment, PATIENCE};
 use cluster_tests::servers::{Server, ServerOptions};
 use cluster_tests::wait::wait_until;
 use weft_actors::status::{HeldStatus, StatusReport};
+use weft_core::stop::StopCode;
 
 use super::support::{
-    ONE_WAY, TABLES, TWO_WAYS, assert_goes_on, held, pass, take, wait_alike, wait_held, weft, wide_table,
+    ONE_WAY, TABLES, TWO_WAYS, assert_goes_on, held, pass, take, wait_alike, wait_hold, weft, wide_table,
 };
 use crate::pair::{BOTH_WAYS, Pair, wait_rows};
 use crate::repair::assert_says;
@@ -40,10 +41,8 @@ async fn a_delete_of_all_rows_holds_its_table_alone_with_its_count_over_a_failov
     deployment.start_all().await;
     sh.execute("DELETE FROM shop.big; INSERT INTO shop.big VALUES (1, 0, '')").await;
     let before = wait_counted(&deployment, ROWS).await;
-    assert_says(
-        &before.why,
-        &["shop.big would lose more rows within a minute than the fuse allows, 20% and 100"],
-    );
+    assert_eq!(before.code, Some(StopCode::MassDelete));
+    assert_says(&before.why, &["shop.big", "20% and 100"]);
     assert_goes_on(&sh, &bj).await;
 
     let applies = |report: StatusReport| report.channels.into_iter().find(|one| one.to == "bj.main");
@@ -95,7 +94,10 @@ async fn small_deletes_that_add_up_are_held_and_skipped_together_and_a_repair_br
 async fn one_way_it_counts_truncate_and_drop_as_all_rows() {
     let Pair { sh, bj, deployment } = &Pair::start(&tables(101), &format!("{ONE_WAY}{FUSE}")).await;
     sh.execute("USE shop; TRUNCATE big; DROP TABLE t").await;
-    assert_eq!(wait_held(deployment, "bj.main", "than the fuse allows").await.rows, Some(101));
+    assert_eq!(
+        wait_hold(deployment, "bj.main", StopCode::DdlNeedsApproval, "mass-delete guard").await.rows,
+        Some(101)
+    );
     assert_goes_on(sh, bj).await;
     wait_rows(bj, "SHOW TABLES IN shop", &["big", "free"]).await;
     pass(deployment, "TRUNCATE").await;

@@ -3,10 +3,11 @@
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use mysql_async::prelude::Queryable;
+use weft_core::stop::StopCode;
 
 use super::support::{
     Application, ONE_WAY, TABLES, TWO_WAYS, assert_goes_on, both, logged, pass, take, wait_alike, wait_held,
-    wait_settled,
+    wait_hold, wait_settled,
 };
 use crate::pair::{Pair, wait_rows};
 use crate::repair::assert_says;
@@ -150,7 +151,7 @@ async fn statements_go_from_mariadb_to_mysql_and_back_and_one_that_the_other_can
         wait_settled(server, &format!("INDEX {name}"), "echo").await;
     }
     sh.execute("ALTER TABLE shop.of_sh ADD COLUMN IF NOT EXISTS w INT; UPDATE shop.of_sh SET w = 1").await;
-    let held = wait_held(deployment, "bj.main", "(1064)").await;
+    let held = wait_hold(deployment, "bj.main", StopCode::DdlFailed, "(1064)").await;
     bj.execute("SET sql_log_bin = 0; ALTER TABLE shop.of_sh ADD w INT").await;
     take(deployment, "skip", &held).await;
     for application in applications {
@@ -168,7 +169,7 @@ async fn a_column_that_both_sites_change_otherwise_is_held_at_both_with_both_sta
     bj.execute("ALTER TABLE shop.t MODIFY v SMALLINT").await;
     both(&pair, "resume").await;
     let at_sh = wait_held(deployment, "sh.main", "MODIFY v SMALLINT").await;
-    assert_says(&at_sh.why, &["altered here at the same time", "MODIFY v BIGINT"]);
+    assert_says(&at_sh.why, &["also altered at sh.main", "MODIFY v BIGINT"]);
     assert_says(&pass(deployment, "MODIFY v BIGINT").await.why, &["MODIFY v SMALLINT"]);
     // Both tables are alike now, which leaves the other statement nothing to do.
     wait_settled(sh, "SMALLINT", "needless").await;
@@ -189,12 +190,12 @@ async fn a_unique_index_that_duplicates_refuse_lets_rows_pass_and_comes_once_one
     )
     .await;
     pair.channel("resume");
-    wait_held(deployment, "bj.main", "Duplicate entry").await;
+    wait_hold(deployment, "bj.main", StopCode::DdlFailed, "Duplicate entry").await;
     wait_rows(bj, "SELECT v FROM shop.t WHERE id = 2", &["7"]).await;
     assert_eq!(logged(bj, "ADD w").await, 0, "statements keep their order");
     both(&pair, "resume").await;
     // Which of the two rows is to give way only a person knows.
-    wait_held(deployment, "sh.main", "give it another value").await;
+    wait_hold(deployment, "sh.main", StopCode::RowRejected, "unique value").await;
     for server in [sh, bj] {
         server.execute("UPDATE shop.t SET v = 3 WHERE id = -2").await;
     }
@@ -210,9 +211,9 @@ async fn a_statement_that_fails_at_the_target_alone_waits_and_runs_once_the_caus
     reader.query_drop("BEGIN; SELECT * FROM shop.t").await.expect("it reads");
     bj.execute("INSERT INTO shop.u VALUES (1, NULL); ALTER TABLE shop.by_hand ADD COLUMN `w` INTEGER").await;
     sh.execute("USE shop; ALTER TABLE t ADD w INT; ALTER TABLE u MODIFY v INT NOT NULL; ALTER TABLE by_hand ADD w INT").await;
-    let locked = wait_held(deployment, "bj.main", "its table is in use").await;
+    let locked = wait_hold(deployment, "bj.main", StopCode::DdlFailed, "in use at bj.main").await;
     assert_says(&locked.why, &[&format!("session {} has had a transaction open", reader.id())]);
-    wait_held(deployment, "bj.main", "bj.main says: Data truncated").await;
+    wait_hold(deployment, "bj.main", StopCode::DdlFailed, "Data truncated").await;
     wait_settled(bj, "by_hand", "needless").await;
     assert_goes_on(sh, bj).await;
     reader.query_drop("COMMIT").await.expect("it ends");
@@ -231,7 +232,7 @@ async fn a_statement_for_which_the_target_has_no_room_waits_and_runs_once_it_has
     // The server says what it says of a full disk.
     bj.execute("SET GLOBAL max_heap_table_size = 16384").await;
     sh.execute("ALTER TABLE shop.u ENGINE = MEMORY; ALTER TABLE shop.u ENGINE = InnoDB; DELETE FROM shop.u WHERE id = 1").await;
-    wait_held(deployment, "bj.main", "is full").await;
+    wait_hold(deployment, "bj.main", StopCode::DdlFailed, "is full").await;
     assert_goes_on(sh, bj).await;
     bj.execute("SET GLOBAL max_heap_table_size = DEFAULT").await;
     wait_settled(bj, "InnoDB", "ran").await;

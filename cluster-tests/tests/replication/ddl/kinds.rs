@@ -2,10 +2,11 @@
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
+use weft_core::stop::StopCode;
 
 use super::support::{
     Application, ONE_WAY, TABLES, TWO_WAYS, assert_goes_on, held, logged, pass, take, wait_alike, wait_held,
-    wait_settled, weft,
+    wait_hold, wait_settled, weft,
 };
 use crate::pair::{BJ, Pair, wait_metric, wait_rows};
 use crate::repair::assert_says;
@@ -90,8 +91,10 @@ async fn the_rest_is_held_two_ways_while_other_tables_go_on(flavour: Flavour) {
     assert_goes_on(sh, bj).await;
     assert_eq!(bj.text("SELECT COUNT(*) FROM shop.emptied").await, ["2"]);
     let number = truncate.number.expect("it waits");
-    let ways =
-        [format!("weft held pass {number}: runs it at bj.main"), format!("weft held skip {number}: goes on")];
+    let ways = [
+        format!("weft held pass {number}: runs the statement at bj.main"),
+        format!("weft held skip {number}: continues"),
+    ];
     assert_says(
         &weft(deployment, "held list", 0).await,
         &["TRUNCATE emptied", "would delete 2 rows at bj.main", &ways[0], &ways[1]],
@@ -137,7 +140,8 @@ async fn one_way_more_runs_by_itself(flavour: Flavour) {
          ALTER TABLE a ADD u SERIAL",
     )
     .await;
-    let volatile = wait_held(deployment, "bj.main", "other values here").await;
+    let volatile =
+        wait_hold(deployment, "bj.main", StopCode::DdlNeedsApproval, "different values at bj.main").await;
     assert_eq!(
         held(deployment).await.expect("it answers").iter().filter(|(_, one)| one.number.is_some()).count(),
         1

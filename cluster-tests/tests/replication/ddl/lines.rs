@@ -6,10 +6,11 @@ use cluster_tests::nodes::{PATIENCE, wait_equal};
 use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
+use weft_core::stop::StopCode;
 
 use super::support::{
-    Application, ONE_WAY, TABLES, TWO_WAYS, assert_goes_on, pass, take, wait_alike, wait_held, wait_settled,
-    weft, wide_table,
+    Application, ONE_WAY, TABLES, TWO_WAYS, assert_goes_on, pass, take, wait_alike, wait_held, wait_hold,
+    wait_settled, weft, wide_table,
 };
 use crate::pair::{BJ, Pair, insert_many, wait_rows};
 use crate::repair::assert_says;
@@ -24,7 +25,7 @@ async fn a_table_that_does_not_fit_waits_alone_and_catches_up_by_itself() {
         "USE shop; {new}; TRUNCATE t; BEGIN; INSERT INTO t VALUES (1, 1); {many}; COMMIT; UPDATE new SET v = 0 WHERE id = 1"
     ))
     .await;
-    let held = wait_held(deployment, "bj.main", "shop.new").await;
+    let held = wait_hold(deployment, "bj.main", StopCode::TableMissing, "shop.new").await;
     assert_eq!((&held.tables[..], &held.pass), (&["shop.new".to_owned()][..], &None));
     assert_says(
         &weft(deployment, &format!("held pass {}", held.number.expect("it waits")), 1).await,
@@ -40,7 +41,12 @@ async fn a_table_that_does_not_fit_waits_alone_and_catches_up_by_itself() {
     bj.execute(&format!("USE shop; {new}; DELETE FROM t WHERE id < 0")).await;
     wait_rows(bj, "SELECT COUNT(*), MIN(v) FROM shop.new", &["6000|0"]).await;
     sh.execute("SET binlog_format = STATEMENT; DELETE FROM shop.t").await;
-    take(deployment, "skip", &wait_held(deployment, "bj.main", "binlog_format").await).await;
+    take(
+        deployment,
+        "skip",
+        &wait_hold(deployment, "bj.main", StopCode::RowsNotLogged, "binlog_format").await,
+    )
+    .await;
     bj.execute("DELETE FROM shop.t").await;
     wait_rows(bj, "SELECT COUNT(*) FROM weft.line", &["0"]).await;
     wait_equal(&[sh, bj], &["shop.t", "shop.new"]).await;
@@ -92,7 +98,7 @@ async fn a_table_that_is_held_or_altered_for_long_delays_the_others_by_less_than
     let changes = async {
         reader.query_drop("BEGIN; SELECT * FROM shop.t").await.expect("it reads");
         sh.execute("ALTER TABLE shop.t ADD w INT; ALTER TABLE shop.t MODIFY v BIGINT").await;
-        let locked = wait_held(deployment, "bj.main", "its table is in use").await;
+        let locked = wait_hold(deployment, "bj.main", StopCode::DdlFailed, "in use at bj.main").await;
         reader.disconnect().await.expect("it ends");
         take(deployment, "pass", &locked).await;
         pass(deployment, "MODIFY").await;

@@ -2,10 +2,10 @@
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
+use weft_core::stop::StopCode;
 
 use super::support::{TABLES, TWO_WAYS, assert_goes_on, pass, wait_alike, wait_settled};
 use crate::pair::{BOTH_WAYS, Pair};
-use crate::repair::assert_says;
 
 on_both_flavours! {
     reorganizing_list_partitions_stops_a_channel_that_does_not_replicate_ddl
@@ -16,7 +16,7 @@ async fn reorganizing_list_partitions_stops_a_channel_that_does_not_replicate_dd
                   VALUES IN (3)); INSERT INTO p VALUES (1), (2), (3)";
     let pair = Pair::of([flavour; 2], create, BOTH_WAYS).await;
     pair.sh.execute("ALTER TABLE shop.p REORGANIZE PARTITION a INTO (PARTITION a VALUES IN (1))").await;
-    assert_says(&pair.stopped().await, &["REORGANIZE PARTITION"]);
+    pair.stop(StopCode::DdlNotReplicated, &["REORGANIZE PARTITION"]).await;
     assert_eq!(pair.bj.text("SELECT COUNT(*) FROM shop.p").await, ["3"]);
 }
 

@@ -2,8 +2,11 @@
 
 use cluster_tests::nodes::Deployment;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
+use weft_core::stop::StopCode;
 
-use super::support::{Application, TABLES, logged, take, wait_alike, wait_held, wait_settled, weft};
+use super::support::{
+    Application, TABLES, logged, take, wait_alike, wait_held, wait_hold, wait_settled, weft,
+};
 use crate::mesh::{SITES, mesh};
 use crate::relay::{chain, channel};
 
@@ -66,11 +69,16 @@ async fn in_a_mesh_a_statement_waits_for_the_one_that_it_was_made_upon() {
     wait_settled(bj, "ADD first", "ran").await;
     bj.execute("ALTER TABLE shop.t ADD second INT; UPDATE shop.t SET first = 1, second = 2 WHERE id < 0")
         .await;
-    wait_held(&deployment, "gz.main", "for a third site").await;
+    wait_hold(&deployment, "gz.main", StopCode::DdlInProgress, "a third site").await;
     assert_eq!(logged(gz, "ADD second").await, 0);
     weft(&deployment, "channel resume sh-gz --to gz.main", 0).await;
     for (to, target) in [("gz.main", gz), ("bj.main", bj)] {
-        take(&deployment, "pass", &wait_held(&deployment, to, "written here since").await).await;
+        take(
+            &deployment,
+            "pass",
+            &wait_hold(&deployment, to, StopCode::DdlNeedsApproval, "rows written at").await,
+        )
+        .await;
         wait_settled(target, "gone", "ran").await;
     }
     wait_settled(gz, "ADD second", "ran").await;
@@ -131,7 +139,7 @@ async fn in_a_ring_nothing_waits_for_a_statement_that_the_site_between_had_run_i
     }
     wait_settled(gz, "ADD w", "ran").await;
     gz.execute("INSERT INTO shop.t VALUES (1, 1, 1)").await;
-    wait_held(&deployment, "sz.main", "for a third site").await;
+    wait_hold(&deployment, "sz.main", StopCode::DdlInProgress, "a third site").await;
     for direction in cut {
         weft(&deployment, &format!("channel resume {direction}"), 0).await;
     }

@@ -2,9 +2,10 @@
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
+use weft_core::stop::StopCode;
 
 use super::support::{
-    ONE_WAY, TABLES, TWO_WAYS, pass, take, wait_alike, wait_held, wait_settled, weft, wide_table,
+    ONE_WAY, TABLES, TWO_WAYS, pass, take, wait_alike, wait_held, wait_hold, wait_settled, weft, wide_table,
 };
 use crate::pair::{BJ, Pair, SH, wait_rows};
 use crate::repair::assert_says;
@@ -24,7 +25,13 @@ async fn rows_for_a_dropped_table_wait_until_the_drop_is_decided_at_their_site(f
     let mistake = wait_held(deployment, "bj.main", "restored").await;
     bj.execute("USE shop; INSERT INTO restored VALUES (1); INSERT INTO gone VALUES (2), (3)").await;
     for table in ["restored", "gone"] {
-        wait_held(deployment, "sh.main", &format!("shop.{table} was dropped at sh.main")).await;
+        wait_hold(
+            deployment,
+            "sh.main",
+            StopCode::TableMissing,
+            &format!("shop.{table} was dropped at sh.main"),
+        )
+        .await;
     }
 
     sh.execute("CREATE TABLE shop.restored (id INT PRIMARY KEY)").await;
@@ -42,7 +49,12 @@ async fn skipping_rows_without_a_primary_key_lets_their_table_continue() {
     let pair = Pair::start(TABLES, TWO_WAYS).await;
     let Pair { sh, bj, deployment } = &pair;
     sh.execute("USE shop; CREATE TABLE log (id INT NOT NULL); INSERT INTO log VALUES (1), (2)").await;
-    take(deployment, "skip", &wait_held(deployment, "bj.main", "no primary key").await).await;
+    take(
+        deployment,
+        "skip",
+        &wait_hold(deployment, "bj.main", StopCode::UnusableKey, "no primary key").await,
+    )
+    .await;
     wait_rows(bj, "SELECT COUNT(*) FROM weft.line", &["0"]).await;
     let rows = "SELECT incoming FROM weft.conflict WHERE verdict = 'discarded' ORDER BY id";
     assert_eq!(bj.text(rows).await, [r#"{"id":"1"}"#, r#"{"id":"2"}"#]);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use cluster_tests::nodes::{Deployment, PATIENCE, run_program};
+use cluster_tests::nodes::{Deployment, ExpectedCode, PATIENCE, run_program};
 use cluster_tests::servers::Server;
 use cluster_tests::thrift::is_thrifty;
 use cluster_tests::wait::wait_until;
@@ -100,10 +100,30 @@ pub async fn held(deployment: &Deployment) -> Result<Vec<(String, HeldStatus)>, 
 
 /// Waits until something waits for an operator at `to` that has these words in its statement or its reason.
 pub async fn wait_held(deployment: &Deployment, to: &str, words: &str) -> HeldStatus {
-    wait_until(PATIENCE, &format!("{words} being held at {to}"), async || {
+    let says = |one: &HeldStatus| one.statement.iter().chain([&one.why]).any(|text| text.contains(words));
+    wait_for_hold(deployment, to, words, says).await
+}
+
+/// Waits until something waits for an operator at `to` with this code, and these words in its reason.
+pub async fn wait_hold(
+    deployment: &Deployment,
+    to: &str,
+    code: impl ExpectedCode,
+    words: &str,
+) -> HeldStatus {
+    let is_it = |one: &HeldStatus| code.is_met(one.code, &one.why, &[words]);
+    wait_for_hold(deployment, to, &format!("{code:?} {words}"), is_it).await
+}
+
+async fn wait_for_hold(
+    deployment: &Deployment,
+    to: &str,
+    what: &str,
+    is_it: impl Fn(&HeldStatus) -> bool,
+) -> HeldStatus {
+    wait_until(PATIENCE, &format!("{what} being held at {to}"), async || {
         let all = held(deployment).await?;
-        let says = |one: &HeldStatus| one.statement.iter().chain([&one.why]).any(|text| text.contains(words));
-        let found = all.iter().find(|(at, one)| at == to && one.number.is_some() && says(one));
+        let found = all.iter().find(|(at, one)| at == to && one.number.is_some() && is_it(one));
         found.map(|(_, one)| one.clone()).ok_or(format!("{all:?}"))
     })
     .await

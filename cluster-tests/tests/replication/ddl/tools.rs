@@ -118,7 +118,7 @@ async fn a_statement_that_is_held_is_over_once_the_tool_has_run_as_its_reason_sa
     pt_online_schema_change(sh, "MODIFY v BIGINT").await;
     sh.execute("INSERT INTO shop.t VALUES (1, 1 << 40)").await;
     let why = wait_held(deployment, "bj.main", "MODIFY v").await.why;
-    let (_, advised) = why.split_once("as it was there: ").expect("it names the tool");
+    let (_, advised) = why.split_once("with the same tool, run: ").expect("it names the tool");
     let mut shell = Command::new("sh");
     let here = format!("h=127.0.0.1,P={},u=root --no-version-check --recursion-method=none", bj.port());
     shell.arg("-c").arg(format!("{advised},{here}"));

@@ -6,6 +6,7 @@ use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
 use serde_json::json;
 use weft_actors::status::{ChannelState, ChannelStatus};
+use weft_core::stop::StopCode;
 
 use super::site::{FEED, Site, ask_until_served, position, told};
 use crate::pair::{BJ, ONE_WAY, Pair, wait_rows};
@@ -110,16 +111,16 @@ async fn a_channel_quotes_no_values_and_stops_at_swapped_columns() {
     pair.sh.execute(&format!("USE shop; {ROWS}")).await;
     wait_rows(&pair.bj, seen, &["1 *** a"]).await;
     pair.sh.execute("SET SESSION binlog_format = STATEMENT; UPDATE shop.u SET phone = 'hush again'").await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("binlog_format") && !reason.contains("hush"), "{reason}");
+    let reason = pair.stop(StopCode::RowsNotLogged, &["binlog_format"]).await;
+    assert!(!reason.contains("hush"), "{reason}");
     pair.channel("skip");
     pair.state(ChannelState::Running).await;
 
     let swap = "USE shop; ALTER TABLE u CHANGE note phone VARCHAR(20) AFTER id, CHANGE phone note VARCHAR(20) AFTER phone; \
                 UPDATE u SET phone = 'b'";
     pair.sh.execute(swap).await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("renamed the column phone") && !reason.contains("hush"), "{reason}");
+    let reason = pair.stop(StopCode::TransformFailed, &["renamed the column phone"]).await;
+    assert!(!reason.contains("hush"), "{reason}");
     pair.deployment.kill9(BJ);
     pair.deployment.start(BJ);
     assert_eq!(recommended(&pair.stopped().await), recommended(&reason));

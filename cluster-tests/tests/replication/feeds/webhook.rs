@@ -10,6 +10,7 @@ use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
 use super::site::{FEED, Site, lines, told, wait_feed};
 
@@ -97,7 +98,9 @@ async fn a_feed_waits_for_its_sink_stands_at_what_is_refused_and_does_as_it_is_t
 
     webhook.received().is_busy = true;
     site.server.execute("INSERT INTO shop.t VALUES (2, 'b')").await;
-    assert!(state(ChannelState::Stopped).await.reason.is_some_and(|reason| reason.contains("503")));
+    let busy = state(ChannelState::Stopped).await;
+    assert_eq!(busy.code, Some(StopCode::SinkUnreachable));
+    assert!(busy.reason.is_some_and(|reason| reason.contains("503")));
     webhook.received().is_busy = false;
     webhook.gets(&["c t {id:2,v:b}"]).await;
     let mark = state(ChannelState::Running).await.position.expect("it has sent");
@@ -105,6 +108,7 @@ async fn a_feed_waits_for_its_sink_stands_at_what_is_refused_and_does_as_it_is_t
     site.server.execute("INSERT INTO shop.t VALUES (3, 'c'), (4, 'poison'), (5, 'e')").await;
     let stopped = state(ChannelState::Stopped).await;
     assert!(stopped.can_skip && !stopped.has_lost_changes, "{stopped:?}");
+    assert_eq!(stopped.code, Some(StopCode::FeedChangeRejected));
     let (reason, sent_before) = (stopped.reason.expect("it says why"), stopped.messages_sent);
     assert!(
         reason.contains("shop.t with the key {\"id\":4}") && reason.ends_with("weft feed skip orders"),

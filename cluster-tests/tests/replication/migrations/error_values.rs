@@ -4,6 +4,7 @@ use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use cluster_tests::types::{columns, unknown_types};
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
 use super::{at_bj, at_sh, next_second};
 use crate::pair::{BOTH_WAYS, ONE_WAY, Pair, wait_rows};
@@ -64,8 +65,7 @@ async fn an_error_value_lets_no_other_value_of_its_row_or_of_the_next_be_cut(fla
         at_bj(&pair, &format!("ALTER TABLE t MODIFY {narrow}")).await;
         let before = pair.bj.text(select).await;
         at_sh(&pair, &format!("SET sql_mode = ''; {change}")).await;
-        let reason = pair.stopped().await;
-        assert!(reason.contains(column) && reason.contains("alter the column there"), "{reason}");
+        pair.stop(StopCode::ValueDoesNotFit, &[column]).await;
         assert_eq!(pair.bj.text(select).await, before);
         at_bj(&pair, "ALTER TABLE t MODIFY v INT, MODIFY word VARCHAR(9)").await;
         let written = pair.sh.text(select).await;

@@ -3,9 +3,10 @@
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
 use super::{at_bj, at_sh, next_second, repair, statement_in, stopped_back, wait_both};
-use crate::ddl::support::wait_held;
+use crate::ddl::support::wait_hold;
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, metrics, wait_rows};
 
 on_both_flavours! {
@@ -40,7 +41,7 @@ async fn a_key_is_dropped_by_hand_where_its_drop_waits_behind_a_row_that_breaks_
         .await;
     at_bj(&pair, "INSERT INTO t VALUES (2, 10)").await;
     pair.deployment.start(SH);
-    wait_held(&pair.deployment, "bj.main", "dropped or changed that key, do the same there").await;
+    wait_hold(&pair.deployment, "bj.main", StopCode::RowRejected, "dropped or changed").await;
     at_bj(&pair, "ALTER TABLE t DROP KEY u; INSERT INTO t VALUES (4, 10)").await;
     wait_both(&pair, "t", &["1|10", "2|10", "3|10", "4|10"]).await;
 }
@@ -57,7 +58,7 @@ async fn rows_do_not_meet_in_a_key_that_the_target_has_got_first(flavour: Flavou
     pair.channel("resume");
     wait_both(&pair, "t", &["1|20", "2|10", "200|30"]).await;
     let (log, metrics) = (pair.deployment.log(BJ), metrics(&pair.deployment, BJ).await);
-    assert_eq!(log.matches("has a unique key of shop.t that the source has not").count(), 1, "{log}");
+    assert_eq!(log.matches("has a unique key in shop.t").count(), 1, "{log}");
     let stops = Vec::from_iter(metrics.lines().filter(|line| line.starts_with("weft_shard_stops_total")));
     assert!(!stops.is_empty() && stops.iter().all(|line| line.ends_with(" 0")), "{stops:?}");
 }
@@ -70,8 +71,7 @@ async fn a_row_is_not_evicted_for_one_that_its_own_site_tells_apart_from_it(flav
     at_sh(&pair, &format!("{migration}; INSERT INTO t VALUES (1, 'x')")).await;
     wait_both(&pair, "t", &["1|x"]).await;
     at_sh(&pair, "INSERT INTO t VALUES (2, 'X')").await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("dropped or changed that key, do the same there"), "{reason}");
+    pair.stop(StopCode::RowRejected, &["dropped or changed"]).await;
     at_bj(&pair, migration).await;
     wait_both(&pair, "t", &["1|x", "2|X"]).await;
 }
@@ -109,8 +109,7 @@ async fn rows_are_found_and_evicted_by_the_keys_that_the_target_has_now(flavour:
     let [others @ .., renames] = cases.map(|(table, clauses, ..)| format!("ALTER TABLE {table} {clauses}"));
     at_bj(&pair, &others.join(";")).await;
     pair.channel("resume");
-    let reason = pair.stopped().await;
-    assert!(reason.contains("no column pk there, which was called id"), "{reason}");
+    pair.stop(StopCode::ColumnRenamed, &["no column pk", "called id"]).await;
     at_bj(&pair, &renames).await;
     for (table, _, _, rows) in cases {
         wait_both(&pair, table, rows).await;
@@ -126,11 +125,11 @@ async fn rows_from_before_a_new_primary_key_arrive_and_end_equal_by_the_advice()
     let migration = "ALTER TABLE t DROP PRIMARY KEY, ADD PRIMARY KEY (id, part)";
     at_sh(&pair, &format!("{migration}; UPDATE t SET v = 1")).await;
     at_bj(&pair, "UPDATE t SET v = 2").await;
-    at_bj(&pair, statement_in(&pair.stopped().await, " there,")).await;
+    at_bj(&pair, statement_in(&pair.stop(StopCode::KeyDiffers, &[]).await, ";")).await;
     wait_both(&pair, "t", &["1|0|1"]).await;
     let reason = stopped_back(&pair).await;
     assert!(reason.contains("only until they have arrived") && reason.contains("weft repair"), "{reason}");
-    at_sh(&pair, statement_in(&reason, " there,")).await;
+    at_sh(&pair, statement_in(&reason, ";")).await;
     wait_rows(&pair.sh, "SELECT v FROM shop.t", &["2"]).await;
     at_sh(&pair, migration).await;
     repair(&pair, "--right sh.main").await;

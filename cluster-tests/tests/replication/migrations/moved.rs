@@ -3,6 +3,7 @@
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
 use super::{at_bj, at_sh, next_second, wait_both};
 use crate::pair::{BOTH_WAYS, ONE_WAY, Pair, wait_rows};
@@ -69,11 +70,7 @@ async fn a_value_that_is_too_large_to_be_written_again_waits_for_a_larger_packet
         pair.deployment.start_all().await;
         pair.state(ChannelState::Running).await;
         at_sh(&pair, &format!("UPDATE t SET {change} WHERE id = 1")).await;
-        let reason = pair.state(ChannelState::Stopped).await.reason.unwrap_or_default();
-        assert!(
-            reason.contains("has in scan") && reason.contains("max_allowed_packet = 67108864"),
-            "{reason}"
-        );
+        pair.stop(StopCode::ServerLimit, &["has in scan", "max_allowed_packet = 67108864"]).await;
         at_bj(&pair, "SET GLOBAL max_allowed_packet = 67108864").await;
         wait_rows(&pair.bj, "SELECT id, v, LENGTH(scan) FROM shop.t WHERE scan IS NOT NULL", &[row]).await;
     }

@@ -2,6 +2,7 @@
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
+use weft_core::stop::StopCode;
 
 use super::{at_bj, at_sh, next_second, repair, statement_in, stopped_back, wait_both};
 use crate::ddl::support::TWO_WAYS;
@@ -54,8 +55,8 @@ async fn rows_wait_until_both_sites_have_handed_a_name_over_and_then_follow_thei
         assert!(reason.contains(table), "{reason}");
         next_second(&pair).await;
         at_bj(&pair, &format!("UPDATE {table} SET a = 12; INSERT INTO {table} VALUES (3, 30, 31)")).await;
-        let reason = stopped_back(&pair).await;
-        assert!(reason.contains(&format!("another column of shop.{table} there")), "{reason}");
+        let renamed = format!("another column of shop.{table} at the target");
+        pair.deployment.wait_stop((SH, "orders", "bj.main"), StopCode::ColumnRenamed, &[&renamed]).await;
         at_bj(&pair, &migration).await;
         wait_both(&pair, table, &rows).await;
         tokio::join!(pair.untroubled(BJ, "sh.main"), pair.untroubled(SH, "bj.main"));
@@ -102,8 +103,7 @@ async fn a_value_waits_while_the_target_still_computes_its_column() {
     let pair = Pair::start("CREATE TABLE t (id INT PRIMARY KEY, a INT AS (id + 1) STORED)", ONE_WAY).await;
     let plain = "ALTER TABLE t MODIFY a BIGINT";
     at_sh(&pair, &format!("{plain}; INSERT INTO t VALUES (1, 9)")).await;
-    let reason = pair.stopped().await;
-    assert!(reason.contains("column a of shop.t is computed there"), "{reason}");
+    pair.stop(StopCode::TableDiffers, &["column a of shop.t"]).await;
     at_bj(&pair, plain).await;
     wait_both(&pair, "t", &["1|9"]).await;
 }

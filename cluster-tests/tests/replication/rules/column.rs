@@ -177,7 +177,7 @@ async fn conflicts_are_decided_again_once_a_damaged_record_is_abandoned_as_the_l
     pair.deployment.start_all().await;
     let advised = wait_until(PATIENCE, "the log says what to do", async || {
         let log = pair.deployment.log(SH);
-        let advised = log.split_once("cannot be read; ").and_then(|(_, rest)| rest.split_once(" there"));
+        let advised = log.split_once("Run this on that server: ").and_then(|(_, rest)| rest.split_once(';'));
         advised.map(|(statement, _)| statement.to_owned()).ok_or_else(|| tail(&log))
     })
     .await;

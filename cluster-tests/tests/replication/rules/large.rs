@@ -5,6 +5,7 @@ use std::time::Duration;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use weft_actors::status::ChannelState;
+use weft_core::stop::StopCode;
 
 use crate::pair::wait_rows;
 use crate::rules::operator::replay;
@@ -38,15 +39,13 @@ fn start_to_stop(pair: &mut Pair) {
 
 /// Waits until the direction into a site stands, and does there what it says.
 async fn follow_advice(pair: &Pair, at: usize) {
-    follow_advice_for(pair, at, "shop.t that is in a conflict", 16).await;
+    follow_advice_for(pair, at, "conflicting row of shop.t", 16).await;
 }
 
 async fn follow_advice_for(pair: &Pair, at: usize, cause: &str, packet_mib: u32) {
     let (server, from) = if at == SH { (&pair.sh, "bj.main") } else { (&pair.bj, "sh.main") };
     let advice = &format!("SET GLOBAL max_allowed_packet = {}", packet_mib << 20);
-    let status = pair.deployment.wait_state(at, "orders", from, ChannelState::Stopped).await;
-    let reason = status.reason.unwrap_or_default();
-    assert!(reason.contains(cause) && reason.contains(advice), "{reason}");
+    pair.deployment.wait_stop((at, "orders", from), StopCode::ServerLimit, &[cause, advice]).await;
     server.execute(advice).await;
 }
 

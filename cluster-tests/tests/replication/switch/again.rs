@@ -4,6 +4,7 @@ use cluster_tests::nodes::{PATIENCE, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
+use weft_core::stop::StopCode;
 
 use super::{Sites, both, copy_directory, promote, replicate};
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, SH, insert_many, wait_metric, wait_rows};
@@ -52,8 +53,8 @@ impl Sites {
     /// Once each time that the direction begins, which it does anew where the link cuts a large transaction off.
     fn assert_told_of_repeats(&self) {
         let log = self.deployment.log(BJ);
-        let told = |life: &str| life.matches("transactions come again from another server").count();
-        assert_eq!(log.split("recovered; pulling").map(told).max(), Some(1), "{log}");
+        let told = |life: &str| life.matches("another server repeats transactions").count();
+        assert_eq!(log.split("fetching changes").map(told).max(), Some(1), "{log}");
     }
 }
 
@@ -182,7 +183,10 @@ async fn a_node_that_had_come_further_than_the_one_that_went_on_keeps_its_versio
         assert_eq!(server.text("SELECT verdict FROM weft.conflict").await, [""; 0]);
     }
     let log = sites.deployment.log(SH);
-    assert!(log.contains("the rest is read again") && !log.contains("versions are dropped"), "{log}");
+    assert!(
+        log.contains(StopCode::HistoryReread.as_str()) && !log.contains(StopCode::VersionsDropped.as_str()),
+        "{log}"
+    );
 }
 
 /// It had not come as far as the third epoch begins, and so went on behind its own end.

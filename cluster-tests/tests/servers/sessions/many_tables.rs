@@ -10,7 +10,7 @@ use crate::sessions::support::{Pair, Way, apply, assert_noticed, begin, execute,
 
 const TABLES: usize = 24;
 
-/// What happens to table `t7` at the target, and then the new row `(id, 'é')` there, or what the reason must name.
+/// What happens to table `t7` at the target, and then the new row `(id, 'é')` there, or the code or words of the stop.
 const CHANGES: [(&str, Result<&str, &str>); 12] = [
     ("ALTER TABLE t7 MODIFY v VARCHAR(20) CHARACTER SET latin1 FIRST", Ok("é|0")),
     ("ALTER TABLE t7 ADD COLUMN z INT DEFAULT 7", Ok("é|1|7")),
@@ -18,7 +18,7 @@ const CHANGES: [(&str, Result<&str, &str>); 12] = [
     ("ALTER TABLE t7 ADD COLUMN v VARCHAR(20) CHARACTER SET utf8mb4", Ok("3|7|é")),
     ("ALTER TABLE t7 ALTER COLUMN z SET DEFAULT 8", Ok("4|8|é")),
     ("ALTER TABLE t7 RENAME COLUMN v TO w", Err("ADD COLUMN `v`")),
-    ("DROP TABLE t7", Err("create the table")),
+    ("DROP TABLE t7", Err("table-missing")),
     ("CREATE TABLE t7 (v VARCHAR(20) CHARACTER SET utf8mb4, id INT PRIMARY KEY)", Ok("é|7")),
     (
         "CREATE TABLE other (id INT PRIMARY KEY, n INT DEFAULT 9, v VARCHAR(20) CHARACTER SET utf8mb4); \

@@ -11,6 +11,7 @@ use weft_actors::ports::{Recovered, Target, TargetError};
 use weft_core::channel::recovery::StoredWatermark;
 use weft_core::hold::regroup::{LineAt, Regroup};
 use weft_core::scn::Scn;
+use weft_core::stop::StopCode;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_mysql::apply::ServerTarget;
@@ -37,7 +38,13 @@ async fn part_and_join(target: &ServerTarget) -> Result<(), TargetError> {
     let (main, tables) =
         (stored(&target.recover(SHARDS, Some(start)).await?), vec![TableName::new("shop", "t")]);
     target
-        .regroup(Regroup::Part { main, tables, held_at: start, why: String::new(), orders: Vec::new() })
+        .regroup(Regroup::Part {
+            main,
+            tables,
+            held_at: start,
+            why: StopCode::MassDelete.because(""),
+            orders: Vec::new(),
+        })
         .await?;
     let main = target.recover(SHARDS, None).await?;
     let line = main.lines.0[0].id;

@@ -15,6 +15,7 @@ use weft_core::hold::regroup::Regroup;
 use weft_core::mark::Epoch;
 use weft_core::scn::Scn;
 use weft_core::sink::step::{LockBy, Outcome, Step};
+use weft_core::stop::StopCode;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_mysql::apply::{ServerTarget, TargetOptions};
@@ -150,7 +151,10 @@ async fn read_only_target_is_never_written() {
     server.execute("SET GLOBAL read_only = ON").await;
     let before = server.binlog_position().await;
     let refused = target.recover(1, Some(Scn::ZERO)).await.expect_err("root could write there, and must not");
-    assert!(matches!(&refused, TargetError::Refused(reason) if reason.contains("read_only")), "{refused:?}");
+    assert!(
+        matches!(&refused, TargetError::Refused(reason) if reason.code == StopCode::ReadOnly),
+        "{refused:?}"
+    );
     assert_eq!(server.binlog_position().await, before);
     server.execute("SET GLOBAL read_only = OFF").await;
     let epoch = target.recover(1, Some(Scn::ZERO)).await.expect("it takes writes").epoch;
@@ -161,7 +165,10 @@ async fn read_only_target_is_never_written() {
     begin(&mut session).await;
     ok(&mut session, Step::WriteMark(Box::new(mark(5)))).await;
     let outcome = session.run(Step::Commit).await;
-    assert!(matches!(&outcome, Outcome::Refused(stop) if stop.reason.contains("read_only")), "{outcome:?}");
+    assert!(
+        matches!(&outcome, Outcome::Refused(stop) if stop.reason.code == StopCode::ReadOnly),
+        "{outcome:?}"
+    );
     ok(&mut session, Step::RollBack).await;
 }
 
@@ -243,7 +250,13 @@ async fn nothing_that_moves_marks_waits_for_ever_for_a_server_that_freezes() {
     let epoch = target.recover(1, Some(Scn::ZERO)).await.expect("the target is free").epoch;
     let main = StoredWatermark::of_listed(Scn::ZERO, Micros::ZERO, epoch, Vec::new());
     let tables = vec![TableName::new("shop", "t")];
-    let part = Regroup::Part { main, tables, held_at: Scn::ZERO, why: String::new(), orders: Vec::new() };
+    let part = Regroup::Part {
+        main,
+        tables,
+        held_at: Scn::ZERO,
+        why: StopCode::MassDelete.because(""),
+        orders: Vec::new(),
+    };
     let mut holder = server.conn().await;
     holder.query_drop("LOCK TABLES weft.mark WRITE").await.expect("it is free");
     let moves = join_all([target.regroup(part), target.rewind(Scn::ZERO), target.skip_to(Scn::ZERO)]);

@@ -4,6 +4,7 @@ use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, has_mysql};
 use mysql_async::prelude::Queryable;
 use weft_core::sink::step::{Isolation, Outcome, Step};
+use weft_core::stop::StopCode;
 
 use crate::sessions::support::{Pair, Way, apply, apply_altered, assert_noticed, ok, writes};
 
@@ -12,7 +13,7 @@ on_both_flavours! {
     a_timestamp_fits_a_date_at_the_midnight_of_the_server
 }
 
-/// The target's table, what happens to `(1, 'a')` there, and what the reason must name.
+/// The target's table, what happens to `(1, 'a')` there, and the code or what the reason must name.
 const SHAPES: [(&str, Result<&str, &str>); 8] = [
     (
         "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20) CHARACTER SET utf8mb4, z INT DEFAULT 7)",
@@ -22,9 +23,9 @@ const SHAPES: [(&str, Result<&str, &str>); 8] = [
     ("CREATE TABLE t (id BIGINT PRIMARY KEY, v VARCHAR(20) CHARACTER SET latin1)", Ok("1|a")),
     ("CREATE TABLE t (id INT PRIMARY KEY)", Err("ADD COLUMN `v` varchar(20)")),
     ("CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20), z INT NOT NULL)", Err("'z'")),
-    ("CREATE TABLE t (id INT PRIMARY KEY, v INT)", Err("alter the column")),
-    ("CREATE TABLE t (id INT, v VARCHAR(20), PRIMARY KEY (v))", Err("primary key")),
-    ("CREATE VIEW t AS SELECT 1 AS id, 'a' AS v", Err("create the table")),
+    ("CREATE TABLE t (id INT PRIMARY KEY, v INT)", Err("value-does-not-fit")),
+    ("CREATE TABLE t (id INT, v VARCHAR(20), PRIMARY KEY (v))", Err("key-differs")),
+    ("CREATE VIEW t AS SELECT 1 AS id, 'a' AS v", Err("table-missing")),
 ];
 
 #[tokio::test]
@@ -43,7 +44,7 @@ async fn columns_meet_by_name_and_what_does_not_fit_stops_with_the_fix() {
     }
     let outcome = apply(&mut session, &delivery).await;
     assert!(
-        matches!(&outcome, Outcome::Refused(stop) if stop.reason.contains("create the table")),
+        matches!(&outcome, Outcome::Refused(stop) if stop.reason.code == StopCode::TableMissing),
         "{outcome:?}"
     );
 }
@@ -62,7 +63,7 @@ async fn column_of_the_source_flows_while_it_says_nothing() {
     let Outcome::Refused(stop) = apply(&mut session, &delivery).await else {
         panic!("a value would be lost")
     };
-    assert!(stop.reason.contains("ADD COLUMN `n` int(11)"), "{}", stop.reason);
+    assert!(stop.reason.text.contains("ADD COLUMN `n` int(11)"), "{}", stop.reason);
     pair.target
         .execute("ALTER TABLE s.t ADD COLUMN extra VARCHAR(9) DEFAULT 'it''s', ADD COLUMN n INT")
         .await;
@@ -118,7 +119,7 @@ async fn a_large_transaction_that_gets_no_second_session_on_mysql_says_so_and_go
     ok(&mut session, Step::Begin(Isolation::RepeatableRead)).await;
     let outcome = session.run(Step::Write(writes(&rows))).await;
     assert!(
-        matches!(&outcome, Outcome::Refused(stop) if stop.reason.contains("max_connections")),
+        matches!(&outcome, Outcome::Refused(stop) if stop.reason.text.contains("max_connections")),
         "{outcome:?}"
     );
     ok(&mut session, Step::RollBack).await;

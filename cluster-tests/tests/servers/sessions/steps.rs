@@ -6,6 +6,7 @@ use weft_core::key_hash::KeyHash;
 use weft_core::sink::step::{
     ConflictRecord, Found, Isolation, LockBy, LockRow, Outcome, ReadRow, RowSeen, RowWrite, Step, WriteOp,
 };
+use weft_core::stop::StopCode;
 use weft_core::{instance::InstanceId, scn::Scn, time::Micros, version::Version};
 
 use weft_actors::ports::Target;
@@ -242,7 +243,8 @@ async fn large_batches_are_cut_into_statements_that_the_server_takes() {
         }
         let delivery = pair.capture("INSERT INTO t VALUES (5000, REPEAT('x', 2000000))").await;
         let Outcome::Refused(stop) = apply(&mut session, &delivery).await else { panic!("it is too long") };
-        assert!(stop.reason.contains("max_allowed_packet"), "{}", stop.reason);
+        assert_eq!(stop.reason.code, StopCode::ServerLimit);
+        assert!(stop.reason.text.contains("max_allowed_packet"), "{}", stop.reason);
     }
 }
 

@@ -16,7 +16,7 @@ use weft_core::key_hash::KeyHash;
 use weft_core::mark::Mark;
 use weft_core::scn::Scn;
 use weft_core::sink::step::{Isolation, LockBy, LockRow, Outcome, Overwritten, RowWrite, Step, WriteOp};
-use weft_core::stop::StopKind;
+use weft_core::stop::{Reason, StopKind};
 use weft_core::time::Micros;
 use weft_core::transaction::{Body, RowKind, RowStamp, Rows, Span, TableUse, Transaction, TransactionHeader};
 use weft_core::version::Version;
@@ -265,7 +265,12 @@ pub async fn assert_noticed(
         (Outcome::Ok, Ok(row)) => assert_eq!(pair.target.text(select).await, [row], "{change}"),
         (Outcome::Refused(stop), Err(named)) => {
             assert_eq!(stop.kind, StopKind::DoesNotFit, "{change}: {stop:?}");
-            assert!(stop.reason.contains(named) && stop.reason.contains(table), "{change}: {}", stop.reason);
+            let Reason { code, text, tables } = &stop.reason;
+            assert!(
+                (code.as_str() == named || text.contains(named)) && text.contains(table),
+                "{change}: {stop:?}"
+            );
+            assert!(!tables.is_empty(), "the stop says which table to hold: {change}: {stop:?}");
         }
         (outcome, _) => panic!("{change}: {outcome:?}"),
     }

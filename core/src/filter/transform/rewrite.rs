@@ -22,6 +22,7 @@ use crate::delivery::Delivery;
 use crate::key::TableKeys;
 use crate::key_hash::{KeyHash, upon_answer};
 use crate::stamp::scan::push_unique;
+use crate::stop::StopCode;
 use crate::tables::TableName;
 use crate::transaction::{
     Body, Moved, ParentSide, ParentStamp, RowKind, RowStamp, Rows, SilentKey, Span, UniqueStamp,
@@ -96,7 +97,15 @@ impl Transformer {
         match self.make_over(&delivery, rows) {
             Ok(transformed) => Arc::new(transformed),
             Err(cause) => {
-                let refused = Some(cause.to_string().into_boxed_str());
+                let code = match cause {
+                    CannotTransform::DoesNotFit { .. } | CannotTransform::Exposed { .. } => {
+                        StopCode::TransformFailed
+                    }
+                    CannotTransform::Unreadable(_) | CannotTransform::TooLarge => StopCode::RowUnreadable,
+                };
+                let unfit = rows.tables.iter().find(|table| self.known[&table.version].fitted.is_err());
+                let refused =
+                    Some(Box::new(code.because(cause.to_string()).about(unfit.map(|table| &table.name))));
                 Arc::new(Delivery { refused, ..Delivery::clone(&delivery) })
             }
         }

@@ -12,6 +12,7 @@ use crate::catalog::UniqueKey;
 use crate::instance::InstanceId;
 use crate::scn::Scn;
 use crate::sink::answers::answers_among;
+use crate::stop::StopCode;
 use crate::tables::TableName;
 use crate::time::Micros;
 use crate::transaction::{Moved, TableUse, Transaction, TransactionHeader};
@@ -253,7 +254,8 @@ fn a_transform_that_does_not_fit_refuses_the_delivery_and_keeps_its_rows() {
     ] {
         let out = transformed(transform, delivery(&changes));
         let refused = out.refused.clone().expect("it does not fit");
-        assert!(refused.contains(says) && refused.contains("d.t"), "{refused}");
+        assert!(refused.text.contains(says) && refused.text.contains("d.t"), "{refused}");
+        assert_eq!((refused.code, refused.tables.len()), (StopCode::TransformFailed, 1));
         assert_eq!(out.transaction, delivery(&changes).transaction);
     }
 }

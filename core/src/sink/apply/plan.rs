@@ -58,7 +58,7 @@ pub(super) fn require_weighed(changes: &Changes) -> Result<(), CannotPlan> {
 /// No transform of the deliveries may have failed.
 pub(super) fn require_transformed(units: &[Unit]) -> Result<(), CannotPlan> {
     let refused = units.iter().find_map(|unit| Some((unit.scn, unit.delivery.refused.clone()?)));
-    refused.map_or(Ok(()), |(scn, reason)| Err(CannotPlan::Refused(scn, reason.into_string())))
+    refused.map_or(Ok(()), |(scn, reason)| Err(CannotPlan::Refused(scn, reason)))
 }
 
 /// What to do with a batch.

@@ -1,5 +1,7 @@
 //! Which step follows which.
 
+use std::collections::BTreeSet;
+
 use super::{
     Apply, Asked, Awaits, Care, LOCK_WAITS_MAX, Then, answered, careful, fill, is_chunk, plan, stale, unseen,
 };
@@ -9,8 +11,7 @@ use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;
 use crate::mark::Mark;
 use crate::sink::step::{Found, Isolation, LockRow, Outcome, RetryCause, RowSeen, Step};
-use crate::stop::Stop;
-use crate::stop::StopKind;
+use crate::stop::{Stop, StopCode, StopKind};
 use crate::time::Micros;
 use crate::version::Version;
 
@@ -321,15 +322,15 @@ impl Apply {
         let single = (self.units.len() == 1).then(|| self.units[0].scn);
         let first = self.units.first().filter(|unit| unit.chunk().is_none());
         let at = first.map(|unit| format!(" at SCN {}", unit.scn)).unwrap_or_default();
-        Stop {
-            scn: single,
-            reason: format!(
-                "{}{at} has a unique value that another row has at the target; if the source has dropped or changed \
-                 that key, do the same there, else delete that row there or give it another value, it goes on by itself",
-                self.changes.named()
-            ),
-            kind: StopKind::DoesNotFit,
-        }
+        let reason = StopCode::RowRejected.because(format!(
+            "{}{at} has a unique value that another row at the target already has. If that key was dropped \
+             or changed at the source, do the same at the target. Otherwise, delete the other row at the \
+             target or give it another value. Weft then continues automatically",
+            self.changes.named()
+        ));
+        let written = self.changes.all.iter().filter(|change| change.present);
+        let reason = reason.about(written.map(|change| &change.table().name).collect::<BTreeSet<_>>());
+        Stop { scn: single, reason, kind: StopKind::DoesNotFit }
     }
 
     /// A row that was not there could not be locked. Someone may have inserted *and deleted* it since
@@ -438,7 +439,8 @@ impl LedgerView for WithUncommitted<'_> {
 pub(super) fn fenced() -> Stop {
     Stop {
         scn: None,
-        reason: "another node has taken this channel over; nothing to do".into(),
+        reason: StopCode::TakenOver
+            .because("another node has taken over this direction. No action is needed"),
         kind: StopKind::Fenced,
     }
 }

@@ -19,7 +19,7 @@ use weft_core::sink::step::{
     ConflictRecord, Found, LockBy, LockRow, Outcome, Overwritten, RowSeen, RowWrite, Step, WriteOp,
 };
 use weft_core::stamp::{self, Naming, Resolved, Scanned, Scanner};
-use weft_core::stop::{Stop, StopKind};
+use weft_core::stop::{Stop, StopCode, StopKind};
 use weft_core::tables::TableFilter;
 use weft_core::time::Micros;
 use weft_core::transaction::{Body, Transaction, TransactionHeader};
@@ -383,6 +383,10 @@ impl Stored {
 }
 
 fn check(row: Row) -> Result<Row, Outcome> {
-    let stop = || Stop { scn: None, reason: format!("{row:?} breaks its CHECK"), kind: StopKind::DoesNotFit };
+    let stop = || Stop {
+        scn: None,
+        reason: StopCode::RowRejected.because(format!("{row:?} breaks its CHECK")),
+        kind: StopKind::DoesNotFit,
+    };
     if row.passes_check() { Ok(row) } else { Err(Outcome::BreaksCheck(vec![row.key()], stop())) }
 }

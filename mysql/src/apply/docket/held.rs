@@ -11,7 +11,7 @@ use weft_core::filter::referee::{Close, ConflictingRow, Entry, Row, Ruled, Rulin
 use weft_core::filter::verdict::Verdict;
 use weft_core::instance::InstanceId;
 use weft_core::scn::LogPosition;
-use weft_core::stop::StopKind;
+use weft_core::stop::{StopCode, StopKind};
 use weft_core::time::Micros;
 use weft_core::version::Version;
 
@@ -91,7 +91,10 @@ impl HeldRow {
             let (doing, is_lenient) = ("writing the row that lost", lenient::is_needed(&statement));
             let statement = if is_lenient { self.seat.conn.dialect().lenient(&statement) } else { statement };
             fits_packet(&statement, self.seat.packet_bytes).map_err(|advice| {
-                TargetError::Refused(format!("{}: {doing}: {advice}", self.options.place()))
+                TargetError::Refused(
+                    StopCode::ServerLimit
+                        .because(format!("{doing} failed at {}: {advice}", self.options.place())),
+                )
             })?;
             self.simple("SAVEPOINT weft").await?;
             let written = match is_lenient {
@@ -186,7 +189,7 @@ impl HeldRow {
         }
         recover::refuse_read_only(&mut self.seat.conn, &self.options).await?;
         Err(TargetError::Fenced(format!(
-            "{}: another node decided a conflict meanwhile",
+            "another node resolved a conflict at {} at the same time",
             self.options.place()
         )))
     }

@@ -28,7 +28,7 @@ pub(super) async fn rows(
     let (table, mut alike) = (&shape.table.name, Vec::new());
     for compared in expressions(session, shape, rows, requests, image)? {
         let statement = sql::select(session.dialect, &format!("k.i,{compared}"), table, key, literals);
-        for row in session.rows(&statement, &format!("comparing rows of {table}")).await? {
+        for row in session.rows_of(table, &statement, "comparing rows of").await? {
             let number = values::row_number(&session.options, &row, requests.len())?;
             alike.extend((row.get_opt(1).and_then(Result::ok) == Some(1_u8)).then_some(number));
         }

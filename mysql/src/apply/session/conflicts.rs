@@ -94,7 +94,7 @@ pub(super) async fn record(
 
 fn too_long(session: &TargetSession, record: &ConflictRecord) -> StepFailure {
     let table = &record.delivery.tables[usize::from(record.table)].name;
-    session.too_long(&format!("a row of {table} that is in a conflict"))
+    session.too_long(table, &format!("a conflicting row of {table}"))
 }
 
 /// Into the columns that the table has.

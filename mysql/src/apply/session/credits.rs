@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use weft_core::key_hash::KeyHash;
 use weft_core::sink::merge::Credit;
+use weft_core::stop::StopCode;
 use weft_core::time::Micros;
 
 use super::TargetSession;
@@ -39,11 +40,12 @@ pub(super) async fn read(
     let credit = |key: &KeyHash| {
         let key = format!("{key:?}");
         found.get(&key).map(|body| serde_json::from_str(body)).transpose().map_err(|error| {
-            StepFailure::refused(format!(
-                "{}: a row of weft.credit cannot be read: {error}; upgrade this node, or DELETE FROM weft.credit WHERE \
-                 key_hash = '{key}' there",
+            StepFailure::refused(StopCode::WeftSchema.because(format!(
+                "a row of weft.credit at {} cannot be read: {error}. Upgrade this node, or run this on \
+                 that server: DELETE FROM weft.credit WHERE key_hash = '{key}'; Weft then continues \
+                 automatically",
                 session.options.place()
-            ))
+            )))
         })
     };
     keys.iter().map(credit).collect()

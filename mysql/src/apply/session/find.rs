@@ -10,6 +10,7 @@ use weft_core::key::exact::{KeysDiffer, keys_meet};
 use weft_core::key::rivals::rival_columns;
 use weft_core::sink::fit::ColumnFit;
 use weft_core::sink::step::{Found, LockBy, LockRow, ReadRow, RowSeen};
+use weft_core::stop::StopCode;
 use weft_core::tables::TableName;
 
 use super::{TargetSession, alike, held, holder};
@@ -63,7 +64,7 @@ pub(super) async fn lock(session: &mut TargetSession, rows: &[LockRow]) -> Resul
                 }
             } else {
                 let statement = sql::lock(session.dialect, &asked.table, &key, &literals);
-                for row in session.rows(&statement, &format!("locking rows of {}", asked.table)).await? {
+                for row in session.rows_of(&asked.table, &statement, "locking rows of").await? {
                     let number = row_number(&session.options, &row, requests.len())?;
                     requests[number].iter().for_each(|request| found[*request] = as_found.clone());
                 }
@@ -111,11 +112,13 @@ pub(super) async fn read(session: &mut TargetSession, rows: &[ReadRow]) -> Resul
         };
         for (literals, requests) in chunks(&keys) {
             let statement = sql::select(session.dialect, &what, &asked.table, &key, &literals);
-            for row in session.rows(&statement, &format!("reading rows of {}", asked.table)).await? {
+            for row in session.rows_of(&asked.table, &statement, "reading rows of").await? {
                 let number = row_number(&session.options, &row, requests.len())?;
                 let text = |at: usize| row.get_opt(at).and_then(Result::ok);
                 let Some(json) = text(1) else {
-                    return Err(session.too_long(&format!("a row of {} that is in a conflict", asked.table)));
+                    return Err(
+                        session.too_long(&asked.table, &format!("a conflicting row of {}", asked.table))
+                    );
                 };
                 let found = RowRead { json: Some(json), exact: text(2), ..RowRead::default() };
                 requests[number].iter().for_each(|request| read[*request] = found.clone());
@@ -150,11 +153,16 @@ fn hashes_meet<'a>(
         looked_at = Some(table);
         keys_meet(table, &shape.table).map_err(|cause| match cause {
             KeysDiffer::Columns => mapping::another_key(options, table, shape),
-            KeysDiffer::Type { .. } | KeysDiffer::Collation { .. } => StepFailure::does_not_fit(format!(
-                "{}: {} cannot be replicated two ways: {cause}; ALTER it there to be alike, it goes on by itself. {}",
-                options.place(),
-                table.name, mapping::KEY_OF_ITS_TIME
-            )),
+            KeysDiffer::Type { .. } | KeysDiffer::Collation { .. } => {
+                let reason = StopCode::KeyDiffers.because(format!(
+                    "{} at {} cannot be replicated in both directions: {cause}. Alter the column on that \
+                     server to match the source. Weft then continues automatically. {}",
+                    table.name,
+                    options.place(),
+                    mapping::KEY_OF_ITS_TIME
+                ));
+                StepFailure::does_not_fit(reason.about([&table.name]))
+            }
         })?;
     }
     Ok(())
@@ -191,12 +199,13 @@ fn key_columns(
     shape: &Shape,
 ) -> Result<Vec<KeyColumn>, StepFailure> {
     shape.key_columns(asked.columns.iter().map(String::as_str)).map_err(|column| {
-        StepFailure::does_not_fit(format!(
-            "{}: {} has no column {column} there, which is in a key at the source; add it there, it goes on by \
-             itself",
-            options.place(),
-            asked.table
-        ))
+        let reason = StopCode::ColumnMissing.because(format!(
+            "{} has no column {column} at {}, but that column is part of a key at the source. Add the \
+             column on that server. Weft then continues automatically",
+            asked.table,
+            options.place()
+        ));
+        StepFailure::does_not_fit(reason.about([&asked.table]))
     })
 }
 

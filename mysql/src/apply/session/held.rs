@@ -62,7 +62,7 @@ pub(super) async fn lock(
     let name = &shape.table.name;
     let statement = sql::select(session.dialect, &format!("k.i,{printed}"), name, key, &literals);
     let mut found = Vec::with_capacity(requests.len());
-    for row in session.rows(&statement, &format!("locking rows of {name}")).await? {
+    for row in session.rows_of(name, &statement, "locking rows of").await? {
         let number = row_number(&session.options, &row, requests.len())?;
         let read = |table| {
             Ok(HeldRow { table, image: packed.row_image(&session.options, &printed_values(row, 1))? })

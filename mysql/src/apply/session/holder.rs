@@ -14,6 +14,7 @@ use weft_core::key::TableKeys;
 use weft_core::key::rivals::tells_apart;
 use weft_core::sink::apply::flavour_of;
 use weft_core::sink::step::{Found, LockRow};
+use weft_core::stop::StopCode;
 use weft_core::tables::quote;
 
 use super::TargetSession;
@@ -43,11 +44,12 @@ pub(super) async fn read(
         });
     }
     let statement = sql::select(session.dialect, &what.join(","), &table.name, key, literals);
-    let rows =
-        session.rows(&statement, &format!("locking holders of a unique key of {}", table.name)).await?;
+    let rows = session.rows_of(&table.name, &statement, "locking rows by a unique key of").await?;
     let unreadable = |error| {
         let place = session.options.place();
-        StepFailure::does_not_fit(format!("{place}: a table map of {} cannot be read: {error}", table.name))
+        let reason = StopCode::RowUnreadable
+            .because(format!("a table map event of {} cannot be read for {place}: {error}", table.name));
+        StepFailure::does_not_fit(reason.about([&table.name]))
     };
     let table_map = first.delivery.table_map(first.table).map_err(unreadable)?;
     let flavour = flavour_of(&first.delivery.format);
@@ -58,12 +60,13 @@ pub(super) async fn read(
         // It is found by its primary key.
         let may_omit = |column| !table.primary_key.contains(&column);
         let image = pack::image(&table.columns, &printed_values(row, 1), may_omit).map_err(|error| {
-            StepFailure::does_not_fit(format!(
-                "{}: the row of {} that holds a unique key cannot be evicted: {error}; settle the conflict by hand \
-                 there, it goes on by itself",
-                session.options.place(),
+            let reason = StopCode::RowRejected.because(format!(
+                "a row of {} at {} has a unique value that a newer row needs, and Weft cannot delete it: \
+                 {error}. Delete or change that row yourself. Weft then continues automatically",
                 table.name,
-            ))
+                session.options.place()
+            ));
+            StepFailure::does_not_fit(reason.about([&table.name]))
         })?;
         let values: Vec<_> = Values::new(&table.columns, &image)
             .collect::<Result<_, _>>()

@@ -134,8 +134,10 @@ impl TableNames {
         };
         let lingers_until = &|scn| options.history.lingers_until(scn);
         let target = TargetNames { table: &self.shape.table, lineage: &self.lineage, lingers_until, alters };
-        let waits = |why| StepFailure::does_not_fit(format!("{}: {why}", options.place()));
-        let renamed = target.rename(source, written).map_err(waits)?.map(Arc::new);
+        let renamed = target
+            .rename(source, written)
+            .map_err(|why| StepFailure::does_not_fit(why.reason().context(options.place())))?
+            .map(Arc::new);
         self.versions.truncate(VERSIONS_MAX - 1);
         self.versions.insert(0, NamedVersion { source: source.clone(), written, renamed: renamed.clone() });
         Ok(renamed)

@@ -94,7 +94,7 @@ async fn prepare(
     let answers: Option<(u32, bool)> = conn.query_first(asked).await.map_err(failed)?;
     let Some((_, undoes_all)) = answers.filter(|(answers, _)| *answers == server_id) else {
         return Err(TargetError::Unreachable(format!(
-            "{}: another server answers there now than when the channel was recovered",
+            "the server at {} has changed since the direction started",
             options.place()
         )));
     };
@@ -111,9 +111,9 @@ async fn prepare(
         .map_err(failed)?;
     if stored != Some(epoch.0) {
         return Err(TargetError::Fenced(format!(
-            "{}: channel {} was taken over by another owner (epoch {}, ours is {})",
-            options.place(),
+            "another node has taken over channel {} at {} (epoch {}, while this node has {})",
             options.channel,
+            options.place(),
             stored.unwrap_or(0),
             epoch.0
         )));

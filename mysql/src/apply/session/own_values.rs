@@ -27,14 +27,16 @@ pub(super) async fn read(
     for some in asked.chunks(KEYS_MAX) {
         let keys: Vec<Vec<String>> = some.iter().map(|(key, _)| key.clone()).collect();
         let statement = sql::select(session.dialect, &what, table, &mapping.key, &keys);
-        for row in session.rows(&statement, &format!("reading rows of {table}")).await? {
+        for row in session.rows_of(table, &statement, "reading rows of").await? {
             let (_, number) = some[row_number(&session.options, &row, some.len())?];
             let text: Option<String> = row.get_opt(1).and_then(Result::ok);
             let Some(literals) = text.and_then(|text| serde_json::from_str(&text).ok()) else {
                 let names: Vec<&str> = columns.iter().map(|column| column.name.as_str()).collect();
-                let what =
-                    format!("what a row of {table} has in {}, which the source lacks,", names.join(", "));
-                return Err(session.too_long(&what));
+                let what = format!(
+                    "the value that a row of {table} has in {}, which the source lacks,",
+                    names.join(", ")
+                );
+                return Err(session.too_long(table, &what));
             };
             found.push((number, literals));
         }

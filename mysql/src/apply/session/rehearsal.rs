@@ -47,7 +47,7 @@ async fn write(session: &mut TargetSession, row: &LockRow) -> Result<(), StepFai
         // Keys are looked at last.
         Err(StepFailure::DuplicateKey) if row.by != LockBy::Reading => return Ok(()),
         Ok(_) | Err(StepFailure::DuplicateKey) => {}
-        Err(other) => return Err(other.of_merged_row(&shape.table)),
+        Err(other) => return Err(other.of_merged_row(&shape.table).about([&table.name])),
     }
     literals.extend(mapping.filled.iter().map(|(_, literal)| literal.clone()));
     let replace = sql::replace(&table.name, &mapping.all_columns(), &[literals]);
@@ -55,5 +55,5 @@ async fn write(session: &mut TargetSession, row: &LockRow) -> Result<(), StepFai
         .write_rows(&replace, &doing)
         .await
         .map(drop)
-        .map_err(|failure| failure.of_merged_row(&shape.table))
+        .map_err(|failure| failure.of_merged_row(&shape.table).about([&table.name]))
 }

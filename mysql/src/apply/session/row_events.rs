@@ -11,6 +11,7 @@ use weft_core::binlog::write::{ReplayBuilder, binlog_statement, mysql_format};
 use weft_core::cursor::Malformed;
 use weft_core::flavour::Flavour;
 use weft_core::sink::step::{RowWrite, WriteOp};
+use weft_core::stop::StopCode;
 
 use super::TargetSession;
 use super::row_group::RowGroup;
@@ -153,7 +154,7 @@ pub(super) async fn replay(session: &mut TargetSession, runs: &[RowGroup<'_>]) -
         // The server is at work before the next statement is written.
         let (result, following) = tokio::join!(biased; run, async { statements.next() });
         session.ahead.replayed();
-        result?;
+        result.map_err(|failure| failure.about(runs.iter().map(|run| &run.table.name)))?;
         next = following?;
         statements.builder.give_back(statement);
     }
@@ -184,10 +185,12 @@ impl Statements<'_> {
             let rows = &run.rows[self.row..];
             let rows = &rows[..rows.len().min(ROWS_AT_ONCE)];
             add(&mut self.builder, run, rows).map_err(|error| {
-                StepFailure::does_not_fit(format!(
-                    "{}: rows of {} cannot be replayed: {error}; skip this change, then copy the table again",
-                    self.place, run.table.name
-                ))
+                let reason = StopCode::RowUnreadable.because(format!(
+                    "rows of {} cannot be applied as row events at {}: {error}. Skip this change, and then \
+                     copy the table again",
+                    run.table.name, self.place
+                ));
+                StepFailure::does_not_fit(reason.about([&run.table.name]))
             })?;
             self.row += rows.len();
             if self.row == run.rows.len() {

@@ -51,7 +51,8 @@ pub(super) async fn write(session: &mut TargetSession, rows: &[RowWrite]) -> Res
             replayed.push(run);
         } else {
             row_events::replay(session, &std::mem::take(&mut replayed)).await?;
-            by_sql(session, &run, &mut step, &mut moved, &shape).await?;
+            let written = by_sql(session, &run, &mut step, &mut moved, &shape).await;
+            written.map_err(|failure| failure.about([&run.table.name]))?;
         }
     }
     row_events::replay(session, &replayed).await

@@ -8,6 +8,7 @@ use weft_core::binlog::rows::RowsKind;
 use weft_core::catalog::Column;
 use weft_core::copy::chunk::{ChunkRows, KeyCursor};
 use weft_core::scn::LogPosition;
+use weft_core::stop::StopCode;
 use weft_core::tables::quote;
 
 use super::TableSession;
@@ -72,7 +73,7 @@ impl TableSession {
         ))
         .await?;
         match self.conn.affected_rows() {
-            0 => Err(TargetError::Unreachable(crate::apply::recover::read_only(&self.options))),
+            0 => Err(TargetError::Busy(crate::apply::recover::read_only(&self.options))),
             _ => Ok(()),
         }
     }
@@ -86,7 +87,7 @@ impl TableSession {
         let table = self.packed(name).await?;
         let (key, order) = (&table.table.primary_key, KeyCursor::order_of(&table.table));
         if key.is_empty() {
-            return Err(StepFailure::refused(NO_KEY.to_owned()));
+            return Err(StepFailure::refused(StopCode::UnusableKey.because(NO_KEY)));
         }
         let behind =
             after.as_ref().filter(|after| after.order == order).and_then(|after| self.behind(&table, after));

@@ -4,6 +4,7 @@ use weft_actors::ports::TargetError;
 use weft_core::ddl::origin::OF_A_COPY;
 use weft_core::lines::plain;
 use weft_core::paste::sql_line;
+use weft_core::stop::StopCode;
 use weft_core::tables::{TableName, quote};
 
 use super::{MISSING, TableSession, failed, is_among};
@@ -72,13 +73,23 @@ impl TableSession {
             mysql_async::Error::Server(server) if !is_connection_lost(error) => server,
             _ => return failed(&self.options, error),
         };
-        let by_hand = format!("do it yourself: {}", sql_line(statement));
-        let advice = match server.code {
-            1044 | 1142 => format!("grant {privileges} on its schema to Weft's account there, or {by_hand}"),
+        let by_hand = format!("run this yourself: {}", sql_line(statement));
+        let (code, advice) = match server.code {
+            1044 | 1142 => (
+                StopCode::MissingPrivilege,
+                format!("grant {privileges} on its schema to Weft's account on that server, or {by_hand}"),
+            ),
             // A sequence that a default draws from.
-            1146 => "create that there as the source has it, it goes on by itself".to_owned(),
-            _ => by_hand,
+            1146 => (
+                StopCode::TableMissing,
+                "create that object as the source has it, and the copy continues automatically".to_owned(),
+            ),
+            _ => (StopCode::ServerError, by_hand),
         };
-        TargetError::Refused(format!("{}: {}; {advice}", self.options.place(), plain(&server.message)))
+        TargetError::Refused(code.because(format!(
+            "{}: {}; {advice}",
+            self.options.place(),
+            plain(&server.message)
+        )))
     }
 }

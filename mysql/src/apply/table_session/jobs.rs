@@ -6,6 +6,7 @@ use weft_actors::ports::TargetError;
 use weft_core::copy::job::TableJob;
 use weft_core::filter::verdict::Verdict;
 use weft_core::site::DirectionName;
+use weft_core::stop::StopCode;
 use weft_core::tables::{TableFilter, TableName, WEFT_SCHEMA};
 
 use super::{MISSING, TableSession, failed, is_among};
@@ -38,10 +39,10 @@ impl TableSession {
             rows => rows.map_err(|error| failed(&self.options, &error))?,
         };
         let unreadable = |error| {
-            TargetError::Refused(format!(
-                "a row of weft.copy at {} cannot be read: {error}; delete it",
-                of.to
-            ))
+            TargetError::Refused(
+                StopCode::WeftSchema
+                    .because(format!("a row of weft.copy at {} cannot be read: {error}; delete it", of.to)),
+            )
         };
         let mut stored = StoredJobs::default();
         for (is_plan, order, body) in rows {

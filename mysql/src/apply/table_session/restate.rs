@@ -9,6 +9,7 @@ use weft_core::binlog::rows::RowsKind;
 use weft_core::key_hash::KeyHash;
 use weft_core::mark::{Carried, Mark};
 use weft_core::scn::Scn;
+use weft_core::stop::StopCode;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_core::verify::RowKey;
@@ -49,7 +50,11 @@ impl TableSession {
     /// The rows of these keys, in their order. It locks none.
     pub async fn look(&mut self, table: &TableName, keys: &[RowKey]) -> Result<Vec<KeyedRow>, TargetError> {
         let rows = self.read(table, keys, false).await?;
-        rows.ok_or_else(|| TargetError::Refused(format!("{}: {table} is locked", self.options.place())))
+        rows.ok_or_else(|| {
+            TargetError::Refused(
+                StopCode::TargetBusy.because(format!("{table} is locked at {}", self.options.place())),
+            )
+        })
     }
 
     /// Begins a transaction that holds the rows, or the places of those that are missing. None: somebody else has one.

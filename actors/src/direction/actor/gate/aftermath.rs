@@ -7,6 +7,7 @@ use weft_core::ddl::settlement::Settlement;
 use weft_core::ddl::statement::SchemaChange;
 use weft_core::scn::Scn;
 use weft_core::site::DirectionName;
+use weft_core::stop::StopCode;
 use weft_core::tables::TableName;
 use weft_core::transaction::Ddl;
 use weft_core::unverified::{Doubt, DoubtCause};
@@ -35,9 +36,10 @@ pub async fn store(
         // Where both sites ran the statement, each brought rows of its own and neither is right.
         let ordered = holding.source.order_copy(&direction, &entered, scn, how.twin().is_none()).await;
         ordered.map_err(|why| {
-            TargetError::Unreachable(format!(
-                "the copy of rows that came without row events is not ordered yet: {why}"
-            ))
+            TargetError::Busy(StopCode::DdlInProgress.because(format!(
+                "the statement brought rows that are not in the binlog, and their copy cannot be started \
+                 yet: {why}"
+            )))
         })?;
     }
     let cause = match how {

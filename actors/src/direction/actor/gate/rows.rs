@@ -7,6 +7,7 @@ use weft_core::hold::fuse::{FuseLimit, Losses, MINUTE_US, deletes};
 use weft_core::hold::line::BlownFuse;
 use weft_core::hold::waiting::{Hold, HoldKind, WayOut};
 use weft_core::scn::Scn;
+use weft_core::stop::{Reason, StopCode};
 use weft_core::tables::TableName;
 use weft_core::transaction::Body;
 use weft_core::unverified::{Doubt, DoubtCause};
@@ -24,8 +25,12 @@ pub async fn count(args: &DirectionArgs, holding: &Holding, losses: Losses) -> R
 }
 
 pub fn blown(at: BlownFuse, limit: Option<FuseLimit>) -> Hold {
-    let over = limit.map(|limit| format!(", {}% and {}", limit.percent, limit.rows)).unwrap_or_default();
-    let why = format!("{} would lose more rows within a minute than the fuse allows{over}", at.table);
+    let over =
+        limit.map(|limit| format!(" ({}% and {} rows)", limit.percent, limit.rows)).unwrap_or_default();
+    let why = StopCode::MassDelete.because(format!(
+        "more rows of {} would be deleted within a minute than the mass-delete guard allows{over}",
+        at.table
+    ));
     Hold { scn: at.scn, kind: HoldKind::Fuse(at), why, statement: None, rows: None }
 }
 
@@ -75,12 +80,12 @@ pub async fn discard(args: &DirectionArgs, deliveries: &[Arc<Delivery>]) -> Resu
 /// The change at `scn` does not fit. `tables`: its own, by the target's names.
 pub async fn misfit(
     (args, holding): (&DirectionArgs, &Holding),
-    (scn, why): (Scn, String),
+    (scn, why): (Scn, Reason),
     mut tables: Vec<TableName>,
 ) -> Result<Finding, TargetError> {
     // Where the reason names the wrong ones, the change stops the main line again, and the others follow.
-    if tables.iter().any(|table| why.contains(&table.to_string())) {
-        tables.retain(|table| why.contains(&table.to_string()));
+    if tables.iter().any(|table| why.tables.contains(table)) {
+        tables.retain(|table| why.tables.contains(table));
     }
     let at_source = tables.iter().map(|table| args.at_source(table)).collect();
     let mut hold = Hold { scn, kind: HoldKind::Misfit { missing: None }, why, statement: None, rows: None };
@@ -100,15 +105,16 @@ pub async fn misfit(
         let there = holding.source.look(source, &args.at_source(table), args.clock.now()).await;
         if there.is_ok_and(|there| there.definition.is_none()) {
             let what =
-                format!("skipped: the rows of {table} that wait, because both sites have dropped the table");
+                format!("skipped: the held rows of {table}, because both sites have dropped the table");
             let order = hold.order(WayOut::Skip, side.bound.get(), args.schedule.consistency);
             holding.target.add_order(side.id, &order, Some((scn, &what))).await?;
             return Ok(Finding::Ordered);
         }
-        hold.why = format!(
-            "{table} was dropped at {target}, but {source} wrote to it and may still have it; these rows are applied if \
-             you restore the table at {target}, and are discarded once it is dropped at {source} too"
-        );
+        hold.why = StopCode::TableMissing.because(format!(
+            "{table} was dropped at {target}, but {source} wrote to it and may still have it. These rows \
+             are applied if you restore the table at {target}, and are discarded once it is dropped at \
+             {source} too"
+        ));
         break;
     }
     Ok(Finding::Waits(hold, at_source))

@@ -20,6 +20,7 @@ use weft_core::hold::waiting::{Hold, HoldKind};
 use weft_core::instance::InstanceId;
 use weft_core::mark::Epoch;
 use weft_core::moment::Moment;
+use weft_core::stop::{Reason, StopCode};
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_core::transaction::DdlKind;
@@ -45,11 +46,11 @@ pub struct StatementCase<'a> {
 }
 
 /// The tables wait at the statement.
-pub fn waits(statement: &ArrivedStatement, kind: HoldKind, why: impl Into<String>) -> Finding {
-    Finding::Waits(hold(statement, kind, why.into()), statement.involved.clone())
+pub fn waits(statement: &ArrivedStatement, kind: HoldKind, why: Reason) -> Finding {
+    Finding::Waits(hold(statement, kind, why), statement.involved.clone())
 }
 
-fn hold(statement: &ArrivedStatement, kind: HoldKind, why: String) -> Hold {
+fn hold(statement: &ArrivedStatement, kind: HoldKind, why: Reason) -> Hold {
     Hold {
         scn: statement.scn,
         kind,
@@ -86,7 +87,8 @@ impl StatementCase<'_> {
         }
         let Some(first) = statement.involved.first() else { return Ok(Finding::Settled) };
         let Some(mut session) = holding.target.statements(first).await? else {
-            let why = format!("a statement on the table is running at {}", self.args.target_name);
+            let why = StopCode::DdlInProgress
+                .because(format!("a statement on the table is running at {}", self.args.target_name));
             return Ok(waits(statement, HoldKind::Running, why));
         };
         let record = session.record(statement.scn).await?;
@@ -99,7 +101,7 @@ impl StatementCase<'_> {
                 session.settle(self.entry(&statement.change.ddl.statement), how).await?;
                 let (direction, scn, statement) =
                     (self.args.direction(), statement.scn, &statement.change.ddl.statement);
-                tracing::info!(direction, %scn, statement, ?how, "a statement of the source is settled");
+                tracing::info!(direction, %scn, statement, ?how, "finished handling a statement from the source");
                 Ok(Finding::Settled)
             }
             Err(waiting) => Ok(waiting),
@@ -131,7 +133,7 @@ impl StatementCase<'_> {
             _ => waits(
                 statement,
                 HoldKind::Unrunnable,
-                format!("the channel's ddl is \"stop\"; {}", self.by_hand()),
+                StopCode::DdlNotReplicated.because("the channel has ddl = \"stop\"").and(self.by_hand()),
             ),
         })
     }
@@ -164,10 +166,9 @@ impl StatementCase<'_> {
                 return Ok(Ok(Settlement::Ran));
             }
             (_, Some(_)) if holding.history.is_none() && statement.change.may_swap() => {
-                let why = format!(
-                    "it was interrupted, and the tables do not show whether it ran; {}",
-                    self.by_hand()
-                );
+                let why = StopCode::DdlUnrunnable
+                    .because("the statement was interrupted, and the tables do not show whether it ran")
+                    .and(self.by_hand());
                 return Ok(Err(waits(statement, HoldKind::Unrunnable, why)));
             }
             _ => {}
@@ -203,7 +204,7 @@ impl StatementCase<'_> {
         };
         Ok(match session.reserve(table).await? {
             None if self.precedent(session).await? != *judged_by => Some(StatementRefusal::Other(format!(
-                "the table was altered at {} meanwhile; it is tried again by itself",
+                "the table was altered at {} at the same time. Weft retries automatically",
                 self.args.target_name
             ))),
             in_use => in_use,
@@ -223,8 +224,10 @@ impl StatementCase<'_> {
         } else if let Some(how) = Settlement::of_early_echo(&self.known_precedent(session).await?) {
             return Ok(Ok(how));
         }
-        let why =
-            format!("{} ran it for a third site, from which it has yet to be run here", self.args.source);
+        let why = StopCode::DdlInProgress.because(format!(
+            "{} replicated the statement from a third site, and it has not yet run at {}",
+            self.args.source, self.args.target_name
+        ));
         Ok(Err(waits(statement, HoldKind::Unrunnable, why)))
     }
 
@@ -241,6 +244,8 @@ impl StatementCase<'_> {
             return Ok(Ok(Settlement::Needless));
         }
         let around = Circumstances {
+            source: &self.args.source,
+            target: &self.args.target_name,
             two_way: holding.two_way,
             tables: &holding.filter.tables,
             settings: statement.settings.as_ref(),
@@ -255,9 +260,7 @@ impl StatementCase<'_> {
         let crossing = aftermath::crossing(self.args, &statement.change.ddl, statement.scn);
         let mut has_other_shape = false;
         let (kind, mut why, defers) = match (judge(&statement.change, &around), &statement.settings) {
-            (StatementFate::Unrunnable(why), _) => {
-                (HoldKind::Unrunnable, format!("{why}; {}", self.by_hand()), false)
-            }
+            (StatementFate::Unrunnable(why), _) => (HoldKind::Unrunnable, why.and(self.by_hand()), false),
             (StatementFate::Hold(why), _) if !statement.is_passed => (passable, why, false),
             (_, settings) => {
                 let settings = settings.clone().expect("without them it cannot be run");
@@ -265,14 +268,14 @@ impl StatementCase<'_> {
                 {
                     None => return Ok(Ok(Settlement::Ran)),
                     Some(StatementRefusal::Duplicates(why)) => {
-                        (passable, why, statement.change.is_of_indexes())
+                        (passable, StopCode::DdlFailed.because(why), statement.change.is_of_indexes())
                     }
                     Some(StatementRefusal::OtherShape(why)) => {
                         has_other_shape = true;
-                        (passable, why, false)
+                        (passable, StopCode::DdlFailed.because(why), false)
                     }
                     Some(StatementRefusal::InUse(why) | StatementRefusal::Other(why)) => {
-                        (passable, why, false)
+                        (passable, StopCode::DdlFailed.because(why), false)
                     }
                 }
             }
@@ -284,13 +287,16 @@ impl StatementCase<'_> {
             return Ok(Ok(how));
         }
         if let Some(command) = tool_command(&statement.change) {
-            why = format!("{why}; to alter the table here as it was there: {command}");
+            why = why.and(format!(
+                "To alter the table at {} with the same tool, run: {command}",
+                self.args.target_name
+            ));
         }
         if let Some(copies) = crossing.and_then(|crossing| crossing.announcement(&self.args.target_name)) {
-            why = format!("{why}; {copies}");
+            why = why.and(copies);
         }
         if statement.is_passed {
-            why = format!("it was passed and runs as soon as it can, but {why}");
+            why = why.context("the statement was passed, but cannot run yet");
         }
         let rows = (!counts.is_empty()).then(|| counts.iter().sum());
         let (hold, tables) = (Hold { rows, ..hold(statement, kind, why) }, statement.involved.clone());
@@ -322,7 +328,9 @@ impl StatementCase<'_> {
             match self.at_the_source().await {
                 Ok(there) => settings.time_zone = Some(zone.name(&there.zones, &look.zones).to_owned()),
                 Err(why) => {
-                    return Ok(Some(StatementRefusal::Other(format!("its time zone is not known: {why}"))));
+                    return Ok(Some(StatementRefusal::Other(format!(
+                        "the time zone of the statement's session is not known: {why}"
+                    ))));
                 }
             }
         }
@@ -384,9 +392,10 @@ impl StatementCase<'_> {
             return Ok(());
         }
         let target = &self.args.target_name;
-        Err(TargetError::Unreachable(format!(
-            "the binlog of {target} is not read up to now; look at weft status"
-        )))
+        Err(TargetError::Busy(StopCode::TargetBusy.because(format!(
+            "Weft has not yet read the binlog of {target} up to its latest commit. Check its capture in \
+             weft status"
+        ))))
     }
 
     fn entry<'a>(&self, text: &'a str) -> StatementEntry<'a> {
@@ -395,7 +404,8 @@ impl StatementCase<'_> {
 
     fn by_hand(&self) -> String {
         format!(
-            "do at {} what it is to have of it, behind SET sql_log_bin = 0, then skip it",
+            "If {} needs this change, make it yourself in a session with SET sql_log_bin = 0. Then skip \
+             the statement",
             self.args.target_name
         )
     }

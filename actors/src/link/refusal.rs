@@ -1,0 +1,18 @@
+//! Why a node cannot serve a pull from its own event buffer.
+
+use weft_core::stop::StopCode;
+
+use super::stream::LinkError;
+use crate::ports::BufferError;
+
+/// What becomes of a reader that a follower cannot serve.
+pub(super) const ASK_ANOTHER: &str = "Another node of the source's site takes over";
+
+pub(super) fn not_here(why: &str) -> LinkError {
+    LinkError::CannotServe(StopCode::NodeNotReady.because(why).and(ASK_ANOTHER))
+}
+
+/// `then` is the sentence that says what happens next.
+pub(super) fn cannot_serve(cause: &BufferError, code: StopCode, then: &str) -> LinkError {
+    LinkError::CannotServe(code.because(cause.to_string()).and(then))
+}
