@@ -115,24 +115,8 @@ impl Site {
         own.ok_or_else(|| "it has no archive".to_owned())
     }
 
-    /// Waits until the node has all that the server has now; gives the archive's name of that file, and the position.
     pub async fn wait_archived(&self, node: usize, server: &Server) -> (String, u64) {
-        let (file, position) = server.binlog_position().await;
-        wait_until(PATIENCE, "the archive has everything", async || {
-            let url = format!("{}/v1/instances/sh.main/binlogs", self.nodes.admin_url(node));
-            let answer = self.nodes.client.get(url).send().await.map_err(|error| error.to_string())?;
-            let files: Vec<weft::admin::binlogs::BinlogFile> =
-                answer.json().await.map_err(|error| error.to_string())?;
-            let found = files
-                .iter()
-                .rev()
-                .find(|one| one.name_at_server == file && one.server_id == server.server_id());
-            match found.filter(|one| one.bytes >= position && one.is_served) {
-                Some(found) => Ok((found.name.clone(), position)),
-                None => Err(format!("{file}:{position} in {files:?}: {:?}", self.archive(node).await)),
-            }
-        })
-        .await
+        wait_archived(&self.nodes, node, server).await
     }
 
     /// Runs `weft instance` at a node, which must do it.
@@ -298,4 +282,25 @@ pub async fn wait_checkpoint(server: &Server) {
         (is_noted || !server.flavour().is_mariadb()).then_some(()).ok_or_else(String::new)
     })
     .await;
+}
+
+/// Waits until the node has all that the server has now; gives the archive's name of that file, and the position.
+pub async fn wait_archived(nodes: &Deployment, node: usize, server: &Server) -> (String, u64) {
+    let (file, position) = server.binlog_position().await;
+    wait_until(PATIENCE, "the archive has everything", async || {
+        let url = format!("{}/v1/instances/sh.main/binlogs", nodes.admin_url(node));
+        let answer = nodes.client.get(url).send().await.map_err(|error| error.to_string())?;
+        let files: Vec<weft::admin::binlogs::BinlogFile> =
+            answer.json().await.map_err(|error| error.to_string())?;
+        let found =
+            files.iter().rev().find(|one| one.name_at_server == file && one.server_id == server.server_id());
+        match found.filter(|one| one.bytes >= position && one.is_served) {
+            Some(found) => Ok((found.name.clone(), position)),
+            None => Err(format!(
+                "{file}:{position} in {files:?}: {:?}",
+                nodes.status(node).await.map(|status| status.archives)
+            )),
+        }
+    })
+    .await
 }
