@@ -50,6 +50,17 @@ test("what is held comes first and goes on at a click, and each table says when 
   await confirm("Run on bj.main");
   await expect.poll(() => world("ask/bj", "SELECT COUNT(*) FROM yard.logs")).toBe("0");
 
+  await expect(held).toHaveCount(0);
+  await world("sql/sh", "INSERT INTO yard.logs VALUES (1), (2), (3)");
+  await truncate();
+  await world("sql/sh", "INSERT INTO yard.logs VALUES (4); TRUNCATE TABLE yard.logs; INSERT INTO yard.logs VALUES (5)");
+  await expect(held).toContainText("TRUNCATE TABLE yard.logs", { timeout: 20_000 });
+  await expect(held).toContainText("yard.logs (about");
+  await page.getByRole("button", { name: "Run all" }).click();
+  await expect(dialog.getByRole("listitem")).toHaveCount(2);
+  await confirm("Run all");
+  await expect.poll(() => world("ask/bj", "SELECT SUM(id) FROM yard.logs")).toBe("5");
+
   await page.goto("/#/history?channel=yard");
   for (const decision of ["skipped", "ran"]) await expect(page.getByRole("region", { name: "Event list" })).toContainText(`${decision} the held change`);
 

@@ -148,6 +148,13 @@ pub struct LogPosition {
     pub log_pos: u64,
 }
 
+impl LogPosition {
+    /// A position in the binlog file with this name, such as `binlog.000007`; None: the name ends in no number.
+    pub fn in_file(file: &str, log_pos: u64) -> Option<LogPosition> {
+        Some(LogPosition { log_index: file.rsplit('.').next()?.parse().ok()?, log_pos })
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -43,6 +43,7 @@ mod holding;
 mod json;
 mod lenient;
 mod lines;
+mod links;
 mod lock;
 mod mapping;
 mod marks;

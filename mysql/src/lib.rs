@@ -22,6 +22,7 @@ pub mod install;
 mod lane;
 mod locate;
 pub mod look;
+pub mod migrations;
 pub mod names;
 pub mod probe;
 mod programs;

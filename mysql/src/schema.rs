@@ -243,6 +243,24 @@ CREATE TABLE IF NOT EXISTS `weft`.`ddl` (
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
 };
 
+/// The approvals of the migrations that were run at this instance. Created with the first.
+pub const MIGRATION: WeftTable = WeftTable {
+    name: "migration",
+    create: "\
+CREATE TABLE IF NOT EXISTS `weft`.`migration` (
+  `instance` VARCHAR(130) NOT NULL COMMENT 'rows that name another instance were restored from a dump and are ignored',
+  `id` VARCHAR(32) NOT NULL,
+  `channel` VARCHAR(64) NOT NULL,
+  `who` TEXT NOT NULL COMMENT 'name of the token that started the migration',
+  `may_destroy` TINYINT UNSIGNED NOT NULL COMMENT '1 if statements that delete rows or drop tables are approved too',
+  `after_scn` VARCHAR(64) NOT NULL COMMENT 'the approved statements begin after this SCN (exclusive)',
+  `through_scn` VARCHAR(64) NOT NULL COMMENT 'the approved statements end at this SCN (inclusive)',
+  `finished` TINYINT UNSIGNED NOT NULL DEFAULT 0,
+  `expires` BIGINT NOT NULL COMMENT 'time after which it cannot be renewed, in seconds since 1970 UTC',
+  PRIMARY KEY (`instance`, `id`)
+) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
+};
+
 /// How far the channels that are compared all the time have come with each table. Made with the first.
 pub const VERIFY: WeftTable = WeftTable {
     name: "verify",
@@ -303,7 +321,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`fulltext_guard` (
 pub fn statements() -> impl Iterator<Item = &'static str> {
     let tables = TABLES
         .into_iter()
-        .chain([LINE, DDL, VERIFY, UNVERIFIED, CREDIT, FULLTEXT_GUARD])
+        .chain([LINE, DDL, MIGRATION, VERIFY, UNVERIFIED, CREDIT, FULLTEXT_GUARD])
         .map(|table| table.create);
     [CREATE_SCHEMA].into_iter().chain(tables).chain([COPY])
 }

@@ -1,10 +1,13 @@
 //! `/v1/held`: tables that wait for an operator, and the ways out.
 
+mod selection;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpResponse, web};
+use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 use weft_actors::status::HeldStatus;
@@ -15,6 +18,8 @@ use super::audit::{Change, carry_out, refused};
 use super::problem::Refusal;
 use super::{AdminState, ChannelCommand, ChannelVerb, CommandError, fresh};
 use crate::config::Role;
+pub(super) use selection::pass_selection;
+pub use selection::{HeldSelection, PassedChanges, SelectedStatement};
 
 /// Characters of a statement in the audit log.
 const STATEMENT_CHARS_MAX: usize = 200;
@@ -33,6 +38,40 @@ pub struct HeldTables {
     pub to: String,
     #[serde(flatten)]
     pub held: HeldStatus,
+    /// The sizes of those held tables that the target has.
+    #[serde(default)]
+    pub sizes: Vec<HeldTableSize>,
+    /// The statements that these tables have yet to run, oldest first, without the one that has the `number`.
+    #[serde(default)]
+    pub waiting: Vec<WaitingStatement>,
+    /// Why `waiting` is incomplete.
+    #[serde(default)]
+    pub problem: Option<String>,
+}
+
+/// The size of a held table at the target.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+pub struct HeldTableSize {
+    pub table: String,
+    /// The number of rows, as estimated by the server.
+    pub rows: u64,
+}
+
+/// A statement that waits for a held table. When its turn comes, it either runs or is held in turn.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+pub struct WaitingStatement {
+    pub scn: String,
+    pub statement: String,
+    /// True if it deletes rows or drops tables. Passing it then requires the role `admin`.
+    pub destroys: bool,
+}
+
+/// What the routes need of the node, besides its status.
+pub trait HeldDetails: Send + Sync {
+    /// Fills in `sizes`, `waiting` and `problem`, within a few seconds.
+    fn describe(&self, all: Vec<HeldTables>) -> BoxFuture<'_, Vec<HeldTables>>;
+    /// Passes the statements in the group's `waiting`.
+    fn pass_waiting<'a>(&'a self, one: &'a HeldTables) -> BoxFuture<'a, Result<(), CommandError>>;
 }
 
 /// Of all sites, the oldest first.
@@ -40,7 +79,15 @@ fn all(state: &dyn AdminState) -> Vec<HeldTables> {
     let mut all = Vec::new();
     for one in state.status().channels {
         let (channel, from, to) = (&one.name, &one.from, &one.to);
-        let of = |held| HeldTables { channel: channel.clone(), from: from.clone(), to: to.clone(), held };
+        let of = |held| HeldTables {
+            channel: channel.clone(),
+            from: from.clone(),
+            to: to.clone(),
+            held,
+            sizes: Vec::new(),
+            waiting: Vec::new(),
+            problem: None,
+        };
         all.extend(one.held.into_iter().map(of));
     }
     all.sort_by_key(|one| one.held.since_ms);
@@ -48,7 +95,7 @@ fn all(state: &dyn AdminState) -> Vec<HeldTables> {
 }
 
 pub(super) async fn list(state: web::Data<dyn AdminState>) -> HttpResponse {
-    fresh(StatusCode::OK, all(state.as_ref()))
+    fresh(StatusCode::OK, state.held().describe(all(state.as_ref())).await)
 }
 
 /// Answers with what waited.
@@ -69,29 +116,14 @@ pub(super) async fn command(
     let what = one.held.statement.as_ref().unwrap_or(&one.held.why).chars().take(STATEMENT_CHARS_MAX);
     let detail = format!("{} to {}: {}", one.channel, one.to, what.collect::<String>());
     let change = Change { action: way.as_str(), subject: format!("held {number}"), detail };
-    if way == WayOut::Pass && one.held.destroys && caller.role < Role::Admin {
-        let denied =
-            Denied::Role { who: caller.who().to_owned(), has: caller.role, needs: Role::Admin }.refusal();
-        state.note(refused(state.as_ref(), caller.who(), change, &denied.detail)).await;
-        return Err(denied);
+    if way == WayOut::Pass && one.held.destroys {
+        require_admin(state.as_ref(), &caller, &change).await?;
     }
-    let command = ChannelCommand {
-        channel: one.channel.clone(),
-        verb: if way == WayOut::Pass { ChannelVerb::PassHeld } else { ChannelVerb::SkipHeld },
-        to: Some(one.to.clone()),
-        scn: None,
-        since: None,
-        held: one.held.number,
-    };
-    let cannot = (way == WayOut::Pass && one.held.pass.is_none())
-        .then(|| CommandError::Conflict(format!("held change {number} cannot be passed: {}", one.held.why)));
+    let command = command_for(&one, way);
     let passes_statement = way == WayOut::Pass && one.held.statement.is_some();
     let passed = passes_statement.then(|| one.clone());
     let work = |state: Arc<dyn AdminState>| async move {
-        if let Some(refusal) = cannot {
-            return Err(refusal);
-        }
-        let told = tell(state.as_ref(), command).await?;
+        let told = tell(state.as_ref(), command?).await?;
         if let Some(passed) = passed {
             await_result(state.as_ref(), &passed).await?;
         }
@@ -105,6 +137,35 @@ pub(super) async fn command(
         });
     }
     Ok(fresh(StatusCode::OK, one))
+}
+
+/// Refuses a caller with a lower role, and records the attempt in the audit log.
+async fn require_admin(state: &dyn AdminState, caller: &Caller, change: &Change) -> Result<(), Refusal> {
+    if caller.role >= Role::Admin {
+        return Ok(());
+    }
+    let denied =
+        Denied::Role { who: caller.who().to_owned(), has: caller.role, needs: Role::Admin }.refusal();
+    state.note(refused(state, caller.who(), change.clone(), &denied.detail)).await;
+    Err(denied)
+}
+
+fn command_for(one: &HeldTables, way: WayOut) -> Result<ChannelCommand, CommandError> {
+    if way == WayOut::Pass && one.held.pass.is_none() {
+        let number = one.held.number.unwrap_or_default();
+        return Err(CommandError::Conflict(format!(
+            "held change {number} cannot be passed: {}",
+            one.held.why
+        )));
+    }
+    Ok(ChannelCommand {
+        channel: one.channel.clone(),
+        verb: if way == WayOut::Pass { ChannelVerb::PassHeld } else { ChannelVerb::SkipHeld },
+        to: Some(one.to.clone()),
+        scn: None,
+        since: None,
+        held: one.held.number,
+    })
 }
 
 /// What the status says now of the statement that was passed; None: its tables have moved past it.

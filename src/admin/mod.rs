@@ -11,6 +11,7 @@
 //! | `audit` | who had what changed |
 //! | `channels` | commands for channels |
 //! | `held` | tables that wait for an operator |
+//! | `migrations` | approves the statements of a migration in advance |
 //! | `feeds` | changes for programs, and commands for sinks |
 //! | `nodes` | commands for nodes |
 //! | `instances` | the database servers: positions, schema history, another primary |
@@ -33,12 +34,13 @@ pub mod copies;
 mod denials;
 mod error;
 pub mod feeds;
-mod held;
+pub mod held;
 mod input;
 pub mod insights;
 pub mod instances;
 mod log;
 pub mod metrics;
+pub mod migrations;
 mod nodes;
 mod problem;
 pub mod repairs;
@@ -115,6 +117,10 @@ pub trait AdminState: Send + Sync {
     fn configuration(&self) -> String;
     /// The last day, tables, and the machines of nodes.
     fn insights(&self) -> &dyn Insights;
+    /// What the status does not say about held tables.
+    fn held(&self) -> &dyn held::HeldDetails;
+    /// The approvals of migrations.
+    fn migrations(&self) -> &dyn migrations::Migrations;
     /// The database servers.
     fn instances(&self) -> &dyn Instances;
     /// Has all sites run what `edit` makes of the configuration, or says what that would do.

@@ -2,6 +2,7 @@
 
 mod insights;
 mod openapi;
+mod schema_changes;
 
 use actix_web::body::BoxBody;
 use actix_web::dev::ServiceRequest;
@@ -22,8 +23,7 @@ use super::problem::{self, Refusal, not_served};
 use super::state::{self, Alive, Done, Ready};
 use super::verify::{self, ChannelFindings, Dismissal, Dismissed, Run, StartRun, Started};
 use super::{
-    Applied, Caller, CommandBody, Compared, HeldTables, LogLevel, console, copies, denials, held, log, nodes,
-    repairs,
+    Applied, Caller, CommandBody, Compared, LogLevel, console, copies, denials, log, nodes, repairs,
 };
 use crate::config::Role::{self, Admin, Operator, Reader, Viewer};
 use crate::copy::report::{CopyApproval, CopyOrder, DirectionCopy, PlannedTable};
@@ -128,7 +128,7 @@ pub fn routes() -> Vec<Served> {
         of_the_deployment(),
         insights::routes(),
         of_channels(),
-        of_held(),
+        schema_changes::routes(),
         of_data(),
         of_copies(),
         of_feeds(),
@@ -382,26 +382,6 @@ fn of_binlogs() -> Vec<Served> {
             || web::to(instances::skip),
             "Resume an instance after lost transactions, if no channel reads it",
         ),
-    ]
-}
-
-fn of_held() -> Vec<Served> {
-    vec![
-        get(
-            "/v1/held",
-            Viewer,
-            || web::to(held::list),
-            "List the held tables of all sites, with the reasons and the possible actions",
-        )
-        .giving(BodyShape::list_of::<HeldTables>()),
-        post(
-            "/v1/held/{number}/{verb}",
-            Operator,
-            || web::to(held::command),
-            "Run a held change (pass) or discard it (skip); passing a change that deletes rows or drops tables \
-             requires the role admin",
-        )
-        .giving(BodyShape::of::<HeldTables>()),
     ]
 }
 

@@ -9,6 +9,7 @@ mod held;
 mod instance;
 #[cfg(test)]
 mod manual_tests;
+mod migrate;
 mod node;
 mod verify;
 
@@ -27,8 +28,9 @@ pub use channel::{
 pub use conflicts::{ConflictsArgs, ConflictsVerbArgs, ListConflictsArgs};
 pub use copy::{CopyArgs, CopyVerbArgs, StartCopyArgs};
 pub use feed::{FeedArgs, FeedVerbArgs, OneFeedArgs, ReadFeedArgs};
-pub use held::{HeldArgs, HeldVerbArgs, WayOutArgs};
+pub use held::{HeldArgs, HeldVerbArgs, ListHeldArgs, PassHeldArgs, WayOutArgs};
 pub use instance::{BinlogArgs, InstanceArgs, InstanceVerbArgs, SchemaArgs, ShowInstanceArgs, SwitchArgs};
+pub use migrate::MigrateArgs;
 pub use node::{NodeArgs, NodeVerbArgs, RunNodeArgs};
 pub use verify::{RepairArgs, StartVerifyArgs, VerifyArgs, VerifyHereArgs, VerifyVerbArgs};
 
@@ -75,6 +77,8 @@ pub enum Command {
     Feed(FeedArgs),
     /// List held tables, and run or skip the changes that hold them
     Held(HeldArgs),
+    /// Run a migration tool, approve its statements, and wait until every site has applied them
+    Migrate(MigrateArgs),
     /// Show instances, their table definitions and archived binlogs, or switch to a new primary
     Instance(InstanceArgs),
     /// Show rows that were changed at two sites at the same time, or restore a row that lost

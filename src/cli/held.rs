@@ -5,30 +5,70 @@ use std::time::Duration;
 use weft_core::hold::waiting::WayOut;
 use weft_core::lines::Lines;
 
-use super::args::{HeldArgs, HeldVerbArgs, WayOutArgs};
+use super::args::{HeldArgs, HeldVerbArgs, ListHeldArgs, LookArgs, PassHeldArgs, WayOutArgs};
 use super::client::AdminClient;
 use super::out;
-use super::text::{coded, utc};
-use crate::admin::HeldTables;
+use super::text::{coded, on_one_line, utc};
+use crate::admin::held::{HeldSelection, HeldTables, PassedChanges};
 use crate::error::Failure;
 use crate::words::counted;
 
 /// A command may go from node to node, and a slow database takes its time to record it.
 const COMMAND_MAX: Duration = Duration::from_secs(30);
+/// Each statement that is passed takes a transaction at its target.
+const PASS_ALL_MAX: Duration = Duration::from_secs(300);
+/// The most tables that are named in the first line of a group.
+const NAMED_MAX: usize = 3;
 
 pub async fn run(args: &HeldArgs) -> Result<u8, Failure> {
     match &args.verb {
-        HeldVerbArgs::List(look) => {
+        HeldVerbArgs::List(ListHeldArgs { check, look }) => {
             let client = AdminClient::new(&look.admin)?;
             let all: Vec<HeldTables> = client.ask(client.get("/v1/held")).await?;
-            out::answer(&all, look.json, |all| render(all)).map(|()| 0)
+            out::answer(&all, look.json, |all| render(all))?;
+            Ok(u8::from(*check && !all.is_empty()))
         }
-        HeldVerbArgs::Pass(args) => take(WayOut::Pass, args).await,
-        HeldVerbArgs::Skip(args) => take(WayOut::Skip, args).await,
+        HeldVerbArgs::Pass(PassHeldArgs { number, all, look }) => match number.filter(|_| !all) {
+            Some(number) => take(WayOut::Pass, number, look).await,
+            None => pass_all(look).await,
+        },
+        HeldVerbArgs::Skip(WayOutArgs { number, look }) => take(WayOut::Skip, *number, look).await,
     }
 }
 
-async fn take(way: WayOut, WayOutArgs { number, look }: &WayOutArgs) -> Result<u8, Failure> {
+/// Sends back what it has listed, so that nothing is passed unseen.
+async fn pass_all(look: &LookArgs) -> Result<u8, Failure> {
+    let client = AdminClient::new(&look.admin)?;
+    let all: Vec<HeldTables> = client.ask(client.get("/v1/held")).await?;
+    if !look.json {
+        out::print(&render(&all))?;
+    }
+    let selection = HeldSelection::of(&all);
+    let mut result = PassedChanges::default();
+    if selection != HeldSelection::default() {
+        result = client.ask(client.post("/v1/held/pass").json(&selection).timeout(PASS_ALL_MAX)).await?;
+    }
+    for HeldTables { held, problem, .. } in &all {
+        let number = held.number.filter(|_| held.pass.is_none());
+        result
+            .problems
+            .extend(number.map(|number| format!("held change {number} cannot be passed: {}", held.why)));
+        let unreported = problem.clone().filter(|problem| !result.problems.contains(problem));
+        result.problems.extend(unreported);
+    }
+    out::answer(&serde_json::json!({ "listed": all, "result": result }), look.json, |_| {
+        let mut text = Lines::default();
+        if !all.is_empty() {
+            text.add("");
+            text.add(format!("passed {}; follow them with weft held list", counted(result.passed, "change")));
+        }
+        result.problems.iter().for_each(|problem| text.add(problem));
+        text
+    })?;
+    Ok(u8::from(!result.problems.is_empty()))
+}
+
+async fn take(way: WayOut, number: u32, look: &LookArgs) -> Result<u8, Failure> {
     let client = AdminClient::new(&look.admin)?;
     let request = client.post(&format!("/v1/held/{number}/{}", way.as_str()));
     let one: HeldTables = client.ask(request.timeout(COMMAND_MAX)).await?;
@@ -41,15 +81,15 @@ async fn take(way: WayOut, WayOutArgs { number, look }: &WayOutArgs) -> Result<u
 
 fn render(all: &[HeldTables]) -> Lines {
     let mut text = if all.is_empty() { Lines::of("nothing is held") } else { Lines::default() };
-    for (at, HeldTables { channel, from, to, held }) in all.iter().enumerate() {
+    for (at, one) in all.iter().enumerate() {
+        let HeldTables { channel, from, to, held, .. } = one;
         if at > 0 {
             text.gap();
         }
         let number = held.number.map_or_else(|| "-".to_owned(), |number| number.to_string());
-        let (tables, since) = (held.tables.join(", "), utc(held.since_ms));
+        let (tables, since) = (first_names(&held.tables), utc(held.since_ms));
         text.add(format!("{number}  {tables}: {channel} from {from} to {to}, since {since} UTC"));
-        let statement =
-            held.statement.as_ref().map(|text| text.split_whitespace().collect::<Vec<_>>().join(" "));
+        let statement = held.statement.as_deref().map(on_one_line);
         let way = |way: &str, outcome: &Option<String>| {
             Some(format!("weft held {way} {number}: {}", outcome.as_ref()?))
         };
@@ -61,6 +101,34 @@ fn render(all: &[HeldTables]) -> Lines {
             way("skip", &held.skip),
         ];
         lines.into_iter().flatten().for_each(|line| text.add(format!("  {line}")));
+        add_details(&mut text, one);
     }
     text
+}
+
+fn first_names(tables: &[String]) -> String {
+    match tables.split_at_checked(NAMED_MAX) {
+        Some((first, rest)) if !rest.is_empty() => format!("{} and {} more", first.join(", "), rest.len()),
+        _ => tables.join(", "),
+    }
+}
+
+fn add_details(text: &mut Lines, HeldTables { to, held, sizes, waiting, problem, .. }: &HeldTables) {
+    text.add(format!("  tables at {to}:"));
+    for table in &held.tables {
+        match sizes.iter().find(|size| size.table == *table) {
+            Some(size) => text.add(format!("    {table} (about {})", counted(size.rows, "row"))),
+            None => text.add(format!("    {table}")),
+        }
+    }
+    // A statement without a number is both shown above and listed as waiting.
+    let later: Vec<_> = waiting
+        .iter()
+        .filter(|one| held.statement.is_none() || held.scn.as_ref() != Some(&one.scn))
+        .collect();
+    if !later.is_empty() {
+        text.add("  waiting statements:");
+    }
+    later.iter().for_each(|one| text.add(format!("    {}", on_one_line(&one.statement))));
+    problem.iter().for_each(|problem| text.add(format!("  {problem}")));
 }

@@ -19,6 +19,7 @@ mod held;
 mod instance;
 mod log;
 mod man;
+mod migrate;
 mod node;
 mod out;
 mod ready;
@@ -57,7 +58,7 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     match ended {
         Ok(status) => ExitCode::from(status),
         Err(failure) => {
-            out::complain(one_line(&failure.to_string()));
+            out::complain(text::on_one_line(&failure.to_string()));
             ExitCode::from(failure.exit_status())
         }
     }
@@ -79,6 +80,7 @@ fn run(command: Command) -> Result<u8, Failure> {
             Command::Channel(channel) => channel::run(&channel).await,
             Command::Feed(args) => feed::run(&args).await,
             Command::Held(held) => held::run(&held).await,
+            Command::Migrate(args) => migrate::run(&args).await,
             Command::Instance(instance) => instance::run(&instance).await,
             Command::Conflicts(conflicts) => conflicts::run(&conflicts).await,
             Command::Alerts(args) => alerts::run(&args).await,
@@ -161,13 +163,9 @@ fn end_of_parsing(error: &clap::Error) -> ExitCode {
             let text = error.render().to_string();
             let what = text.split("\n\nUsage:").next().unwrap_or(&text);
             let what = what.split("\n\nFor more information").next().unwrap_or(what);
-            let what = one_line(what.trim_start_matches("error: "));
+            let what = text::on_one_line(what.trim_start_matches("error: "));
             out::complain(format!("{what}; see weft --help"));
             ExitCode::from(2)
         }
     }
-}
-
-fn one_line(text: &str) -> String {
-    text.split_whitespace().collect::<Vec<_>>().join(" ")
 }

@@ -33,3 +33,8 @@ pub fn utc(time_ms: u64) -> String {
 pub(super) fn coded(code: Option<StopCode>, reason: &str) -> String {
     code.map_or_else(|| reason.to_owned(), |code| format!("[{code}] {reason}"))
 }
+
+/// A statement without its line breaks and indentation.
+pub fn on_one_line(text: &str) -> String {
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}

@@ -6,7 +6,7 @@ use super::edit::{EditError, set_accepted};
 use super::raw::retired::BATCH_WAIT_MAX;
 
 /// Keys of a channel that affect neither which rows are replicated nor what is written.
-const TUNING_KEYS: [&str; 12] = [
+const TUNING_KEYS: [&str; 13] = [
     "accept",
     "alert_losses",
     "batch_rows_max",
@@ -17,6 +17,7 @@ const TUNING_KEYS: [&str; 12] = [
     "fuse",
     "in_flight",
     "limit",
+    "migration_tables",
     "replica_lag_max",
     "shards",
     "verify",

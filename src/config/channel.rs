@@ -9,6 +9,7 @@ use weft_core::ddl::DdlPolicy;
 use weft_core::delivery::Consistency;
 use weft_core::filter::decide::ConflictRule;
 use weft_core::filter::transform::Transforms;
+use weft_core::hold::bookkeeping::MigrationTables;
 use weft_core::hold::fuse::FuseLimit;
 use weft_core::tables::TableFilter;
 use weft_core::verify::round::RoundLimits;
@@ -65,6 +66,8 @@ pub struct Channel {
     /// Nothing is applied while a native replica of the target is further behind.
     pub replica_lag_max: Option<Duration>,
     pub ddl: DdlPolicy,
+    /// Writes to these tables wait for all earlier changes of their direction.
+    pub migration_tables: MigrationTables,
     pub fuse: Option<FuseLimit>,
     /// Changes are applied so long after their commit.
     pub delay: Option<Duration>,
@@ -102,6 +105,7 @@ impl Channel {
             decider: None,
             alert_losses: alert_losses(&key, raw, directions.len() == 2)?,
             ddl: ddl(&key, raw, &transforms)?,
+            migration_tables: migration_tables(&of("migration_tables"), raw)?,
             fuse: fuse(&of("fuse"), raw)?,
             delay: delay(&key, raw, directions.len() == 2)?,
             verify: verify(&of("verify"), raw)?,
@@ -259,6 +263,14 @@ fn alert_losses(key: &str, raw: &RawChannel, two_way: bool) -> Result<TableFilte
             "remove alert_losses, or use between",
         )),
     }
+}
+
+fn migration_tables(key: &str, raw: &RawChannel) -> Result<MigrationTables, ConfigProblem> {
+    Ok(match raw.migration_tables.as_deref() {
+        None => MigrationTables::default(),
+        Some([]) => MigrationTables::new(&TableFilter::default()),
+        Some(globs) => MigrationTables::new(&tables(key, globs)?),
+    })
 }
 
 fn fuse(key: &str, raw: &RawChannel) -> Result<Option<FuseLimit>, ConfigProblem> {

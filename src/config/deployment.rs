@@ -5,6 +5,7 @@ mod feeds;
 mod relay;
 mod start;
 mod transition;
+mod ways;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -12,6 +12,7 @@ use crate::node::configuration::{editions, findings};
 use crate::node::operators::conflicts::ConflictRequest;
 use crate::node::operators::insights::TablesRequest;
 use crate::node::operators::instances::InstanceQuery;
+use crate::node::operators::migrations::MigrationRequest;
 use crate::node::peers::keys::{self, GossipKeys};
 use crate::node::rpc::{RequestKind, serve};
 use crate::node::view::status::NodeState;
@@ -41,6 +42,7 @@ impl Answers for NodeAnswers {
                 settings,
                 audit,
                 insights,
+                migrations,
                 seats,
                 ..
             } = &*self.state;
@@ -83,6 +85,9 @@ impl Answers for NodeAnswers {
                 RequestKind::Machine => serve(own, payload, |asked| ready(insights.answer(asked))).await,
                 RequestKind::Tables => {
                     serve(own, payload, |asked| insights.router.route::<TablesRequest>(asked)).await
+                }
+                RequestKind::Migrations => {
+                    serve(own, payload, |asked| migrations.router.route::<MigrationRequest>(asked)).await
                 }
                 RequestKind::Seats => serve(own, payload, |asked| seats.agree(asked)).await,
                 RequestKind::Keys => match &self.keys {

@@ -84,6 +84,7 @@ use operators::conflicts::ConflictLogs;
 use operators::copy::NodeCopies;
 use operators::insights::NodeInsights;
 use operators::instances::InstanceQueries;
+use operators::migrations::NodeMigrations;
 use operators::orders::Orders;
 use operators::repair::NodeRepairs;
 use operators::seats::Seats;
@@ -187,6 +188,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         }),
         audit,
         insights: NodeInsights::new(router(), group.clone(), heard.clone(), data.path().to_owned()),
+        migrations: NodeMigrations::new(router()),
         seats: Seats {
             site: node.site.clone(),
             group: group.clone(),

@@ -58,10 +58,12 @@ pub enum RequestKind {
     FeedOrders = b'q',
     /// Bytes of an archive, for a node that copies it.
     Archives = b'b',
+    /// Approvals of migrations, and the details of held tables.
+    Migrations = b'M',
 }
 
 impl RequestKind {
-    const ALL: [RequestKind; 22] = [
+    const ALL: [RequestKind; 23] = [
         RequestKind::Group,
         RequestKind::Orders,
         RequestKind::Conflicts,
@@ -84,6 +86,7 @@ impl RequestKind {
         RequestKind::FeedLines,
         RequestKind::FeedOrders,
         RequestKind::Archives,
+        RequestKind::Migrations,
     ];
 
     /// The kind of a request, and its payload; None: a newer release asks.

@@ -25,6 +25,7 @@ use crate::node::serving::traces::Traces;
 use crate::node::serving::{direction, referee};
 use crate::watch::marks::InstanceMarks;
 use crate::watch::report::WatchReport;
+use weft_mysql::migrations::MigrationStore;
 use weft_mysql::servers::Servers;
 
 /// What a node makes of one configuration.
@@ -49,6 +50,8 @@ pub struct Runtime {
     pub watched: BTreeMap<String, Board<WatchReport>>,
     /// By instance: its unverified and differing tables, while this node serves it.
     pub marks: BTreeMap<String, InstanceMarks>,
+    /// By instance: the approvals of its migrations.
+    pub migrations: BTreeMap<String, MigrationStore>,
     /// Of each direction into this site.
     pub books: Vec<CopyBook>,
     /// By feed: the sinks of those whose instance is at this site.
@@ -80,6 +83,7 @@ impl Runtime {
             conflicts_24h: BTreeMap::new(),
             watched: BTreeMap::new(),
             marks: BTreeMap::new(),
+            migrations: BTreeMap::new(),
             books: Vec::new(),
             sinks: BTreeMap::new(),
             reader_ration: Board::default(),
@@ -138,6 +142,10 @@ impl Runtime {
         Ok(Runtime {
             posts,
             marks: servers.iter().map(marks).collect(),
+            migrations: servers
+                .iter()
+                .map(|(name, servers)| (name.clone(), MigrationStore::new(name, servers.clone())))
+                .collect(),
             conflicts_24h: servers.keys().map(|name| (name.clone(), Board::default())).collect(),
             is_down: servers.keys().map(|name| (name.clone(), Board::default())).collect(),
             servers,

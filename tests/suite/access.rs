@@ -43,7 +43,7 @@ fn method(route: &Served) -> reqwest::Method {
 fn path(route: &Served) -> String {
     let (name, verb, id) = match route.path.split('/').nth(2) {
         Some("nodes") => ("sh-1", "drain", ""),
-        Some("instances") => ("sh.main", "", ""),
+        Some("instances") => ("sh.main", "", "7"),
         Some("held") => ("", "skip", ""),
         Some("conflicts") => ("", "", "7"),
         Some("verify" | "repairs") => ("", "", "3"),
@@ -105,7 +105,15 @@ async fn only_an_admin_passes_what_takes_rows_away_and_who_else_tried_is_on_reco
         held("list", "grafana").await.stdout,
         "123456  shop.t: orders from sh.main to bj.main, since 1970-01-01 00:00:00 UTC\n  DROP TABLE t\n  \
          would delete 2 rows at bj.main\n  reason: [ddl-needs-approval] it takes rows\n  weft held pass 123456: runs it\n  weft \
-         held skip 123456: goes on without it\n"
+         held skip 123456: goes on without it\n  tables at bj.main:\n    shop.t (about 2 rows)\n  \
+         waiting statements:\n    CREATE TABLE t (id INT)\n"
+    );
+    let denied = held("pass --all", "oncall").await;
+    assert!(denied.status == 1 && denied.stderr.contains("requires the role admin"), "{denied:?}");
+    assert_eq!(
+        std::mem::take(&mut *node.records.lock().expect("nobody panicked")).len(),
+        1,
+        "it is only refused"
     );
     let denied = held("pass 123456", "oncall").await;
     assert!(denied.status != 0 && denied.one_line().contains("requires the role admin"), "{denied:?}");
@@ -134,6 +142,9 @@ fn change_by(route: &Served) -> &'static str {
         "/v1/verify" | "/v1/repairs" | "/v1/unverified/dismiss" => "{\"channel\":\"orders\"}",
         "/v1/differences" => "{\"channel\":\"orders\",\"took_ms\":0,\"tables\":[]}",
         "/v1/copies" | "/v1/copies/approve" => "{\"channel\":\"orders\",\"to\":\"bj.main\"}",
+        "/v1/held/pass" => "{}",
+        "/v1/instances/{name}/migrations" => "{\"channel\":\"orders\"}",
+        "/v1/instances/{name}/migrations/{id}/finish" => "",
         "/v1/config" => "cluster",
         "/v1/log" => "{\"level\":\"info\"}",
         "/v1/compared" => {
@@ -176,7 +187,8 @@ async fn why_a_node_is_not_ready_is_told_only_to_who_may_look() {
 async fn every_change_is_in_the_audit_log_with_who_made_it_and_what_became_of_it() {
     let (node, server, address) = start_as(accounts(), None).await;
     node.hold();
-    for route in routes().iter().filter(|route| route.method != "GET") {
+    // An approval is audited when it starts and when it finishes, and not at each renewal.
+    for route in routes().iter().filter(|route| route.method != "GET" && !route.path.ends_with("/renew")) {
         let (path, body) = (path(route), change_by(route));
         let request = Client::new().request(method(route), format!("http://{address}{path}"));
         let request = request.header("content-type", "application/json").body(body).bearer_auth("deploy");

@@ -8,8 +8,10 @@ use weft::admin::binlogs::Binlogs;
 use weft::admin::conflicts::Conflicts;
 use weft::admin::copies::Copies;
 use weft::admin::feeds::Feeds;
+use weft::admin::held::HeldDetails;
 use weft::admin::insights::Insights;
 use weft::admin::instances::Instances;
+use weft::admin::migrations::Migrations;
 use weft::admin::repairs::Repairs;
 use weft::admin::verify::Verifications;
 use weft::admin::{
@@ -24,6 +26,7 @@ use weft_core::stop::StopCode;
 use crate::binlogs::FakeBinlogs;
 use crate::config::TWO_SITES;
 use crate::feeds::FakeFeeds;
+use crate::migrations::FakeMigrations;
 use crate::operations::{FakeCopies, FakeDatabases, FakeLog, FakeRepairs, FakeRuns};
 use crate::program::{Ended, weft};
 
@@ -159,6 +162,14 @@ impl AdminState for FakeNode {
 
     fn configuration(&self) -> String {
         TWO_SITES.to_owned()
+    }
+
+    fn held(&self) -> &dyn HeldDetails {
+        &FakeMigrations
+    }
+
+    fn migrations(&self) -> &dyn Migrations {
+        &FakeMigrations
     }
 
     fn instances(&self) -> &dyn Instances {

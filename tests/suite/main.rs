@@ -13,6 +13,7 @@ mod feeds;
 mod guide;
 mod input;
 mod insights;
+mod migrations;
 mod operations;
 mod program;
 mod reference;

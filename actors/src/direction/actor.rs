@@ -2,6 +2,7 @@
 
 mod commands;
 mod gate;
+mod limits;
 mod showing;
 mod sides;
 mod standing;
@@ -186,6 +187,7 @@ impl Actor for Direction {
                 state.tick(&myself);
             }
             DirectionMessage::Command(command, reply) => state.command(&myself, command, reply),
+            DirectionMessage::PassStatements(line, scns, reply) => state.pass_statements(line, scns, reply),
             DirectionMessage::Rewind(to, reply) => state.move_marks(&myself, (to, Target::rewind), reply),
             DirectionMessage::Drain(reply) => state.drain(reply),
         }
@@ -244,10 +246,14 @@ impl DirectionState {
             check_start: self.args.check_start.clone(),
         };
         let owned_once = self.owned_once;
-        let (pulls, incarnation, myself) = (self.args.pulls.clone(), self.incarnation, myself.clone());
+        let (args, incarnation, myself) = (self.args.clone(), self.incarnation, myself.clone());
         let mut recovering = JoinSet::new();
         task::spawn_in(&mut recovering, async move {
-            let taken_over = caught(recovery::take_over(&context, owned_once, pulls)).await;
+            let taking_over = async {
+                let ready = recovery::take_over(&context, owned_once, args.pulls.clone()).await?;
+                sides::with_foreign_keys(&args, ready).await
+            };
+            let taken_over = caught(taking_over).await;
             let result = taken_over.unwrap_or_else(|panicked| Err(panicked.into()));
             let _ = myself.cast(DirectionMessage::Recovered(incarnation, result));
         });
@@ -268,6 +274,7 @@ impl DirectionState {
         match result {
             Ok(ready) => {
                 (self.waiting, self.is_regrouping, self.lines) = (None, false, ready.lines.clone());
+                self.sides.ties = ready.foreign_keys.ties(&ready.lines);
                 let watermark = ready.start.watermark.scn;
                 match self.stopped_at.as_ref().filter(|stop| shows_later(stop)) {
                     _ if self.args.side().is_some() => {}
@@ -366,21 +373,6 @@ impl DirectionState {
             self.stopped_at = None;
             self.show();
         }
-    }
-
-    /// How far behind its source the direction stays, in microseconds. A copy, and an operator who names an end, want
-    /// changes now.
-    fn delay_us(&self) -> u64 {
-        let delay = self.args.holding.as_ref().map_or(Duration::ZERO, |holding| holding.delay);
-        let is_off = delay.is_zero() || self.before.is_some() || self.args.copy.standing.get().is_some();
-        if is_off { 0 } else { delay.as_micros() as u64 }
-    }
-
-    fn limit_intake(&mut self) {
-        let delay_us = self.delay_us();
-        let Life::Running(run) = &mut self.life else { return };
-        run.intake.until = self.args.side().map(|side| side.bound.get()).or(self.sides.joins_at());
-        (run.intake.before, run.intake.delay_us) = (self.before.map(|(scn, _)| scn), delay_us);
     }
 
     pub(super) fn drive(&mut self, myself: &ActorRef<DirectionMessage>) {

@@ -6,7 +6,9 @@ use std::time::Duration;
 use weft_core::buffer::row_filter::RowFilter;
 use weft_core::channel::recovery::StoredWatermark;
 use weft_core::ddl::DdlPolicy;
+use weft_core::hold::bookkeeping::MigrationTables;
 use weft_core::hold::fuse::{FuseLimit, Losses};
+use weft_core::hold::limit::{LineLimit, LineProgress};
 use weft_core::hold::line::LineId;
 use weft_core::hold::waiting::Hold;
 use weft_core::scn::Scn;
@@ -21,6 +23,7 @@ use crate::report::status::DirectionStatus;
 pub struct Holding {
     pub policy: DdlPolicy,
     pub fuse: Option<FuseLimit>,
+    pub migration_tables: MigrationTables,
     /// Changes are applied so long after their commit.
     pub delay: Duration,
     pub two_way: bool,
@@ -39,6 +42,8 @@ pub struct SideLink {
     pub(super) id: LineId,
     /// The main line's watermark, which the side line never passes.
     pub(super) bound: Board<Scn>,
+    /// How far the other side lines let it go.
+    pub(super) limit: Board<LineLimit>,
     pub(super) report: Board<SideReport>,
     /// What the side line applies is counted there.
     pub(super) main: Board<DirectionStatus>,
@@ -52,6 +57,10 @@ pub(super) struct SideReport {
     pub stood: Option<StoredWatermark>,
     /// While it runs, and nothing stands against its end: where it is, and the newest that it has anything of.
     pub place: Option<(StoredWatermark, Scn)>,
+    /// None: it has not run yet.
+    pub progress: Option<LineProgress>,
+    /// While it runs, is tied to another line and has nothing in progress: where it is.
+    pub at_limit: Option<StoredWatermark>,
 }
 
 /// A side line stands at its hold or catches up, so that after a restart there is little to read again.

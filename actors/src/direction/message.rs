@@ -5,6 +5,7 @@ use std::time::Duration;
 use ractor::RpcReplyPort;
 use tokio::sync::oneshot;
 use weft_core::delivery::{ChunkId, Delivery};
+use weft_core::hold::line::LineId;
 use weft_core::hold::waiting::WayOut;
 use weft_core::scn::Scn;
 use weft_core::stop::Stop;
@@ -55,6 +56,8 @@ pub enum DirectionMessage {
     OpenChunk(TableName, RpcReplyPort<(Incarnation, ChunkId, oneshot::Receiver<ChunkOutcome>)>),
     /// From a copy: the chunk that it has read since.
     Chunk(Incarnation, ChunkId, Box<Delivery>),
+    /// From the operator: these statements are to run without being held when the side line gets to them.
+    PassStatements(LineId, Vec<Scn>, RpcReplyPort<Result<(), String>>),
     /// From the operator, through the admin API.
     Command(Command, RpcReplyPort<Result<(), String>>),
     /// From the direction's own task: the target can go back behind this SCN, as an operator wants.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use weft_core::channel::recovery::{ScheduleStart, StoredWatermark, start_after};
 use weft_core::channel::track::Watermark;
 use weft_core::hold::line::SideLines;
+use weft_core::hold::ties::ForeignKeyGraph;
 use weft_core::mark::{Epoch, ScnRange};
 use weft_core::scn::Scn;
 use weft_core::stop::{Reason, StopCode};
@@ -32,6 +33,8 @@ pub struct Ready {
     pub runs: Vec<(u16, Vec<ScnRange>)>,
     pub shards: u16,
     pub lines: SideLines,
+    /// Those around the held tables. Only a main line reads them.
+    pub foreign_keys: ForeignKeyGraph,
     /// The changes after the watermark that an operator skipped.
     pub skipped: Vec<Scn>,
 }
@@ -124,6 +127,7 @@ pub async fn recover(context: &RecoveryContext, start: Option<Scn>) -> Result<Re
         runs: marks.iter().map(|(shard, mark)| (*shard, mark.runs.clone())).collect(),
         shards: context.shards,
         lines: recovered.lines.clone(),
+        foreign_keys: ForeignKeyGraph::default(),
         skipped: recovered.skipped.clone(),
     };
     if let Some(ledger) = &context.ledger {

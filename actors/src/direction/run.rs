@@ -18,6 +18,7 @@ use weft_core::delivery::Delivery;
 use weft_core::filter::transform::Transformer;
 use weft_core::hold::fuse::Fuse;
 use weft_core::hold::intake::{Arrival, Gate, Intake};
+use weft_core::hold::limit::LineProgress;
 use weft_core::instance::require_distinct_ids;
 use weft_core::link::floor::HeardFloor;
 use weft_core::mark::Epoch;
@@ -250,6 +251,17 @@ impl Run {
     /// The newest transaction of which anything was let in, or applied in an earlier life.
     pub fn reached(&self) -> Scn {
         self.intake.admitted().max(self.scheduler.applied_before())
+    }
+
+    /// Where a side line is, as the other side lines need to know it.
+    pub fn progress(&self) -> LineProgress {
+        let watermark = self.watermark();
+        LineProgress {
+            watermark,
+            reached: self.reached(),
+            applied_before: self.intake.applied_before(watermark),
+            waits_with_bookkeeping: self.intake.waits_with_bookkeeping(),
+        }
     }
 
     /// Whether it gets on, so that it can stop where it likes.

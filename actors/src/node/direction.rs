@@ -4,8 +4,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::FutureExt;
-use ractor::{Actor, ActorRef};
+use ractor::{Actor, ActorRef, RpcReplyPort};
 use tokio::sync::watch;
+use weft_core::hold::line::LineId;
 use weft_core::scn::Scn;
 use weft_core::site::{DirectionName, SiteState};
 use weft_core::stop::Reason;
@@ -87,9 +88,24 @@ impl RunningDirection {
     /// # Errors
     /// Why it is refused.
     pub async fn command(&self, command: Command) -> Result<(), String> {
+        self.call(|reply| DirectionMessage::Command(command, reply)).await
+    }
+
+    /// Passes statements that wait in this side line.
+    ///
+    /// # Errors
+    /// Why they are not all passed.
+    pub async fn pass_statements(&self, line: LineId, statements: Vec<Scn>) -> Result<(), String> {
+        self.call(|reply| DirectionMessage::PassStatements(line, statements, reply)).await
+    }
+
+    async fn call(
+        &self,
+        message: impl FnOnce(RpcReplyPort<Result<(), String>>) -> DirectionMessage,
+    ) -> Result<(), String> {
         let restarting = || "the direction is starting; try again in a second".to_owned();
         let actor = self.actor().ok_or_else(restarting)?;
-        let answer = actor.call(|reply| DirectionMessage::Command(command, reply), None).await;
+        let answer = actor.call(message, None).await;
         match answer {
             Ok(ractor::rpc::CallResult::Success(result)) => result,
             _ => Err(restarting()),

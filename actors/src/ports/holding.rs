@@ -10,8 +10,10 @@ use weft_core::ddl::origin::StatementId;
 use weft_core::ddl::settlement::{SettledStatement, Settlement, StatementRecord};
 use weft_core::ddl::zone::ServerZones;
 use weft_core::delivery::Delivery;
+use weft_core::hold::approval::Coverage;
 use weft_core::hold::line::{LineId, LineOrder};
 use weft_core::hold::regroup::Regroup;
+use weft_core::hold::ties::ForeignKeyGraph;
 use weft_core::instance::InstanceId;
 use weft_core::mark::Epoch;
 use weft_core::scn::{LogPosition, Scn};
@@ -42,8 +44,8 @@ pub trait HoldingTarget: Send + Sync {
         &'a self,
         deliveries: &'a [Arc<Delivery>],
     ) -> BoxFuture<'a, Result<u64, TargetError>>;
-    /// These tables, and all that foreign keys join them with.
-    fn tied_to(&self, tables: Vec<TableName>) -> BoxFuture<'_, Result<Vec<TableName>, TargetError>>;
+    /// The foreign keys of the tables in these schemas, and in all schemas that those refer to.
+    fn foreign_keys(&self, schemas: BTreeSet<String>) -> BoxFuture<'_, Result<ForeignKeyGraph, TargetError>>;
     /// How many rows the table has, up to `most`; None: it is not there.
     fn count<'a>(
         &'a self,
@@ -137,6 +139,18 @@ pub struct TableLook {
 
 /// Asks the node that serves another instance.
 pub trait SourceTables: Send + Sync {
+    /// Whether a migration has approved this statement, which changes these tables. The statement's origin is asked.
+    ///
+    /// # Errors
+    /// Why there is no answer, in a line.
+    fn coverage<'a>(
+        &'a self,
+        statement: StatementId,
+        tables: &'a [TableName],
+        destroys: bool,
+    ) -> BoxFuture<'a, Result<Coverage, String>>;
+    /// The table as the instance has it now.
+    ///
     /// # Errors
     /// Why there is no answer, in a line.
     fn look<'a>(

@@ -1,5 +1,6 @@
 //! What a direction shows of each of its side lines.
 
+use weft_core::hold::issued::shortened;
 use weft_core::hold::line::SideLine;
 use weft_core::hold::waiting::{HeldIn, Hold, HoldKind, WayOut};
 use weft_core::scn::Scn;
@@ -7,9 +8,6 @@ use weft_core::stop::Reason;
 use weft_core::time::Micros;
 
 use crate::status::HeldStatus;
-
-/// Most characters of a statement that are shown: every node is told them every second.
-const STATEMENT_CHARS_MAX: usize = 2_000;
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct HeldLine {
@@ -25,12 +23,7 @@ pub fn shown(of: HeldIn<'_>, line: &SideLine, hold: Option<&Hold>, trouble: Opti
     let outcome = |way| hold?.outcome(way, of);
     let (pass, skip) = (outcome(WayOut::Pass), outcome(WayOut::Skip));
     let why = trouble.or(hold.map(|hold| hold.why.clone()));
-    let statement = hold.and_then(|hold| hold.statement.as_deref()).map(|text| {
-        match text.char_indices().nth(STATEMENT_CHARS_MAX) {
-            Some((end, _)) => format!("{}…", &text[..end]),
-            None => text.to_owned(),
-        }
-    });
+    let statement = hold.and_then(|hold| hold.statement.as_deref()).map(shortened);
     HeldStatus {
         number: hold.filter(|_| skip.is_some()).map(|hold| hold.number(of.direction, line.id)),
         tables: line.tables.iter().map(ToString::to_string).collect(),

@@ -3,7 +3,7 @@
 use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::instance::InstanceId;
-use crate::tables::TableFilter;
+use crate::tables::{TableFilter, TableName, may_be_chosen};
 
 /// Which rows travel: of the channel's tables, and not those that the target gets directly from
 /// their origin.
@@ -15,4 +15,13 @@ pub struct RowFilter {
     /// Rows of these origins reach the target by a direct channel, for the tables chosen. Evictions
     /// go on all the same.
     pub direct: Vec<(InstanceId, TableFilter)>,
+}
+
+impl RowFilter {
+    /// Whether the target has the changes of this origin to these tables without this direction.
+    pub fn comes_otherwise(&self, origin: InstanceId, tables: &[TableName]) -> bool {
+        let mut direct = self.direct.iter().filter(|(from, _)| *from == origin);
+        origin == self.target
+            || direct.any(|(_, filter)| tables.iter().any(|table| may_be_chosen(filter, table)))
+    }
 }

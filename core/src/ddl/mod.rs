@@ -7,6 +7,7 @@
 //! | `clause` | what one clause of an `ALTER TABLE` does |
 //! | `statement` | what a whole statement does, and its text for another site |
 //! | `origin` | where it was run first: Weft signs what it runs, so that nothing goes round |
+//! | `parents` | whether it may overtake changes of the tables that refer to its table |
 //! | `history` | whether the target has run it already, or another one at the same time |
 //! | `judge` | whether it runs or waits |
 //! | `zone` | in which time zone |
@@ -32,6 +33,7 @@ pub mod history;
 pub mod judge;
 pub mod lineage;
 pub mod origin;
+mod parents;
 pub mod row_move;
 pub mod settlement;
 pub mod statement;

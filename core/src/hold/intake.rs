@@ -3,13 +3,16 @@
 //! It keeps the order of pulling. What waits here holds its credit, so no more piles up than a pull may have under way.
 
 mod discards;
+mod order;
 mod statement;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use super::bookkeeping::MigrationTables;
 use super::fuse::{Fuse, Losses};
 use super::line::{BlownFuse, LineId, LineOrder, SideLines};
+use super::ties::HeldParents;
 use crate::buffer::row_filter::RowFilter;
 use crate::ddl::DdlPolicy;
 use crate::delivery::Delivery;
@@ -19,6 +22,7 @@ use crate::tables::TableName;
 use crate::time::Micros;
 use crate::transaction::{Body, DdlKind, Transaction};
 pub use discards::Discards;
+pub use order::{Dependence, DependentChange};
 pub use statement::ArrivedStatement;
 use statement::Route;
 
@@ -34,6 +38,9 @@ pub struct IntakeRules {
     pub own: Option<LineId>,
     /// The transactions and single rows that an operator skipped in this line.
     pub skipped: BTreeSet<Scn>,
+    /// Empty in a side line.
+    pub parents: HeldParents,
+    pub migration_tables: MigrationTables,
 }
 
 /// What goes in, and on to the scheduler. With each delivery go the bytes of its credit.
@@ -54,6 +61,8 @@ pub enum Gate {
     Statement(Arc<ArrivedStatement>),
     /// A statement that is about another line's tables too.
     Shared(Arc<ArrivedStatement>),
+    /// A change in the main line that must not overtake held tables.
+    Depends(DependentChange),
     Losses(Losses),
     Blown(BlownFuse),
     /// Skipped rows, which must be recorded first.
@@ -66,6 +75,8 @@ pub struct Intake {
     pub until: Option<Scn>,
     /// Nor does this, or what follows it.
     pub before: Option<Scn>,
+    /// No later transaction that writes to a migration table goes in.
+    pub bookkeeping_until: Option<Scn>,
     /// A change goes in so long after its commit, in microseconds.
     pub delay_us: u64,
     pub fuse: Option<Fuse>,
@@ -95,6 +106,7 @@ impl Intake {
         }
         Intake {
             until: None,
+            bookkeeping_until: None,
             before: None,
             delay_us: 0,
             fuse,
@@ -140,7 +152,7 @@ impl Intake {
             self.admitted = self.admitted.max(until);
             return is_news.then_some(Arrival::Progress(until, Micros::ZERO));
         }
-        if self.is_at_its_end() || self.waits_for_delay(now) {
+        if self.is_at_its_end() || self.waits_for_delay(now) || self.waits_with_bookkeeping() {
             return None;
         }
         let (mut arrival, _) = self.queue.pop_front()?;
@@ -192,7 +204,8 @@ impl Intake {
             (_, Some(_)) => {
                 let cut = self.cut(&delivery, time).map_or(delivery, Arc::new);
                 if !was_applied {
-                    self.gate = self.count(&cut.transaction, time);
+                    let dependent = order::of_rows(rules, &cut);
+                    self.gate = dependent.or_else(|| self.count(&cut.transaction, time));
                 }
                 return Arrival::Delivery(cut, bytes);
             }

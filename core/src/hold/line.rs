@@ -110,7 +110,7 @@ pub fn everything() -> TableName {
 }
 
 /// Whether `name` is among the tables that `pattern` stands for.
-fn is_within(name: &TableName, pattern: &TableName) -> bool {
+pub(super) fn is_within(name: &TableName, pattern: &TableName) -> bool {
     name == pattern || pattern.is_schema() && (pattern.schema == name.schema || pattern.schema == ALL_TABLES)
 }
 

@@ -12,11 +12,23 @@
 //! | `fuse` | how many rows each table has lost within a minute |
 //! | `intake` | what a line lets in of what it pulls, and when |
 //! | `waiting` | what a side line waits at, and the ways out |
+//! | `ties` | which tables foreign keys keep together |
+//! | `bookkeeping` | the tables in which frameworks record their migrations |
+//! | `limit` | how far a side line may go, given where the others are |
+//! | `issued` | the statements that a source has logged |
+//! | `approval` | which of them a migration has approved in advance |
+//! | `place` | whether a direction has applied a migration |
 
+pub mod approval;
+pub mod bookkeeping;
 pub mod fuse;
 pub mod intake;
+pub mod issued;
+pub mod limit;
 pub mod line;
+pub mod place;
 pub mod regroup;
 #[cfg(test)]
 mod tests;
+pub mod ties;
 pub mod waiting;

@@ -1,13 +1,17 @@
+mod order;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use proptest::prelude::*;
 
+use super::bookkeeping::MigrationTables;
 use super::fuse::{Fuse, FuseLimit};
 use super::intake::{Arrival, Gate, Intake, IntakeRules};
 use super::line::{LINES_MAX, LineId, LineOrder, SideLine, SideLines, Stretch, everything};
 use super::regroup::{LineMarks, joined};
+use super::ties::HeldParents;
 use super::waiting::{Hold, HoldKind, WayOut};
 use crate::binlog::classify::{Statement, classify};
 use crate::buffer::row_filter::RowFilter;
@@ -109,14 +113,18 @@ fn statement(text: &str) -> Body {
     Body::Ddl(ddl)
 }
 
-fn intake(lines: &SideLines, own: Option<u64>, bodies: impl IntoIterator<Item = Body>) -> Intake {
+fn rules(lines: &SideLines, own: Option<u64>) -> IntakeRules {
     let filter = RowFilter { tables: TableFilter::new(["*"]), target: InstanceId(2), direct: Vec::new() };
     let (policy, source, lines) = (DdlPolicy::Replicate, InstanceId(1), lines.clone());
     let own = own.map(LineId);
     let skipped: BTreeSet<Scn> =
         own.and_then(|id| lines.get(id)).into_iter().flat_map(SideLine::skipped).collect();
-    let mut intake =
-        Intake::new(Some(IntakeRules { policy, source, filter, lines, own, skipped }), Scn::ZERO, None);
+    let (parents, migration_tables) = (HeldParents::default(), MigrationTables::default());
+    IntakeRules { policy, source, filter, lines, own, skipped, parents, migration_tables }
+}
+
+fn intake(lines: &SideLines, own: Option<u64>, bodies: impl IntoIterator<Item = Body>) -> Intake {
+    let mut intake = Intake::new(Some(rules(lines, own)), Scn::ZERO, None);
     (1..).zip(bodies).for_each(|(at, body)| intake.push(arrival(at, body), NOW));
     intake
 }

@@ -1,5 +1,6 @@
 //! A target that holds tables and runs statements.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -10,10 +11,11 @@ use weft_actors::ports::{Target, TargetError};
 use weft_core::delivery::Delivery;
 use weft_core::hold::line::{LineId, LineOrder};
 use weft_core::hold::regroup::Regroup;
+use weft_core::hold::ties::ForeignKeyGraph;
 use weft_core::scn::Scn;
 use weft_core::tables::TableName;
 
-use super::{ServerTarget, discards, lines, statements, taken};
+use super::{ServerTarget, discards, lines, links, statements, taken};
 
 impl HoldingTarget for ServerTarget {
     fn side(&self, line: LineId) -> Arc<dyn Target> {
@@ -50,8 +52,8 @@ impl HoldingTarget for ServerTarget {
         async move { discards::record(&*self.at_primary().await?, deliveries).await }.boxed()
     }
 
-    fn tied_to(&self, tables: Vec<TableName>) -> BoxFuture<'_, Result<Vec<TableName>, TargetError>> {
-        async move { lines::tied_to(&*self.at_primary().await?, tables).await }.boxed()
+    fn foreign_keys(&self, schemas: BTreeSet<String>) -> BoxFuture<'_, Result<ForeignKeyGraph, TargetError>> {
+        async move { links::read(&*self.at_primary().await?, schemas).await }.boxed()
     }
 
     fn count<'a>(

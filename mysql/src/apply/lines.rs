@@ -3,22 +3,18 @@
 //! While a direction has any, one more row stands among its marks, without a body. A release that knows no side lines
 //! cannot read it, and so does not take the direction over: it would go on behind what the held tables lack.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use weft_actors::ports::TargetError;
 use weft_core::channel::recovery::StoredWatermark;
 use weft_core::hold::line::{LineId, LineOrder, SideLine};
 use weft_core::hold::regroup::{LineAt, LineMarks, Regroup, joined};
 use weft_core::mark::Epoch;
 use weft_core::scn::Scn;
-use weft_core::tables::TableName;
 
 use super::marks::{self, LINES_GUARD};
 use super::working::watched;
 use super::{TargetOptions, lock, notes, recover};
 use crate::ask::Ask;
 use crate::conn::Conn;
-use crate::connect::{SessionRole, connect};
 use crate::install::create_if_missing;
 use crate::schema::LINE;
 
@@ -172,38 +168,6 @@ pub(super) async fn add_order(
         }
         conn.query_drop("COMMIT").await.map_err(failed(options))?;
         conn.disconnect().await.map_err(failed(options))
-    })
-    .await
-}
-
-/// See [`weft_actors::ports::holding::HoldingTarget::tied_to`].
-pub(super) async fn tied_to(
-    options: &TargetOptions,
-    mut new: Vec<TableName>,
-) -> Result<Vec<TableName>, TargetError> {
-    const KEYS: &str = "SELECT DISTINCT TABLE_SCHEMA, TABLE_NAME, REFERENCED_TABLE_SCHEMA, REFERENCED_TABLE_NAME FROM \
-                        information_schema.KEY_COLUMN_USAGE WHERE TABLE_SCHEMA = ? AND REFERENCED_TABLE_NAME IS NOT NULL";
-    let conn = connect(&options.endpoint, SessionRole::Control).await?;
-    watched(options, conn, |mut conn| async move {
-        let (mut tied, mut asked) = (BTreeSet::new(), BTreeSet::new());
-        let mut neighbours: BTreeMap<TableName, Vec<TableName>> = BTreeMap::new();
-        while let Some(table) = new.pop() {
-            // Schema by schema: for all of them MariaDB would open every table that it has.
-            if asked.insert(table.schema.clone()) {
-                let keys: Vec<(String, String, String, String)> =
-                    conn.exec(KEYS, (&*table.schema,)).await.map_err(failed(options))?;
-                for (schema, child, of, parent) in keys {
-                    let (child, parent) = (TableName::new(schema, child), TableName::new(of, parent));
-                    new.extend(tied.contains(&parent).then(|| child.clone()));
-                    neighbours.entry(child.clone()).or_default().push(parent.clone());
-                    neighbours.entry(parent).or_default().push(child);
-                }
-            }
-            new.extend(neighbours.remove(&table).unwrap_or_default());
-            tied.insert(table);
-        }
-        conn.disconnect().await.map_err(failed(options))?;
-        Ok(tied.into_iter().collect())
     })
     .await
 }

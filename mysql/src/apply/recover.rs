@@ -189,8 +189,5 @@ async fn on_record(
 
 /// The server's own binlog file and position; None if it writes none.
 pub(super) async fn position(conn: &mut Conn) -> Result<Option<LogPosition>, mysql_async::Error> {
-    Ok(binlog_position(conn).await?.and_then(|(file, log_pos)| {
-        let log_index = file.rsplit('.').next()?.parse().ok()?;
-        Some(LogPosition { log_index, log_pos })
-    }))
+    Ok(binlog_position(conn).await?.and_then(|(file, log_pos)| LogPosition::in_file(&file, log_pos)))
 }

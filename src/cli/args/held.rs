@@ -11,12 +11,12 @@ pub struct HeldArgs {
 
 #[derive(Debug, clap::Subcommand)]
 pub enum HeldVerbArgs {
-    /// List the held tables at all sites, with the reason and the effect of pass and skip
+    /// List the held tables at all sites, with their sizes, the reasons and all waiting statements
     #[command(after_help = "Example:\n  weft held list --admin http://127.0.0.1:7481")]
-    List(LookArgs),
+    List(ListHeldArgs),
     /// Run the held statement or mass delete at the target
     #[command(after_help = "Example:\n  weft held pass 482913")]
-    Pass(WayOutArgs),
+    Pass(PassHeldArgs),
     /// Continue without the held statement or mass delete, and record that it was skipped
     #[command(after_help = "Example:\n  weft held skip 482913")]
     Skip(WayOutArgs),
@@ -27,6 +27,27 @@ pub struct WayOutArgs {
     /// Number of the held change, from weft held list
     #[arg(value_name = "N")]
     pub number: u32,
+    #[command(flatten)]
+    pub look: LookArgs,
+}
+
+#[derive(Debug, clap::Args)]
+pub struct ListHeldArgs {
+    /// Exit with status 1 if anything is held
+    #[arg(long)]
+    pub check: bool,
+    #[command(flatten)]
+    pub look: LookArgs,
+}
+
+#[derive(Debug, clap::Args)]
+pub struct PassHeldArgs {
+    /// Number of the held change, from weft held list
+    #[arg(value_name = "N", required_unless_present = "all")]
+    pub number: Option<u32>,
+    /// List everything that waits, and pass all of it
+    #[arg(long, conflicts_with = "number")]
+    pub all: bool,
     #[command(flatten)]
     pub look: LookArgs,
 }

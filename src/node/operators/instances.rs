@@ -18,6 +18,8 @@ use weft_core::binlog::successor::CapturedHistory;
 use weft_core::catalog::TableVersion;
 use weft_core::copy::job::{CopyTerms, TableJob};
 use weft_core::ddl::history::TableHistory;
+use weft_core::ddl::origin::StatementId;
+use weft_core::hold::approval::Coverage;
 use weft_core::instance::InstanceId;
 use weft_core::moment::{Moment, NotAMoment};
 use weft_core::schema_history::at::{TableAt, altered_since, tables_at};
@@ -36,6 +38,7 @@ use crate::admin::instances::{
 use crate::config::{Deployment, Instance, ServerAccess, edit};
 use crate::copy::route::CopyRoute;
 use crate::copy::sites::{CopyRequest, DirectionRequest};
+use crate::node::operators::migrations::{MigrationAnswer, MigrationRequest};
 use crate::node::peers::forward::{
     self, InstanceRouter, capture_is_behind, not_open, other_release, refused,
 };
@@ -130,6 +133,27 @@ impl Instances for InstanceQueries {
 }
 
 impl SourceTables for InstanceQueries {
+    fn coverage<'a>(
+        &'a self,
+        statement: StatementId,
+        tables: &'a [TableName],
+        destroys: bool,
+    ) -> BoxFuture<'a, Result<Coverage, String>> {
+        let deployment = self.0.current.get().neighbours.deployment.clone();
+        let origin =
+            deployment.instances.values().find(|one| one.id == statement.origin).map(|one| one.name.clone());
+        async move {
+            let Some(origin) = origin else { return Ok(Coverage::NotApproved) };
+            let request =
+                MigrationRequest::Coverage { scn: statement.scn, tables: tables.to_vec(), destroys };
+            match self.0.ask(origin, request).await {
+                Ok(MigrationAnswer::Coverage(coverage)) => Ok(coverage),
+                other => Err(other.err().unwrap_or_else(other_release).to_string()),
+            }
+        }
+        .boxed()
+    }
+
     fn look<'a>(
         &'a self,
         instance: &'a str,

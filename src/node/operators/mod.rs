@@ -6,6 +6,7 @@
 //! | `conflicts` | operators' questions about conflicts |
 //! | `insights` | the last day, tables, and the machines of nodes |
 //! | `instances` | operators' questions about instances |
+//! | `migrations` | approvals of migrations, and the details of held tables |
 //! | `orders` | operators' commands, carried out by the node that serves the target |
 //! | `copy` | copies into the instances that the node serves, and its part in anybody's |
 //! | `repair`, `restate` | repairs that the node runs, and its part in anybody's |
@@ -20,6 +21,7 @@ pub mod conflicts;
 pub mod copy;
 pub mod insights;
 pub mod instances;
+pub mod migrations;
 pub mod orders;
 pub mod repair;
 mod restate;

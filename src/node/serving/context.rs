@@ -7,7 +7,9 @@ use tokio::sync::watch;
 use weft_actors::direction::args::{CheckStart, StartObstacle};
 use weft_actors::ports::holding::{SourceTables, TableLook};
 use weft_actors::ports::{Clock, Peers};
+use weft_core::ddl::origin::StatementId;
 use weft_core::gossip::roll::Members;
+use weft_core::hold::approval::Coverage;
 use weft_core::instance::InstanceId;
 use weft_core::scn::Scn;
 use weft_core::site::DirectionName;
@@ -56,6 +58,15 @@ impl LateSources {
 }
 
 impl SourceTables for LateSources {
+    fn coverage<'a>(
+        &'a self,
+        statement: StatementId,
+        tables: &'a [TableName],
+        destroys: bool,
+    ) -> BoxFuture<'a, Result<Coverage, String>> {
+        Box::pin(async move { self.asks()?.coverage(statement, tables, destroys).await })
+    }
+
     fn look<'a>(
         &'a self,
         instance: &'a str,

@@ -95,6 +95,7 @@ fn plan(
     let holding = Holding {
         policy: channel.ddl,
         fuse: channel.fuse,
+        migration_tables: channel.migration_tables.clone(),
         delay: channel.delay.unwrap_or_default(),
         two_way: channel.is_two_way(),
         filter: deployment.row_filter(channel, direction),

@@ -20,8 +20,10 @@ use crate::admin::binlogs::Binlogs;
 use crate::admin::conflicts::Conflicts;
 use crate::admin::copies::Copies;
 use crate::admin::feeds::Feeds;
+use crate::admin::held::HeldDetails;
 use crate::admin::insights::Insights;
 use crate::admin::instances::Instances;
+use crate::admin::migrations::Migrations;
 use crate::admin::repairs::Repairs;
 use crate::admin::verify::Verifications;
 use crate::admin::{
@@ -38,6 +40,7 @@ use crate::node::operators::conflicts::ConflictLogs;
 use crate::node::operators::copy::NodeCopies;
 use crate::node::operators::insights::NodeInsights;
 use crate::node::operators::instances::InstanceQueries;
+use crate::node::operators::migrations::NodeMigrations;
 use crate::node::operators::orders::Orders;
 use crate::node::operators::repair::NodeRepairs;
 use crate::node::operators::seats::Seats;
@@ -65,6 +68,7 @@ pub struct NodeState {
     pub settings: Arc<ClusterSettings>,
     pub audit: AuditLog,
     pub insights: NodeInsights,
+    pub migrations: NodeMigrations,
     pub seats: Seats,
     /// Who may use admin HTTP where the configuration that runs names nobody.
     pub begun_with: Vec<Account>,
@@ -367,6 +371,14 @@ impl AdminState for NodeState {
 
     fn insights(&self) -> &dyn Insights {
         &self.insights
+    }
+
+    fn held(&self) -> &dyn HeldDetails {
+        &self.migrations
+    }
+
+    fn migrations(&self) -> &dyn Migrations {
+        &self.migrations
     }
 
     fn instances(&self) -> &dyn Instances {

@@ -286,6 +286,13 @@ pub const KEYS: &[(&str, &str, &str)] = &[
          DROP and RENAME stop the direction",
     ),
     (
+        "channels.NAME.migration_tables",
+        "[\"*.django_migrations\", \"*.schema_migrations\", \"*.migrations\", \"*.flyway_schema_history\", \
+         \"*.databasechangelog\", \"*.databasechangeloglock\", \"*.alembic_version\", \"*._prisma_migrations\"]",
+        "The tables in which a framework [records its migrations](reference/migrations.md#migration-tables). \
+         A write to one of them waits until all earlier changes of its direction are applied",
+    ),
+    (
         "channels.NAME.fuse.share",
         "\"20%\"",
         "The share of the table's rows that may be deleted within a minute",

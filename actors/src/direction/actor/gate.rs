@@ -5,9 +5,11 @@
 //! |---|---|
 //! | `statement` | has a statement run at the target, once, or says why it waits |
 //! | `aftermath` | orders the copies that a statement calls for, and marks tables as unverified |
+//! | `approval` | asks whether a migration has approved a statement |
 //! | `rows` | rows that blow the fuse, do not fit, or are skipped |
 
 pub(super) mod aftermath;
+mod approval;
 mod rows;
 mod statement;
 
@@ -65,6 +67,9 @@ impl DirectionState {
                 let why = StopCode::DdlInProgress
                     .because("the statement also affects tables that are held at an earlier change");
                 self.found(myself, waits(&statement, HoldKind::Shared, why), Duration::ZERO);
+            }
+            Gate::Depends(change) => {
+                self.found(myself, rows::dependent(change, &args.target_name), Duration::ZERO)
             }
             Gate::Losses(losses) => {
                 self.find(myself, async move { rows::count(&args, args.holding(), losses).await })
@@ -191,7 +196,7 @@ impl DirectionState {
             if report.hold.as_ref().is_none_or(|told| (told.scn, &told.kind) != (hold.scn, &hold.kind)) {
                 let Hold { scn, why, statement, .. } = &hold;
                 let (code, why) = (why.code.as_str(), &why.text);
-tracing::warn!(direction = self.args.direction(), %scn, code, why, statement, "tables are held");
+                tracing::warn!(direction = self.args.direction(), %scn, code, why, statement, "tables are held");
             }
             report.hold = Some(hold);
         });
@@ -209,7 +214,9 @@ tracing::warn!(direction = self.args.direction(), %scn, code, why, statement, "t
     /// Of a side line: tells the main line where it is, and that it waits no more once it is past its hold.
     pub(super) fn report(&self) {
         let Some(side) = self.args.side() else { return };
-        let Life::Running(run) = &self.life else { return side.report.update(|report| report.place = None) };
+        let Life::Running(run) = &self.life else {
+            return side.report.update(|report| (report.place, report.at_limit) = (None, None));
+        };
         let watermark = run.watermark();
         let gap = run.trouble().filter(|trouble| trouble.refused && trouble.reason.is_gap());
         let gap = gap.map(|trouble| Hold {
@@ -222,12 +229,15 @@ tracing::warn!(direction = self.args.direction(), %scn, code, why, statement, "t
             statement: None,
             rows: None,
         });
+        let progress = run.progress();
+        let may_meet = side.limit.get().until.is_some() && progress.reached == watermark && run.is_drained();
         let lasts_to = self.lines.get(side.id).map(|line| line.lasts_to());
         side.report.update(|report| {
             report.hold.take_if(|hold| hold.scn.transaction() <= watermark);
             report.hold = gap.or(report.hold.take());
             let may_end = report.hold.is_none() && run.intake.gate().is_none() && Some(watermark) >= lasts_to;
             report.place = may_end.then(|| (run.stored_watermark(), run.reached()));
+            (report.progress, report.at_limit) = (Some(progress), may_meet.then(|| run.stored_watermark()));
         });
     }
 }

@@ -1,6 +1,8 @@
 //! The main line's care of its side lines: it parts them, has each run by a direction actor of its own, shows what they
 //! wait at, and joins them.
 
+mod order;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +15,10 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use weft_core::channel::recovery::StoredWatermark;
 use weft_core::delivery::Consistency;
+use weft_core::hold::limit::LineLimit;
 use weft_core::hold::line::{LineId, LineOrder, SideLine, everything};
 use weft_core::hold::regroup::{LineAt, Regroup};
+use weft_core::hold::ties::LineTies;
 use weft_core::hold::waiting::{HeldIn, Hold, HoldKind, WayOut};
 use weft_core::scn::Scn;
 use weft_core::stop::{Reason, StopCode};
@@ -33,6 +37,7 @@ use crate::report::held::{HeldLine, shown};
 use crate::report::status::{DirectionStatus, Phase};
 use crate::sink::shard::stop_of;
 use crate::task;
+pub(super) use order::with_foreign_keys;
 
 /// The main line stands still for so long at most while a side line comes up to it.
 const JOIN_WITHIN: Duration = Duration::from_secs(1);
@@ -43,6 +48,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(10);
 #[derive(Default)]
 pub(super) struct Sides {
     running: BTreeMap<LineId, RunningSide>,
+    /// As the last recovery found them.
+    pub ties: LineTies,
     /// See [`SideLink::bound`].
     bound: Board<Scn>,
     /// The same a tick ago: a line that has got there is close enough to be joined.
@@ -56,6 +63,7 @@ struct RunningSide {
     actor: ActorRef<DirectionMessage>,
     board: Board<DirectionStatus>,
     report: Board<SideReport>,
+    limit: Board<LineLimit>,
 }
 
 struct Joining {
@@ -112,18 +120,26 @@ impl DirectionState {
         for id in self.lines.0.iter().map(|line| line.id) {
             if !self.sides.running.contains_key(&id) {
                 let args = self.side_args(id);
-                let (board, report) = (args.board.clone(), args.side().expect("just made").report.clone());
+                let (board, SideLink { report, limit, .. }) =
+                    (args.board.clone(), args.side().expect("just made").clone());
                 let actor = spawn_side(args, myself.clone()).await?;
-                self.sides.running.insert(id, RunningSide { actor, board, report });
+                self.sides.running.insert(id, RunningSide { actor, board, report, limit });
             }
         }
+        self.limit_sides();
         self.show_sides();
         Ok(())
     }
 
     fn side_args(&self, id: LineId) -> DirectionArgs {
         let (main, holding) = (self.args.board.clone(), self.args.holding());
-        let side = SideLink { id, bound: self.sides.bound.clone(), report: Board::default(), main };
+        let side = SideLink {
+            id,
+            bound: self.sides.bound.clone(),
+            limit: Board::default(),
+            report: Board::default(),
+            main,
+        };
         DirectionArgs {
             target: holding.target.side(id),
             holding: Some(Holding { side: Some(side), delay: Duration::ZERO, ..holding.clone() }),
@@ -146,7 +162,7 @@ impl DirectionState {
     }
 
     fn show_sides(&self) {
-        let direction = self.args.direction();
+        let (direction, positions) = (self.args.direction(), self.positions());
         let held = |line: &SideLine| {
             let side = self.sides.running.get(&line.id)?;
             let DirectionStatus { phase, reason, watermark, passed_time, lag_us, .. } = side.board.get();
@@ -154,6 +170,7 @@ impl DirectionState {
             let is_kept = phase == Phase::Stopped || hold.is_none();
             let trouble =
                 reason.filter(|_| is_kept && hold.as_ref().is_none_or(|hold| hold.kind != HoldKind::Gap));
+            let trouble = trouble.or_else(|| self.awaiting(&positions, line.id).filter(|_| hold.is_none()));
             // Until it has got to where it parted, what was said then is all that is known.
             let watermark = watermark.unwrap_or(line.begins);
             let trouble = trouble.or((hold.is_none() && watermark < line.held_at).then(|| line.why.clone()));
@@ -164,15 +181,14 @@ impl DirectionState {
         self.args.board.update(|status| status.held = held);
     }
 
-    /// Gives these tables, and those that are tied to them, to a new side line.
+    /// Gives these tables and their descendants to a new side line.
     pub(super) fn part(&mut self, myself: &ActorRef<DirectionMessage>, hold: Hold, tables: Vec<TableName>) {
         let Life::Running(run) = &self.life else { return };
         let (args, lines, main) = (self.args.clone(), self.lines.clone(), run.stored_watermark());
         self.regroup(myself, async move {
             let holding = args.holding();
-            let tied =
-                holding.target.tied_to(tables.iter().map(|table| args.at_target(table)).collect()).await?;
-            let tied = tied.iter().map(|table| args.at_source(table));
+            let graph = order::foreign_keys(&args, &tables).await?;
+            let tied = graph.with_descendants(tables.clone()).into_iter();
             let tied = tied.filter(|table| may_be_chosen(&holding.filter.tables, table));
             // Commits in the source's order leave no table that could go on.
             let tables = lines.to_part(tied.chain(tables), args.schedule.consistency == Consistency::Ordered);
@@ -241,10 +257,14 @@ impl DirectionState {
         {
             return;
         }
+        if self.join_tied(myself) {
+            return;
+        }
+        let sides = &mut self.sides;
         let reports: Vec<(LineId, SideReport)> =
             sides.running.iter().map(|(id, side)| (*id, side.report.get())).collect();
         let mut standing = BTreeMap::new();
-        for (line, SideReport { hold, stood, place }) in reports {
+        for (line, SideReport { hold, stood, place, .. }) in reports {
             if let Some((hold, stored)) = hold.filter(|hold| hold.kind == HoldKind::Shared).zip(stood) {
                 if let Some(into) =
                     standing.insert(hold.scn, LineAt { line: Some(line), stored: stored.clone() })
@@ -253,6 +273,7 @@ impl DirectionState {
                 }
             } else if let Some((_, has)) = place.filter(|(stored, _)| stored.watermark >= close)
                 && self.lines.may_join(line)
+                && !sides.ties.has(line)
             {
                 sides.joining = Some(Joining { line, at: reached.max(has), stands_since: None });
                 return self.look_at_join(myself);
@@ -280,6 +301,34 @@ impl DirectionState {
                 self.drive(myself);
             }
         }
+    }
+
+    /// Stores that these statements are passed, before the line has got to them.
+    pub(super) fn pass_statements(
+        &self,
+        line: LineId,
+        statements: Vec<Scn>,
+        reply: RpcReplyPort<Result<(), String>>,
+    ) {
+        let Some(actor) = self.sides.running.get(&line).map(|side| side.actor.clone()) else {
+            let target = &self.args.target_name;
+            let _ = reply
+                .send(Err(format!("the held tables at {target} have changed meanwhile. Repeat the command")));
+            return;
+        };
+        let target = self.args.holding().target.clone();
+        task::spawn(async move {
+            let storing = async {
+                for scn in statements {
+                    target.add_order(line, &LineOrder::PassStatement(scn), None).await?;
+                }
+                Ok::<(), TargetError>(())
+            };
+            let stored = storing.await;
+            // A line reads its orders when it recovers.
+            let _ = actor.cast(DirectionMessage::Retry(None));
+            let _ = reply.send(stored.map_err(|error| error.to_string()));
+        });
     }
 
     /// Has the line that waits under this number go on by this way.

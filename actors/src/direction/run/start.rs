@@ -74,6 +74,8 @@ impl Run {
             policy: holding.policy,
             source: args.apply.source,
             filter: holding.filter.clone(),
+            parents: ready.foreign_keys.held_parents(&ready.lines),
+            migration_tables: holding.migration_tables.clone(),
             lines: ready.lines,
             skipped: ready.skipped.into_iter().collect(),
             own: holding.side.as_ref().map(|side| side.id),

@@ -3,6 +3,7 @@
 mod at_both;
 mod crashes;
 mod delay;
+mod deployments;
 mod entering;
 mod frameworks;
 mod fuse;

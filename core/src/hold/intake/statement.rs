@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Gate, IntakeRules};
+use super::{Gate, IntakeRules, order};
 use crate::binlog::classify::{Statement, classify};
 use crate::binlog::format::Format;
 use crate::binlog::query::{Query, leading};
@@ -13,7 +13,6 @@ use crate::ddl::origin::StatementId;
 use crate::ddl::statement::SchemaChange;
 use crate::delivery::Delivery;
 use crate::hold::line::{LineOrder, everything};
-use crate::instance::InstanceId;
 use crate::scn::Scn;
 use crate::tables::{TableName, may_be_chosen};
 use crate::time::Micros;
@@ -55,7 +54,7 @@ pub(super) fn route(rules: &IntakeRules, orders: &mut Vec<LineOrder>, delivery: 
     let scn = header.scn.transaction();
     let id = change.signature().unwrap_or(StatementId { origin: rules.source, scn });
     let (tables, mut involved) = tables_of(rules, &change);
-    let is_echo = id.origin != rules.source && comes_otherwise(rules, id.origin, &tables);
+    let is_echo = id.origin != rules.source && rules.filter.comes_otherwise(id.origin, &tables);
     let is_destructive = change.ddl.kind == DdlKind::Destructive;
     let is_judged = rules.policy == DdlPolicy::Replicate || is_destructive && !is_echo;
     // Such a statement is not run, and only has its table marked. One way, every case of two ways is in doubt too.
@@ -74,6 +73,12 @@ pub(super) fn route(rules: &IntakeRules, orders: &mut Vec<LineOrder>, delivery: 
     }
     if is_destructive && owners.len() == 1 && rules.policy == DdlPolicy::Stop && rules.own.is_none() {
         return Route::Scheduler;
+    }
+    if owners.len() == 1
+        && !is_echo
+        && let Some(gate) = order::of_statement(rules, (scn, &change), &tables)
+    {
+        return Route::Gate(gate);
     }
     let ends_skip = |order: &LineOrder| match order {
         LineOrder::SkipRows(stretch) if scn > stretch.first && tables.contains(&stretch.table) => {
@@ -129,10 +134,4 @@ fn tables_of(rules: &IntakeRules, change: &SchemaChange) -> (Vec<TableName>, Vec
         false => tables.iter().chain(change.related.iter().filter(is_chosen)).cloned().collect(),
     };
     (tables, involved)
-}
-
-fn comes_otherwise(rules: &IntakeRules, origin: InstanceId, tables: &[TableName]) -> bool {
-    let mut direct = rules.filter.direct.iter().filter(|(from, _)| *from == origin);
-    origin == rules.filter.target
-        || direct.any(|(_, filter)| tables.iter().any(|table| may_be_chosen(filter, table)))
 }

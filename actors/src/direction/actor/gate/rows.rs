@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use weft_core::delivery::Delivery;
 use weft_core::hold::fuse::{FuseLimit, Losses, MINUTE_US, deletes};
+use weft_core::hold::intake::{Dependence, DependentChange};
 use weft_core::hold::line::BlownFuse;
 use weft_core::hold::waiting::{Hold, HoldKind, WayOut};
 use weft_core::scn::Scn;
@@ -118,4 +119,13 @@ pub async fn misfit(
         break;
     }
     Ok(Finding::Waits(hold, at_source))
+}
+
+/// The tables of a change that must not overtake held tables wait too.
+pub fn dependent(DependentChange { scn, tables, cause }: DependentChange, target: &str) -> Finding {
+    let why = StopCode::DdlInProgress.because(match cause {
+        Dependence::Removal => format!("a change may remove something that tables held at {target} refer to"),
+        Dependence::Bookkeeping => format!("a migration is recorded only after the changes held at {target}"),
+    });
+    Finding::Waits(Hold { scn, kind: HoldKind::Shared, why, statement: None, rows: None }, tables)
 }

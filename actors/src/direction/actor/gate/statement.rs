@@ -25,7 +25,7 @@ use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_core::transaction::DdlKind;
 
-use super::aftermath;
+use super::{aftermath, approval};
 use crate::binlog::when::committed_by;
 use crate::direction::args::DirectionArgs;
 use crate::direction::holding::{Finding, Holding};
@@ -95,7 +95,7 @@ impl StatementCase<'_> {
         if record == Some(StatementRecord::Settled) {
             return Ok(Finding::Settled);
         }
-        match self.replicate(&mut *session, record).await? {
+        match self.replicate_or_ask(&mut *session, record).await? {
             Ok(how) => {
                 self.store_aftermath(how).await?;
                 session.settle(self.entry(&statement.change.ddl.statement), how).await?;
@@ -106,6 +106,28 @@ impl StatementCase<'_> {
             }
             Err(waiting) => Ok(waiting),
         }
+    }
+
+    /// A statement that would wait for an operator runs as a passed one if a migration has approved it.
+    async fn replicate_or_ask(
+        &self,
+        session: &mut dyn StatementSession,
+        record: Option<StatementRecord>,
+    ) -> Result<Result<Settlement, Finding>, TargetError> {
+        let outcome = self.replicate(session, record).await?;
+        let Err(Finding::Waits(hold, _) | Finding::Defers(hold, _)) = &outcome else { return Ok(outcome) };
+        let HoldKind::Passable { destroys } = hold.kind else { return Ok(outcome) };
+        // Whoever approved the migration could not know of a schema change at the target.
+        let collides =
+            self.holding.two_way && matches!(self.known_precedent(session).await?, Precedent::Rival(..));
+        if collides || !approval::is_approved(self.args, self.statement, destroys).await {
+            return Ok(outcome);
+        }
+        let passed = ArrivedStatement { is_passed: true, ..self.statement.clone() };
+        let record = session.record(passed.scn).await?;
+        let case =
+            StatementCase { args: self.args, holding: self.holding, statement: &passed, epoch: self.epoch };
+        case.replicate(session, record).await
     }
 
     async fn store_aftermath(&self, how: Settlement) -> Result<(), TargetError> {

@@ -1,0 +1,82 @@
+//! Keeps the side lines in order with each other: gives each its [limit](weft_core::hold::limit), and joins tied lines.
+
+use std::collections::BTreeSet;
+
+use ractor::ActorRef;
+use weft_core::hold::limit::LinePositions;
+use weft_core::hold::line::LineId;
+use weft_core::hold::regroup::LineAt;
+use weft_core::hold::ties::ForeignKeyGraph;
+use weft_core::stop::{Reason, StopCode};
+use weft_core::tables::TableName;
+
+use super::DirectionState;
+use crate::direction::args::DirectionArgs;
+use crate::direction::message::DirectionMessage;
+use crate::direction::recovery::{Ready, RecoveryError};
+use crate::ports::TargetError;
+
+/// The target's foreign keys around these tables. All names are those at the source.
+pub(super) async fn foreign_keys(
+    args: &DirectionArgs,
+    tables: &[TableName],
+) -> Result<ForeignKeyGraph, TargetError> {
+    let schemas: BTreeSet<String> =
+        tables.iter().map(|table| args.at_target(table).schema.to_string()).collect();
+    let mut graph = args.holding().target.foreign_keys(schemas).await?;
+    for link in &mut graph.0 {
+        (link.child, link.parent) = (args.at_source(&link.child), args.at_source(&link.parent));
+    }
+    Ok(graph)
+}
+
+/// Adds the foreign keys of the held tables to what the recovery of a main line has found.
+pub(in crate::direction::actor) async fn with_foreign_keys(
+    args: &DirectionArgs,
+    mut ready: Ready,
+) -> Result<Ready, RecoveryError> {
+    if args.side().is_none() && !ready.lines.0.is_empty() {
+        let held: Vec<TableName> = ready.lines.0.iter().flat_map(|line| line.tables.clone()).collect();
+        ready.foreign_keys = foreign_keys(args, &held).await?;
+    }
+    Ok(ready)
+}
+
+impl DirectionState {
+    pub(super) fn positions(&self) -> LinePositions<'_> {
+        let running = self.sides.running.iter();
+        let progress = running.filter_map(|(id, side)| Some((*id, side.report.get().progress?))).collect();
+        LinePositions { lines: &self.lines, ties: &self.sides.ties, progress }
+    }
+
+    /// The reason of a line that cannot continue before another one does.
+    pub(super) fn awaiting(&self, positions: &LinePositions<'_>, line: LineId) -> Option<Reason> {
+        let first = self.lines.get(positions.awaited(line)?)?.tables.first()?;
+        Some(StopCode::DdlInProgress.because(format!(
+            "these changes must not overtake earlier changes of {first}, which are held at {}. They continue \
+             automatically after those",
+            self.args.target_name
+        )))
+    }
+
+    /// This must follow each recovery before the main line advances, so that no line overtakes one that is new.
+    pub(super) fn limit_sides(&self) {
+        let positions = self.positions();
+        for (id, side) in &self.sides.running {
+            let limit = positions.limit(*id);
+            if side.limit.update(|known| std::mem::replace(known, limit)) != limit {
+                let _ = side.actor.cast(DirectionMessage::Wake);
+            }
+        }
+    }
+
+    /// Starts to join two tied lines if they are at one place, and returns whether it did.
+    pub(super) fn join_tied(&mut self, myself: &ActorRef<DirectionMessage>) -> bool {
+        let Some((older, newer)) = self.positions().meeting() else { return false };
+        let stored = |line: LineId| self.sides.running.get(&line)?.report.get().at_limit;
+        let both = stored(older).zip(stored(newer)).filter(|(into, from)| into.watermark == from.watermark);
+        let Some((into, from)) = both else { return false };
+        self.join(myself, (newer, from), LineAt { line: Some(older), stored: into });
+        true
+    }
+}

@@ -1,0 +1,93 @@
+//! Changes that must not overtake the changes of other lines.
+//!
+//! The main line never waits for them: it gives their tables to a new side line. A side line waits until its
+//! [limit](crate::hold::limit) allows them.
+
+use super::{Arrival, Gate, Intake, IntakeRules};
+use crate::ddl::DdlPolicy;
+use crate::ddl::statement::SchemaChange;
+use crate::delivery::Delivery;
+use crate::scn::Scn;
+use crate::tables::TableName;
+
+/// A change in the main line that has to wait for tables that are already held.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DependentChange {
+    pub scn: Scn,
+    pub tables: Vec<TableName>,
+    pub cause: Dependence,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Dependence {
+    /// It may remove rows or columns that a held table refers to.
+    Removal,
+    /// It writes to a migration table.
+    Bookkeeping,
+}
+
+/// The gate for a delivery of the main line that has only the rows of that line.
+pub(super) fn of_rows(rules: &IntakeRules, delivery: &Delivery) -> Option<Gate> {
+    if rules.own.is_some() || rules.lines.0.is_empty() {
+        return None;
+    }
+    let scn = delivery.transaction.header.scn.transaction();
+    let gate = |tables: Vec<TableName>, cause| {
+        (!tables.is_empty()).then_some(Gate::Depends(DependentChange { scn, tables, cause }))
+    };
+    gate(rules.parents.with_removals(delivery), Dependence::Removal)
+        .or_else(|| gate(migration_tables(rules, delivery).cloned().collect(), Dependence::Bookkeeping))
+}
+
+/// The gate for a statement on these tables, which are all in the main line.
+pub(super) fn of_statement(
+    rules: &IntakeRules,
+    (scn, change): (Scn, &SchemaChange),
+    tables: &[TableName],
+) -> Option<Gate> {
+    let waits = rules.own.is_none()
+        && rules.policy == DdlPolicy::Replicate
+        && tables.iter().any(|table| rules.parents.contains(table))
+        && !change.keeps_rows_and_keys();
+    waits.then(|| Gate::Depends(DependentChange { scn, tables: tables.to_vec(), cause: Dependence::Removal }))
+}
+
+/// The line's own migration tables that the delivery writes to.
+fn migration_tables<'a>(
+    rules: &'a IntakeRules,
+    delivery: &'a Delivery,
+) -> impl Iterator<Item = &'a TableName> {
+    let names =
+        delivery.transaction.rows().into_iter().flat_map(|rows| &rows.tables).map(|table| &table.name);
+    names.filter(|name| rules.lines.owner(name) == rules.own && rules.migration_tables.contains(name))
+}
+
+impl Intake {
+    /// Whether the next change writes to a migration table, and something before it has yet to be applied.
+    pub fn waits_with_bookkeeping(&self) -> bool {
+        let (Some(rules), Some((Arrival::Delivery(delivery, _), _))) = (&self.rules, self.queue.front())
+        else {
+            return false;
+        };
+        let scn = delivery.transaction.header.scn.transaction();
+        // Other rows may pass a statement of this line that is to be tried again.
+        let is_in_order = !self.defers && self.bookkeeping_until.is_none_or(|until| scn <= until);
+        if is_in_order || scn <= self.admitted {
+            return false;
+        }
+        // A large transaction holds locks once it has started, so it waits before its first part if any part may have to.
+        let is_large = delivery.transaction.rows().is_some_and(|rows| rows.part.is_some());
+        let mut held =
+            rules.own.and_then(|own| rules.lines.get(own)).into_iter().flat_map(|line| &line.tables);
+        migration_tables(rules, delivery).next().is_some()
+            || is_large && held.any(|table| table.is_schema() || rules.migration_tables.contains(table))
+    }
+
+    /// The SCN before which (exclusive) the line has applied everything, if its watermark is here.
+    pub fn applied_before(&self, watermark: Scn) -> Scn {
+        let next = self.queue.iter().find(|(arrival, _)| !matches!(arrival, Arrival::Progress(..)));
+        let next =
+            next.filter(|_| self.admitted <= watermark).map(|(arrival, _)| arrival.scn().transaction());
+        next.unwrap_or_default().max(watermark.with_row(1))
+    }
+}

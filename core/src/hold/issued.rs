@@ -1,0 +1,122 @@
+//! The statements that an instance has logged for a channel, read from its schema history.
+
+use std::borrow::Borrow;
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::binlog::classify::{Statement, classify};
+use crate::catalog::{CatalogEntry, CatalogItem};
+use crate::ddl::statement::SchemaChange;
+use crate::ddl::tools::{HelperTables, ToolStep};
+use crate::instance::InstanceId;
+use crate::scn::Scn;
+use crate::tables::{NameCase, TableFilter, TableName};
+use crate::transaction::DdlKind;
+
+/// The most characters of a statement that are shown.
+const SHOWN_CHARS_MAX: usize = 2_000;
+/// The most statements in one list.
+const LISTED_MAX: usize = 500;
+
+/// A statement as it is shown to an operator. The end of a long one is cut off.
+pub fn shortened(statement: &str) -> String {
+    match statement.char_indices().nth(SHOWN_CHARS_MAX) {
+        Some((end, _)) => format!("{}…", &statement[..end]),
+        None => statement.to_owned(),
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IssuedStatement {
+    pub scn: Scn,
+    /// It is [`shortened`].
+    pub text: String,
+    /// It deletes rows or drops tables.
+    pub destroys: bool,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct IssuedStatements {
+    /// The first ones, oldest first.
+    pub listed: Vec<IssuedStatement>,
+    /// How many more there are.
+    pub unlisted: u64,
+    /// The channel's tables that any of them changes.
+    pub tables: BTreeSet<TableName>,
+}
+
+impl IssuedStatements {
+    /// Those after the first SCN (exclusive) and up to the second (inclusive) that change tables of `filter`.
+    ///
+    /// `wanted` is given each statement's tables, and its origin if Weft ran it for another instance.
+    pub fn between<E: Borrow<CatalogEntry>>(
+        catalog: &[E],
+        (after, through): (Scn, Scn),
+        filter: &TableFilter,
+        wanted: impl Fn(Option<InstanceId>, &[TableName]) -> bool,
+    ) -> IssuedStatements {
+        let mut helpers = HelperTables::before(catalog, after.with_row(1), NameCase::Matters);
+        let mut found = IssuedStatements::default();
+        for entry in
+            catalog.iter().map(Borrow::borrow).filter(|entry| entry.began > after && entry.began <= through)
+        {
+            let CatalogItem::Ddl { schema, statement } = &entry.what else { continue };
+            let Statement::Ddl(ddl) = classify(schema, statement) else { continue };
+            // The statement that stands for the whole run of an online schema change has an entry of its own.
+            if helpers.take(&ddl) != ToolStep::None {
+                continue;
+            }
+            let change = SchemaChange::read(ddl);
+            let tables: Vec<TableName> = change.tables_in(filter).cloned().collect();
+            if tables.is_empty()
+                || change.is_of_a_copy()
+                || !wanted(change.signature().map(|id| id.origin), &tables)
+            {
+                continue;
+            }
+            found.tables.extend(tables);
+            if found.listed.len() < LISTED_MAX {
+                let destroys = change.ddl.kind == DdlKind::Destructive;
+                found.listed.push(IssuedStatement { scn: entry.began, text: shortened(statement), destroys });
+            } else {
+                found.unlisted += 1;
+            }
+        }
+        found
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::catalog::CatalogId;
+    use crate::ddl::origin::StatementId;
+
+    #[test]
+    fn the_statements_of_a_range_are_listed_without_those_of_other_tables_and_other_sites() {
+        let scn = |at: u32| Scn::of_transaction(1, 1, at.into());
+        let relayed = StatementId { origin: InstanceId(2), scn: scn(9) }.sign("ALTER TABLE r ADD w INT");
+        let texts = [
+            "TRUNCATE earlier",
+            "ALTER TABLE t ADD w INT",
+            "DROP TABLE crm.other",
+            relayed.as_str(),
+            "DROP TABLE u",
+            "TRUNCATE later",
+        ];
+        let entry = |(at, text): (u32, &str)| CatalogEntry {
+            id: CatalogId(at),
+            began: scn(at),
+            what: CatalogItem::Ddl { schema: "shop".to_owned(), statement: text.to_owned() },
+        };
+        let catalog: Vec<CatalogEntry> = (1..).zip(texts).map(entry).collect();
+        let filter = TableFilter::new(["shop.*"]);
+        let found =
+            IssuedStatements::between(&catalog, (scn(1), scn(5)), &filter, |origin, _| origin.is_none());
+        let listed: Vec<_> =
+            found.listed.iter().map(|one| (one.scn, one.text.as_str(), one.destroys)).collect();
+        assert_eq!(listed, [(scn(2), texts[1], false), (scn(5), texts[4], true)]);
+        assert_eq!(found.tables, BTreeSet::from(["t", "u"].map(|name| TableName::new("shop", name))));
+    }
+}

@@ -1,0 +1,92 @@
+//! How far a side line may go, given where the other side lines are.
+//!
+//! | rule | reason |
+//! |---|---|
+//! | Two [tied](super::ties) lines stop at the newest change that either has started. | They are joined there. |
+//! | The older of the two never passes the newer one. | The newer one has the parents of its tables. |
+//! | A write to a migration table waits until all other lines have applied what came before it. | A framework must not find a migration recorded whose statements have not run. |
+//!
+//! These rules cannot block each other: the line that is furthest behind can always advance or be joined.
+
+use std::collections::BTreeMap;
+
+use super::line::{LineId, SideLines};
+use super::ties::LineTies;
+use crate::scn::Scn;
+
+/// Where a side line was when it last ran.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LineProgress {
+    /// Everything up to here (inclusive) is applied.
+    pub watermark: Scn,
+    /// The newest transaction of which anything was started.
+    pub reached: Scn,
+    /// Everything before this (exclusive) is applied.
+    pub applied_before: Scn,
+    /// Its next change writes to a migration table, and waits for another line.
+    pub waits_with_bookkeeping: bool,
+}
+
+/// Both limits are inclusive. None means that there is no limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LineLimit {
+    pub until: Option<Scn>,
+    /// For transactions that write to a migration table.
+    pub bookkeeping_until: Option<Scn>,
+}
+
+/// A line does not move until it has been given its limit.
+impl Default for LineLimit {
+    fn default() -> LineLimit {
+        LineLimit { until: Some(Scn::ZERO), bookkeeping_until: Some(Scn::ZERO) }
+    }
+}
+
+/// All side lines of a direction at one moment.
+#[derive(Debug)]
+pub struct LinePositions<'a> {
+    pub lines: &'a SideLines,
+    pub ties: &'a LineTies,
+    /// A line that has not run yet has no entry.
+    pub progress: BTreeMap<LineId, LineProgress>,
+}
+
+impl LinePositions<'_> {
+    pub fn limit(&self, line: LineId) -> LineLimit {
+        let beside = |other: LineId| match (self.progress.get(&line), self.progress.get(&other)) {
+            (Some(_), Some(theirs)) if line < other => theirs.watermark,
+            (Some(own), Some(theirs)) => own.reached.max(theirs.reached),
+            _ => Scn::ZERO,
+        };
+        LineLimit {
+            until: self.ties.of(line).map(beside).min(),
+            bookkeeping_until: self.furthest_behind(line).map(|(applied_before, _)| applied_before),
+        }
+    }
+
+    /// The line that keeps this one from continuing, if there is one.
+    pub fn awaited(&self, line: LineId) -> Option<LineId> {
+        let own = self.progress.get(&line)?;
+        let is_behind =
+            |other: &LineId| self.progress.get(other).is_some_and(|it| it.watermark < own.watermark);
+        let for_bookkeeping = self.furthest_behind(line).filter(|_| own.waits_with_bookkeeping);
+        self.ties.of(line).find(is_behind).or(for_bookkeeping.map(|(_, other)| other))
+    }
+
+    /// Two tied lines that are at the same place and can be joined, the older one first.
+    pub fn meeting(&self) -> Option<(LineId, LineId)> {
+        let place = |line: &LineId| {
+            self.progress.get(line).filter(|it| it.reached == it.watermark).map(|it| it.watermark)
+        };
+        self.ties
+            .0
+            .iter()
+            .copied()
+            .find(|(older, newer)| place(older).is_some() && place(older) == place(newer))
+    }
+
+    fn furthest_behind(&self, except: LineId) -> Option<(Scn, LineId)> {
+        let others = self.lines.0.iter().map(|line| line.id).filter(|id| *id != except);
+        others.map(|id| (self.progress.get(&id).map_or(Scn::ZERO, |it| it.applied_before), id)).min()
+    }
+}

@@ -1,0 +1,176 @@
+//! `weft.migration`: the [approvals](weft_core::hold::approval) of the migrations that were run at an instance.
+//!
+//! They are stored in the instance itself, so they outlast its nodes and reach its replicas. Expiry goes by the server's
+//! clock. The table is created with the first approval.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt;
+use mysql_async::{Error, Params, Value};
+use weft_actors::ports::SourceError;
+use weft_core::ddl::origin::StatementId;
+use weft_core::hold::approval::{Approval, ApprovalState, RENEWED_WITHIN_S};
+use weft_core::instance::InstanceId;
+use weft_core::scn::{LogPosition, Scn};
+use weft_core::site::DirectionName;
+
+use super::ask::Ask;
+use super::conn::Conn;
+use super::identify::binlog_position;
+use super::install::create_if_missing;
+use super::lane::Lane;
+use super::schema::MIGRATION;
+use super::servers::Servers;
+
+/// Less than the node that asks waits for an answer.
+const TIMEOUT: Duration = Duration::from_secs(4);
+/// As long as the records in `weft.ddl` are kept.
+const KEPT_DAYS: u32 = 400;
+const NO_SUCH_TABLE: u16 = 1146;
+const IS_RUNNING: &str = "finished = 0 AND expires > UNIX_TIMESTAMP()";
+
+type ApprovalRow = (String, String, String, u8, String, String, u8, u8);
+
+/// The approvals of one instance, on a session of their own.
+#[derive(Debug)]
+pub struct MigrationStore {
+    instance: String,
+    lane: Lane,
+}
+
+impl MigrationStore {
+    /// Does not connect yet.
+    pub fn new(instance: &str, servers: Arc<Servers>) -> MigrationStore {
+        MigrationStore { instance: instance.to_owned(), lane: Lane::new(servers, TIMEOUT) }
+    }
+
+    /// The primary's server id and the end of its binlog; None: it writes no binlog.
+    ///
+    /// # Errors
+    /// Here and below: the server does not answer, or refuses.
+    pub async fn position(&self) -> Result<Option<(u32, LogPosition)>, SourceError> {
+        self.lane.run("reading the binlog position", |conn| position(conn).boxed()).await
+    }
+
+    /// Stores a new approval. Storing it again changes nothing.
+    pub async fn insert(&self, approval: &Approval) -> Result<(), SourceError> {
+        let insert = format!(
+            "INSERT INTO weft.migration (instance, id, channel, who, may_destroy, after_scn, through_scn, expires) VALUES \
+             (?, ?, ?, ?, ?, ?, ?, UNIX_TIMESTAMP() + {RENEWED_WITHIN_S}) ON DUPLICATE KEY UPDATE id = id"
+        );
+        let Approval { id, channel, who, may_destroy, after, through, .. } = approval;
+        let values = vec![
+            self.instance.as_str().into(),
+            id.as_str().into(),
+            channel.as_str().into(),
+            who.as_str().into(),
+            u8::from(*may_destroy).into(),
+            after.to_string().into(),
+            through.to_string().into(),
+        ];
+        let trim =
+            format!("DELETE FROM weft.migration WHERE expires < UNIX_TIMESTAMP() - {KEPT_DAYS} * 86400");
+        self.write(trim, Vec::new()).await?;
+        self.write(insert, values).await
+    }
+
+    /// Extends the range of a running approval of `who`, and finishes the approval if `is_last`. Others stay as they are.
+    pub async fn extend(&self, id: &str, who: &str, through: Scn, is_last: bool) -> Result<(), SourceError> {
+        let update = format!(
+            "UPDATE weft.migration SET through_scn = GREATEST(through_scn, ?), finished = ?, expires = UNIX_TIMESTAMP() + \
+             {RENEWED_WITHIN_S} WHERE instance = ? AND id = ? AND who = ? AND {IS_RUNNING}"
+        );
+        let (through, instance) = (through.to_string(), self.instance.as_str());
+        self.write(
+            update,
+            vec![through.into(), u8::from(is_last).into(), instance.into(), id.into(), who.into()],
+        )
+        .await
+    }
+
+    pub async fn get(&self, id: &str) -> Result<Option<Approval>, SourceError> {
+        Ok(self.read("id = ?", id.to_owned()).await?.pop())
+    }
+
+    /// The approvals that are running, or whose range ends at or after this SCN.
+    pub async fn reaching(&self, scn: Scn) -> Result<Vec<Approval>, SourceError> {
+        self.read(&format!("(through_scn >= ? OR {IS_RUNNING})"), scn.to_string()).await
+    }
+
+    /// At the target of a direction: the statements of a migration at `origin` that the direction has finished with.
+    /// Each comes with its SCN at `origin`, and with whether it was skipped.
+    pub async fn settled(
+        &self,
+        direction: &DirectionName,
+        origin: InstanceId,
+        (after, through): (Scn, Scn),
+    ) -> Result<Vec<(Scn, bool)>, SourceError> {
+        let select = "SELECT origin, outcome FROM weft.ddl WHERE origin > ? AND origin <= ? AND channel = ? AND source = ? \
+                      AND outcome <> 'begun'";
+        let [after, through] = [after, through].map(|scn| StatementId { origin, scn }.to_string());
+        let values = (after, through, direction.channel.clone(), direction.from.clone());
+        let rows = self.lane.run("reading weft.ddl", |conn| {
+            let values = values.clone();
+            async move { none_without_table(conn.exec::<(String, String), _, _>(select, values).await) }
+                .boxed()
+        });
+        let settled = |(id, outcome): (String, String)| {
+            Some((id.parse::<StatementId>().ok()?.scn, outcome == "skipped"))
+        };
+        Ok(rows.await?.into_iter().filter_map(settled).collect())
+    }
+
+    async fn write(&self, statement: String, values: Vec<Value>) -> Result<(), SourceError> {
+        let values = if values.is_empty() { Params::Empty } else { Params::Positional(values) };
+        let written = self.lane.run("writing weft.migration", |conn| {
+            let (statement, values) = (statement.clone(), values.clone());
+            async move {
+                conn.require_writable().await?;
+                create_if_missing(conn, MIGRATION).await?;
+                conn.exec_drop(statement, values).await
+            }
+            .boxed()
+        });
+        written.await
+    }
+
+    /// `condition` has one parameter.
+    async fn read(&self, condition: &str, value: String) -> Result<Vec<Approval>, SourceError> {
+        let select = format!(
+            "SELECT id, channel, who, may_destroy, after_scn, through_scn, finished, {IS_RUNNING} FROM weft.migration WHERE \
+             instance = ? AND {condition}"
+        );
+        let rows = self.lane.run("reading weft.migration", |conn| {
+            let (select, values) = (select.clone(), (self.instance.clone(), value.clone()));
+            async move { none_without_table(conn.exec::<ApprovalRow, _, _>(select, values).await) }.boxed()
+        });
+        Ok(rows.await?.into_iter().filter_map(approval_of).collect())
+    }
+}
+
+async fn position(conn: &mut Conn) -> Result<Option<(u32, LogPosition)>, Error> {
+    let server_id: Option<u32> = conn.query_first("SELECT @@GLOBAL.server_id").await?;
+    let end = binlog_position(conn).await?;
+    Ok(server_id.zip(end.and_then(|(file, log_pos)| LogPosition::in_file(&file, log_pos))))
+}
+
+fn none_without_table<T>(rows: Result<Vec<T>, Error>) -> Result<Vec<T>, Error> {
+    match rows {
+        Err(Error::Server(error)) if error.code == NO_SUCH_TABLE => Ok(Vec::new()),
+        rows => rows,
+    }
+}
+
+/// A row that cannot be read approves nothing.
+fn approval_of(
+    (id, channel, who, may_destroy, after, through, finished, running): ApprovalRow,
+) -> Option<Approval> {
+    let state = match (finished, running) {
+        (0, 0) => ApprovalState::Expired,
+        (0, _) => ApprovalState::Running,
+        _ => ApprovalState::Finished,
+    };
+    let (after, through) = (after.parse().ok()?, through.parse().ok()?);
+    Some(Approval { id, channel, who, may_destroy: may_destroy != 0, after, through, state })
+}

@@ -1,0 +1,74 @@
+//! Migrations and held tables, as operators see them. The node that receives a request collects the answers of the nodes
+//! that serve the instances.
+//!
+//! | file | what |
+//! |---|---|
+//! | `requests` | what those nodes are asked, and how they answer |
+//! | `progress` | follows a migration from site to site |
+//! | `held` | the sizes of held tables, and the statements that wait for them |
+
+mod held;
+mod progress;
+mod requests;
+
+use std::collections::HashMap;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use weft_actors::board::Board;
+use weft_core::hold::approval::Approval;
+use weft_core::scn::Scn;
+
+use crate::admin::CommandError;
+use crate::admin::migrations::{Migration, MigrationProgress, Migrations, NewApproval, Renewal};
+use crate::node::peers::forward::{InstanceRouter, other_release};
+pub use requests::{MigrationAnswer, MigrationRequest};
+
+pub struct NodeMigrations {
+    pub router: InstanceRouter,
+    /// By the id of a migration and a relaying instance: an SCN of that instance up to which it has logged the whole
+    /// migration. Without this, the sites after a busy relay would chase the end of its binlog. Losing it is harmless.
+    relayed: Board<HashMap<(String, String), Scn>>,
+}
+
+impl NodeMigrations {
+    pub fn new(router: InstanceRouter) -> NodeMigrations {
+        NodeMigrations { router, relayed: Board::default() }
+    }
+
+    async fn approval(&self, instance: &str, request: MigrationRequest) -> Result<Approval, CommandError> {
+        match self.router.ask(instance.to_owned(), request).await? {
+            MigrationAnswer::Approval(approval) => Ok(approval),
+            _ => Err(other_release()),
+        }
+    }
+}
+
+impl Migrations for NodeMigrations {
+    fn start(
+        &self,
+        instance: String,
+        request: NewApproval,
+    ) -> BoxFuture<'_, Result<Migration, CommandError>> {
+        // The id is chosen before the request is sent, because a request may arrive twice.
+        let request = MigrationRequest::Start(format!("{:016x}", rand::random::<u64>()), request);
+        async move { Ok(Migration::of(&instance, self.approval(&instance, request).await?)) }.boxed()
+    }
+
+    fn renew(&self, instance: String, renewal: Renewal) -> BoxFuture<'_, Result<Migration, CommandError>> {
+        let request = MigrationRequest::Renew(renewal);
+        async move { Ok(Migration::of(&instance, self.approval(&instance, request).await?)) }.boxed()
+    }
+
+    fn progress(
+        &self,
+        instance: String,
+        id: String,
+    ) -> BoxFuture<'_, Result<MigrationProgress, CommandError>> {
+        async move {
+            let approval = self.approval(&instance, MigrationRequest::Get(id)).await?;
+            self.follow(&instance, approval).await
+        }
+        .boxed()
+    }
+}

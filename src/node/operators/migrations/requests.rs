@@ -1,0 +1,285 @@
+//! What the node that serves an instance is asked about migrations and held tables.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use weft_actors::binlog::args::ReplicatorArgs;
+use weft_actors::node::direction::RunningDirection;
+use weft_actors::ports::SourceError;
+use weft_actors::report::status::Phase;
+use weft_actors::status::HeldStatus;
+use weft_core::binlog::resume::CapturedServer;
+use weft_core::ddl::DdlPolicy;
+use weft_core::hold::approval::{Approval, ApprovalState, Coverage, coverage};
+use weft_core::hold::issued::IssuedStatements;
+use weft_core::hold::line::LineId;
+use weft_core::hold::place::{DirectionPlace, LinePlace};
+use weft_core::instance::InstanceId;
+use weft_core::scn::{LogPosition, Scn};
+use weft_core::site::DirectionName;
+use weft_core::tables::{TableName, may_be_chosen};
+use weft_mysql::migrations::MigrationStore;
+
+use crate::admin::CommandError;
+use crate::admin::migrations::{NewApproval, Renewal};
+use crate::config::Channel;
+use crate::node::peers::forward::{InstanceRequest, capture_is_behind, not_open, refused, unserved};
+use crate::node::rpc::RequestKind;
+use crate::node::runtime::Runtime;
+
+/// Whoever gets no answer asks again.
+const CAPTURED_WITHIN: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum MigrationRequest {
+    /// Stores a new approval with this id.
+    Start(String, NewApproval),
+    Renew(Renewal),
+    Get(String),
+    /// Whether the instance's statement with this SCN is approved.
+    Coverage {
+        scn: Scn,
+        tables: Vec<TableName>,
+        destroys: bool,
+    },
+    /// The newest transaction up to this SCN, or else up to now, once the binlog has been captured that far.
+    Captured(Option<Scn>),
+    /// The statements that this approval covers.
+    Approved(Approval),
+    /// To a source: the statements that a side line of the direction has yet to run.
+    Waiting(DirectionName, LinePlace),
+    /// To a target: how far the direction has come.
+    Place(DirectionName),
+    /// To a target: which statements of this origin, in this range of SCNs, the direction has finished with.
+    Settled(DirectionName, InstanceId, (Scn, Scn)),
+    /// To a target: passes these statements in the side line with this id.
+    Pass(DirectionName, u64, Vec<Scn>),
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub enum MigrationAnswer {
+    Approval(Approval),
+    Coverage(Coverage),
+    Captured(Scn),
+    Statements(IssuedStatements),
+    Place(DirectionReport),
+    /// The SCN of each at its origin, and whether it was skipped.
+    Settled(Vec<(Scn, bool)>),
+    Done,
+}
+
+/// A direction, as the node that applies it sees it.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct DirectionReport {
+    pub place: DirectionPlace,
+    /// One for each of the lines of `place`.
+    pub held: Vec<HeldStatus>,
+    pub is_paused: bool,
+    pub reason: Option<String>,
+}
+
+impl InstanceRequest for MigrationRequest {
+    const KIND: RequestKind = RequestKind::Migrations;
+    /// Passing takes a transaction for each statement. Callers that cannot wait that long have a deadline of their own.
+    const IS_SLOW: bool = true;
+    type Answer = MigrationAnswer;
+
+    fn is_for(&self, runtime: &Runtime, instance: &str) -> bool {
+        runtime.serves(instance)
+    }
+
+    async fn answer(self, runtime: &Runtime, instance: &str) -> Result<MigrationAnswer, CommandError> {
+        let store = runtime.migrations.get(instance).ok_or_else(|| not_open(runtime, instance))?;
+        let served = MigrationHost { runtime, instance, store };
+        Ok(match self {
+            MigrationRequest::Start(id, request) => {
+                MigrationAnswer::Approval(served.start(id, request).await?)
+            }
+            MigrationRequest::Renew(renewal) => MigrationAnswer::Approval(served.renew(&renewal).await?),
+            MigrationRequest::Get(id) => MigrationAnswer::Approval(served.get(&id).await?),
+            MigrationRequest::Coverage { scn, tables, destroys } => {
+                let mut approvals = store.reaching(scn).await.map_err(failed)?;
+                approvals.retain(|approval| served.has_tables(&approval.channel, &tables));
+                MigrationAnswer::Coverage(coverage(&approvals, scn, destroys))
+            }
+            MigrationRequest::Captured(through) => MigrationAnswer::Captured(served.captured(through).await?),
+            MigrationRequest::Approved(approval) => MigrationAnswer::Statements(served.approved(&approval)?),
+            MigrationRequest::Waiting(name, line) => {
+                MigrationAnswer::Statements(served.waiting(&name, &line)?)
+            }
+            MigrationRequest::Place(name) => MigrationAnswer::Place(report(served.direction(&name)?)),
+            MigrationRequest::Settled(name, origin, range) => {
+                MigrationAnswer::Settled(store.settled(&name, origin, range).await.map_err(failed)?)
+            }
+            MigrationRequest::Pass(name, line, statements) => {
+                served.direction(&name)?.pass_statements(LineId(line), statements).await.map_err(refused)?;
+                MigrationAnswer::Done
+            }
+        })
+    }
+}
+
+fn failed(error: SourceError) -> CommandError {
+    refused(error.to_string())
+}
+
+fn report(direction: &RunningDirection) -> DirectionReport {
+    let status = direction.board.get();
+    // A direction that has lost its target to another node keeps its watermark, but forgets its held tables.
+    let knows_lines = !matches!(status.phase, Phase::Starting | Phase::Stopped);
+    let lines = status.held.iter().map(|held| LinePlace {
+        id: held.line.id.0,
+        tables: held.line.tables.clone(),
+        watermark: held.watermark,
+    });
+    let outage = status.stall().map(|outage| outage.reason.clone());
+    DirectionReport {
+        place: DirectionPlace { watermark: status.watermark.filter(|_| knows_lines), lines: lines.collect() },
+        held: status.held.iter().map(|held| held.shown.clone()).collect(),
+        is_paused: status.phase == Phase::Paused,
+        reason: outage.or(status.reason.as_ref().map(ToString::to_string)),
+    }
+}
+
+/// An instance that this node serves.
+struct MigrationHost<'a> {
+    runtime: &'a Runtime,
+    instance: &'a str,
+    store: &'a MigrationStore,
+}
+
+impl MigrationHost<'_> {
+    async fn start(&self, id: String, request: NewApproval) -> Result<Approval, CommandError> {
+        let NewApproval { channel, who, may_destroy } = request;
+        if self.channel(&channel)?.ddl != DdlPolicy::Replicate {
+            return Err(refused(format!(
+                "channel {channel} does not replicate schema changes. Set ddl = \"replicate\" for it, or run the migration \
+                 at each site"
+            )));
+        }
+        let now = self.now().await?;
+        let approval = Approval {
+            id,
+            channel,
+            who,
+            may_destroy,
+            after: now,
+            through: now,
+            state: ApprovalState::Running,
+        };
+        self.store.insert(&approval).await.map_err(failed)?;
+        self.get(&approval.id).await
+    }
+
+    async fn renew(&self, Renewal { id, who, is_last }: &Renewal) -> Result<Approval, CommandError> {
+        self.store.extend(id, who, self.now().await?, *is_last).await.map_err(failed)?;
+        let approval = self.get(id).await?;
+        if approval.who != *who {
+            return Err(refused(format!(
+                "migration {id} was started by {}, so {who} cannot renew or finish it",
+                approval.who
+            )));
+        }
+        Ok(approval)
+    }
+
+    async fn get(&self, id: &str) -> Result<Approval, CommandError> {
+        let missing = || {
+            CommandError::NotFound(format!(
+                "{} has no migration {id}. Look its id up with weft audit",
+                self.instance
+            ))
+        };
+        self.store.get(id).await.map_err(failed)?.ok_or_else(missing)
+    }
+
+    /// The SCN of the end of the binlog. Capture need not have come that far, but it must be reading the same server.
+    async fn now(&self) -> Result<Scn, CommandError> {
+        let (server_id, end) = self.position().await?;
+        let server = CapturedServer::newest_of(&self.capture()?.buffer.catalog());
+        let server =
+            server.filter(|server| server.server_id == server_id).ok_or_else(|| self.not_captured())?;
+        Ok(Scn { epoch: server.epoch, log_index: end.log_index, log_pos: end.log_pos, row: 0 })
+    }
+
+    async fn captured(&self, through: Option<Scn>) -> Result<Scn, CommandError> {
+        let capture = self.capture()?;
+        if let Some(through) = through.filter(|through| capture.buffer.newest() >= Some(*through)) {
+            return Ok(through);
+        }
+        let (server_id, end) = self.position().await?;
+        if !capture.ledger.passed(server_id, end, CAPTURED_WITHIN).await {
+            return Err(self.not_captured());
+        }
+        let newest = capture.buffer.newest().unwrap_or_default();
+        Ok(through.map_or(newest, |through| through.min(newest)))
+    }
+
+    fn approved(&self, approval: &Approval) -> Result<IssuedStatements, CommandError> {
+        let tables = self.channel(&approval.channel)?.tables_at(self.instance);
+        let (catalog, range) = (self.capture()?.buffer.catalog(), (approval.after, approval.through));
+        Ok(IssuedStatements::between(&catalog, range, &tables, |origin, _| origin.is_none()))
+    }
+
+    fn waiting(&self, name: &DirectionName, line: &LinePlace) -> Result<IssuedStatements, CommandError> {
+        let channel = self.channel(&name.channel)?;
+        let direction = channel.directions.iter().find(|direction| direction.to == name.to);
+        let Some(direction) = direction.filter(|_| channel.ddl == DdlPolicy::Replicate) else {
+            return Ok(IssuedStatements::default());
+        };
+        let filter = self.runtime.neighbours.deployment.row_filter(channel, direction);
+        let buffer = &self.capture()?.buffer;
+        let range = (line.watermark, buffer.newest().unwrap_or_default());
+        Ok(IssuedStatements::between(&buffer.catalog(), range, &filter.tables, |origin, tables| {
+            line.has_any(tables) && !origin.is_some_and(|origin| filter.comes_otherwise(origin, tables))
+        }))
+    }
+
+    fn has_tables(&self, channel: &str, tables: &[TableName]) -> bool {
+        let Ok(filter) = self.channel(channel).map(|channel| channel.tables_at(self.instance)) else {
+            return false;
+        };
+        let filters = [filter.in_lower_case(), filter];
+        tables.iter().all(|table| filters.iter().any(|filter| may_be_chosen(filter, table)))
+    }
+
+    /// A channel that reads from the instance.
+    fn channel(&self, name: &str) -> Result<&Channel, CommandError> {
+        let missing = || {
+            CommandError::NotFound(format!(
+                "there is no channel {name}. To list the channels, run weft status"
+            ))
+        };
+        let channel = self.runtime.neighbours.deployment.channels.get(name).ok_or_else(missing)?;
+        let sources: Vec<&str> = channel.directions.iter().map(|direction| direction.from.as_str()).collect();
+        if !sources.contains(&self.instance) {
+            let (instance, sources) = (self.instance, sources.join(" or "));
+            return Err(refused(format!(
+                "channel {name} does not read from {instance}. Run the migration at {sources}"
+            )));
+        }
+        Ok(channel)
+    }
+
+    fn direction(&self, name: &DirectionName) -> Result<&Arc<RunningDirection>, CommandError> {
+        let post = self.runtime.served(self.instance).ok_or_else(|| refused(unserved(self.instance)))?;
+        let found = post.directions.iter().find(|direction| direction.name() == *name);
+        found.ok_or_else(|| {
+            refused(format!("the site of {} does not run channel {name} at the moment", self.instance))
+        })
+    }
+
+    fn capture(&self) -> Result<&ReplicatorArgs, CommandError> {
+        let captured = self.runtime.served(self.instance).and_then(|post| post.captured.as_ref());
+        captured.map(|captured| &*captured.args).ok_or_else(|| self.not_captured())
+    }
+
+    async fn position(&self) -> Result<(u32, LogPosition), CommandError> {
+        self.store.position().await.map_err(failed)?.ok_or_else(|| self.not_captured())
+    }
+
+    fn not_captured(&self) -> CommandError {
+        refused(capture_is_behind(self.instance))
+    }
+}
