@@ -46,6 +46,8 @@ pub enum StopKind {
     Ddl,
     /// The target refused (rights, read-only, disk).
     Refused,
+    /// A change may have been merged before a failover, and an operator must decide.
+    InDoubt,
     /// Source and target have one server id.
     SameServer,
     /// Weft met a state that cannot be: the shard died.

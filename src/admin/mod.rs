@@ -300,6 +300,7 @@ pub struct CommandBody {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
     /// For `skip`: the SCN of the change to skip. The default is the change that stopped the direction.
+    /// For `resume` after the stop `merge-in-doubt`: the SCN of that stop, to merge the changes that are in doubt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scn: Option<String>,
     /// For `skip`: skip the statement that stopped the direction, and all statements that the source has run so far.

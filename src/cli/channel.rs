@@ -29,8 +29,9 @@ pub async fn run(args: &ChannelArgs) -> Result<u8, Failure> {
         ChannelVerbArgs::Pause(direction) => {
             command(ChannelVerb::Pause, direction, CommandBody::default()).await
         }
-        ChannelVerbArgs::Resume(ResumeArgs { direction, until }) => {
-            let body = CommandBody { until: until.map(|until| until.to_string()), ..CommandBody::default() };
+        ChannelVerbArgs::Resume(ResumeArgs { direction, until, scn }) => {
+            let (until, scn) = (until.map(|until| until.to_string()), scn.map(|scn| scn.to_string()));
+            let body = CommandBody { until, scn, ..CommandBody::default() };
             command(ChannelVerb::Resume, direction, body).await
         }
         ChannelVerbArgs::Skip(SkipArgs { direction, scn, statements }) => {

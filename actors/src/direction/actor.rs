@@ -3,6 +3,7 @@
 mod commands;
 mod gate;
 mod limits;
+mod repeats;
 mod showing;
 mod sides;
 mod standing;
@@ -52,6 +53,7 @@ pub struct DirectionState {
     last_statement: Option<(Scn, Ddl)>,
     /// An operator skips statements up to here.
     pub(super) skips_through: Scn,
+    repeats: repeats::RepeatQuestions,
     /// What a direction that never ran waits for, and how long until its next try.
     waiting: Option<(Reason, Backoff)>,
     /// This actor took the direction over once: from then on it takes it from nobody who lives.
@@ -119,6 +121,7 @@ impl Actor for Direction {
             stopped_at,
             last_statement: None,
             skips_through: Scn::ZERO,
+            repeats: Default::default(),
             waiting: None,
             owned_once: false,
             paused,
@@ -291,8 +294,8 @@ impl DirectionState {
                 }
                 let broke = |stop: &Stop| stop.kind == StopKind::Broken && stop.scn.is_none();
                 let finds_broken = self.stopped_at.as_ref().is_some_and(broke);
-                let known = (finds_broken, self.fuse.take());
-                let run = Run::start(myself, &self.args, self.incarnation, ready, known).await?;
+                let (known, decided) = ((finds_broken, self.fuse.take()), self.repeats.decided.clone());
+                let run = Run::start(myself, &self.args, self.incarnation, ready, known, decided).await?;
                 self.life = Life::Running(Box::new(run));
                 self.limit_intake();
                 self.show();
@@ -408,6 +411,7 @@ impl DirectionState {
         self.args.board.update(|status| status.passed(watermark, now));
         self.look_at_statement(myself);
         self.look_at_gate(myself);
+        self.look_at_repeat(myself);
     }
 
     /// The source's node is not there yet, or has not reached its instance: no trouble, but a start.

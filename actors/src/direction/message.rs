@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use ractor::RpcReplyPort;
 use tokio::sync::oneshot;
+use weft_core::channel::repeat_doubt::RepeatDecision;
 use weft_core::delivery::{ChunkId, Delivery};
 use weft_core::hold::line::LineId;
 use weft_core::hold::waiting::WayOut;
@@ -74,6 +75,8 @@ pub enum Command {
     Resume(Option<Scn>),
     /// Skip this change, which the direction stopped at.
     Skip(Scn),
+    /// Apply or skip the change that may be a repeat, and all that are in doubt with it.
+    Decide(Scn, RepeatDecision),
     /// Skip the statement that the direction stopped at, and over all that follow up to this SCN.
     SkipStatements(Scn),
     /// Say whether it could begin again behind this SCN.

@@ -1,5 +1,6 @@
 //! One life of a direction, from a finished recovery to its end: scheduler, pull and shards.
 
+mod repeats;
 mod start;
 
 use std::collections::BTreeMap;
@@ -69,6 +70,8 @@ pub struct Run {
     trouble: Option<Trouble>,
     applied: watch::Sender<AllApplied>,
     has_told_of_repeats: bool,
+    /// None: the direction adds up no sums.
+    sum_guard: Option<repeats::SumGuard>,
     lag: Lag,
     /// Of a direction whose source passes on what others changed.
     floor: Option<HeardFloor>,
@@ -138,9 +141,7 @@ impl Run {
                 Pulled::Delivery(delivery, bytes) => {
                     self.trouble = None;
                     self.held_bytes += bytes;
-                    if self.scheduler.arrives(&delivery.transaction.header).is_repeat {
-                        self.tell_of_repeats(delivery.transaction.header.scn);
-                    }
+                    self.look_for_repeat(&delivery.transaction.header);
                     let delivery = self.transformer.without_values(delivery);
                     self.intake.push(Arrival::Delivery(delivery, bytes), now);
                 }

@@ -9,11 +9,15 @@ use futures::future::BoxFuture;
 use ractor::{Actor, ActorRef};
 use tokio::sync::watch;
 use weft_core::buffer::row_filter::RowFilter;
+use weft_core::channel::repeat_doubt::RepeatDecision;
 use weft_core::channel::statement::Taken;
+use weft_core::delivery::Delivery;
+use weft_core::gtid::Gtid;
 use weft_core::instance::InstanceId;
 use weft_core::mark::{Epoch, Mark};
 use weft_core::scn::LogPosition;
 use weft_core::scn::Scn;
+use weft_core::sink::merge::{Merging, Sums};
 use weft_core::sink::step::{Outcome, Step};
 use weft_core::stop::StopCode;
 use weft_core::time::Micros;
@@ -349,6 +353,38 @@ async fn the_one_change_that_breaks_a_shard_is_found_and_can_be_skipped() {
     committed.dedup();
     assert_eq!(committed, (1..=50).filter(|n| *n != 30).map(scn).collect::<Vec<_>>());
     channel.stop(None);
+}
+
+/// The promoted server logs its own times. Statements stand for the changes, because this target merges no rows.
+#[tokio::test(start_paused = true)]
+async fn a_direction_with_sums_stops_before_what_may_be_a_repeat_until_an_operator_decides() {
+    let at = |epoch, n| Scn { epoch, ..scn(n) };
+    let change = move |(epoch, n, number): (u32, u64, u64)| {
+        let mut delivery = Delivery::clone(&truncate(n));
+        let header = &mut delivery.transaction.header;
+        (header.scn, header.gtid) = (at(epoch, n), Some(Gtid::mariadb(0, 1, number)));
+        Pulled::Delivery(Arc::new(delivery), 100)
+    };
+    for decision in [Command::Skip(at(2, 3)), Command::Decide(at(2, 3), RepeatDecision::Apply)] {
+        let pull = move |_: PullFrom| {
+            PullHandle::of([(1, 1, 7), (1, 2, 8), (2, 3, 7), (2, 4, 8), (2, 5, 9)].map(change).into())
+        };
+        let mut args = args_pulling(Faulty::new(Fault::None), &watch::Sender::new(false), Arc::new(pull));
+        Arc::get_mut(&mut args).expect("nobody has it yet").apply.merging =
+            Merging::Here(InstanceId(2), Arc::new(Sums::new(["shop.t.n"])));
+        let (channel, _) = Actor::spawn(None, Direction, args.clone()).await.expect("it starts");
+        becomes(&args.board, Phase::Stopped).await;
+        command(&channel, Command::Resume(Some(at(2, 3)))).await;
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        let status = args.board.get();
+        assert_eq!(status.reason.map(|reason| reason.code), Some(StopCode::MergeInDoubt));
+        assert_eq!((status.stopped_at, status.watermark), (Some(at(2, 3)), Some(scn(2))));
+        command(&channel, decision).await;
+        becomes(&args.board, Phase::Running).await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        assert_eq!(args.board.get().watermark, Some(at(2, 5)), "one decision is enough: {decision:?}");
+        channel.stop(None);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -157,7 +157,7 @@ impl DirectionMetrics {
     }
 }
 
-const STOPS: [StopKind; 8] = [
+const STOPS: [StopKind; 9] = [
     StopKind::DoesNotFit,
     StopKind::Fenced,
     StopKind::ConnectionLost,
@@ -166,6 +166,7 @@ const STOPS: [StopKind; 8] = [
     StopKind::Refused,
     StopKind::SameServer,
     StopKind::Broken,
+    StopKind::InDoubt,
 ];
 
 const VERDICTS: [Verdict; 5] = [
@@ -186,6 +187,7 @@ fn stop_label(kind: StopKind) -> &'static str {
         StopKind::Refused => "refused",
         StopKind::SameServer => "same-server",
         StopKind::Broken => "broken",
+        StopKind::InDoubt => "in-doubt",
         StopKind::Unordered => "unordered",
     }
 }

@@ -75,6 +75,8 @@ pub struct Intake {
     pub until: Option<Scn>,
     /// Nor does this, or what follows it.
     pub before: Option<Scn>,
+    /// The same for a change about which an operator must decide.
+    pub stops_at: Option<Scn>,
     /// No later transaction that writes to a migration table goes in.
     pub bookkeeping_until: Option<Scn>,
     /// A change goes in so long after its commit, in microseconds.
@@ -108,6 +110,7 @@ impl Intake {
             until: None,
             bookkeeping_until: None,
             before: None,
+            stops_at: None,
             delay_us: 0,
             fuse,
             rules,
@@ -152,7 +155,11 @@ impl Intake {
             self.admitted = self.admitted.max(until);
             return is_news.then_some(Arrival::Progress(until, Micros::ZERO));
         }
-        if self.is_at_its_end() || self.waits_for_delay(now) || self.waits_with_bookkeeping() {
+        if self.is_at_its_end()
+            || self.is_at_stop()
+            || self.waits_for_delay(now)
+            || self.waits_with_bookkeeping()
+        {
             return None;
         }
         let (mut arrival, _) = self.queue.pop_front()?;
@@ -172,6 +179,19 @@ impl Intake {
     /// Whether all has gone in that stands [before](Intake::before) its end.
     pub fn is_at_its_end(&self) -> bool {
         self.before.zip(self.queue.front()).is_some_and(|(before, (head, _))| head.scn() >= before)
+    }
+
+    /// Whether only [`Intake::stops_at`] keeps the next change out.
+    pub fn is_at_stop(&self) -> bool {
+        let Some((at, (head, _))) = self.stops_at.zip(self.queue.front()) else { return false };
+        head.scn() >= at && self.until.is_none_or(|until| at <= until) && !self.is_at_its_end()
+    }
+
+    /// Leaves out the rows of this transaction, and has them recorded.
+    pub fn skip(&mut self, scn: Scn) {
+        if let Some(rules) = &mut self.rules {
+            rules.skipped.insert(scn);
+        }
     }
 
     /// Whether the next change is not old enough. A transaction that is begun never waits: it holds locks.

@@ -192,6 +192,24 @@ proptest! {
 }
 
 #[test]
+fn a_change_that_is_in_doubt_stops_the_intake_and_is_recorded_if_it_is_skipped() {
+    let three = || intake(&lines(&[]), None, (0..3).map(|_| Body::Rows(rows(&[("a", 1)]))));
+    let mut stopped = three();
+    (stopped.stops_at, stopped.until) = (Some(scn(2)), Some(scn(1)));
+    assert_eq!(admitted(&mut stopped, NOW), [(1, "a".to_owned())]);
+    assert!(!stopped.is_at_stop(), "the line may not go that far yet");
+    stopped.until = None;
+    assert_eq!(admitted(&mut stopped, NOW), []);
+    assert!(stopped.is_at_stop());
+
+    let mut skipping = three();
+    skipping.skip(scn(1));
+    skipping.skip(scn(2));
+    assert_eq!(recorded(&mut skipping), [1, 2]);
+    assert_eq!(admitted(&mut skipping, NOW), [(3, "a".to_owned())]);
+}
+
+#[test]
 fn a_table_is_the_line_that_names_it_most_closely_and_goes_back_only_to_the_main_line() {
     let held = lines(&["*.*", "a", "shop.*"]);
     assert_eq!(

@@ -41,6 +41,8 @@ pub enum HoldKind {
     },
     /// The source has lost the changes behind the line's watermark.
     Gap,
+    /// Changes that may have been merged before a failover: see [`crate::channel::repeat_doubt`].
+    InDoubt,
 }
 
 /// The direction in which tables are held.
@@ -131,6 +133,13 @@ impl Hold {
                      {channel} --to {target}"
                 )
             }
+            (HoldKind::InDoubt, WayOut::Pass) => {
+                format!("merges all these changes. Use this only if {target} does not have them yet")
+            }
+            (HoldKind::InDoubt, WayOut::Skip) => format!(
+                "continues without these changes, and records their rows in the conflict log. Use this if \
+                 {target} already has them, which is the usual case"
+            ),
             _ => return None,
         })
     }

@@ -47,6 +47,8 @@ stop_codes! {
     RowUnreadable = "row-unreadable",
     /// The change is older than the row versions that the target's node remembers.
     ConflictWindow = "conflict-window",
+    /// After a failover, changes arrive whose increments may have been merged already.
+    MergeInDoubt = "merge-in-doubt",
     /// A transform cannot be applied to the row.
     TransformFailed = "transform-failed",
 

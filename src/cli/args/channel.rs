@@ -113,6 +113,9 @@ pub struct ResumeArgs {
     /// Apply changes without delay until just before this SCN, or up to this UTC time, and then pause
     #[arg(long, value_name = "SCN|TIME")]
     pub until: Option<Moment>,
+    /// After the stop merge-in-doubt, merge the changes that are in doubt from this SCN on
+    #[arg(long, value_name = "SCN", conflicts_with = "until", requires = "to")]
+    pub scn: Option<Scn>,
 }
 
 #[derive(Debug, Clone, clap::Args)]

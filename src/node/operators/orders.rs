@@ -11,6 +11,7 @@ use weft_actors::node::post::Post;
 use weft_actors::ports::CallError;
 use weft_actors::report::status::Phase;
 use weft_actors::site::Group;
+use weft_core::channel::repeat_doubt::RepeatDecision;
 use weft_core::hold::waiting::WayOut;
 use weft_core::scn::Scn;
 use weft_core::site::SiteCommand;
@@ -46,6 +47,9 @@ pub struct Orders {
 pub struct ForwardedCommand {
     command: ChannelCommand,
     hops: u8,
+    /// The operator gave the SCN. Otherwise it is the one that the direction was stopped at.
+    #[serde(default)]
+    is_scn_named: bool,
 }
 
 impl NodeRequest for ForwardedCommand {
@@ -64,13 +68,14 @@ impl Orders {
     /// Why it is refused.
     pub async fn take(&self, command: ChannelCommand) -> Result<(), CommandError> {
         let to = self.target(&command)?;
+        let is_scn_named = command.scn.is_some();
         let scn = match (command.scn, command.verb) {
             (_, ChannelVerb::Pause | ChannelVerb::PassHeld | ChannelVerb::SkipHeld) => None,
             (Some(scn), _) => Some(scn),
             (None, verb) => self.settle(&command.channel, &to, verb).await?,
         };
-        self.route(ForwardedCommand { command: ChannelCommand { to: Some(to), scn, ..command }, hops: 0 })
-            .await
+        let command = ChannelCommand { to: Some(to), scn, ..command };
+        self.route(ForwardedCommand { command, hops: 0, is_scn_named }).await
     }
 
     /// The change that the operator means: the one that the direction is stopped at now. Settled here, once, so that
@@ -140,12 +145,12 @@ impl Orders {
 
     /// Carries the command out, or forwards it toward the node that serves its target.
     pub async fn route(&self, forwarded: ForwardedCommand) -> Result<(), CommandError> {
-        let ForwardedCommand { command, hops } = forwarded;
+        let ForwardedCommand { command, hops, is_scn_named } = forwarded;
         let to = command.to.clone().unwrap_or_default();
         if let Some(post) =
             self.current.get().posts.iter().find(|post| post.instance == to && post.is_served())
         {
-            return self.carry_out(post, &command).await;
+            return self.carry_out(post, &command, is_scn_named).await;
         }
         let nobody = |why: &str| {
             Err(CommandError::Conflict(format!(
@@ -158,7 +163,7 @@ impl Orders {
         let Some(next) = self.current.get().neighbours.toward(&to) else {
             return nobody("no node of its site is reachable");
         };
-        match self.rpc.ask(&next, &ForwardedCommand { command, hops: hops + 1 }).await {
+        match self.rpc.ask(&next, &ForwardedCommand { command, hops: hops + 1, is_scn_named }).await {
             Ok(done) => done,
             Err(error @ RpcError::Unreadable { .. }) => Err(CommandError::Conflict(error.to_string())),
             Err(RpcError::Call(CallError::Unheard(cause))) => {
@@ -172,7 +177,12 @@ impl Orders {
         }
     }
 
-    async fn carry_out(&self, post: &Post, command: &ChannelCommand) -> Result<(), CommandError> {
+    async fn carry_out(
+        &self,
+        post: &Post,
+        command: &ChannelCommand,
+        is_scn_named: bool,
+    ) -> Result<(), CommandError> {
         let refused = |why: &dyn std::fmt::Display| CommandError::Conflict(why.to_string());
         let scn = command.scn.as_ref().map(|text| text.parse::<Scn>()).transpose();
         let scn = scn.map_err(|error| refused(&error))?;
@@ -191,12 +201,20 @@ impl Orders {
         };
         for direction in meant {
             let was_paused = self.group.state().borrow().paused.contains(&direction.name());
-            let was_at_statement = direction.board.get().stop_kind == Some(StopKind::Ddl);
+            let stop_kind = direction.board.get().stop_kind;
+            let was_at_statement = stop_kind == Some(StopKind::Ddl);
+            // A plain resume must never count increments twice.
+            let verb = match verb {
+                Command::Resume(Some(scn)) if is_scn_named && stop_kind == Some(StopKind::InDoubt) => {
+                    Command::Decide(scn, RepeatDecision::Apply)
+                }
+                verb => verb,
+            };
             if matches!(command.verb, ChannelVerb::Pause | ChannelVerb::Resume | ChannelVerb::RunUntil) {
                 self.agree(direction, command.verb != ChannelVerb::Resume).await?;
             }
             direction.command(verb).await.map_err(CommandError::Conflict)?;
-            if command.verb == ChannelVerb::Resume && !was_paused && !was_at_statement {
+            if matches!(verb, Command::Resume(_)) && !was_paused && !was_at_statement {
                 require_running(direction).await?;
             }
         }

@@ -2,6 +2,7 @@
 
 use futures::future::BoxFuture;
 use ractor::{ActorRef, RpcReplyPort};
+use weft_core::channel::repeat_doubt::RepeatDecision;
 use weft_core::ddl::settlement::Settlement;
 use weft_core::ddl::statement::SchemaChange;
 use weft_core::hold::waiting::skipped_with;
@@ -50,6 +51,10 @@ impl DirectionState {
             Command::Resume(_) => {
                 self.resume(myself);
                 let _ = reply.send(Ok(()));
+            }
+            Command::Decide(scn, decision) => drop(reply.send(self.decide(myself, scn, decision))),
+            Command::Skip(scn) if self.repeats.is_open_at(scn) => {
+                let _ = reply.send(self.decide(myself, scn, RepeatDecision::Skip));
             }
             Command::Skip(scn) => self.skip(myself, scn, Settlement::Skipped, reply),
             Command::SkipStatements(through) => self.skip_statements(myself, through, reply),

@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use weft_core::channel::recovery::StoredWatermark;
+use weft_core::channel::repeat_doubt::RepeatDecision;
 use weft_core::delivery::Consistency;
 use weft_core::hold::limit::LineLimit;
 use weft_core::hold::line::{LineId, LineOrder, SideLine, everything};
@@ -287,7 +288,10 @@ impl DirectionState {
         let place = self.sides.running.get(&joining.line).and_then(|side| side.report.get().place);
         let is_there = run.watermark() == joining.at && run.is_drained();
         let stood = is_there.then(|| joining.stands_since.get_or_insert_with(Instant::now).elapsed());
-        match place.filter(|_| run.may_regroup()) {
+        // After a failover, a change may come again that only the main line has applied. It must have come before the join.
+        let epoch = joining.at.epoch;
+        let is_early = |side: &StoredWatermark| run.stored_watermark().gtids.is_ahead_of(&side.gtids, epoch);
+        match place.filter(|(side, _)| run.may_regroup() && !is_early(side)) {
             Some((stored, _)) if is_there && stored.watermark == joining.at => {
                 let (line, main) = (joining.line, LineAt { line: None, stored: run.stored_watermark() });
                 self.join(myself, (line, stored), main);
@@ -345,6 +349,11 @@ impl DirectionState {
             )));
             return;
         };
+        if hold.kind == HoldKind::InDoubt {
+            let decision = if way == WayOut::Pass { RepeatDecision::Apply } else { RepeatDecision::Skip };
+            let _ = actor.cast(DirectionMessage::Command(Command::Decide(hold.scn, decision), reply));
+            return;
+        }
         let waiting_to = self.sides.bound.get();
         if hold.kind == HoldKind::Gap {
             let tables =

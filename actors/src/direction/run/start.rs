@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
 use weft_core::channel::order::OrderedTables;
+use weft_core::channel::repeat_doubt::{RepeatDecision, RepeatDoubt};
 use weft_core::channel::repeats::Repeats;
 use weft_core::channel::runs::ShardRuns;
 use weft_core::channel::schedule::{ScheduleConfig, Scheduler};
@@ -19,8 +19,9 @@ use weft_core::hold::fuse::Fuse;
 use weft_core::hold::intake::{Intake, IntakeRules};
 use weft_core::link::floor::HeardFloor;
 use weft_core::mark::ScnRange as AppliedRun;
-use weft_core::unverified::{Doubt, DoubtCause};
+use weft_core::sink::merge::Merging;
 
+use super::repeats::{RepeatWatch, SumGuard};
 use super::{Run, RunningShard};
 use crate::direction::args::{DirectionArgs, PullFrom};
 use crate::direction::chunks::OpenChunks;
@@ -29,15 +30,10 @@ use crate::direction::message::{DirectionMessage, Incarnation};
 use crate::direction::pacer::Pacer;
 use crate::direction::recovery::Ready;
 use crate::link::puller::{PULLED_MAX, PullControl, PullHandle};
-use crate::ports::Target;
-use crate::pulled::Pulled;
 use crate::sink::batch::BatchContext;
 use crate::sink::progress::ShardProgress;
 use crate::sink::shard::{Shard, ShardArgs};
 use crate::task;
-
-/// How soon a doubt that the target did not store is tried again.
-const MARK_RETRY: Duration = Duration::from_secs(1);
 
 impl Run {
     /// Starts the shards and the pull. `finds_broken`: see [`ShardArgs::finds_broken`]. `fuse` has counted in the lives before.
@@ -50,6 +46,7 @@ impl Run {
         incarnation: Incarnation,
         ready: Ready,
         (finds_broken, fuse): (bool, Option<Fuse>),
+        decided: Vec<(RepeatDoubt, RepeatDecision)>,
     ) -> Result<Run, ActorProcessingErr> {
         let (watermark, epoch, target_server_id) = (ready.start.watermark, ready.epoch, ready.server_id);
         let (applied, applied_rx) =
@@ -69,7 +66,9 @@ impl Run {
             let (actor, _) = Actor::spawn_linked(None, Shard, shard_args, myself.get_cell()).await?;
             shards.push(RunningShard { actor, progress });
         }
-        let (pull, control) = start_pull(myself, args, incarnation, &ready);
+        let adds_sums = matches!(&args.apply.merging, Merging::Here(_, sums) if !sums.is_empty());
+        let sum_guard = adds_sums.then_some(SumGuard { decided, undecided: None });
+        let (pull, control) = start_pull(myself, args, incarnation, &ready, sum_guard.as_ref());
         let rules = args.holding.as_ref().map(|holding| IntakeRules {
             policy: holding.policy,
             source: args.apply.source,
@@ -102,6 +101,7 @@ impl Run {
             trouble: None,
             applied,
             has_told_of_repeats: false,
+            sum_guard,
             lag: Lag::new(args.clock.now(), watermark.time),
             floor: args.is_relayed.then(HeardFloor::default),
             held_bytes: 0,
@@ -127,39 +127,14 @@ fn start_pull(
     args: &DirectionArgs,
     incarnation: Incarnation,
     ready: &Ready,
+    sum_guard: Option<&SumGuard>,
 ) -> (JoinHandle<()>, PullControl) {
     let (after, gtids) = (Some(ready.start.watermark.scn), &ready.start.gtids);
     let pull =
         (args.pulls)(PullFrom { after, renews_to: ready.renews_to, receipts: Some(gtids.receipts.clone()) });
     let control = pull.control.clone();
-    let watch = RepeatWatch { repeats: Repeats::new(gtids.clone()), target: args.target.clone() };
+    let watch = RepeatWatch::new(Repeats::new(gtids.clone()), args.target.clone(), sum_guard);
     (task::spawn(forward(pull, watch, myself.clone(), incarnation)), control)
-}
-
-/// Has the tables compared where a change may be applied a second time.
-struct RepeatWatch {
-    repeats: Repeats,
-    target: Arc<dyn Target>,
-}
-
-impl RepeatWatch {
-    /// Returns once any doubt about these is stored at the target. Until then `tell` is given the reason why they wait.
-    async fn look_at(&mut self, pulled: &[Pulled], tell: impl Fn(Pulled)) {
-        let mut is_doubtful = false;
-        for one in pulled {
-            if let Pulled::Delivery(delivery, _) = one {
-                is_doubtful |= self.repeats.arrives(&delivery.transaction.header).needs_comparison();
-            }
-        }
-        let doubt = Doubt::of_all(DoubtCause::AppliedTwice);
-        while is_doubtful && let Err(error) = self.target.mark_unverified(&doubt).await {
-            let reason = error
-                .reason()
-                .context("changes may be applied twice, and the tables cannot be marked as unverified");
-            tell(Pulled::Disconnected { reason });
-            tokio::time::sleep(MARK_RETRY).await;
-        }
-    }
 }
 
 /// Passes on what is pulled, in batches; ends with the direction, or says that the pull ended.

@@ -6,12 +6,13 @@ use cluster_tests::nodes::{PATIENCE, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
+use weft_core::stop::StopCode;
 
 use super::again::{Knows, N, STOCK};
 use super::{Sites, both, word};
 use crate::copy::{ended, weft};
 use crate::lost_commits::{keep, put_back, wait_stopped};
-use crate::pair::{BJ, ONE_WAY, SH, wait_rows};
+use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, SH, wait_rows};
 use crate::refill::wait_captured;
 
 on_both_flavours! {
@@ -32,6 +33,11 @@ impl Sites {
     /// The primary and its node's disk are lost, and the replica is promoted as it is.
     async fn lose_primary_and_node(&mut self) {
         self.deployment.kill9(SH);
+        self.promote_without_history().await;
+    }
+
+    /// The same after the node was killed.
+    async fn promote_without_history(&mut self) {
         self.primary.kill9();
         std::fs::remove_dir_all(&self.deployment.sites[SH].data).expect("the node is down");
         self.promote().await;
@@ -121,4 +127,30 @@ async fn changes_that_may_be_applied_twice_mark_the_tables_as_unverified() {
     wait_rows(&sites.bj, created, &["1"]).await;
     let marked = "SELECT DISTINCT cause FROM weft.unverified WHERE cause = 'applied_twice'";
     wait_rows(&sites.bj, marked, &["applied_twice"]).await;
+}
+
+/// Merged a second time, the increments would count twice at both sites, and no comparison would show it.
+#[tokio::test]
+async fn increments_that_may_have_been_merged_already_wait_for_an_operator() {
+    let channel = format!("{BOTH_WAYS}conflict = \"merge\"\nsums = [\"shop.stock.n\"]\ndecides = \"bj\"\n");
+    let mut sites = Sites::of(Flavour::MariaDb, STOCK, &channel, both).await;
+    for server in [&sites.primary, &sites.replica] {
+        server.execute("SET GLOBAL gtid_strict_mode = OFF").await;
+    }
+    for (number, sum) in [(2_000, "1"), (1_000, "2"), (3_000, "3")] {
+        sites.primary.execute(&format!("SET gtid_seq_no = {number}; UPDATE shop.stock SET n = n + 1")).await;
+        wait_rows(&sites.bj, N, &[sum]).await;
+    }
+    sites.deployment.kill9(SH);
+    sites.wait_replicated().await;
+    sites.promote_without_history().await;
+    sites.deployment.wait_stop((BJ, "orders", "sh.main"), StopCode::MergeInDoubt, &["-2000", "3000"]).await;
+    weft(&sites.deployment, "channel resume orders --to bj.main", 1).await;
+    assert_eq!(sites.bj.text("SELECT n FROM shop.stock").await, ["3"]);
+
+    weft(&sites.deployment, "channel skip orders --to bj.main", 0).await;
+    sites.replica.execute("UPDATE shop.stock SET n = n + 10 WHERE id = 1").await;
+    wait_rows(&sites.bj, N, &["13"]).await;
+    wait_equal(&[&sites.replica, &sites.bj], &["shop.stock"]).await;
+    assert_eq!(sites.bj.text("SELECT COUNT(*) FROM weft.conflict WHERE verdict = 'discarded'").await, ["3"]);
 }

@@ -16,6 +16,10 @@ impl Sums {
         Sums(TableFilter::new(globs).in_lower_case())
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.0.globs.is_empty()
+    }
+
     pub fn names(&self, table: &TableName, column: &str) -> bool {
         let rest = format!("{}.{column}", table.table).to_lowercase();
         self.0.chooses(&TableName::new(table.schema.to_lowercase(), rest))

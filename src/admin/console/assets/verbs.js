@@ -9,7 +9,10 @@ import { lookNow } from "./live.js";
 const button = (name, onclick, isMain = false) => h("button", { key: name, type: "button", class: isMain ? "main" : "", onclick }, name);
 
 export function verbs(direction) {
-  const { state, stopped_at: at } = direction;
+  const { state, code, stopped_at: at } = direction;
+  if (state === "stopped" && code === "merge-in-doubt") {
+    return [button("Skip these changes", () => decide(direction, "skip")), button("Merge these changes", () => decide(direction, "resume")), button("Pause", () => pause(direction))];
+  }
   return [
     state === "paused" || (state === "stopped" && at) ? button("Resume", () => resume(direction), true) : null,
     state === "stopped" && at ? button("Skip this transaction", () => skip(direction)) : null,
@@ -43,7 +46,23 @@ function resume(direction) {
     title: `Resume ${name} to ${to}?`,
     text: state === "paused" ? `${to} receives changes from ${from} again, starting with the backlog.` : stopped,
     verb: "Resume",
-    run: () => command(direction, "resume", at && { scn: at }),
+    run: () => command(direction, "resume", state === "stopped" && at ? { scn: at } : {}),
+  });
+}
+
+/** For changes that may have been merged before a failover. */
+function decide(direction, verb) {
+  const { name, to, stopped_at: at, reason } = direction;
+  const skips = verb === "skip";
+  const outcome = skips
+    ? `Choose this if ${to} already has the changes, which is the usual case. Their rows are recorded in the conflict log of ${to}.`
+    : `Choose this only if ${to} does not have the changes yet. Otherwise their increments count twice at all sites.`;
+  confirm({
+    title: `${skips ? "Skip" : "Merge"} all changes of ${name} that are in doubt?`,
+    text: [outcome, reason],
+    verb: skips ? "Skip permanently" : `Merge at ${to}`,
+    isGrave: true,
+    run: () => command(direction, verb, { scn: at }),
   });
 }
 

@@ -1,0 +1,94 @@
+//! Changes that may have been applied before a failover. Their tables are compared, and sums are protected from them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use weft_core::channel::repeat_doubt::{RepeatDecision, RepeatDoubt};
+use weft_core::channel::repeats::Repeats;
+use weft_core::mark::receipts::is_change;
+use weft_core::transaction::TransactionHeader;
+use weft_core::unverified::{Doubt, DoubtCause};
+
+use super::Run;
+use crate::ports::Target;
+use crate::pulled::Pulled;
+
+/// How soon a doubt that the target did not store is tried again.
+const MARK_RETRY: Duration = Duration::from_secs(1);
+
+/// Keeps a direction that adds up sums from applying a change that is in doubt, unless an operator has decided about it.
+pub(super) struct SumGuard {
+    pub decided: Vec<(RepeatDoubt, RepeatDecision)>,
+    /// The first change about which nobody has decided.
+    pub undecided: Option<(TransactionHeader, RepeatDoubt)>,
+}
+
+impl Run {
+    /// Call it before the intake gets the transaction.
+    pub(super) fn look_for_repeat(&mut self, header: &TransactionHeader) {
+        let (verdict, scn) = (self.scheduler.arrives(header), header.scn.transaction());
+        if verdict.is_repeat {
+            self.tell_of_repeats(scn);
+        }
+        let (Some(doubt), Some(guard)) = (verdict.doubt, &mut self.sum_guard) else { return };
+        if !is_change(header) || self.scheduler.was_applied(scn) || guard.undecided.is_some() {
+            return;
+        }
+        match guard.decided.iter().find(|(about, _)| *about == doubt).map(|(_, decision)| *decision) {
+            Some(RepeatDecision::Apply) => {}
+            Some(RepeatDecision::Skip) => {
+                self.scheduler.skip_as_repeat();
+                self.intake.skip(scn);
+            }
+            None => {
+                self.intake.stops_at = Some(scn);
+                guard.undecided = Some((header.clone(), doubt));
+            }
+        }
+    }
+
+    /// The change about which an operator must decide, once everything before it is applied.
+    pub fn undecided_repeat(&self) -> Option<&(TransactionHeader, RepeatDoubt)> {
+        let undecided = self.sum_guard.as_ref()?.undecided.as_ref()?;
+        (self.intake.is_at_stop() && self.scheduler.idle()).then_some(undecided)
+    }
+}
+
+/// Has the tables marked as unverified before a change may be applied a second time.
+pub(super) struct RepeatWatch {
+    repeats: Repeats,
+    target: Arc<dyn Target>,
+    adds_sums: bool,
+    /// Every change that is in doubt stops the direction, so none is applied.
+    stops: bool,
+}
+
+impl RepeatWatch {
+    pub fn new(repeats: Repeats, target: Arc<dyn Target>, guard: Option<&SumGuard>) -> RepeatWatch {
+        let stops = guard.is_some_and(|guard| guard.decided.is_empty());
+        RepeatWatch { repeats, target, adds_sums: guard.is_some(), stops }
+    }
+
+    /// Returns once any doubt about these is stored at the target. Until then `tell` is given the reason why they wait.
+    pub async fn look_at(&mut self, pulled: &[Pulled], tell: impl Fn(Pulled)) {
+        let (mut compares, mut doubts_sums) = (false, false);
+        for one in pulled {
+            if let Pulled::Delivery(delivery, _) = one {
+                let verdict = self.repeats.arrives(&delivery.transaction.header);
+                compares |= if self.stops { verdict.doubts_earlier } else { verdict.needs_comparison() };
+                doubts_sums |= verdict.doubts_earlier && self.adds_sums;
+            }
+        }
+        for (is_due, cause) in [(compares, DoubtCause::AppliedTwice), (doubts_sums, DoubtCause::MergedTwice)]
+        {
+            let doubt = Doubt::of_all(cause);
+            while is_due && let Err(error) = self.target.mark_unverified(&doubt).await {
+                let reason = error
+                    .reason()
+                    .context("changes may be applied twice, and the tables cannot be marked as unverified");
+                tell(Pulled::Disconnected { reason });
+                tokio::time::sleep(MARK_RETRY).await;
+            }
+        }
+    }
+}
