@@ -1,8 +1,11 @@
 //! What is told: one message of all that is due.
 
 use serde_json::{Value, json};
+use weft_actors::status::StatusReport;
+use weft_core::stop::StopCode;
 use weft_core::time::Micros;
 
+use super::causes::stop_codes;
 use super::episodes::Episode;
 use super::rules;
 
@@ -22,8 +25,8 @@ pub struct AlertMessage {
 }
 
 impl AlertMessage {
-    /// Of at least one episode, as `node` tells it.
-    pub fn of(cluster: &str, node: &str, episodes: &[Episode]) -> AlertMessage {
+    /// Of at least one episode, as `node` tells it. The stop codes are taken from `report`.
+    pub fn of(cluster: &str, node: &str, episodes: &[Episode], report: &StatusReport) -> AlertMessage {
         let mut episodes: Vec<&Episode> = episodes.iter().collect();
         episodes.sort_by_key(|episode| episode.ended_ms.is_some());
         let (mut text, mut headlines, mut alerts) = (String::new(), Vec::new(), Vec::new());
@@ -35,8 +38,16 @@ impl AlertMessage {
             };
             let headline = format!("{}: {summary}", status(episode).to_uppercase());
             let (rule, since) = (&alert.rule, time(*since_ms));
+            let mut annotations = json!({ "summary": summary, "runbook": runbook });
+            let codes =
+                Vec::from_iter(stop_codes(alert, report).into_iter().map(StopCode::as_str)).join(", ");
+            let mut cause = String::new();
+            if ended_ms.is_none() && !codes.is_empty() {
+                cause = format!("Code: {codes} (see docs/troubleshooting/stop-codes.md)\n");
+                annotations["stop_code"] = json!(codes);
+            }
             text += &match ended_ms {
-                None => format!("{headline}\n{rule}, since {since}\n{runbook}\n\n"),
+                None => format!("{headline}\n{rule}, since {since}\n{cause}{runbook}\n\n"),
                 Some(ended) => format!("{headline}\n{rule}, from {since} to {}\n\n", time(*ended)),
             };
             headlines.push(headline);
@@ -51,7 +62,7 @@ impl AlertMessage {
             alerts.push(json!({
                 "status": status(episode),
                 "labels": labels,
-                "annotations": { "summary": summary, "runbook": runbook },
+                "annotations": annotations,
                 "startsAt": since,
                 "endsAt": ended_ms.map_or_else(|| "0001-01-01T00:00:00Z".to_owned(), time),
             }));

@@ -13,6 +13,9 @@ pub const SITE_DOWN: &str = "WeftSiteDown";
 pub const WITHOUT_LEADER: &str = "WeftSiteWithoutLeader";
 pub const DISK_FULL: &str = "WeftDiskFull";
 pub const NOT_READ: &str = "WeftDatabaseNotRead";
+pub const CHANNEL_STOPPED: &str = "WeftChannelStopped";
+pub const TABLES_HELD: &str = "WeftTablesHeld";
+pub const FEED_STOPPED: &str = "WeftFeedStopped";
 pub const SITES_DIFFER: &str = "WeftSitesDiffer";
 
 /// One rule about one thing.

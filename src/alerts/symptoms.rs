@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::rules::{Alert, DISK_FULL, NOT_READ, SITES_DIFFER};
+use super::rules::{Alert, CHANNEL_STOPPED, DISK_FULL, FEED_STOPPED, NOT_READ, SITES_DIFFER, TABLES_HELD};
 
 /// A database that was not read for longer is wrong.
 const NOT_READ_AFTER: Duration = Duration::from_secs(60);
 /// Of a disk.
 const FREE_SHARE_MIN: f64 = 0.05;
 const QUARTER_HOUR: Duration = Duration::from_secs(900);
-const CHANNEL_STOPPED: &str = "WeftChannelStopped";
 /// Such a direction is stopped, and its cause has an alert of its own.
 const STALLED: &str = "weft_channel_stalled";
 
@@ -67,14 +66,14 @@ const SERIES_RULES: [SeriesRule; 11] = {
             ..series("WeftBufferNotWritable", "weft_buffer_write_failures_total", Rose(minute))
         },
         SeriesRule { only: stopped, ..series(CHANNEL_STOPPED, "weft_channel_state", AboveZero) },
-        series("WeftTablesHeld", "weft_channel_held_tables", AboveZero),
+        series(TABLES_HELD, "weft_channel_held_tables", AboveZero),
         series("WeftInsertsMeet", "weft_shard_inserts_met_total", Rose(QUARTER_HOUR)),
         series("WeftWriteLost", "weft_shard_losses_total", Rose(QUARTER_HOUR)),
         series("WeftMergeLeftOut", "weft_shard_merges_unfit_total", Rose(QUARTER_HOUR)),
         series(SITES_DIFFER, "weft_verify_different_keys", AboveZero),
         series("WeftTableDiffers", "weft_verify_table_different_keys", AboveZero),
         series("WeftTablesUnverified", "weft_verify_unverified_tables", AboveZero),
-        SeriesRule { only: stopped, ..series("WeftFeedStopped", "weft_feed_state", AboveZero) },
+        SeriesRule { only: stopped, ..series(FEED_STOPPED, "weft_feed_state", AboveZero) },
         SeriesRule {
             only: Some(("code", &["409", "410", "422"])),
             ..series("WeftFeedReadersRefused", "weft_feed_refusals_total", Rose(QUARTER_HOUR))

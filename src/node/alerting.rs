@@ -193,11 +193,12 @@ impl Alerting {
             return retry;
         }
         let cluster = self.state.current.get().neighbours.deployment.cluster.clone();
-        let mut message = AlertMessage::of(&cluster, &self.state.node.id, &due);
+        let report = self.state.status();
+        let mut message = AlertMessage::of(&cluster, &self.state.node.id, &due, &report);
         // The rest goes into the next message.
         while due.len() > 1 && !courier.has_room_for(to, &message) {
             due.truncate(due.len() * 3 / 4);
-            message = AlertMessage::of(&cluster, &self.state.node.id, &due);
+            message = AlertMessage::of(&cluster, &self.state.node.id, &due, &report);
         }
         let Err(error) = courier.send(to, &message).await else {
             tracing::info!(%to, "alert sent: {}", message.subject);
