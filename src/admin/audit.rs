@@ -9,7 +9,7 @@ use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
 use serde::{Deserialize, Serialize};
 use weft_actors::task;
-use weft_core::site::audit::{RECORDS_MAX, Record};
+use weft_core::site::audit::{AuditEffect, RECORDS_MAX, Record};
 
 use super::access::Caller;
 use super::problem::Refusal;
@@ -37,7 +37,7 @@ pub struct AuditEntry {
 
 impl From<&Record> for AuditEntry {
     fn from(record: &Record) -> AuditEntry {
-        let Record { id: _, time_ms, who, node, action, subject, detail, outcome } = record.clone();
+        let Record { time_ms, who, node, action, subject, detail, outcome, .. } = record.clone();
         AuditEntry { time_ms, who, node, action, subject, detail, outcome }
     }
 }
@@ -56,9 +56,19 @@ pub(super) trait Outcome {
     fn outcome(&self) -> String {
         "done".to_owned()
     }
+
+    fn effect(&self) -> Option<AuditEffect> {
+        None
+    }
 }
 
 impl Outcome for () {}
+
+impl Outcome for AuditEffect {
+    fn effect(&self) -> Option<AuditEffect> {
+        Some(self.clone())
+    }
+}
 
 /// The SCN that was meant.
 impl Outcome for Option<String> {}
@@ -72,6 +82,10 @@ impl Outcome for Applied {
             [] => "done".to_owned(),
             missed => format!("not complete at all sites: {}", missed.join("; ")),
         }
+    }
+
+    fn effect(&self) -> Option<AuditEffect> {
+        (!self.changes.is_empty()).then_some(AuditEffect::Configured)
     }
 }
 
@@ -87,6 +101,7 @@ fn begin(state: &dyn AdminState, who: &str, change: Change) -> Record {
         subject: change.subject,
         detail: change.detail,
         outcome: None,
+        effect: None,
     }
 }
 
@@ -127,7 +142,9 @@ where
         state.note(record.clone()).await;
         let done = work.await;
         let record = match &done {
-            Ok(done) => Record { outcome: Some(done.outcome()), ..record },
+            Ok(done) => {
+                Record { outcome: Some(done.outcome()), effect: done.effect().map(Box::new), ..record }
+            }
             Err(error) => record.refused(error),
         };
         state.note(record).await;

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 use weft_actors::status::HeldStatus;
 use weft_core::hold::waiting::WayOut;
+use weft_core::site::audit::AuditEffect;
 
 use super::access::{Caller, Denied};
 use super::audit::{Change, carry_out, refused};
@@ -122,12 +123,17 @@ pub(super) async fn command(
     let command = command_for(&one, way);
     let passes_statement = way == WayOut::Pass && one.held.statement.is_some();
     let passed = passes_statement.then(|| one.clone());
+    let effect = AuditEffect::Decided {
+        channel: one.channel.clone(),
+        number: one.held.number.unwrap_or_default(),
+        is_skip: way == WayOut::Skip,
+    };
     let work = |state: Arc<dyn AdminState>| async move {
-        let told = tell(state.as_ref(), command?).await?;
+        tell(state.as_ref(), command?).await?;
         if let Some(passed) = passed {
             await_result(state.as_ref(), &passed).await?;
         }
-        Ok(told)
+        Ok(effect)
     };
     carry_out(&state, &caller, change, work).await?;
     if passes_statement && still_waiting(state.as_ref(), &one).is_some() {

@@ -35,6 +35,25 @@ pub struct Record {
     pub detail: String,
     /// None: it was under way when this was written, or the node ended then.
     pub outcome: Option<String>,
+    /// What the change did, if the history shows such changes. Release e7a59f37 ignores this field and never sets it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub effect: Option<Box<AuditEffect>>,
+}
+
+/// What a completed change did, for code that must not depend on the wording of its record.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub enum AuditEffect {
+    Configured,
+    /// A held change was passed or skipped.
+    Decided {
+        channel: String,
+        number: u32,
+        is_skip: bool,
+    },
+    /// An effect that only a later release knows.
+    #[serde(other)]
+    Unknown,
 }
 
 impl Record {
@@ -115,7 +134,18 @@ mod tests {
             subject: "channel orders".into(),
             detail: String::new(),
             outcome: outcome.map(str::to_owned),
+            effect: None,
         }
+    }
+
+    #[test]
+    fn records_of_earlier_and_later_releases_open() {
+        let mut json = serde_json::to_value(record(1, Some("done"))).expect("plain data");
+        assert!(json.get("effect").is_none());
+        assert_eq!(serde_json::from_value::<Record>(json.clone()).ok(), Some(record(1, Some("done"))));
+        json["effect"] = serde_json::json!({ "kind": "not_invented_yet", "with": 1 });
+        let later: Record = serde_json::from_value(json).expect("it opens");
+        assert_eq!(later.effect.as_deref(), Some(&AuditEffect::Unknown));
     }
 
     #[test]

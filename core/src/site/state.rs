@@ -348,7 +348,7 @@ mod tests {
             1 => name().prop_map(|node| SiteCommand::TakeBack { node }),
             1 => (0..4_u64, prop::option::of(name())).prop_map(|(id, outcome)| {
                 let [who, node, action, subject, detail] = [const { String::new() }; 5];
-                SiteCommand::Note(Record { id, time_ms: 0, who, node, action, subject, detail, outcome })
+                SiteCommand::Note(Record { id, time_ms: 0, who, node, action, subject, detail, outcome, effect: None })
             }),
             1 => (0..3_u64).prop_map(|founding| SiteCommand::Found(Founding(founding))),
             1 => (name(), prop::collection::btree_set(name(), 0..2), 0..4_u64)

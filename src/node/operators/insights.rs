@@ -13,9 +13,8 @@ use tokio::time::timeout;
 use weft_actors::board::Board;
 use weft_actors::ports::Clock;
 use weft_actors::site::Group;
-use weft_core::hold::waiting::WayOut;
 use weft_core::site::Member;
-use weft_core::site::audit::Record;
+use weft_core::site::audit::{AuditEffect, Record};
 
 use crate::admin::CommandError;
 use crate::admin::insights::{ChannelTables, Insights, InstanceTables, LogLines, NodeMachine};
@@ -110,25 +109,25 @@ impl NodeInsights {
 
     /// What operators did. It is taken from the audit log, which knows who did it.
     fn operator_events(&self, since_ms: u64) -> Vec<HistoryEvent> {
-        let is_done =
-            |record: &&Record| record.outcome.is_some() && !record.is_refused() && record.time_ms >= since_ms;
-        self.group.state().borrow().audit.newest().filter(is_done).filter_map(operator_event).collect()
+        let is_recent = |record: &&Record| record.time_ms >= since_ms;
+        self.group.state().borrow().audit.newest().filter(is_recent).filter_map(operator_event).collect()
     }
 }
 
 /// The event for a change of the configuration or a decision about a held table; None for other records.
 fn operator_event(record: &Record) -> Option<HistoryEvent> {
-    let Record { time_ms, who, action, subject, detail, .. } = record;
-    let event = if ["+ ", "- ", "~ "].iter().any(|sign| detail.starts_with(sign)) {
-        let text = format!("{who} changed the configuration: {action} {subject}");
-        HistoryEvent::new(*time_ms, HistoryEventKind::Configuration, text)
-    } else {
-        let number = subject.strip_prefix("held ")?;
-        let decision = if action == WayOut::Skip.as_str() { "skipped" } else { "ran" };
-        let text = format!("{who} {decision} the held change {number}");
-        // The detail starts with the name of the channel.
-        let channel = detail.split(' ').next().map(str::to_owned);
-        HistoryEvent::new(*time_ms, HistoryEventKind::Statement, text).about(channel)
+    let Record { time_ms, who, action, subject, detail, effect, .. } = record;
+    let event = match effect.as_deref()? {
+        AuditEffect::Configured => {
+            let text = format!("{who} changed the configuration: {action} {subject}");
+            HistoryEvent::new(*time_ms, HistoryEventKind::Configuration, text)
+        }
+        AuditEffect::Decided { channel, number, is_skip } => {
+            let decision = if *is_skip { "skipped" } else { "ran" };
+            let text = format!("{who} {decision} the held change {number}");
+            HistoryEvent::new(*time_ms, HistoryEventKind::Statement, text).about([channel.clone()])
+        }
+        AuditEffect::Unknown => return None,
     };
     Some(event.with_detail(Some(detail)))
 }
