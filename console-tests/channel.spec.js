@@ -53,7 +53,7 @@ test("a stopped direction says why, and its change is skipped once it was confir
   await picture(page, "overview-stopped");
   await page.getByRole("link", { name: "orders to bj.main is stopped" }).click();
   const into = direction(page);
-  await expect(into).toContainText("Create the table");
+  await expect(into).toContainText("table-missing");
   await expect(direction(page, "bj.main to sh.main").locator(".badge")).toHaveText("running");
   await picture(page, "channel-stopped");
   await into.getByRole("button", { name: "Skip this transaction" }).click();

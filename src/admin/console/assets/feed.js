@@ -53,10 +53,10 @@ function card(report, feed) {
   );
 }
 
-function why({ reason, node }, state) {
+function why({ reason, code, node }, state) {
   if (state === "unheard") return notice({ weight: "warn", text: "The state of this feed is unknown", more: node ? `Node ${node} is unreachable. The values below are the last ones that it reported.` : reason });
-  if (state !== "stopped") return reason && notice({ weight: "warn", text: "Warning", more: reason });
-  return notice({ weight: "bad", text: "This feed is stopped", more: reason }, h("p", { class: "quiet" }, "Weft retries every few seconds, and continues by itself when the cause is fixed."));
+  if (state !== "stopped") return reason && notice({ weight: "warn", text: "Warning", more: reason, code });
+  return notice({ weight: "bad", text: "This feed is stopped", more: reason, code }, h("p", { class: "quiet" }, "Weft retries every few seconds, and continues by itself when the cause is fixed."));
 }
 
 function ofSink(report, feed) {

@@ -16,11 +16,12 @@ export function stateOf(report, direction) {
 /** The lag of a direction, feed or source; null if its node is unreachable, because the last value is out of date. */
 export const lagOf = (report, one) => (isHeard(report, one) ? one.lag_ms : null);
 
-/** `{ state, why }` for an instance that is down or whose binlog is not read; otherwise null. */
+/** `{ state, reason, code }` for an instance that is down or whose binlog is not read; otherwise null. */
 export function troubleOf(report, instance) {
-  const unread = report.sources.find((one) => one.instance === instance && one.role === "master" && isHeard(report, one))?.reason;
-  if (!report.nodes.some((node) => node.databases_down?.includes(instance))) return unread ? { state: "is not being read", why: unread } : null;
-  return { state: "is unavailable", why: unread ?? report.channels.find((one) => one.to === instance && one.waits_for === instance)?.reason };
+  const unread = report.sources.find((one) => one.instance === instance && one.role === "master" && isHeard(report, one) && one.reason);
+  if (!report.nodes.some((node) => node.databases_down?.includes(instance))) return unread ? { state: "is not being read", reason: unread.reason, code: unread.code } : null;
+  const { reason, code } = unread ?? report.channels.find((one) => one.to === instance && one.waits_for === instance) ?? {};
+  return { state: "is unavailable", reason, code };
 }
 
 /** The directions of a channel, those that start at this site first. */
@@ -64,17 +65,20 @@ export const roleOf = (node) => (!node.alive ? "unknown" : node.leader ? "leader
 /** `count` is the number of problems that the finding stands for, such as one for each table. */
 const finding = (weight, text, more = null, link = null, count = 1) => ({ weight, text, more, link, count });
 
+/** A finding that is explained by the reason and the code of a direction, feed or instance. */
+const explained = (weight, text, { reason, code }, link) => ({ ...finding(weight, text, reason, link), code });
+
 const pageOf = (kind, name) => `#/${kind}/${encodeURIComponent(name)}`;
 
 /**
- * Returns `{ weight: "bad" | "warn" | "note", text, more, link, count }` for each problem, the worst first. A cause is
+ * Returns `{ weight: "bad" | "warn" | "note", text, more, code, link, count }` for each problem, the worst first. A cause is
  * reported once, and its consequences are left out. `copies` is the response of `/v1/copies`.
  */
 export function findings(report, copies = []) {
   const away = sites(report).filter((site) => site.isAway).flatMap((site) => site.instances);
   const ofInstance = (instance) => {
     const trouble = troubleOf(report, instance);
-    return trouble && finding("bad", `Database ${instance} ${trouble.state}`, trouble.why, pageOf("instance", instance));
+    return trouble && explained("bad", `Database ${instance} ${trouble.state}`, trouble, pageOf("instance", instance));
   };
   const found = [
     sites(report).flatMap((site) => site.instances).map(ofInstance),
@@ -121,13 +125,13 @@ function ofDirection(report, direction, away, copies) {
   const copy = copies.find((one) => one.channel === direction.name && one.to === direction.to);
   if (waiting.length && ["running", "waiting", "copying"].includes(state)) return finding("bad", `${name} holds changes to ${some(waiting)}`, "The other tables continue to replicate.", link, waiting.length);
   if (isExplained) return null;
-  if (state === "stopped") return finding("bad", `${name} is stopped`, direction.reason, link);
+  if (state === "stopped") return explained("bad", `${name} is stopped`, direction, link);
   if (state === "paused") return finding("note", `${name} is paused`, `The lag is ${duration(direction.lag_ms)}. Changes wait until you resume the direction.`, link);
-  if (state === "starting") return finding("warn", `${name} is starting`, direction.reason, link);
-  if (state === "copying") return !(copy && ofCopy(copy)) && finding("warn", `${name} is copying tables`, direction.reason, link);
-  if (state === "waiting") return finding("bad", `${name} cannot reach ${direction.waits_for}`, direction.reason, link);
+  if (state === "starting") return explained("warn", `${name} is starting`, direction, link);
+  if (state === "copying") return !(copy && ofCopy(copy)) && explained("warn", `${name} is copying tables`, direction, link);
+  if (state === "waiting") return explained("bad", `${name} cannot reach ${direction.waits_for}`, direction, link);
   if (state === "unheard") return finding("warn", `The state of ${name} is unknown`, `Node ${direction.node}, which ran it last, is unreachable.`, link);
-  if (direction.reason) return finding("warn", `${name} has a warning`, direction.reason, link);
+  if (direction.reason) return explained("warn", `${name} has a warning`, direction, link);
   return isLate(direction) && finding("warn", `${name} is ${duration(direction.lag_ms)} behind`, null, link);
 }
 
@@ -137,10 +141,10 @@ function ofFeed(report, feed, away) {
   if (away.includes(feed.from) || (state === "running" && troubleOf(report, feed.from))) return [];
   const late = feed.readers.filter(isLate);
   const own = () => {
-    if (state === "stopped") return finding("bad", `${name} is stopped`, feed.reason, link);
+    if (state === "stopped") return explained("bad", `${name} is stopped`, feed, link);
     if (state === "paused") return finding("note", `${name} is paused`, `Changes for ${feed.to} wait until you resume the feed.`, link);
     if (state === "unheard") return finding("warn", `The state of feed ${feed.name} is unknown`, `No reachable node serves ${feed.from}.`, link);
-    if (feed.reason) return finding("warn", `${name} has a warning`, feed.reason, link);
+    if (feed.reason) return explained("warn", `${name} has a warning`, feed, link);
     return isLate(feed) && finding("warn", `${name} to ${feed.to} is ${duration(feed.lag_ms)} behind`, null, link);
   };
   return [own(), late.length > 0 && finding("warn", `${name} has ${many(late.length, "reader")} far behind`, `${late[0].who} at ${late[0].address} is ${duration(late[0].lag_ms)} behind.`, link)];

@@ -5,7 +5,7 @@ import { Objection, confirm } from "./dialogs.js";
 import { h } from "./dom.js";
 import { many, moment, sentence, some } from "./format.js";
 import { lookNow, route } from "./live.js";
-import { tag, takes, way } from "./parts.js";
+import { stopCode, tag, takes, way } from "./parts.js";
 
 const DETAILS_EVERY_MS = 5_000;
 /** The node waits some seconds for a site that does not respond. */
@@ -54,6 +54,7 @@ function card(direction, one) {
     h("p", { class: "quiet" }, `${direction.name}: `, way(direction.from, direction.to), ` since ${moment(one.since_ms)}`),
     one.statement && h("code", null, one.statement),
     h("p", null, h("strong", null, "Reason: "), sentence(one.why)),
+    stopCode(one.code),
     one.number && h("ul", { class: "ways" }, choices(direction, one).map((choice) => offer(one, choice))),
     listDetails(direction, one),
   );
@@ -104,16 +105,13 @@ function runAll(directions) {
   confirm({ title: "Run all held changes?", text, verb: "Run all", isGrave: true, look, run });
 }
 
-/** The node describes most outcomes by a clause without a subject, and the others by one that starts with the instance. */
-const asOutcome = (clause) => sentence(/^[a-z]+s /.test(clause) ? `Weft ${clause}` : clause);
-
 /** The label and the consequence of `weft held pass` and `weft held skip`, as far as each is possible. */
 function choices({ to }, { statement, pass, skip, rows, destroys }) {
   const [passLabel, skipLabel] = statement ? [`Run on ${to}`, "Do not run"] : pass ? [`Delete on ${to}`, "Keep the rows"] : [null, "Skip the changes"];
   const deletes = rows === null ? "" : ` This deletes ${many(rows, "row")} at ${to}.`;
   return [
-    pass && { verb: "pass", label: passLabel, outcome: `${asOutcome(pass)}${deletes}`, role: destroys ? "admin" : "operator", isGrave: destroys || !statement },
-    skip && { verb: "skip", label: skipLabel, outcome: asOutcome(skip), role: "operator", isGrave: true },
+    pass && { verb: "pass", label: passLabel, outcome: `${sentence(pass)}${deletes}`, role: destroys ? "admin" : "operator", isGrave: destroys || !statement },
+    skip && { verb: "skip", label: skipLabel, outcome: sentence(skip), role: "operator", isGrave: true },
   ].filter(Boolean);
 }
 

@@ -55,7 +55,7 @@ const source = (one) =>
     { class: "card", key: one.node, "aria-label": `${one.instance} at ${one.node}` },
     h("h2", null, one.role === "master" ? `Read by ${one.node}` : `Standby copy at ${one.node}`),
     one.last_heard_ms && notice({ weight: "warn", text: `Node ${one.node} last responded ${duration(one.last_heard_ms)} ago`, more: "The positions below are the last ones that it reported." }),
-    one.reason && notice({ weight: "warn", text: "No changes are being read", more: one.reason }),
+    one.reason && notice({ weight: "warn", text: "No changes are being read", more: one.reason, code: one.code }),
     h("dl", { class: "figures is-wide" }, figure("lag", duration(lagOf(live.report, one))), figure("changes buffered", bytes(one.buffer_bytes))),
     h(
       "dl",

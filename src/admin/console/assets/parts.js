@@ -33,13 +33,16 @@ export const badge = (state) => tag(state, WORDS[state] ?? state);
 /** Explains why the current user sees no buttons. */
 export const takes = (role, what) => session.isKnown && !may(role) && h("p", { class: "quiet" }, `${what} require the role ${role}. Your token has the role ${session.role}.`);
 
+/** The code of a stop or a hold, and the page of the manual that explains it. */
+export const stopCode = (code) => code && h("p", { class: "quiet" }, "Code ", h("code", null, code), ". See docs/troubleshooting/stop-codes.md in the manual.");
+
 /** A box with a heading and an explanation, such as a finding of `health.js`. */
-export const notice = ({ weight, text, more, link }, ...rest) =>
+export const notice = ({ weight, text, more, code, link }, ...rest) =>
   h(
     "div",
     { class: `notice is-${weight}` },
     sign(weight),
-    h("div", null, h("strong", null, link ? h("a", { href: link }, text) : text), more && h("p", null, more), rest),
+    h("div", null, h("strong", null, link ? h("a", { href: link }, text) : text), more && h("p", null, more), stopCode(code), rest),
   );
 
 /** From one instance to another. */
