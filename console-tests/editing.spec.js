@@ -26,21 +26,21 @@ test("a new channel cannot take the name of an existing one, and a TOML error na
 });
 
 test("a channel with an error is applied only after the error is accepted, and is part of the export", async ({ page }) => {
-  for (const site of ["sh", "bj"]) await world(`sql/${site}`, "CREATE DATABASE heaps; CREATE TABLE heaps.keyless (v INT)");
+  for (const site of ["sh", "bj"]) await world(`sql/${site}`, "CREATE DATABASE heaps; CREATE TABLE heaps.old (v INT PRIMARY KEY) ENGINE = MyISAM");
   await typeNewChannel(page, "heaps", `${ENDS}tables = ["heaps.*"]\n[channels.heaps.limit]\nrows = 500\n`);
   await preview(page);
   const apply = dialog(page).getByRole("button", { name: "Apply" });
   await apply.click();
   await picture(page, "settings-accept");
   expect(await settingsOf(page, "heaps")).toBeUndefined();
-  await dialog(page).getByRole("checkbox", { name: "Accept no-primary-key" }).check();
+  await dialog(page).getByRole("checkbox", { name: "Accept not-transactional" }).check();
   await apply.click();
   await expect(page.locator(".direction .badge")).toHaveText("running");
-  expect(await settingsOf(page, "heaps")).toMatchObject({ accept: ["no-primary-key"], limit: { rows: 500 } });
+  expect(await settingsOf(page, "heaps")).toMatchObject({ accept: ["not-transactional"], limit: { rows: 500 } });
 
   await page.getByRole("link", { name: "Settings" }).click();
   await expect(page.getByLabel("Rows per second")).toHaveValue("500");
-  await expect(page.getByRole("checkbox", { name: "heaps.keyless" })).toHaveAccessibleName(/0 rows at sh.main, 0 rows at bj.main/);
+  await expect(page.getByRole("checkbox", { name: "heaps.old" })).toHaveAccessibleName(/0 rows at sh.main, 0 rows at bj.main/);
   await page.goto("/#/");
   await page.getByRole("link", { name: "Export the configuration" }).click();
   const [download] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name: "Download weft.toml" }).click()]);

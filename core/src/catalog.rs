@@ -149,6 +149,11 @@ impl TableVersion {
         keyed.into_iter().all(|column| usize::from(*column) < self.columns.len())
     }
 
+    /// Whether nothing identifies its rows: it has neither a primary key nor a unique key that serves as one.
+    pub fn is_keyless(&self) -> bool {
+        self.primary_key.is_empty()
+    }
+
     /// Index of the column with this name.
     pub fn column(&self, name: &str) -> Option<usize> {
         self.columns.iter().position(|column| is_same_column(&column.name, name))

@@ -3,14 +3,19 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use smallvec::SmallVec;
 
 use crate::binlog::table_map_names::with_primary_key;
 use crate::catalog::{CatalogId, TableVersion, UNLISTED};
 use crate::cursor::Malformed;
+use crate::instance::InstanceId;
+use crate::key_hash::KeyHash;
 use crate::scn::Scn;
 use crate::stop::Reason;
-use crate::transaction::{Part, RowStamp, Rows, Span, Transaction};
+use crate::tables::TableName;
+use crate::time::Micros;
+use crate::transaction::{Body, Part, RowStamp, Rows, Span, Transaction, TransactionHeader};
 
 /// The versions of a transaction's tables: one, nearly always, which then needs no memory of its own.
 pub type TableVersions = SmallVec<[Arc<TableVersion>; 1]>;
@@ -30,6 +35,46 @@ pub struct Delivery {
 }
 
 impl Delivery {
+    /// Rows that are from no binlog, but belong at this SCN and time of the source.
+    pub fn unlogged(
+        (scn, commit_time): (Scn, Micros),
+        rows: Rows,
+        raw: Bytes,
+        tables: TableVersions,
+        format: Arc<[u8]>,
+    ) -> Delivery {
+        let header = TransactionHeader {
+            scn,
+            server_id: 0,
+            gtid: None,
+            commit_time,
+            format: UNLISTED,
+            body: Body::Rows(rows),
+        };
+        Delivery { transaction: Transaction { header, raw }, tables, format, refused: None, merged: false }
+    }
+
+    /// The same with only the wanted ones of its rows, and only their tables.
+    #[must_use]
+    pub fn keeping(&self, wanted: impl Fn(&RowStamp) -> bool) -> Delivery {
+        let Some(rows) = self.transaction.rows() else { return self.clone() };
+        let TransactionHeader { scn, server_id, ref gtid, commit_time, format, .. } = self.transaction.header;
+        let kept = rows.keeping(wanted);
+        let place = |version| rows.tables.iter().position(|table| table.version == version);
+        let tables = kept.tables.iter().filter_map(|table| Some(self.tables[place(table.version)?].clone()));
+        let tables = tables.collect();
+        let header = TransactionHeader {
+            scn,
+            server_id,
+            gtid: gtid.clone(),
+            commit_time,
+            format,
+            body: Body::Rows(kept),
+        };
+        let transaction = Transaction { header, raw: self.transaction.raw.clone() };
+        Delivery { transaction, tables, format: self.format.clone(), refused: None, merged: false }
+    }
+
     /// Whether its rows are from the source's binlog, and were not read for a copy.
     pub fn is_logged(&self) -> bool {
         self.transaction.header.format != UNLISTED
@@ -78,6 +123,15 @@ impl ChunkId {
     }
 }
 
+/// What a chunk of a [reload](crate::copy::reload) does instead of writing rows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ChunkTask {
+    /// Deletes some rows of this table of the target, and none only if it is empty.
+    DeleteSome(TableName),
+    /// Stores the direction's watermark in a mark.
+    Mark,
+}
+
 /// The unit of scheduling and of the applied set: a whole transaction, one part of a large one, or
 /// one row (`consistency = "row"`). A chunk is one too, but has no SCN and is in no applied set.
 #[derive(Debug, Clone)]
@@ -90,10 +144,12 @@ pub struct Unit {
     /// Place in the order in which the channel pulled its units. Two whose sequences are neighbours
     /// have nothing between them that is yet to be applied. The parts of a large transaction share one.
     pub sequence: u64,
-    /// These two are the delivery's. They stand here too because units are counted and queued long after their
+    /// These three are the delivery's. They stand here too because units are counted and queued long after their
     /// deliveries were last read, which is slow to do again.
     part: Option<Part>,
     table: Option<CatalogId>,
+    keyless_origin: Option<InstanceId>,
+    task: Option<Arc<ChunkTask>>,
 }
 
 impl Unit {
@@ -106,7 +162,27 @@ impl Unit {
             let stamp = &described.rows[rows.start as usize];
             described.tables[usize::from(stamp.table)].version
         });
-        Unit { delivery, rows, scn, sequence, part, table }
+        let with_keyless = described.filter(|_| delivery.tables.iter().any(|table| table.is_keyless()));
+        let keyless_origin = with_keyless.and_then(|described| {
+            let mut stamps = described.rows[rows.start as usize..rows.end as usize].iter();
+            stamps.find(|stamp| stamp.key == KeyHash::NONE).map(|stamp| stamp.version.origin)
+        });
+        Unit { delivery, rows, scn, sequence, part, table, keyless_origin, task: None }
+    }
+
+    pub fn of_task(id: ChunkId, task: ChunkTask) -> Unit {
+        let (place, format) = ((Scn::ZERO, Micros::ZERO), Arc::from(&[][..]));
+        let nothing = Delivery::unlogged(place, Rows::default(), Bytes::new(), TableVersions::new(), format);
+        Unit { task: Some(Arc::new(task)), ..Unit::of_chunk(id, Arc::new(nothing)) }
+    }
+
+    pub fn task(&self) -> Option<&ChunkTask> {
+        self.task.as_deref()
+    }
+
+    /// Where its rows of tables without a key were written first. None: it has no such rows.
+    pub fn keyless_origin(&self) -> Option<InstanceId> {
+        self.keyless_origin
     }
 
     pub fn of_chunk(id: ChunkId, delivery: Arc<Delivery>) -> Unit {

@@ -4,6 +4,7 @@
 use std::fmt::Write as _;
 
 use crate::binlog::sql::{SqlToken, placed_tokens};
+use crate::tables::TableName;
 
 /// The text as one argument of a shell command, on one line.
 pub fn shell_word(text: &str) -> String {
@@ -105,6 +106,14 @@ pub fn is_one_expression(text: &str) -> bool {
         }
     }
     depth == 0 && tokens.len() > 1 && tokens.last().is_some_and(|(_, place)| place.start == text.len() + 1)
+}
+
+/// The statement that gives a table a primary key which applications do not notice.
+pub fn add_invisible_key(table: &TableName) -> String {
+    sql_line(&format!(
+        "ALTER TABLE {} ADD COLUMN weft_row_id BIGINT UNSIGNED NOT NULL AUTO_INCREMENT INVISIBLE PRIMARY KEY",
+        table.quoted()
+    ))
 }
 
 #[cfg(test)]

@@ -25,6 +25,8 @@ pub enum DoubtCause {
     AmbiguousRollback,
     RowsWithoutEvents,
     Renamed,
+    RowNotFound,
+    Rewound,
     /// No longer a doubt: a comparison has found a difference.
     Difference,
     /// A cause that a later release stored.
@@ -48,6 +50,8 @@ impl DoubtCause {
             DoubtCause::AmbiguousRollback => "ambiguous_rollback",
             DoubtCause::RowsWithoutEvents => "rows_without_events",
             DoubtCause::Renamed => "renamed",
+            DoubtCause::RowNotFound => "row_not_found",
+            DoubtCause::Rewound => "rewound",
             DoubtCause::Difference => "difference",
             DoubtCause::Unknown => "unknown",
         }
@@ -84,6 +88,10 @@ impl DoubtCause {
                 "rows entered or left the table without row events in the binlog"
             }
             DoubtCause::Renamed => "a table that differed no longer exists, and this may be its new name",
+            DoubtCause::RowNotFound => "it has no primary key, and an update or delete found no equal row",
+            DoubtCause::Rewound => {
+                "it has no primary key, so its changes were not applied again after a rewind"
+            }
             DoubtCause::Difference => "a comparison found a difference",
             DoubtCause::Unknown => "a later release of Weft marked it",
         }
@@ -150,6 +158,8 @@ mod tests {
             AmbiguousRollback,
             RowsWithoutEvents,
             Renamed,
+            RowNotFound,
+            Rewound,
             Difference,
         ] {
             assert_eq!(DoubtCause::named(cause.as_str()), cause);

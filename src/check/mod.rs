@@ -38,7 +38,7 @@ const TOLERABLE: [&str; 18] = [
     "grant-feed",
     "feed-transform",
     "grant-replay",
-    "no-primary-key",
+    "key-differs",
     "collation",
     "prefix-key",
     "period-key",

@@ -151,7 +151,8 @@ fn render_one(run: &Run) -> Lines {
         text.add(format!("{} compared with {}", pair.left, pair.right));
         text.table(&["TABLE", "STATE", "ROWS", "DIFFERENT KEYS"], pair.tables.iter().map(row));
         for table in &pair.tables {
-            let keys = table.keys.iter().map(different);
+            // A table without a key differs as a whole, and its problem says so.
+            let keys = table.keys.iter().filter(|one| !one.key.is_empty()).map(different);
             let lines = table.shape.iter().cloned().chain(keys).chain(table.problems.iter().cloned());
             lines.for_each(|line| text.add(format!("{}: {line}", table.table)));
         }

@@ -7,11 +7,13 @@
 //! | `prepare` | makes the tables; goes on behind changes that were lost |
 //! | `fill` | brings the rows |
 //! | `compare` | makes equal what still differs |
+//! | `keyless` | both of these for a table without a key |
 
 mod compare;
 mod fill;
 mod follow;
 mod guard;
+mod keyless;
 mod prepare;
 
 use std::convert::Infallible;
@@ -51,6 +53,8 @@ pub struct Copier<'a> {
     pub sites: &'a dyn CopySites,
     pub repairs: &'a dyn RepairSites,
     pub chunks: &'a dyn ChunkSource,
+    /// The parts of snapshots, for tables without a key.
+    pub snapshots: &'a dyn ChunkSource,
     pub target: ServedInstance<'a>,
 }
 

@@ -37,6 +37,12 @@ pub struct TablePair {
 }
 
 impl TablePair {
+    /// Whether the table has neither a key nor rows at the source. The channel brings all that it gets from now on, and a reload
+    /// would only disturb those who write at the target.
+    pub fn needs_no_reload(&self) -> bool {
+        self.source.is_keyless && self.source.rows == 0
+    }
+
     /// What a person must see to first.
     pub fn obstacle(&self, to: &str) -> Option<String> {
         let by_hand = |why| {
@@ -232,6 +238,8 @@ impl CopyPlanner<'_> {
         let rows = (pair.source.rows, pair.target.as_ref().map(|target| target.rows));
         let job = TableJob::plan(pair.table.clone(), pair.into.clone(), rows, terms);
         let (refused, target_rows) = (pair.obstacle(&self.route.direction.to), rows.1.unwrap_or_default());
+        let is_fan_in = terms.is_fan_in && pair.source.is_keyless && !pair.needs_no_reload();
+        let refused = refused.or_else(|| is_fan_in.then(|| self.route.keyless_fan_in()));
         PlannedJob { job, refused, target_rows, deletes: Vec::new() }
     }
 

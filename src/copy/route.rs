@@ -55,6 +55,20 @@ impl<'a> CopyRoute<'a> {
         transforms.of(table).is_some_and(|own| own.condition.is_some() || !own.masks.is_empty())
     }
 
+    /// Whether the channel has a `where` for the table.
+    pub fn filters_rows_of(self, table: &TableName) -> bool {
+        self.channel.transforms(self.direction).of(table).is_some_and(|own| own.condition.is_some())
+    }
+
+    /// Why a table without a key cannot be copied if the target gets it from several sources, and what to do.
+    pub fn keyless_fan_in(self) -> String {
+        format!(
+            "the table has no primary key, and a copy would delete the rows that {} has from other sources; add a primary \
+             key, or load the table from a dump",
+            self.direction.to
+        )
+    }
+
     /// Whether a person means the table by this name, at either end.
     pub fn is_called(self, table: &TableName, name: &str) -> bool {
         [table, &self.target_of(table)].into_iter().any(|one| one.to_string() == name || one.table == name)

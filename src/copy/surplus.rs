@@ -63,7 +63,7 @@ impl DeleteScope {
 
     fn exact(&self, loser: usize, count: &SurplusCount) -> SurplusRows {
         let instance = self.scope.copies[loser].instance.clone();
-        SurplusRows { instance, rows: count.surplus, table_rows: count.examined, is_exact: true }
+        SurplusRows { instance, rows: count.surplus, table_rows: count.examined, is_exact: !count.is_sampled }
     }
 
     async fn continue_count(

@@ -14,6 +14,7 @@ use weft_core::verify::{RowKey, SurveyCursor};
 use weft_core::version::Version;
 
 use super::barrier::{self, SourceEpochs};
+use super::keyless;
 use super::report::{OrderedKey, RepairKey};
 use super::scope::TableScope;
 use super::sites::{
@@ -134,6 +135,12 @@ impl<'a> TableMender<'a> {
     }
 
     pub async fn mend(&mut self, keys: &[RowKey]) -> Result<(), RepairError> {
+        if self.survey.is_keyless() && !keys.is_empty() {
+            let found =
+                keyless::finding(self.sites, &self.scope, &mut self.survey, self.terms.channel).await?;
+            found.into_iter().for_each(|found| self.report(&RowKey(Vec::new()), found));
+            return Ok(());
+        }
         let mut open: Vec<RowKey> = keys.iter().filter(|key| !self.left.contains(key)).cloned().collect();
         let (mut before, mut epochs) = (KeyStates::new(), SourceEpochs::default());
         for round in 1..=ROUNDS_MAX {

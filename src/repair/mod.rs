@@ -10,10 +10,12 @@
 //! | `scope` | which instances have a table |
 //! | `barrier` | waits until what is under way has arrived |
 //! | `findings` | brings the result of any comparison to the status |
+//! | `keyless` | compares a table without a key, whose rows cannot be repaired |
 //! | `mend` | the rounds in which some keys are looked at, restated, and seen to be equal |
 
 pub mod barrier;
 pub mod findings;
+pub mod keyless;
 pub mod mend;
 pub mod report;
 pub mod scope;

@@ -5,6 +5,7 @@
 
 mod condition;
 mod documents;
+pub mod keyless;
 pub mod pairs;
 pub mod report;
 pub mod session;
@@ -209,7 +210,13 @@ async fn compare_table(
             return Ok(());
         }
     };
-    compare_rows(left, right, (pair, &plan), patience, found, listener).await?;
+    if !plan.is_keyless() {
+        compare_rows(left, right, (pair, &plan), patience, found, listener).await?;
+    } else if let Err(error) = keyless::compare((left, right), &plan, patience, found).await {
+        let VerifyError::Unfit(problem) = error else { return Err(error) };
+        listener.line(format!("{table}: {problem}"));
+        found.problems.push(problem);
+    }
     listener.line(found.summary());
     Ok(())
 }

@@ -38,7 +38,7 @@ pub struct TableReport {
 /// A row that is not the same on both sides.
 #[derive(Debug, PartialEq, Eq)]
 pub struct RowDifference {
-    /// Names and values of the primary key's columns.
+    /// Names and values of the primary key's columns. Empty: the table has no key, and differs as a whole.
     pub key: Vec<(String, String)>,
     /// Full name of the instance that does not have the row; None: both have it.
     pub missing_at: Option<String>,
@@ -120,6 +120,7 @@ impl TableReport {
             0 if !self.problems.is_empty() => String::from("some rows could not be compared"),
             0 if !self.shape.is_empty() => String::from("identical in the columns that both instances have"),
             0 => String::from("identical"),
+            1 if self.differences[0].key.is_empty() => String::from("the rows differ"),
             1 => String::from("1 key differs"),
             count => format!("{count} keys differ"),
         };

@@ -133,7 +133,7 @@ impl Reader {
     /// # Errors
     /// What the server says, or that it is no query.
     pub async fn run(&mut self, statement: &ReadStatement) -> Result<TextRows, String> {
-        if !["SELECT ", "WITH "].iter().any(|word| statement.sql.starts_with(word)) {
+        if !["SELECT ", "WITH ", "SHOW INDEX FROM "].iter().any(|word| statement.sql.starts_with(word)) {
             return Err("a node runs only SELECT statements for other nodes".to_owned());
         }
         let values = statement.values.iter().map(Value::from).collect::<Vec<_>>();

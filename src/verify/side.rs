@@ -8,6 +8,7 @@ use weft_core::flavour::Flavour;
 use weft_core::key::PRIMARY;
 use weft_core::key::collation::misorders_char;
 use weft_core::tables::{NameCase, TableFilter, TableName};
+use weft_core::verify::multiset::{BucketSum, BucketSums};
 use weft_core::verify::{KeyRange, RangeDigest, RowHash, RowKey, Side as Which};
 
 use super::session::{CompareSession, SideServer};
@@ -70,6 +71,11 @@ impl Side {
             let rows = rows.map_err(|error| self.failed(doing, error))?;
             definitions.add(&query, rows).map_err(|error| self.failed(doing, error.to_string()))?;
         }
+        let mut answers = Vec::new();
+        for (table, query) in definitions.key_order_queries() {
+            answers.push((table, self.query(doing, query).await?));
+        }
+        definitions.promote_keys(&answers);
         Ok(definitions)
     }
 
@@ -127,7 +133,7 @@ impl Side {
         };
         let unique_keys =
             table.unique_keys.iter().filter(|key| key.name != PRIMARY).filter_map(whole).collect();
-        Ok(InformationTable { columns, primary_key, unique_keys })
+        Ok(InformationTable { columns, primary_key, key_index: table.key_index().to_owned(), unique_keys })
     }
 
     pub(super) async fn boundary(
@@ -168,6 +174,32 @@ impl Side {
             return Err(self.too_long(plan));
         }
         Ok(RangeDigest { rows, hashes: u128::from(high) << 64 | u128::from(low) })
+    }
+
+    /// Of a whole table without a key.
+    pub(super) async fn bucket_sums(&mut self, plan: &Plan, which: Which) -> Result<BucketSums, VerifyError> {
+        let doing = format!("hashing {}", plan.table(which));
+        let rows: Vec<TextRow> = self.query(&doing, sql::bucket_sums(plan, which)).await?;
+        let bucket = |row: &TextRow| match row.as_slice() {
+            [Some(number), Some(rows), Some(hashes)] => {
+                let sum = BucketSum { rows: rows.parse().ok()?, hashes: hashes.parse().ok()? };
+                Some((u16::from_str_radix(number, 16).ok()?, sum))
+            }
+            _ => None,
+        };
+        rows.iter().map(bucket).collect::<Option<_>>().ok_or_else(|| self.too_long(plan))
+    }
+
+    /// See [`sql::sample`].
+    pub(super) async fn sample(
+        &mut self,
+        plan: &Plan,
+        which: Which,
+        one_in: u64,
+    ) -> Result<BTreeMap<String, u64>, VerifyError> {
+        let doing = format!("hashing rows of {}", plan.table(which));
+        let rows: Vec<(String, u64)> = self.query(&doing, sql::sample(plan, which, one_in)).await?;
+        Ok(rows.into_iter().collect())
     }
 
     pub(super) async fn hashes(

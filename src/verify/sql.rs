@@ -39,6 +39,29 @@ pub(super) fn digest(plan: &Plan, side: Which, range: &KeyRange) -> String {
     )
 }
 
+/// For each of 4,096 buckets of a table without a key: its number in hexadecimal, its rows, and the sum of 64 bits of their
+/// hashes. Rows that are too long for a hash are in the bucket NULL.
+pub(super) fn bucket_sums(plan: &Plan, side: Which) -> String {
+    let hash = plan.row_hash(side);
+    format!(
+        "SELECT LEFT({hash},3), COUNT(*), CAST(SUM(CAST(CONV(RIGHT({hash},16),16,10) AS UNSIGNED)) AS CHAR) FROM {} t \
+         WHERE {} GROUP BY 1",
+        plan.table(side).quoted(),
+        plan.condition(side).unwrap_or("TRUE")
+    )
+}
+
+/// About one in so many of the different rows of a table without a key: the hash, and how often the table has the row.
+pub(super) fn sample(plan: &Plan, side: Which, one_in: u64) -> String {
+    let hash = plan.row_hash(side);
+    format!(
+        "SELECT {hash}, COUNT(*) FROM {} t WHERE ({}) AND CAST(CONV(LEFT({hash},8),16,10) AS UNSIGNED) MOD {one_in} = 0 \
+         GROUP BY 1",
+        plan.table(side).quoted(),
+        plan.condition(side).unwrap_or("TRUE")
+    )
+}
+
 /// Hash and key of each row.
 pub(super) fn hashes(plan: &Plan, side: Which, range: &KeyRange) -> String {
     format!("SELECT {},{} {}", plan.row_hash(side), plan.key_texts(side), from(plan, side, range))
@@ -128,7 +151,7 @@ fn from(plan: &Plan, side: Which, range: &KeyRange) -> String {
         bounds.push(first(plan, side, upto, '<'));
     }
     let filter = if bounds.is_empty() { String::new() } else { format!(" WHERE {}", bounds.join(" AND ")) };
-    format!("FROM {} t FORCE INDEX (PRIMARY){filter}", plan.table(side).quoted())
+    format!("FROM {} t FORCE INDEX ({}){filter}", plan.table(side).quoted(), quote(plan.key_index(side)))
 }
 
 /// Key beyond the bound, with a range on its first column for the optimizer.

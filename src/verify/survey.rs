@@ -9,6 +9,7 @@ use weft_core::filter::transform::TableTransform;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_core::verify::compare::{Ask, Comparison};
+use weft_core::verify::multiset::{BucketSums, total_rows};
 use weft_core::verify::recorded::as_shown;
 use weft_core::verify::settle::Patience;
 use weft_core::verify::{RowKey, Side as Which, SurveyCursor};
@@ -17,7 +18,7 @@ use weft_mysql::ask::TextRow;
 use super::session::SideServer;
 use super::side::{Side, compared_tables};
 use super::tables::{InformationColumn, InformationTable, Plan};
-use super::{PairToCompare, VerifyError, answer, documents};
+use super::{PairToCompare, VerifyError, answer, documents, keyless};
 
 /// A stretch ends at so many rows, or keys that differ.
 const STRETCH_ROWS: u64 = 50_000;
@@ -139,10 +140,35 @@ impl Survey {
         }
     }
 
+    /// Whether the table has no key. Its only stretch is then the whole table, and its only key the empty one.
+    pub fn is_keyless(&self) -> bool {
+        self.plans[0].is_keyless()
+    }
+
+    /// Of a table without a key, at the first instance and at the one with this index, which is not 0.
+    pub async fn bucket_sums(&mut self, at: usize) -> Result<[BucketSums; 2], VerifyError> {
+        let (first, others) = self.sides.split_first_mut().expect("a channel has instances");
+        keyless::bucket_sums(first, &mut others[at - 1], &self.plans[at]).await
+    }
+
+    /// Compares a table without a key at all instances, so that it is a suspect only once.
+    async fn suspect_whole(&mut self, cursor: &mut SurveyCursor) -> Result<Vec<RowKey>, VerifyError> {
+        let (mut rows, mut is_suspect) = (0, false);
+        for at in 1..self.sides.len() {
+            let [first, other] = self.bucket_sums(at).await?;
+            (rows, is_suspect) = (rows + total_rows(&first), is_suspect || first != other);
+        }
+        (cursor.done, cursor.rows) = (self.sides.len() - 1, rows);
+        Ok(Vec::from_iter(is_suspect.then(|| RowKey(Vec::new()))))
+    }
+
     /// Compares the next stretch, and moves the cursor behind it. Gives the keys that differ, or of which a change is under
     /// way; None: all is compared.
     pub async fn suspects(&mut self, cursor: &mut SurveyCursor) -> Result<Option<Vec<RowKey>>, VerifyError> {
         self.aim(cursor);
+        if self.is_keyless() && cursor.done + 1 < self.sides.len() {
+            return self.suspect_whole(cursor).await.map(Some);
+        }
         let (first, others) = self.sides.split_first_mut().expect("a channel has instances");
         let Some(other) = others.get_mut(cursor.done) else { return Ok(None) };
         let patience = Patience { quiet_us: 0, busy_us: 0, give_up_us: u64::MAX };

@@ -37,6 +37,8 @@ pub(super) struct InformationTable {
     pub columns: Vec<InformationColumn>,
     /// Names of the primary key's columns, in key order.
     pub primary_key: Vec<String>,
+    /// The name of the primary key's index.
+    pub key_index: String,
     /// The same of the other unique keys, as far as they are over whole columns.
     pub unique_keys: Vec<Vec<String>>,
 }
@@ -283,6 +285,8 @@ pub(super) struct Plan {
     pub columns: Vec<ComparedColumn>,
     /// The primary key's columns, left and right, in key order.
     key: Vec<[InformationColumn; 2]>,
+    /// The names of its indexes, left and right.
+    key_indexes: [String; 2],
     /// A third instance that normalizes documents, if both sides store them as text.
     pub normalizer: Option<(String, SideServer)>,
 }
@@ -303,9 +307,6 @@ impl Plan {
         right: &InformationTable,
         transform: Option<&TableTransform>,
     ) -> Result<Plan, String> {
-        if left.primary_key.is_empty() || right.primary_key.is_empty() {
-            return Err(String::from("the table has no primary key; add the same primary key at all sites"));
-        }
         if left.primary_key != right.primary_key {
             return Err(String::from(
                 "the table's primary key differs between the sites; alter it so that it has the same \
@@ -343,7 +344,15 @@ impl Plan {
         let key = left.primary_key.iter().filter_map(|name| both(here.get(name.as_str())?)).collect();
         let condition = transform.and_then(|transform| transform.condition.as_ref());
         let condition = condition.map(|condition| condition::sql(&condition.expr));
-        Ok(Plan { tables: tables.map(TableName::clone), condition, columns, key, normalizer: None })
+        let key_indexes = [left, right].map(|table| table.key_index.clone());
+        Ok(Plan {
+            tables: tables.map(TableName::clone),
+            condition,
+            columns,
+            key,
+            key_indexes,
+            normalizer: None,
+        })
     }
 
     /// Another instance has the type JSON for the column that the right side calls `name`. Its text may have reached one of
@@ -400,9 +409,19 @@ impl Plan {
         self.key.iter().map(move |pair| &pair[index(side)])
     }
 
+    /// The name of the primary key's index on this side.
+    pub(super) fn key_index(&self, side: Which) -> &str {
+        &self.key_indexes[index(side)]
+    }
+
     /// The key as texts, one expression a column.
     pub(super) fn key_texts(&self, side: Which) -> String {
         self.key(side).map(InformationColumn::key_text).collect::<Vec<_>>().join(",")
+    }
+
+    /// Whether the table has no key, and is compared as a whole: see [`super::keyless`].
+    pub(super) fn is_keyless(&self) -> bool {
+        self.key.is_empty()
     }
 
     /// Number of the key's columns.

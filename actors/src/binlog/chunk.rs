@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use weft_core::binlog::resume::CapturedServer;
 use weft_core::catalog::CatalogItem;
 use weft_core::copy::chunk::{Chunk, ChunkRows};
 use weft_core::ddl::lineage::provenance::Provenance;
@@ -21,6 +22,18 @@ pub async fn seal(args: &ReplicatorArgs, mut rows: ChunkRows, position: (u32, Lo
         _ => None,
     })?;
     Some(Chunk { rows, format, high, read_at: args.clock.now() })
+}
+
+/// The same for rows of a snapshot that has exactly the changes up to `position`, which becomes the chunk's SCN.
+pub async fn seal_snapshot(
+    args: &ReplicatorArgs,
+    rows: ChunkRows,
+    position: (u32, LogPosition),
+) -> Option<Chunk> {
+    let (chunk, (server_id, at)) = (seal(args, rows, position).await?, position);
+    let server =
+        CapturedServer::newest_of(&args.buffer.catalog()).filter(|server| server.server_id == server_id)?;
+    Some(Chunk { high: Scn::of_transaction(server.epoch, at.log_index, at.log_pos), ..chunk })
 }
 
 /// An SCN that holds all up to that place in the binlog of that server. None: capture does not get there.

@@ -1,6 +1,7 @@
 //! The direction actor: its life and its state.
 
 mod commands;
+mod copies;
 mod gate;
 mod limits;
 mod repeats;
@@ -160,12 +161,8 @@ impl Actor for Direction {
             DirectionMessage::Retry(of) if of.is_none_or(|of| of == state.incarnation) => {
                 state.begin_anew(&myself)
             }
-            DirectionMessage::OpenChunk(table, reply) => {
-                if let (Life::Running(run), None) = (&mut state.life, state.lines.owner(&table)) {
-                    let (id, outcome) = run.chunks.open(table);
-                    let _ = reply.send((state.incarnation, id, outcome));
-                }
-            }
+            DirectionMessage::OpenChunk(table, reply) => state.open_chunk(table, reply),
+            DirectionMessage::OpenReload(table, size, reply) => state.open_reload(table, size, reply),
             DirectionMessage::Chunk(of, id, chunk) if of == state.incarnation => {
                 if let Life::Running(run) = &mut state.life {
                     run.chunks.windows.arrived(id, *chunk);

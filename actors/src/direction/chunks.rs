@@ -11,7 +11,9 @@ use weft_core::filter::transform::Transformer;
 use weft_core::scn::Scn;
 use weft_core::sink::apply::StaleTables;
 use weft_core::tables::TableName;
+use weft_core::transaction::Ddl;
 
+use super::reloads::OpenReloads;
 use crate::board::Board;
 
 /// What a direction and whoever copies into it tell each other, over all its lives.
@@ -46,6 +48,7 @@ pub enum ChunkOutcome {
 #[derive(Default)]
 pub(super) struct OpenChunks {
     pub windows: ChunkWindows,
+    pub reloads: OpenReloads,
     awaited: BTreeMap<ChunkId, AwaitedChunk>,
 }
 
@@ -67,8 +70,15 @@ impl OpenChunks {
         self.awaited.entry(id).and_modify(|chunk| chunk.outcome = Some(outcome));
     }
 
+    /// A statement is about to run at the target.
+    pub fn altered(&mut self, ddl: &Ddl) {
+        self.windows.altered(ddl);
+        self.reloads.altered(ddl);
+    }
+
     /// Schedules the chunks whose place has come.
     pub fn schedule(&mut self, scheduler: &mut Scheduler, transformer: &mut Transformer) {
+        self.reloads.schedule(scheduler, transformer, || self.windows.next_id());
         let Some(behind) = scheduler.pushed_to() else { return };
         while let Some((id, delivery)) = self.windows.take_due(behind) {
             self.awaited.entry(id).and_modify(|chunk| chunk.behind = behind);
@@ -84,6 +94,7 @@ impl OpenChunks {
 
     /// Tells of those that have ended, and forgets those that nobody waits for.
     pub fn answer(&mut self, watermark: Scn) {
+        self.reloads.answer();
         let is_over = |chunk: &AwaitedChunk| {
             chunk.reply.is_closed() || chunk.outcome.is_some() && chunk.behind <= watermark
         };

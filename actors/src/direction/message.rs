@@ -5,6 +5,7 @@ use std::time::Duration;
 use ractor::RpcReplyPort;
 use tokio::sync::oneshot;
 use weft_core::channel::repeat_doubt::RepeatDecision;
+use weft_core::copy::chunk::ChunkSize;
 use weft_core::delivery::{ChunkId, Delivery};
 use weft_core::hold::line::LineId;
 use weft_core::hold::waiting::WayOut;
@@ -12,6 +13,7 @@ use weft_core::scn::Scn;
 use weft_core::stop::Stop;
 use weft_core::tables::TableName;
 
+use super::reloads::ReloadPort;
 use crate::direction::chunks::ChunkOutcome;
 use crate::direction::holding::Finding;
 use crate::direction::recovery::{Ready, RecoveryError};
@@ -57,6 +59,8 @@ pub enum DirectionMessage {
     OpenChunk(TableName, RpcReplyPort<(Incarnation, ChunkId, oneshot::Receiver<ChunkOutcome>)>),
     /// From a copy: the chunk that it has read since.
     Chunk(Incarnation, ChunkId, Box<Delivery>),
+    /// From a copy, before it asks for the snapshot of a table without a key. Not answered unless the direction runs.
+    OpenReload(TableName, ChunkSize, RpcReplyPort<ReloadPort>),
     /// From the operator: these statements are to run without being held when the side line gets to them.
     PassStatements(LineId, Vec<Scn>, RpcReplyPort<Result<(), String>>),
     /// From the operator, through the admin API.

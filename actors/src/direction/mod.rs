@@ -15,6 +15,7 @@ pub mod lag;
 pub mod message;
 mod pacer;
 pub mod recovery;
+pub mod reloads;
 pub mod run;
 
 #[cfg(test)]

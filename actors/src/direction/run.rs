@@ -191,7 +191,7 @@ impl Run {
                         self.lag.heartbeat(scn, written);
                     }
                     self.chunks.windows.pulled(&delivery.transaction, |scn| self.scheduler.was_applied(scn));
-                    let mut delivery = self.transformer.transform(delivery);
+                    let mut delivery = self.transformer.transform(self.chunks.reloads.divert(delivery));
                     self.ordered.update(|ordered| ordered.stamp(&mut delivery));
                     if self.scheduler.push(delivery, bytes) == Pushed::Broken {
                         return again(
@@ -215,7 +215,7 @@ impl Run {
             return None;
         }
         match &mut gate {
-            Gate::Statement(statement) => self.chunks.windows.altered(&statement.change.ddl),
+            Gate::Statement(statement) => self.chunks.altered(&statement.change.ddl),
             // The conflict log is at the target, so masks and filters apply to it.
             Gate::Discards(discards) => {
                 for delivery in &mut discards.deliveries {
@@ -340,11 +340,15 @@ impl Run {
                 Ok(Applied::default())
             }
             FromShard::Chunk { shard, unit, result } => {
+                let id = unit.chunk().expect("it is reported as one");
+                self.chunks
+                    .reloads
+                    .written(id, result.as_ref().map(|report| report.rows_applied).map_err(Clone::clone));
                 let outcome = result.map_or_else(ChunkOutcome::Refused, |report| ChunkOutcome::Written {
                     inserted: report.rows_applied,
                     in_doubt: report.rows_in_doubt,
                 });
-                self.chunks.ended(unit.chunk().expect("it is reported as one"), outcome);
+                self.chunks.ended(id, outcome);
                 self.scheduler.acked(ShardId(shard), &[unit]);
                 Ok(Applied::default())
             }

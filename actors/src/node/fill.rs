@@ -7,11 +7,14 @@ use ractor::rpc::CallResult;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 use weft_core::copy::chunk::{Chunk, ChunkSize, KeyCursor};
+use weft_core::copy::reload::{KEPT_BYTES_MAX, ReloadEnd, SnapshotPart};
+use weft_core::delivery::Delivery;
 use weft_core::tables::TableName;
 
 use super::direction::RunningDirection;
 use crate::direction::chunks::ChunkOutcome;
 use crate::direction::message::DirectionMessage;
+use crate::direction::reloads::ReloadPort;
 use crate::ports::TargetError;
 
 /// Chunks of one table that are read or written at a time.
@@ -28,6 +31,9 @@ pub enum CopyError {
     Waits(String),
     #[error("the source has no such table any more")]
     Dropped,
+    /// It cannot be read in chunks, and needs a [`reload`].
+    #[error("the table has no primary key")]
+    Keyless,
 }
 
 impl From<TargetError> for CopyError {
@@ -79,15 +85,57 @@ pub fn fill<'a>(
         let Ok(CallResult::Success((life, id, outcome))) = opened else { return Err(not_running()) };
         let chunk = source.read(query.clone()).await?;
         let (next, read, size) = (chunk.rows.next.clone(), chunk.rows.count, size_max.behind(&chunk.rows));
-        let unreadable = |error| {
-            CopyError::Waits(format!("its rows cannot be read: {error}; please report this as a bug in Weft"))
-        };
-        let delivery = Box::new(chunk.into_delivery().map_err(unreadable)?);
+        let delivery = Box::new(delivery_of(chunk)?);
         actor.cast(DirectionMessage::Chunk(life, id, delivery)).map_err(|_| not_running())?;
         let following = next.clone().map(|key| ChunkQuery { after: Some(key), size, ..query });
         Ok(Some((written(outcome, next, read), following)))
     });
     handed.try_buffered(CHUNKS_AHEAD).boxed()
+}
+
+fn delivery_of(chunk: Chunk) -> Result<Delivery, CopyError> {
+    chunk.into_delivery().map_err(|error| {
+        CopyError::Waits(format!("its rows cannot be read: {error}; please report this as a bug in Weft"))
+    })
+}
+
+/// [Replaces](weft_core::copy::reload) all rows of a table without a key. `snapshots` answers `first` with the first part of a new
+/// snapshot. `count` is told the rows of each part.
+///
+/// # Errors
+/// The target's table may then lack rows and changes, until a reload succeeds.
+pub async fn reload(
+    direction: &RunningDirection,
+    snapshots: &dyn ChunkSource,
+    first: ChunkQuery,
+    mut count: impl FnMut(u64),
+) -> Result<(), CopyError> {
+    let (actor, table) = (direction.actor().ok_or_else(not_running)?, first.table.clone());
+    let opened =
+        actor.call(|reply| DirectionMessage::OpenReload(table.clone(), first.size, reply), None).await;
+    let Ok(CallResult::Success(ReloadPort { parts, end })) = opened else { return Err(not_running()) };
+    let mut query = Some(first);
+    while let Some(asked) = query.take() {
+        let chunk = snapshots.read(asked.clone()).await?;
+        count(chunk.rows.count);
+        query = chunk.rows.next.clone().map(|cursor| ChunkQuery { after: Some(cursor), ..asked });
+        let part = SnapshotPart { rows: delivery_of(chunk)?, is_last: query.is_none() };
+        if parts.send(part).await.is_err() {
+            break;
+        }
+        actor.cast(DirectionMessage::Wake).map_err(|_| not_running())?;
+    }
+    match end.await.map_err(|_| not_running())?.map_err(CopyError::Waits)? {
+        ReloadEnd::Complete => Ok(()),
+        ReloadEnd::Void => Err(CopyError::Interrupted(format!(
+            "table {table} was altered or its source failed over, so its copy starts again"
+        ))),
+        ReloadEnd::TooManyChanges => Err(CopyError::Waits(format!(
+            "the table has no primary key, and more than {} MiB of it changed while it was being copied; add a primary key, \
+             or copy it when it is less busy",
+            KEPT_BYTES_MAX >> 20
+        ))),
+    }
 }
 
 async fn written(

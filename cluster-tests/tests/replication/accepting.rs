@@ -10,15 +10,15 @@ const CRM: &str = "from = 'sh.main'\nto = 'bj.main'\ntables = ['crm.*']\n";
 
 #[tokio::test]
 async fn a_channel_from_a_file_starts_once_its_errors_are_fixed_or_accepted_and_then_survives_restarts() {
-    let tables = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY); CREATE TABLE keyless (a INT)";
+    let tables = "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY); CREATE TABLE old (a INT PRIMARY KEY) ENGINE = MyISAM";
     let mut pair = Pair::servers(tables, "", BOTH_WAYS).await;
     [SH, BJ].into_iter().for_each(|node| pair.deployment.start(node));
-    pair.stop(StopCode::CheckFailed, &["--accept auto-increment --accept no-primary-key"]).await;
+    pair.stop(StopCode::CheckFailed, &["--accept auto-increment --accept not-transactional"]).await;
     weft(&pair.deployment, "ready", 1).await;
     pair.sh.execute("INSERT INTO shop.t VALUES (1)").await;
 
     for server in [&pair.sh, &pair.bj] {
-        server.execute("SET sql_log_bin = 0; DROP TABLE shop.keyless").await;
+        server.execute("SET sql_log_bin = 0; DROP TABLE shop.old").await;
     }
     pair.stop(StopCode::CheckFailed, &["with --accept auto-increment, or"]).await;
     assert_eq!(pair.bj.text("SELECT COUNT(*) FROM shop.t").await, ["0"]);
@@ -39,28 +39,33 @@ async fn a_channel_from_a_file_starts_once_its_errors_are_fixed_or_accepted_and_
 
 #[tokio::test]
 async fn apply_and_put_refuse_errors_and_an_unreachable_database_is_checked_when_it_returns() {
-    let tables = "CREATE TABLE t (id INT PRIMARY KEY); CREATE DATABASE crm; CREATE TABLE crm.keyless (a INT)";
+    let tables = "CREATE TABLE t (id INT PRIMARY KEY); CREATE DATABASE crm; CREATE TABLE crm.past (id INT PRIMARY KEY, \
+                  s BIGINT UNSIGNED AS ROW START, e BIGINT UNSIGNED AS ROW END, PERIOD FOR SYSTEM_TIME (s, e)) \
+                  WITH SYSTEM VERSIONING";
     let mut pair = Pair::start(tables, &format!("{ONE_WAY}# more")).await;
     let file = pair.deployment.directory.path().join("crm.toml");
     std::fs::write(&file, CRM).expect("writable");
     let put = format!("channel put crm --file {}", file.display());
     edit(&pair.deployment, "# more", &format!("[channels.crm]\n{CRM}"));
     for command in ["apply --dry-run", "apply", "apply --accept cascade", &put] {
-        assert_says(&weft(&pair.deployment, command, 1).await, &["crm.keyless", "--accept no-primary-key"]);
+        assert_says(
+            &weft(&pair.deployment, command, 1).await,
+            &["crm.past", "--accept versioned-by-transaction"],
+        );
     }
     assert_says(&weft(&pair.deployment, "channel show crm", 1).await, &["no channel crm"]);
 
     pair.bj.kill9();
     let put_accepting = |codes: &str| format!("{put} --accept {codes}");
     assert_says(
-        &weft(&pair.deployment, &put_accepting("no-primary-key"), 1).await,
+        &weft(&pair.deployment, &put_accepting("versioned-by-transaction"), 1).await,
         &["--accept unreachable"],
     );
-    weft(&pair.deployment, &put_accepting("no-primary-key --accept unreachable"), 0).await;
+    weft(&pair.deployment, &put_accepting("versioned-by-transaction --accept unreachable"), 0).await;
     pair.sh.execute("CREATE TABLE crm.old (id INT PRIMARY KEY) ENGINE = MyISAM").await;
     pair.bj.restart().await;
     let reason = pair.stop_of("crm", StopCode::CheckFailed, &["--accept not-transactional"]).await;
-    assert!(!reason.contains("[no-primary-key]"), "{reason}");
+    assert!(!reason.contains("[versioned-by-transaction]"), "{reason}");
     pair.sh.execute("SET sql_log_bin = 0; DROP TABLE crm.old").await;
     pair.deployment.wait_ready(BJ).await;
 }

@@ -88,9 +88,9 @@ async fn accounts_and_servers_that_cannot_do_are_refused_by_node_and_check() {
         pair.sh.execute(&format!("SET GLOBAL {name} = {good}")).await;
     }
 
-    pair.sh.execute("CREATE TABLE shop.keyless (a INT)").await;
-    check_finds(&config, &["sh.main", "shop.keyless", "PRIMARY KEY"]);
-    pair.sh.execute("DROP TABLE shop.keyless").await;
+    pair.sh.execute("CREATE TABLE shop.old (a INT PRIMARY KEY) ENGINE = MyISAM").await;
+    check_finds(&config, &["sh.main", "shop.old", "[not-transactional]"]);
+    pair.sh.execute("DROP TABLE shop.old").await;
 
     pair.sh.execute("SET GLOBAL server_id = 12").await;
     check_finds(&config, &["server_id", "12", "SET GLOBAL server_id"]);
@@ -196,28 +196,11 @@ async fn a_server_that_is_down_at_the_start_is_waited_for() {
 }
 
 #[tokio::test]
-async fn rows_of_a_table_without_primary_key_stop_the_channel_until_they_are_skipped_or_the_table_is_left_out()
- {
-    let mut pair =
-        Pair::servers("CREATE TABLE t (id INT PRIMARY KEY); CREATE TABLE keyless (a INT)", "", ONE_WAY).await;
+async fn rows_of_a_missing_table_stop_the_channel_until_the_table_is_left_out_at_both_sites() {
+    let mut pair = Pair::start("CREATE TABLE t (id INT PRIMARY KEY)", ONE_WAY).await;
     let config = pair.deployment.config();
-    check_finds(&config, &["sh.main", "shop.keyless", "PRIMARY KEY"]);
-    pair.deployment.accept(&["no-primary-key"]);
-    pair.deployment.start_all().await;
-    pair.sh.execute("INSERT INTO shop.keyless VALUES (1), (2), (2); INSERT INTO shop.t VALUES (1)").await;
-    pair.stop(StopCode::UnusableKey, &["PRIMARY KEY", "keyless"]).await;
-    pair.channel("skip");
-    wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
-
-    // With a key at both sides and the old rows copied, its rows flow.
-    let key = "DELETE FROM shop.keyless; ALTER TABLE shop.keyless ADD PRIMARY KEY (a)";
-    pair.sh.execute(&format!("SET sql_log_bin = 0; {key}")).await;
-    pair.bj.execute(key).await;
-    pair.sh.execute("INSERT INTO shop.keyless VALUES (1), (2)").await;
-    wait_equal(&[&pair.sh, &pair.bj], &["shop.keyless"]).await;
-
     pair.sh.execute("CREATE TABLE shop.other (a INT); INSERT INTO shop.other VALUES (1); INSERT INTO shop.t VALUES (2)").await;
-    pair.stop(StopCode::UnusableKey, &["\"!shop.other\""]).await;
+    pair.stop(StopCode::TableMissing, &["shop.other"]).await;
     let without = with(&config, "\"shop.*\"", "\"shop.*\", \"!shop.other\"");
     // One site alone would skip changes that the other knows of.
     assert_eq!(pair.deployment.terminate(BJ), Some(0));

@@ -26,6 +26,7 @@ mod flavours;
 mod hidden;
 mod hostile;
 mod inserts;
+mod keyless;
 mod large;
 mod limits;
 mod lines;

@@ -29,7 +29,7 @@ const TABLES: &str = "CREATE DATABASE s; USE s; \
 on_both_flavours! {
     values_that_print_alike_are_told_apart
     every_kind_of_planted_difference_is_named_and_nothing_else
-    tables_and_columns_of_one_side_are_differences_and_keyless_tables_are_not_compared
+    tables_and_columns_of_one_side_are_differences_and_keyless_tables_are_compared_whole
 }
 
 /// MySQL has no tables of numbers.
@@ -279,7 +279,7 @@ async fn rows_with_keys_of_every_type_are_found_again() {
     assert_eq!(named, expected, "{lines:#?}");
 }
 
-async fn tables_and_columns_of_one_side_are_differences_and_keyless_tables_are_not_compared(
+async fn tables_and_columns_of_one_side_are_differences_and_keyless_tables_are_compared_whole(
     flavour: Flavour,
 ) {
     let (left, right) = two_servers(flavour).await;
@@ -295,8 +295,14 @@ async fn tables_and_columns_of_one_side_are_differences_and_keyless_tables_are_n
         right.execute("CREATE TABLE s.keyless (a INT)")
     );
     let (report, lines) = verify(&left, &right).await;
-    assert_eq!(report.verdict().exit_status(), 3, "{lines:#?}");
-    assert!(lines.iter().any(|line| line.contains("s.keyless: the table has no primary key")), "{lines:#?}");
+    assert_eq!(report.verdict().exit_status(), 0, "{lines:#?}");
+    tokio::join!(
+        left.execute("INSERT INTO s.keyless VALUES (1), (1), (NULL)"),
+        right.execute("INSERT INTO s.keyless VALUES (2), (2), (NULL)")
+    );
+    let (report, lines) = verify(&left, &right).await;
+    assert_eq!(report.verdict().exit_status(), 1, "{lines:#?}");
+    assert!(lines.iter().any(|line| line.starts_with("s.keyless: the rows differ")), "{lines:#?}");
 }
 
 #[tokio::test]

@@ -1,8 +1,10 @@
 //! The keys that a unit uses.
 
-use crate::delivery::Unit;
+use crate::delivery::{ChunkTask, Unit};
+use crate::key::KeyHasher;
 use crate::key::hasher::value_of_all_rows_before;
 use crate::key_hash::KeyHash;
+use crate::tables::TableName;
 use crate::transaction::{ParentSide, ParentStamp, Rows, UniqueStamp};
 
 /// How a unit uses a key.
@@ -69,7 +71,17 @@ impl Uses {
 /// unit always gives the same keys as often, so that what was counted for it can be taken back.
 pub fn for_each_use(unit: &Unit, mut f: impl FnMut(KeyHash, Use)) {
     let Some(rows) = unit.delivery.transaction.rows() else { return };
+    if let Some(ChunkTask::DeleteSome(table)) = unit.task() {
+        f(any_keyless_row(table), Use::Changes);
+    }
+    let mut last_keyless = None;
     for (_, stamp) in unit.stamps() {
+        if stamp.key == KeyHash::NONE {
+            if last_keyless.replace(stamp.table) != Some(stamp.table) {
+                f(any_keyless_row(&rows.tables[usize::from(stamp.table)].name), Use::Changes);
+            }
+            continue;
+        }
         let of = if stamp.comes_or_goes() { Use::Changes } else { Use::Holds };
         f(stamp.key, of);
         if let Some(old) = stamp.old_key() {
@@ -91,6 +103,11 @@ pub fn for_each_use(unit: &Unit, mut f: impl FnMut(KeyHash, Use)) {
     for (all_rows, of) in uses_across_releases(unit, rows) {
         f(all_rows, of);
     }
+}
+
+/// The one key that all rows of a table without a key use, so that its changes stay in order. No index has this name.
+fn any_keyless_row(table: &TableName) -> KeyHash {
+    KeyHasher::new(table, "\0no key").finish().expect("no value of it is NULL")
 }
 
 /// Calls `f` with every key that the unit refers to: those of parents that a row begins or ceases to refer to, and

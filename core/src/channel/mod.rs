@@ -8,6 +8,7 @@ pub mod order;
 pub mod recovery;
 pub mod repeat_doubt;
 pub mod repeats;
+pub mod rewind;
 pub mod rings;
 pub mod routes;
 pub mod runs;

@@ -16,7 +16,6 @@ use crate::link::message::MESSAGE_BYTES_MAX;
 use crate::scn::Scn;
 use crate::stamp::{Resolved, ScanError, Scanner};
 use crate::time::Micros;
-use crate::transaction::{Body, Transaction, TransactionHeader};
 
 /// The first of zstd's fast levels.
 const LEVEL: i32 = -1;
@@ -115,21 +114,12 @@ impl Chunk {
             .map_err(|_| Malformed::Short { what: "format description of a copied chunk" })?;
         let scanned =
             Scanner::new("").scan(&events, &format, 0, &mut |_| Resolved::Wanted(UNLISTED, table.clone()))?;
-        let header = TransactionHeader {
-            scn: self.high,
-            server_id: 0,
-            gtid: None,
-            commit_time: self.read_at,
-            format: UNLISTED,
-            body: Body::Rows(scanned.rows),
-        };
-        let transaction = Transaction { header, raw: scanned.raw };
-        Ok(Delivery {
-            transaction,
-            tables: [table].into(),
-            format: self.format.into(),
-            refused: None,
-            merged: false,
-        })
+        Ok(Delivery::unlogged(
+            (self.high, self.read_at),
+            scanned.rows,
+            scanned.raw,
+            [table].into(),
+            self.format.into(),
+        ))
     }
 }

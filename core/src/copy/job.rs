@@ -28,6 +28,9 @@ pub struct InspectedTable {
     pub rows: u64,
     /// Why it cannot take part in a copy, and what to do.
     pub obstacle: Option<String>,
+    /// It has neither a primary key nor a unique key that serves as one.
+    #[serde(default)]
+    pub is_keyless: bool,
 }
 
 impl InspectedTable {
@@ -111,6 +114,9 @@ pub struct TableJob {
     /// The target's table has a secondary unique key, and was not compared to its end yet.
     #[serde(default)]
     pub may_clash: bool,
+    /// If the table has no key, a [reload](super::reload) may replace the rows that the target has.
+    #[serde(default)]
+    pub may_replace: bool,
     pub filled_to: Option<KeyCursor>,
     pub compared_to: SurveyCursor,
     pub rows_expected: u64,
@@ -146,6 +152,7 @@ impl TableJob {
             right: None,
             is_announced: false,
             may_clash: false,
+            may_replace: false,
             filled_to: None,
             compared_to: SurveyCursor::default(),
             rows_expected: rows,

@@ -25,6 +25,7 @@
 //! | `deletes` | how many rows a job would delete, and whether that needs approval |
 //! | `chunk` | rows as they travel, and as a delivery |
 //! | `window` | the chunks that wait for their place in the stream |
+//! | `reload` | a table without a key, which is replaced as a whole |
 //! | `rate` | rows a second, and the time left |
 
 pub mod chunk;
@@ -37,4 +38,5 @@ mod hostile_tests;
 pub mod job;
 pub mod moves;
 pub mod rate;
+pub mod reload;
 pub mod window;

@@ -29,10 +29,15 @@ struct ChunkWindow {
 impl ChunkWindows {
     /// Before the chunk is asked for.
     pub fn open(&mut self, table: TableName) -> ChunkId {
-        self.opened += 1;
-        let id = ChunkId(self.opened);
+        let id = self.next_id();
         self.open.insert(id, ChunkWindow { table, changed: Some(KeyMap::default()), chunk: None });
         id
+    }
+
+    /// For a chunk that needs no window.
+    pub fn next_id(&mut self) -> ChunkId {
+        self.opened += 1;
+        ChunkId(self.opened)
     }
 
     pub fn close(&mut self, id: ChunkId) {
@@ -60,8 +65,7 @@ impl ChunkWindows {
     /// The chunks of the statement's tables are void.
     pub fn altered(&mut self, ddl: &Ddl) {
         for ChunkWindow { table, changed, .. } in self.open.values_mut() {
-            let names = |name: &TableName| name.is_schema() || is_same(name, table);
-            changed.take_if(|_| ddl.tables.is_empty() || ddl.tables.iter().any(names));
+            changed.take_if(|_| may_alter(ddl, table));
         }
     }
 
@@ -87,6 +91,11 @@ impl ChunkWindows {
         }
         Some((id, Some(chunk)))
     }
+}
+
+/// Whether the statement names the table or its schema, or may be about any table.
+pub(super) fn may_alter(ddl: &Ddl, table: &TableName) -> bool {
+    ddl.tables.is_empty() || ddl.tables.iter().any(|name| name.is_schema() || is_same(name, table))
 }
 
 /// In any case, as some servers have it: to note too much does no harm.

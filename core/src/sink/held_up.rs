@@ -46,6 +46,7 @@ impl Doing {
             | Step::Rehearse(_)
             | Step::Savepoint
             | Step::Write(_)
+            | Step::DeleteSome(_)
             | Step::WriteCredits(..)
             | Step::RecordConflicts(_) => Some(Doing::Writing),
             Step::Commit => Some(Doing::Committing),

@@ -87,13 +87,15 @@ impl Queue {
     }
 
     /// Takes units from the front while they hold no more than `rows_max` rows together; at least
-    /// one. A part of a large transaction comes alone, and so does a chunk.
+    /// one. A part of a large transaction comes alone, and so does a chunk. The rows of tables without a key are all of one origin, because
+    /// the mark gives them one version.
     pub fn take(&mut self, rows_max: usize) -> Vec<Unit> {
         let mut batch: Vec<Unit> = Vec::with_capacity(rows_max.min(self.units.len()));
-        let mut taken = 0;
+        let (mut taken, mut origin) = (0, None);
         while let Some(next) = self.units.front() {
             let alone = next.part().is_some() || next.chunk().is_some();
-            if !batch.is_empty() && (alone || taken + next.rows.len() > rows_max) {
+            let is_of_another = next.keyless_origin().is_some_and(|own| own != *origin.get_or_insert(own));
+            if !batch.is_empty() && (alone || is_of_another || taken + next.rows.len() > rows_max) {
                 break;
             }
             taken += next.rows.len();

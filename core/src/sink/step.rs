@@ -10,6 +10,7 @@ use crate::mark::Mark;
 use crate::scn::{LogPosition, Scn};
 use crate::sink::merge::{Credit, HeldRow, MergeAccount};
 use crate::stop::Stop;
+use crate::tables::TableName;
 use crate::time::Micros;
 use crate::transaction::{RowKind, RowStamp, Span};
 use crate::version::Version;
@@ -44,6 +45,8 @@ pub enum Step {
     RollBackToSavepoint,
     /// Write rows, in this order where they touch the same row or unique key.
     Write(Vec<RowWrite>),
+    /// Delete some rows of a table without a key, whichever they are.
+    DeleteSome(TableName),
     /// Insert into `weft.conflict`.
     RecordConflicts(Vec<ConflictRecord>),
     Commit,
@@ -179,7 +182,8 @@ pub enum Overwritten {
 }
 
 /// Images are spans of the delivery's `raw`. An update finds its row by the primary key of
-/// `before`.
+/// `before`. In a table without a key, an update or a delete affects one row that equals `before`. If there is none, the delete
+/// does nothing and the update inserts `after`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WriteOp {
     Insert {
@@ -267,6 +271,8 @@ pub enum Outcome {
     Ok,
     /// Answer to `Lock` and `Rehearse`: parallel to its rows.
     Locked(Vec<Found>),
+    /// Answer to `DeleteSome`: how many rows were deleted. 0: the table is empty.
+    Deleted(u64),
     /// Answer to `ReadPosition`.
     Position(LogPosition),
     /// Answer to `AwaitLedger`: the ledger did not pass in time.

@@ -41,8 +41,10 @@ stop_codes! {
     ValueDoesNotFit = "value-does-not-fit",
     /// A constraint, unique key, trigger or partitioning rule at the target rejects the row.
     RowRejected = "row-rejected",
-    /// The table has no primary key, or a key whose values Weft cannot compare.
+    /// The table has a key whose values Weft cannot compare.
     UnusableKey = "unusable-key",
+    /// A channel that resolves conflicts got an update or a delete of a table without a key.
+    NoPrimaryKey = "no-primary-key",
     /// A row cannot be decoded or written, and has to be skipped.
     RowUnreadable = "row-unreadable",
     /// The change is older than the row versions that the target's node remembers.

@@ -7,6 +7,7 @@
 pub mod agenda;
 pub mod compare;
 pub mod forms;
+pub mod multiset;
 pub mod recorded;
 pub mod round;
 pub mod settle;

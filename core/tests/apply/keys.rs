@@ -17,8 +17,7 @@ use super::paths::{batch, lww, row, update};
 use super::script::Script;
 use super::support::{Builder, Change, scn, unit, version};
 
-/// A table without a primary key: all its rows have the same key, which is none. Three inserts of one
-/// transaction were folded to the last of them, and nobody heard of the other two.
+/// Rows that lack a value of their table's key all have the same key hash, which is none. They must not be folded into one.
 #[test]
 fn rows_without_a_key_stop_the_shard_instead_of_being_folded_into_one() {
     for rule in [ConflictRule::None, ConflictRule::LastWriteWins] {

@@ -4,6 +4,7 @@ mod answers;
 mod converge;
 mod gaps;
 mod handouts;
+mod keyless;
 mod keys;
 mod moves;
 mod paths;

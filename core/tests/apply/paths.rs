@@ -32,7 +32,7 @@ pub fn batch(rule: ConflictRule, deliveries: &[Arc<Delivery>]) -> Apply {
     batch_of(config(rule, false), deliveries)
 }
 
-fn config(rule: ConflictRule, passes_on: bool) -> ApplyConfig {
+pub fn config(rule: ConflictRule, passes_on: bool) -> ApplyConfig {
     ApplyConfig {
         rule,
         names_versions: false,

@@ -201,6 +201,7 @@ fn name_of(step: &Step) -> &'static str {
         Step::Savepoint => "Savepoint",
         Step::RollBackToSavepoint => "RollBackToSavepoint",
         Step::Write(_) => "Write",
+        Step::DeleteSome(_) => "DeleteSome",
         Step::RecordConflicts(_) => "RecordConflicts",
         Step::Commit => "Commit",
         Step::NeedPart => "NeedPart",

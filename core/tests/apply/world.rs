@@ -295,6 +295,7 @@ impl World {
             Step::ReadCredits(_) | Step::WriteCredits(..) | Step::Rehearse(_) => {
                 unreachable!("nothing is merged")
             }
+            Step::DeleteSome(_) => unreachable!("all tables have a key"),
             Step::NeedPart | Step::Done(_) | Step::Retry(_) | Step::Stop(_) => unreachable!("handled before"),
         };
         self.answer(index, step, outcome);

@@ -3,6 +3,7 @@
 use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion, is_same_column};
 use weft_core::ddl::column_history::is_dispensable;
+use weft_core::key::PRIMARY;
 use weft_core::sink::fit::{ColumnFit, Unfit};
 use weft_core::stop::StopCode;
 use weft_core::tables::{TableName, quote};
@@ -119,6 +120,14 @@ impl<'a> Mapping<'a> {
         self.literals(&self.key_at, values)
     }
 
+    /// The literals that the written columns equal in a row of the target that has these values.
+    pub(super) fn compared_literals(&self, values: &[Value<'_>]) -> Result<Vec<String>, StepFailure> {
+        let literal = |(at, fit): &(usize, ColumnFit)| {
+            values::key_literal(self.options, self.source, values, *at, Some(fit))
+        };
+        self.written.iter().map(literal).collect()
+    }
+
     /// The literals for the columns written; and how many values stay away, as their column was dropped there.
     ///
     /// # Errors
@@ -211,7 +220,7 @@ fn key_of(
     let there = shape.table.primary_key.iter().map(|at| shape.table.columns[usize::from(*at)].name.as_str());
     let is_alike = names.len() == shape.table.primary_key.len()
         && names.iter().zip(there).all(|(name, there)| is_same_column(name, there));
-    if names.is_empty() || !is_alike {
+    if !is_alike {
         return Err(another_key(options, source, shape));
     }
     Ok(shape.key_columns(names.into_iter()).expect("the target's key has these columns"))
@@ -219,7 +228,19 @@ fn key_of(
 
 /// The target's table has its primary key over other columns.
 pub(super) fn another_key(options: &TargetOptions, source: &TableVersion, shape: &Shape) -> StepFailure {
-    let drop = if shape.table.primary_key.is_empty() { "" } else { "DROP PRIMARY KEY, " };
+    if source.is_keyless() {
+        let reason = StopCode::KeyDiffers.because(format!(
+            "{} has a primary key at {} (the index {}), but had none at the source when these rows were written. Drop that \
+             key until they have arrived, or exclude the table from the channel, give it the same key at all sites, and \
+             copy it (see docs/reference/keyless-tables.md)",
+            source.name,
+            options.place(),
+            shape.key_index
+        ));
+        return StepFailure::does_not_fit(reason.about([&source.name]));
+    }
+    let is_declared = !shape.table.is_keyless() && shape.key_index == PRIMARY;
+    let drop = if is_declared { "DROP PRIMARY KEY, " } else { "" };
     let columns = source.primary_key.iter().map(|at| quote(&source.columns[usize::from(*at)].name));
     let reason = StopCode::KeyDiffers.because(format!(
         "the primary key of {} at {} differs from the source's. Run this on that server: ALTER TABLE {} \

@@ -10,6 +10,7 @@
 //! | `rehearsal` | tries merged rows, and takes them back |
 //! | `row_events` | writes rows by `BINLOG` |
 //! | `write` | writes rows by SQL, where replay cannot |
+//! | `keyless` | updates and deletes in tables without a key |
 //! | `kept` | values in columns that the source does not have yet |
 //! | `moved` | such values in rows whose keys change |
 //! | `own_values` | reads them, for both |
@@ -24,6 +25,7 @@ mod find;
 mod held;
 mod holder;
 mod kept;
+mod keyless;
 mod losses;
 mod moved;
 mod names;
@@ -34,7 +36,9 @@ mod row_events;
 mod row_group;
 mod write;
 
+use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Instant;
 
 use futures::future::BoxFuture;
 use mysql_async::Row;
@@ -89,6 +93,8 @@ pub(super) struct TargetSession {
     losses: losses::Losses,
     held: held::HeldTables,
     credits: credits::CreditsWritten,
+    /// When the session last marked each table in which it had missed a row.
+    marked_unverified: HashMap<TableName, Instant>,
     server_id: u32,
     /// The connection is in an unknown state: it is not used again.
     lost: bool,
@@ -217,6 +223,7 @@ impl TargetSession {
                 write::write(self, &rows).await?;
                 Ok(Outcome::Ok)
             }
+            Step::DeleteSome(table) => keyless::delete_some(self, &table).await,
             Step::RecordConflicts(records) => {
                 self.send_ahead().await?;
                 conflicts::record(self, &records).await?;

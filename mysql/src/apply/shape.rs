@@ -48,6 +48,8 @@ pub(super) struct Shape {
     pub collations: Vec<Option<String>>,
     /// Names of the columns that an update sets to the present time.
     pub follow_clock: Vec<String>,
+    /// The name of the primary key's index. It is not `PRIMARY` where a unique key serves as the primary key.
+    pub key_index: String,
     /// Else its rows are logged by themselves, without the mark.
     pub is_transactional: bool,
     definition: DefinitionDigest,
@@ -62,7 +64,13 @@ impl Shape {
     /// The shape of another table with the same definition.
     fn of_table(&self, name: &TableName) -> Shape {
         let table = TableVersion { name: name.clone(), ..self.table.clone() };
-        Shape { table, collations: self.collations.clone(), follow_clock: self.follow_clock.clone(), ..*self }
+        Shape {
+            table,
+            collations: self.collations.clone(),
+            follow_clock: self.follow_clock.clone(),
+            key_index: self.key_index.clone(),
+            ..*self
+        }
     }
 
     /// The target's columns of these names, to find rows by.

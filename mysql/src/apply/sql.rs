@@ -147,17 +147,17 @@ pub(super) fn update(
     columns: &[String],
     values: &[String],
 ) -> String {
-    let pairs = |names: &mut dyn Iterator<Item = &String>, values: &[String], between: &str| {
-        let pairs: Vec<String> =
-            names.zip(values).map(|(name, value)| format!("{}={value}", quote(name))).collect();
-        pairs.join(between)
-    };
-    format!(
-        "UPDATE {} SET {} WHERE {}",
-        table.quoted(),
-        pairs(&mut columns.iter(), values, ","),
-        pairs(&mut key.iter().map(|column| &column.name), key_values, " AND ")
-    )
+    let equal = pairs(key.iter().map(|column| &column.name), key_values).join(" AND ");
+    format!("UPDATE {} SET {} WHERE {equal}", table.quoted(), assignments(columns, values))
+}
+
+/// What follows `SET` in an update.
+pub(super) fn assignments(columns: &[String], values: &[String]) -> String {
+    pairs(columns.iter(), values).join(",")
+}
+
+fn pairs<'a>(names: impl Iterator<Item = &'a String>, values: &[String]) -> Vec<String> {
+    names.zip(values).map(|(name, value)| format!("{}={value}", quote(name))).collect()
 }
 
 /// Deletes the row that has these values in a unique key, unless it is the one with this primary key.

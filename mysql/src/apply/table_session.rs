@@ -7,6 +7,7 @@
 //! | `inspect` | which tables there are, and what a copy must know of them |
 //! | `create` | makes tables, and sets them aside |
 //! | `chunks` | reads a table in the order of its key |
+//! | `snapshot` | reads a table without a key |
 //! | `jobs` | `weft.copy` |
 //! | `rounds` | `weft.verify` |
 
@@ -16,6 +17,7 @@ mod inspect;
 pub mod jobs;
 pub mod restate;
 mod rounds;
+mod snapshot;
 
 use std::sync::Arc;
 
@@ -72,6 +74,27 @@ impl TableSession {
             self.head.server_id,
             position.ok_or_else(|| TargetError::Refused(no_binlog(&self.options.place())))?,
         ))
+    }
+
+    /// A second session at the same server.
+    async fn another(&mut self) -> Result<TableSession, TargetError> {
+        let other = TableSession::open(self.options.endpoint.clone(), &self.options.target).await?;
+        if other.head.server_id != self.head.server_id {
+            return Err(TargetError::Unreachable(format!(
+                "another server now answers for {}",
+                self.options.target
+            )));
+        }
+        Ok(other)
+    }
+
+    /// Ends a query whose answer was not read to its end, and continues with a new connection. The rest may be gigabytes, and
+    /// the driver would read it all.
+    async fn abandon_answer(&mut self) -> Result<(), TargetError> {
+        let mut next = self.another().await?;
+        next.run(&format!("KILL QUERY {}", self.conn.id())).await?;
+        *self = next;
+        Ok(())
     }
 
     async fn begin(&mut self) -> Result<(), TargetError> {

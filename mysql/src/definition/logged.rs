@@ -36,6 +36,8 @@ pub(crate) struct LoggedTable {
     pub follow_clock: Vec<String>,
     /// Indexes into `columns`, in key order.
     pub primary_key: Vec<u16>,
+    /// See [`TableDefinition::key_index`].
+    pub key_index: String,
     /// By name. One over the beginning of a column or an expression has no columns here: Weft does not know what the
     /// server compares.
     pub unique_keys: Vec<UniqueKey>,
@@ -82,6 +84,7 @@ fn as_logged(table: &TableDefinition, ids: &CollationIds, logged: Logged) -> Log
         columns: table.columns.iter().map(|own| column(own, ids)).collect(),
         collations: table.columns.iter().map(|column| column.collation.clone()).collect(),
         types: table.data_types(),
+        key_index: table.key_index().to_owned(),
         follow_clock: follow_clock.map(|column| column.name.clone()).collect(),
         engine: table.storage.as_ref().map(|storage| storage.engine.clone()).unwrap_or_default(),
         ..LoggedTable::default()
@@ -272,6 +275,9 @@ mod tests {
 
     #[test]
     fn a_table_that_is_not_there_has_no_columns_at_all() {
-        assert_eq!(read(&[], &[], true), LoggedTable::default());
+        assert_eq!(
+            read(&[], &[], true),
+            LoggedTable { key_index: "PRIMARY".into(), ..LoggedTable::default() }
+        );
     }
 }

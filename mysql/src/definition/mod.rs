@@ -2,17 +2,20 @@
 //!
 //! An [`Aspect`] of the tables in a [`Scope`] costs one query, however many they are. [`Definitions::read`] asks a
 //! server; whoever reaches it another way sends [`Aspect::query`] there and gives the rows to [`Definitions::add`].
+//! It ends with [`Definitions::promote_keys`].
 //!
 //! | file | what |
 //! |---|---|
 //! | `query` | what `information_schema` is asked |
 //! | `parse` | its rows as definitions |
+//! | `promoted` | the unique key that serves as the primary key |
 //! | `logged` | a table as the binlog has it, hidden columns included |
 //! | `create_table` | what only `SHOW CREATE TABLE` tells |
 
 pub mod create_table;
 pub(crate) mod logged;
 mod parse;
+mod promoted;
 mod query;
 
 use std::collections::BTreeMap;
@@ -44,6 +47,11 @@ impl Definitions {
             };
             definitions.add(&query, rows).map_err(|unexpected| Error::Other(Box::new(unexpected)))?;
         }
+        let mut answers = Vec::new();
+        for (table, query) in definitions.key_order_queries() {
+            answers.push((table, conn.query(query).await?));
+        }
+        definitions.promote_keys(&answers);
         Ok(definitions)
     }
 
@@ -87,6 +95,8 @@ pub struct TableDefinition {
     pub columns: Vec<ColumnDefinition>,
     /// The primary key among them. By name, as the server sorts.
     pub unique_keys: Vec<KeyDefinition>,
+    /// The server's name for the unique key that serves as the primary key, and is called `PRIMARY` among those.
+    pub promoted_key: Option<String>,
     /// Foreign keys. By name, as the server sorts.
     pub references: Vec<Reference>,
     pub reference_rules: Vec<ReferenceRules>,
@@ -141,6 +151,8 @@ pub struct ColumnDefinition {
     pub follows_clock: bool,
     pub generated: bool,
     pub period: Option<PeriodBound>,
+    /// In the declared one, or in the unique key that serves as one.
+    pub is_in_primary_key: bool,
 }
 
 /// What a column is in the period of a versioned table.

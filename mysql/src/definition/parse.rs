@@ -73,6 +73,7 @@ fn column(fields: &mut Fields) -> Result<ColumnDefinition, String> {
             (_, true) => Some(PeriodBound::End),
             _ => None,
         },
+        is_in_primary_key: fields.flag()?,
     })
 }
 
@@ -137,10 +138,10 @@ mod tests {
     fn a_period_is_no_data_and_a_view_is_no_base_table() {
         let all = parse(&[
             (Aspect::Storage, "t|InnoDB|1"),
-            (Aspect::Columns, "t|id|int(11)|int|-|-|0|auto_increment|0|0|0"),
-            (Aspect::Columns, "view|id|int(11)|int|-|0|0||0|0|0"),
-            (Aspect::Columns, "t|a|char(2)|char|latin1_bin|'x'|1||0|0|0"),
-            (Aspect::Columns, "t|until|timestamp(6)|timestamp|-|-|0|STORED GENERATED|1|0|1"),
+            (Aspect::Columns, "t|id|int(11)|int|-|-|0|auto_increment|0|0|0|1"),
+            (Aspect::Columns, "view|id|int(11)|int|-|0|0||0|0|0|0"),
+            (Aspect::Columns, "t|a|char(2)|char|latin1_bin|'x'|1||0|0|0|0"),
+            (Aspect::Columns, "t|until|timestamp(6)|timestamp|-|-|0|STORED GENERATED|1|0|1|1"),
             (Aspect::UniqueKeys, "t|PRIMARY|0|id|0"),
             (Aspect::UniqueKeys, "t|PRIMARY|0|until|0"),
         ])
@@ -152,6 +153,31 @@ mod tests {
         assert_eq!((a.collation.as_deref(), a.default.as_deref()), (Some("latin1_bin"), Some("'x'")));
         assert_eq!(until.period, Some(PeriodBound::End));
         assert!(table.data_columns().eq([id, a]) && table.primary_key().eq([id]));
+    }
+
+    #[test]
+    fn the_unique_key_that_the_server_has_promoted_is_the_primary_key() {
+        let mut all = parse(&[
+            (Aspect::Columns, "t|a|int(11)|int|-|-|0||0|0|0|1"),
+            (Aspect::Columns, "t|b|int(11)|int|-|-|0||0|0|0|1"),
+            (Aspect::Columns, "t|c|int(11)|int|-|-|0||0|0|0|0"),
+            (Aspect::UniqueKeys, "t|by_a|0|a|0"),
+            (Aspect::UniqueKeys, "t|by_a|0|b|0"),
+            (Aspect::UniqueKeys, "t|by_b|0|b|0"),
+            (Aspect::UniqueKeys, "t|by_b|0|a|0"),
+            (Aspect::UniqueKeys, "t|by_c|0|c|0"),
+            (Aspect::Columns, "nullable|a|int(11)|int|-|-|1||0|0|0|0"),
+            (Aspect::UniqueKeys, "nullable|a|0|a|0"),
+        ])
+        .expect("sound rows");
+        let name = TableName::new("s", "t");
+        assert_eq!(all.key_order_queries(), [(name.clone(), "SHOW INDEX FROM `s`.`t`".to_owned())]);
+        let listed = ["by_b", "by_a", "by_c"].map(|key| vec![None, None, Some(key.to_owned())]);
+        all.promote_keys(&[(name, listed.to_vec())]);
+        let promoted = table(&all, "t");
+        assert!(promoted.primary_key().map(|column| column.name.as_str()).eq(["b", "a"]));
+        assert_eq!(promoted.key_index(), "by_b");
+        assert_eq!(table(&all, "nullable").primary_key().count(), 0);
     }
 
     #[test]

@@ -58,7 +58,8 @@ impl Aspect {
                 "COLUMN_NAME, COLUMN_TYPE, DATA_TYPE, COLLATION_NAME, \
                  IF({generated} AND GENERATION_EXPRESSION NOT IN ('ROW START', 'ROW END'), \
                  CONCAT('AS (', GENERATION_EXPRESSION, ')'), COLUMN_DEFAULT), IS_NULLABLE = 'YES', EXTRA, \
-                 {generated}, GENERATION_EXPRESSION <=> 'ROW START', GENERATION_EXPRESSION <=> 'ROW END' \
+                 {generated}, GENERATION_EXPRESSION <=> 'ROW START', GENERATION_EXPRESSION <=> 'ROW END', \
+                 COLUMN_KEY <=> 'PRI' \
                  FROM information_schema.COLUMNS WHERE {chosen} ORDER BY ORDINAL_POSITION"
             ),
             Aspect::UniqueKeys => format!(

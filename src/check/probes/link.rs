@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use weft_core::catalog::is_same_column;
 use weft_core::ddl::DdlPolicy;
 use weft_core::filter::transform::TableTransform;
 use weft_core::key::exact::values_meet;
@@ -156,6 +157,18 @@ fn differing(
         return (!link.channel.copies)
             .then(|| Finding::warning("no-table", instance, what, fix).of_channel(&link.channel.name));
     };
+    if !same_primary_key(there, table) {
+        let what = format!(
+            "table {name} is not identified by the same key at {} and {instance}, so its rows cannot be applied",
+            link.from.instance
+        );
+        let fix = format!(
+            "use ALTER TABLE {} to give the table the same primary key at both sites. Without one, the first unique key on \
+             NOT NULL columns counts",
+            name.quoted()
+        );
+        return Some(Finding::error("key-differs", instance, what, fix).of_channel(&link.channel.name));
+    }
     if let Some(column) = compared_otherwise(table, there).filter(|_| link.channel.is_two_way()) {
         let what = format!(
             "primary key column {column} of table {name} has a different type or collation at {} and \
@@ -188,7 +201,7 @@ fn differing(
     };
     let same_columns =
         there.columns.len() == table.columns.len() && table.columns.iter().zip(&there.columns).all(alike);
-    if same_columns && same_primary_key(there, table) {
+    if same_columns {
         return None;
     }
     let column = differing_column(table, there);
@@ -219,18 +232,14 @@ fn kind_of<'a>(table: &'a TableFacts, column: &str) -> Option<(&'a str, Option<u
 }
 
 /// # Errors
-/// The first column that only one of them has, or the primary key.
+/// The first column that only one of them has.
 fn same_names(a: &TableFacts, b: &TableFacts) -> Result<(), String> {
     let lacks = |of: &TableFacts, column: &str| !of.columns.iter().any(|other| other.name == column);
     let pairs = [(a, b), (b, a)];
     let alone = pairs.iter().find_map(|(one, other)| {
         one.columns.iter().map(|column| &column.name).find(|name| lacks(other, name))
     });
-    match alone {
-        Some(name) => Err(format!("column {name} exists at only one of them")),
-        None if same_primary_key(a, b) => Ok(()),
-        None => Err("the primary keys differ".to_owned()),
-    }
+    alone.map_or(Ok(()), |name| Err(format!("column {name} exists at only one of them")))
 }
 
 /// Between the flavours no row can be replayed: a trigger fires for each.
@@ -258,7 +267,8 @@ fn same_primary_key(a: &TableFacts, b: &TableFacts) -> bool {
         let own = table.keys.iter().filter(|column| column.key == "PRIMARY");
         own.map(|column| column.column.clone()).collect()
     };
-    columns(a) == columns(b)
+    let (a, b) = (columns(a), columns(b));
+    a.len() == b.len() && a.iter().zip(&b).all(|(a, b)| is_same_column(a, b))
 }
 
 /// The first difference between two tables' columns.
@@ -267,9 +277,8 @@ fn differing_column(a: &TableFacts, b: &TableFacts) -> String {
     match pair {
         Some((x, y)) if x.name == y.name => format!("column {} is defined differently", x.name),
         Some((x, y)) => format!("the target has column {} where the source has {}", y.name, x.name),
-        None if a.columns.len() != b.columns.len() => {
+        None => {
             format!("the target has {} columns and the source has {}", b.columns.len(), a.columns.len())
         }
-        None => "the primary keys differ".to_owned(),
     }
 }

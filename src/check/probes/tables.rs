@@ -1,9 +1,11 @@
 //! The replicated tables of one instance.
 
 use weft_core::delivery::Consistency;
+use weft_core::filter::decide::ConflictRule;
 use weft_core::filter::referee::is_comparable;
 use weft_core::flavour::Flavour;
 use weft_core::key::collation::{supported, supported_names};
+use weft_core::paste::add_invisible_key;
 use weft_core::tables::quote;
 
 use super::{EXCLUDE, PERSIST, Subject};
@@ -56,15 +58,14 @@ pub(super) fn keys_and_engines(subject: &Subject<'_>) -> Vec<Finding> {
     let instance = &subject.facts.instance;
     let mut findings = Vec::new();
     for (channel, table) in chosen(subject) {
+        if !table.has_primary_key() {
+            findings.push(keyless(instance, channel, table));
+        }
         let mut found = |code, what: String, fix: String| {
             let finding = Finding::error(code, instance, what, fix).of_channel(&channel.name);
             findings.push(Finding { table: Some(table.name.to_string()), ..finding });
         };
         let name = table.name.quoted();
-        if !table.has_primary_key() {
-            let fix = format!("ALTER TABLE {name} ADD PRIMARY KEY (…); alternatively, {EXCLUDE}");
-            found("no-primary-key", format!("table {} has no primary key", table.name), fix);
-        }
         if !table.transactional {
             let what = format!(
                 "table {} uses the storage engine {}, which does not support transactions",
@@ -127,6 +128,31 @@ pub(super) fn keys_and_engines(subject: &Subject<'_>) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// For a table that has neither a primary key nor a unique key that serves as one.
+fn keyless(instance: &str, channel: &Channel, table: &TableFacts) -> Finding {
+    let consequence = match channel.rule {
+        ConflictRule::None => {
+            "Each updated or deleted row may need a scan of the table, and a repair cannot fix single rows"
+        }
+        ConflictRule::LastWriteWins => {
+            "Inserts are replicated, but the first update or delete will put the table on hold"
+        }
+    };
+    // A table can have only one such column.
+    let statement = match table.columns.iter().find(|column| column.auto_increment) {
+        Some(column) => {
+            format!("ALTER TABLE {} ADD PRIMARY KEY ({})", table.name.quoted(), quote(&column.name))
+        }
+        None => add_invisible_key(&table.name),
+    };
+    let fix = format!(
+        "{statement}; run this at one site only, while no running channel includes the table, and then copy the table to \
+         the other sites (see docs/reference/keyless-tables.md)"
+    );
+    let what = format!("table {} has no primary key. {consequence}", table.name);
+    Finding::warning("no-primary-key", instance, what, fix).of_channel(&channel.name)
 }
 
 /// What the globs of a channel take in, and it cannot have.

@@ -1,5 +1,6 @@
 //! Makes a table equal at all instances that have it: a repair that goes on where it was.
 
+use futures::FutureExt;
 use weft_actors::board::Board;
 use weft_actors::node::fill::CopyError;
 use weft_core::repair::Authority;
@@ -41,6 +42,10 @@ impl CopyPass<'_> {
         let Copier { route, book, repairs, .. } = self.copier;
         let scope = route.scope(&stored.job.table)?;
         self.require_filled(&scope).await?;
+        let pair = self.copier.planner().inspect(std::slice::from_ref(&stored.job.table)).await?.pop();
+        if pair.is_some_and(|pair| pair.source.is_keyless) {
+            return self.compare_keyless(stored, &scope).boxed().await;
+        }
         let ranks = match &stored.job.right {
             Some(right) => vec![scope.writer(right)?],
             None => route.ranks(&scope),

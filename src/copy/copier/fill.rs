@@ -106,7 +106,10 @@ impl CopyPass<'_> {
             }
         }
         self.guard_deletes(&mut stored).await?;
-        self.walk(&mut stored, size).await?;
+        match self.walk(&mut stored, size).await {
+            Err(CopyError::Keyless) => return self.reload(stored, size).boxed().await,
+            walked => walked?,
+        }
         if stored.job.compares || stored.job.filled_to.is_none() {
             return Ok(stored);
         }

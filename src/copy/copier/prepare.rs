@@ -42,6 +42,11 @@ impl CopyPass<'_> {
 
     async fn make(&self, mut stored: StoredJob, pair: &TablePair) -> Result<StoredJob, CopyError> {
         let (route, job, mut session) = (self.copier.route, &mut stored.job, self.session.lock().await);
+        let (terms, is_empty) =
+            (route.terms(&job.table), pair.target.as_ref().is_none_or(|target| target.rows == 0));
+        let is_replica =
+            !terms.is_shared && !route.channel.is_two_way() && !route.filters_rows_of(&job.table);
+        job.may_replace |= is_empty || is_replica || job.right.as_ref() == Some(&route.direction.from);
         if let Some(aside) = &job.aside {
             session.set_aside(&job.into, aside).await?;
             let like = format!("CREATE TABLE {} LIKE {}", job.into.quoted(), aside.quoted());
@@ -66,10 +71,13 @@ impl CopyPass<'_> {
         let Some(target) = &pair.target else {
             let statement = pair.statement.as_ref().expect("a table that cannot be created has an obstacle");
             session.create(&job.into, statement, &pair.source.collation).await?;
-            (job.fills, job.filled_to, job.rows_filled) = (true, None, 0);
+            (job.fills, job.filled_to, job.rows_filled) = (!pair.needs_no_reload(), None, 0);
             return Ok(stored);
         };
         job.may_clash = target.has_unique_key();
+        if pair.needs_no_reload() && (is_empty || job.compares || terms.is_fan_in) {
+            job.fills = false;
+        }
         // Whoever made it meanwhile may have put anything into it.
         job.compares |= job.makes && target.rows > 0 && !route.terms(&job.table).is_fan_in;
         // Or the first rows that are inserted there would take the keys of the source's oldest.

@@ -80,6 +80,7 @@ impl TableReader {
         let size = match self.reading.take().filter(|(known, _)| *known == table) {
             Some((_, size)) => size,
             None => match session.inspect(std::slice::from_ref(&table)).await?.tables.pop().flatten() {
+                Some(found) if found.is_keyless => return Err(keyless(table)),
                 Some(found) => {
                     found.obstacle.map_or(Ok(CHUNK), |why| Err(NotRead::Obstacle(table.clone(), why)))?
                 }
@@ -90,6 +91,7 @@ impl TableReader {
         let query = ChunkQuery { table: table.clone(), after, size };
         let (rows, position) = match session.chunk_with_keys(&query, Some(&mut keys)).await {
             Err(CopyError::Dropped) => return self.nothing(session, Some(CopyCursor::behind(&table))).await,
+            Err(CopyError::Keyless) => return Err(keyless(table)),
             read => read?,
         };
         let next = match rows.next.clone() {
@@ -134,6 +136,10 @@ impl TableReader {
         self.session = chunk.next.is_some().then_some((session, permit));
         Ok(chunk)
     }
+}
+
+fn keyless(table: TableName) -> NotRead {
+    NotRead::Obstacle(table, "it has no primary key; add one, or exclude the table from the feed".to_owned())
 }
 
 fn not_captured() -> CopyError {

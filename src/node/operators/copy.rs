@@ -4,9 +4,11 @@
 //! |---|---|
 //! | `answer` | what the node that serves an instance says and does for a copy |
 //! | `chunks` | rows of the source, from the node that captures it |
+//! | `snapshots` | the same for tables without a key |
 
 mod answer;
 mod chunks;
+mod snapshots;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -78,9 +80,17 @@ impl NodeCopies {
         let post =
             runtime.posts.iter().find(|post| post.instance == name.to).expect("a direction has its post");
         let target = ServedInstance { post, servers: &runtime.servers[&name.to] };
-        let chunks = DirectionChunks { readers: &self.readers, route, book };
-        let copier =
-            Copier { route, book, sites: self.sites(), repairs: &*self.nodes, chunks: &chunks, target };
+        let chunks = DirectionChunks { readers: &self.readers, route, book, of_snapshot: false };
+        let snapshots = DirectionChunks { of_snapshot: true, ..chunks };
+        let copier = Copier {
+            route,
+            book,
+            sites: self.sites(),
+            repairs: &*self.nodes,
+            chunks: &chunks,
+            snapshots: &snapshots,
+            target,
+        };
         let mut role = post.role.subscribe();
         while let Ok(serving) =
             role.wait_for(|role| matches!(role, Role::Serve { .. })).await.map(|role| role.clone())

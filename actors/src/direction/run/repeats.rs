@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use weft_core::channel::repeat_doubt::{RepeatDecision, RepeatDoubt};
 use weft_core::channel::repeats::Repeats;
+use weft_core::channel::rewind::RewindFilter;
 use weft_core::mark::receipts::is_change;
 use weft_core::transaction::TransactionHeader;
 use weft_core::unverified::{Doubt, DoubtCause};
@@ -57,6 +58,7 @@ impl Run {
 /// Has the tables marked as unverified before a change may be applied a second time.
 pub(super) struct RepeatWatch {
     repeats: Repeats,
+    rewind: RewindFilter,
     target: Arc<dyn Target>,
     adds_sums: bool,
     /// Every change that is in doubt stops the direction, so none is applied.
@@ -64,25 +66,34 @@ pub(super) struct RepeatWatch {
 }
 
 impl RepeatWatch {
-    pub fn new(repeats: Repeats, target: Arc<dyn Target>, guard: Option<&SumGuard>) -> RepeatWatch {
+    pub fn new(
+        repeats: Repeats,
+        rewind: RewindFilter,
+        target: Arc<dyn Target>,
+        guard: Option<&SumGuard>,
+    ) -> RepeatWatch {
         let stops = guard.is_some_and(|guard| guard.decided.is_empty());
-        RepeatWatch { repeats, target, adds_sums: guard.is_some(), stops }
+        RepeatWatch { repeats, rewind, target, adds_sums: guard.is_some(), stops }
     }
 
     /// Returns once any doubt about these is stored at the target. Until then `tell` is given the reason why they wait.
-    pub async fn look_at(&mut self, pulled: &[Pulled], tell: impl Fn(Pulled)) {
-        let (mut compares, mut doubts_sums) = (false, false);
+    pub async fn look_at(&mut self, pulled: &mut [Pulled], tell: impl Fn(Pulled)) {
+        let (mut compares, mut doubts_sums, mut rewound) = (false, false, Vec::new());
         for one in pulled {
             if let Pulled::Delivery(delivery, _) = one {
                 let verdict = self.repeats.arrives(&delivery.transaction.header);
                 compares |= if self.stops { verdict.doubts_earlier } else { verdict.needs_comparison() };
                 doubts_sums |= verdict.doubts_earlier && self.adds_sums;
+                rewound.extend(self.rewind.filter(delivery));
             }
         }
-        for (is_due, cause) in [(compares, DoubtCause::AppliedTwice), (doubts_sums, DoubtCause::MergedTwice)]
-        {
-            let doubt = Doubt::of_all(cause);
-            while is_due && let Err(error) = self.target.mark_unverified(&doubt).await {
+        let doubts = [
+            compares.then(|| Doubt::of_all(DoubtCause::AppliedTwice)),
+            doubts_sums.then(|| Doubt::of_all(DoubtCause::MergedTwice)),
+            (!rewound.is_empty()).then(|| Doubt::of(DoubtCause::Rewound, rewound)),
+        ];
+        for doubt in doubts.into_iter().flatten() {
+            while let Err(error) = self.target.mark_unverified(&doubt).await {
                 let reason = error
                     .reason()
                     .context("changes may be applied twice, and the tables cannot be marked as unverified");

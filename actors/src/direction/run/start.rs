@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use weft_core::channel::order::OrderedTables;
 use weft_core::channel::repeat_doubt::{RepeatDecision, RepeatDoubt};
 use weft_core::channel::repeats::Repeats;
+use weft_core::channel::rewind::RewindFilter;
 use weft_core::channel::runs::ShardRuns;
 use weft_core::channel::schedule::{ScheduleConfig, Scheduler};
 use weft_core::channel::throttle::Throttle;
@@ -133,7 +134,8 @@ fn start_pull(
     let pull =
         (args.pulls)(PullFrom { after, renews_to: ready.renews_to, receipts: Some(gtids.receipts.clone()) });
     let control = pull.control.clone();
-    let watch = RepeatWatch::new(Repeats::new(gtids.clone()), args.target.clone(), sum_guard);
+    let rewind = RewindFilter::new(ready.renews_to, args.transforms.clone());
+    let watch = RepeatWatch::new(Repeats::new(gtids.clone()), rewind, args.target.clone(), sum_guard);
     (task::spawn(forward(pull, watch, myself.clone(), incarnation)), control)
 }
 
@@ -148,7 +150,7 @@ async fn forward(
         let mut pulled = Vec::new();
         let count = pull.pulled.recv_many(&mut pulled, PULLED_MAX).await;
         watch
-            .look_at(&pulled, |trouble| _ = to.cast(DirectionMessage::Pulled(incarnation, vec![trouble])))
+            .look_at(&mut pulled, |trouble| _ = to.cast(DirectionMessage::Pulled(incarnation, vec![trouble])))
             .await;
         let message = match count {
             // It goes on for ever, unless it panics.

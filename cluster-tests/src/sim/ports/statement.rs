@@ -58,6 +58,7 @@ pub fn run(
             records.iter().try_for_each(|record| database.record_conflict(session, record))?;
         }
         Step::RollBack => database.roll_back(session),
+        Step::DeleteSome(_) => unreachable!("the simulated tables have keys"),
         Step::AwaitLedger(_)
         | Step::WriteMark(_)
         | Step::Commit

@@ -9,7 +9,7 @@ use crate::pair::{ONE_WAY, Pair};
 async fn copy_past(flavour: Flavour, made: &str, words: &str, typed: &str) {
     let mut pair = Pair::bare([flavour; 2], &format!("{ONE_WAY}start = 'copy'\n")).await;
     pair.sh.execute(&format!("CREATE DATABASE shop; USE shop; {made}")).await;
-    pair.deployment.accept(&["copy-refused", "no-primary-key"]);
+    pair.deployment.accept(&["copy-refused"]);
     pair.deployment.start_all().await;
     waits_for(&pair.deployment, words).await;
     pair.sh.execute(typed).await;
@@ -26,18 +26,6 @@ async fn a_table_with_times_of_old_servers_is_copied_once_it_is_rebuilt() {
         made,
         "change any YEAR(2) to YEAR(4)",
         "ALTER TABLE shop.t MODIFY y YEAR(4), FORCE",
-    )
-    .await;
-}
-
-#[tokio::test]
-async fn a_table_without_a_key_is_copied_once_it_has_one() {
-    let made = "CREATE TABLE t SELECT 1 id";
-    copy_past(
-        Flavour::MariaDb,
-        made,
-        "it has no primary key; add one",
-        "ALTER TABLE shop.t ADD PRIMARY KEY (id)",
     )
     .await;
 }

@@ -302,7 +302,6 @@ async fn rows_arrive_once_space_is_freed_at_a_target_that_was_full() {
     let there = format!("DATA DIRECTORY '{}'", pair.bj.small_disk().display());
     pair.sh.execute(create).await;
     pair.bj.execute(&format!("{create} {there}; CREATE TABLE shop.filler {there} {rows}12000")).await;
-    pair.deployment.accept(&["no-primary-key"]);
     pair.deployment.start_all().await;
     pair.sh.execute(&format!("INSERT INTO shop.t {rows}12000")).await;
     pair.stop(StopCode::ServerLimit, &["disk space"]).await;

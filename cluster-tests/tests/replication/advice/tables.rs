@@ -1,6 +1,6 @@
 //! One table holds up others, or is held itself.
 
-use cluster_tests::nodes::{PATIENCE, wait_equal};
+use cluster_tests::nodes::PATIENCE;
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 use weft_core::stop::StopCode;
@@ -12,31 +12,6 @@ use crate::ddl::support::{
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, wait_rows};
 use crate::repair::assert_says;
 use crate::statements::command;
-
-/// The copy was advised first, and waited for a direction that one skip did not get past the next row.
-#[tokio::test]
-async fn many_rows_that_were_written_without_a_key_are_got_past_and_copied() {
-    let channel = format!("{BOTH_WAYS}accept = ['no-primary-key']\n");
-    let pair = Pair::start(&format!("{TABLES}; CREATE TABLE keyless (a INT)"), &channel).await;
-    let inserts = (1..=20).map(|a| format!("INSERT INTO shop.keyless VALUES ({a});"));
-    pair.sh.execute(&format!("{} INSERT INTO shop.t VALUES (1, 1)", String::from_iter(inserts))).await;
-    pair.stop(StopCode::UnusableKey, &["PRIMARY KEY", "\"!shop.keyless\""]).await;
-    for server in [&pair.sh, &pair.bj] {
-        server.execute("ALTER TABLE shop.keyless ADD PRIMARY KEY (a)").await;
-    }
-    let (with, without) = ("[\"shop.*\"]", "[\"shop.*\", \"!shop.keyless\"]");
-    edit(&pair.deployment, with, without);
-    weft(&pair.deployment, "apply", 0).await;
-    assert_goes_on(&pair.sh, &pair.bj).await;
-    edit(&pair.deployment, without, with);
-    weft(&pair.deployment, "apply", 0).await;
-    copy_again(&pair, "shop.keyless").await;
-    pair.bj.execute("INSERT INTO shop.keyless VALUES (21)").await;
-    for server in [&pair.sh, &pair.bj] {
-        wait_rows(server, "SELECT COUNT(*) FROM shop.keyless", &["21"]).await;
-    }
-    wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
-}
 
 pub async fn copy_again(pair: &Pair, table: &str) {
     pair.untroubled(BJ, "sh.main").await;

@@ -112,10 +112,11 @@ async fn between_flavours_the_operator_makes_the_table_with_the_statement_that_i
     let found = weft(&pair.deployment, "check", 1).await;
     assert_says(
         &found,
-        &["error    [copy-refused] at bj.main, channel orders: table shop.heap", "primary key"],
+        &["error    [copy-refused] at bj.main, channel orders: table shop.heap", "like this"],
     );
-    let statement = found.lines().find_map(|line| line.split_once("like this: ")).expect("it is printed").1;
-    pair.deployment.accept(&["auto-increment", "copy-refused", "no-primary-key"]);
+    let mut of_users = found.lines().filter(|line| line.contains("`users`"));
+    let statement = of_users.find_map(|line| line.split_once("like this: ")).expect("it is printed").1;
+    pair.deployment.accept(&["auto-increment", "copy-refused"]);
     pair.deployment.start_all().await;
     let Pair { sh, bj, deployment } = &pair;
     waits_for(deployment, "like this: CREATE DATABASE IF NOT EXISTS `shop`; CREATE TABLE `shop`.`users`")

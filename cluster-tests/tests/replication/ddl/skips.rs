@@ -48,11 +48,11 @@ async fn rows_for_a_dropped_table_wait_until_the_drop_is_decided_at_their_site(f
 async fn skipping_rows_without_a_primary_key_lets_their_table_continue() {
     let pair = Pair::start(TABLES, TWO_WAYS).await;
     let Pair { sh, bj, deployment } = &pair;
-    sh.execute("USE shop; CREATE TABLE log (id INT NOT NULL); INSERT INTO log VALUES (1), (2)").await;
+    sh.execute("USE shop; CREATE TABLE log (id INT NOT NULL); INSERT INTO log VALUES (0), (1); UPDATE log SET id = id + 1").await;
     take(
         deployment,
         "skip",
-        &wait_hold(deployment, "bj.main", StopCode::UnusableKey, "no primary key").await,
+        &wait_hold(deployment, "bj.main", StopCode::NoPrimaryKey, "no primary key").await,
     )
     .await;
     wait_rows(bj, "SELECT COUNT(*) FROM weft.line", &["0"]).await;

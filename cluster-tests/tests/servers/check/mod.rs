@@ -239,7 +239,7 @@ async fn tables_that_cannot_go_both_ways_are_named_at_their_instance() {
     let pair = Pair::good().await;
     let parent = "CREATE TABLE shop.parent (id INT PRIMARY KEY)";
     for (create, table, level, code) in [
-        ("CREATE TABLE shop.x (a INT)", "shop.x", Level::Error, "no-primary-key"),
+        ("CREATE TABLE shop.x (a INT)", "shop.x", Level::Warning, "no-primary-key"),
         (
             "CREATE TABLE shop.x (id INT PRIMARY KEY) ENGINE = MyISAM",
             "shop.x",

@@ -9,7 +9,7 @@ use crate::hold::line::LineOrder;
 use crate::scn::Scn;
 use crate::tables::TableName;
 use crate::time::Micros;
-use crate::transaction::{Body, RowKind, RowStamp, Rows, Transaction, TransactionHeader};
+use crate::transaction::{Body, RowKind, RowStamp};
 
 /// Skipped rows that are recorded together.
 #[derive(Debug, Clone)]
@@ -26,7 +26,7 @@ impl Intake {
         let fates = self.fates(delivery, time)?;
         let rows = delivery.transaction.rows()?;
         let is_applied = |row: &RowStamp| fates(row) == RowTreatment::Applied;
-        (!rows.rows.iter().all(is_applied)).then(|| keeping(delivery, rows, is_applied))
+        (!rows.rows.iter().all(is_applied)).then(|| delivery.keeping(is_applied))
     }
 
     /// The skipped rows of this delivery and of those that wait after it; None: it has none that are not recorded.
@@ -55,7 +55,7 @@ impl Intake {
         let fates = self.fates(delivery, time)?;
         let rows = delivery.transaction.rows()?;
         let is_skipped = |row: &RowStamp| fates(row) == RowTreatment::Skipped;
-        rows.rows.iter().any(is_skipped).then(|| Arc::new(keeping(delivery, rows, is_skipped)))
+        rows.rows.iter().any(is_skipped).then(|| Arc::new(delivery.keeping(is_skipped)))
     }
 
     /// Tells what becomes of each row; None: all are applied.
@@ -103,17 +103,4 @@ enum RowTreatment {
     Applied,
     Skipped,
     OfAnotherLine,
-}
-
-/// The delivery with only the wanted ones of its `rows`.
-fn keeping(delivery: &Delivery, rows: &Rows, wanted: impl Fn(&RowStamp) -> bool) -> Delivery {
-    let TransactionHeader { scn, server_id, ref gtid, commit_time, format, .. } = delivery.transaction.header;
-    let kept = rows.keeping(wanted);
-    let place = |version| rows.tables.iter().position(|table| table.version == version);
-    let tables = kept.tables.iter().filter_map(|table| Some(delivery.tables[place(table.version)?].clone()));
-    let tables = tables.collect();
-    let header =
-        TransactionHeader { scn, server_id, gtid: gtid.clone(), commit_time, format, body: Body::Rows(kept) };
-    let transaction = Transaction { header, raw: delivery.transaction.raw.clone() };
-    Delivery { transaction, tables, format: delivery.format.clone(), refused: None, merged: false }
 }

@@ -3,6 +3,7 @@
 use std::slice::from_ref;
 
 use crate::cursor::Malformed;
+use crate::paste::add_invisible_key;
 use crate::scn::Scn;
 use crate::stop::{Reason, Stop, StopCode, StopKind};
 use crate::tables::TableName;
@@ -18,11 +19,19 @@ pub(super) enum CannotPlan {
     )]
     TooOld(Scn, TableName),
     #[error(
-        "{1} has no primary key, so its row at SCN {0} could be lost or written twice. Give the table a \
-         PRIMARY KEY at all sites. {past}",
+        "a row of {1} at SCN {0} lacks a value of the table's primary key, so it could be lost or written twice. Define \
+         the PRIMARY KEY on ordinary columns at all sites. {past}",
         past = past_old_rows(.1)
     )]
     NoKey(Scn, TableName),
+    #[error(
+        "{0} has no primary key, and the sites of a two-way channel cannot agree on which row an update or a delete \
+         affects. Exclude the table from the channel with \"!{0}\", and run this at the site that has the correct rows: \
+         {statement}; then drop the table at the other sites, include it again, and copy it with weft copy start (see \
+         docs/reference/keyless-tables.md)",
+        statement = add_invisible_key(.0)
+    )]
+    KeylessChange(TableName),
     #[error("the row at SCN {0} cannot be read: {1}. Skip this change, and then copy its table again")]
     Unreadable(Scn, Malformed),
     #[error(
@@ -77,6 +86,7 @@ impl CannotPlan {
             CannotPlan::AlteredMeanwhile(table) | CannotPlan::LoserInBatch(table) => {
                 (None, StopCode::TargetBusy, from_ref(table))
             }
+            CannotPlan::KeylessChange(table) => (None, StopCode::NoPrimaryKey, from_ref(table)),
             CannotPlan::TooOld(scn, table) => (Some(*scn), StopCode::ConflictWindow, from_ref(table)),
             CannotPlan::NoKey(scn, table)
             | CannotPlan::Unweighed { scn, table, .. }

@@ -149,7 +149,7 @@ impl Change {
 
     /// The columns of the row's primary key with their values, as a person looks for it.
     fn key_named(&self) -> Option<String> {
-        let table = self.table();
+        let table = Some(self.table()).filter(|table| !table.is_keyless())?;
         let image = self.delivery.transaction.bytes(self.image);
         let values = Values::new(&table.columns, image).collect::<Result<Vec<_>, _>>().ok()?;
         let named = table.primary_key.iter().map(|at| {
@@ -202,7 +202,10 @@ impl<'a> TableNumbers<'a> {
 /// The changes of some units, in the order of pulling.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
+    /// Of the tables that have a key.
     pub all: Vec<Change>,
+    /// Of the others: see [`super::keyless`].
+    pub keyless: Vec<Change>,
     /// By table number: no unique key of the table changes hands in the batch and all its keys are
     /// weighed, so that only the last state of each of its rows counts.
     pub foldable: Vec<bool>,
@@ -280,6 +283,10 @@ impl Changes {
             half: false,
             is_answer,
         };
+        if stamp.key == KeyHash::NONE && change.table().is_keyless() {
+            self.keyless.push(change);
+            return;
+        }
         let Some(old_key) = stamp.old_key().filter(|_| present) else {
             self.all.push(change);
             return;
@@ -291,7 +298,8 @@ impl Changes {
 
     /// What comes to the target, for messages: the row where it is one, else its tables.
     pub fn named(&self) -> String {
-        let comes: Vec<&Change> = self.all.iter().filter(|change| change.present).collect();
+        let comes: Vec<&Change> =
+            self.all.iter().chain(&self.keyless).filter(|change| change.present).collect();
         if let [one] = comes.as_slice()
             && let Some(key) = one.key_named()
         {

@@ -166,7 +166,12 @@ impl MergeFacts {
         });
         let Changes { foldable, unweighed, .. } = changes;
         Ok((
-            Some(Changes { all: all.collect(), foldable: foldable.clone(), unweighed: unweighed.clone() }),
+            Some(Changes {
+                all: all.collect(),
+                keyless: changes.keyless.clone(),
+                foldable: foldable.clone(),
+                unweighed: unweighed.clone(),
+            }),
             merged,
         ))
     }

@@ -24,6 +24,7 @@
 //!   would cost as much again, and meet the same again. See [`Apply::waits_on`]. Rows that meet others in a unique
 //!   value are postponed, as a later part may give the value up: to the next one that changes them, or else the last.
 //! - A chunk of a copy inserts what is missing: see `fill`.
+//! - The changes of tables without a key join the plan when it is complete: see `keyless`.
 //! - A row that may have been written without the ledger's knowledge is read before it is replaced: see `unseen`.
 //! - Where the target merges, rows whose changes met others are read, and their changes replaced by one, before the batch is
 //!   planned: see `merging`. With care, merged rows may be rehearsed first.
@@ -35,6 +36,7 @@ mod careful;
 mod carry;
 mod change;
 mod fill;
+mod keyless;
 mod merge_steps;
 mod merging;
 mod plan;
@@ -317,6 +319,7 @@ impl Apply {
             }
             Outcome::Ok
             | Outcome::Locked(_)
+            | Outcome::Deleted(_)
             | Outcome::Position(_)
             | Outcome::RowsRead(_)
             | Outcome::Credits(_) => self.go_on(awaited, outcome, ledger),

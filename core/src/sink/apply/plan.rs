@@ -22,7 +22,7 @@ use crate::sink::merge::Credit;
 use crate::sink::step::{ConflictRecord, LockRow, Overwritten, ReadRow, RowWrite, WriteOp};
 use crate::version::Version;
 
-/// Every row must have a key: rows without one are all alike to what folds, locks and decides.
+/// Every row of a table with a key must have its values: rows without them are all alike to what folds, locks and decides.
 pub(super) fn require_keys(changes: &Changes) -> Result<(), CannotPlan> {
     match changes.all.iter().find(|change| change.key == KeyHash::NONE) {
         Some(change) => {

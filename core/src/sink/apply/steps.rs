@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::{
-    Apply, Asked, Awaits, Care, LOCK_WAITS_MAX, Then, answered, careful, fill, is_chunk, plan, stale, unseen,
+    Apply, Asked, Awaits, Care, LOCK_WAITS_MAX, Then, answered, careful, fill, is_chunk, keyless, plan,
+    stale, unseen,
 };
+use crate::delivery::{ChunkTask, Unit};
 use crate::filter::decide::ConflictRule;
 use crate::filter::verdict::Verdict;
 use crate::key_hash::{KeyHash, KeyMap};
@@ -47,6 +49,9 @@ impl Apply {
         let sound = plan::require_transformed(&self.units)
             .and_then(|()| plan::require_keys(&self.changes))
             .and_then(|()| if by_version { plan::require_weighed(&self.changes) } else { Ok(()) });
+        if by_version && let Err(cause) = keyless::require_inserts(&self.changes.keyless) {
+            return self.refused(cause.stop());
+        }
         if let Err(cause) = sound {
             return self.roll_back(Then::Stop(cause.stop()));
         }
@@ -132,6 +137,10 @@ impl Apply {
                 Step::ReadPosition
             }
             (Awaits::Write, Outcome::Ok) => self.written(),
+            (Awaits::Write, Outcome::Deleted(rows)) => {
+                self.plan.applied = rows;
+                self.written()
+            }
             (Awaits::CarriedRows, Outcome::Locked(found)) => self.carry_as_found(found),
             (Awaits::Carried | Awaits::CreditsWritten, Outcome::Ok) => self.written(),
             (Awaits::Conflicts, Outcome::Ok) => self.recorded(),
@@ -223,6 +232,7 @@ impl Apply {
         for (key, version) in &mut self.plan.inserted {
             *version = binlog.newest(key);
         }
+        keyless::add(&mut self.plan, &self.changes.keyless, &self.units, &self.config);
         let resumed = self.marked && self.care == Care::Corrected;
         if resumed {
             // The mark before the savepoint names the same keys.
@@ -239,7 +249,7 @@ impl Apply {
         // A batch of which nothing counts writes nothing: or two channels would answer each other's
         // marks for ever. But a transaction that is begun ends with a mark that claims it.
         let claims = self.marked;
-        if self.plan.is_empty() && (!claims || self.is_partial()) {
+        if self.plan.is_empty() && self.task().is_none() && (!claims || self.is_partial()) {
             return self.recorded();
         }
         let evictions = self.plan.evictions.iter();
@@ -255,7 +265,15 @@ impl Apply {
         Mark { runs, gtids, ..Mark::at(self.config.source, self.base.watermark, self.base.watermark_time) }
     }
 
+    fn task(&self) -> Option<&ChunkTask> {
+        self.units.first().and_then(Unit::task)
+    }
+
     fn write(&mut self) -> Step {
+        if let Some(ChunkTask::DeleteSome(table)) = self.task().cloned() {
+            self.awaits = Awaits::Write;
+            return Step::DeleteSome(table);
+        }
         if self.plan.writes.is_empty() {
             return self.written();
         }

@@ -151,8 +151,8 @@ impl ServerDocket {
         let options = self.options()?;
         let reading = async {
             let mut seat = self.session(&options).await?;
-            let query = "SELECT COLUMN_NAME FROM information_schema.STATISTICS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? \
-                         AND INDEX_NAME = 'PRIMARY'";
+            let query = "SELECT COLUMN_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? \
+                         AND COLUMN_KEY = 'PRI' ORDER BY ORDINAL_POSITION";
             let names = (table.schema.to_string(), table.table.to_string());
             let columns = seat.conn.exec(query, names).await.map_err(|error| failed(&options, &error))?;
             keep(&self.idle, seat);

@@ -1,5 +1,6 @@
 //! Opens a shard's session: at the server that was recovered, with the shard's lock, under its epoch.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use weft_actors::board::Board;
@@ -67,6 +68,7 @@ pub(in crate::apply) async fn open(
         losses: losses::Losses::default(),
         held: held::HeldTables::default(),
         credits: credits::CreditsWritten::default(),
+        marked_unverified: HashMap::new(),
         server_id,
         lost: false,
         undoes_all,

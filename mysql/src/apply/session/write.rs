@@ -12,7 +12,7 @@ use weft_core::tables::quote;
 
 use super::moved::MovedValues;
 use super::row_group::RowGroup;
-use super::{TargetSession, kept, row_events};
+use super::{TargetSession, kept, keyless, row_events};
 use crate::apply::errors::StepFailure;
 use crate::apply::mapping::Mapping;
 use crate::apply::shape::Shape;
@@ -43,7 +43,13 @@ pub(super) async fn write(session: &mut TargetSession, rows: &[RowWrite]) -> Res
             WriteOp::Insert { .. } | WriteOp::Update { .. } => !rows[0].delivery.merged,
             WriteOp::Delete { .. } => true,
         };
-        if by_image && session.takes_images(&rows[0].delivery.format, &run.table, &shape) {
+        let replays = by_image && session.takes_images(&rows[0].delivery.format, &run.table, &shape);
+        if run.table.is_keyless() && !matches!(rows[0].op, WriteOp::Insert { .. }) {
+            row_events::replay(session, &std::mem::take(&mut replayed)).await?;
+            keyless::change(session, &run, &shape, replays)
+                .await
+                .map_err(|failure| failure.about([&run.table.name]))?;
+        } else if replays {
             if replayed.first().is_some_and(|first| first.rows[0].delivery.format != rows[0].delivery.format)
             {
                 row_events::replay(session, &std::mem::take(&mut replayed)).await?;

@@ -48,6 +48,7 @@ fn shape(table: &TableName, definition: DefinitionDigest, read: LoggedTable, eng
         table,
         collations: read.collations,
         follow_clock: read.follow_clock,
+        key_index: read.key_index,
         is_transactional,
         definition,
     }

@@ -8,11 +8,9 @@ use weft_core::binlog::rows::RowsKind;
 use weft_core::catalog::Column;
 use weft_core::copy::chunk::{ChunkRows, KeyCursor};
 use weft_core::scn::LogPosition;
-use weft_core::stop::StopCode;
-use weft_core::tables::quote;
+use weft_core::tables::{TableName, quote};
 
 use super::TableSession;
-use super::inspect::NO_KEY;
 use crate::apply::errors::StepFailure;
 use crate::apply::packed::PackedTable;
 use crate::apply::values::printed_values;
@@ -31,42 +29,34 @@ impl TableSession {
         query: &ChunkQuery,
         keys: Option<&mut Vec<KeyCursor>>,
     ) -> Result<(ChunkRows, (u32, LogPosition)), CopyError> {
-        let server_id = self.head.server_id;
         self.see_all_that_is_logged().await?;
         self.begin().await?;
         let (rows, is_cut) = match self.walk(query, keys).await {
-            Ok(read) => read,
-            Err(StepFailure::LockTimedOut) => {
-                return Err(CopyError::Waits(format!(
-                    "it is locked at {}; the copy resumes when the lock is released",
-                    self.options.target
-                )));
-            }
-            Err(StepFailure::Refused { .. }) if self.is_missing(&query.table).await => {
-                return Err(CopyError::Dropped);
-            }
-            Err(failure) => return Err(TargetError::from(failure).into()),
+            Ok(read) => read.ok_or(CopyError::Keyless)?,
+            Err(failure) => return Err(self.cannot_read(&query.table, failure).await),
         };
         if is_cut {
-            // The rest of the answer may be gigabytes, and the driver would read it all.
-            let id = self.conn.id();
-            let mut next = TableSession::open(self.options.endpoint.clone(), &self.options.target).await?;
-            if next.head.server_id != server_id {
-                return Err(CopyError::Interrupted(format!(
-                    "{} has switched to another server",
-                    self.options.target
-                )));
-            }
-            next.run(&format!("KILL QUERY {id}")).await?;
-            *self = next;
+            self.abandon_answer().await?;
         }
         self.run("ROLLBACK").await?;
         Ok((rows, self.position().await?))
     }
 
+    /// What a failure to read the table means for its copy.
+    pub(super) async fn cannot_read(&mut self, table: &TableName, failure: StepFailure) -> CopyError {
+        match failure {
+            StepFailure::LockTimedOut => CopyError::Waits(format!(
+                "it is locked at {}; the copy resumes when the lock is released",
+                self.options.target
+            )),
+            StepFailure::Refused { .. } if self.is_missing(table).await => CopyError::Dropped,
+            failure => TargetError::from(failure).into(),
+        }
+    }
+
     /// A transaction is in the binlog a moment before reads see it. They become visible in that order, so all are that
     /// came before a commit of ours.
-    async fn see_all_that_is_logged(&mut self) -> Result<(), TargetError> {
+    pub(super) async fn see_all_that_is_logged(&mut self) -> Result<(), TargetError> {
         self.run(&format!(
             "INSERT INTO weft.heartbeat (instance, written, node) SELECT '/copy', 0, '' FROM DUAL WHERE {TAKES_WRITES} \
              ON DUPLICATE KEY UPDATE written = written + 1"
@@ -78,23 +68,24 @@ impl TableSession {
         }
     }
 
-    /// True: there were enough bytes before the answer ended.
+    /// True: there were enough bytes before the answer ended. None: the table has no key.
     async fn walk(
         &mut self,
         ChunkQuery { table: name, after, size }: &ChunkQuery,
         mut keys: Option<&mut Vec<KeyCursor>>,
-    ) -> Result<(ChunkRows, bool), StepFailure> {
+    ) -> Result<Option<(ChunkRows, bool)>, StepFailure> {
         let table = self.packed(name).await?;
         let (key, order) = (&table.table.primary_key, KeyCursor::order_of(&table.table));
         if key.is_empty() {
-            return Err(StepFailure::refused(StopCode::UnusableKey.because(NO_KEY)));
+            return Ok(None);
         }
         let behind =
             after.as_ref().filter(|after| after.order == order).and_then(|after| self.behind(&table, after));
         let sql = format!(
-            "SELECT {} FROM {} t FORCE INDEX (PRIMARY) WHERE {} ORDER BY {} LIMIT {}",
+            "SELECT {} FROM {} t FORCE INDEX ({}) WHERE {} ORDER BY {} LIMIT {}",
             table.printed(),
             name.quoted(),
+            quote(&table.shape.key_index),
             behind.as_deref().unwrap_or("TRUE"),
             key_columns(&table).map(|column| sorted(&table, column)).collect::<Vec<_>>().join(","),
             size.rows
@@ -118,7 +109,7 @@ impl TableSession {
         }
         let next = (is_cut || count == size.rows).then(|| cursor(&last));
         let events = if count == 0 { Vec::new() } else { table.events(RowsKind::Write, &images) };
-        Ok((ChunkRows { table: table.table.clone(), events, count, next }, is_cut))
+        Ok(Some((ChunkRows { table: table.table.clone(), events, count, next }, is_cut)))
     }
 
     /// `a > x OR a = x AND (b > y OR …)`: servers make no range of a comparison of whole rows. The values come from another

@@ -15,9 +15,6 @@ use crate::ask::Ask;
 use crate::definition::{Aspect, Definitions, Scope};
 use crate::names::name_case;
 
-pub(super) const NO_KEY: &str =
-    "it has no primary key; add one, or remove the table from the channel or feed";
-
 impl TableSession {
     /// Those that `chosen` takes in and `without` does not.
     pub async fn tables(
@@ -76,9 +73,13 @@ impl TableSession {
                      SCHEMA_NAME = ? LIMIT 1) FROM information_schema.TABLES WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ?";
         let about = self.conn.exec_first(about, (&*name.schema, &*name.schema, &*name.table)).await?;
         let (estimate, collation): (u64, String) = about.unwrap_or_default();
-        let obstacle = if !printed.as_ref().is_some_and(PrintedTable::has_primary_key) {
-            Some(format!("at {at}, {NO_KEY}"))
-        } else if printed.as_ref().is_some_and(PrintedTable::has_old_times) {
+        let is_keyless = !printed.as_ref().is_some_and(PrintedTable::has_primary_key)
+            && {
+                let promoted = "SELECT 1 FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? AND \
+                            COLUMN_KEY = 'PRI' LIMIT 1";
+                self.conn.exec_first::<u8, _, _>(promoted, (&*name.schema, &*name.table)).await?.is_none()
+            };
+        let obstacle = if printed.as_ref().is_some_and(PrintedTable::has_old_times) {
             Some(format!(
                 "at {at}, it has date or time columns in an obsolete storage format; rebuild the table at \
                  {at}, and change any YEAR(2) to YEAR(4)"
@@ -99,7 +100,13 @@ impl TableSession {
             }
             None => definition.clone(),
         };
-        Ok(InspectedTable { definition, collation, rows: any.map_or(0, |_| estimate.max(1)), obstacle })
+        Ok(InspectedTable {
+            definition,
+            collation,
+            rows: any.map_or(0, |_| estimate.max(1)),
+            obstacle,
+            is_keyless,
+        })
     }
 
     pub(super) async fn is_missing(&mut self, name: &TableName) -> bool {

@@ -7,7 +7,8 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
-use weft_actors::binlog::chunk::seal;
+use weft_actors::binlog::args::ReplicatorArgs;
+use weft_actors::binlog::chunk::{captured_up_to, seal};
 use weft_actors::node::fill::{ChunkQuery, ChunkSource, CopyError};
 use weft_actors::node::post::Post;
 use weft_core::copy::chunk::Chunk;
@@ -18,6 +19,7 @@ use weft_core::tables::{TableFilter, TableName};
 use weft_mysql::apply::table_session::TableSession;
 
 use super::answer::{SILENCE_MAX, not_captured, require_captured};
+use super::snapshots::{OpenSnapshot, OpenSnapshots};
 use crate::copy::book::CopyBook;
 use crate::copy::route::CopyRoute;
 use crate::copy::sites::{moved, other_release};
@@ -41,6 +43,9 @@ pub struct ChunkRequest {
     /// still has other rows under the table's name.
     #[serde(default)]
     followed_to: Option<Scn>,
+    /// The rows are a part of a snapshot: the first of a new one, unless the query has a cursor.
+    #[serde(default)]
+    of_snapshot: bool,
     hops: u8,
 }
 
@@ -70,6 +75,7 @@ impl NodeRequest for ChunkRequest {
 pub struct ChunkReaders {
     nodes: Arc<ServingNodes>,
     idle: Mutex<Vec<IdleReader>>,
+    snapshots: OpenSnapshots,
 }
 
 struct IdleReader {
@@ -82,7 +88,7 @@ struct IdleReader {
 
 impl ChunkReaders {
     pub fn new(nodes: Arc<ServingNodes>) -> ChunkReaders {
-        ChunkReaders { nodes, idle: Mutex::default() }
+        ChunkReaders { nodes, idle: Mutex::default(), snapshots: OpenSnapshots::default() }
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<IdleReader>> {
@@ -93,6 +99,7 @@ impl ChunkReaders {
         loop {
             sleep(IDLE_MAX).await;
             self.idle().retain(|reader| reader.since.elapsed() < IDLE_MAX);
+            self.snapshots.close_idle();
         }
     }
 
@@ -131,26 +138,35 @@ impl ChunkReaders {
         post: &Post,
         request: ChunkRequest,
     ) -> Result<Vec<u8>, CopyError> {
-        let ChunkRequest { instance, channel, tables, query, followed_to, .. } = request;
+        let ChunkRequest { instance, channel, tables, query, followed_to, of_snapshot, .. } = request;
         require_captured(runtime, post, &channel, &tables)?;
         let mut routes = CopyRoute::all(&runtime.neighbours.deployment);
         let is_sent = routes.any(|route| route.direction.from == instance && route.carries(&query.table));
         let capture = post.captured.as_ref().filter(|_| is_sent).ok_or(CopyError::Dropped)?;
-        let mut session = match self.take_idle(&instance, &query.table) {
-            Some(session) => session,
-            None => open(runtime, post).await?,
+        let chunk = if of_snapshot {
+            let snapshot = match &query.after {
+                Some(cursor) => self.snapshots.take(cursor)?,
+                None => {
+                    let mut session = open(runtime, post).await?;
+                    let position = session.begin_snapshot(&query.table).await?;
+                    let now = session.position().await?;
+                    let high = captured_up_to(&capture.args, now).await.ok_or_else(|| not_captured(post))?;
+                    require_unmoved(&capture.args, &mut session, &query.table, (followed_to, high)).await?;
+                    OpenSnapshot::read(session, query, (now.0, position))
+                }
+            };
+            self.snapshots.next_part(&capture.args, snapshot).await?
+        } else {
+            let mut session = match self.take_idle(&instance, &query.table) {
+                Some(session) => session,
+                None => open(runtime, post).await?,
+            };
+            let (rows, position) = session.chunk(&query).await?;
+            let chunk = seal(&capture.args, rows, position).await.ok_or_else(|| not_captured(post))?;
+            require_unmoved(&capture.args, &mut session, &query.table, (followed_to, chunk.high)).await?;
+            self.idle().push(IdleReader { instance, table: query.table, session, since: Instant::now() });
+            chunk
         };
-        let (rows, position) = session.chunk(&query).await?;
-        let chunk = seal(&capture.args, rows, position).await.ok_or_else(|| not_captured(post))?;
-        if let Some(after) = followed_to {
-            let case = session.name_case().await?;
-            if TableMoves::of(&capture.args.buffer.catalog(), case, after, chunk.high)
-                .concern_table(&query.table)
-            {
-                return Err(moved(&query.table));
-            }
-        }
-        self.idle().push(IdleReader { instance, table: query.table, session, since: Instant::now() });
         if chunk.rows.events.len() + (1 << 20) > CALL_BYTES_MAX as usize {
             return Err(CopyError::Waits(
                 "the table has a row larger than 60 MiB; stop the copy of this table, and load it from a \
@@ -170,19 +186,43 @@ impl ChunkReaders {
     }
 }
 
+/// See [`ChunkRequest::followed_to`]. Statements up to `high` count.
+async fn require_unmoved(
+    capture: &ReplicatorArgs,
+    session: &mut TableSession,
+    table: &TableName,
+    (followed_to, high): (Option<Scn>, Scn),
+) -> Result<(), CopyError> {
+    let Some(after) = followed_to else { return Ok(()) };
+    let case = session.name_case().await?;
+    match TableMoves::of(&capture.buffer.catalog(), case, after, high).concern_table(table) {
+        true => Err(moved(table)),
+        false => Ok(()),
+    }
+}
+
 /// The chunks of one direction.
 pub struct DirectionChunks<'a> {
     pub readers: &'a ChunkReaders,
     pub route: CopyRoute<'a>,
     pub book: &'a CopyBook,
+    /// See [`ChunkRequest::of_snapshot`].
+    pub of_snapshot: bool,
 }
 
 impl ChunkSource for DirectionChunks<'_> {
     fn read(&self, query: ChunkQuery) -> BoxFuture<'_, Result<Chunk, CopyError>> {
         let (name, tables) = (self.route.name(), self.route.tables());
         let followed_to = self.book.followed_to(&query.table);
-        let request =
-            ChunkRequest { instance: name.from, channel: name.channel, tables, query, followed_to, hops: 0 };
+        let request = ChunkRequest {
+            instance: name.from,
+            channel: name.channel,
+            tables,
+            query,
+            followed_to,
+            of_snapshot: self.of_snapshot,
+            hops: 0,
+        };
         self.readers.route(request).map(|packed| Chunk::unpack(&packed?).ok_or_else(other_release)).boxed()
     }
 }

@@ -1,0 +1,33 @@
+//! What a copy asks of a direction. It gets no reply unless the direction runs and the table is not held.
+
+use ractor::RpcReplyPort;
+use tokio::sync::oneshot;
+use weft_core::copy::chunk::ChunkSize;
+use weft_core::copy::reload::Reload;
+use weft_core::delivery::ChunkId;
+use weft_core::tables::TableName;
+
+use super::{DirectionState, Life};
+use crate::direction::chunks::ChunkOutcome;
+use crate::direction::message::Incarnation;
+use crate::direction::reloads::ReloadPort;
+
+impl DirectionState {
+    pub(super) fn open_chunk(
+        &mut self,
+        table: TableName,
+        reply: RpcReplyPort<(Incarnation, ChunkId, oneshot::Receiver<ChunkOutcome>)>,
+    ) {
+        if let (Life::Running(run), None) = (&mut self.life, self.lines.owner(&table)) {
+            let (id, outcome) = run.chunks.open(table);
+            let _ = reply.send((self.incarnation, id, outcome));
+        }
+    }
+
+    pub(super) fn open_reload(&mut self, table: TableName, size: ChunkSize, reply: RpcReplyPort<ReloadPort>) {
+        if let (Life::Running(run), None) = (&mut self.life, self.lines.owner(&table)) {
+            let into = self.args.at_target(&table);
+            let _ = reply.send(run.chunks.reloads.open(Reload::new(table, into, size)));
+        }
+    }
+}

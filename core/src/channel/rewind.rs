@@ -1,0 +1,40 @@
+//! After a rewind, a direction receives changes that it may have applied before. A row with a key is simply written again. One
+//! without a key would be there twice, so such changes are left out, and their tables are compared instead.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::delivery::Delivery;
+use crate::filter::transform::Transforms;
+use crate::scn::Scn;
+use crate::tables::TableName;
+
+/// Of one life of a line.
+#[derive(Debug)]
+pub struct RewindFilter {
+    /// How far the direction had been (inclusive). None: it was not rewound.
+    reached: Option<Scn>,
+    transforms: Transforms,
+    /// By their names at the target.
+    reported: BTreeSet<TableName>,
+}
+
+impl RewindFilter {
+    pub fn new(reached: Option<Scn>, transforms: Transforms) -> RewindFilter {
+        RewindFilter { reached, transforms, reported: BTreeSet::new() }
+    }
+
+    /// Takes those changes out. Returns the tables that lose some for the first time, by their names at the target.
+    pub fn filter(&mut self, delivery: &mut Arc<Delivery>) -> Vec<TableName> {
+        let is_old = Some(delivery.transaction.header.scn.transaction()) <= self.reached;
+        if !is_old || !delivery.tables.iter().any(|table| table.is_keyless()) {
+            return Vec::new();
+        }
+        let at_target = |name: &TableName| self.transforms.of(name).map_or(name, |own| own.target()).clone();
+        let keyless = delivery.tables.iter().filter(|table| table.is_keyless());
+        let mut tables: Vec<TableName> = keyless.map(|table| at_target(&table.name)).collect();
+        tables.retain(|table| self.reported.insert(table.clone()));
+        *delivery = Arc::new(delivery.keeping(|row| !delivery.tables[usize::from(row.table)].is_keyless()));
+        tables
+    }
+}

@@ -1,0 +1,78 @@
+//! Compares a table without a key as a [multiset](weft_core::verify::multiset).
+
+use std::time::{Duration, Instant};
+
+use weft_core::time::Micros;
+use weft_core::verify::Side as Which;
+use weft_core::verify::compare::LOOK_AGAIN_MS;
+use weft_core::verify::multiset::{BucketSums, MultisetComparison, MultisetVerdict, total_rows};
+use weft_core::verify::settle::Patience;
+
+use super::VerifyError;
+use super::report::{RowDifference, TableReport};
+use super::side::Side;
+use super::tables::Plan;
+
+pub const KEPT_CHANGING: &str =
+    "the table has no primary key, and its rows kept changing; compare it again when it is less busy";
+
+/// What the left and the right side have now.
+pub(super) async fn bucket_sums(
+    left: &mut Side,
+    right: &mut Side,
+    plan: &Plan,
+) -> Result<[BucketSums; 2], VerifyError> {
+    // Equal documents can have different texts, which only a comparison row by row can tell.
+    if let Some(column) = plan.columns.iter().find(|column| column.is_document) {
+        return Err(VerifyError::Unfit(format!(
+            "the table has no primary key, and only some sites store column {} as the type JSON; add the same primary key \
+             at all sites",
+            column.name
+        )));
+    }
+    let (left, right) =
+        tokio::try_join!(left.bucket_sums(plan, Which::Left), right.bucket_sums(plan, Which::Right))?;
+    Ok([left, right])
+}
+
+/// Notes a difference in `found` as one with an empty key.
+///
+/// # Errors
+/// `Unfit` says what is left unknown, also where the table differs.
+pub(super) async fn compare(
+    (left, right): (&mut Side, &mut Side),
+    plan: &Plan,
+    patience: Patience,
+    found: &mut TableReport,
+) -> Result<(), VerifyError> {
+    let (began, mut comparison) = (Instant::now(), MultisetComparison::new(patience));
+    loop {
+        let looked = Instant::now();
+        let (busy_left, busy_right) = tokio::try_join!(left.applied_anything(), right.applied_anything())?;
+        let sums = bucket_sums(left, right, plan).await?;
+        found.rows = total_rows(&sums[0]);
+        let now = Micros(looked.duration_since(began).as_micros() as u64);
+        match comparison.look(&sums, busy_left || busy_right, now) {
+            Some(MultisetVerdict::Equal) => return Ok(()),
+            Some(MultisetVerdict::Different(_)) => {
+                found.differences.push(RowDifference {
+                    key: Vec::new(),
+                    missing_at: None,
+                    columns: Vec::new(),
+                    rows: Vec::new(),
+                });
+                return Err(VerifyError::Unfit(format!(
+                    "the table has no primary key, so the rows that differ cannot be named ({} has {} rows, and {} has {}); \
+                     to make it equal, copy it with weft copy start",
+                    left.name,
+                    found.rows,
+                    right.name,
+                    total_rows(&sums[1])
+                )));
+            }
+            Some(MultisetVerdict::KeptChanging) => return Err(VerifyError::Unfit(KEPT_CHANGING.to_owned())),
+            // Each look reads the whole table, so the servers rest as long as it took.
+            None => tokio::time::sleep(looked.elapsed().max(Duration::from_millis(LOOK_AGAIN_MS))).await,
+        }
+    }
+}
