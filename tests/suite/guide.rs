@@ -1,5 +1,7 @@
 //! Checks that the manual is complete, and that every reference to it leads somewhere.
 
+use weft_core::stop::StopCode;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -118,13 +120,32 @@ fn literals_after<'a>(source: &'a str, opening: &'a str) -> impl Iterator<Item =
     following.filter_map(|rest| Some(rest.trim_start().strip_prefix('"')?.split_once('"')?.0))
 }
 
+/// The codes that start the rows of the page's tables.
+fn explained_codes(page: &str) -> impl Iterator<Item = &str> {
+    page.lines().filter_map(|row| Some(row.strip_prefix("| `")?.split_once('`')?.0))
+}
+
+#[test]
+fn troubleshooting_explains_every_stop_code_once_and_no_others() {
+    let page = read(&root().join("docs/troubleshooting/stop-codes.md"));
+    for code in StopCode::ALL {
+        let entries = explained_codes(&page).filter(|explained| *explained == code.as_str()).count();
+        assert_eq!(entries, 1, "docs/troubleshooting/stop-codes.md needs one entry for {code}");
+    }
+    for code in explained_codes(&page) {
+        assert!(StopCode::parse(code).is_some(), "there is no stop code {code}");
+    }
+    let gaps = page.split("\n## ").find(|section| section.starts_with("Lost changes")).expect("the section");
+    let expected = StopCode::ALL.iter().filter(|code| code.is_gap()).map(|code| code.as_str());
+    assert_eq!(explained_codes(gaps).collect::<BTreeSet<_>>(), expected.collect::<BTreeSet<_>>());
+}
+
 #[test]
 fn troubleshooting_explains_the_codes_of_the_check_and_no_others() {
     let sources: Vec<String> =
         files(&root().join("src")).iter().filter_map(|file| fs::read_to_string(file).ok()).collect();
     let page = read(&root().join("docs/troubleshooting/check-codes.md"));
-    let explained: BTreeSet<&str> =
-        page.lines().filter_map(|row| Some(row.strip_prefix("| `")?.split_once('`')?.0)).collect();
+    let explained: BTreeSet<&str> = explained_codes(&page).collect();
     let mut seen = 0;
     for source in &sources {
         for constructor in ["Finding::error(", "Finding::warning(", "Finding::note("] {
