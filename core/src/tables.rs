@@ -8,12 +8,16 @@ use compact_str::CompactString;
 use rkyv::{Archive, Deserialize, Serialize};
 
 use schema_glob::could_choose_in;
+pub use schema_glob::takes_whole;
 
 /// The schema in which Weft keeps everything of its own in an instance.
 pub const WEFT_SCHEMA: &str = "weft";
 /// Schemas that belong to the server or to Weft itself and are never replicated.
 pub const INTERNAL_SCHEMAS: [&str; 5] =
     ["mysql", "information_schema", "performance_schema", "sys", WEFT_SCHEMA];
+
+/// See [`TableName::stored_objects_of`].
+pub const STORED_OBJECTS: &str = "(stored objects)";
 
 /// A table of an instance.
 #[derive(
@@ -49,6 +53,15 @@ impl TableName {
     /// Whether it stands for all tables of its schema.
     pub fn is_schema(&self) -> bool {
         self.table == "*"
+    }
+
+    /// Stands for the views, triggers, routines and events of a schema, where tables are held, copied and compared.
+    pub fn stored_objects_of(schema: &str) -> TableName {
+        TableName::new(schema, STORED_OBJECTS)
+    }
+
+    pub fn is_stored_objects(&self) -> bool {
+        self.table == STORED_OBJECTS
     }
 
     /// The name as SQL, each part in backticks.
@@ -184,7 +197,7 @@ fn glob_matches(glob: &[u8], text: &[u8]) -> bool {
 /// Whether the filter chooses the table or, where all of a schema are meant, could choose one of them.
 pub fn may_be_chosen(filter: &TableFilter, name: &TableName) -> bool {
     match name.table.as_str() {
-        "*" => could_choose_in(filter, &name.schema),
+        "*" | STORED_OBJECTS => could_choose_in(filter, &name.schema),
         _ => filter.chooses(name),
     }
 }

@@ -227,6 +227,15 @@ impl Dialect {
         }
     }
 
+    /// The privilege to create stored objects for other definers, and whether SUPER includes it.
+    pub fn definer_privilege(self) -> (&'static str, bool) {
+        match self.flavour {
+            Flavour::MariaDb => ("SET USER", self.version < (11, 0, 0)),
+            Flavour::MySql if self.version >= (8, 2, 0) => ("SET_ANY_DEFINER", true),
+            Flavour::MySql => ("SET_USER_ID", true),
+        }
+    }
+
     /// The privilege to see what is replicated natively.
     pub fn replica_privilege(self) -> &'static str {
         match self.flavour {

@@ -24,6 +24,7 @@ mod locate;
 pub mod look;
 pub mod migrations;
 pub mod names;
+pub mod objects;
 pub mod probe;
 mod programs;
 pub mod removed_channel;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use weft_core::binlog::begin::{NotAStart, StartAt};
 use weft_core::channel::throttle::RateLimit;
 use weft_core::ddl::DdlPolicy;
+use weft_core::ddl::objects::scope::with_objects;
 use weft_core::delivery::Consistency;
 use weft_core::filter::decide::ConflictRule;
 use weft_core::filter::transform::Transforms;
@@ -66,6 +67,8 @@ pub struct Channel {
     /// Nothing is applied while a native replica of the target is further behind.
     pub replica_lag_max: Option<Duration>,
     pub ddl: DdlPolicy,
+    /// Views, triggers, stored routines and events are copied, replicated and compared too.
+    pub stored_objects: bool,
     /// Writes to these tables wait for all earlier changes of their direction.
     pub migration_tables: MigrationTables,
     pub fuse: Option<FuseLimit>,
@@ -105,6 +108,7 @@ impl Channel {
             decider: None,
             alert_losses: alert_losses(&key, raw, directions.len() == 2)?,
             ddl: ddl(&key, raw, &transforms)?,
+            stored_objects: stored_objects(&key, raw)?,
             migration_tables: migration_tables(&of("migration_tables"), raw)?,
             fuse: fuse(&of("fuse"), raw)?,
             delay: delay(&key, raw, directions.len() == 2)?,
@@ -143,6 +147,12 @@ impl Channel {
             Some(first) if first.from == instance => self.tables.clone(),
             _ => self.transforms.at_target(&self.tables),
         }
+    }
+
+    /// The same, in a filter that also says whether the channel has stored objects.
+    pub fn contents_at(&self, instance: &str) -> TableFilter {
+        let tables = self.tables_at(instance);
+        if self.stored_objects { with_objects(tables) } else { tables }
     }
 
     /// What is done to rows on their way in this direction.
@@ -249,6 +259,19 @@ fn ddl(key: &str, raw: &RawChannel, transforms: &Transforms) -> Result<DdlPolicy
         )),
         policy => Ok(policy),
     }
+}
+
+fn stored_objects(key: &str, raw: &RawChannel) -> Result<bool, ConfigProblem> {
+    let is_on = raw.stored_objects.unwrap_or_default();
+    if is_on && raw.ddl != Some(DdlPolicy::Replicate) {
+        return Err(clash(
+            format!("{key}.stored_objects"),
+            format!("{key}.ddl"),
+            "views, triggers, stored routines and events can only be replicated together with schema changes",
+            "set ddl = \"replicate\", or remove stored_objects",
+        ));
+    }
+    Ok(is_on)
 }
 
 fn alert_losses(key: &str, raw: &RawChannel, two_way: bool) -> Result<TableFilter, ConfigProblem> {

@@ -200,7 +200,11 @@ impl Deployment {
                 direct.push(rule);
             }
         }
-        RowFilter { tables, target: self.instances[&direction.to].id, direct }
+        RowFilter {
+            tables: channel.contents_at(&direction.from),
+            target: self.instances[&direction.to].id,
+            direct,
+        }
     }
 
     /// Why a channel must not be read as `pull` says; None: it may. A site that goes by other tables than its source
@@ -212,7 +216,7 @@ impl Deployment {
         let channel = self.channels.get(&pull.channel)?;
         let direction = channel.directions.iter().find(|direction| goes_there(direction))?;
         let globs = |tables: &TableFilter| tables.globs.iter().cloned().collect::<BTreeSet<_>>();
-        if globs(&channel.tables_at(&direction.from)) == globs(&pull.filter.tables) {
+        if globs(&channel.contents_at(&direction.from)) == globs(&pull.filter.tables) {
             return None;
         }
         Some(format!(

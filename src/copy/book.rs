@@ -180,10 +180,19 @@ impl CopyBook {
 
     /// The open jobs at this step that need not wait any longer.
     pub(super) fn due(&self, step: CopyStep) -> Vec<StoredJob> {
+        self.due_among(|job| job.step == step && !job.table.is_stored_objects())
+    }
+
+    /// The same for the jobs of stored objects, at any step.
+    pub(super) fn due_objects(&self) -> Vec<StoredJob> {
+        self.due_among(|job| job.table.is_stored_objects())
+    }
+
+    fn due_among(&self, is_wanted: impl Fn(&TableJob) -> bool) -> Vec<StoredJob> {
         let is_due = |BookEntry { stored, problem }: &&BookEntry| {
             stored.job.is_open()
                 && !stored.job.needs_approval()
-                && stored.job.step == step
+                && is_wanted(&stored.job)
                 && problem.as_ref().is_none_or(|(_, until)| *until <= Instant::now())
         };
         self.pages().entries.values().filter(is_due).map(|entry| entry.stored.clone()).collect()

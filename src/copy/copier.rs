@@ -5,6 +5,7 @@
 //! | `follow` | restarts the jobs whose tables were renamed, emptied or dropped |
 //! | `guard` | has a job wait for approval if it would delete many rows |
 //! | `prepare` | makes the tables; goes on behind changes that were lost |
+//! | `objects` | creates views, triggers, routines and events |
 //! | `fill` | brings the rows |
 //! | `compare` | makes equal what still differs |
 //! | `keyless` | both of these for a table without a key |
@@ -14,6 +15,7 @@ mod fill;
 mod follow;
 mod guard;
 mod keyless;
+mod objects;
 mod prepare;
 
 use std::convert::Infallible;
@@ -108,11 +110,11 @@ impl Copier<'_> {
         let (Copier { route, book, .. }, signals) = (self, &self.book.direction.copy);
         let mut session = in_time(self.target.open()).await?;
         let planned = in_time(book.load(route, &mut session)).await?;
-        if route.channel.copies && planned != route.tables() {
+        if route.channel.copies && planned != route.contents() {
             let planner = self.planner();
             let jobs = planner.followed(planner.of_start(planned).boxed()).await?;
             let jobs = jobs.into_iter().map(|planned| planned.job).collect();
-            return in_time(book.order(route, &mut session, jobs, Some(&route.tables()))).await;
+            return in_time(book.order(route, &mut session, jobs, Some(&route.contents()))).await;
         }
         let pass = CopyPass { copier: self, session: Mutex::new(session) };
         let followed = pass.follow().boxed().await;
@@ -128,6 +130,7 @@ impl Copier<'_> {
         if pass.bridge().boxed().await? && pass.follow().boxed().await? {
             return Ok(());
         }
+        pass.objects().boxed().await?;
         signals.is_filling.set(!book.due(CopyStep::Fill).is_empty());
         pass.fill().boxed().await?;
         signals.is_filling.set(false);

@@ -1,5 +1,7 @@
 //! Looks at both instances, and says what is to be done for each table.
 
+mod additions;
+
 use serde::de::DeserializeOwned;
 use weft_actors::node::fill::CopyError;
 use weft_core::copy::create::{create_statement, may_be_garbled};
@@ -86,13 +88,14 @@ impl CopyPlanner<'_> {
     /// # Errors
     /// Here and below: an instance cannot be asked.
     pub async fn of_start(self, without: TableFilter) -> Result<Vec<PlannedJob>, CopyError> {
+        let objects = if without == self.route.contents() { Vec::new() } else { self.object_jobs().await? };
         let tables = self.source_tables(without).await?.copied;
         let lacks = |pair: &TablePair| {
             pair.target.as_ref().is_none_or(|target| target.rows == 0 && pair.source.rows > 0)
         };
         let pairs =
             self.inspect(&tables).await?.into_iter().filter(|pair| self.route.is_first() || lacks(pair));
-        Ok(pairs.map(|pair| self.job(&pair, self.route.terms(&pair.table))).collect())
+        Ok(pairs.map(|pair| self.job(&pair, self.route.terms(&pair.table))).chain(objects).collect())
     }
 
     /// What an operator's order does.
@@ -124,6 +127,9 @@ impl CopyPlanner<'_> {
             let aside = old.map(|()| TableName::new(WEFT_SCHEMA, aside.chars().take(56).collect::<String>()));
             let job = TableJob { bridges, aside, right: order.right.clone(), ..job };
             planned.push(PlannedJob { job, refused: refused.or(obstacle), target_rows, deletes });
+        }
+        if order.tables.is_empty() && order.right.as_ref().is_none_or(|right| right == from) {
+            planned.extend(self.object_jobs().await?);
         }
         Ok(planned)
     }

@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use weft_core::copy::deletes::SurplusRows;
+use weft_core::tables::STORED_OBJECTS;
 
 use crate::words::{counted, time_left};
 
@@ -111,6 +112,8 @@ impl fmt::Display for PlannedTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(why) = &self.refused {
             return write!(f, "{} cannot be copied: {why}", self.table);
+        } else if self.table.ends_with(STORED_OBJECTS) {
+            return write!(f, "{}: those that the target lacks will be copied", self.table);
         }
         write!(f, "{} (about {}) will be {}", self.table, counted(self.rows, "row"), self.what)?;
         self.deletes.iter().try_for_each(|deleted| write!(f, "; {deleted}"))?;

@@ -3,7 +3,7 @@
 use weft_core::copy::job::CopyTerms;
 use weft_core::filter::transform::TableTransform;
 use weft_core::site::DirectionName;
-use weft_core::tables::{TableFilter, TableName};
+use weft_core::tables::{TableFilter, TableName, may_be_chosen};
 
 use crate::config::{Channel, Deployment, Direction};
 use crate::repair::scope::TableScope;
@@ -40,8 +40,21 @@ impl<'a> CopyRoute<'a> {
         self.channel.tables_at(&self.direction.from)
     }
 
+    /// What `start = "copy"` has to see to.
+    pub fn contents(self) -> TableFilter {
+        self.channel.contents_at(&self.direction.from)
+    }
+
     pub fn carries(self, table: &TableName) -> bool {
-        chooses(&self.tables(), table)
+        chooses(&self.tables(), table) && (self.channel.stored_objects || !table.is_stored_objects())
+    }
+
+    /// Whether the table is copied without an order if the target lacks it. A copy would end the delay of a delayed channel.
+    /// If the channel hides any data, a new table may have the same data, and needs a transform of its own.
+    pub fn copies_by_itself(self, table: &TableName) -> bool {
+        let transforms = self.channel.transforms(self.direction);
+        let may_leak = transforms.hides_data() && transforms.of(table).is_none();
+        self.channel.copies && self.channel.delay.is_none() && self.carries(table) && !may_leak
     }
 
     /// The table's name at the target.
@@ -147,5 +160,9 @@ impl<'a> CopyRoute<'a> {
 
 /// Some servers have names in lower case alone.
 fn chooses(filter: &TableFilter, table: &TableName) -> bool {
-    filter.chooses(table) || filter.in_lower_case().chooses(table)
+    let chooses = |filter: &TableFilter| match table.is_stored_objects() {
+        true => may_be_chosen(filter, table),
+        false => filter.chooses(table),
+    };
+    chooses(filter) || chooses(&filter.in_lower_case())
 }

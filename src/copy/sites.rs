@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use weft_actors::node::fill::CopyError;
 use weft_core::catalog::CatalogEntry;
 use weft_core::copy::job::TableJob;
+use weft_core::ddl::objects::definition::ObjectQuestion;
 use weft_core::ddl::tools::listed::HelperFinder;
 use weft_core::scn::Scn;
 use weft_core::site::DirectionName;
@@ -38,6 +39,8 @@ pub enum CopyRequest {
     /// `Option<TableMoves>`: its statements after this SCN, up to now. Without an SCN the answer only tells where now is.
     /// None: its capture is stopped at a gap.
     Moves(Option<Scn>),
+    /// `ObjectLook`.
+    Objects(ObjectQuestion),
     /// `Vec<DirectionCopy>`: of the directions into it.
     List,
     /// Of one of these.
@@ -50,6 +53,8 @@ pub enum TableQuestion {
     Tables { without: TableFilter },
     /// `(HelperFinder, Vec<TableName>)`: what its binlog says about helper tables, and all of its tables.
     Helpers,
+    /// `Vec<String>`: the schemas in which the channel may have tables.
+    Schemas,
     /// `Inspection`.
     Inspect(Vec<TableName>),
     /// `bool`: see [`TableSession::is_tied`].
@@ -89,6 +94,7 @@ impl TableQuestion {
                 json!((HelperFinder::of(catalog, session.name_case().await?), all))
             }
             TableQuestion::Tables { without } => json!(session.tables(tables, without).await?),
+            TableQuestion::Schemas => json!(session.schemas(tables).await?),
             TableQuestion::Inspect(names) => json!(session.inspect(names).await?),
             TableQuestion::IsTied(name) => json!(session.is_tied(name).await?),
         })

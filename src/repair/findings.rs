@@ -61,7 +61,9 @@ pub async fn publish(
 /// The difference that a comparison of two instances found in a table, if any.
 pub fn difference_in(table: &TableReport) -> Option<ComparisonResult> {
     let (rows, problem) = (table.differences.len() as u64, table.shape.first().cloned());
-    (rows > 0 || problem.is_some()).then_some(ComparisonResult::Different { rows, problem })
+    // The status lists only what a comparison of rows can clear again.
+    let is_listed = (rows > 0 || problem.is_some()) && !table.table.is_stored_objects();
+    is_listed.then_some(ComparisonResult::Different { rows, problem })
 }
 
 /// The findings of a comparison of all pairs of the channel's instances, by the names at the first one.
@@ -76,7 +78,7 @@ pub fn of_pairs(
         let name = name_at_first(channel, &pair.right, &table.table);
         if let Some(difference) = difference_in(table) {
             findings.insert(name, difference);
-        } else if is_whole && table.problems.is_empty() {
+        } else if is_whole && table.problems.is_empty() && !name.is_stored_objects() {
             findings.entry(name).or_insert(ComparisonResult::EqualRows { took });
         } else {
             incomplete.insert(name);

@@ -41,6 +41,8 @@ pub struct PairToCompare {
     pub right_tables: TableFilter,
     /// What is done to rows on their way from left to right.
     pub transforms: Transforms,
+    /// Views, triggers, stored routines and events are compared too.
+    pub stored_objects: bool,
 }
 
 /// What a verification came to.
@@ -159,11 +161,18 @@ async fn compare_pair(
         let transform = pair.transforms.of(&table);
         on_left.insert(transform.map_or(table, |transform| transform.target().clone()), transform);
     }
-    let all: BTreeSet<TableName> = on_left.keys().chain(&on_right).cloned().collect();
+    let mut all: BTreeSet<TableName> = on_left.keys().chain(&on_right).cloned().collect();
+    if pair.stored_objects {
+        all.extend(left.object_queues(&pair.left_tables).await?);
+        all.extend(right.object_queues(&pair.right_tables).await?);
+    }
     listener.tables(pair, &all);
     for table in all {
         let mut found = TableReport::new(table.clone());
         match (on_left.get(&table), on_right.contains(&table)) {
+            (None, false) => {
+                side::objects::compare((&mut left, &mut right), pair, &mut found, listener).await?
+            }
             (Some(transform), true) => {
                 let tables = (pair, &table, *transform);
                 match compare_table(&mut left, &mut right, tables, patience, &mut found, listener).await {

@@ -37,6 +37,7 @@ pub fn of(
                 left_tables: channel.tables_at(&direction.from),
                 right_tables: channel.tables_at(&direction.to),
                 transforms: channel.transforms(direction),
+                stored_objects: channel.stored_objects,
             });
         }
     }

@@ -144,7 +144,11 @@ impl Report {
         let tables = || self.channels.iter().flat_map(|channel| &channel.tables);
         let rows: u64 = tables().map(|table| table.rows).sum();
         let keys: usize = tables().map(|table| table.differences.len()).sum();
-        let mut compared = format!("{}, {}", counted(tables().count(), "table"), counted(rows, "row"));
+        let mut compared = format!(
+            "{}, {}",
+            counted(tables().filter(|one| !one.table.is_stored_objects()).count(), "table"),
+            counted(rows, "row")
+        );
         if self.channels.len() > 1 {
             compared += &format!(", summed over {} pairs of instances", self.channels.len());
         }

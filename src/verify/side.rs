@@ -1,5 +1,7 @@
 //! One side of a comparison: a session that answers its questions.
 
+pub(super) mod objects;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use mysql_async::Row;

@@ -183,6 +183,11 @@ fn merging_is_refused_where_it_cannot_hold() {
             "sums is not valid: \"stock.quantity\"",
         ),
         (orders("alert_losses = [\"orders\"]"), "alert_losses is not valid: \"orders\""),
+        (orders("stored_objects = true"), "channels.orders.stored_objects and channels.orders.ddl"),
+        (
+            mesh(["ddl = 'replicate'\nstored_objects = true", "ddl = 'replicate'", "ddl = 'replicate'"]),
+            "channels.a.stored_objects and channels.b.stored_objects",
+        ),
     ] {
         let problem = refusal(&channels);
         assert!(problem.contains(expected), "{channels}: {problem}");

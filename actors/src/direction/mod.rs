@@ -10,9 +10,11 @@
 pub mod actor;
 pub mod args;
 pub mod chunks;
+mod fence;
 pub mod holding;
 pub mod lag;
 pub mod message;
+pub mod objects;
 mod pacer;
 pub mod recovery;
 pub mod reloads;

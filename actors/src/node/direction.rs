@@ -1,5 +1,6 @@
 //! A direction that this node applies while it serves the target.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use weft_core::hold::line::LineId;
 use weft_core::scn::Scn;
 use weft_core::site::{DirectionName, SiteState};
 use weft_core::stop::Reason;
+use weft_core::tables::TableName;
 
 use super::supervisor::{Child, ChildKind};
 use crate::board::Board;
@@ -17,6 +19,8 @@ use crate::direction::actor::Direction;
 use crate::direction::args::DirectionArgs;
 use crate::direction::chunks::CopySignals;
 use crate::direction::message::{Command, DirectionMessage};
+use crate::direction::objects::{self, CopiedObjects};
+use crate::ports::TargetError;
 use crate::report::status::DirectionStatus;
 use crate::report::status::Phase;
 
@@ -51,6 +55,18 @@ impl RunningDirection {
     /// As the site knows it.
     pub fn name(&self) -> DirectionName {
         DirectionName { channel: self.channel.clone(), from: self.from.clone(), to: self.to.clone() }
+    }
+
+    /// See [`objects::copy`].
+    ///
+    /// # Errors
+    /// Likewise.
+    pub async fn copy_objects(
+        &self,
+        queue: &TableName,
+        unfinished: &BTreeSet<TableName>,
+    ) -> Result<CopiedObjects, TargetError> {
+        objects::copy(&self.args, queue, unfinished).await
     }
 
     /// The direction's actor as the supervisor starts it.

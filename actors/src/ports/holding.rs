@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use weft_core::binlog::settings::SessionSettings;
+use weft_core::ddl::objects::definition::{ObjectLook, ObjectQuestion};
 use weft_core::ddl::origin::StatementId;
 use weft_core::ddl::settlement::{SettledStatement, Settlement, StatementRecord};
 use weft_core::ddl::zone::ServerZones;
@@ -80,6 +81,16 @@ pub enum StatementRefusal {
     Other(String),
 }
 
+impl StatementRefusal {
+    pub fn into_text(self) -> String {
+        let (StatementRefusal::Duplicates(text)
+        | StatementRefusal::OtherShape(text)
+        | StatementRefusal::InUse(text)
+        | StatementRefusal::Other(text)) = self;
+        text
+    }
+}
+
 /// Dropping it frees the table for the next one.
 pub trait StatementSession: Send {
     fn record(&mut self, scn: Scn) -> BoxFuture<'_, Result<Option<StatementRecord>, TargetError>>;
@@ -97,6 +108,12 @@ pub trait StatementSession: Send {
         table: &'a TableName,
         time: Micros,
     ) -> BoxFuture<'a, Result<TableLook, TargetError>>;
+    /// # Errors
+    /// Also: the account lacks a privilege without which the server would leave objects out.
+    fn objects<'a>(
+        &'a mut self,
+        question: &'a ObjectQuestion,
+    ) -> BoxFuture<'a, Result<ObjectLook, TargetError>>;
     /// Waits a moment until no other session alters the table, and keeps it so for [`run`](Self::run), which is
     /// refused if one begins to, or some seconds pass.
     fn reserve<'a>(
@@ -139,6 +156,24 @@ pub struct TableLook {
 
 /// Asks the node that serves another instance.
 pub trait SourceTables: Send + Sync {
+    /// # Errors
+    /// Why there is no answer, in a line.
+    fn objects<'a>(
+        &'a self,
+        instance: &'a str,
+        question: &'a ObjectQuestion,
+    ) -> BoxFuture<'a, Result<ObjectLook, String>>;
+    /// Has those of the source's tables copied that the target lacks, if the channel does that by itself. `are_new`: a statement
+    /// of the source has just created them. Returns the target's names of the tables that are about to be created.
+    ///
+    /// # Errors
+    /// Why the order is not stored, in a line.
+    fn copy_missing<'a>(
+        &'a self,
+        direction: &'a DirectionName,
+        tables: &'a [TableName],
+        are_new: bool,
+    ) -> BoxFuture<'a, Result<Vec<TableName>, String>>;
     /// Whether a migration has approved this statement, which changes these tables. The statement's origin is asked.
     ///
     /// # Errors

@@ -60,6 +60,7 @@ fn pair(left: &Server, right: &Server) -> PairToCompare {
         left_tables: TableFilter::new(["s.*", "!s.left_out"]),
         right_tables: TableFilter::new(["s.*", "!s.left_out"]),
         transforms: Transforms::default(),
+        stored_objects: false,
     }
 }
 

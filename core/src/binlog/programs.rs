@@ -80,7 +80,7 @@ pub fn creates_table_from_query(statement: &str) -> bool {
 }
 
 /// Every name in the `FROM` clause of a query.
-fn reads(mut tokens: SqlTokens<'_>, schema: &str) -> Vec<ProgramEntry> {
+pub(crate) fn reads(mut tokens: SqlTokens<'_>, schema: &str) -> Vec<ProgramEntry> {
     let (mut read, mut has_query) = (Vec::new(), false);
     while let Some(token) = tokens.next() {
         has_query |= token.is("SELECT");

@@ -13,6 +13,7 @@
 //! | 5 | 1 + n | time zone, where the statement used it |
 //! | 7 | 2 | `lc_time_names`, unless it is `en_US` |
 //! | 8 | 2 | `collation_database`, unless it is that of the default schema |
+//! | 11 | 2 + n | user and host of the account, where the statement used it |
 //! | 13, 128 | 3 | microseconds of its time, on MySQL and on MariaDB |
 //! | 16 | 1 | `explicit_defaults_for_timestamp`, on MySQL |
 //! | 18 | 2 | `default_collation_for_utf8mb4`, on MySQL |
@@ -40,6 +41,27 @@ const COMMON_MODES: u64 = 0b1110_0111_1111_1000_0000_0000_1110_1111;
 const NO_BACKSLASH_ESCAPES: u64 = 1 << 20;
 const ANSI_QUOTES: u64 = 1 << 2;
 
+/// The modes in the order of their bits, up to the last that both flavours have.
+const MODE_NAMES: &str = "REAL_AS_FLOAT,PIPES_AS_CONCAT,ANSI_QUOTES,IGNORE_SPACE,IGNORE_BAD_TABLE_OPTIONS,ONLY_FULL_GROUP_BY,\
+    NO_UNSIGNED_SUBTRACTION,NO_DIR_IN_CREATE,POSTGRESQL,ORACLE,MSSQL,DB2,MAXDB,NO_KEY_OPTIONS,NO_TABLE_OPTIONS,\
+    NO_FIELD_OPTIONS,MYSQL323,MYSQL40,ANSI,NO_AUTO_VALUE_ON_ZERO,NO_BACKSLASH_ESCAPES,STRICT_TRANS_TABLES,\
+    STRICT_ALL_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ALLOW_INVALID_DATES,ERROR_FOR_DIVISION_BY_ZERO,TRADITIONAL,\
+    NO_AUTO_CREATE_USER,HIGH_NOT_PRECEDENCE,NO_ENGINE_SUBSTITUTION,PAD_CHAR_TO_FULL_LENGTH";
+
+/// The bits of an `sql_mode` as a server prints it. None: it has a mode that is not known.
+pub fn sql_mode_bits(modes: &str) -> Option<u64> {
+    let bit = |mode: &str| match mode {
+        "EMPTY_STRING_IS_NULL" | "TIME_TRUNCATE_FRACTIONAL" => Some(32),
+        "SIMULTANEOUS_ASSIGNMENT" | "INTERPRET_UTF8_AS_UTF8MB4" => Some(33),
+        "TIME_ROUND_FRACTIONAL" => Some(34),
+        _ => MODE_NAMES.split(',').position(|name| name == mode),
+    };
+    modes
+        .split(',')
+        .filter(|mode| !mode.is_empty())
+        .try_fold(0, |all: u64, mode| Some(all | (1_u64 << bit(mode)?)))
+}
+
 /// What decides what a statement does, beside its text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SessionSettings {
@@ -65,6 +87,10 @@ pub struct SessionSettings {
     pub encrypts_tables: Option<bool>,
     /// The ids of the collations that replace the built-in defaults of their character sets.
     pub default_collations: Vec<u16>,
+    /// User and host of the account that ran it. None: the statement did not use `CURRENT_USER`.
+    pub invoker: Option<(String, String)>,
+    /// Not from the binlog: what Weft sets besides when it runs the statement.
+    pub added: Vec<SessionVariable>,
 }
 
 /// A session variable that a target sets before it runs a statement.
@@ -105,6 +131,8 @@ impl SessionSettings {
             requires_primary_key: None,
             encrypts_tables: None,
             default_collations: Vec::new(),
+            invoker: None,
+            added: Vec::new(),
         }
     }
 
@@ -143,6 +171,11 @@ impl SessionSettings {
             5 => self.time_zone = Some(String::from_utf8_lossy(&value[1..]).into_owned()),
             7 => self.locale = number(value) as u16,
             8 => self.database_collation = Some(number(value) as u16),
+            11 => {
+                let (user, host) = value.split_at(1 + usize::from(value[0]));
+                let text = |counted: &[u8]| String::from_utf8_lossy(&counted[1..]).into_owned();
+                self.invoker = Some((text(user), text(host)));
+            }
             13 | 128 => self.time = self.time.plus(number(value)),
             16 => self.explicit_timestamp_defaults = Some(value[0] != 0),
             18 => self.utf8mb4_collation = Some(number(value) as u16),
@@ -201,7 +234,7 @@ impl SessionSettings {
         let optional = optional
             .into_iter()
             .filter_map(|(name, value)| Some(SessionVariable { name, value: value?, is_required: false }));
-        required.chain(optional).collect()
+        required.chain(optional).chain(self.added.iter().cloned()).collect()
     }
 
     /// As a server of this flavour takes it.
@@ -261,6 +294,7 @@ mod tests {
             &[6, 3, b's', b't', b'd'],
             &[4, 8, 0, 47, 0, 255, 0],
             &[5, 6, b'+', b'0', b'8', b':', b'0', b'0'],
+            &[11, 2, b'm', b'e', 1, b'%'],
             &[12, 2, b'a', 0, b'b', b'c', 0],
             &[13, 0x40, 0xe2, 1],
             &[16, 0],
@@ -270,6 +304,7 @@ mod tests {
         assert_eq!(settings.time, Micros(7_123_456));
         assert_eq!(settings.collations, Some(SessionCollations { client: 8, connection: 47, server: 255 }));
         assert_eq!(settings.time_zone.as_deref(), Some("+08:00"));
+        assert_eq!(settings.invoker, Some(("me".to_owned(), "%".to_owned())));
         assert_eq!(settings.explicit_timestamp_defaults, Some(false));
         assert!(!settings.checks_foreign_keys && !settings.escapes());
         let modes = [Flavour::MySql, Flavour::MariaDb].map(|target| settings.sql_mode_at(target));

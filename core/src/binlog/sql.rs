@@ -41,6 +41,8 @@ pub(crate) struct SqlTokens<'a> {
     left_at_token: usize,
     /// A backslash in a text escapes what follows.
     escapes: bool,
+    /// Double quotes enclose a name, in which a backslash escapes nothing.
+    has_ansi_quotes: bool,
     /// MySQL takes `/*M! */` for a comment like others.
     flavour: Flavour,
 }
@@ -50,9 +52,7 @@ pub(crate) type PlacedToken = (SqlToken, Range<usize>);
 
 /// All tokens of a statement.
 pub(crate) fn placed_tokens(statement: &str) -> Vec<PlacedToken> {
-    let (mut tokens, end) = (SqlTokens::new(statement), statement.len());
-    std::iter::from_fn(|| Some((tokens.lex()?, end - tokens.left_at_token..end - tokens.chars.0.len())))
-        .collect()
+    SqlTokens::new(statement).placed()
 }
 
 /// The rest of a statement.
@@ -92,13 +92,26 @@ impl<'a> SqlTokens<'a> {
             peeked: None,
             left_at_token: 0,
             escapes: true,
+            has_ansi_quotes: false,
             flavour: Flavour::MariaDb,
         }
     }
 
     /// As the session read it that ran it.
     pub(crate) fn of_session(statement: &'a str, settings: &SessionSettings) -> SqlTokens<'a> {
-        SqlTokens { escapes: settings.escapes(), flavour: settings.flavour, ..SqlTokens::new(statement) }
+        SqlTokens {
+            escapes: settings.escapes(),
+            has_ansi_quotes: settings.has_ansi_quotes(),
+            flavour: settings.flavour,
+            ..SqlTokens::new(statement)
+        }
+    }
+
+    /// All tokens with their places. None must have been read yet.
+    pub(crate) fn placed(mut self) -> Vec<PlacedToken> {
+        let end = self.chars.0.len();
+        std::iter::from_fn(|| Some((self.lex()?, end - self.left_at_token..end - self.chars.0.len())))
+            .collect()
     }
 
     pub(crate) fn peek(&mut self) -> Option<&SqlToken> {
@@ -214,7 +227,8 @@ impl<'a> SqlTokens<'a> {
                 break;
             }
             name.push(c);
-            if c == '\\' && quote != '`' && self.escapes {
+            let is_name = quote == '`' || quote == '"' && self.has_ansi_quotes;
+            if c == '\\' && !is_name && self.escapes {
                 name.extend(self.chars.next());
             }
         }

@@ -94,6 +94,13 @@ pub(super) fn decode(collation: Option<u16>, bytes: &[u8]) -> Cow<'_, str> {
     }
 }
 
+/// What a text that [`decode`] returned says if its bytes were UTF-8 after all. None: they were not.
+pub(crate) fn reread_as_utf8(collation: u16, text: &str) -> Option<String> {
+    let set = charset::of_collation(collation)?;
+    let (_, encoding) = ENCODINGS.iter().find(|(name, _)| *name == set)?;
+    String::from_utf8(encoding.encode(text).0.into_owned()).ok()
+}
+
 /// Whether [`decode`] knows the letters of this character set.
 pub(super) fn knows(set: &str) -> bool {
     ENCODINGS.iter().any(|(name, _)| *name == set) || TABLES.iter().any(|(name, ..)| *name == set)

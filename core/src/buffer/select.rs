@@ -4,6 +4,7 @@
 use bytes::{Bytes, BytesMut};
 
 use crate::buffer::row_filter::RowFilter;
+use crate::ddl::objects::statement::is_wanted;
 use crate::instance::InstanceId;
 use crate::tables::TableName;
 use crate::transaction::packed::ArchivedPackedStamp;
@@ -33,7 +34,8 @@ pub enum Selection {
 /// parts that a reader sees rise but may skip.
 ///
 /// A statement goes on if it names a table that is chosen, or (table `*`) a schema that could have
-/// one, and one that takes rows away also if it is not known of which tables. Heartbeats always go on.
+/// one, and one that takes rows away also if it is not known of which tables. One on a stored object goes on if
+/// the filter asks for those. Heartbeats always go on.
 pub fn select(transaction: &Transaction, filter: &RowFilter) -> Selection {
     select_unless(transaction, filter, |_| false)
 }
@@ -46,7 +48,9 @@ pub fn select_unless(
 ) -> Selection {
     match &transaction.header.body {
         Body::Heartbeat { .. } => Selection::All,
-        Body::Ddl(ddl) if names_chosen_table(ddl, &filter.tables) => Selection::All,
+        Body::Ddl(ddl) if names_chosen_table(ddl, &filter.tables) || is_wanted(ddl, &filter.tables) => {
+            Selection::All
+        }
         Body::Ddl(_) => Selection::None,
         Body::Rows(rows) => select_rows(transaction, rows, filter, replaced),
     }

@@ -20,6 +20,7 @@ use crate::binlog::query::leading;
 use crate::binlog::resume::{log_name, split_log_name};
 use crate::binlog::table_map::TableShape;
 use crate::catalog::CatalogId;
+use crate::ddl::objects::signature;
 use crate::gtid::GtidPosition;
 use crate::instance::InstanceId;
 use crate::scn::{LogPosition, Scn};
@@ -296,7 +297,10 @@ impl CaptureEngine {
     }
 
     fn statement(&mut self, raw: RawDdl, memory: &impl CaptureMemory) {
-        let RawDdl { log_index, log_pos, gtid, server_id, commit_time, ddl, event } = raw;
+        let RawDdl { log_index, log_pos, gtid, server_id, commit_time, mut ddl, event } = raw;
+        if let Ok(format) = self.schema.format() {
+            signature::restore(&mut ddl, &event, format);
+        }
         let scn = Scn::of_transaction(self.epoch, log_index, log_pos);
         // Its query may call functions that write other tables.
         let inexact = creates_table_from_query(&ddl.statement).then_some(DoubtCause::HiddenWrite);

@@ -162,6 +162,15 @@ impl TableJob {
         }
     }
 
+    /// Creates the views, triggers, routines and events of a schema that the target lacks, in one step.
+    pub fn of_stored_objects(schema: &str) -> TableJob {
+        let name = TableName::stored_objects_of(schema);
+        TableJob {
+            step: CopyStep::Fill,
+            ..TableJob::plan(name.clone(), name, (0, Some(0)), CopyTerms::default())
+        }
+    }
+
     /// Takes the place of another job, and keeps what that one still owed.
     #[must_use]
     pub fn succeeding(mut self, before: &TableJob) -> TableJob {

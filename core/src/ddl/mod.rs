@@ -20,6 +20,7 @@
 //! | `filling` | what a new column holds in rows that were written without it |
 //! | `added` | the same as a default, for a target that lacks the column |
 //! | `column_history` | what else a target has to know of a column's `ALTER`s |
+//! | `objects` | views, triggers, stored routines and events |
 //! | `tools` | gh-ost and pt-online-schema-change, whose whole run is one `ALTER` |
 
 pub mod added;
@@ -32,6 +33,7 @@ pub mod filling;
 pub mod history;
 pub mod judge;
 pub mod lineage;
+pub mod objects;
 pub mod origin;
 mod parents;
 pub mod row_move;

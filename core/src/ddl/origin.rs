@@ -28,9 +28,15 @@ pub struct StatementId {
 impl StatementId {
     /// None: a person ran it where it was logged.
     pub fn signed(ddl: &Ddl) -> Option<StatementId> {
-        let commented = ddl.statement.strip_prefix(SIGNED).and_then(|rest| rest.split(' ').next());
-        let dropped = ddl.tables.iter().filter(|name| name.schema == WEFT_SCHEMA).map(|name| &*name.table);
-        commented.into_iter().chain(dropped).find_map(|signature| signature.parse().ok())
+        let mut dropped =
+            ddl.tables.iter().filter(|name| name.schema == WEFT_SCHEMA).map(|name| &*name.table);
+        StatementId::in_comment(&ddl.statement)
+            .or_else(|| dropped.find_map(|signature| signature.parse().ok()))
+    }
+
+    /// The signature that the statement begins with.
+    pub fn in_comment(statement: &str) -> Option<StatementId> {
+        statement.strip_prefix(SIGNED)?.split(' ').next()?.parse().ok()
     }
 
     /// The statement under this signature, in the place of any that it had.

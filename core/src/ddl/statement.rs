@@ -254,6 +254,11 @@ impl SchemaChange {
         self.tables().filter(move |name| filters.iter().any(|filter| may_be_chosen(filter, name)))
     }
 
+    /// Whether it creates a table under a name that was free.
+    pub fn creates_table(&self) -> bool {
+        matches!(self.verb, Verb::Create { .. })
+    }
+
     /// Of a table; `CREATE INDEX` and `DROP INDEX` are too.
     pub fn is_alter(&self) -> bool {
         matches!(self.verb, Verb::Alter { .. })

@@ -19,7 +19,7 @@ use crate::tables::{NameCase, TableName};
 use crate::transaction::{Ddl, DdlKind};
 
 const OF_GH_OST: &str = "/* gh-ost */";
-const TRIGGERS_BEGIN: &str = "pt_osc_";
+pub(super) const TRIGGERS_BEGIN: &str = "pt_osc_";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tool {

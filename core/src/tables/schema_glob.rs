@@ -23,6 +23,16 @@ pub fn could_choose_in(filter: &TableFilter, schema: &str) -> bool {
     taken_in && !taken_out
 }
 
+/// Whether the filter chooses every table of the schema, whatever its name.
+pub fn takes_whole(filter: &TableFilter, schema: &str) -> bool {
+    let prefix = format!("{schema}.");
+    let mut excluded = filter.globs.iter().filter_map(|glob| glob.strip_prefix('!'));
+    let mut included = filter.globs.iter().filter(|glob| !glob.starts_with('!'));
+    !TableName::new(schema, "").is_internal()
+        && included.any(|glob| after_prefix(glob, &prefix).any(takes_all))
+        && !excluded.any(|glob| after_prefix(glob, &prefix).any(takes_some))
+}
+
 /// What is left of the glob after it has matched the prefix, in every way that it can.
 fn after_prefix<'a>(glob: &'a str, prefix: &str) -> impl Iterator<Item = &'a [u8]> {
     let glob = glob.as_bytes();
@@ -104,6 +114,8 @@ mod tests {
             let filter = TableFilter::new(globs);
             if filter.chooses(&TableName::new(schema.as_str(), table)) {
                 prop_assert!(could_choose_in(&filter, &schema));
+            } else {
+                prop_assert!(!takes_whole(&filter, &schema));
             }
         }
     }

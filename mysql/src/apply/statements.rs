@@ -11,11 +11,13 @@ use mysql_async::{Error, ServerError};
 use weft_actors::ports::TargetError;
 use weft_actors::ports::holding::{StatementEntry, StatementRefusal, StatementSession, TableLook};
 use weft_core::binlog::settings::SessionSettings;
+use weft_core::ddl::objects::definition::{ObjectLook, ObjectQuestion};
 use weft_core::ddl::origin::StatementId;
 use weft_core::ddl::settlement::{SettledStatement, Settlement, StatementRecord};
 use weft_core::hold::line::LineId;
 use weft_core::mark::Epoch;
 use weft_core::scn::{LogPosition, Scn};
+use weft_core::stop::StopCode;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 
@@ -27,6 +29,7 @@ use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::connect::{SessionRole, connect, is_connection_lost, set_up};
 use crate::identify::no_binlog;
+use crate::objects::{self, ObjectsError};
 use crate::schema::statement_lock;
 
 /// A node that hangs keeps the table's lock for a minute; and a statement that waits for the table stops every
@@ -144,10 +147,10 @@ impl DdlSession {
                 ));
             }
             1845 | 1846 => format!("the statement would block writes to the table, so {said}"),
-            1044 | 1142 | 1227 => {
+            1044 | 1142 | 1227 | 1370 | 1419 => {
                 format!(
                     "{said}. On that server, GRANT CREATE, ALTER, DROP, INDEX, REFERENCES on the channel's \
-                     schemas to Weft's account"
+                     schemas to Weft's account. For stored objects, weft check lists what else it needs"
                 )
             }
             _ => format!("{said}. Weft retries automatically"),
@@ -221,6 +224,22 @@ impl StatementSession for DdlSession {
         time: Micros,
     ) -> BoxFuture<'a, Result<TableLook, TargetError>> {
         async move { crate::look::read(&mut self.conn, table, time).await.map_err(|error| self.failed(&error)) }.boxed()
+    }
+
+    fn objects<'a>(
+        &'a mut self,
+        question: &'a ObjectQuestion,
+    ) -> BoxFuture<'a, Result<ObjectLook, TargetError>> {
+        async move {
+            let read = objects::read(&mut self.conn, question).await;
+            read.map_err(|error| match error {
+                ObjectsError::Query(error) => self.options.failure(&error, "reading stored objects").into(),
+                ObjectsError::Hidden(_) => TargetError::Refused(
+                    StopCode::MissingPrivilege.because(error.to_string()).context(&self.options.target),
+                ),
+            })
+        }
+        .boxed()
     }
 
     fn reserve<'a>(

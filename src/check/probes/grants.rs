@@ -234,7 +234,7 @@ fn seeing_triggers(subject: &Subject<'_>, grants: &Grants) -> Vec<Finding> {
 }
 
 /// Schemas that the channel's globs name in full.
-fn named_schemas(channel: &crate::config::Channel, instance: &str) -> Vec<String> {
+pub(super) fn named_schemas(channel: &crate::config::Channel, instance: &str) -> Vec<String> {
     let tables = channel.tables_at(instance);
     let globs = tables.globs.iter().filter(|glob| !glob.starts_with('!'));
     globs

@@ -8,6 +8,7 @@ mod grants;
 mod link;
 mod merge;
 mod numbers;
+mod objects;
 mod rows;
 mod server;
 mod tables;
@@ -65,7 +66,7 @@ impl CheckedDirection<'_> {
 type Probe = fn(&Subject<'_>) -> Vec<Finding>;
 type DirectionProbe = fn(&CheckedDirection<'_>) -> Vec<Finding>;
 
-const PROBES: [Probe; 25] = [
+const PROBES: [Probe; 26] = [
     binlog::off_or_not_rows,
     binlog::row_image_not_full,
     binlog::native_changes_not_logged,
@@ -80,6 +81,7 @@ const PROBES: [Probe; 25] = [
     apply::unfaithful_replay,
     apply::small_packets,
     grants::missing,
+    objects::stored_objects,
     tables::keys_and_engines,
     tables::left_out,
     tables::deciding_columns,

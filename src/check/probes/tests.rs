@@ -1,6 +1,7 @@
 //! Each probe against facts made up for it.
 
 mod accounts;
+mod objects;
 mod sites;
 mod tables;
 

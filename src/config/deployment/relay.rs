@@ -74,6 +74,16 @@ pub(super) fn check(deployment: &Deployment) -> Result<(), ConfigProblem> {
                 fix: "set ddl = \"replicate\" in both channels, or in neither".to_owned(),
             });
         }
+        if let Some(other) = group.iter().find(|other| channel.stored_objects && !other.stored_objects) {
+            return Err(ConfigProblem::Clash {
+                key: format!("channels.{}.stored_objects", channel.name),
+                other: format!("channels.{}.stored_objects", other.name),
+                what:
+                    "the channels share tables, so a stored object would reach only some of their instances"
+                        .to_owned(),
+                fix: "set stored_objects = true in both channels, or in neither".to_owned(),
+            });
+        }
         let routes = routes_of(&group);
         let mut instances = group.iter().flat_map(|channel| channel.instances());
         let Some(relay) = instances.find(|instance| routes.passes_on(instance)) else { continue };

@@ -1,5 +1,7 @@
 //! Operators' questions about instances, answered by the node that serves the instance.
 
+mod table_view;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,11 +20,12 @@ use weft_core::binlog::successor::CapturedHistory;
 use weft_core::catalog::TableVersion;
 use weft_core::copy::job::{CopyTerms, TableJob};
 use weft_core::ddl::history::TableHistory;
+use weft_core::ddl::objects::definition::{ObjectLook, ObjectQuestion};
 use weft_core::ddl::origin::StatementId;
 use weft_core::hold::approval::Coverage;
 use weft_core::instance::InstanceId;
 use weft_core::moment::{Moment, NotAMoment};
-use weft_core::schema_history::at::{TableAt, altered_since, tables_at};
+use weft_core::schema_history::at::{altered_since, tables_at};
 use weft_core::scn::Scn;
 use weft_core::site::DirectionName;
 use weft_core::stop::Reason;
@@ -30,11 +33,9 @@ use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_mysql::apply::table_session::TableSession;
 
+use super::new_tables;
 use crate::admin::CommandError;
-use crate::admin::instances::{
-    ColumnView, ForeignKeyView, InstancePlace, Instances, SchemaQuery, SchemaView, StatementView, TableView,
-    UniqueKeyView,
-};
+use crate::admin::instances::{InstancePlace, Instances, SchemaQuery, SchemaView};
 use crate::config::{Deployment, Instance, ServerAccess, edit};
 use crate::copy::route::CopyRoute;
 use crate::copy::sites::{CopyRequest, DirectionRequest};
@@ -133,6 +134,33 @@ impl Instances for InstanceQueries {
 }
 
 impl SourceTables for InstanceQueries {
+    fn objects<'a>(
+        &'a self,
+        instance: &'a str,
+        question: &'a ObjectQuestion,
+    ) -> BoxFuture<'a, Result<ObjectLook, String>> {
+        async move {
+            let answer = self.0.ask(instance.to_owned(), CopyRequest::Objects(question.clone())).await;
+            let look = answer.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+            serde_json::from_value(look).map_err(|_| other_release().to_string())
+        }
+        .boxed()
+    }
+
+    fn copy_missing<'a>(
+        &'a self,
+        direction: &'a DirectionName,
+        tables: &'a [TableName],
+        are_new: bool,
+    ) -> BoxFuture<'a, Result<Vec<TableName>, String>> {
+        async move {
+            new_tables::order(&self.0, self, direction, tables, are_new)
+                .await
+                .map_err(|error| error.to_string())
+        }
+        .boxed()
+    }
+
     fn coverage<'a>(
         &'a self,
         statement: StatementId,
@@ -392,7 +420,7 @@ async fn schema(runtime: &Runtime, wanted: SchemaQuery) -> Result<SchemaView, Co
     };
     let tables = tables_at(&catalog, at);
     let tables = tables.iter().filter(|one| !one.table.name.is_internal() && is_wanted(one.table));
-    Ok(SchemaView { instance, scn: at.to_string(), tables: tables.map(shown).collect() })
+    Ok(SchemaView { instance, scn: at.to_string(), tables: tables.map(table_view::shown).collect() })
 }
 
 /// The last change that was committed at the moment.
@@ -443,40 +471,4 @@ async fn begin_again(
         )));
     }
     Ok(scn.to_string())
-}
-
-fn shown(one: &TableAt<'_>) -> TableView {
-    let TableAt { table, seen, since } = one;
-    let names = |columns: &[u16]| -> Vec<String> {
-        columns.iter().filter_map(|at| Some(table.columns.get(usize::from(*at))?.name.clone())).collect()
-    };
-    let columns = table.columns.iter().map(|column| ColumnView {
-        name: column.name.clone(),
-        column_type: column.column_type.clone(),
-        nullable: column.nullable,
-        default: column.default.clone(),
-        generated: column.generated,
-    });
-    let unique_keys = table
-        .unique_keys
-        .iter()
-        .map(|key| UniqueKeyView { name: key.name.clone(), columns: names(&key.columns) });
-    let foreign_keys = table.foreign_keys.iter().map(|key| ForeignKeyView {
-        columns: names(&key.columns),
-        parent: key.parent.to_string(),
-        parent_key: key.parent_key.clone(),
-    });
-    let since = since
-        .iter()
-        .map(|(scn, statement)| StatementView { scn: scn.to_string(), statement: (*statement).to_owned() });
-    TableView {
-        table: table.name.to_string(),
-        seen: seen.to_string(),
-        columns: columns.collect(),
-        primary_key: names(&table.primary_key),
-        unique_keys: unique_keys.collect(),
-        foreign_keys: foreign_keys.collect(),
-        exact: table.exact,
-        since: since.collect(),
-    }
 }

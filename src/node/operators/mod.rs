@@ -7,6 +7,7 @@
 //! | `insights` | the last day, tables, and the machines of nodes |
 //! | `instances` | operators' questions about instances |
 //! | `migrations` | approvals of migrations, and the details of held tables |
+//! | `new_tables` | copies of tables that a direction finds missing |
 //! | `orders` | operators' commands, carried out by the node that serves the target |
 //! | `copy` | copies into the instances that the node serves, and its part in anybody's |
 //! | `repair`, `restate` | repairs that the node runs, and its part in anybody's |
@@ -22,6 +23,7 @@ pub mod copy;
 pub mod insights;
 pub mod instances;
 pub mod migrations;
+mod new_tables;
 pub mod orders;
 pub mod repair;
 mod restate;

@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use weft_actors::direction::args::{CheckStart, StartObstacle};
 use weft_actors::ports::holding::{SourceTables, TableLook};
 use weft_actors::ports::{Clock, Peers};
+use weft_core::ddl::objects::definition::{ObjectLook, ObjectQuestion};
 use weft_core::ddl::origin::StatementId;
 use weft_core::gossip::roll::Members;
 use weft_core::hold::approval::Coverage;
@@ -58,6 +59,23 @@ impl LateSources {
 }
 
 impl SourceTables for LateSources {
+    fn objects<'a>(
+        &'a self,
+        instance: &'a str,
+        question: &'a ObjectQuestion,
+    ) -> BoxFuture<'a, Result<ObjectLook, String>> {
+        Box::pin(async move { self.asks()?.objects(instance, question).await })
+    }
+
+    fn copy_missing<'a>(
+        &'a self,
+        direction: &'a DirectionName,
+        tables: &'a [TableName],
+        are_new: bool,
+    ) -> BoxFuture<'a, Result<Vec<TableName>, String>> {
+        Box::pin(async move { self.asks()?.copy_missing(direction, tables, are_new).await })
+    }
+
     fn coverage<'a>(
         &'a self,
         statement: StatementId,

@@ -293,6 +293,12 @@ pub const KEYS: &[(&str, &str, &str)] = &[
          A write to one of them waits until all earlier changes of its direction are applied",
     ),
     (
+        "channels.NAME.stored_objects",
+        "false",
+        "Whether [views, triggers, stored routines and events](reference/stored-objects.md) are copied, replicated and \
+         compared too. It requires `ddl = \"replicate\"`",
+    ),
+    (
         "channels.NAME.fuse.share",
         "\"20%\"",
         "The share of the table's rows that may be deleted within a minute",

@@ -6,10 +6,12 @@
 //! | `statement` | has a statement run at the target, once, or says why it waits |
 //! | `aftermath` | orders the copies that a statement calls for, and marks tables as unverified |
 //! | `approval` | asks whether a migration has approved a statement |
+//! | `new_tables` | has tables copied that the target lacks |
 //! | `rows` | rows that blow the fuse, do not fit, or are skipped |
 
 pub(super) mod aftermath;
 mod approval;
+mod new_tables;
 mod rows;
 mod statement;
 
@@ -92,6 +94,7 @@ impl DirectionState {
         stop: Stop,
         tables: Vec<TableName>,
     ) {
+        new_tables::after_refusal(&self.args, &stop.reason, &tables);
         if stop.kind == StopKind::Unordered {
             let direction = self.args.direction();
             tracing::info!(

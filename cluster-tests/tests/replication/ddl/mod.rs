@@ -11,6 +11,7 @@ mod hard;
 mod kinds;
 mod lines;
 mod losses;
+mod objects;
 mod parents;
 mod sessions;
 mod sites;

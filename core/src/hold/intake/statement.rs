@@ -9,6 +9,8 @@ use crate::binlog::query::{Query, leading};
 use crate::binlog::settings::SessionSettings;
 use crate::ddl::DdlPolicy;
 use crate::ddl::doubt::cause_of_doubt;
+use crate::ddl::objects::signature::shortened;
+use crate::ddl::objects::statement::{self as objects, ObjectStatement};
 use crate::ddl::origin::StatementId;
 use crate::ddl::statement::SchemaChange;
 use crate::delivery::Delivery;
@@ -25,6 +27,8 @@ pub struct ArrivedStatement {
     pub time: Micros,
     pub id: StatementId,
     pub change: SchemaChange,
+    /// Some: it is about stored objects, and `change` has only its text.
+    pub object: Option<ObjectStatement>,
     /// None: it came without its event.
     pub settings: Option<SessionSettings>,
     /// Those of the channel that it changes.
@@ -53,13 +57,25 @@ pub(super) fn route(rules: &IntakeRules, orders: &mut Vec<LineOrder>, delivery: 
     let (header, change) = (&delivery.transaction.header, SchemaChange::read(ddl));
     let scn = header.scn.transaction();
     let id = change.signature().unwrap_or(StatementId { origin: rules.source, scn });
-    let (tables, mut involved) = tables_of(rules, &change);
+    let object =
+        match objects::of(&change.ddl, settings.as_ref()).map(|object| object.within(&rules.filter.tables)) {
+            Some(None) => return Route::Settled,
+            object => object.flatten(),
+        };
+    let (id, (tables, mut involved)) = match &object {
+        Some(object) => (
+            shortened(id),
+            (object.table.clone().map_or_else(|| object.queues(), |table| vec![table]), object.involved()),
+        ),
+        None => (id, tables_of(rules, &change)),
+    };
     let is_echo = id.origin != rules.source && rules.filter.comes_otherwise(id.origin, &tables);
     let is_destructive = change.ddl.kind == DdlKind::Destructive;
     let is_judged = rules.policy == DdlPolicy::Replicate || is_destructive && !is_echo;
-    // Such a statement is not run, and only has its table marked. One way, every case of two ways is in doubt too.
-    let is_only_marked =
-        !is_judged && !is_destructive && cause_of_doubt(&change, rules.policy, false).is_some();
+    // Such a statement is not run, and only has its table marked or copied. One way, every case of two ways is in doubt too.
+    let is_only_marked = !is_judged
+        && !is_destructive
+        && (change.creates_table() || cause_of_doubt(&change, rules.policy, false).is_some());
     if is_only_marked {
         involved.clone_from(&tables);
     }
@@ -76,12 +92,15 @@ pub(super) fn route(rules: &IntakeRules, orders: &mut Vec<LineOrder>, delivery: 
     }
     if owners.len() == 1
         && !is_echo
+        && object.is_none()
         && let Some(gate) = order::of_statement(rules, (scn, &change), &tables)
     {
         return Route::Gate(gate);
     }
     let ends_skip = |order: &LineOrder| match order {
-        LineOrder::SkipRows(stretch) if scn > stretch.first && tables.contains(&stretch.table) => {
+        LineOrder::SkipRows(stretch)
+            if object.is_none() && scn > stretch.first && tables.contains(&stretch.table) =>
+        {
             Some(LineOrder::Remade(stretch.table.clone(), scn))
         }
         _ => None,
@@ -94,6 +113,7 @@ pub(super) fn route(rules: &IntakeRules, orders: &mut Vec<LineOrder>, delivery: 
         time: header.commit_time,
         id,
         change,
+        object,
         settings,
         tables,
         involved,

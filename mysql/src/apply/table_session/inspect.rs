@@ -6,14 +6,14 @@ use weft_core::copy::defaults::InexactDefaults;
 use weft_core::copy::definition::PrintedTable;
 use weft_core::copy::job::{InspectedTable, Inspection};
 use weft_core::flavour::Flavour;
-use weft_core::tables::{NameCase, TableFilter, TableName};
+use weft_core::tables::{NameCase, TableFilter, TableName, may_be_chosen};
 use weft_core::time::Micros;
 
 use super::{MISSING, TableSession, failed, is_among};
 use crate::apply::errors::StepFailure;
 use crate::ask::Ask;
 use crate::definition::{Aspect, Definitions, Scope};
-use crate::names::name_case;
+use crate::names::{SCHEMAS, name_case};
 
 impl TableSession {
     /// Those that `chosen` takes in and `without` does not.
@@ -28,6 +28,15 @@ impl TableSession {
         let [chosen, without] = [chosen, without].map(|filter| case.filter(filter.clone()));
         let names = all.base_tables().map(|(name, _)| case.name(name.clone()));
         Ok(names.filter(|name| chosen.chooses(name) && !without.chooses(name)).collect())
+    }
+
+    /// The schemas in which `chosen` may take a table in.
+    pub async fn schemas(&mut self, chosen: &TableFilter) -> Result<Vec<String>, TargetError> {
+        let chosen = self.name_case().await?.filter(chosen.clone());
+        let mut all: Vec<String> =
+            self.conn.query(SCHEMAS).await.map_err(|error| failed(&self.options, &error))?;
+        all.retain(|schema| may_be_chosen(&chosen, &TableName::stored_objects_of(schema)));
+        Ok(all)
     }
 
     pub async fn name_case(&mut self) -> Result<NameCase, TargetError> {

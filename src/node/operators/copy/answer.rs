@@ -60,6 +60,11 @@ async fn carry_out(request: CopyRequest, runtime: &Runtime, post: &Post) -> Resu
             let case = session.name_case().await?;
             json!(TableMoves::of(&capture()?.buffer.catalog(), case, after.unwrap_or(upto), upto))
         }
+        CopyRequest::Objects(question) => {
+            let endpoint = runtime.servers[&post.instance].primary().endpoint;
+            let look = weft_mysql::objects::at(&endpoint, &question).await;
+            json!(look.map_err(|why| CopyError::Waits(format!("{}: {why}", post.instance)))?)
+        }
         CopyRequest::List => {
             let books = runtime.books.iter().filter(|book| book.direction.to == post.instance);
             json!(books.map(CopyBook::report).collect::<Vec<_>>())

@@ -4,7 +4,7 @@
 //! may run statements on its table. Whoever finds a record that is not complete knows that this session is gone, and sees
 //! from the target's history, or else from its definitions, whether the statement ran.
 
-use std::time::Duration;
+mod objects;
 
 use weft_core::binlog::settings::SessionSettings;
 use weft_core::channel::statement::Direction;
@@ -25,15 +25,15 @@ use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_core::transaction::DdlKind;
 
+use super::new_tables;
 use super::{aftermath, approval};
 use crate::binlog::when::committed_by;
 use crate::direction::args::DirectionArgs;
+use crate::direction::fence::fence;
 use crate::direction::holding::{Finding, Holding};
 use crate::ports::TargetError;
 use crate::ports::holding::{StatementEntry, StatementRefusal, StatementSession, TableLook};
 
-/// For the target's own history to have all that was committed there.
-const FENCE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The rows that a statement would take are counted so far.
 const COUNTED_MAX: u64 = 1_000_000;
 
@@ -94,6 +94,8 @@ impl StatementCase<'_> {
         let record = session.record(statement.scn).await?;
         if record == Some(StatementRecord::Settled) {
             return Ok(Finding::Settled);
+        } else if let Some(object) = &statement.object {
+            return self.settle_object(&mut *session, object, record).await;
         }
         match self.replicate_or_ask(&mut *session, record).await? {
             Ok(how) => {
@@ -138,6 +140,9 @@ impl StatementCase<'_> {
     async fn unreplicated(&self) -> Result<Finding, TargetError> {
         let StatementCase { args, holding, statement, .. } = *self;
         let ddl = &statement.change.ddl;
+        if !statement.is_skipped {
+            new_tables::after_statement(args, &statement.change).await;
+        }
         if statement.is_skipped || ddl.kind != DdlKind::Destructive {
             let how = if statement.is_skipped { Settlement::Skipped } else { Settlement::Ran };
             return self.store_aftermath(how).await.map(|()| Finding::Settled);
@@ -201,7 +206,7 @@ impl StatementCase<'_> {
 
     /// By all that the target has committed.
     async fn precedent(&self, session: &mut dyn StatementSession) -> Result<Precedent, TargetError> {
-        self.fence(session).await?;
+        fence(self.args, session).await?;
         self.known_precedent(session).await
     }
 
@@ -384,7 +389,7 @@ impl StatementCase<'_> {
             }
         }
         // The rows that follow are written by what the history says of the table.
-        self.fence(session).await?;
+        fence(self.args, session).await?;
         Ok(refusal)
     }
 
@@ -405,19 +410,6 @@ impl StatementCase<'_> {
     async fn at_the_source(&self) -> Result<TableLook, String> {
         let StatementCase { args, holding, statement, .. } = *self;
         holding.source.look(&args.source, &statement.involved[0], statement.time).await
-    }
-
-    async fn fence(&self, session: &mut dyn StatementSession) -> Result<(), TargetError> {
-        let Some(ledger) = &self.args.ledger else { return Ok(()) };
-        let (server_id, position) = session.position().await?;
-        if ledger.passed_while_it_reads(server_id, position, FENCE_TIMEOUT).await {
-            return Ok(());
-        }
-        let target = &self.args.target_name;
-        Err(TargetError::Busy(StopCode::TargetBusy.because(format!(
-            "Weft has not yet read the binlog of {target} up to its latest commit. Check its capture in \
-             weft status"
-        ))))
     }
 
     fn entry<'a>(&self, text: &'a str) -> StatementEntry<'a> {

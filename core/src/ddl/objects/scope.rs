@@ -1,0 +1,37 @@
+//! Which objects a channel has: the triggers of its tables, and all other objects of the schemas that it takes whole.
+
+use super::{ObjectKind, StoredObject};
+use crate::binlog::classify::ALL_TABLES;
+use crate::ddl::tools::TRIGGERS_BEGIN;
+use crate::tables::{TableFilter, TableName, may_be_chosen, takes_whole};
+
+/// A filter with this pattern asks for stored objects too. It excludes a table that no filter ever chooses, so the layout of
+/// the peer protocol and of `weft.copy` stays as it is. A source refuses a pull whose patterns are not its own, and so a
+/// source that would not send the statements is noticed.
+const WITH_OBJECTS: &str = "!weft.stored-objects";
+
+pub fn with_objects(mut tables: TableFilter) -> TableFilter {
+    tables.globs.push(WITH_OBJECTS.to_owned());
+    tables
+}
+
+pub fn has_objects(tables: &TableFilter) -> bool {
+    tables.globs.iter().any(|glob| glob == WITH_OBJECTS)
+}
+
+/// Whether a channel of these tables has the object. `table` is that of a trigger; without it, the answer is yes in doubt.
+pub fn carries(tables: &TableFilter, object: &StoredObject, table: Option<&TableName>) -> bool {
+    let schema = &object.name.schema;
+    match (object.kind, table) {
+        (ObjectKind::Trigger, _) if object.name.table.starts_with(TRIGGERS_BEGIN) => false,
+        (ObjectKind::Trigger, Some(table)) => tables.chooses(table),
+        (ObjectKind::Trigger, None) => may_be_chosen(tables, &TableName::stored_objects_of(schema)),
+        _ => takes_whole(tables, schema),
+    }
+}
+
+/// What to ask a server for, to get the channel's objects in this schema. `tables` are in the case of that server's names.
+pub fn wanted_in(tables: &TableFilter, schema: &str) -> Vec<StoredObject> {
+    let all = ObjectKind::ALL.map(|kind| StoredObject { kind, name: TableName::new(schema, ALL_TABLES) });
+    all.into_iter().filter(|object| carries(tables, object, None)).collect()
+}

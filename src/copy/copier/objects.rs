@@ -1,0 +1,51 @@
+//! Creates the stored objects that the target lacks. Triggers wait until their tables are copied.
+
+use std::collections::BTreeSet;
+
+use tokio::time::Instant;
+use weft_actors::node::fill::CopyError;
+use weft_core::copy::job::TableJob;
+use weft_core::tables::TableName;
+
+use super::{Copier, CopyPass, TABLE_AGAIN_AFTER, TABLE_AGAIN_MAX};
+use crate::copy::sites::DirectionRequest;
+use crate::words::counted;
+
+/// A job that waits reads the definitions for one part in so many of the time at most.
+const REST_TIMES: u32 = 5;
+
+impl CopyPass<'_> {
+    pub(super) async fn objects(&self) -> Result<(), CopyError> {
+        for stored in self.copier.book.due_objects() {
+            let began = Instant::now();
+            let copied = self.copy_objects(&stored.job.table).await;
+            let pause = (TABLE_AGAIN_AFTER + began.elapsed() * REST_TIMES).min(TABLE_AGAIN_MAX);
+            // Whatever goes wrong, the tables are copied all the same.
+            let taken = copied.map(|()| stored.clone()).map_err(|error| CopyError::Waits(error.to_string()));
+            self.settle(stored, taken, pause).await?;
+        }
+        Ok(())
+    }
+
+    async fn copy_objects(&self, queue: &TableName) -> Result<(), CopyError> {
+        let Copier { route, book, sites, .. } = self.copier;
+        let unfinished: BTreeSet<TableName> =
+            book.unfinished().into_iter().map(|stored| stored.job.table).collect();
+        let copied = book.direction.copy_objects(queue, &unfinished).await?;
+        // What a copy creates does not travel on, so the instances behind the target copy it in turn.
+        if copied.created > 0 || copied.waiting.is_empty() {
+            for next in route.downstream(queue) {
+                let order = DirectionRequest::Order(vec![TableJob::of_stored_objects(&queue.schema)]);
+                sites.ask_direction::<()>(&next.name(), order).await?;
+            }
+        }
+        match copied.waiting.as_slice() {
+            [] => Ok(()),
+            [only] => Err(CopyError::Waits(only.clone())),
+            [first, ..] => Err(CopyError::Waits(format!(
+                "{first} ({} missing in all)",
+                counted(copied.waiting.len(), "object")
+            ))),
+        }
+    }
+}
