@@ -1,4 +1,6 @@
-//! Copies the [stored objects](weft_core::ddl::objects) that the target lacks, and has what that shares with their statements.
+//! Copies the [stored objects](weft_core::ddl::objects) that the target lacks.
+//!
+//! The target's history and the check of triggers are used for replicated statements too.
 //!
 //! A copy holds the schema's statement lock from before it reads the source until it has created the objects. So no
 //! statement that came after the reading can run before the creation.
