@@ -3,12 +3,14 @@
 //! They are stored in the instance itself, so they outlast its nodes and reach its replicas. Expiry goes by the server's
 //! clock. The table is created with the first approval.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::FutureExt;
 use mysql_async::{Error, Params, Value};
 use weft_actors::ports::SourceError;
+use weft_core::ddl::objects::signature::shortened;
 use weft_core::ddl::origin::StatementId;
 use weft_core::hold::approval::{Approval, ApprovalState, RENEWED_WITHIN_S};
 use weft_core::instance::InstanceId;
@@ -105,18 +107,26 @@ impl MigrationStore {
         direction: &DirectionName,
         origin: InstanceId,
         (after, through): (Scn, Scn),
+        listed: &[Scn],
     ) -> Result<Vec<(Scn, bool)>, SourceError> {
-        let select = "SELECT origin, outcome FROM weft.ddl WHERE origin > ? AND origin <= ? AND channel = ? AND source = ? \
-                      AND outcome <> 'begun'";
+        // A statement on a stored object is recorded under a hash of its SCN, so it is found only if it is listed.
+        let short: BTreeMap<StatementId, Scn> =
+            listed.iter().map(|scn| (shortened(StatementId { origin, scn: *scn }), *scn)).collect();
+        let ids = short.keys().fold("''".to_owned(), |ids, id| format!("{ids}, '{id}'"));
+        let select = format!(
+            "SELECT origin, outcome FROM weft.ddl WHERE (origin > ? AND origin <= ? OR origin IN ({ids})) AND \
+             channel = ? AND source = ? AND outcome <> 'begun'"
+        );
         let [after, through] = [after, through].map(|scn| StatementId { origin, scn }.to_string());
         let values = (after, through, direction.channel.clone(), direction.from.clone());
         let rows = self.lane.run("reading weft.ddl", |conn| {
-            let values = values.clone();
+            let (select, values) = (select.clone(), values.clone());
             async move { none_without_table(conn.exec::<(String, String), _, _>(select, values).await) }
                 .boxed()
         });
         let settled = |(id, outcome): (String, String)| {
-            Some((id.parse::<StatementId>().ok()?.scn, outcome == "skipped"))
+            let id: StatementId = id.parse().ok()?;
+            Some((short.get(&id).copied().unwrap_or(id.scn), outcome == "skipped"))
         };
         Ok(rows.await?.into_iter().filter_map(settled).collect())
     }

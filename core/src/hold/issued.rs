@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::binlog::classify::{Statement, classify};
 use crate::catalog::{CatalogEntry, CatalogItem};
+use crate::ddl::objects::scope::has_objects;
+use crate::ddl::objects::statement as objects;
 use crate::ddl::statement::SchemaChange;
 use crate::ddl::tools::{HelperTables, ToolStep};
 use crate::instance::InstanceId;
@@ -47,7 +49,8 @@ pub struct IssuedStatements {
 }
 
 impl IssuedStatements {
-    /// Those after the first SCN (exclusive) and up to the second (inclusive) that change tables of `filter`.
+    /// Those after the first SCN (exclusive) and up to the second (inclusive) that change tables of `filter`,
+    /// or its stored objects if it asks for those.
     ///
     /// `wanted` is given each statement's tables, and its origin if Weft ran it for another instance.
     pub fn between<E: Borrow<CatalogEntry>>(
@@ -68,7 +71,11 @@ impl IssuedStatements {
                 continue;
             }
             let change = SchemaChange::read(ddl);
-            let tables: Vec<TableName> = change.tables_in(filter).cloned().collect();
+            let object = objects::of(&change.ddl, None).filter(|_| has_objects(filter));
+            let tables: Vec<TableName> = match object.and_then(|object| object.within(filter)) {
+                Some(object) => object.queues(),
+                None => change.tables_in(filter).cloned().collect(),
+            };
             if tables.is_empty()
                 || change.is_of_a_copy()
                 || !wanted(change.signature().map(|id| id.origin), &tables)
@@ -91,6 +98,7 @@ impl IssuedStatements {
 mod tests {
     use super::*;
     use crate::catalog::CatalogId;
+    use crate::ddl::objects::scope::with_objects;
     use crate::ddl::origin::StatementId;
 
     #[test]
@@ -118,5 +126,17 @@ mod tests {
             found.listed.iter().map(|one| (one.scn, one.text.as_str(), one.destroys)).collect();
         assert_eq!(listed, [(scn(2), texts[1], false), (scn(5), texts[4], true)]);
         assert_eq!(found.tables, BTreeSet::from(["t", "u"].map(|name| TableName::new("shop", name))));
+    }
+
+    #[test]
+    fn a_statement_on_a_stored_object_is_listed_only_if_the_channel_has_those() {
+        let (began, tables) = (Scn::of_transaction(1, 1, 1), TableFilter::new(["shop.*"]));
+        let what = CatalogItem::Ddl { schema: "shop".to_owned(), statement: "DROP VIEW v".to_owned() };
+        let catalog = [CatalogEntry { id: CatalogId(0), began, what }];
+        let changed = |filter: &TableFilter| {
+            IssuedStatements::between(&catalog, (Scn::ZERO, began), filter, |_, _| true).tables
+        };
+        assert_eq!(changed(&tables), BTreeSet::new());
+        assert_eq!(changed(&with_objects(tables)), BTreeSet::from([TableName::stored_objects_of("shop")]));
     }
 }

@@ -120,6 +120,7 @@ impl NodeMigrations {
             name.clone(),
             InstanceId::of(origin),
             (approval.after, approval.through),
+            statements.listed.iter().map(|one| one.scn).collect(),
         );
         let MigrationAnswer::Settled(settled) = self.ask_briefly(&name.to, request).await? else {
             return Err(other_release());

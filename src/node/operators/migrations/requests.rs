@@ -52,7 +52,7 @@ pub enum MigrationRequest {
     /// To a target: how far the direction has come.
     Place(DirectionName),
     /// To a target: which statements of this origin, in this range of SCNs, the direction has finished with.
-    Settled(DirectionName, InstanceId, (Scn, Scn)),
+    Settled(DirectionName, InstanceId, (Scn, Scn), Vec<Scn>),
     /// To a target: passes these statements in the side line with this id.
     Pass(DirectionName, u64, Vec<Scn>),
 }
@@ -109,8 +109,8 @@ impl InstanceRequest for MigrationRequest {
                 MigrationAnswer::Statements(served.waiting(&name, &line)?)
             }
             MigrationRequest::Place(name) => MigrationAnswer::Place(report(served.direction(&name)?)),
-            MigrationRequest::Settled(name, origin, range) => {
-                MigrationAnswer::Settled(store.settled(&name, origin, range).await.map_err(failed)?)
+            MigrationRequest::Settled(name, origin, range, listed) => {
+                MigrationAnswer::Settled(store.settled(&name, origin, range, &listed).await.map_err(failed)?)
             }
             MigrationRequest::Pass(name, line, statements) => {
                 served.direction(&name)?.pass_statements(LineId(line), statements).await.map_err(refused)?;
@@ -217,7 +217,7 @@ impl MigrationHost<'_> {
     }
 
     fn approved(&self, approval: &Approval) -> Result<IssuedStatements, CommandError> {
-        let tables = self.channel(&approval.channel)?.tables_at(self.instance);
+        let tables = self.channel(&approval.channel)?.contents_at(self.instance);
         let (catalog, range) = (self.capture()?.buffer.catalog(), (approval.after, approval.through));
         Ok(IssuedStatements::between(&catalog, range, &tables, |origin, _| origin.is_none()))
     }

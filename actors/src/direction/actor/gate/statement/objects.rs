@@ -99,7 +99,11 @@ impl StatementCase<'_> {
         {
             return Ok(outcome);
         }
-        let Some(refusal) = self.run_object(session, object, settings).await? else {
+        let replaces = statement.is_passed
+            && object.verb == ObjectVerb::Create
+            && !target.definitions.is_empty()
+            && !self.has_objects_of_source(object, &target).await;
+        let Some(refusal) = self.run_object(session, object, settings, replaces).await? else {
             return Ok(Ok(Settlement::Ran));
         };
         let target = session.objects(&question(object)).await?;
@@ -174,12 +178,13 @@ impl StatementCase<'_> {
         session: &mut dyn StatementSession,
         object: &ObjectStatement,
         settings: &SessionSettings,
+        replaces: bool,
     ) -> Result<Option<StatementRefusal>, TargetError> {
         let StatementCase { holding, statement, epoch, .. } = *self;
         let (schema, mut settings) =
             (&statement.change.ddl.schema, object.settings_elsewhere(settings.clone()));
         // Most kinds of object cannot be replaced in one statement. The DROP goes to no other site.
-        if statement.is_passed && object.verb == ObjectVerb::Create {
+        if replaces {
             let mut settings = settings.clone();
             sign(&mut settings, None);
             if let Some(refusal) = session.run(self.entry(&object.dropping()), schema, &settings).await? {
