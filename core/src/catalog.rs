@@ -4,6 +4,7 @@
 //! A frame names table versions and formats by their ids in its instance's catalog; a reader that
 //! does not know an id yet is sent the entry first.
 
+pub mod index;
 pub mod sql_type;
 pub mod system;
 
@@ -59,8 +60,8 @@ pub struct TableVersion {
     pub columns: Vec<Column>,
     /// Columns of the primary key, in key order; indexes into `columns`. Empty: none.
     pub primary_key: Vec<u16>,
-    /// Secondary unique keys. Not in the binlog: read from the server when the version was first
-    /// seen.
+    /// Secondary unique keys, and the primary key if it has a prefix. Not in the binlog: read from the server when the
+    /// version was first seen.
     pub unique_keys: Vec<UniqueKey>,
     /// Foreign keys to unique keys of other tables or of this one. Read from the server like
     /// `unique_keys`.
@@ -71,8 +72,9 @@ pub struct TableVersion {
 
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq, Eq)]
 pub struct UniqueKey {
+    /// With the parts of a key that has a prefix: see [`index`].
     pub name: String,
-    /// Indexes into the table's columns, in key order.
+    /// Indexes into the table's columns, in key order. Empty unless the key is on whole columns.
     pub columns: Vec<u16>,
 }
 
@@ -144,9 +146,9 @@ pub fn is_same_column(a: &str, b: &str) -> bool {
 impl TableVersion {
     /// Whether the keys name columns that are there. What comes from another node may say anything.
     pub fn is_sound(&self) -> bool {
-        let keyed = self.primary_key.iter().chain(self.unique_keys.iter().flat_map(|key| &key.columns));
-        let keyed = keyed.chain(self.foreign_keys.iter().flat_map(|key| &key.columns));
-        keyed.into_iter().all(|column| usize::from(*column) < self.columns.len())
+        let keyed = self.primary_key.iter().chain(self.foreign_keys.iter().flat_map(|key| &key.columns));
+        let mut keyed = keyed.copied().chain(self.unique_keys.iter().flat_map(UniqueKey::part_columns));
+        keyed.all(|column| usize::from(column) < self.columns.len())
     }
 
     /// Whether nothing identifies its rows: it has neither a primary key nor a unique key that serves as one.

@@ -215,6 +215,7 @@ pub struct ServerTarget {
     ours: OurConnections,
     shapes: Arc<KnownShapes>,
     ordered: Board<OrderedTables>,
+    scans: session::HolderScans,
     /// The epoch that our last recovery raised the marks to; 0 before the first.
     raised: AtomicU64,
     /// The server where that was.
@@ -244,6 +245,7 @@ impl ServerTarget {
             ours: OurConnections::default(),
             shapes: Arc::default(),
             ordered: Board::default(),
+            scans: session::HolderScans::default(),
             raised: AtomicU64::new(0),
             server_id: AtomicU32::new(0),
         }
@@ -284,7 +286,9 @@ impl Target for ServerTarget {
             let server_id = self.server_id.load(Ordering::Relaxed);
             let owner = session::Owner { shard, epoch, server_id };
             let (ours, shapes) = (Arc::clone(&self.ours), Arc::clone(&self.shapes));
-            let session = session::open(self.options(), ours, shapes, self.ordered_tables(), owner).await?;
+            let session =
+                session::open(self.options(), ours, shapes, self.ordered_tables(), self.scans.clone(), owner)
+                    .await?;
             Ok(Box::new(session) as Box<dyn Session>)
         })
     }

@@ -53,8 +53,7 @@ impl Described {
 
 /// The table's columns and keys as they stand; None if there is no such table.
 ///
-/// A unique key over the beginning of a column or an expression comes without columns, with a warning in
-/// the log: the row images hold whole values, and Weft cannot weigh what the server weighs.
+/// A unique key on an expression comes without parts, and with a warning in the log: row images do not hold its values.
 pub(super) async fn describe(
     lane: &Lane,
     described: &Arc<Described>,
@@ -119,9 +118,9 @@ fn facts(
         // What the server compares is none of the keys' values.
         unique_keys.push(UniqueKey { name: "WITHOUT OVERLAPS".to_owned(), columns: Vec::new() });
     }
-    for key in unique_keys.iter().filter(|key| key.columns.is_empty()) {
+    for key in unique_keys.iter().filter(|key| key.parts().is_empty()) {
         tracing::warn!(%table, key = key.name,
-            "the table has a unique key on a column prefix, an expression or a period; a one-way channel \
+            "the table has a unique key on an expression or a period; a one-way channel \
              applies its rows serially, and a two-way channel stops at them");
     }
     let place: BTreeMap<&str, u16> =

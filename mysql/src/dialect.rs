@@ -156,12 +156,14 @@ impl Dialect {
             }
             Flavour::MySql => "",
         };
+        // A primary key with a prefix is sorted without its index, and must be sorted by all 3,072 bytes that it can have.
         format!(
             "SET SESSION sql_mode = '{sql_mode}', time_zone = '+00:00', autocommit = 1, \
              completion_type = NO_CHAIN, foreign_key_checks = {foreign_key_checks}, unique_checks = 1, \
              sql_auto_is_null = 0, sql_safe_updates = 0, sql_big_selects = 1, sql_quote_show_create = 1, \
              sql_select_limit = 18446744073709551615, wait_timeout = 28800, net_read_timeout = 60, \
-             net_write_timeout = {net_write_timeout_s}, group_concat_max_len = 1048576, {statement_time} = 0{what_is_seen}"
+             net_write_timeout = {net_write_timeout_s}, group_concat_max_len = 1048576, \
+             max_sort_length = 8192, {statement_time} = 0{what_is_seen}"
         )
     }
 

@@ -89,7 +89,7 @@ pub(super) async fn read(
 /// An expression stands in its key as a column without a name, which nothing can refer to.
 pub fn as_parent(table: &TableDefinition) -> ParentFacts {
     let key = |key: &KeyDefinition| {
-        let whole = key.parts.iter().filter(|part| !part.is_prefix);
+        let whole = key.parts.iter().filter(|part| part.prefix.is_none());
         (key.name.clone(), whole.map(|part| part.column.clone().unwrap_or_default()).collect())
     };
     ParentFacts { keys: table.unique_keys.iter().map(key).collect(), types: table.data_types() }

@@ -19,6 +19,7 @@ pub mod grants;
 mod heartbeat;
 pub mod identify;
 pub mod install;
+pub mod key_match;
 mod lane;
 mod locate;
 pub mod look;

@@ -34,14 +34,13 @@ use probes::{CheckedDirection, Subject};
 
 /// Errors that a node can live with: rows go by SQL, the last write stays, or the one channel stops and
 /// says so.
-const TOLERABLE: [&str; 20] = [
+const TOLERABLE: [&str; 19] = [
     "grant-feed",
     "grant-objects",
     "untrusted-creator",
     "feed-transform",
     "grant-replay",
     "key-differs",
-    "collation",
     "prefix-key",
     "period-key",
     "generated-key",

@@ -124,7 +124,7 @@ fn key_columns(table: &TableDefinition, ids: &CollationIds) -> Vec<KeyColumnFact
         columns.extend(parts(table, key).map(|(part, column)| KeyColumnFacts {
             key: key.name.clone(),
             column: part.column.clone().unwrap_or_default(),
-            prefix: part.is_prefix || column.is_none(),
+            prefix: part.prefix.is_some() || column.is_none(),
             collation: column.and_then(|column| column.collation.clone()).map(numbered),
         }));
     }

@@ -8,16 +8,17 @@ use mysql_async::Row;
 use weft_core::ddl::tools::listed::HelperFinder;
 use weft_core::flavour::Flavour;
 use weft_core::key::PRIMARY;
-use weft_core::key::collation::misorders_char;
+use weft_core::key::collation::{id_of, misorders_char};
 use weft_core::tables::{NameCase, TableFilter, TableName};
 use weft_core::verify::multiset::{BucketSum, BucketSums};
 use weft_core::verify::{KeyRange, RangeDigest, RowHash, RowKey, Side as Which};
+use weft_mysql::key_match::{KeyMatch, values_max};
 
 use super::session::{CompareSession, SideServer};
-use super::tables::{InformationColumn, InformationTable, Plan, SHOWN_CHARS_MAX};
+use super::tables::{InformationColumn, InformationTable, Plan, SHOWN_CHARS_MAX, UniqueParts};
 use super::{PairToCompare, VerifyError, sql};
 use weft_mysql::ask::{RowAnswer, TextRow};
-use weft_mysql::definition::{Aspect, ColumnDefinition, Definitions, KeyDefinition, KeyPart, Scope};
+use weft_mysql::definition::{Aspect, ColumnDefinition, Definitions, KeyDefinition, Scope, TableDefinition};
 use weft_mysql::dialect::Dialect;
 use weft_mysql::names::NAME_CASE;
 
@@ -105,36 +106,10 @@ impl Side {
             self.definitions(&doing, Scope::Table(table), &[Aspect::Columns, Aspect::UniqueKeys]).await?;
         let table = read.asked_as(table);
         let primary_key = table.primary_key().map(|column| column.name.clone()).collect();
-        let columns = table
-            .data_columns()
-            .cloned()
-            .map(|ColumnDefinition { name, column_type, data_type, collation, generated, .. }| {
-                InformationColumn {
-                    is_misordered: data_type == "char"
-                        && collation
-                            .as_ref()
-                            .is_some_and(|name| misorders_char(self.dialect.flavour(), name)),
-                    known_as: name.clone(),
-                    name,
-                    mask: None,
-                    data_type,
-                    column_type,
-                    collation,
-                    generated,
-                }
-            })
-            .collect();
-        let whole = |key: &KeyDefinition| {
-            let is_period =
-                |part: &&KeyPart| part.column.as_ref().is_some_and(|name| table.data_column(name).is_none());
-            key.parts
-                .iter()
-                .filter(|part| !is_period(part))
-                .map(|part| part.column.clone().filter(|_| !part.is_prefix))
-                .collect()
-        };
-        let unique_keys =
-            table.unique_keys.iter().filter(|key| key.name != PRIMARY).filter_map(whole).collect();
+        let flavour = self.dialect.flavour();
+        let columns =
+            table.data_columns().map(|column| information_column(&table, column, flavour)).collect();
+        let unique_keys = table.unique_keys.iter().filter_map(|key| contested_parts(&table, key)).collect();
         Ok(InformationTable { columns, primary_key, key_index: table.key_index().to_owned(), unique_keys })
     }
 
@@ -292,7 +267,8 @@ impl Side {
     ) -> Result<Vec<Option<TextRow>>, VerifyError> {
         let doing = format!("looking up rows of {}", plan.table(which));
         let mut found = vec![None; values.len()];
-        for (values, found) in values.chunks(sql::KEYS_MAX).zip(found.chunks_mut(sql::KEYS_MAX)) {
+        let count = values_max(columns.iter().map(|column| column.matching), sql::KEYS_MAX);
+        for (values, found) in values.chunks(count).zip(found.chunks_mut(count)) {
             let statement = sql::by_values(self.dialect, plan, which, what, columns, values);
             for mut row in self.query::<TextRow>(&doing, statement).await? {
                 if let Some(place) =
@@ -357,6 +333,49 @@ pub(super) async fn compared_tables(
         };
         listed.iter().filter(|table| !is_helper(table)).cloned().collect()
     }))
+}
+
+fn information_column(
+    table: &TableDefinition,
+    column: &ColumnDefinition,
+    flavour: Flavour,
+) -> InformationColumn {
+    let mut primary = table.unique_keys.iter().filter(|key| key.name == PRIMARY).flat_map(|key| &key.parts);
+    let has_prefix = primary.any(|part| part.prefix.is_some() && part.column.as_ref() == Some(&column.name));
+    let is_misordered_char = column.data_type == "char"
+        && column.collation.as_ref().is_some_and(|name| misorders_char(flavour, name));
+    let matching = if is_known_by_bytes(column) { KeyMatch::Bytes } else { KeyMatch::Whole };
+    let ColumnDefinition { name, column_type, data_type, collation, generated, .. } = column.clone();
+    InformationColumn {
+        known_as: name.clone(),
+        name,
+        mask: None,
+        data_type,
+        column_type,
+        collation,
+        generated,
+        is_misordered: has_prefix || is_misordered_char,
+        matching,
+    }
+}
+
+/// Whether the column is a text in a collation that Weft does not weigh.
+fn is_known_by_bytes(column: &ColumnDefinition) -> bool {
+    let is_unknown = |name: &str| id_of(&name.replace("utf8_", "utf8mb3_")).is_none();
+    !matches!(column.data_type.as_str(), "enum" | "set")
+        && column.collation.as_deref().is_some_and(is_unknown)
+}
+
+/// None: the key is on an expression, or is a primary key in which only a row and itself are equal.
+fn contested_parts(table: &TableDefinition, key: &KeyDefinition) -> Option<UniqueParts> {
+    let (mut parts, mut is_contested) = (UniqueParts::new(), key.name != PRIMARY);
+    for part in &key.parts {
+        // The end of a versioned table's period is in all of its keys.
+        let Some(column) = table.data_column(part.column.as_ref()?) else { continue };
+        is_contested |= part.prefix.is_some() || is_known_by_bytes(column);
+        parts.push((column.name.clone(), KeyMatch::of_part(part.prefix)));
+    }
+    is_contested.then_some(parts)
 }
 
 fn key_of(row: &Row, from: usize, plan: &Plan) -> RowKey {

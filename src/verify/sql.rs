@@ -6,6 +6,7 @@ use weft_core::verify::{KeyRange, RowKey, Side as Which};
 
 use super::tables::{InformationColumn, Plan, json_hash};
 use weft_mysql::dialect::Dialect;
+use weft_mysql::key_match::{KeyComparison, all_match, candidates, joined};
 
 /// Keys of one statement.
 pub(super) const KEYS_MAX: usize = 1_000;
@@ -92,37 +93,40 @@ pub(super) fn by_values(
             format!("{row_word}({number},{})", literals.join(","))
         })
         .collect();
-    let matches: Vec<String> = columns
-        .iter()
-        .zip(&names)
-        .map(|(column, name)| match column.text_collation() {
-            Some(collation) => {
-                let charset = collation.split('_').next().unwrap_or(collation);
-                format!("t.{}=CONVERT(k.{name} USING {charset}) COLLATE {collation}", quote(&column.name))
-            }
-            // As a text, a day that its month has not is not looked for in the index.
-            None if column.data_type == "date" => format!("t.{}=CAST(k.{name} AS DATE)", quote(&column.name)),
-            None if column.data_type == "datetime" => {
-                format!("t.{}=CAST(k.{name} AS DATETIME(6))", quote(&column.name))
-            }
-            // MySQL printed fewer digits of it than tell one double from the next.
-            None if column.data_type == "float" => {
-                format!("t.{}=CAST(k.{name} AS FLOAT)", quote(&column.name))
-            }
-            // By itself it is compared as a floating-point number, or a signed one.
-            None if column.data_type == "set" => {
-                format!("CAST(t.{} AS UNSIGNED)=k.{name}", quote(&column.name))
-            }
-            None => format!("t.{}=k.{name}", quote(&column.name)),
-        })
-        .collect();
+    let listed = columns.iter().zip(&names).map(|(column, name)| compared(column, format!("k.{name}")));
+    let mut on = vec![all_match(&Vec::from_iter(listed))];
+    on.extend(plan.condition(side).map(str::to_owned));
+    let constants = keys.iter().map(|key| {
+        Vec::from_iter(
+            columns.iter().zip(&key.0).map(|(column, text)| compared(column, column.listed_literal(text))),
+        )
+    });
     format!(
-        "WITH k(i,{}) AS (VALUES {}) SELECT STRAIGHT_JOIN k.i,{what} FROM k JOIN {} t ON {}",
+        "WITH k(i,{}) AS (VALUES {}) SELECT STRAIGHT_JOIN k.i,{what} FROM {}",
         names.join(","),
         rows.join(","),
-        plan.table(side).quoted(),
-        matches.into_iter().chain(plan.condition(side).map(str::to_owned)).collect::<Vec<_>>().join(" AND ")
+        joined(&plan.table(side).quoted(), &on.join(" AND "), candidates(constants))
     )
+}
+
+/// The column and a value, in the forms in which they are compared.
+fn compared(column: &InformationColumn, value: String) -> KeyComparison {
+    let name = format!("t.{}", quote(&column.name));
+    let (name, value) = match (column.text_collation(), column.data_type.as_str()) {
+        (Some(collation), _) => {
+            let charset = collation.split('_').next().unwrap_or(collation);
+            (name, format!("CONVERT({value} USING {charset}) COLLATE {collation}"))
+        }
+        // As a text, a day that its month has not is not looked for in the index.
+        (None, "date") => (name, format!("CAST({value} AS DATE)")),
+        (None, "datetime") => (name, format!("CAST({value} AS DATETIME(6))")),
+        // MySQL printed fewer digits of it than tell one double from the next.
+        (None, "float") => (name, format!("CAST({value} AS FLOAT)")),
+        // By itself it is compared as a floating-point number, or a signed one.
+        (None, "set") => (format!("CAST({name} AS UNSIGNED)"), value),
+        (None, _) => (name, value),
+    };
+    KeyComparison { matching: column.matching, column: name, value }
 }
 
 /// For MySQL: the hash that each text would have in a JSON column, or NULL if it is not valid JSON.

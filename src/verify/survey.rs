@@ -14,10 +14,11 @@ use weft_core::verify::recorded::as_shown;
 use weft_core::verify::settle::Patience;
 use weft_core::verify::{RowKey, Side as Which, SurveyCursor};
 use weft_mysql::ask::TextRow;
+use weft_mysql::key_match::KeyMatch;
 
 use super::session::SideServer;
 use super::side::{Side, compared_tables};
-use super::tables::{InformationColumn, InformationTable, Plan};
+use super::tables::{InformationColumn, InformationTable, Plan, UniqueParts};
 use super::{PairToCompare, VerifyError, answer, documents, keyless};
 
 /// A stretch ends at so many rows, or keys that differ.
@@ -232,7 +233,7 @@ impl Survey {
                 let (plan, Some(columns)) = (&self.plans[at], columns_of(&self.tables[at], &names)) else {
                     continue;
                 };
-                let what = plan.key_texts(Which::Right);
+                let (what, columns) = (plan.key_texts(Which::Right), Vec::from_iter(&columns));
                 rivals.extend(paired(
                     &owners,
                     side.look_up((plan, Which::Right), &what, &columns, &values).await?,
@@ -244,11 +245,12 @@ impl Survey {
     }
 
     /// Of all instances, by the first one's names of their columns.
-    fn unique_keys(&self) -> BTreeSet<Vec<String>> {
+    fn unique_keys(&self) -> BTreeSet<UniqueParts> {
         let mut keys = BTreeSet::new();
         for table in &self.tables {
-            let known_as =
-                |name: &String| Some(table.columns.iter().find(|one| one.name == *name)?.known_as.clone());
+            let known_as = |(name, matching): &(String, KeyMatch)| {
+                Some((table.columns.iter().find(|one| one.name == *name)?.known_as.clone(), *matching))
+            };
             keys.extend(table.unique_keys.iter().filter_map(|key| key.iter().map(known_as).collect()));
         }
         keys
@@ -313,12 +315,13 @@ impl Survey {
     }
 }
 
-/// None: one is missing there, or masked.
-fn columns_of<'a>(table: &'a InformationTable, names: &[String]) -> Option<Vec<&'a InformationColumn>> {
-    names
-        .iter()
-        .map(|name| table.columns.iter().find(|one| one.known_as == *name && one.mask.is_none()))
-        .collect()
+/// The columns as the key compares them. None: one is missing there, or masked.
+fn columns_of(table: &InformationTable, parts: &[(String, KeyMatch)]) -> Option<Vec<InformationColumn>> {
+    let column = |(name, matching): &(String, KeyMatch)| {
+        let column = table.columns.iter().find(|one| one.known_as == *name && one.mask.is_none())?;
+        Some(InformationColumn { matching: *matching, ..column.clone() })
+    };
+    parts.iter().map(column).collect()
 }
 
 /// Each key with what was found for it, unless that has a NULL.

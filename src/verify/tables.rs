@@ -6,6 +6,7 @@ use weft_core::tables::{TableName, quote};
 use weft_core::verify::forms::TypePair;
 use weft_core::verify::text_key::{is_unicode, stored_form};
 use weft_core::verify::{RowKey, Side as Which, from_hex};
+use weft_mysql::key_match::KeyMatch;
 
 use super::session::SideServer;
 use super::{by_name, condition};
@@ -28,8 +29,11 @@ pub(super) struct InformationColumn {
     /// Collation of a character column.
     pub collation: Option<String>,
     pub generated: bool,
-    /// See [`weft_core::key::collation::misorders_char`].
+    /// A range of the primary key's index may miss rows: the column has a prefix in it, or see
+    /// [`weft_core::key::collation::misorders_char`].
     pub is_misordered: bool,
+    /// How rows are looked up by it. As a column of the table, it identifies rows as their key hashes do.
+    pub matching: KeyMatch,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,9 +43,12 @@ pub(super) struct InformationTable {
     pub primary_key: Vec<String>,
     /// The name of the primary key's index.
     pub key_index: String,
-    /// The same of the other unique keys, as far as they are over whole columns.
-    pub unique_keys: Vec<Vec<String>>,
+    /// The keys in which two different rows can clash, except those on expressions.
+    pub unique_keys: Vec<UniqueParts>,
 }
+
+/// The columns of a unique key by name, and how the key compares each.
+pub(super) type UniqueParts = Vec<(String, KeyMatch)>;
 
 /// How values of a type become text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -184,7 +191,10 @@ impl InformationColumn {
 
     /// The value of a key column as text for [`RowKey`]; [`InformationColumn::literal`] reads it.
     pub(super) fn key_text(&self) -> String {
-        let name = format!("t.{}", quote(&self.name));
+        let name = match self.matching.prefix() {
+            Some(length) => format!("LEFT(t.{},{length})", quote(&self.name)),
+            None => format!("t.{}", quote(&self.name)),
+        };
         match self.kind() {
             ValueKind::Number | ValueKind::Quoted => format!("CAST({name} AS CHAR)"),
             ValueKind::Numbered => format!("CAST(CAST({name} AS UNSIGNED) AS CHAR)"),

@@ -42,7 +42,7 @@ async fn what_a_stopped_direction_advises_ends_the_stop(flavour: Flavour) {
             server.execute(&format!("CREATE DATABASE `{name}`; USE `{name}`; {create}")).await;
         }
     }
-    pair.deployment.accept(&["not-transactional", "key-differs", "prefix-key", "collation"]);
+    pair.deployment.accept(&["not-transactional", "key-differs"]);
     pair.deployment.start_all().await;
     for Case { name, write, .. } in &cases {
         pair.sh.execute(&format!("USE {name}; {write}")).await;

@@ -20,35 +20,6 @@ fn alter(collation: &str) -> String {
 /// One that is not weighed.
 const STRANGE: &str = "utf8mb4_german2_ci";
 
-async fn at_both(pair: &Pair, sql: &str) {
-    futures::join!(pair.sh.execute(sql), pair.bj.execute(sql));
-}
-
-/// What the direction says when it stops at such a key.
-async fn stops_at_the_key(pair: &Pair) {
-    pair.stop(StopCode::UnusableKey, &["shop.k", "column name", "key PRIMARY", "ALTER", "\"!shop.k\""]).await;
-}
-
-#[tokio::test]
-async fn a_two_way_key_that_cannot_be_weighed_stops_the_direction_until_it_is_altered_and_the_change_skipped()
-{
-    let pair = Pair::start(&table(STRANGE), &format!("{BOTH_WAYS}accept = ['collation']\n")).await;
-    pair.sh.execute("INSERT INTO shop.k VALUES ('Ärger', 1)").await;
-    stops_at_the_key(&pair).await;
-    assert!(pair.bj.text("SELECT * FROM shop.k").await.is_empty(), "nothing of it is written");
-    at_both(&pair, &alter("utf8mb4_bin")).await;
-    pair.bj.execute("SET SESSION sql_log_bin = 0; INSERT INTO shop.k VALUES ('Ärger', 1)").await;
-    pair.channel("skip");
-    pair.sh.execute("INSERT INTO shop.k VALUES ('Öl', 2)").await;
-    wait_rows(&pair.bj, "SELECT n FROM shop.k ORDER BY n", &["1", "2"]).await;
-    pair.state(ChannelState::Running).await;
-
-    // A statement brings such a key to a table that went both ways.
-    at_both(&pair, &alter(STRANGE)).await;
-    pair.sh.execute("UPDATE shop.k SET n = 3 WHERE n = 2").await;
-    stops_at_the_key(&pair).await;
-}
-
 /// The same row had two hashes: each site decided it without the other's versions.
 #[tokio::test]
 async fn a_two_way_key_that_is_compared_otherwise_at_the_target_stops_until_both_are_alike() {

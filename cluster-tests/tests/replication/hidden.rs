@@ -230,6 +230,17 @@ async fn rows_of_a_table_with_a_unique_key_over_an_expression_arrive() {
     let two_ways = Pair::servers_of([Flavour::MySql; 2], create, "", BOTH_WAYS).await;
     let said = check(&two_ways);
     assert!(has_finding(&said, "error    [prefix-key]", "functional_index of table shop.f"), "{said}");
+
+    // The remedy, filled in. The application's statements and the key's effect stay as they were.
+    let remedy =
+        said.lines().find_map(|line| Some(&line[line.find("ALTER TABLE `shop`.`f`")?..])).expect("a remedy");
+    let remedy = remedy.replace("TYPE", "VARCHAR(4)").replace("EXPRESSION", "RIGHT(phone, 4)");
+    let mut pair = two_ways;
+    futures::join!(pair.sh.execute(&remedy), pair.bj.execute(&remedy));
+    assert!(!check(&pair).contains("[prefix-key]"));
+    pair.deployment.start_all().await;
+    pair.sh.execute("INSERT IGNORE INTO shop.f VALUES (1, '12345', NULL), (2, '02345', NULL)").await;
+    wait_rows(&pair.bj, "SELECT * FROM shop.f", &["1|12345|NULL"]).await;
 }
 
 #[tokio::test]

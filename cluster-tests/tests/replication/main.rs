@@ -25,6 +25,7 @@ mod feeds;
 mod flavours;
 mod hidden;
 mod hostile;
+mod inexact_keys;
 mod inserts;
 mod keyless;
 mod large;

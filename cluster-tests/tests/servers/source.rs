@@ -319,8 +319,9 @@ async fn a_table_is_described_as_it_stands(flavour: Flavour) {
     let generated: Vec<bool> = facts.columns.iter().map(|c| c.generated).collect();
     assert_eq!(generated, [false, false, false, false, true, false]);
     assert_eq!(facts.primary_key, [1, 0]);
-    let keys: Vec<_> = facts.unique_keys.iter().map(|k| (k.name.as_str(), k.columns.clone())).collect();
-    // A key over a prefix has no columns: row images do not show what the server compares.
+    let keys: Vec<_> = facts.unique_keys.iter().map(|k| (k.server_name(), k.columns.clone())).collect();
+    // A key over a prefix has parts instead of columns.
+    assert!(facts.unique_keys[1].parts().iter().any(|part| part.prefix.is_some()));
     assert_eq!(keys, [("A_label", vec![3, 1]), ("prefix", vec![]), ("z_name", vec![2])]);
     assert_eq!(facts.foreign_keys, []);
     let child =

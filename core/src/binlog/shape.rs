@@ -1,6 +1,7 @@
 //! What a server says of a table, for what the binlog leaves out, brought to the columns of a table map: the server
 //! speaks of now, and the event may be older than the last ALTER.
 
+use crate::catalog::index::{IndexPart, IndexParts};
 use crate::catalog::{ForeignKey, TableVersion, UniqueKey, is_same_column};
 
 /// What the server says of a table. The fields are those of [`Column`](crate::catalog::Column) and [`TableVersion`].
@@ -29,9 +30,9 @@ impl TableShape {
     /// The shape of the columns with these names, in their order, and the keys over them. Without names it is the shape
     /// itself, if it has so many columns; else None.
     pub(super) fn of_columns(&self, names: &[String], count: usize) -> Option<TableShape> {
-        let keys = self.unique_keys.iter().map(|key| &key.columns);
-        let keys = keys.chain(self.foreign_keys.iter().map(|key| &key.columns)).chain([&self.primary_key]);
-        let is_sound = keys.flatten().all(|&column| usize::from(column) < self.columns.len());
+        let keyed = self.foreign_keys.iter().flat_map(|key| &key.columns).chain(&self.primary_key);
+        let mut keyed = keyed.copied().chain(self.unique_keys.iter().flat_map(UniqueKey::part_columns));
+        let is_sound = keyed.all(|column| usize::from(column) < self.columns.len());
         if names.is_empty() {
             return (is_sound && self.columns.len() == count).then(|| self.clone());
         }
@@ -49,7 +50,11 @@ impl TableShape {
         };
         // None: a column of the key was not there yet, or had another name.
         let key = |columns: &[u16]| columns.iter().map(place).collect::<Option<Vec<u16>>>();
-        let unique = |one: &UniqueKey| Some(UniqueKey { columns: key(&one.columns)?, ..one.clone() });
+        let unique = |one: &UniqueKey| {
+            let parts =
+                one.parts().into_iter().map(|part| Some(IndexPart { column: place(&part.column)?, ..part }));
+            Some(UniqueKey::of_parts(one.server_name(), &parts.collect::<Option<IndexParts>>()?))
+        };
         let foreign = |one: &ForeignKey| Some(ForeignKey { columns: key(&one.columns)?, ..one.clone() });
         Some(TableShape {
             columns: columns.collect(),

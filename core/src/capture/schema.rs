@@ -273,8 +273,12 @@ fn cataloged_as(version: &TableVersion, at: Scn, catalog: &[Arc<CatalogEntry>]) 
 /// Keeps only the types of key columns, which are alike in both flavours. Without the others no image is taken for one
 /// that a server here can be given as it is.
 fn of_other_flavour(mut shape: TableShape) -> TableShape {
-    let in_keys: Vec<u16> =
-        shape.unique_keys.iter().flat_map(|key| &key.columns).chain(&shape.primary_key).copied().collect();
+    let in_keys: Vec<u16> = shape
+        .unique_keys
+        .iter()
+        .flat_map(|key| key.part_columns())
+        .chain(shape.primary_key.iter().copied())
+        .collect();
     for (column, at) in shape.columns.iter_mut().zip(0..) {
         if !in_keys.contains(&at) {
             column.column_type.clear();

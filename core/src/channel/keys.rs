@@ -1,8 +1,12 @@
 //! The keys that a unit uses.
 
+use smallvec::SmallVec;
+
+use crate::catalog::TableVersion;
 use crate::delivery::{ChunkTask, Unit};
 use crate::key::KeyHasher;
-use crate::key::hasher::value_of_all_rows_before;
+use crate::key::exact::unweighed;
+use crate::key::hasher::{value_of_all_rows, value_of_all_rows_before};
 use crate::key_hash::KeyHash;
 use crate::tables::TableName;
 use crate::transaction::{ParentSide, ParentStamp, Rows, UniqueStamp};
@@ -91,7 +95,8 @@ pub fn for_each_use(unit: &Unit, mut f: impl FnMut(KeyHash, Use)) {
     // The last value of a row may be one that all rows of its table have (see `TableKeys::unique`): it
     // stands for the values that changed before it.
     let mut changed_in = None;
-    for unique in unique_values(unit, rows) {
+    let of_prefixes: SmallVec<[KeyHash; 2]> = uses_for_prefixes(unit).map(|(all_rows, _)| all_rows).collect();
+    for unique in unique_values(unit, rows).filter(|unique| !of_prefixes.contains(&unique.hash)) {
         if unique.changed || rows.rows[unique.row as usize].comes_or_goes() {
             changed_in = Some(unique.row);
         }
@@ -120,14 +125,23 @@ pub fn for_each_referred(unit: &Unit, mut f: impl FnMut(KeyHash)) {
     across.for_each(|(all_rows, _)| f(all_rows));
 }
 
-/// A row whose key an earlier release did not weigh has another hash in its frames than in ours: there, all rows of the
-/// table are one that changes, and here they refer to it, so that both stay in order and ours may pass each other.
+/// A row whose key an earlier release did not weigh has another hash in its frames than in ours, or none for a prefix. In its
+/// frames, all rows of the table are one that changes, and in ours they refer to it. Both therefore stay in order, and ours
+/// may pass each other.
 fn uses_across_releases<'a>(unit: &'a Unit, rows: &'a Rows) -> impl Iterator<Item = (KeyHash, Use)> + 'a {
+    let is_stamped = move |value: KeyHash| unique_values(unit, rows).any(|unique| unique.hash == value);
     let newly_weighed = unit.delivery.tables.iter().filter_map(|table| value_of_all_rows_before(table));
-    newly_weighed.map(|all_rows| {
-        let is_of_earlier = unique_values(unit, rows).any(|unique| unique.hash == all_rows);
-        (all_rows, if is_of_earlier { Use::Changes } else { Use::Refers })
-    })
+    let newly_weighed = newly_weighed
+        .map(move |all_rows| (all_rows, if is_stamped(all_rows) { Use::Changes } else { Use::Refers }));
+    newly_weighed.chain(uses_for_prefixes(unit).filter(move |(all_rows, _)| is_stamped(*all_rows)))
+}
+
+/// For each table with a key that is not on whole columns: the value that all its rows have, and how they use it.
+fn uses_for_prefixes(unit: &Unit) -> impl Iterator<Item = (KeyHash, Use)> {
+    let use_by = |table: &TableVersion| if unweighed(table).is_none() { Use::Refers } else { Use::Changes };
+    let tables = unit.delivery.tables.iter();
+    let tables = tables.filter(|table| table.unique_keys.iter().any(|key| key.columns.is_empty()));
+    tables.filter_map(move |table| Some((value_of_all_rows(table)?, use_by(table))))
 }
 
 fn unique_values<'a>(unit: &Unit, rows: &'a Rows) -> impl Iterator<Item = &'a UniqueStamp> + use<'a> {

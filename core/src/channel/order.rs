@@ -8,6 +8,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::catalog::index::IndexPart;
 use crate::catalog::{TableVersion, UniqueKey, is_same_column};
 use crate::delivery::Delivery;
 use crate::key::KeyHasher;
@@ -83,15 +84,23 @@ impl OrderedTables {
 
 /// Whether rows that meet in any unique key of the target also meet in a key of the source.
 fn stamps_cover(source: &TableVersion, target: &TableVersion) -> bool {
-    let covers = |own: &Vec<u16>, key: &UniqueKey| {
-        let mut names = own.iter().map(|at| source.columns.get(usize::from(*at)).map(|column| &column.name));
-        let there = || key.columns.iter().filter_map(|at| target.columns.get(usize::from(*at)));
-        let is_there = |name: &String| there().any(|column| is_same_column(&column.name, name));
-        !own.is_empty() && names.all(|name| name.is_some_and(is_there))
+    // Values that are equal in a prefix are equal in every shorter one.
+    let follows_from = |own: &IndexPart, theirs: &IndexPart| {
+        let both =
+            source.columns.get(usize::from(own.column)).zip(target.columns.get(usize::from(theirs.column)));
+        own.length() <= theirs.length()
+            && both.is_some_and(|(own, theirs)| is_same_column(&own.name, &theirs.name))
     };
-    let own = || source.unique_keys.iter().map(|key| &key.columns).chain([&source.primary_key]);
+    let is_covered = |key: &UniqueKey| {
+        let theirs = key.parts();
+        let mut keys =
+            source.unique_keys.iter().map(UniqueKey::parts).chain([IndexPart::whole(&source.primary_key)]);
+        keys.any(|own| {
+            !own.is_empty() && own.iter().all(|own| theirs.iter().any(|theirs| follows_from(own, theirs)))
+        })
+    };
     // With a key that is not weighed, all rows meet.
-    target.unique_keys.iter().all(|key| own().any(|own| covers(own, key))) || unweighed(source).is_some()
+    target.unique_keys.iter().all(is_covered) || unweighed(source).is_some()
 }
 
 #[cfg(test)]
@@ -114,6 +123,12 @@ mod tests {
             assert_eq!(stamps_cover(&source, &target), is_covered, "{target:?}");
         }
         assert!(stamps_cover(&table("id a", &[&[]]), &table("id a", &[&[]])));
+        let with = |prefix: Option<u32>| TableVersion {
+            unique_keys: vec![UniqueKey::of_parts("k", &[IndexPart { column: 1, prefix }])],
+            ..table("id a", &[])
+        };
+        assert!(stamps_cover(&with(Some(3)), &with(Some(3))) && stamps_cover(&with(Some(3)), &with(None)));
+        assert!(!stamps_cover(&with(Some(9)), &with(Some(3))) && !stamps_cover(&with(None), &with(Some(3))));
     }
 
     #[test]

@@ -52,6 +52,16 @@ pub fn supported(collation: u16) -> bool {
     collation == BINARY || find(collation).is_some() || Uca1400::of(collation).is_some()
 }
 
+/// Whether the collation, supported or not, is known to ignore trailing spaces.
+pub(super) fn pads(collation: u16) -> bool {
+    match collation {
+        // MySQL's 0900 collations, and MariaDB's `nopad` ones.
+        255..=323 | 1024..2048 => false,
+        uca1400::FIRST_ID.. => collation & 4 == 0,
+        _ => true,
+    }
+}
+
 /// Whether a CHAR in the collation of this name stands in its index as if padded, and is compared as if not: a range of
 /// that index may miss rows. So it is in MariaDB's `nopad` ones, and in those that it has under MySQL's names.
 pub fn misorders_char(flavour: Flavour, name: &str) -> bool {

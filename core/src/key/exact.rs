@@ -1,7 +1,14 @@
 //! Whether the keys of a table can be compared exactly, and alike at both ends of a channel.
+//!
+//! A primary key identifies a row by its whole values: by their weights where Weft has them, and otherwise by their bytes.
+//! The server may take two such rows for one, because of a prefix or of its collation. They are then two rows that want one
+//! unique value, and the newer one keeps it.
 
 use super::collation;
-use crate::catalog::{Column, TableVersion, is_same_column};
+use super::prefix::can_truncate;
+use crate::catalog::index::IndexPart;
+use crate::catalog::{Column, TableVersion, UniqueKey, is_same_column};
+use crate::charset;
 use crate::key::PRIMARY;
 
 /// A key whose values cannot be compared as the server does.
@@ -9,38 +16,69 @@ use crate::key::PRIMARY;
 pub struct Unweighed<'a> {
     /// [`PRIMARY`] or the unique key's name.
     pub key: &'a str,
-    /// The column whose collation is not weighed; None: the key is over the beginning of a column or an
-    /// expression.
+    /// The column that is not weighed; None: the key's values are not in row images.
     pub column: Option<&'a Column>,
 }
 
 /// The first key of the table that is not weighed exactly.
 pub fn unweighed(table: &TableVersion) -> Option<Unweighed<'_>> {
-    let suspect = |key: &[u16]| {
-        let mut columns = key.iter().filter_map(|at| table.columns.get(usize::from(*at)));
-        columns.find(|column| !is_weighed(column))
-    };
-    let primary = suspect(&table.primary_key);
+    let primary = unweighed_column(table, &IndexPart::whole(&table.primary_key));
     if primary.is_some() {
         return Some(Unweighed { key: PRIMARY, column: primary });
     }
     table.unique_keys.iter().find_map(|key| {
-        let column = suspect(&key.columns);
-        let weighed = column.is_none() && !key.columns.is_empty();
-        (!weighed).then_some(Unweighed { key: &key.name, column })
+        let parts = key.parts();
+        let column = unweighed_column(table, &parts);
+        (column.is_some() || parts.is_empty()).then(|| Unweighed { key: key.server_name(), column })
     })
 }
 
-/// Whether the table's keys are weighed exactly, and were not by an earlier release.
+/// The first column in which these parts of a key cannot be compared as the server does.
+pub(super) fn unweighed_column<'a>(table: &'a TableVersion, parts: &[IndexPart]) -> Option<&'a Column> {
+    parts.iter().find_map(|part| {
+        let column = table.columns.get(usize::from(part.column))?;
+        (!is_weighed(column) || part.prefix.is_some() && !can_truncate(column)).then_some(column)
+    })
+}
+
+/// The first unique key whose values are not in row images, so that not even the server can be asked who holds them.
+pub fn unseen_key(table: &TableVersion) -> Option<&UniqueKey> {
+    table.unique_keys.iter().find(|key| key.parts().is_empty())
+}
+
+/// Whether the primary key has a column that identifies rows by its bytes.
+pub fn is_known_by_bytes(table: &TableVersion) -> bool {
+    unweighed_column(table, &IndexPart::whole(&table.primary_key)).is_some()
+}
+
+/// The primary key, if it has a prefix.
+pub fn primary_with_prefix(table: &TableVersion) -> Option<&UniqueKey> {
+    table.unique_keys.iter().find(|key| key.has_prefix() && key.server_name() == PRIMARY)
+}
+
+/// Whether the value has the hash of a shorter one from which the server may tell it apart. In a collation that is not
+/// weighed, the hash leaves out all bytes 0x20 at the end.
+pub fn is_ambiguous(column: &Column, value: &[u8]) -> bool {
+    let Some(id) = key_collation(column).filter(|id| !collation::supported(*id)) else { return false };
+    match charset::of_collation(id) {
+        // These two bytes are a dagger.
+        Some("ucs2" | "utf16" | "utf16le") => value.ends_with(b"  "),
+        Some("utf32") => false,
+        _ => value.ends_with(b" ") && !collation::pads(id),
+    }
+}
+
+/// Whether the table's keys are on whole columns and weighed exactly, and were not weighed by an earlier release.
 pub(super) fn is_newly_weighed(table: &TableVersion) -> bool {
     let keys = table.unique_keys.iter().map(|key| &key.columns).chain([&table.primary_key]);
     let mut columns = keys.flatten().filter_map(|at| table.columns.get(usize::from(*at)));
     columns.any(|column| key_collation(column).is_some_and(collation::is_newly_supported))
+        && !table.unique_keys.iter().any(UniqueKey::has_prefix)
         && unweighed(table).is_none()
 }
 
 /// Whether values of the column are compared as the server does.
-pub(super) fn is_weighed(column: &Column) -> bool {
+pub fn is_weighed(column: &Column) -> bool {
     key_collation(column).is_none_or(collation::supported)
 }
 
@@ -51,7 +89,11 @@ fn key_collation(column: &Column) -> Option<u16> {
     /// `MYSQL_TYPE_STRING`.
     const LABELS: [u8; 2] = [247, 248];
     let kind = if column.type_code == 254 { column.meta as u8 } else { column.type_code };
-    column.text_collation().filter(|_| !LABELS.contains(&kind))
+    // A table that was read from the information schema has no type codes.
+    let is_labelled = |told: &str| told.starts_with("enum(") || told.starts_with("set(");
+    let has_labels =
+        LABELS.contains(&kind) || kind == 0 && column.column_type.as_deref().is_some_and(is_labelled);
+    column.text_collation().filter(|_| !has_labels)
 }
 
 /// Why rows of two tables cannot be distinguished by the same hashes.
@@ -136,7 +178,6 @@ fn hashed_as(column_type: &str) -> &str {
 mod tests {
     use super::*;
     use crate::binlog::testing::column;
-    use crate::catalog::UniqueKey;
     use crate::tables::TableName;
 
     const VARCHAR: u8 = 15;
@@ -169,7 +210,7 @@ mod tests {
         assert_eq!(found(vec![0, 2], vec![2]), None, "a column outside of all keys does not count");
         assert_eq!(found(vec![0, 1], vec![2]), Some(("PRIMARY".into(), Some("name".into()))));
         assert_eq!(found(vec![0], vec![2, 1]), Some(("by_name".into(), Some("name".into()))));
-        assert_eq!(found(vec![0], vec![]), Some(("by_name".into(), None)), "over a prefix");
+        assert_eq!(found(vec![0], vec![]), Some(("by_name".into(), None)), "over an expression");
     }
 
     #[test]

@@ -22,15 +22,19 @@
 //! | 10 | character strings | weights of the collation; CHAR(n) without trailing spaces |
 //! | 11 | character strings of a collation that is not supported | the bytes without trailing spaces |
 //!
+//! A unique key with a prefix hashes the truncated values. The row's key always hashes whole values.
+//!
 //! A change of anything here is a new version, and hashes of two versions never meet: marks, frames
 //! and ledgers of one history are written under one.
 
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::exact::{is_newly_weighed, is_weighed, unweighed};
+use super::exact::{is_newly_weighed, is_weighed, unweighed, unweighed_column};
+use super::prefix::truncate;
 use super::{collation, number};
 use crate::binlog::value::Value;
-use crate::catalog::{Column, ForeignKey, TableVersion};
+use crate::catalog::index::{IndexPart, IndexParts};
+use crate::catalog::{Column, ForeignKey, TableVersion, UniqueKey};
 use crate::key::PRIMARY;
 use crate::key_hash::KeyHash;
 use crate::tables::TableName;
@@ -174,15 +178,23 @@ pub fn value_of_all_rows_before(table: &TableVersion) -> Option<KeyHash> {
     if is_newly_weighed(table) { KeyHasher::new(&table.name, ANY_ROW).finish() } else { None }
 }
 
+/// The value that all rows of the table have after their unique ones, if they have one.
+///
+/// It keeps them in order where a key is not weighed exactly. Rows of a table with a prefix key have it even if the prefixes
+/// are weighed, because nodes of release e7a59f37 order them by it.
+pub fn value_of_all_rows(table: &TableVersion) -> Option<KeyHash> {
+    let has_one = table.unique_keys.iter().any(UniqueKey::has_prefix) || unweighed(table).is_some();
+    if has_one { KeyHasher::new(&table.name, ANY_ROW).finish() } else { None }
+}
+
 /// All keys of one version of a table, ready to hash its rows.
 #[derive(Debug, Clone)]
 pub struct TableKeys {
     /// The primary key's columns and hasher; None: the table has none.
-    primary: Option<(Vec<u16>, KeyHasher)>,
-    unique: Vec<(Vec<u16>, KeyHasher)>,
+    primary: Option<(IndexParts, KeyHasher)>,
+    unique: Vec<(IndexParts, KeyHasher)>,
     foreign: Vec<Parent>,
-    /// What every row of the table holds, where a key of it is not weighed exactly: rows with different
-    /// hashes may be one row, so that all of them stay in order.
+    /// See [`value_of_all_rows`].
     table: Option<KeyHash>,
     /// Columns up to the last one of a key.
     columns: usize,
@@ -192,7 +204,7 @@ pub struct TableKeys {
 #[derive(Debug, Clone)]
 struct Parent {
     /// The child's columns.
-    columns: Vec<u16>,
+    columns: IndexParts,
     hasher: KeyHasher,
     /// False: one of the columns is not weighed, so neither is the parent's. Its rows all have the value
     /// that stands for any of them, and the child refers to that.
@@ -203,7 +215,7 @@ impl Parent {
     fn new(table: &TableVersion, key: &ForeignKey) -> Parent {
         let weighed = key.columns.iter().filter_map(|at| table.columns.get(usize::from(*at))).all(is_weighed);
         let name = if weighed { key.parent_key.as_str() } else { ANY_ROW };
-        Parent { columns: key.columns.clone(), hasher: KeyHasher::new(&key.parent, name), weighed }
+        Parent { columns: IndexPart::whole(&key.columns), hasher: KeyHasher::new(&key.parent, name), weighed }
     }
 
     /// None: a value is NULL, so that the row refers to nothing.
@@ -215,16 +227,21 @@ impl Parent {
 
 impl TableKeys {
     pub fn new(table: &TableVersion) -> TableKeys {
-        let hasher = |columns: &[u16], name: &str| (columns.to_vec(), KeyHasher::new(&table.name, name));
-        let keys = table.unique_keys.iter().map(|key| &key.columns);
-        let keys = keys.chain(table.foreign_keys.iter().map(|key| &key.columns));
-        let last = keys.chain([&table.primary_key]).flatten().max();
+        let hasher = |parts: IndexParts, name: &str| (parts, KeyHasher::new(&table.name, name));
+        let unique = table.unique_keys.iter().map(|key| {
+            let parts = key.parts();
+            let is_hashed = !key.has_prefix() || unweighed_column(table, &parts).is_none();
+            hasher(if is_hashed { parts } else { IndexParts::new() }, key.server_name())
+        });
+        let keyed = table.primary_key.iter().chain(table.foreign_keys.iter().flat_map(|key| &key.columns));
+        let last = keyed.copied().chain(table.unique_keys.iter().flat_map(UniqueKey::part_columns)).max();
         TableKeys {
-            columns: last.map_or(0, |last| usize::from(*last) + 1),
-            primary: (!table.primary_key.is_empty()).then(|| hasher(&table.primary_key, PRIMARY)),
-            unique: table.unique_keys.iter().map(|key| hasher(&key.columns, &key.name)).collect(),
+            columns: last.map_or(0, |last| usize::from(last) + 1),
+            primary: (!table.primary_key.is_empty())
+                .then(|| hasher(IndexPart::whole(&table.primary_key), PRIMARY)),
+            unique: unique.collect(),
             foreign: table.foreign_keys.iter().map(|key| Parent::new(table, key)).collect(),
-            table: unweighed(table).and_then(|_| KeyHasher::new(&table.name, ANY_ROW).finish()),
+            table: value_of_all_rows(table),
         }
     }
 
@@ -241,8 +258,8 @@ impl TableKeys {
     }
 
     /// The row's values of the secondary unique keys, in the order of the table version's
-    /// `unique_keys`; None where a value is NULL, or no row image shows it. Where a key of the table is not weighed exactly, one
-    /// more value follows, which all its rows have.
+    /// `unique_keys`; None where a value is NULL, is in no row image, or is a prefix that is not weighed. The
+    /// [value of all rows](value_of_all_rows) follows.
     pub fn unique(&mut self, columns: &[Column], row: &[Value<'_>]) -> impl Iterator<Item = Option<KeyHash>> {
         let unique = self.unique.iter_mut();
         unique.map(move |(key, hasher)| hash(key, hasher, columns, row)).chain(self.table.map(Some))
@@ -259,13 +276,14 @@ impl TableKeys {
     }
 }
 
-fn hash(key: &[u16], hasher: &mut KeyHasher, columns: &[Column], row: &[Value<'_>]) -> Option<KeyHash> {
+fn hash(key: &[IndexPart], hasher: &mut KeyHasher, columns: &[Column], row: &[Value<'_>]) -> Option<KeyHash> {
     if key.is_empty() {
         return None;
     }
-    for index in key.iter().map(|index| usize::from(*index)) {
+    for part in key {
+        let index = usize::from(part.column);
         match (columns.get(index), row.get(index)) {
-            (Some(column), Some(value)) => hasher.push(column, value),
+            (Some(column), Some(value)) => hasher.push(column, &truncate(column, *value, part.prefix)),
             _ => hasher.has_null = true,
         }
     }

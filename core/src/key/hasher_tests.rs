@@ -1,5 +1,4 @@
 use super::*;
-use crate::catalog::UniqueKey;
 
 fn column(type_code: u8, collation: u16) -> Column {
     Column {
@@ -162,7 +161,7 @@ fn a_child_has_the_hash_of_its_parent_s_key() {
 /// One value went from row to row; by whole values the rows had nothing in common, so that the insert of
 /// one could pass the delete of another by.
 #[test]
-fn rows_of_a_table_whose_unique_key_is_over_a_prefix_share_a_value() {
+fn rows_of_a_table_whose_unique_key_has_unknown_parts_share_a_value() {
     let table = |columns| TableVersion {
         name: TableName::new("shop", "t"),
         columns: vec![column(3, 0), column(15, 45)],
@@ -180,4 +179,32 @@ fn rows_of_a_table_whose_unique_key_is_over_a_prefix_share_a_value() {
     assert_eq!(unique(&whole, 1, b"abc1").len(), 1, "nothing is shared");
     assert_eq!(unique(&prefix, 1, b"abc1"), unique(&prefix, 2, b"abc2"));
     assert_eq!(unique(&prefix, 1, b"abc1").iter().flatten().count(), 1);
+}
+
+/// Release e7a59f37 knew these keys without their parts. Its nodes still order rows by the value that all of them have.
+#[test]
+fn prefixes_add_a_hash_of_the_truncated_value_and_change_no_other() {
+    let hashes = |unique_keys: Vec<UniqueKey>, collation: u16, text: &str| {
+        let table = TableVersion {
+            name: TableName::new("shop", "t"),
+            columns: vec![column(15, collation)],
+            primary_key: vec![0],
+            unique_keys,
+            foreign_keys: Vec::new(),
+            exact: true,
+        };
+        let (mut keys, row) = (TableKeys::new(&table), [Value::Bytes(text.as_bytes())]);
+        let unique: Vec<Option<KeyHash>> = keys.unique(&table.columns, &row).collect();
+        (keys.primary(&table.columns, &row), unique)
+    };
+    let prefix = |name: &str| vec![UniqueKey::of_parts(name, &[IndexPart { column: 0, prefix: Some(3) }])];
+    for (name, collation, is_hashed) in [("k", 45, true), (PRIMARY, 45, true), ("k", 234, false)] {
+        let (key, unique) = hashes(prefix(name), collation, "äbc1");
+        let (earlier_key, earlier_unique) = hashes(vec![UniqueKey::of_parts("k", &[])], collation, "äbc1");
+        assert_eq!((key, unique[1]), (earlier_key, earlier_unique[1]));
+        assert_eq!(key, hashes(Vec::new(), collation, "äbc1").0);
+        assert_eq!(unique[0].is_some(), is_hashed);
+        assert_eq!(unique, hashes(prefix(name), collation, "ABC2").1);
+        assert_eq!(unique[0] != hashes(prefix(name), collation, "äbd1").1[0], is_hashed);
+    }
 }

@@ -4,6 +4,7 @@ pub mod collation;
 pub mod exact;
 pub mod hasher;
 mod number;
+pub mod prefix;
 pub mod rivals;
 
 pub use hasher::{KeyHasher, TableKeys};

@@ -104,7 +104,7 @@ pub enum LockBy {
     PrimaryKey,
     /// The same, and the row is read: [`Found::Row`].
     Reading,
-    /// The unique key at this index of the table version's `unique_keys`.
+    /// The table version's [contested key](crate::key::rivals::contested_keys) with this number.
     UniqueKey(u16),
 }
 
@@ -196,9 +196,8 @@ pub enum WriteOp {
     Delete {
         before: Span,
     },
-    /// Deletes whatever other row holds the value that `image` has in the unique key at this index
-    /// of the table version's `unique_keys`. The row was locked by the same image and key, as
-    /// [`LockBy::UniqueKey`].
+    /// Deletes whatever other row holds the value that `image` has in this unique key. The row was locked by the same
+    /// image and key, as [`LockBy::UniqueKey`].
     DeleteHolder {
         image: Span,
         unique: u16,

@@ -2,16 +2,20 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+use weft_core::binlog::value::Value;
+use weft_core::catalog::index::IndexPart;
 use weft_core::catalog::{Column, TableVersion, UniqueKey};
 use weft_core::channel::window::join;
 use weft_core::delivery::Delivery;
 use weft_core::filter::decide::ConflictRule;
+use weft_core::key::TableKeys;
 use weft_core::key::hasher::value_of_all_rows_before;
 use weft_core::key_hash::KeyHash;
 use weft_core::scn::Scn;
 use weft_core::sink::step::{Outcome, Step};
 use weft_core::stop::{StopCode, StopKind};
-use weft_core::transaction::{Body, UniqueStamp};
+use weft_core::transaction::{Body, Span, UniqueStamp};
 
 use super::paths::{batch, lww, row, update};
 use super::script::Script;
@@ -106,25 +110,73 @@ fn a_change_that_an_earlier_release_could_not_weigh_stops_the_shard_where_versio
     );
 }
 
-/// Two spellings of one key had two hashes, so that each site kept its own row and nothing was said.
+/// An insert of a row whose only column is this text, in this collation.
+fn insert_text(collation: u16, text: &str) -> Arc<Delivery> {
+    let mut delivery = keyed_by(collation, 30, Change::of(None, Some(row(1, 1)), version(9), None));
+    let image = [&[0, text.len() as u8], text.as_bytes()].concat();
+    let Body::Rows(rows) = &mut delivery.transaction.header.body else { panic!("it has rows") };
+    rows.rows[0].after = Span { at: 0, len: image.len() as u32 };
+    delivery.transaction.raw = Bytes::from(image);
+    Arc::new(delivery)
+}
+
+/// Such a value has the hash of the value without the space, which is another row.
 #[test]
-fn a_key_that_cannot_be_weighed_stops_the_shard_where_versions_decide() {
-    let delivery = unweighed(30, Change::of(None, Some(row(1, 1)), version(9), None));
-    let mut apply = lww(&[update(20, 1, 8, None), delivery]);
-    assert!(matches!(apply.start(), Step::Begin(_)));
+fn a_primary_key_that_ends_in_a_space_stops_the_shard_only_in_an_unknown_collation_that_does_not_pad() {
+    const CZECH_CI: u16 = 234;
+    const CS_0900_AI_CI: u16 = 266;
     let ledger = weft_core::ledger::Ledger::default();
+    for (collation, text) in [(CZECH_CI, "a "), (CS_0900_AI_CI, "a"), (255, "a ")] {
+        let mut apply = lww(&[insert_text(collation, text)]);
+        apply.start();
+        assert!(matches!(apply.next(Outcome::Ok, &ledger), Step::Lock(_)), "{collation} {text:?}");
+    }
+    let mut apply = lww(&[insert_text(CS_0900_AI_CI, "a ")]);
+    apply.start();
     assert!(matches!(apply.next(Outcome::Ok, &ledger), Step::RollBack));
     let Step::Stop(stop) = apply.next(Outcome::Ok, &ledger) else { panic!("it stops") };
-    assert_eq!((stop.kind, stop.scn.map(Scn::transaction)), (StopKind::DoesNotFit, Some(scn(30))));
-    assert_eq!(stop.reason.code, StopCode::UnusableKey);
-    for word in ["shop.t", "column name", "key PRIMARY", "9999", "ALTER", "!shop.t"] {
+    assert_eq!((stop.reason.code, stop.scn.map(Scn::transaction)), (StopCode::UnusableKey, Some(scn(30))));
+    for word in ["shop.t", "column name"] {
         assert!(stop.reason.text.contains(word), "{word} in {}", stop.reason);
     }
 }
 
+/// Release e7a59f37 described such a key without its parts, and gave all rows of the table one value instead.
+#[test]
+fn rows_with_different_prefixes_pass_each_other_but_not_rows_that_an_earlier_release_stamped() {
+    let parts = [IndexPart { column: 0, prefix: Some(3) }];
+    let (now, earlier) = (UniqueKey::of_parts("k", &parts), UniqueKey::of_parts("k", &[]));
+    let groups = |updates: &[(&UniqueKey, &str)]| {
+        let units = updates.iter().zip(1..).map(|((key, text), id)| {
+            let mut delivery =
+                keyed_by(45, id, Change::of(Some(row(id, 1)), Some(row(id, 2)), version(9), None));
+            let table = TableVersion {
+                unique_keys: vec![(*key).clone()],
+                ..TableVersion::clone(&delivery.tables[0])
+            };
+            let values: Vec<_> = TableKeys::new(&table)
+                .unique(&table.columns, &[Value::Bytes(text.as_bytes())])
+                .flatten()
+                .collect();
+            let Body::Rows(rows) = &mut delivery.transaction.header.body else { panic!("it has rows") };
+            rows.unique.extend(values.into_iter().map(|hash| UniqueStamp {
+                row: 0,
+                hash,
+                after: true,
+                changed: false,
+            }));
+            delivery.tables = [Arc::new(table)].into();
+            unit(&Arc::new(delivery), id)
+        });
+        join(units.collect()).iter().map(Vec::len).collect::<Vec<usize>>()
+    };
+    assert_eq!(groups(&[(&now, "abc1"), (&now, "xyz1"), (&now, "ABC2")]), [2, 1]);
+    assert_eq!(groups(&[(&earlier, "abc1"), (&now, "def1"), (&now, "xyz1")]), [3]);
+}
+
 /// What the server compares in such a key is in no row image: a value of it could go to two rows.
 #[test]
-fn a_unique_key_over_a_prefix_stops_the_shard_where_versions_decide() {
+fn a_unique_key_over_an_expression_stops_the_shard_where_versions_decide() {
     let mut delivery = Delivery::clone(&update(30, 1, 9, None));
     let mut table = TableVersion::clone(&delivery.tables[0]);
     table.unique_keys = vec![UniqueKey { name: "start".into(), columns: Vec::new() }];
@@ -158,7 +210,7 @@ fn keys_that_cannot_be_weighed_are_written_in_order_and_unfolded_one_way() {
         .collect();
     let mut script = Script::new(&[], &[]);
     let steps = script.run(batch(ConflictRule::None, &deliveries));
-    assert_eq!(steps, ["Begin", "WriteMark", "Write", "Commit", "Done"]);
+    assert_eq!(steps, ["Begin", "Lock", "WriteMark", "Write", "Commit", "Done"]);
     let kinds: Vec<&str> = script.writes.iter().map(|write| &write[..6]).collect();
     assert_eq!(kinds, ["insert", "delete", "insert", "delete", "insert", "delete", "insert"]);
 }

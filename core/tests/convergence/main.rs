@@ -5,6 +5,7 @@
 
 mod answers;
 mod copy;
+mod keys;
 mod merge;
 mod mesh;
 mod model;

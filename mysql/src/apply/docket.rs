@@ -243,7 +243,7 @@ async fn find(
 ) -> Result<(LocatedRow, Option<Row>), StepFailure> {
     let shape = Shapes::sharing(shapes.clone()).prove(conn, ahead, options, &case.table).await?;
     let names = case.row_key.iter().map(|(name, _)| name.as_str());
-    let key = shape.key_columns(names).map_err(|column| {
+    let key = shape.row_key(names).map_err(|column| {
         let text = format!("{} has no column {column} at {}", case.table, options.place());
         StepFailure::does_not_fit(StopCode::ColumnMissing.because(text))
     })?;

@@ -73,7 +73,7 @@ impl PackedTable {
         let read = TableMap::parse_of(&map, head.flavour).map_err(|error| unfit(&error))?;
         let table =
             read.to_table_version(Some(&TableShape::from(&shape.table))).map_err(|error| unfit(&error))?;
-        let key = shape.key_columns(key.into_iter()).map_err(|error| unfit(&error))?;
+        let key = shape.row_key(key.into_iter()).map_err(|error| unfit(&error))?;
         Ok(PackedTable { shape, map, table, key, flavour: head.flavour })
     }
 

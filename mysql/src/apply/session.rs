@@ -6,6 +6,7 @@
 //! | `names` | gives rows the target's names for their columns |
 //! | `find` | locks and reads rows by the keys of images |
 //! | `holder` | the row that holds a unique key, as the event that deletes it |
+//! | `search` | whether the holders of a prefix key are found by its index or by a scan |
 //! | `held`, `credits` | rows that are read whole to be merged, and what they hold on credit |
 //! | `rehearsal` | tries merged rows, and takes them back |
 //! | `row_events` | writes rows by `BINLOG` |
@@ -34,6 +35,7 @@ mod own_values;
 mod rehearsal;
 mod row_events;
 mod row_group;
+mod search;
 mod write;
 
 use std::collections::HashMap;
@@ -65,6 +67,7 @@ use crate::wire::PACKET_BYTES_MAX;
 use kept::Unsettled;
 pub(super) use opening::{Owner, open};
 use row_events::Replayer;
+pub(super) use search::HolderScans;
 
 /// Fewer rows than this are done with before another round trip is.
 const SMALL_ROWS: usize = 200;
@@ -91,6 +94,7 @@ pub(super) struct TargetSession {
     conflicts_written: u64,
     /// Of the open transaction.
     losses: losses::Losses,
+    holder_search: search::HolderSearch,
     held: held::HeldTables,
     credits: credits::CreditsWritten,
     /// When the session last marked each table in which it had missed a row.
@@ -220,8 +224,9 @@ impl TargetSession {
                 self.simple("ROLLBACK TO SAVEPOINT weft", "rolling back to the savepoint").await
             }
             Step::Write(rows) => {
-                write::write(self, &rows).await?;
-                Ok(Outcome::Ok)
+                let written = write::write(self, &rows).await;
+                self.holder_search.written(written.as_ref().err());
+                written.map(|()| Outcome::Ok)
             }
             Step::DeleteSome(table) => keyless::delete_some(self, &table).await,
             Step::RecordConflicts(records) => {
@@ -238,6 +243,7 @@ impl TargetSession {
                 self.shapes.confirm(&mut self.conn, &mut self.ahead, &self.options).await?;
                 self.simple("COMMIT", "committing").await?;
                 self.count_dropped();
+                self.holder_search.committed();
                 std::mem::take(&mut self.losses).tell(&self.options);
                 self.transaction_ended();
                 conflicts::trim(self).await;
@@ -377,6 +383,7 @@ impl TargetSession {
         self.ahead.transaction_ended();
         self.shapes.transaction_ended();
         self.rows_read.clear();
+        self.holder_search.transaction_ended();
         self.losses = losses::Losses::default();
         self.unsettled = Unsettled::default();
     }

@@ -31,6 +31,7 @@ use super::metadata_lock::{DefinitionQuestion, lock};
 use super::sql::KeyColumn;
 use crate::conn::Conn;
 use crate::definition::create_table::DefinitionDigest;
+use crate::key_match::KeyMatch;
 pub(super) use known::KnownShapes;
 use opened::Opened;
 
@@ -81,12 +82,32 @@ impl Shape {
         &self,
         names: impl Iterator<Item = &'a str>,
     ) -> Result<Vec<KeyColumn>, String> {
-        names
-            .map(|name| {
+        self.matched_columns(names.map(|name| (name, KeyMatch::Whole)))
+    }
+
+    /// The same of the primary key, to find a row as this table's own key hashes identify it.
+    pub(super) fn row_key<'a>(&self, names: impl Iterator<Item = &'a str>) -> Result<Vec<KeyColumn>, String> {
+        let matching =
+            |name: &str| self.table.column(name).map(|at| KeyMatch::of_row_key(&self.table.columns[at]));
+        self.matched_columns(names.map(|name| (name, matching(name).unwrap_or(KeyMatch::Whole))))
+    }
+
+    /// The same, where the caller says how each column is compared.
+    pub(super) fn matched_columns<'a>(
+        &self,
+        columns: impl Iterator<Item = (&'a str, KeyMatch)>,
+    ) -> Result<Vec<KeyColumn>, String> {
+        columns
+            .map(|(name, matching)| {
                 let at = self.table.column(name).ok_or_else(|| name.to_owned())?;
                 let of_type = self.table.columns[at].column_type.clone();
                 let date = of_type.filter(|name| name.starts_with("date"));
-                Ok(KeyColumn { name: name.to_owned(), collation: self.collations[at].clone(), date })
+                Ok(KeyColumn {
+                    name: name.to_owned(),
+                    collation: self.collations[at].clone(),
+                    date,
+                    matching,
+                })
             })
             .collect()
     }

@@ -11,6 +11,7 @@ use weft_core::sink::literal;
 use weft_core::tables::{TableName, quote};
 
 use crate::dialect::Dialect;
+use crate::key_match::{KeyComparison, KeyMatch, all_match, candidates, joined};
 
 /// Keys of one statement at most.
 pub(super) const KEYS_MAX: usize = 1_000;
@@ -24,6 +25,27 @@ pub(super) struct KeyColumn {
     /// The type, if it is DATE or DATETIME; the list's values are compared in it. As a text, a day that
     /// its month has not is not looked for in the index, whatever `sql_mode` allows.
     pub date: Option<String>,
+    pub matching: KeyMatch,
+}
+
+impl KeyColumn {
+    /// With a value as SQL. `alias` goes before the column's name.
+    fn compared(&self, alias: &str, value: &str) -> KeyComparison {
+        let value = match (&self.collation, &self.date) {
+            // Two columns of different collations cannot be compared without it.
+            (Some(collation), _) => {
+                let charset = collation.split('_').next().unwrap_or(collation);
+                format!("CONVERT({value} USING {charset}) COLLATE {collation}")
+            }
+            (None, Some(date)) => format!("CAST({value} AS {date})"),
+            (None, None) => value.to_owned(),
+        };
+        KeyComparison { matching: self.matching, column: format!("{alias}{}", quote(&self.name)), value }
+    }
+}
+
+fn comparisons(key: &[KeyColumn], alias: &str, values: &[String]) -> Vec<KeyComparison> {
+    key.iter().zip(values).map(|(column, value)| column.compared(alias, value)).collect()
 }
 
 /// SQL literals, one row after the other.
@@ -52,24 +74,8 @@ fn list(dialect: Dialect, rows: LiteralRows<'_>) -> String {
 
 /// The join condition between the list's first columns and the table's key.
 fn matches(key: &[KeyColumn]) -> String {
-    let mut text = String::new();
-    for (number, column) in key.iter().enumerate() {
-        let _ = write!(text, "{}t.{}=", if number == 0 { "" } else { " AND " }, quote(&column.name));
-        match (&column.collation, &column.date) {
-            // Two columns of different collations cannot be compared without it.
-            (Some(collation), _) => {
-                let charset = collation.split('_').next().unwrap_or(collation);
-                let _ = write!(text, "CONVERT(k.k{number} USING {charset}) COLLATE {collation}");
-            }
-            (None, Some(date)) => {
-                let _ = write!(text, "CAST(k.k{number} AS {date})");
-            }
-            (None, None) => {
-                let _ = write!(text, "k.k{number}");
-            }
-        }
-    }
-    text
+    let listed = Vec::from_iter((0..key.len()).map(|number| format!("k.k{number}")));
+    all_match(&comparisons(key, "t.", &listed))
 }
 
 /// Locks the rows with these keys and answers the number of each that is there.
@@ -97,12 +103,9 @@ pub(super) fn read(
     key: &[KeyColumn],
     rows: LiteralRows<'_>,
 ) -> String {
-    format!(
-        "{} SELECT STRAIGHT_JOIN {what} FROM k JOIN {} t ON {}",
-        list(dialect, rows),
-        table.quoted(),
-        matches(key)
-    )
+    let candidates = candidates(rows.iter().map(|row| comparisons(key, "t.", row)));
+    let from = joined(&table.quoted(), &matches(key), candidates);
+    format!("{} SELECT STRAIGHT_JOIN {what} FROM {from}", list(dialect, rows))
 }
 
 /// Deletes the rows with these keys.
@@ -163,15 +166,13 @@ fn pairs<'a>(names: impl Iterator<Item = &'a String>, values: &[String]) -> Vec<
 /// Deletes the row that has these values in a unique key, unless it is the one with this primary key.
 pub(super) fn delete_holder(
     table: &TableName,
-    unique: &[(String, String)],
-    primary: &[(String, String)],
+    unique: (&[KeyColumn], &[String]),
+    primary: (&[KeyColumn], &[String]),
 ) -> String {
-    let equal = |pairs: &[(String, String)]| {
-        let pairs: Vec<String> =
-            pairs.iter().map(|(name, value)| format!("{}={value}", quote(name))).collect();
-        pairs.join(" AND ")
-    };
-    format!("DELETE FROM {} WHERE {} AND NOT ({})", table.quoted(), equal(unique), equal(primary))
+    let [unique, primary] = [unique, primary].map(|(key, values)| comparisons(key, "", values));
+    let mut conditions = vec![all_match(&unique), format!("NOT ({})", all_match(&primary))];
+    conditions.extend(candidates(std::iter::once(unique)));
+    format!("DELETE FROM {} WHERE {}", table.quoted(), conditions.join(" AND "))
 }
 
 /// A text as a string literal that no session setting reads otherwise.
@@ -190,14 +191,16 @@ mod tests {
     use super::*;
 
     fn key() -> Vec<KeyColumn> {
+        let column = |name: &str, collation: Option<&str>, date: Option<&str>| KeyColumn {
+            name: name.to_owned(),
+            collation: collation.map(String::from),
+            date: date.map(String::from),
+            matching: KeyMatch::Whole,
+        };
         vec![
-            KeyColumn { name: String::from("id"), collation: None, date: None },
-            KeyColumn {
-                name: String::from("na`me"),
-                collation: Some(String::from("utf8mb4_bin")),
-                date: None,
-            },
-            KeyColumn { name: String::from("at"), collation: None, date: Some(String::from("datetime(2)")) },
+            column("id", None, None),
+            column("na`me", Some("utf8mb4_bin"), None),
+            column("at", None, Some("datetime(2)")),
         ]
     }
 

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use mysql_async::Error;
 use weft_actors::ports::ColumnFacts;
 use weft_core::catalog::UniqueKey;
+use weft_core::catalog::index::IndexPart;
 use weft_core::catalog::system::{ROW_END, ROW_HASH, ROW_HASH_NAME, ROW_START};
 use weft_core::flavour::Flavour;
 use weft_core::key::PRIMARY;
@@ -38,8 +39,7 @@ pub(crate) struct LoggedTable {
     pub primary_key: Vec<u16>,
     /// See [`TableDefinition::key_index`].
     pub key_index: String,
-    /// By name. One over the beginning of a column or an expression has no columns here: Weft does not know what the
-    /// server compares.
+    /// By name, with the primary key if it has a prefix. One on an expression has no parts.
     pub unique_keys: Vec<UniqueKey>,
     pub engine: String,
 }
@@ -90,24 +90,27 @@ fn as_logged(table: &TableDefinition, ids: &CollationIds, logged: Logged) -> Log
         ..LoggedTable::default()
     };
     for key in &table.unique_keys {
-        let columns = key_columns(table, key, logged).unwrap_or_default();
-        match key.name.as_str() {
-            PRIMARY => read.primary_key = columns,
-            name => read.unique_keys.push(UniqueKey { name: name.to_owned(), columns }),
+        let parts = key_parts(table, key, logged).unwrap_or_default();
+        let unique = UniqueKey::of_parts(&key.name, &parts);
+        if key.name == PRIMARY {
+            read.primary_key = unique.part_columns().collect();
+        }
+        if key.name != PRIMARY || unique.has_prefix() {
+            read.unique_keys.push(unique);
         }
     }
     // The server does not say in which order keys were made; by the bytes of names, it is the same everywhere.
-    read.unique_keys.sort_by(|a, b| a.name.cmp(&b.name));
+    read.unique_keys.sort_by(|a, b| a.server_name().cmp(b.server_name()));
     if !table.columns.is_empty() {
         read.add_hidden(table, logged);
     }
     read
 }
 
-/// Indexes of the key's columns; None: row images do not hold what the server compares.
-fn key_columns(table: &TableDefinition, key: &KeyDefinition, logged: Logged) -> Option<Vec<u16>> {
-    let mut places = Vec::new();
-    for KeyPart { column, is_prefix } in &key.parts {
+/// None: row images do not hold what the server compares.
+fn key_parts(table: &TableDefinition, key: &KeyDefinition, logged: Logged) -> Option<Vec<IndexPart>> {
+    let mut parts = Vec::new();
+    for KeyPart { column, prefix } in &key.parts {
         let name = column.as_ref()?;
         let (column, at) = table.columns.iter().zip(0..).find(|(column, _)| column.name == *name)?;
         // The server adds it to each key of a versioned table, where rows of the past lie beside the present one.
@@ -115,12 +118,12 @@ fn key_columns(table: &TableDefinition, key: &KeyDefinition, logged: Logged) -> 
             continue;
         }
         let is_left_out = column.generated && !logged.generated;
-        if key.name != PRIMARY && (*is_prefix || is_left_out) {
+        if key.name != PRIMARY && is_left_out {
             return None;
         }
-        places.push(at);
+        parts.push(IndexPart { column: at, prefix: *prefix });
     }
-    Some(places)
+    Some(parts)
 }
 
 impl LoggedTable {
@@ -192,7 +195,9 @@ mod tests {
     }
 
     fn key(name: &str, columns: &[Option<&str>], is_prefix: bool, is_hashed: bool) -> KeyDefinition {
-        let parts = columns.iter().map(|column| KeyPart { column: column.map(Into::into), is_prefix });
+        let parts = columns
+            .iter()
+            .map(|column| KeyPart { column: column.map(Into::into), prefix: is_prefix.then_some(3) });
         KeyDefinition { name: name.into(), is_hashed, parts: parts.collect() }
     }
 
@@ -244,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_over_expressions_and_beginnings_are_there_without_columns() {
+    fn keys_with_prefixes_have_their_parts_and_keys_over_expressions_have_none() {
         let own = columns(&[("id", "int(11)"), ("phone", "varchar(20)")]);
         let keys = [
             key("PRIMARY", &[Some("id")], true, false),
@@ -253,7 +258,10 @@ mod tests {
         ];
         let read = read(&own, &keys, false);
         assert_eq!(read.primary_key, [0]);
-        assert!(read.unique_keys.iter().all(|key| key.columns.is_empty()) && read.unique_keys.len() == 2);
+        let keys =
+            Vec::from_iter(read.unique_keys.iter().map(|key| (key.server_name(), key.parts().to_vec())));
+        let prefix_of = |column| vec![IndexPart { column, prefix: Some(3) }];
+        assert_eq!(keys, [("PRIMARY", prefix_of(0)), ("begin", prefix_of(1)), ("mixed", Vec::new())]);
     }
 
     /// Updates have no value that it could be weighed by.

@@ -175,8 +175,8 @@ pub struct KeyDefinition {
 pub struct KeyPart {
     /// None: an expression.
     pub column: Option<String>,
-    /// Only the beginning of the column is in the key.
-    pub is_prefix: bool,
+    /// Only so many characters are in the key, or bytes of a binary string.
+    pub prefix: Option<u32>,
 }
 
 /// A foreign key as the server describes it.

@@ -29,7 +29,7 @@ impl Definitions {
             Aspect::Columns => table.columns.push(column(&mut fields)?),
             Aspect::UniqueKeys => {
                 let (name, is_hashed) = (fields.text()?, fields.flag()?);
-                let part = KeyPart { column: fields.optional()?, is_prefix: fields.flag()? };
+                let part = KeyPart { column: fields.optional()?, prefix: fields.length()? };
                 match table.unique_keys.iter_mut().find(|key| key.name == name) {
                     Some(key) => key.parts.push(part),
                     None => table.unique_keys.push(KeyDefinition { name, is_hashed, parts: vec![part] }),
@@ -102,6 +102,11 @@ impl Fields {
         }
     }
 
+    fn length(&mut self) -> Result<Option<u32>, String> {
+        let length = self.optional()?.map(|text| text.parse::<u32>()).transpose();
+        length.map_err(|_| format!("a value that is not a length in column {}", self.taken))
+    }
+
     fn table_name(&mut self) -> Result<TableName, String> {
         Ok(TableName::new(self.text()?, self.text()?))
     }
@@ -142,8 +147,8 @@ mod tests {
             (Aspect::Columns, "view|id|int(11)|int|-|0|0||0|0|0|0"),
             (Aspect::Columns, "t|a|char(2)|char|latin1_bin|'x'|1||0|0|0|0"),
             (Aspect::Columns, "t|until|timestamp(6)|timestamp|-|-|0|STORED GENERATED|1|0|1|1"),
-            (Aspect::UniqueKeys, "t|PRIMARY|0|id|0"),
-            (Aspect::UniqueKeys, "t|PRIMARY|0|until|0"),
+            (Aspect::UniqueKeys, "t|PRIMARY|0|id|-"),
+            (Aspect::UniqueKeys, "t|PRIMARY|0|until|-"),
         ])
         .expect("sound rows");
         assert_eq!(all.base_tables().map(|(_, storage)| storage.is_versioned).collect::<Vec<_>>(), [true]);
@@ -161,13 +166,13 @@ mod tests {
             (Aspect::Columns, "t|a|int(11)|int|-|-|0||0|0|0|1"),
             (Aspect::Columns, "t|b|int(11)|int|-|-|0||0|0|0|1"),
             (Aspect::Columns, "t|c|int(11)|int|-|-|0||0|0|0|0"),
-            (Aspect::UniqueKeys, "t|by_a|0|a|0"),
-            (Aspect::UniqueKeys, "t|by_a|0|b|0"),
-            (Aspect::UniqueKeys, "t|by_b|0|b|0"),
-            (Aspect::UniqueKeys, "t|by_b|0|a|0"),
-            (Aspect::UniqueKeys, "t|by_c|0|c|0"),
+            (Aspect::UniqueKeys, "t|by_a|0|a|-"),
+            (Aspect::UniqueKeys, "t|by_a|0|b|-"),
+            (Aspect::UniqueKeys, "t|by_b|0|b|-"),
+            (Aspect::UniqueKeys, "t|by_b|0|a|-"),
+            (Aspect::UniqueKeys, "t|by_c|0|c|-"),
             (Aspect::Columns, "nullable|a|int(11)|int|-|-|1||0|0|0|0"),
-            (Aspect::UniqueKeys, "nullable|a|0|a|0"),
+            (Aspect::UniqueKeys, "nullable|a|0|a|-"),
         ])
         .expect("sound rows");
         let name = TableName::new("s", "t");
@@ -184,16 +189,14 @@ mod tests {
     fn parts_of_keys_are_gathered_by_table_and_name() {
         let all = parse(&[
             (Aspect::UniqueKeys, "t|k|0|a|1"),
-            (Aspect::UniqueKeys, "u|k|1|b|0"),
-            (Aspect::UniqueKeys, "t|k|0|-|0"),
+            (Aspect::UniqueKeys, "u|k|1|b|-"),
+            (Aspect::UniqueKeys, "t|k|0|-|-"),
             (Aspect::References, "t|f|other|p|a|x"),
             (Aspect::References, "t|f|other|p|b|y"),
         ])
         .expect("sound rows");
-        let parts = [
-            KeyPart { column: Some("a".into()), is_prefix: true },
-            KeyPart { column: None, is_prefix: false },
-        ];
+        let parts =
+            [KeyPart { column: Some("a".into()), prefix: Some(1) }, KeyPart { column: None, prefix: None }];
         assert_eq!(table(&all, "t").unique_keys[0].parts, parts);
         assert!(table(&all, "u").unique_keys[0].is_hashed);
         let columns = vec![("a".into(), "x".into()), ("b".into(), "y".into())];

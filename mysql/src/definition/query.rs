@@ -63,7 +63,7 @@ impl Aspect {
                  FROM information_schema.COLUMNS WHERE {chosen} ORDER BY ORDINAL_POSITION"
             ),
             Aspect::UniqueKeys => format!(
-                "INDEX_NAME, INDEX_TYPE = 'HASH', COLUMN_NAME, SUB_PART IS NOT NULL \
+                "INDEX_NAME, INDEX_TYPE = 'HASH', COLUMN_NAME, SUB_PART \
                  FROM information_schema.STATISTICS WHERE {chosen} AND NON_UNIQUE = 0 \
                  ORDER BY INDEX_NAME, SEQ_IN_INDEX"
             ),

@@ -4,7 +4,6 @@ use weft_core::delivery::Consistency;
 use weft_core::filter::decide::ConflictRule;
 use weft_core::filter::referee::is_comparable;
 use weft_core::flavour::Flavour;
-use weft_core::key::collation::{supported, supported_names};
 use weft_core::paste::add_invisible_key;
 use weft_core::tables::quote;
 
@@ -74,31 +73,21 @@ pub(super) fn keys_and_engines(subject: &Subject<'_>) -> Vec<Finding> {
             found("not-transactional", what, format!("ALTER TABLE {name} ENGINE = InnoDB"));
         }
         if channel.is_two_way() {
-            for column in table.keys.iter().filter(|column| !is_weighed(table, column)) {
-                let collation = column.collation.as_ref().map_or("", |collation| collation.name.as_str());
+            for part in table.keys.iter().filter(|part| part.column.is_empty()) {
                 let what = format!(
-                    "key {} of table {} includes column {} with the collation {collation}, which Weft does \
-                     not support in the keys of a two-way channel",
-                    column.key, table.name, column.column
+                    "key {} of table {} includes an expression. Its values are not in the binlog, so a \
+                     two-way channel cannot resolve conflicts in this key",
+                    part.key, table.name
                 );
                 let fix = format!(
-                    "ALTER TABLE {name} MODIFY {} … COLLATE …; use one of these collations: {}",
-                    weft_core::tables::quote(&column.column),
-                    supported_like(collation)
+                    "move the expression into an invisible generated column at all sites. The key then \
+                     rejects the same rows, and the application does not see the column. Fill in the type, \
+                     the expression and any other columns of the key: ALTER TABLE {name} ADD COLUMN {column} \
+                     TYPE AS (EXPRESSION) STORED INVISIBLE, DROP KEY {key}, ADD UNIQUE KEY {key} ({column})",
+                    key = quote(&part.key),
+                    column = quote(&format!("{}_value", part.key))
                 );
-                found("collation", what, fix);
-            }
-            for column in table.keys.iter().filter(|column| column.prefix) {
-                let part = match column.column.as_str() {
-                    "" => "an expression".to_owned(),
-                    column => format!("a prefix of column {column}"),
-                };
-                let what = format!(
-                    "key {} of table {} includes {part}, but a two-way channel supports only keys on whole \
-                     columns",
-                    column.key, table.name
-                );
-                found("prefix-key", what, format!("redefine the key of {name} on whole columns"));
+                found("prefix-key", what, fix);
             }
             let is_generated = |key: &&KeyColumnFacts| {
                 table.columns.iter().any(|column| column.generated && column.name == key.column)
@@ -230,23 +219,6 @@ pub(super) fn deciding_columns(subject: &Subject<'_>) -> Vec<Finding> {
         findings.push(finding.of_channel(&channel.name));
     }
     findings
-}
-
-/// ENUM and SET have a collation for their labels, but their values are numbers.
-fn is_weighed(table: &TableFacts, key: &KeyColumnFacts) -> bool {
-    let of_key = table.columns.iter().find(|column| column.name == key.column);
-    let has_labels = of_key.is_some_and(|column| {
-        column.column_type.starts_with("enum(") || column.column_type.starts_with("set(")
-    });
-    has_labels || key.collation.as_ref().is_none_or(|collation| supported(collation.id))
-}
-
-/// The supported collations of the same character set; the most used one where there is none.
-fn supported_like(name: &str) -> String {
-    let charset = name.split('_').next().unwrap_or_default();
-    let alike = |other: &&str| other.split('_').next() == Some(charset);
-    let names: Vec<&str> = supported_names().iter().copied().filter(alike).collect();
-    if names.is_empty() { "utf8mb4_general_ci".to_owned() } else { names.join(", ") }
 }
 
 /// Where the server does not log the rows that they change.

@@ -69,6 +69,9 @@ const BYTE_LABELS: &str = "CREATE TABLE t (id INT PRIMARY KEY, e ENUM(X'FF', 'a'
 const PARTS: &str = "CREATE TABLE t (id INT PRIMARY KEY, v INT) PARTITION BY RANGE (id) (PARTITION p VALUES LESS THAN (9)); \
                      CREATE TABLE u (id INT PRIMARY KEY, v INT); INSERT INTO t VALUES (1, 1)";
 
+const NO_PAD_KEY: &str =
+    "CREATE TABLE t (id VARCHAR(9) COLLATE utf8mb4_uca1400_czech_nopad_ai_ci PRIMARY KEY, v INT)";
+
 /// In one line, all behind its first would be a comment.
 const SWAP: &str = "RENAME TABLE t TO old -- keep it\n, u TO t";
 
@@ -318,21 +321,21 @@ pub const CASES: &[Case] = &[
         ..ONE_WAY
     },
     Case {
-        name: "key_on_prefix",
+        name: "key_ends_in_space",
+        only: Some(Flavour::MariaDb),
         two_ways: true,
-        source: "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20), UNIQUE k (v(5)))",
-        target: "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20), UNIQUE k (v(5)))",
+        source: NO_PAD_KEY,
+        target: NO_PAD_KEY,
+        write: "INSERT INTO t VALUES ('a ', 1000)",
         advice: &[
             (
                 StopCode::UnusableKey,
-                "unique key k",
-                Everywhere(
-                    "ALTER TABLE t DROP KEY k, MODIFY v VARCHAR(20) COLLATE utf8mb4_bin, ADD UNIQUE k (v)",
-                ),
+                "column id",
+                Everywhere("SET sql_log_bin = 0; UPDATE t SET id = RTRIM(id)"),
             ),
-            (StopCode::UnusableKey, "!key_on_prefix.t", SkipAndCopy),
+            (StopCode::UnusableKey, "!key_ends_in_space.t", SkipAndCopy),
         ],
-        after: "INSERT INTO t VALUES (2, 2000)",
+        after: "INSERT INTO t VALUES ('b', 2000)",
         ..ONE_WAY
     },
     Case {

@@ -253,18 +253,6 @@ async fn tables_that_cannot_go_both_ways_are_named_at_their_instance() {
             "not-transactional",
         ),
         (
-            "CREATE TABLE shop.x (a VARCHAR(9) COLLATE utf8mb4_icelandic_ci PRIMARY KEY)",
-            "shop.x",
-            Level::Error,
-            "collation",
-        ),
-        (
-            "CREATE TABLE shop.x (id INT PRIMARY KEY, a VARCHAR(9) COLLATE latin1_german2_ci UNIQUE)",
-            "shop.x",
-            Level::Error,
-            "collation",
-        ),
-        (
             "CREATE TABLE shop.x (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES shop.parent (id) ON DELETE CASCADE)",
             "shop.x",
             Level::Error,
@@ -276,12 +264,6 @@ async fn tables_that_cannot_go_both_ways_are_named_at_their_instance() {
             "shop.x",
             Level::Warning,
             "foreign-key",
-        ),
-        (
-            "CREATE TABLE shop.x (id INT PRIMARY KEY, a VARCHAR(9) COLLATE utf8mb4_bin, UNIQUE (a(3)))",
-            "shop.x",
-            Level::Error,
-            "prefix-key",
         ),
         (
             "CREATE TABLE shop.x (id INT PRIMARY KEY); CREATE TRIGGER shop.fire BEFORE INSERT ON shop.x FOR EACH ROW \

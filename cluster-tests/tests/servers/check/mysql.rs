@@ -91,14 +91,16 @@ async fn tables_of_mysql_that_cannot_go_both_ways_are_named_at_their_instance() 
     for (columns, level, code) in [
         ("(a INT)", Level::Warning, "no-primary-key"),
         ("(id INT PRIMARY KEY) ENGINE = MyISAM", Level::Error, "not-transactional"),
-        ("(a VARCHAR(9) COLLATE utf8mb4_sv_0900_ai_ci PRIMARY KEY)", Level::Error, "collation"),
-        ("(id INT PRIMARY KEY, a VARCHAR(9) COLLATE latin1_german2_ci UNIQUE)", Level::Error, "collation"),
         (
             "(id INT PRIMARY KEY, e ENUM('a') UNIQUE, n TINYINT UNSIGNED, FOREIGN KEY (n) REFERENCES shop.x (e))",
             Level::Warning,
             "foreign-key",
         ),
-        ("(id INT PRIMARY KEY, a VARCHAR(9) COLLATE utf8mb4_bin, UNIQUE (a(3)))", Level::Error, "prefix-key"),
+        (
+            "(id INT PRIMARY KEY, a VARCHAR(9) COLLATE utf8mb4_bin, UNIQUE ((LOWER(a))))",
+            Level::Error,
+            "prefix-key",
+        ),
         (
             "(id INT PRIMARY KEY); CREATE TRIGGER shop.fire BEFORE INSERT ON shop.x FOR EACH ROW SET NEW.id = NEW.id",
             Level::Warning,

@@ -35,18 +35,17 @@ pub(super) enum CannotPlan {
     #[error("the row at SCN {0} cannot be read: {1}. Skip this change, and then copy its table again")]
     Unreadable(Scn, Malformed),
     #[error(
-        "at SCN {scn}, the key {key} of table {table} includes column {column}, whose collation (id \
-         {collation} in information_schema) Weft cannot compare as the server does. The sites of a two-way \
-         channel could end up different. ALTER the column at all sites to a collation that weft check \
-         names. {past}",
+        "at SCN {scn}, a value of the primary key column {column} of table {table} ends with a space. In this \
+         column's collation, a two-way channel cannot tell that row from one without the space. Remove \
+         trailing spaces from the column's values at all sites, after SET sql_log_bin = 0. {past}",
         past = past_old_rows(.table)
     )]
-    Unweighed { scn: Scn, table: TableName, key: String, column: String, collation: u16 },
+    TrailingSpace { scn: Scn, table: TableName, column: String },
     #[error(
-        "at SCN {scn}, the unique key {key} of table {table} includes a column prefix, an expression, or a \
-         generated column that the server does not log. Weft cannot compare such a key as the server does, \
-         so the sites of a two-way channel could end up different. Define the key on whole, ordinary \
-         columns at all sites. {past}",
+        "at SCN {scn}, the unique key {key} of table {table} compares values that are not in the binlog, such as \
+         those of an expression, so a two-way channel cannot resolve conflicts in it. Run weft check for the \
+         remedy. If the key is only on a column prefix, an earlier release of Weft captured this change; \
+         upgrade the nodes of the source's site. {past}",
         past = past_old_rows(.table)
     )]
     Unseen { scn: Scn, table: TableName, key: String },
@@ -89,7 +88,7 @@ impl CannotPlan {
             CannotPlan::KeylessChange(table) => (None, StopCode::NoPrimaryKey, from_ref(table)),
             CannotPlan::TooOld(scn, table) => (Some(*scn), StopCode::ConflictWindow, from_ref(table)),
             CannotPlan::NoKey(scn, table)
-            | CannotPlan::Unweighed { scn, table, .. }
+            | CannotPlan::TrailingSpace { scn, table, .. }
             | CannotPlan::Unseen { scn, table, .. }
             | CannotPlan::OfEarlier { scn, table } => (Some(*scn), StopCode::UnusableKey, from_ref(table)),
             CannotPlan::Unreadable(scn, _) => (Some(*scn), StopCode::RowUnreadable, &[][..]),

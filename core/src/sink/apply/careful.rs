@@ -2,10 +2,16 @@
 //! that another row of the target has, or gets, the greater version keeps it and the other row is evicted. What
 //! a row had only for a moment is in nobody's way: it was never committed, or is gone by now.
 
+use std::collections::HashMap;
+use std::ops::Range;
+
 use crate::binlog::rows::RowsKind;
+use crate::catalog::index::IndexParts;
 use crate::filter::decide::ConflictRule;
 use crate::filter::unique::{Claimant, Loser, settle};
 use crate::filter::verdict::Verdict;
+use crate::key::exact::unweighed;
+use crate::key::rivals::{contested_keys, contested_parts};
 use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;
 use crate::mark::Eviction;
@@ -41,43 +47,38 @@ pub(super) struct Holder {
 pub(super) type Holders = Vec<Vec<Holder>>;
 
 /// Requests for the holders of the unique values that rows are left with, or had when another site evicted them; and
-/// for each request the index of its change.
-pub(super) fn lock_holders(changes: &Changes) -> (Vec<LockRow>, Vec<usize>) {
+/// for each request the index of its change and the number of its key.
+pub(super) fn lock_holders(changes: &Changes) -> (Vec<LockRow>, Vec<(usize, u16)>) {
     let mut last: KeyMap<usize> = KeyMap::default();
     for (index, change) in changes.all.iter().enumerate() {
         if !change.evicts() || !last.contains_key(&change.key) {
             last.insert(change.key, index);
         }
     }
-    holders_of(changes, |index, change| change.present && last[&change.key] == index)
+    let is_last = |index: usize, change: &Change| change.present && last[&change.key] == index;
+    holders_of(changes, is_last, |change| 0..contested_keys(change.table()))
 }
 
-/// The same for the changes that are chosen, given with their index.
+/// The same for some `keys` of the changes that are chosen, given with their index.
 pub(super) fn holders_of(
     changes: &Changes,
     chooses: impl Fn(usize, &Change) -> bool,
-) -> (Vec<LockRow>, Vec<usize>) {
-    let mut requests = Vec::new();
-    let mut of_change = Vec::new();
-    for (index, change) in changes.all.iter().enumerate().filter(|(index, change)| chooses(*index, change)) {
-        let table = change.delivery.tables.get(usize::from(change.table));
-        for unique in 0..table.map_or(0, |table| table.unique_keys.len() as u16) {
-            requests.push(holder_by(change, unique));
-            of_change.push(index);
-        }
-    }
-    (requests, of_change)
+    keys: impl Fn(&Change) -> Range<u16>,
+) -> (Vec<LockRow>, Vec<(usize, u16)>) {
+    let chosen = changes.all.iter().enumerate().filter(|(index, change)| chooses(*index, change));
+    chosen
+        .flat_map(|(index, change)| {
+            keys(change).map(move |unique| (holder_by(change, unique), (index, unique)))
+        })
+        .unzip()
 }
 
 /// Reads the answers to the requests of [`lock_holders`].
-pub(super) fn holders(changes: &Changes, of_change: &[usize], found: &[Found]) -> Holders {
+pub(super) fn holders(changes: &Changes, asked: &[(usize, u16)], found: &[Found]) -> Holders {
     let mut holders: Holders = vec![Vec::new(); changes.all.len()];
-    // The requests of one change stand together, by rising index of the unique key.
-    let mut unique = 0;
-    for (place, (change, found)) in of_change.iter().zip(found).enumerate() {
-        unique = if place > 0 && of_change[place - 1] == *change { unique + 1 } else { 0 };
+    for (&(change, unique), found) in asked.iter().zip(found) {
         if let Found::Holder { key, .. } = found {
-            holders[*change].push(Holder { key: *key, unique });
+            holders[change].push(Holder { key: *key, unique });
         }
     }
     holders
@@ -211,7 +212,24 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
                 rivals.push((place, index));
             }
         }
+        rivals.extend(self.rivals_by_holder());
         (claimants, rivals)
+    }
+
+    /// States whose values only the server can compare want one value if it found the same holder for both.
+    fn rivals_by_holder(&self) -> Vec<(usize, usize)> {
+        let mut rivals = Vec::new();
+        let mut wanted: HashMap<(KeyHash, IndexParts), Vec<usize>> = HashMap::new();
+        for (index, state) in self.states.iter().enumerate() {
+            let table = state.change.table();
+            for holder in state.holders.iter().filter(|_| unweighed(table).is_some()) {
+                let others = wanted.entry((holder.key, contested_parts(table, holder.unique))).or_default();
+                // A table may have two keys on the same columns.
+                rivals.extend(others.iter().filter(|other| **other != index).map(|other| (*other, index)));
+                others.push(index);
+            }
+        }
+        rivals
     }
 
     /// Leaves out the rows that meet others, and those that wait for a value of one left out.

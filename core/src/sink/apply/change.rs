@@ -8,12 +8,12 @@ use smallvec::SmallVec;
 
 use crate::binlog::image::Values;
 use crate::binlog::value::Value;
-use crate::catalog::TableVersion;
+use crate::catalog::{Column, TableVersion, UniqueKey};
 use crate::charset;
 use crate::delivery::Delivery;
 use crate::delivery::Unit;
-use crate::key::exact::unweighed;
-use crate::key::hasher::value_of_all_rows_before;
+use crate::key::exact::{is_ambiguous, is_known_by_bytes, primary_with_prefix, unweighed};
+use crate::key::hasher::{value_of_all_rows, value_of_all_rows_before};
 use crate::key_hash::{KeyHash, KeyMap};
 use crate::scn::Scn;
 use crate::sink::answers::answers_among;
@@ -107,12 +107,42 @@ impl Change {
 
     /// The unique values that the row has after the change.
     pub fn unique_after(&self) -> impl Iterator<Item = KeyHash> {
-        self.unique().filter(|stamp| stamp.after && self.present).map(|stamp| stamp.hash)
+        self.own_unique().filter(|stamp| stamp.after && self.present).map(|stamp| stamp.hash)
     }
 
     /// The unique values that the row had only before the change.
     pub fn unique_before(&self) -> impl Iterator<Item = KeyHash> {
-        self.unique().filter(|stamp| !stamp.after).map(|stamp| stamp.hash)
+        self.own_unique().filter(|stamp| !stamp.after).map(|stamp| stamp.hash)
+    }
+
+    /// Whether the row may have a unique value after the change, hashed or not.
+    pub fn has_unique_value(&self) -> bool {
+        self.present && self.unique().any(|stamp| stamp.after)
+    }
+
+    /// The stamps that another row has only if it has the same value.
+    fn own_unique(&self) -> impl Iterator<Item = &UniqueStamp> {
+        let of_all_rows = value_of_all_rows(self.table());
+        let keyed = self.table().unique_keys.iter().flat_map(UniqueKey::part_columns);
+        let is_certain = of_all_rows.is_none() || self.ambiguous_column(self.image, keyed).is_none();
+        self.unique().filter(move |stamp| is_certain && Some(stamp.hash) != of_all_rows)
+    }
+
+    /// The first of these columns whose value in the image [is ambiguous](is_ambiguous).
+    pub fn ambiguous_column(&self, image: Span, mut among: impl Iterator<Item = u16>) -> Option<&Column> {
+        let values = self.values(image)?;
+        among.find_map(|at| {
+            let column = self.table().columns.get(usize::from(at))?;
+            let Value::Bytes(bytes) = values[usize::from(at)] else { return None };
+            is_ambiguous(column, bytes).then_some(column)
+        })
+    }
+
+    /// One for each column. None: the image cannot be read.
+    pub fn values(&self, image: Span) -> Option<Vec<Value<'_>>> {
+        Values::new(&self.table().columns, self.delivery.transaction.bytes(image))
+            .collect::<Result<_, _>>()
+            .ok()
     }
 
     fn unique(&self) -> impl Iterator<Item = &UniqueStamp> {
@@ -150,8 +180,7 @@ impl Change {
     /// The columns of the row's primary key with their values, as a person looks for it.
     fn key_named(&self) -> Option<String> {
         let table = Some(self.table()).filter(|table| !table.is_keyless())?;
-        let image = self.delivery.transaction.bytes(self.image);
-        let values = Values::new(&table.columns, image).collect::<Result<Vec<_>, _>>().ok()?;
+        let values = self.values(self.image)?;
         let named = table.primary_key.iter().map(|at| {
             let at = usize::from(*at);
             let (column, value) = (table.columns.get(at)?, values.get(at)?);
@@ -340,6 +369,15 @@ impl Changes {
         self.all.iter().for_each(|change| *changed.entry(change.key).or_default() += 1);
         let tangled = moves.into_iter().filter(|keys| keys.iter().any(|key| changed[key] > 1));
         tangled.flatten().map(|key| (key, ())).collect()
+    }
+
+    /// Whether a delete could hit another row, which the server takes for equal in the primary key. A relay passes on deletes
+    /// of rows that it never had, such as one that was evicted for that very row.
+    pub fn may_delete_another_row(&self) -> bool {
+        let deletes = self.all.iter().filter(|change| !change.present);
+        let mut tables =
+            deletes.filter(|change| !self.foldable[change.table_number as usize]).map(Change::table);
+        tables.any(|table| is_known_by_bytes(table) || primary_with_prefix(table).is_some())
     }
 
     /// A request for each key's row, once; and the keys, parallel to them.

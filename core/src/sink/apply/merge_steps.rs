@@ -177,9 +177,7 @@ impl Apply {
         if let Some(merged) = self.merge.merged.take().filter(|_| self.is_partial()) {
             self.merge.facts.taken.extend(merged.taken);
             let postponed: KeyMap<()> = self.postponed.iter().map(|change| (change.key, ())).collect();
-            let holds = |change: &&Change| {
-                change.unique_after().next().is_some() && !postponed.contains_key(&change.key)
-            };
+            let holds = |change: &&Change| change.has_unique_value() && !postponed.contains_key(&change.key);
             self.merge
                 .written
                 .extend(self.changes.all.iter().filter(holds).map(|change| (change.key, change.version())));

@@ -258,8 +258,8 @@ fn incoming(change: &Change) -> IncomingChange<'_> {
 
 /// Whether a unique key has a generated column: in the image of a merged row that has the value of one side.
 pub(super) fn has_computed_key(table: &TableVersion) -> bool {
-    let keyed = table.unique_keys.iter().flat_map(|key| &key.columns);
-    keyed.map(|at| &table.columns[usize::from(*at)]).any(|column| column.generated && !column.is_system())
+    let keyed = table.unique_keys.iter().flat_map(|key| key.part_columns());
+    keyed.map(|at| &table.columns[usize::from(at)]).any(|column| column.generated && !column.is_system())
 }
 
 /// A merged change with the generated values that the server has `stored` for it.

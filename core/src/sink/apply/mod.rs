@@ -14,6 +14,8 @@
 //!   when its rows are locked.
 //! - After a duplicate key the batch begins again *with care*: with the holders of all its unique values
 //!   locked and known. If a row would have to go, it may ask for what comes behind it first.
+//!   Where only the server can compare the values, two rows of a batch may clash with each other unnoticed. Its
+//!   transactions are then applied one at a time: the rows that one transaction leaves fitted together at the source.
 //! - Without a rule (one way) nothing is locked nor waited for, until a row is not as expected: then
 //!   the batch begins again, looks at what is there, and writes what fits. Where a unique value is taken even so, see `stale`.
 //! - Where the target passes rows on, `WriteMark` comes once more behind `Write`, with the changes that may
@@ -35,6 +37,7 @@ mod cannot_plan;
 mod careful;
 mod carry;
 mod change;
+mod comparable;
 mod fill;
 mod keyless;
 mod merge_steps;
@@ -164,11 +167,11 @@ enum Care {
     Careful,
 }
 
-/// The rows of the last `Lock`, in its order: first the keys, then a change for each holder.
+/// The rows of the last `Lock`, in its order: first the keys, then a change and a unique key for each holder.
 #[derive(Debug, Default)]
 struct Asked {
     keys: Vec<KeyHash>,
-    holders_of: Vec<usize>,
+    holders_of: Vec<(usize, u16)>,
 }
 
 /// Which step's outcome comes next.

@@ -10,7 +10,6 @@ use crate::delivery::Unit;
 use crate::filter::decide::{Action, ConflictRule, decide};
 use crate::filter::referee::made_upon;
 use crate::filter::verdict::Verdict;
-use crate::key::exact::{Unweighed, unweighed};
 use crate::key_hash::{KeyHash, KeyMap, spread};
 use crate::ledger::LedgerView;
 use crate::mark::{Carried, Eviction, Named};
@@ -31,28 +30,6 @@ pub(super) fn require_keys(changes: &Changes) -> Result<(), CannotPlan> {
         }
         None => Ok(()),
     }
-}
-
-/// Where rows are decided by version, each needs a key that has one hash at all sites, however it is
-/// spelled: versions of one row would pass each other by.
-pub(super) fn require_weighed(changes: &Changes) -> Result<(), CannotPlan> {
-    let suspect = changes.all.iter().filter(|change| changes.unweighed[change.table_number as usize]);
-    let mut found = suspect.filter_map(|change| {
-        let table = &change.delivery.tables[usize::from(change.table)];
-        let Some(Unweighed { key, column }) = unweighed(table) else {
-            let of_earlier = || CannotPlan::OfEarlier { scn: change.scn(), table: table.name.clone() };
-            return change.is_of_earlier_release().then(of_earlier);
-        };
-        let (scn, key, table) = (change.scn(), key.to_owned(), table.name.clone());
-        Some(match column {
-            Some(column) => {
-                let (column, collation) = (column.name.clone(), column.collation);
-                CannotPlan::Unweighed { scn, table, key, column, collation }
-            }
-            None => CannotPlan::Unseen { scn, table, key },
-        })
-    });
-    found.next().map_or(Ok(()), Err)
 }
 
 /// No transform of the deliveries may have failed.

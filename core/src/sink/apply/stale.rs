@@ -1,6 +1,9 @@
 //! One way, a table that a copy has still to compare may hold rows that the source has deleted or changed since. Where
 //! such a row has a unique value that a change takes, it is evicted, on record: a direction that stopped at it would keep
 //! the comparison waiting that mends it. That brings the row again, if the source has it.
+//!
+//! In any table whose rows are known by the bytes of their primary key, a row that has another spelling of an incoming key
+//! goes the same way. The source cannot have both.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,6 +15,8 @@ use super::carry::Carrier;
 use super::change::{Change, Changes};
 use super::plan::Plan;
 use crate::filter::verdict::Verdict;
+use crate::key::exact::is_known_by_bytes;
+use crate::key::rivals::contested_keys;
 use crate::key_hash::KeyMap;
 use crate::ledger::LedgerView;
 use crate::sink::step::{LockRow, Overwritten, RowWrite, WriteOp};
@@ -34,12 +39,17 @@ impl StaleTables {
     }
 
     pub(super) fn may_block(&self, change: &Change) -> bool {
-        change.present && self.0.contains(&change.table().name)
+        change.present && (self.0.contains(&change.table().name) || is_known_by_bytes(change.table()))
     }
 
     /// As [`lock_holders`](super::careful::lock_holders), for each state that a row has: all of them are written.
-    pub(super) fn lock_holders(&self, changes: &Changes) -> (Vec<LockRow>, Vec<usize>) {
-        holders_of(changes, |_, change| self.may_block(change))
+    pub(super) fn lock_holders(&self, changes: &Changes) -> (Vec<LockRow>, Vec<(usize, u16)>) {
+        let keys = |change: &Change| {
+            let table = change.table();
+            let first = if self.0.contains(&table.name) { 0 } else { table.unique_keys.len() as u16 };
+            first..contested_keys(table)
+        };
+        holders_of(changes, |_, change| self.may_block(change), keys)
     }
 }
 

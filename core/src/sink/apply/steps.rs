@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::comparable::require_comparable;
 use super::{
     Apply, Asked, Awaits, Care, LOCK_WAITS_MAX, Then, answered, careful, fill, is_chunk, keyless, plan,
     stale, unseen,
@@ -48,7 +49,7 @@ impl Apply {
         let by_version = self.config.rule != ConflictRule::None;
         let sound = plan::require_transformed(&self.units)
             .and_then(|()| plan::require_keys(&self.changes))
-            .and_then(|()| if by_version { plan::require_weighed(&self.changes) } else { Ok(()) });
+            .and_then(|()| if by_version { require_comparable(&self.changes) } else { Ok(()) });
         if by_version && let Err(cause) = keyless::require_inserts(&self.changes.keyless) {
             return self.refused(cause.stop());
         }
@@ -56,8 +57,12 @@ impl Apply {
             return self.roll_back(Then::Stop(cause.stop()));
         }
         if self.config.rule == ConflictRule::None && self.care == Care::Usual && !is_chunk(&self.units) {
-            self.there = KeyMap::default();
-            return self.decide(&NoLedger);
+            if !self.changes.may_delete_another_row() {
+                self.there = KeyMap::default();
+                return self.decide(&NoLedger);
+            }
+            // That plan takes every row to be where the source had it.
+            self.ahead = None;
         }
         let (mut rows, keys) = match ledger {
             Some(ledger) if by_version && self.care == Care::Usual && is_chunk(&self.units) => {
@@ -302,6 +307,12 @@ impl Apply {
                 self.care = Care::Careful;
                 self.isolation = Isolation::RepeatableRead;
                 self.look_again()
+            }
+            // This stop names no transaction, so the shard applies them one at a time.
+            (ConflictRule::LastWriteWins, Care::Careful)
+                if duplicate && self.units.len() > 1 && self.changes.unweighed.contains(&true) =>
+            {
+                self.roll_back(Then::Stop(self.never_fits()))
             }
             _ if self.raced >= RACED_MAX => self.roll_back(Then::Stop(self.never_fits())),
             _ => self.roll_back(Then::Retry(RetryCause::Raced)),

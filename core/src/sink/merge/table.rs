@@ -68,8 +68,8 @@ pub(super) enum ColumnRole {
 
 impl<'a> MergingTable<'a> {
     pub fn new(source: &'a TableVersion, held: Option<&'a HeldTable>, sums: &Sums) -> MergingTable<'a> {
-        let keyed = source.unique_keys.iter().flat_map(|key| &key.columns).chain(&source.primary_key);
-        let keyed: Vec<usize> = keyed.map(|at| usize::from(*at)).collect();
+        let keyed = source.unique_keys.iter().flat_map(|key| key.part_columns());
+        let keyed: Vec<usize> = keyed.chain(source.primary_key.iter().copied()).map(usize::from).collect();
         let merging = |(at, column): (usize, &'a Column)| {
             let here = held.map_or(Some(column), |held| held.places[at].map(|at| &held.version.columns[at]));
             let is_named = |column: &Column| sums.names(&source.name, &column.name);
@@ -87,7 +87,7 @@ impl<'a> MergingTable<'a> {
         let mut table =
             MergingTable { source, held, columns: source.columns.iter().enumerate().map(merging).collect() };
         for key in &source.unique_keys {
-            let members = table.with_inputs(key.columns.iter().map(|at| usize::from(*at)).collect());
+            let members = table.with_inputs(key.part_columns().map(usize::from).collect());
             table.join(&members);
         }
         table

@@ -220,7 +220,7 @@ pub fn tell(line: impl FnOnce() -> String) {
 }
 
 /// What the filter wants of a frame, in parts of so many rows at most.
-fn parts(frame: &Transaction, filter: &RowFilter, rows_max: usize) -> Vec<Transaction> {
+pub fn parts(frame: &Transaction, filter: &RowFilter, rows_max: usize) -> Vec<Transaction> {
     let select = |rows: &[RowStamp]| match select_unless(frame, filter, |row| !rows.contains(row)) {
         Selection::All => Some(frame.clone()),
         Selection::Some(some) => Some(*some),
@@ -237,7 +237,7 @@ fn parts(frame: &Transaction, filter: &RowFilter, rows_max: usize) -> Vec<Transa
     parts
 }
 
-fn unit(transaction: Transaction, table: &Arc<TableVersion>, sequence: u64) -> Unit {
+pub fn unit(transaction: Transaction, table: &Arc<TableVersion>, sequence: u64) -> Unit {
     let (scn, rows) = (transaction.header.scn, transaction.rows().map_or(0, |rows| rows.rows.len() as u32));
     let (tables, format) = ([table.clone()].into(), FORMAT.canonical().into());
     Unit::new(

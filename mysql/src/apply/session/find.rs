@@ -1,13 +1,14 @@
 //! Locks and reads rows by the key values of images.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use weft_core::binlog::value::Value;
 use weft_core::catalog::TableVersion;
+use weft_core::catalog::index::IndexPart;
 use weft_core::key::exact::{KeysDiffer, keys_meet};
-use weft_core::key::rivals::rival_columns;
+use weft_core::key::prefix::truncate;
+use weft_core::key::rivals::rival_parts;
 use weft_core::sink::fit::ColumnFit;
 use weft_core::sink::step::{Found, LockBy, LockRow, ReadRow, RowSeen};
 use weft_core::stop::StopCode;
@@ -19,6 +20,7 @@ use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KEYS_MAX, KeyColumn};
 use crate::apply::values::{decode, key_literal, literal, row_number};
 use crate::apply::{TargetOptions, exact, json, mapping};
+use crate::key_match::{KeyMatch, values_max};
 
 /// A row that is longer as JSON, in bytes, is written again for a rule alone, and not for an operator: whoever keeps it
 /// twice may meet the longest packet that the server takes.
@@ -28,7 +30,7 @@ pub(super) const KEPT_BYTES_MAX: usize = 1 << 20;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct KeyQuery {
     table: TableName,
-    columns: Vec<String>,
+    columns: Vec<(String, KeyMatch)>,
     /// A secondary key: the answer is the row that holds the value.
     by_unique: bool,
 }
@@ -42,14 +44,14 @@ pub(super) async fn lock(session: &mut TargetSession, rows: &[LockRow]) -> Resul
     let mut found = vec![Found::No; rows.len()];
     for (asked, keys) in group(session, rows)? {
         let shape = session.shape(&asked.table).await?;
-        let key = key_columns(&session.options, &asked, &shape)?;
+        let key = key_columns(session, &asked, &shape)?;
         let keys = converted(&session.options, &asked, keys, rows, &shape)?;
         if session.options.by_version && !asked.by_unique {
             let of_key = keys.values().flatten().map(|request| &rows[*request]);
             hashes_meet(&session.options, of_key, &shape)?;
         }
         let as_found = as_found(session, keys.values().flatten().map(|request| &rows[*request]), &shape);
-        for (literals, requests) in chunks(&keys) {
+        for (literals, requests) in chunks(&keys, &key) {
             if asked.by_unique {
                 let wanted: Vec<&LockRow> = requests.iter().map(|requests| &rows[requests[0]]).collect();
                 for (number, holder) in holder::read(session, &wanted, &shape, &key, &literals).await? {
@@ -103,14 +105,14 @@ pub(super) async fn read(session: &mut TargetSession, rows: &[ReadRow]) -> Resul
     let to_find: Vec<LockRow> = rows.iter().map(|row| row.row.clone()).collect();
     for (asked, keys) in group(session, &to_find)? {
         let shape = session.shape(&asked.table).await?;
-        let key = key_columns(&session.options, &asked, &shape)?;
+        let key = key_columns(session, &asked, &shape)?;
         let keys = converted(&session.options, &asked, keys, &to_find, &shape)?;
         let (json, exact) = (json::expression(&shape), exact::expression(&shape));
         let what = match session.options.decides {
             true => format!("k.i,{json},{exact}"),
             false => format!("k.i,{json},IF(LENGTH({json})<={KEPT_BYTES_MAX},{exact},NULL)"),
         };
-        for (literals, requests) in chunks(&keys) {
+        for (literals, requests) in chunks(&keys, &key) {
             let statement = sql::select(session.dialect, &what, &asked.table, &key, &literals);
             for row in session.rows_of(&asked.table, &statement, "reading rows of").await? {
                 let number = row_number(&session.options, &row, requests.len())?;
@@ -194,19 +196,22 @@ fn as_found<'a>(
 }
 
 fn key_columns(
-    options: &TargetOptions,
+    session: &mut TargetSession,
     asked: &KeyQuery,
     shape: &Shape,
 ) -> Result<Vec<KeyColumn>, StepFailure> {
-    shape.key_columns(asked.columns.iter().map(String::as_str)).map_err(|column| {
+    let columns = asked.columns.iter().map(|(name, matching)| (name.as_str(), *matching));
+    let mut key = shape.matched_columns(columns).map_err(|column| {
         let reason = StopCode::ColumnMissing.because(format!(
             "{} has no column {column} at {}, but that column is part of a key at the source. Add the \
              column on that server. Weft then continues automatically",
             asked.table,
-            options.place()
+            session.options.place()
         ));
         StepFailure::does_not_fit(reason.about([&asked.table]))
-    })
+    })?;
+    session.holder_search.choose(&asked.table, &mut key);
+    Ok(key)
 }
 
 /// Values of a unique key with a NULL in it are held by nobody and left out. So are those that no image shows, and keys
@@ -216,27 +221,27 @@ fn group(session: &TargetSession, rows: &[LockRow]) -> Result<BTreeMap<KeyQuery,
     let mut groups: BTreeMap<KeyQuery, KeyRequests> = BTreeMap::new();
     for (request, row) in rows.iter().enumerate() {
         let table = &row.delivery.tables[usize::from(row.table)];
-        let (columns, by_unique) = match row.by {
-            LockBy::PrimaryKey | LockBy::Reading => (Cow::from(&table.primary_key), false),
+        let (parts, by_unique) = match row.by {
+            LockBy::PrimaryKey | LockBy::Reading => (IndexPart::whole(&table.primary_key), false),
             LockBy::UniqueKey(index) => {
-                match rival_columns(table, index, &session.shapes.proved(&table.name).table) {
-                    Some(columns) => (Cow::from(columns), true),
+                match rival_parts(table, index, &session.shapes.proved(&table.name).table) {
+                    Some(parts) => (parts, true),
                     None => continue,
                 }
             }
         };
         let values = decode(options, table, row.delivery.transaction.bytes(row.image))?;
-        if columns.iter().any(|at| values[usize::from(*at)] == Value::Null) {
+        if parts.iter().any(|part| values[usize::from(part.column)] == Value::Null) {
             continue;
         }
-        let of = |at: &u16| (&table.columns[usize::from(*at)], &values[usize::from(*at)]);
-        let asked = KeyQuery {
-            table: table.name.clone(),
-            columns: columns.iter().map(|at| of(at).0.name.clone()).collect(),
-            by_unique,
-        };
-        let key =
-            columns.iter().map(|at| literal(options, table, of(at).1, of(at).0)).collect::<Result<_, _>>()?;
+        let (mut columns, mut key) = (Vec::with_capacity(parts.len()), Vec::with_capacity(parts.len()));
+        for IndexPart { column: at, prefix } in parts {
+            let column = &table.columns[usize::from(at)];
+            let matching = if by_unique { KeyMatch::of_part(prefix) } else { KeyMatch::of_row_key(column) };
+            columns.push((column.name.clone(), matching));
+            key.push(literal(options, table, &truncate(column, values[usize::from(at)], prefix), column)?);
+        }
+        let asked = KeyQuery { table: table.name.clone(), columns, by_unique };
         groups.entry(asked).or_default().entry(key).or_default().push(request);
     }
     Ok(groups)
@@ -253,7 +258,7 @@ fn converted(
     let table_of = |request: &usize| &rows[*request].delivery.tables[usize::from(rows[*request].table)];
     let fits = |request: &usize| {
         let table = table_of(request);
-        asked.columns.iter().filter_map(|name| {
+        asked.columns.iter().filter_map(|(name, _)| {
             let (at, there) = (table.column(name)?, shape.table.column(name)?);
             Some((at, ColumnFit::new(&table.columns[at], &shape.table.columns[there])))
         })
@@ -269,7 +274,10 @@ fn converted(
     let mut converted = KeyRequests::new();
     for request in keys.into_values().flatten() {
         let (row, table) = (&rows[request], table_of(&request));
-        let values = decode(options, table, row.delivery.transaction.bytes(row.image))?;
+        let mut values = decode(options, table, row.delivery.transaction.bytes(row.image))?;
+        for ((at, _), (_, matching)) in fits(&request).zip(&asked.columns) {
+            values[at] = truncate(&table.columns[at], values[at], matching.prefix());
+        }
         let key = fits(&request).map(|(at, fit)| key_literal(options, table, &values, at, Some(&fit)));
         converted.entry(key.collect::<Result<_, _>>()?).or_default().push(request);
     }
@@ -277,10 +285,14 @@ fn converted(
 }
 
 /// Literals and requests, one statement's worth at a time.
-fn chunks(keys: &KeyRequests) -> impl Iterator<Item = (Vec<Vec<String>>, Vec<&Vec<usize>>)> {
+fn chunks<'a>(
+    keys: &'a KeyRequests,
+    columns: &[KeyColumn],
+) -> impl Iterator<Item = (Vec<Vec<String>>, Vec<&'a Vec<usize>>)> + use<'a> {
+    let count = values_max(columns.iter().map(|column| column.matching), KEYS_MAX);
     let mut rest = keys.iter().peekable();
     std::iter::from_fn(move || {
         rest.peek()?;
-        Some(rest.by_ref().take(KEYS_MAX).map(|(key, requests)| (key.clone(), requests)).unzip())
+        Some(rest.by_ref().take(count).map(|(key, requests)| (key.clone(), requests)).unzip())
     })
 }

@@ -9,9 +9,12 @@ use std::sync::Arc;
 use weft_core::binlog::image::Values;
 use weft_core::binlog::pack;
 use weft_core::binlog::rows::RowsKind;
+use weft_core::binlog::value::Value;
 use weft_core::binlog::write::row_event;
+use weft_core::catalog::TableVersion;
 use weft_core::key::TableKeys;
-use weft_core::key::rivals::tells_apart;
+use weft_core::key::prefix::truncate;
+use weft_core::key::rivals::{rival_parts, tells_apart};
 use weft_core::sink::apply::flavour_of;
 use weft_core::sink::step::{Found, LockRow};
 use weft_core::stop::StopCode;
@@ -19,9 +22,11 @@ use weft_core::tables::quote;
 
 use super::TargetSession;
 use crate::apply::errors::StepFailure;
+use crate::apply::mapping::Mapping;
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KeyColumn};
 use crate::apply::values::{decode, printed_values, row_number};
+use crate::key_match::KeyMatch;
 
 /// Locks and reads the holders; with the number of the value in `literals`. `requests` has one for each
 /// value: the table version of the first is the layout.
@@ -76,7 +81,10 @@ pub(super) async fn read(
             let source = &*delivery.tables[usize::from(*of)];
             let wanted = decode(&session.options, source, delivery.transaction.bytes(*image))?;
             let rows = [(source, &wanted[..]), (&*table, &values[..])];
-            if key.iter().any(|column| tells_apart(rows, &shape.table, &column.name)) {
+            if key
+                .iter()
+                .any(|column| tells_apart(rows, &shape.table, &column.name, column.matching.prefix()))
+            {
                 continue;
             }
         }
@@ -85,4 +93,30 @@ pub(super) async fn read(
         holders.push((number, Found::Holder { key, delete_events }));
     }
     Ok(holders)
+}
+
+/// The statement that deletes the holder of the value that a row of the `source` has in this unique key.
+pub(super) fn delete(
+    session: &mut TargetSession,
+    (source, shape): (&TableVersion, &Shape),
+    mapping: &Mapping<'_>,
+    unique: u16,
+    row: &[Value<'_>],
+) -> Result<String, StepFailure> {
+    let parts = rival_parts(source, unique, &shape.table).ok_or(StepFailure::Reshaped)?;
+    let (mut places, mut columns, mut truncated) = (Vec::new(), Vec::new(), row.to_vec());
+    for part in parts {
+        let at = usize::from(part.column);
+        places.push(at);
+        columns.push((source.columns[at].name.as_str(), KeyMatch::of_part(part.prefix)));
+        truncated[at] = truncate(&source.columns[at], row[at], part.prefix);
+    }
+    let mut key = shape.matched_columns(columns.into_iter()).map_err(|_| StepFailure::Reshaped)?;
+    session.holder_search.choose(&source.name, &mut key);
+    let mut own_key = mapping.key.clone();
+    for (column, at) in own_key.iter_mut().zip(&mapping.key_at) {
+        column.matching = KeyMatch::of_row_key(&source.columns[*at]);
+    }
+    let (values, own_values) = (mapping.literals(&places, &truncated)?, mapping.key_literals(row)?);
+    Ok(sql::delete_holder(&source.name, (&key[..], &values[..]), (&own_key[..], &own_values[..])))
 }

@@ -10,6 +10,7 @@ use weft_core::mark::Epoch;
 
 use super::kept::Unsettled;
 use super::row_events::Replayer;
+use super::search::{HolderScans, HolderSearch};
 use super::{TargetSession, credits, held, losses, names};
 use crate::apply::ahead::Ahead;
 use crate::apply::shape::{KnownShapes, Shapes};
@@ -33,6 +34,7 @@ pub(in crate::apply) async fn open(
     ours: OurConnections,
     known: Arc<KnownShapes>,
     ordered: Board<OrderedTables>,
+    scans: HolderScans,
     owner: Owner,
 ) -> Result<TargetSession, TargetError> {
     let Owner { shard, epoch, server_id } = owner;
@@ -66,6 +68,7 @@ pub(in crate::apply) async fn open(
         unsettled: Unsettled::default(),
         conflicts_written: 0,
         losses: losses::Losses::default(),
+        holder_search: HolderSearch::new(scans),
         held: held::HeldTables::default(),
         credits: credits::CreditsWritten::default(),
         marked_unverified: HashMap::new(),

@@ -3,16 +3,14 @@
 
 use std::sync::Arc;
 
-use weft_core::binlog::value::Value;
 use weft_core::catalog::TableVersion;
-use weft_core::key::rivals::rival_columns;
 use weft_core::sink::step::{RowWrite, WriteOp};
 use weft_core::stop::Stop;
 use weft_core::tables::quote;
 
 use super::moved::MovedValues;
 use super::row_group::RowGroup;
-use super::{TargetSession, kept, keyless, row_events};
+use super::{TargetSession, holder, kept, keyless, row_events};
 use crate::apply::errors::StepFailure;
 use crate::apply::mapping::Mapping;
 use crate::apply::shape::Shape;
@@ -138,8 +136,7 @@ async fn by_sql(
                 key
             }
             WriteOp::DeleteHolder { image: span, unique } => {
-                let columns = rival_columns(table, unique, &shape.table).ok_or(StepFailure::Reshaped)?;
-                vec![delete_holder(table, &mapping, &columns, &image(span)?)?]
+                vec![holder::delete(session, (&**table, shape), &mapping, unique, &image(span)?)?]
             }
         };
         // Brackets, commas and numbers too.
@@ -181,20 +178,6 @@ async fn run_checked(
         }
     }
     Err(StepFailure::BreaksCheck { merged, reason })
-}
-
-fn delete_holder(
-    table: &TableVersion,
-    mapping: &Mapping<'_>,
-    unique: &[u16],
-    values: &[Value<'_>],
-) -> Result<String, StepFailure> {
-    let pairs = |places: &[usize]| -> Result<Vec<(String, String)>, StepFailure> {
-        let names = places.iter().map(|at| table.columns[*at].name.clone());
-        Ok(names.zip(mapping.literals(places, values)?).collect())
-    };
-    let unique: Vec<usize> = unique.iter().map(|at| usize::from(*at)).collect();
-    Ok(sql::delete_holder(&table.name, &pairs(&unique)?, &pairs(&mapping.key_at)?))
 }
 
 /// Inserts and deletes are one statement for all rows; updates one for each, sent together.

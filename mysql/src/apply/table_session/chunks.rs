@@ -7,6 +7,7 @@ use weft_core::binlog::pack;
 use weft_core::binlog::rows::RowsKind;
 use weft_core::catalog::Column;
 use weft_core::copy::chunk::{ChunkRows, KeyCursor};
+use weft_core::key::exact::primary_with_prefix;
 use weft_core::scn::LogPosition;
 use weft_core::tables::{TableName, quote};
 
@@ -137,7 +138,16 @@ fn key_columns(table: &PackedTable) -> impl Iterator<Item = &Column> {
 /// What rows are sorted and bounded by.
 fn sorted(table: &PackedTable, column: &Column) -> String {
     let name = format!("t.{}", quote(&column.name));
-    if table.is_misordered(column) { format!("HEX({name})") } else { name }
+    let prefixes = primary_with_prefix(&table.table).map(|key| key.parts()).unwrap_or_default();
+    let mut prefixed = prefixes.iter().filter(|part| part.prefix.is_some());
+    if table.is_misordered(column) {
+        format!("HEX({name})")
+    } else if prefixed.any(|part| table.table.columns[usize::from(part.column)].name == column.name) {
+        // Prefixes can be in another order than their values, so a range of the index would miss rows.
+        format!("CONCAT({name})")
+    } else {
+        name
+    }
 }
 
 /// That the column is greater than a value, and that it is equal. ENUM and SET are sorted by their numbers.

@@ -158,10 +158,12 @@ fn tables_that_cannot_be_replicated_are_errors_of_their_channel() {
     let key =
         |collation| KeyColumnFacts { key: "u".to_owned(), column: "id".to_owned(), prefix: false, collation };
     let keyed = move |id| found(move |facts| facts.tables[0].keys.push(key(collated(id))));
-    assert_eq!(keyed(31), [(Level::Error, "collation")]);
+    assert_eq!(keyed(31), []);
     assert_eq!(keyed(45), []);
     let prefixed = KeyColumnFacts { prefix: true, ..key(None) };
-    assert_eq!(found(|facts| facts.tables[0].keys.push(prefixed)), [(Level::Error, "prefix-key")]);
+    let expression = KeyColumnFacts { column: String::new(), ..prefixed.clone() };
+    assert_eq!(found(|facts| facts.tables[0].keys.push(prefixed)), []);
+    assert_eq!(found(|facts| facts.tables[0].keys.push(expression)), [(Level::Error, "prefix-key")]);
     let taken_out = |facts: &mut InstanceFacts| {
         facts.tables[0].name = TableName::new("shop", "audit_log");
         facts.tables[0].keys.clear();

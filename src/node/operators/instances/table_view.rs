@@ -1,5 +1,6 @@
 //! A table of the schema history, as the HTTP API shows it.
 
+use weft_core::key::PRIMARY;
 use weft_core::schema_history::at::TableAt;
 
 use crate::admin::instances::{ColumnView, ForeignKeyView, StatementView, TableView, UniqueKeyView};
@@ -16,10 +17,11 @@ pub(super) fn shown(one: &TableAt<'_>) -> TableView {
         default: column.default.clone(),
         generated: column.generated,
     });
-    let unique_keys = table
-        .unique_keys
-        .iter()
-        .map(|key| UniqueKeyView { name: key.name.clone(), columns: names(&key.columns) });
+    let unique_keys =
+        table.unique_keys.iter().filter(|key| key.server_name() != PRIMARY).map(|key| UniqueKeyView {
+            name: key.server_name().to_owned(),
+            columns: names(&Vec::from_iter(key.part_columns())),
+        });
     let foreign_keys = table.foreign_keys.iter().map(|key| ForeignKeyView {
         columns: names(&key.columns),
         parent: key.parent.to_string(),
