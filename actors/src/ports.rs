@@ -27,7 +27,7 @@ use weft_core::scn::LogPosition;
 use weft_core::scn::Scn;
 use weft_core::sink::step::{Outcome, Step};
 use weft_core::stamp::ClockQuestion;
-use weft_core::stop::{Reason, StopCode};
+use weft_core::stop::{Reason, Stop, StopCode, StopKind};
 use weft_core::tables::{NameCase, TableName};
 use weft_core::time::Micros;
 use weft_core::transaction::Transaction;
@@ -438,6 +438,17 @@ impl TargetError {
             TargetError::Refused(reason) | TargetError::Busy(reason) => reason.clone(),
             TargetError::Fenced(text) => StopCode::TakenOver.because(text),
         }
+    }
+}
+
+impl From<TargetError> for Stop {
+    fn from(error: TargetError) -> Stop {
+        let kind = match error {
+            TargetError::Unreachable(_) | TargetError::Busy(_) => StopKind::ConnectionLost,
+            TargetError::Refused(_) => StopKind::Refused,
+            TargetError::Fenced(_) => StopKind::Fenced,
+        };
+        Stop { scn: None, reason: error.reason(), kind }
     }
 }
 

@@ -17,6 +17,7 @@
 //! | `absent` | a column that the target does not have |
 //! | `history`, `filling` | columns that the target had before, and those that it has got since |
 //! | `taken` | what is there of what a statement of the source takes away |
+//! | `present` | how a table is defined now, and since when it exists |
 //! | `docket` | the open conflicts in the conflict log, and writing the row that a rule wants |
 //! | `table_session` | a session of a repair or a copy |
 //! | `packed` | rows that are read with SELECT, as images |
@@ -50,6 +51,7 @@ mod marks;
 mod metadata_lock;
 mod notes;
 mod packed;
+mod present;
 mod recover;
 mod reservation;
 mod rewind;

@@ -6,12 +6,13 @@ use super::edit::{EditError, set_accepted};
 use super::raw::retired::BATCH_WAIT_MAX;
 
 /// Keys of a channel that affect neither which rows are replicated nor what is written.
-const TUNING_KEYS: [&str; 13] = [
+const TUNING_KEYS: [&str; 14] = [
     "accept",
     "alert_losses",
     "batch_rows_max",
     // Deleting this key after an upgrade must not redefine the channel.
     BATCH_WAIT_MAX,
+    "ddl_rows_max",
     "delay",
     "fence_timeout",
     "fuse",

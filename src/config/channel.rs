@@ -67,6 +67,8 @@ pub struct Channel {
     /// Nothing is applied while a native replica of the target is further behind.
     pub replica_lag_max: Option<Duration>,
     pub ddl: DdlPolicy,
+    /// A statement may block writes to a table with up to this many rows. None: to any table.
+    pub ddl_rows_max: Option<u64>,
     /// Views, triggers, stored routines and events are copied, replicated and compared too.
     pub stored_objects: bool,
     /// Writes to these tables wait for all earlier changes of their direction.
@@ -109,6 +111,7 @@ impl Channel {
             alert_losses: alert_losses(&key, raw, directions.len() == 2)?,
             ddl: ddl(&key, raw, &transforms)?,
             stored_objects: stored_objects(&key, raw)?,
+            ddl_rows_max: ddl_rows_max(&of("ddl_rows_max"), raw, directions.len() == 2)?,
             migration_tables: migration_tables(&of("migration_tables"), raw)?,
             fuse: fuse(&of("fuse"), raw)?,
             delay: delay(&key, raw, directions.len() == 2)?,
@@ -286,6 +289,12 @@ fn alert_losses(key: &str, raw: &RawChannel, two_way: bool) -> Result<TableFilte
             "remove alert_losses, or use between",
         )),
     }
+}
+
+/// Applications do not write at the target of a one-way channel, so it has no limit unless one is set.
+fn ddl_rows_max(key: &str, raw: &RawChannel, two_way: bool) -> Result<Option<u64>, ConfigProblem> {
+    let rows = if_within(key, raw.ddl_rows_max, Count(0), Count(1_000_000_000))?;
+    Ok(rows.map(|rows| rows.0.unsigned_abs()).or(two_way.then_some(100_000)))
 }
 
 fn migration_tables(key: &str, raw: &RawChannel) -> Result<MigrationTables, ConfigProblem> {

@@ -232,6 +232,7 @@ pub struct RawChannel {
     pub limit: Option<RawLimit>,
     pub replica_lag_max: Option<Span>,
     pub ddl: Option<DdlPolicy>,
+    pub ddl_rows_max: Option<Count>,
     pub stored_objects: Option<bool>,
     pub migration_tables: Option<Vec<String>>,
     pub fuse: Option<RawFuse>,

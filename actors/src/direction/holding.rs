@@ -23,6 +23,10 @@ use crate::report::status::DirectionStatus;
 pub struct Holding {
     pub policy: DdlPolicy,
     pub fuse: Option<FuseLimit>,
+    /// A statement may block writes to a table with up to this many rows. None: to any table.
+    pub ddl_rows_max: Option<u64>,
+    /// The channel's tables are compared without being asked.
+    pub is_compared: bool,
     pub migration_tables: MigrationTables,
     /// Changes are applied so long after their commit.
     pub delay: Duration,

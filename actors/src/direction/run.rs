@@ -39,6 +39,7 @@ use crate::pulled::Pulled;
 use crate::report::metrics::DirectionMetrics;
 use crate::sink::message::ShardMessage;
 use crate::sink::progress::{Broken, ShardProgress};
+use crate::sink::rekey::Rekeyer;
 use crate::sink::shard::FromShard;
 use crate::task;
 use crate::trace::direction::DirectionTrace;
@@ -63,6 +64,7 @@ pub struct Run {
     is_unplanned: Board<bool>,
     pacer: Pacer,
     shards: Vec<RunningShard>,
+    rekeyer: Option<Arc<Rekeyer>>,
     began: Instant,
     pull: JoinHandle<()>,
     control: PullControl,
@@ -231,6 +233,7 @@ impl Run {
     pub fn open_gate(&mut self) {
         self.is_at_gate = false;
         self.intake.open();
+        self.rekeyer.iter().for_each(|rekeyer| rekeyer.forget());
     }
 
     pub fn defer_statement(&mut self) {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use weft_core::binlog::settings::SessionSettings;
+use weft_core::catalog::TableVersion;
 use weft_core::ddl::objects::definition::{ObjectLook, ObjectQuestion};
 use weft_core::ddl::origin::StatementId;
 use weft_core::ddl::settlement::{SettledStatement, Settlement, StatementRecord};
@@ -18,8 +19,9 @@ use weft_core::hold::ties::ForeignKeyGraph;
 use weft_core::instance::InstanceId;
 use weft_core::mark::Epoch;
 use weft_core::scn::{LogPosition, Scn};
+use weft_core::sink::rekey::RenameProgress;
 use weft_core::site::DirectionName;
-use weft_core::tables::TableName;
+use weft_core::tables::{NameCase, TableName};
 use weft_core::time::Micros;
 
 use super::{Target, TargetError};
@@ -53,6 +55,20 @@ pub trait HoldingTarget: Send + Sync {
         table: &'a TableName,
         most: u64,
     ) -> BoxFuture<'a, Result<Option<u64>, TargetError>>;
+    /// The table as the server defines it now, without type codes. None: it does not exist.
+    fn definition<'a>(
+        &'a self,
+        table: &'a TableName,
+    ) -> BoxFuture<'a, Result<Option<TableVersion>, TargetError>>;
+    fn name_case(&self) -> BoxFuture<'_, Result<NameCase, TargetError>>;
+    /// See [`StatementSession::accounted`].
+    fn accounted(&self, ids: Vec<StatementId>) -> BoxFuture<'_, Result<BTreeSet<StatementId>, TargetError>>;
+    /// Whether the table was created at or after this time, and after Weft's own tables. None: it does not exist.
+    fn is_created_since<'a>(
+        &'a self,
+        table: &'a TableName,
+        since: Micros,
+    ) -> BoxFuture<'a, Result<Option<bool>, TargetError>>;
     /// The one session in which Weft may run statements on the table; None: another one lives. It may be that of a node
     /// that died: the server goes on with its statement.
     fn statements<'a>(
@@ -78,6 +94,8 @@ pub enum StatementRefusal {
     OtherShape(String),
     /// Another session has a lock on one of its tables.
     InUse(String),
+    /// It cannot run with `LOCK=NONE`.
+    WouldLock(String),
     Other(String),
 }
 
@@ -86,6 +104,7 @@ impl StatementRefusal {
         let (StatementRefusal::Duplicates(text)
         | StatementRefusal::OtherShape(text)
         | StatementRefusal::InUse(text)
+        | StatementRefusal::WouldLock(text)
         | StatementRefusal::Other(text)) = self;
         text
     }
@@ -204,6 +223,27 @@ pub trait SourceTables: Send + Sync {
         table: &'a TableName,
         since: Scn,
     ) -> BoxFuture<'a, Result<Vec<InstanceId>, String>>;
+    /// What the direction's source has done about a rename of this table at the target. The first SCN is that of a row of the
+    /// source, and the second that of the rename at the target.
+    ///
+    /// # Errors
+    /// Why there is no answer, in a line.
+    fn rename_progress<'a>(
+        &'a self,
+        direction: &'a DirectionName,
+        table: &'a TableName,
+        scns: (Scn, Scn),
+    ) -> BoxFuture<'a, Result<RenameProgress, String>>;
+    /// Whether the instance's binlog shows that the table existed before this SCN.
+    ///
+    /// # Errors
+    /// Why there is no answer, in a line.
+    fn has_seen<'a>(
+        &'a self,
+        instance: &'a str,
+        table: &'a TableName,
+        scn: Scn,
+    ) -> BoxFuture<'a, Result<bool, String>>;
     /// Has the tables copied that have these names after the source's `statement`, and returns once the order is stored.
     /// With `source_is_right`, rows that only the target has are deleted, unless an application wrote them there.
     ///

@@ -14,11 +14,15 @@ use crate::binlog::ledger::SharedLedger;
 use crate::ports::Session;
 use crate::report::metrics::DirectionMetrics;
 use crate::sink::progress::ShardProgress;
+use crate::sink::rekey::{RekeyedBatch, Rekeyer};
 use crate::trace::direction::BatchTrace;
 
 /// A ledger that is awaited for as long as it gets on stands still once nothing was read for so long. What holds it up
 /// may then wait for the rows that the batch holds.
 const STILL_AFTER: Duration = Duration::from_secs(10);
+
+/// How long a batch that does not fit waits for the target's capture to read a statement that may explain it.
+const EXPLAINED_WITHIN: Duration = Duration::from_secs(2);
 
 /// How a batch ended.
 #[derive(Debug)]
@@ -59,20 +63,32 @@ pub struct BatchContext {
     /// The target's server, as the recovery met it.
     pub server_id: u32,
     pub fence_timeout: Duration,
+    /// None: rows are applied under the names and keys that they come with.
+    pub rekeyer: Option<Arc<Rekeyer>>,
     pub progress: ShardProgress,
     pub metrics: DirectionMetrics,
     pub trace: BatchTrace,
 }
 
-/// Runs steps from `step` on until the batch ends or wants the next part. The ledger is awaited for `patience`, or for as
-/// long as it took to lock the rows: that would have to be done again.
+/// Starts the batch, or goes on with its next `part`, until it ends or wants another part. The ledger is awaited for
+/// `patience`, or for as long as it took to lock the rows: that would have to be done again.
 pub async fn run(
     context: &BatchContext,
     session: &mut dyn Session,
     apply: &mut Apply,
-    mut step: Step,
+    part: Option<Unit>,
     patience: Duration,
 ) -> BatchEnd {
+    let mut rekeyed = None;
+    if let Some(rekeyer) = &context.rekeyer {
+        let units = part.clone().map_or_else(|| apply.units(), |part| Arc::new(vec![part]));
+        match rekeyer.prepare(units).await {
+            Ok(prepared) => rekeyed = Some(prepared),
+            Err(stop) => return BatchEnd::Stop(stop),
+        }
+    }
+    let rekeyed = rekeyed.as_ref();
+    let mut step = first_step(apply, part, rekeyed.and_then(|batch| batch.rekeyed.units.clone()));
     let locking = Instant::now();
     loop {
         context.trace.step(&step);
@@ -80,22 +96,57 @@ pub async fn run(
         let outcome = match step {
             Step::Done(report) => return BatchEnd::Done(report),
             Step::Retry(cause) => return BatchEnd::Retry(cause),
-            Step::Stop(stop) => return BatchEnd::Stop(stop),
+            Step::Stop(stop) => {
+                let is_overtaken = match rekeyed.filter(|_| stop.kind == StopKind::DoesNotFit) {
+                    Some(batch) => is_overtaken(context, session, batch).await,
+                    None => false,
+                };
+                return if is_overtaken {
+                    BatchEnd::Retry(RetryCause::Deadlock)
+                } else {
+                    BatchEnd::Stop(stop)
+                };
+            }
             Step::NeedPart => return BatchEnd::NeedPart,
             Step::AwaitLedger(position) => {
                 let began = Instant::now();
                 let patience = patience.max(began - locking);
                 let outcome = await_ledger(context, position, patience, apply.waits_on()).await;
                 context.metrics.fence_waited(began.elapsed());
-                outcome
+                // The ledger now has every statement from before the rows were locked.
+                let is_outdated =
+                    matches!(outcome, Outcome::Ok) && rekeyed.is_some_and(RekeyedBatch::is_outdated);
+                if is_outdated { Outcome::Deadlock } else { outcome }
             }
             other => session.run(other).await,
         };
         if matches!(outcome, Outcome::LockTimedOut) {
             context.progress.retried(RetryCause::Deadlock);
         }
-        step = apply.next(outcome, &*context.ledger.read());
+        step = match rekeyed.map(|batch| &batch.rekeyed.inherited).filter(|inherited| !inherited.is_empty()) {
+            Some(inherited) => apply.next(outcome, &inherited.over(&*context.ledger.read())),
+            None => apply.next(outcome, &*context.ledger.read()),
+        };
     }
+}
+
+/// `rekeyed` stands for the units of the batch, or for the part.
+fn first_step(apply: &mut Apply, part: Option<Unit>, rekeyed: Option<Vec<Unit>>) -> Step {
+    if let Some(part) = part {
+        return apply.part(rekeyed.and_then(|mut units| units.pop()).unwrap_or(part));
+    }
+    if let Some(units) = rekeyed {
+        apply.replace_units(units);
+    }
+    apply.start()
+}
+
+/// Whether the target has renamed or altered a table of the batch, and had not captured that when the batch was prepared.
+async fn is_overtaken(context: &BatchContext, session: &mut dyn Session, batch: &RekeyedBatch<'_>) -> bool {
+    if let Outcome::Position(position) = session.run(Step::ReadPosition).await {
+        context.ledger.passed(context.server_id, position, EXPLAINED_WITHIN).await;
+    }
+    batch.is_outdated()
 }
 
 async fn await_ledger(

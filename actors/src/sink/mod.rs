@@ -2,9 +2,10 @@
 //! transaction, and reports what was committed.
 //!
 //! [`shard`] is the actor, [`batch`] carries out the steps that `weft_core::sink::apply` decides, [`progress`] is where
-//! its direction sees how it gets on.
+//! its direction sees how it gets on. [`rekey`] prepares batches for tables that the target has renamed or altered.
 
 pub mod batch;
 pub mod message;
 pub mod progress;
+pub mod rekey;
 pub mod shard;

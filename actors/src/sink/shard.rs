@@ -18,7 +18,7 @@ use weft_core::scn::Scn;
 use weft_core::sink::apply::{Apply, ApplyConfig, Batch, Batcher, MarkBase, StaleTables};
 use weft_core::sink::defer::{Deferral, GATHER_EVERY, longest};
 use weft_core::sink::queue::Queue;
-use weft_core::sink::step::{Outcome, Report, RetryCause, Step};
+use weft_core::sink::step::{Outcome, Report, RetryCause};
 use weft_core::stop::{Stop, StopCode, StopKind};
 use weft_core::tables::TableName;
 
@@ -187,7 +187,7 @@ impl ShardState {
                 self.args.context.progress.done();
                 self.work = Work::Idle(session);
             }
-            Err(error) => self.stop(stop_of(error)),
+            Err(error) => self.stop(error.into()),
         }
     }
 
@@ -206,12 +206,11 @@ impl ShardState {
                 self.began = Instant::now();
                 self.start(myself, session, batch);
             }
-            Work::BetweenParts { session, mut apply } => {
+            Work::BetweenParts { session, apply } => {
                 let part = self.queue.take(1);
                 let next = part.first().cloned().expect("the queue is not empty");
                 self.args.context.progress.takes();
-                let step = apply.part(next);
-                self.run(myself, session, apply, step, Arc::new(part));
+                self.run(myself, session, apply, Some(next), Arc::new(part));
             }
             other => self.work = other,
         }
@@ -287,9 +286,8 @@ impl ShardState {
         self.args.context.trace.begins(&units);
         let apply =
             Apply::new(batch, self.mark_base()).after_races(self.races).over_stale(self.args.stale.get());
-        let mut apply = Box::new(if self.may_gather(&units) { apply.asking_for_more() } else { apply });
-        let step = apply.start();
-        self.run(myself, session, apply, step, units);
+        let apply = Box::new(if self.may_gather(&units) { apply.asking_for_more() } else { apply });
+        self.run(myself, session, apply, None, units);
     }
 
     fn run(
@@ -297,13 +295,13 @@ impl ShardState {
         myself: &ActorRef<ShardMessage>,
         mut session: Box<dyn Session>,
         mut apply: Box<Apply>,
-        step: Step,
+        part: Option<Unit>,
         units: Arc<Vec<Unit>>,
     ) {
         self.work = Work::Running { units };
         let (context, patience) = (self.args.context.clone(), self.patience());
         beside(myself, async move {
-            let end = batch::run(&context, &mut *session, &mut apply, step, patience).await;
+            let end = batch::run(&context, &mut *session, &mut apply, part, patience).await;
             ShardMessage::Ended { session, apply, end }
         });
     }
@@ -468,15 +466,6 @@ fn beside(shard: &ActorRef<ShardMessage>, work: impl Future<Output = ShardMessag
     task::spawn(async move {
         let _ = shard.cast(caught(work).await.unwrap_or_else(ShardMessage::Broken));
     });
-}
-
-pub(crate) fn stop_of(error: TargetError) -> Stop {
-    let kind = match error {
-        TargetError::Unreachable(_) | TargetError::Busy(_) => StopKind::ConnectionLost,
-        TargetError::Refused(_) => StopKind::Refused,
-        TargetError::Fenced(_) => StopKind::Fenced,
-    };
-    Stop { scn: None, reason: error.reason(), kind }
 }
 
 fn large_again(units: &[Unit], cause: RetryCause) -> Stop {

@@ -13,6 +13,7 @@ use weft_core::mark::gtids::AppliedGtids;
 use weft_core::scn::Scn;
 use weft_core::sink::apply::row_events;
 use weft_core::sink::merge::Merging;
+use weft_core::sink::step::Step;
 use weft_core::stop::{StopCode, StopKind};
 use weft_core::time::Micros;
 use weft_core::transaction::Body;
@@ -118,6 +119,7 @@ async fn start(
             ledger: Arc::new(SharedLedger::new(Ledger::default())),
             server_id: 2,
             fence_timeout: Duration::from_secs(1),
+            rekeyer: None,
             progress: ShardProgress::default(),
             metrics: DirectionMetrics::new("orders", "sh.main", "bj.main"),
             trace: BatchTrace::default(),

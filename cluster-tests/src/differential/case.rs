@@ -188,7 +188,7 @@ impl Case {
     pub fn alters(&self, phase: usize, side: Side, out: &LeftOut, tables: &[String]) -> Vec<String> {
         let CasePhase { ddl, order, .. } = &self.phases[phase];
         let is_reversed = self.is_reversed(if self.channel.replicates_ddl() { order[0] } else { side });
-        // Replicated, each statement that changes a type is held for seconds: so there is one for all columns.
+        // Each statement that changes a type copies its table: so there is one for all columns.
         let retypes = |ddl: &Ddl| matches!(ddl.change, TableChange::Modify(..));
         let statement = |together: &[Ddl]| {
             let mut all =

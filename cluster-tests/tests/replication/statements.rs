@@ -205,7 +205,7 @@ async fn a_statement_that_takes_nothing_away_at_the_target_is_no_matter(flavour:
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
     wait_until(PATIENCE, "they were looked at", async || {
         let log = pair.deployment.log(BJ);
-        let passed = log.lines().filter(|line| line.contains("changes nothing at the target")).count();
+        let passed = log.lines().filter(|line| line.contains("a statement that removes nothing")).count();
         if passed == 2 { Ok(()) } else { Err(format!("{passed}")) }
     })
     .await;

@@ -34,6 +34,7 @@ async fn the_backlog_of_a_paused_direction_or_a_held_table_is_shown_or_unknown()
     pair.channel("resume");
     wait_direction(&pair, "no backlog", |now| now.lag_bytes == Some(0)).await;
 
+    pair.bj.execute("CREATE TABLE shop.u LIKE shop.t").await;
     pair.sh.execute("USE shop; RENAME TABLE t TO u; INSERT INTO u VALUES (2, REPEAT('x', 100000))").await;
     wait_direction(&pair, "the held backlog", |now| !now.held.is_empty() && is_large(now)).await;
 

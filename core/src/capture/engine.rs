@@ -24,6 +24,7 @@ use crate::ddl::objects::signature;
 use crate::gtid::GtidPosition;
 use crate::instance::InstanceId;
 use crate::scn::{LogPosition, Scn};
+use crate::stamp::note_statement;
 use crate::tables::{NameCase, TableFilter};
 use crate::time::Micros;
 use crate::transaction::Body;
@@ -317,6 +318,7 @@ impl CaptureEngine {
             self.effects.push(CaptureEffect::MarkUnverified(Doubt::of_all(cause)));
         }
         let ddl = self.schema.take_ddl(ddl, scn, &memory.catalog(), &mut self.effects);
+        note_statement(&ddl, scn, commit_time, &mut memory.ledger_mut());
         self.effects.push(CaptureEffect::Frame(head.frame(Body::Ddl(ddl), event)));
         self.committing = Some(Committing::done(head));
     }

@@ -15,9 +15,10 @@ use crate::binlog::programs::{ProgramEntry, StoredProgram};
 use crate::binlog::table_map::{TableMap, TableShape};
 use crate::catalog::{CatalogEntry, CatalogId, CatalogItem, TableVersion};
 use crate::ddl::lineage::is_handed_over;
-use crate::ddl::tools::{HelperTables, ToolStep};
+use crate::ddl::tools::{HelperTables, ToolStep, gh_ost_real_table};
 use crate::flavour::Flavour;
 use crate::schema_history::at::standing;
+use crate::schema_history::seen::{drops_if_exists, was_seen};
 use crate::scn::Scn;
 use crate::stamp::{Resolved, ScanError, Scanned, Scanner};
 use crate::tables::{NameCase, TableFilter};
@@ -123,8 +124,8 @@ impl StreamSchema {
         };
         record(&ddl);
         let mut ddl = match HelperTables::before(catalog, began, self.names).take(&ddl) {
-            ToolStep::None => ddl,
-            ToolStep::Hidden => Ddl { kind: DdlKind::Other, tables: Vec::new(), ..ddl },
+            ToolStep::None if !clears_for_gh_ost(&ddl, began, catalog) => ddl,
+            ToolStep::None | ToolStep::Hidden => Ddl { kind: DdlKind::Other, tables: Vec::new(), ..ddl },
             ToolStep::StandsFor(meant) => {
                 record(&meant);
                 meant
@@ -253,6 +254,13 @@ impl StreamSchema {
         let is_foreign = format.flavour != unknown.flavour;
         Ok((if is_foreign { format.of_flavour(unknown.flavour) } else { format.clone() }, is_foreign))
     }
+}
+
+/// gh-ost begins by dropping its helper tables if they exist. At another site, these names may be in use by another run.
+fn clears_for_gh_ost(ddl: &Ddl, scn: Scn, catalog: &[Arc<CatalogEntry>]) -> bool {
+    !ddl.tables.is_empty()
+        && ddl.tables.iter().all(|table| gh_ost_real_table(table).is_some() && !was_seen(catalog, table, scn))
+        && drops_if_exists(ddl)
 }
 
 fn resolve(known: &HashMap<u64, Resolved>, map: &TableMap<'_>) -> Resolved {

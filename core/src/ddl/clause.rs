@@ -28,6 +28,10 @@ pub(super) enum Clause {
     /// The character set of all columns.
     Convert,
     PrimaryKey,
+    RenameTable,
+    /// `DISABLE KEYS` and `ENABLE KEYS`.
+    Keys,
+    Partitioning,
     Other,
 }
 
@@ -44,12 +48,31 @@ pub(super) fn read(mut words: Words<'_>) -> Vec<Clause> {
     // What partitions a table follows the last clause without a comma.
     let removes = |(one, next): (&SqlToken, &SqlToken)| one.is("REMOVE") && next.is("PARTITIONING");
     if words.behind("PARTITION").is_some() || words.tokens().zip(words.tokens().skip(1)).any(removes) {
-        return vec![Clause::Other, read_one(words)];
+        return vec![Clause::Partitioning, read_one(words)];
     }
     match added(&mut words) {
-        Some(list) => list.into_iter().map(add).collect(),
+        Some(list) => {
+            list.into_iter().flat_map(|one| [Some(add(one)), added_key_column(one)]).flatten().collect()
+        }
         None => vec![read_one(words)],
     }
+}
+
+/// For a new column that is declared as the primary key.
+fn added_key_column(mut words: Words<'_>) -> Option<Clause> {
+    let is_one = is_column(words) && add(words) == Clause::PrimaryKey;
+    words.name();
+    is_one.then(|| Clause::AddColumn(fill_of(words)))
+}
+
+/// Whether the clause gives the table another name, and does nothing else.
+pub(super) fn renames_table(mut words: Words<'_>) -> bool {
+    if !words.accept(&["RENAME"]) || words.begins(&["COLUMN", "INDEX", "KEY"]) {
+        return false;
+    }
+    words.accept(&["TO", "AS"]);
+    words.accept_mark('=');
+    words.table("").is_some() && words.is_empty()
 }
 
 /// What an `ADD` adds, each from its first word on.
@@ -63,6 +86,10 @@ pub(super) fn added<'a>(words: &mut Words<'a>) -> Option<Vec<Words<'a>>> {
 fn read_one(mut words: Words<'_>) -> Clause {
     if words.accept(&["LOCK", "ALGORITHM"]) {
         Clause::Hint
+    } else if renames_table(words) {
+        Clause::RenameTable
+    } else if words.accept(&["DISABLE", "ENABLE"]) {
+        if words.accept(&["KEYS"]) && words.is_empty() { Clause::Keys } else { Clause::Other }
     } else if let Some(list) = added(&mut words) {
         list.into_iter().next().map_or(Clause::Other, add)
     } else if words.accept(&["DROP"]) {
@@ -127,18 +154,20 @@ fn sets(reference: Words<'_>) -> bool {
 /// From its type on.
 fn column(words: Words<'_>) -> Clause {
     let has = |keyword: &str| words.behind(keyword).is_some();
-    if has("KEY") && !has("UNIQUE") {
-        return Clause::PrimaryKey;
-    }
+    if has("KEY") && !has("UNIQUE") { Clause::PrimaryKey } else { Clause::AddColumn(fill_of(words)) }
+}
+
+/// Of a column's definition, from its type on.
+fn fill_of(words: Words<'_>) -> FillKind {
     let is_volatile = |word: Words<'_>| {
         word.text().starts_with('@') || VOLATILE.split_whitespace().any(|name| word.begins(&[name]))
     };
-    Clause::AddColumn(match default_of(words) {
-        _ if has("AUTO_INCREMENT") || words.begins(&["SERIAL"]) => FillKind::Volatile,
+    match default_of(words) {
+        _ if words.behind("AUTO_INCREMENT").is_some() || words.begins(&["SERIAL"]) => FillKind::Volatile,
         Some(default) if is_now(default) => FillKind::Now,
         Some(default) if default.each().any(is_volatile) => FillKind::Volatile,
         _ => FillKind::Constant,
-    })
+    }
 }
 
 /// What stands behind `DEFAULT` in a column's definition, without parentheses around it.

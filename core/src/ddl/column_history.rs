@@ -27,7 +27,8 @@ pub fn with_histories<E: Borrow<CatalogEntry>>(
 ) -> CatalogEntry {
     if let CatalogItem::Table(table) = &mut entry.what {
         // A version outlasts statements that leave no trace in it.
-        let (then, catalog) = (entry.began.max(after), history_of(catalog, &table.name));
+        let then = entry.began.max(after);
+        let catalog = history_of(catalog, &table.name, then);
         let lineage = Lineage::of(&catalog, &table.name, then);
         for column in &mut table.columns {
             let life = lineage.column(&column.name, then);
@@ -87,15 +88,36 @@ pub struct ColumnHistory {
     /// The provenance of the whole table. Only the first column carries it.
     #[serde(skip_serializing_if = "Provenance::is_empty")]
     pub provenance: Provenance,
+    /// See [`keep_former_key`]. Only the first column carries it, and it is never sent.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_former_key: bool,
+}
+
+/// Has the target find the table's rows by the key that they have, although it has given the table another primary key since.
+/// See [`crate::sink::rekey`].
+pub fn keep_former_key(table: &mut TableVersion) {
+    edit_first(table, |history| history.has_former_key = true);
+}
+
+pub fn keeps_former_key(table: &TableVersion) -> bool {
+    table.columns.first().is_some_and(|first| ColumnHistory::told(first).1.has_former_key)
+}
+
+/// Changes what the first column carries for the whole table.
+fn edit_first(table: &mut TableVersion, edit: impl FnOnce(&mut ColumnHistory)) {
+    let Some(first) = table.columns.first_mut() else { return };
+    let (default, mut history) = ColumnHistory::told(first);
+    first.default = default.map(str::to_owned);
+    edit(&mut history);
+    history.tell(first);
 }
 
 impl Provenance {
     /// Stores the provenance in the table's definition, where nodes that do not know it ignore it.
     pub fn attach(self, table: &mut TableVersion) {
-        let Some(first) = table.columns.first_mut().filter(|_| !self.is_empty()) else { return };
-        let (default, history) = ColumnHistory::told(first);
-        first.default = default.map(str::to_owned);
-        ColumnHistory { provenance: self, ..history }.tell(first);
+        if !self.is_empty() {
+            edit_first(table, |history| history.provenance = self);
+        }
     }
 
     /// The reverse of [`Provenance::attach`].

@@ -4,7 +4,7 @@
 //! other cases a row can be in flight while one site has run the statement and the other has not.
 
 use super::DdlPolicy;
-use super::clause::{Clause, FillKind};
+use super::clause::Clause;
 use super::column_edit::{EditKind, TableEdit};
 use super::filling::Filling;
 use super::statement::{SchemaChange, Verb};
@@ -20,13 +20,14 @@ pub fn cause_of_doubt(change: &SchemaChange, policy: DdlPolicy, two_way: bool) -
     let is_in_order = is_replicated && !two_way;
     match &change.verb {
         Verb::Truncate if is_replicated && two_way => Some(DoubtCause::TruncatePassed),
-        _ if change.ddl.kind == DdlKind::Destructive => {
+        _ if change.ddl.kind == DdlKind::Destructive && !(is_in_order && change.is_alter()) => {
             (!is_in_order).then_some(DoubtCause::RowsWithoutEvents)
         }
         // The statement does not name the old engine, which may have kept no rows or kept them elsewhere.
         Verb::Alter { text, .. } if sets_engine(text) => Some(DoubtCause::RowsWithoutEvents),
         Verb::Alter { clauses, .. } => {
-            let is_doubtful = clauses.iter().any(|clause| differs_by_site(clause, change))
+            let is_doubtful = change.fills_differently()
+                || clauses.contains(&Clause::PrimaryKey)
                 || !is_in_order && clauses.contains(&Clause::Convert)
                 || !is_in_order
                     && column_edits(change).iter().any(|edit| depends_on_order(edit, policy, two_way));
@@ -41,15 +42,6 @@ fn sets_engine(clauses: &str) -> bool {
     let names_a_column = ["ADD", "DROP", "MODIFY", "CHANGE", "ALTER", "RENAME"];
     let mut clauses = Words::new(clauses, &tokens).list();
     clauses.any(|clause| !clause.begins(&names_a_column) && clause.behind("ENGINE").is_some())
-}
-
-/// Even with no row in flight. A new primary key may be a column that each server fills by itself.
-fn differs_by_site(clause: &Clause, change: &SchemaChange) -> bool {
-    match clause {
-        Clause::PrimaryKey | Clause::AddColumn(FillKind::Volatile) => true,
-        Clause::AddColumn(FillKind::Now) => change.tool().is_some(),
-        _ => false,
-    }
 }
 
 fn column_edits(change: &SchemaChange) -> Vec<EditKind> {
@@ -103,6 +95,8 @@ mod tests {
             ("ALTER TABLE t CONVERT TO CHARACTER SET utf8mb4", "-???"),
             ("TRUNCATE t", "-???"),
             ("RENAME TABLE t TO u", "-???"),
+            ("ALTER TABLE t RENAME TO u", "-???"),
+            ("ALTER TABLE t ADD u CHAR(36) DEFAULT (UUID()), RENAME TO u", "????"),
             ("ALTER TABLE t ADD u CHAR(36) DEFAULT (UUID())", "????"),
             ("ALTER TABLE t DROP PRIMARY KEY, ADD id SERIAL PRIMARY KEY", "????"),
             ("ALTER TABLE t COMMENT 'x' ENGINE = InnoDB", "????"),

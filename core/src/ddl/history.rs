@@ -77,6 +77,14 @@ impl TableHistory {
         self.statements.last().is_some_and(|(_, last)| last.verb == Verb::Drop)
     }
 
+    pub fn has_rename(&self) -> bool {
+        self.statements.iter().any(|(_, change)| change.is_rename())
+    }
+
+    pub fn has_create(&self) -> bool {
+        self.statements.iter().any(|(_, change)| matches!(change.verb, Verb::Create { .. }))
+    }
+
     pub fn precedent(
         &self,
         (id, change): (StatementId, &SchemaChange),
@@ -96,7 +104,7 @@ impl TableHistory {
         if let Some((twin, _)) = unknown.iter().find(|(_, other)| says_the_same(other)) {
             return Precedent::Twin(*twin);
         }
-        let rival = unknown.iter().find(|(_, other)| other.is_alter() && change.is_alter());
+        let rival = unknown.iter().find(|(_, other)| other.alters_or_renames() && change.alters_or_renames());
         rival.map_or(Precedent::None, |(id, rival)| Precedent::Rival(*id, rival.ddl.statement.clone()))
     }
 }

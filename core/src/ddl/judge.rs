@@ -2,26 +2,31 @@
 //!
 //! | statement | one way | two ways |
 //! |---|---|---|
-//! | `CREATE TABLE`, `CREATE DATABASE`, `ALTER DATABASE` | runs | runs |
-//! | columns and indexes that come or go, defaults, comments, foreign keys that only refuse | runs | runs, unless it would lock |
-//! | other `ALTER`s | runs | held |
+//! | one that deletes no rows, such as `CREATE TABLE`, `RENAME TABLE` and most `ALTER`s | runs | runs |
+//! | the same, if it would block writes to a table above `ddl_rows_max` | held | held |
+//! | an `ALTER` or a rename of a table that the target has altered at the same time | runs | held |
+//! | one that would delete rows, where the target has none | runs | runs |
 //! | `TRUNCATE`, `DROP TABLE` | runs, unless the fuse holds it | held |
-//! | a new column whose values would differ by site | held | held |
-//! | new names, the primary key, partitions that go, `CREATE OR REPLACE`, `DROP DATABASE` | held | held |
+//! | partitions that go, `ALTER IGNORE`, `CREATE OR REPLACE`, `DROP DATABASE`, a dropped column of the key | held | held |
+//! | one that moves rows into or out of the channel | held | held |
+//!
+//! Only the server knows whether most `ALTER`s block writes. On a large table they [run with](super::statement::Locking)
+//! `LOCK=NONE`, and are held if the server refuses that.
 
-use super::clause::{Clause, FillKind};
 use super::history::Precedent;
+use super::row_move::Crossing;
 use super::statement::{SchemaChange, Verb};
 use super::tools::Tool;
 use crate::binlog::missing_rows::lacks_columns;
 use crate::binlog::settings::SessionSettings;
 use crate::binlog::text::UNREADABLE;
-use crate::catalog::is_same_column;
 use crate::charset;
 use crate::flavour::Flavour;
 use crate::paste::shell_word;
+use crate::scn::Scn;
 use crate::stop::{Reason, StopCode};
 use crate::tables::TableFilter;
+use crate::transaction::DdlKind;
 
 /// What is known where a statement is judged.
 #[derive(Debug, Clone)]
@@ -39,6 +44,10 @@ pub struct Circumstances<'a> {
     pub precedent: &'a Precedent,
     /// It takes more rows than the channel's fuse allows.
     pub blows_fuse: bool,
+    /// For a statement that would delete rows or a column of their key: whether the target has any.
+    pub has_rows: bool,
+    /// The channel's `ddl_rows_max`, if the statement may block writes to a table with more rows.
+    pub exceeded_limit: Option<u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,16 +128,25 @@ fn objection(change: &SchemaChange, around: &Circumstances<'_>) -> Option<String
         return Some(format!("the statement has a comment that MariaDB would execute, and {source} did not"));
     }
     match &change.verb {
-        Verb::Schema | Verb::MissingRows | Verb::Create { like: None } => None,
-        Verb::Create { like: Some(like) } => (!around.tables.chooses(like))
-            .then(|| format!("the statement copies the definition of {like}, which is not in the channel")),
-        Verb::Alter { clauses, .. } => {
-            clauses.iter().find_map(|clause| of_clause(clause, change.tool(), around))
+        _ if change.ddl.kind == DdlKind::Destructive && change.tables().next().is_none() => {
+            Some("the statement may remove rows, and Weft cannot tell from which tables".into())
+        }
+        _ if Crossing::in_channel(&change.ddl, Scn::ZERO, around.tables).is_some() => {
+            Some("the statement moves rows into or out of the channel's tables".into())
+        }
+        Verb::Schema | Verb::MissingRows | Verb::Create { .. } | Verb::Rename => None,
+        Verb::Alter { .. } if around.has_rows && change.drops_key_column(around.key) => {
+            Some("the statement drops a column of the primary key, by which Weft identifies rows".into())
+        }
+        Verb::Alter { .. } => {
+            let limit = around.exceeded_limit.filter(|_| !change.accepts_lock_none());
+            limit.map(|limit| blocks_writes(target, limit))
         }
         Verb::Drop if change.tool().is_some() => Some(
             "pt-online-schema-change was working on the table, and may have replaced it with a new one"
                 .into(),
         ),
+        _ if !around.has_rows => None,
         Verb::Truncate | Verb::Drop if around.two_way => Some(format!(
             "the statement would also delete any rows written at {target} after it ran at {source}"
         )),
@@ -145,28 +163,12 @@ fn objection(change: &SchemaChange, around: &Circumstances<'_>) -> Option<String
     }
 }
 
-fn of_clause(clause: &Clause, tool: Option<Tool>, around: &Circumstances<'_>) -> Option<String> {
-    let Circumstances { source, target, .. } = around;
-    const OF_KEY: &str = "the statement changes the primary key, by which Weft identifies rows";
-    let is_in_key = |name: &str| around.key.iter().any(|(column, _)| is_same_column(column, name));
-    match clause {
-        Clause::PrimaryKey => Some(OF_KEY.into()),
-        Clause::DropColumn(name) | Clause::ChangeColumn(name) if is_in_key(name) => Some(OF_KEY.into()),
-        Clause::Convert if around.key.iter().any(|(_, is_text)| *is_text) => Some(OF_KEY.into()),
-        // A tool copies each row at another time.
-        Clause::AddColumn(fill)
-            if *fill == FillKind::Volatile || *fill == FillKind::Now && tool.is_some() =>
-        {
-            Some(format!("a new column would get different values at {target} than it got at {source}"))
-        }
-        Clause::Hint | Clause::Index | Clause::Rule | Clause::AddColumn(_) | Clause::DropColumn(_) => None,
-        Clause::ChangeColumn(_) | Clause::Convert | Clause::Other => around.two_way.then(|| {
-            format!(
-                "applications that write at {target} may have to wait for the statement, or may fail after \
-                 it"
-            )
-        }),
-    }
+/// Why a statement waits that needs a lock on a table with more than `limit` rows.
+pub fn blocks_writes(target: &str, limit: u64) -> String {
+    format!(
+        "the statement would block writes to the table at {target}, where it has more than {limit} rows (the \
+         channel's ddl_rows_max)"
+    )
 }
 
 /// The command that does at another site what a tool did at the source; None: no tool did.

@@ -13,6 +13,8 @@ use std::sync::Arc;
 
 use super::column_edit::{ColumnEdit, EditKind, Redefinition, TableEdit};
 use super::filling::Filling;
+use super::statement::SchemaChange;
+use crate::binlog::classify::{Statement, classify};
 use crate::catalog::{CatalogEntry, CatalogItem, is_same_column};
 use crate::scn::Scn;
 use crate::tables::{NameCase, TableName};
@@ -59,13 +61,15 @@ impl ColumnLife {
 }
 
 impl Lineage {
-    /// Of the table that had this name `then`, with what became of it later.
+    /// Of the table that had this name `then`, with what became of it later under that name.
     pub fn of<E: Borrow<CatalogEntry>>(catalog: &[E], table: &TableName, then: Scn) -> Arc<Lineage> {
         let is_later_table = |entry: &CatalogEntry| {
-            entry.began > then && matches!(edit_of(entry, table), Some(TableEdit::Create))
+            entry.began > then
+                && (matches!(edit_of(entry, table), Some(TableEdit::Create))
+                    || !renames_of(entry, table).is_empty())
         };
         let mut all = Lineages::default();
-        history_of(catalog, table)
+        history_of(catalog, table, then)
             .into_iter()
             .take_while(|entry| !is_later_table(entry))
             .for_each(|entry| all.take(entry));
@@ -108,6 +112,11 @@ impl Lineage {
     /// When a column got or gave up a name last.
     pub fn last_named_at(&self) -> Scn {
         self.columns.iter().map(ColumnLife::named_at).max().unwrap_or(Scn::ZERO)
+    }
+
+    /// What the column that had the name `then` is called now. None: it was dropped, or no statement has named it.
+    pub fn present_name(&self, name: &str, then: Scn) -> Option<&str> {
+        self.column(name, then)?.name()
     }
 
     /// The column that had the name `then`.
@@ -215,6 +224,10 @@ impl Lineages {
             },
             CatalogItem::Format(_) | CatalogItem::Server { .. } => {}
         }
+        let mut take = |name: TableName| self.0.remove(&NameCase::Ignored.name(name)).unwrap_or_default();
+        let moved: Vec<_> =
+            renames(entry).into_iter().map(|(from, to)| (NameCase::Ignored.name(to), take(from))).collect();
+        self.0.extend(moved);
     }
 
     pub fn of(&self, table: &TableName) -> Arc<Lineage> {
@@ -238,17 +251,57 @@ pub fn is_handed_over<E: Borrow<CatalogEntry>>(
         && Lineage::of(catalog, table, *within.end()).vacancies.iter().any(is_within)
 }
 
-/// The table's versions and statements, and the formats that tell the flavour: less to read for each column.
+/// The versions and statements of the table that had this name `then`, also under its former names, and the formats that tell
+/// the flavour: less to read for each column.
 pub(super) fn history_of<'a, E: Borrow<CatalogEntry>>(
     catalog: &'a [E],
     table: &TableName,
+    then: Scn,
 ) -> Vec<&'a CatalogEntry> {
-    let counts = |entry: &&CatalogEntry| match &entry.what {
-        CatalogItem::Format(_) => true,
-        CatalogItem::Table(version) => version.name == *table,
-        _ => edit_of(entry, table).is_some(),
+    let (mut name, mut entries) = (table.clone(), Vec::new());
+    for entry in catalog.iter().rev() {
+        let entry: &CatalogEntry = entry.borrow();
+        let renames = renames_of(entry, &name);
+        let counts = match &entry.what {
+            CatalogItem::Format(_) => true,
+            CatalogItem::Table(version) => version.name == name,
+            _ => !renames.is_empty() || edit_of(entry, &name).is_some(),
+        };
+        entries.extend(counts.then_some(entry));
+        if let Some((from, _)) =
+            renames.into_iter().find(|(_, to)| entry.began <= then && is_same_table(to, &name))
+        {
+            name = from;
+        }
+    }
+    entries.reverse();
+    entries
+}
+
+/// The old and new names of the tables that a statement renames. A tool that puts its copy in a table's place uses names that
+/// begin with an underscore, and the table's history goes on under its own name.
+fn renames(entry: &CatalogEntry) -> Vec<(TableName, TableName)> {
+    let CatalogItem::Ddl { schema, statement } = &entry.what else { return Vec::new() };
+    let Some(Statement::Ddl(ddl)) = may_name(statement, "rename").then(|| classify(schema, statement)) else {
+        return Vec::new();
     };
-    catalog.iter().map(Borrow::borrow).filter(counts).collect()
+    let mut pairs = SchemaChange::read(ddl).renames();
+    pairs.retain(|(from, to)| !from.table.starts_with('_') && !to.table.starts_with('_'));
+    pairs
+}
+
+/// Those of them in which this is the old or the new name.
+fn renames_of(entry: &CatalogEntry, table: &TableName) -> Vec<(TableName, TableName)> {
+    if !matches!(&entry.what, CatalogItem::Ddl { statement, .. } if may_name(statement, &table.table)) {
+        return Vec::new();
+    }
+    let mut pairs = renames(entry);
+    pairs.retain(|(from, to)| is_same_table(from, table) || is_same_table(to, table));
+    pairs
+}
+
+fn is_same_table(one: &TableName, other: &TableName) -> bool {
+    NameCase::Ignored.name(one.clone()) == NameCase::Ignored.name(other.clone())
 }
 
 fn edit_of(entry: &CatalogEntry, table: &TableName) -> Option<TableEdit> {

@@ -1,11 +1,12 @@
-//! Statements that change tables, on their way to other sites: what is safe runs everywhere, and everything else
-//! waits for an operator.
+//! Statements that change tables, on their way to other sites: what deletes no rows runs everywhere, and the
+//! rest waits for an operator.
 //!
 //! | file | what |
 //! |---|---|
 //! | `words` | a statement, word by word |
 //! | `clause` | what one clause of an `ALTER TABLE` does |
 //! | `statement` | what a whole statement does, and its text for another site |
+//! | `impact` | what it does to rows, to their keys, and to applications that write |
 //! | `origin` | where it was run first: Weft signs what it runs, so that nothing goes round |
 //! | `parents` | whether it may overtake changes of the tables that refer to its table |
 //! | `history` | whether the target has run it already, or another one at the same time |
@@ -31,6 +32,7 @@ pub mod column_history;
 pub mod doubt;
 pub mod filling;
 pub mod history;
+mod impact;
 pub mod judge;
 pub mod lineage;
 pub mod objects;

@@ -6,6 +6,7 @@ use super::clause::{self, Clause};
 use super::origin::{OF_A_COPY, StatementId};
 use super::tools::Tool;
 use super::words::Words;
+use crate::binlog::classify::{Statement, classify};
 use crate::binlog::sql::{SqlToken, placed_tokens};
 use crate::tables::{NameCase, TableFilter, TableName, may_be_chosen};
 use crate::transaction::{Ddl, DdlKind};
@@ -38,12 +39,15 @@ pub enum Locking {
 }
 
 impl Locking {
-    /// Two ways the target has writers of its own; an operator who passes a statement has agreed that they wait.
-    pub fn of(two_way: bool, is_passed: bool) -> Locking {
-        match (is_passed, two_way) {
-            (true, _) => Locking::AsNeeded,
-            (false, true) => Locking::Never,
-            (false, false) => Locking::AsWritten,
+    /// `is_large` says that the table has more rows than the channel's `ddl_rows_max`. An operator who passes a statement has
+    /// agreed that applications wait.
+    pub fn of(two_way: bool, is_passed: bool, is_large: bool) -> Locking {
+        if is_large && !is_passed {
+            Locking::Never
+        } else if two_way || is_passed {
+            Locking::AsNeeded
+        } else {
+            Locking::AsWritten
         }
     }
 }
@@ -60,11 +64,13 @@ pub(super) enum Verb {
         clauses: Vec<Clause>,
         text: String,
     },
+    /// `RENAME TABLE`.
+    Rename,
     Truncate,
     Drop,
     /// `CREATE OR REPLACE SEQUENCE`, which drops a table of that name.
     ReplaceWithSequence,
-    /// It gives rows another name or takes some away, and no other site could keep step: what it does.
+    /// It may delete rows in another way. The text says how.
     Grave(&'static str),
     /// It stands for changes whose rows the binlog lacks.
     MissingRows,
@@ -102,7 +108,7 @@ impl SchemaChange {
         let verb = if words.accept(&["TRUNCATE"]) {
             Verb::Truncate
         } else if words.accept(&["RENAME"]) {
-            Verb::Grave("the statement renames a table")
+            Verb::Rename
         } else if !words.accept(&["CREATE", "ALTER", "DROP"]) {
             Verb::MissingRows
         } else if is_schema {
@@ -169,11 +175,19 @@ impl SchemaChange {
             return Verb::Grave(
                 "ALTER IGNORE deletes the rows that do not fit, and these may differ between the sites",
             );
-        } else if self.ddl.kind == DdlKind::Destructive {
-            return Verb::Grave("the statement renames a table, or may remove rows or partitions");
+        } else if self.ddl.kind == DdlKind::Destructive && !self.keeps_rows_in_rename(said()) {
+            return Verb::Grave("the statement may remove rows or partitions");
         }
         let text = said().map(Words::text).collect::<Vec<_>>().join(", ");
         Verb::Alter { clauses: said().flat_map(clause::read).collect(), text }
+    }
+
+    /// Whether one of the clauses renames the table, and none of the others removes rows.
+    fn keeps_rows_in_rename<'a>(&self, clauses: impl Iterator<Item = Words<'a>>) -> bool {
+        let (renames, others): (Vec<_>, Vec<_>) = clauses.partition(|one| clause::renames_table(*one));
+        let others = others.into_iter().map(Words::text).collect::<Vec<_>>().join(", ");
+        let rest = classify(&self.ddl.schema, &format!("ALTER TABLE t {others}"));
+        renames.len() == 1 && matches!(rest, Statement::Ddl(ddl) if ddl.kind != DdlKind::Destructive)
     }
 
     /// `CREATE INDEX` or `DROP INDEX`.
@@ -271,7 +285,7 @@ impl SchemaChange {
 
     /// Whether it is done where the table looks as at the source: it does nothing to rows that its definition hides.
     pub fn shows_in_definition(&self) -> bool {
-        matches!(self.verb, Verb::Create { .. } | Verb::Alter { .. })
+        matches!(self.verb, Verb::Create { .. } | Verb::Alter { .. }) && !self.is_rename()
     }
 
     /// Whether it is `TRUNCATE`, or drops its tables.
@@ -299,11 +313,6 @@ impl SchemaChange {
     /// Whether it stands for changes whose rows the binlog lacks.
     pub fn lacks_rows(&self) -> bool {
         self.verb == Verb::MissingRows
-    }
-
-    /// Whether it may leave every definition as it was, and undo itself when it is run twice.
-    pub fn may_swap(&self) -> bool {
-        matches!(self.verb, Verb::Grave(_)) && self.tables().count() > 1
     }
 
     /// What the target runs. `tables`: those of [`SchemaChange::tables`] that it replicates.

@@ -7,7 +7,7 @@ use super::column_history::ColumnHistory;
 use super::filling::Filling;
 use super::history::{Precedent, TableHistory};
 use super::judge::{Circumstances, StatementFate, judge};
-use super::lineage::Lineage;
+use super::lineage::{Lineage, Lineages};
 use super::origin::StatementId;
 use super::statement::{Locking, SchemaChange};
 use super::tools::{HelperTables, ToolStep};
@@ -53,8 +53,12 @@ fn catalog(statements: &[&str]) -> Vec<CatalogEntry> {
     (1..).zip(statements).map(entry).collect()
 }
 
-/// One way and two ways, of a table whose key is the text `id`: `r` runs, `h` is held, `u` cannot be run.
+/// One way and two ways, of a small table with rows whose key is the text `id`: `r` runs, `h` is held, `u` cannot be run.
 fn judged(text: &str) -> String {
+    judged_at(text, true, None)
+}
+
+fn judged_at(text: &str, has_rows: bool, exceeded_limit: Option<u64>) -> String {
     let (tables, settings) =
         (TableFilter::new(["shop.*"]), SessionSettings::plain(Flavour::MySql, Micros(1)));
     let (key, precedent) = ([("id".to_owned(), true)], Precedent::None);
@@ -69,6 +73,8 @@ fn judged(text: &str) -> String {
             key: &key,
             precedent: &precedent,
             blows_fuse: false,
+            has_rows,
+            exceeded_limit,
         };
         match judge(&change(text), &around) {
             StatementFate::Run => 'r',
@@ -89,26 +95,27 @@ fn each_kind_of_statement_runs_or_is_held_as_the_table_says() {
              ALTER TABLE t ADD (a INT, vector INT UNIQUE KEY)|ALTER TABLE t ADD user UUID DEFAULT 'uuid()' AFTER version|\
              ALTER TABLE t ADD at DATETIME(6) DEFAULT NOW(6) ON UPDATE NOW(6)|ALTER TABLE t ALTER a DROP DEFAULT, COMMENT = 'x'|\
              ALTER TABLE t ADD CONSTRAINT f FOREIGN KEY (a) REFERENCES u (id), DROP FOREIGN KEY g|\
-             SET STATEMENT lock_wait_timeout = 1 FOR ALTER TABLE t NOWAIT RENAME INDEX a TO b, ALGORITHM = INSTANT",
-        ),
-        (
-            "rh",
-            "TRUNCATE t|DROP TABLE t, u|ALTER TABLE t MODIFY a BIGINT|ALTER TABLE t ADD a INT, CHANGE b c INT|\
+             SET STATEMENT lock_wait_timeout = 1 FOR ALTER TABLE t NOWAIT RENAME INDEX a TO b, ALGORITHM = INSTANT|\
+             ALTER TABLE t MODIFY a BIGINT|ALTER TABLE t ADD a INT, CHANGE b c INT|\
              ALTER TABLE t RENAME COLUMN a TO b|ALTER TABLE t COMMENT 'x' ENGINE = MyISAM|ALTER TABLE t ADD CHECK (a > 0)|\
              ALTER TABLE t ADD a INT PARTITION BY HASH (id)|\
              ALTER TABLE t ADD a INT REMOVE PARTITIONING|ALTER TABLE t ADD PARTITION (PARTITION p VALUES IN (1))|\
-             ALTER TABLE t ADD FOREIGN KEY (a) REFERENCES u (id) ON DELETE SET NULL|ALTER TABLE t DROP SYSTEM VERSIONING",
+             ALTER TABLE t ADD FOREIGN KEY (a) REFERENCES u (id) ON DELETE SET NULL|ALTER TABLE t DROP SYSTEM VERSIONING|\
+             RENAME TABLE t TO u|ALTER TABLE t ADD a INT DEFAULT (1--1), RENAME TO u|/*!40000 ALTER TABLE t DISABLE KEYS */|\
+             ALTER TABLE t DROP PRIMARY KEY|DROP INDEX `PRIMARY` ON t|ALTER TABLE t MODIFY `ID` CHAR(9)|\
+             ALTER TABLE t DROP id, ADD PRIMARY KEY (a)|ALTER TABLE t ADD a INT KEY|ALTER TABLE t CONVERT TO CHARACTER SET latin1|\
+             ALTER TABLE t ADD a CHAR(36) DEFAULT UUID()|ALTER TABLE t ADD a DATE DEFAULT (CURDATE() + 1)|\
+             ALTER TABLE t ADD a INT AUTO_INCREMENT UNIQUE|CREATE TABLE t LIKE other.t|\
+             /* by gh-ost */ ALTER TABLE t ADD at DATETIME DEFAULT NOW()",
         ),
+        ("rh", "TRUNCATE t|DROP TABLE t, u"),
         (
             "hh",
-            "RENAME TABLE t TO u|ALTER TABLE t ADD a INT DEFAULT (1--1), RENAME TO other.t|DROP DATABASE shop|\
+            "RENAME TABLE other.t TO u|ALTER TABLE t ADD a INT DEFAULT (1--1), RENAME TO other.t|DROP DATABASE shop|\
              CREATE OR REPLACE SEQUENCE t AS INT|ALTER TABLE t REORGANIZE PARTITION p INTO (PARTITION p VALUES IN (1))|\
              CREATE OR REPLACE TABLE t (id INT)|ALTER TABLE t TRUNCATE PARTITION p|ALTER TABLE t DISCARD TABLESPACE|\
-             ALTER TABLE t DROP PRIMARY KEY|DROP INDEX `PRIMARY` ON t|ALTER TABLE t MODIFY `ID` CHAR(9)|ALTER TABLE t DROP id|\
-             ALTER TABLE t ADD a INT KEY|ALTER TABLE t CONVERT TO CHARACTER SET latin1|ALTER IGNORE TABLE t ADD UNIQUE (a)|\
-             ALTER TABLE t ADD a CHAR(36) DEFAULT UUID()|ALTER TABLE t ADD a DATE DEFAULT (CURDATE() + 1)|\
-             ALTER TABLE t ADD a INT AUTO_INCREMENT UNIQUE|CREATE TABLE t LIKE other.t|ALTER TABLE t ADD a INT /*M! , ADD b INT */|\
-             /* by gh-ost */ ALTER TABLE t ADD at DATETIME DEFAULT NOW()|/* by pt-online-schema-change */ DROP TABLE t",
+             ALTER TABLE t DROP id|ALTER IGNORE TABLE t ADD UNIQUE (a)|ALTER TABLE t RENAME TO u, ENGINE = BLACKHOLE|\
+             ALTER TABLE t ADD a INT /*M! , ADD b INT */|/* by pt-online-schema-change */ DROP TABLE t",
         ),
         (
             "uu",
@@ -123,7 +130,46 @@ fn each_kind_of_statement_runs_or_is_held_as_the_table_says() {
 }
 
 #[test]
-fn what_is_run_two_ways_takes_no_lock_and_still_says_the_same() {
+fn the_number_of_rows_at_the_target_decides_whether_a_statement_deletes_or_blocks_anything() {
+    for (statement, empty, large) in [
+        ("DROP TABLE t", "rr", "rh"),
+        ("DROP DATABASE IF EXISTS shop", "rr", "hh"),
+        ("ALTER IGNORE TABLE t ADD UNIQUE (a)", "rr", "hh"),
+        ("ALTER TABLE t DROP id", "rr", "hh"),
+        ("ALTER TABLE t PARTITION BY HASH (id)", "rr", "hh"),
+        ("DROP INDEX `PRIMARY` ON t", "rr", "hh"),
+        ("ALTER TABLE t MODIFY a BIGINT", "rr", "rr"),
+        ("ALTER TABLE t IMPORT TABLESPACE", "hh", "hh"),
+    ] {
+        let found = [judged_at(statement, false, None), judged_at(statement, true, Some(9))];
+        assert_eq!(found, [empty, large], "{statement}");
+    }
+    for two_way in [false, true] {
+        assert_eq!(Locking::of(two_way, false, true), Locking::Never);
+        assert_eq!(Locking::of(two_way, true, true), Locking::AsNeeded);
+        assert_ne!(Locking::of(two_way, false, false), Locking::Never);
+    }
+}
+
+#[test]
+fn a_renamed_table_keeps_the_history_of_its_columns() {
+    let history = catalog(&[
+        "ALTER TABLE t RENAME COLUMN a TO b",
+        "ALTER TABLE t RENAME COLUMN b TO c, RENAME TO u",
+        "CREATE TABLE t (a INT)",
+        "RENAME TABLE t TO x, u TO t, x TO u",
+    ]);
+    let mut all = Lineages::default();
+    history.iter().for_each(|entry| all.take(entry));
+    for (name, present) in [("t", Some("c")), ("u", None)] {
+        for lineage in [all.of(&table(name)), Lineage::of(&history, &table(name), scn(9))] {
+            assert_eq!(lineage.present_name("a", Scn::ZERO), present, "{name}");
+        }
+    }
+}
+
+#[test]
+fn what_is_run_on_a_large_table_takes_no_lock_and_still_says_the_same() {
     for (given, run) in [
         ("ALTER TABLE t ADD a INT -- why", "ALTER TABLE t LOCK=NONE, ADD a INT -- why"),
         (
@@ -319,6 +365,17 @@ fn a_run_of_a_tool_is_one_alter_however_it_ends() {
         "DROP TABLE _t_del",
     ];
     assert_eq!(sent(&in_two_steps), ["/* by gh-ost */ ALTER TABLE `shop`.`t` DROP a"]);
+    let without_comments = [
+        "create table _t_ghc (id bigint, hint varchar(64))",
+        "create table _t_gho like t",
+        "alter table _t_gho DROP a",
+        "create table _t_del (id int)",
+        "DROP TABLE _t_del",
+        "alter table t rename _t_del",
+        "alter table _t_gho rename t",
+        "DROP TABLE _t_ghc",
+    ];
+    assert_eq!(sent(&without_comments), sent(&in_two_steps));
 }
 
 /// A person may fill such a table with other values than the old one has.

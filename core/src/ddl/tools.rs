@@ -2,7 +2,8 @@
 //! table's name. Other sites get none of that, and at the end one `ALTER` of the real table.
 //!
 //! A helper is known by how it was made, never by its name alone: a user's own `_orders_old` is a table like others.
-//! gh-ost names itself in a comment. pt-online-schema-change makes `_orders_new` from what `SHOW CREATE TABLE` prints, and
+//! gh-ost names itself in a comment. Where a proxy or a client removes comments, its names count together with what it
+//! puts into the tables. pt-online-schema-change makes `_orders_new` from what `SHOW CREATE TABLE` prints, and
 //! before it copies, triggers that have its name in theirs.
 
 pub mod listed;
@@ -79,7 +80,7 @@ impl HelperTables {
             let CatalogItem::Ddl { schema, statement } = &entry.what else { continue };
             let is_at_work = !tables.helpers.is_empty() || !tables.triggers.is_empty();
             let may_begin =
-                || [OF_GH_OST, "_new`", TRIGGERS_BEGIN].iter().any(|sign| statement.contains(sign));
+                || [OF_GH_OST, "_gh", "_new`", TRIGGERS_BEGIN].iter().any(|sign| statement.contains(sign));
             if (is_at_work || may_begin())
                 && let Statement::Ddl(ddl) = classify(schema, statement)
             {
@@ -139,9 +140,13 @@ impl HelperTables {
         let is_printed =
             ddl.statement.starts_with(&format!("CREATE TABLE {} (\n  `", ddl.tables[0].quoted()));
         let of_pt = table.table.strip_prefix('_').and_then(|name| name.strip_suffix("_new"));
+        let like = words
+            .behind("LIKE")
+            .and_then(|mut like| like.table(&ddl.schema))
+            .map(|like| self.case.name(like));
         let (tool, replaces) = match of_pt.filter(|_| is_printed) {
-            _ if ddl.statement.contains(OF_GH_OST) => {
-                (Tool::GhOst, words.behind("LIKE").and_then(|mut like| like.table(&ddl.schema)))
+            _ if ddl.statement.contains(OF_GH_OST) || self.is_of_gh_ost(table, like.as_ref(), words) => {
+                (Tool::GhOst, like)
             }
             Some(name) => (Tool::PtOsc, Some(TableName::new(table.schema.clone(), name))),
             None => {
@@ -162,6 +167,23 @@ impl HelperTables {
         let helper = Helper { tool, replaces, is_proven: tool == Tool::GhOst, clauses: Vec::new() };
         self.helpers.insert(table.clone(), helper);
         ToolStep::Hidden
+    }
+
+    /// For a `CREATE TABLE` without gh-ost's comment.
+    fn is_of_gh_ost(&self, table: &TableName, like: Option<&TableName>, words: Words<'_>) -> bool {
+        let Some(real) = gh_ost_real_table(table) else { return false };
+        match table.table.rsplit('_').next() {
+            Some("gho") => like == Some(&real),
+            Some("ghc") => words.tokens().any(|token| token.name() == Some("hint")),
+            _ => self.has_ghost(&real),
+        }
+    }
+
+    /// Whether gh-ost has made a copy of the table.
+    fn has_ghost(&self, table: &TableName) -> bool {
+        self.helpers
+            .values()
+            .any(|helper| helper.tool == Tool::GhOst && helper.replaces.as_ref() == Some(table))
     }
 
     fn drop(&mut self, ddl: &Ddl, tables: &[TableName]) -> ToolStep {
@@ -194,7 +216,11 @@ impl HelperTables {
         let cut_over = takes_over.and_then(|(from, to)| Some((self.helpers.remove(from)?, to)));
         // gh-ost may do it in two steps.
         let tool = cut_over.as_ref().map(|(helper, _)| helper.tool);
-        let Some(tool) = tool.or(ddl.statement.contains(OF_GH_OST).then_some(Tool::GhOst)) else {
+        let makes_room = |(from, to): (&TableName, &TableName)| {
+            self.has_ghost(from) && gh_ost_real_table(to).as_ref() == Some(from)
+        };
+        let is_of_gh_ost = ddl.statement.contains(OF_GH_OST) || pairs().all(makes_room);
+        let Some(tool) = tool.or(is_of_gh_ost.then_some(Tool::GhOst)) else {
             self.helpers.retain(|name, _| !tables.contains(name));
             return ToolStep::None;
         };
@@ -213,6 +239,12 @@ impl HelperTables {
             _ => ToolStep::None,
         }
     }
+}
+
+/// The table after which gh-ost would give a helper this name. None: it gives no such names.
+pub fn gh_ost_real_table(helper: &TableName) -> Option<TableName> {
+    let (tool, real) = listed::named_after(helper)?;
+    (tool == Tool::GhOst).then(|| TableName::new(helper.schema.clone(), real))
 }
 
 /// What an `ALTER TABLE` does; None: it is none, or only moves the counter, which each site has for itself.

@@ -202,6 +202,8 @@ impl Loader {
             table.record(key, version);
         }
         self.ledger.sub_maps[self.next] = Arc::new(table);
+        let newest = self.ledger.newest_time(self.next).unwrap_or(Micros::ZERO);
+        self.ledger.greatest_time = self.ledger.greatest_time.max(newest);
         self.next += 1;
         Ok(())
     }

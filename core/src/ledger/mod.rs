@@ -9,6 +9,7 @@ pub mod answers;
 pub mod checkpoint;
 pub mod columns;
 pub mod leap;
+pub mod rekeyed;
 mod table;
 
 use std::sync::Arc;
@@ -65,6 +66,8 @@ pub struct Ledger {
     first_heartbeat: Option<Micros>,
     /// Length of the conflict window.
     window_us: Option<u64>,
+    /// The time of the newest version that it has had, for [`rekeyed`].
+    greatest_time: Micros,
     /// The sub-map that the sweep comes to next; `SUB_MAPS` when the sweep is through.
     sweep: usize,
     /// Entries were recorded since the last whole transaction.
@@ -81,6 +84,7 @@ impl Default for Ledger {
             heartbeat: None,
             first_heartbeat: None,
             window_us: None,
+            greatest_time: Micros::ZERO,
             sweep: SUB_MAPS,
             midway: false,
         }
@@ -95,6 +99,9 @@ impl Ledger {
             return self.newest(&key);
         }
         self.midway = true;
+        if key != GAP_END {
+            self.greatest_time = self.greatest_time.max(version.time);
+        }
         let before = Arc::make_mut(&mut self.sub_maps[sub_map_of(key)]).record(key, version);
         before.filter(|before| before.time >= self.horizon)
     }
@@ -214,7 +221,9 @@ impl Ledger {
         for (key, version) in keys.iter().filter_map(|(key, version)| Some((*key, (*version)?))) {
             ledger.record(key, version);
         }
-        Ledger { scn, heartbeat, first_heartbeat: None, midway: false, ..ledger }
+        let greatest_time =
+            (0..SUB_MAPS).filter_map(|at| ledger.newest_time(at)).max().unwrap_or(Micros::ZERO);
+        Ledger { scn, heartbeat, first_heartbeat: None, midway: false, greatest_time, ..ledger }
     }
 
     /// Time of the last heartbeat seen in the binlog.

@@ -4,6 +4,7 @@
 //! carry the steps out on a real session, the simulation on a model one. [`queue`] says which units make a
 //! batch, [`defer`] when it is worth to wait for more, [`held_up`] what is told of one that takes long. [`merge`] makes one row of
 //! two concurrent ones. [`names`] says which column of the target a value is for, [`answers`] what version a row gets that keeps one.
+//! [`rekey`] lets rows follow a table to its new name or primary key.
 
 pub mod answers;
 pub mod apply;
@@ -16,5 +17,6 @@ pub mod merge;
 pub mod names;
 pub mod printed;
 pub mod queue;
+pub mod rekey;
 mod spelling;
 pub mod step;

@@ -29,6 +29,7 @@ mod own;
 mod passing;
 mod present;
 pub mod scan;
+mod statement;
 mod time;
 mod undo;
 mod verdicts;
@@ -46,6 +47,7 @@ pub use fed::drop_copied;
 pub use naming::{Naming, PlacedMark};
 pub use passing::{Passing, ScanError};
 pub use scan::{Resolved, Scanned, Scanner, UNSTAMPED};
+pub use statement::note_statement;
 pub use time::{ClockQuestion, StampTime, heartbeat_time, max_known, stamp_time};
 pub use undo::Undo;
 pub(crate) use verdicts::OVERTURNED;
@@ -276,7 +278,7 @@ pub fn record_captured(transaction: &Transaction, ledger: &mut Ledger) {
         Body::Heartbeat { written } => {
             ledger.note_heartbeat(heartbeat_time(*written, transaction.header.commit_time));
         }
-        Body::Ddl(_) => {}
+        Body::Ddl(ddl) => note_statement(ddl, transaction.header.scn, transaction.header.commit_time, ledger),
     }
     if let Some(scn) = transaction.completes() {
         ledger.advance(scn);

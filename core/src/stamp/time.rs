@@ -4,6 +4,7 @@ use std::collections::HashSet;
 
 use super::{Naming, PlacedMark, UNSTAMPED, real_keys};
 use crate::ledger::answers::{ANSWERS_ROOM_US, has_answers_lately};
+use crate::ledger::rekeyed::last_floor;
 use crate::ledger::{Ledger, LedgerView};
 use crate::time::{JUMP_MAX_US, Micros};
 use crate::transaction::Rows;
@@ -53,6 +54,8 @@ impl ClockQuestion {
 /// The greatest time of the versions that the ledger knows of the local rows' keys. For a large
 /// transaction: ask for each chunk, before any of them is stamped, and take the greatest.
 ///
+/// A row may have versions under a former key hash, which are all below the [floor](crate::ledger::rekeyed).
+///
 /// A local row of a transaction that was applied in parts may be of a key that a part before it brought,
 /// which the ledger does not show yet: everything those parts named counts as well.
 pub fn max_known(
@@ -63,7 +66,7 @@ pub fn max_known(
 ) -> Option<Micros> {
     ledger.fetch(&mut rows.rows.iter().map(|row| row.key));
     let none = HashSet::new();
-    let mut greatest = None;
+    let (mut greatest, floor) = (None, last_floor(ledger));
     let mut ahead = marks.iter().peekable();
     let take = |naming: &mut Naming, placed: &PlacedMark| drop(naming.mark(&placed.mark, &none));
     for (index, row) in rows.rows.iter().enumerate() {
@@ -73,7 +76,7 @@ pub fn max_known(
         let is_local = row.version == UNSTAMPED && row.keys().all(|key| !naming.names(key));
         if is_local {
             let known = real_keys(row).filter_map(|key| ledger.newest(&key)).map(|version| version.time);
-            greatest = greatest.max(known.max()).max(naming.closed());
+            greatest = greatest.max(known.max()).max(naming.closed()).max(floor);
         }
         // A row that a mark carries stands behind the others, whatever the window.
         if row.version == UNSTAMPED {

@@ -4,7 +4,9 @@
 //! among these transactions hangs on it, and they bring it back.
 
 use super::heartbeat_time;
+use super::statement::may_rekey;
 use crate::key_hash::{KeyHash, KeyMap};
+use crate::ledger::rekeyed::entries_of;
 use crate::ledger::{Ledger, LedgerView};
 use crate::scn::Scn;
 use crate::time::Micros;
@@ -40,6 +42,9 @@ impl Undo {
         self.heartbeat_before = self.heartbeat_before.or(self.last_heartbeat);
         if let Some(rows) = transaction.rows() {
             self.rows_go(rows);
+        }
+        if matches!(&transaction.header.body, Body::Ddl(ddl) if may_rekey(ddl)) {
+            self.keys.extend(entries_of(transaction.header.scn).map(|key| (key, Touched::ByRow(None))));
         }
     }
 

@@ -8,14 +8,17 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::ports::holding::{HoldingTarget, StatementSession};
 use weft_actors::ports::{Target, TargetError};
+use weft_core::catalog::TableVersion;
+use weft_core::ddl::origin::StatementId;
 use weft_core::delivery::Delivery;
 use weft_core::hold::line::{LineId, LineOrder};
 use weft_core::hold::regroup::Regroup;
 use weft_core::hold::ties::ForeignKeyGraph;
 use weft_core::scn::Scn;
-use weft_core::tables::TableName;
+use weft_core::tables::{NameCase, TableName};
+use weft_core::time::Micros;
 
-use super::{ServerTarget, discards, lines, links, statements, taken};
+use super::{ServerTarget, discards, lines, links, present, statements, taken};
 
 impl HoldingTarget for ServerTarget {
     fn side(&self, line: LineId) -> Arc<dyn Target> {
@@ -62,6 +65,29 @@ impl HoldingTarget for ServerTarget {
         most: u64,
     ) -> BoxFuture<'a, Result<Option<u64>, TargetError>> {
         async move { taken::count(&*self.at_primary().await?, table, most).await }.boxed()
+    }
+
+    fn definition<'a>(
+        &'a self,
+        table: &'a TableName,
+    ) -> BoxFuture<'a, Result<Option<TableVersion>, TargetError>> {
+        async move { present::definition(&*self.at_primary().await?, table).await }.boxed()
+    }
+
+    fn name_case(&self) -> BoxFuture<'_, Result<NameCase, TargetError>> {
+        async move { present::name_case(&*self.at_primary().await?).await }.boxed()
+    }
+
+    fn accounted(&self, ids: Vec<StatementId>) -> BoxFuture<'_, Result<BTreeSet<StatementId>, TargetError>> {
+        async move { present::accounted(&*self.at_primary().await?, &ids).await }.boxed()
+    }
+
+    fn is_created_since<'a>(
+        &'a self,
+        table: &'a TableName,
+        since: Micros,
+    ) -> BoxFuture<'a, Result<Option<bool>, TargetError>> {
+        async move { present::is_created_since(&*self.at_primary().await?, table, since).await }.boxed()
     }
 
     fn statements<'a>(

@@ -2,7 +2,7 @@
 
 use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion, is_same_column};
-use weft_core::ddl::column_history::is_dispensable;
+use weft_core::ddl::column_history::{is_dispensable, keeps_former_key};
 use weft_core::key::PRIMARY;
 use weft_core::sink::fit::{ColumnFit, Unfit};
 use weft_core::stop::StopCode;
@@ -220,10 +220,10 @@ fn key_of(
     let there = shape.table.primary_key.iter().map(|at| shape.table.columns[usize::from(*at)].name.as_str());
     let is_alike = names.len() == shape.table.primary_key.len()
         && names.iter().zip(there).all(|(name, there)| is_same_column(name, there));
-    if !is_alike {
+    if !is_alike && !keeps_former_key(source) {
         return Err(another_key(options, source, shape));
     }
-    Ok(shape.key_columns(names.into_iter()).expect("the target's key has these columns"))
+    shape.key_columns(names.into_iter()).map_err(|_| another_key(options, source, shape))
 }
 
 /// The target's table has its primary key over other columns.

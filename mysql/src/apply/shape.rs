@@ -34,6 +34,7 @@ use crate::definition::create_table::DefinitionDigest;
 use crate::key_match::KeyMatch;
 pub(super) use known::KnownShapes;
 use opened::Opened;
+pub(super) use read::present_table;
 
 /// Tables that are asked for in one round trip.
 const ASKED_AT_ONCE: usize = 200;

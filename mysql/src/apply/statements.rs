@@ -61,6 +61,27 @@ pub(super) async fn open(
     Ok((taken.flatten() == Some(1)).then_some(DdlSession { conn, options, reservation: None }))
 }
 
+/// See [`StatementSession::accounted`].
+pub(super) async fn accounted(
+    conn: &mut Conn,
+    options: &TargetOptions,
+    ids: &[StatementId],
+) -> Result<BTreeSet<StatementId>, Error> {
+    let list = ids.iter().fold("''".to_owned(), |list, id| format!("{list}, '{id}'"));
+    let [channel, source] = [&options.channel, &options.source].map(|name| text_literal(name));
+    let of_direction = format!("channel = {channel} AND source = {source}");
+    let select = ["origin", "twin"]
+        .map(|column| format!("SELECT {column} FROM weft.ddl WHERE {of_direction} AND {column} IN ({list})"));
+    let found: Vec<String> = conn.query(select.join(" UNION ")).await?;
+    Ok(found.iter().filter_map(|id| id.parse().ok()).collect())
+}
+
+/// The last and narrowest of the privileges in "you need (at least one of) the SUPER, BINLOG REPLAY privilege(s)".
+fn missing_privilege(message: &str) -> Option<&str> {
+    let (named, _) = message.split_once(") the ")?.1.split_once(" privilege")?;
+    named.rsplit(", ").next()?.rsplit(" or ").next()
+}
+
 impl DdlSession {
     fn failed(&self, error: &Error) -> TargetError {
         self.options.failure(error, "recording a statement in weft.ddl").into()
@@ -94,8 +115,8 @@ impl DdlSession {
         schema: &str,
         settings: &SessionSettings,
     ) -> Result<Option<StatementRefusal>, Error> {
-        /// ER_DB_CREATE_EXISTS.
-        const SCHEMA_EXISTS: u16 = 1007;
+        /// ER_DB_CREATE_EXISTS and ER_DB_DROP_EXISTS.
+        const SCHEMA_IS_SO_ALREADY: [u16; 2] = [1007, 1008];
         let ran = match (
             session_settings::apply(&mut self.conn, schema, settings).await,
             self.reservation.take(),
@@ -106,7 +127,7 @@ impl DdlSession {
         };
         let ran = match ran {
             Err(error) if is_connection_lost(&error) => return Err(error),
-            Err(Error::Server(refusal)) if refusal.code == SCHEMA_EXISTS => Ok(true),
+            Err(Error::Server(refusal)) if SCHEMA_IS_SO_ALREADY.contains(&refusal.code) => Ok(true),
             Err(Error::Server(refusal)) => Err(refusal),
             other => Ok(other?),
         };
@@ -146,8 +167,12 @@ impl DdlSession {
                     self.options.target
                 ));
             }
-            1845 | 1846 => format!("the statement would block writes to the table, so {said}"),
-            1044 | 1142 | 1227 | 1370 | 1419 => {
+            1845 | 1846 => return StatementRefusal::WouldLock(said),
+            1227 => {
+                let privilege = missing_privilege(&refusal.message).unwrap_or("that privilege");
+                format!("{said}. On that server, GRANT {privilege} ON *.* to Weft's account")
+            }
+            1044 | 1142 | 1370 | 1419 => {
                 format!(
                     "{said}. On that server, GRANT CREATE, ALTER, DROP, INDEX, REFERENCES on the channel's \
                      schemas to Weft's account. For stored objects, weft check lists what else it needs"
@@ -187,13 +212,8 @@ impl StatementSession for DdlSession {
         ids: Vec<StatementId>,
     ) -> BoxFuture<'_, Result<BTreeSet<StatementId>, TargetError>> {
         async move {
-            let list = ids.iter().fold("''".to_owned(), |list, id| format!("{list}, '{id}'"));
-            let [channel, source] = [&self.options.channel, &self.options.source].map(|name| text_literal(name));
-            let select = ["origin", "twin"].map(|column| {
-                format!("SELECT {column} FROM weft.ddl WHERE channel = {channel} AND source = {source} AND {column} IN ({list})")
-            });
-            let found: Vec<String> = self.conn.query(select.join(" UNION ")).await.map_err(|error| self.failed(&error))?;
-            Ok(found.iter().filter_map(|id| id.parse().ok()).collect())
+            let found = accounted(&mut self.conn, &self.options, &ids).await;
+            found.map_err(|error| self.failed(&error))
         }
         .boxed()
     }
@@ -331,5 +351,24 @@ impl StatementSession for DdlSession {
                 .map_err(|error| self.failed(&error))
         }
         .boxed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::missing_privilege;
+
+    #[test]
+    fn the_advice_names_the_narrowest_privilege_that_the_server_asks_for() {
+        for (named, narrowest) in [
+            ("SUPER, BINLOG REPLAY", "BINLOG REPLAY"),
+            ("SUPER, SYSTEM_VARIABLES_ADMIN or SESSION_VARIABLES_ADMIN", "SESSION_VARIABLES_ADMIN"),
+            ("FILE", "FILE"),
+        ] {
+            let message = format!(
+                "Access denied; you need (at least one of) the {named} privilege(s) for this operation"
+            );
+            assert_eq!(missing_privilege(&message), Some(narrowest));
+        }
     }
 }

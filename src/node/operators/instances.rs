@@ -1,10 +1,11 @@
 //! Operators' questions about instances, answered by the node that serves the instance.
 
+mod source_tables;
+mod statements;
 mod table_view;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
@@ -13,36 +14,24 @@ use weft_actors::binlog::args::ReplicatorArgs;
 use weft_actors::binlog::gap;
 use weft_actors::binlog::when::committed_by;
 use weft_actors::ports::BufferError;
-use weft_actors::ports::holding::{SourceTables, TableLook};
+use weft_actors::ports::holding::TableLook;
 use weft_core::binlog::primary::LastCaptured;
 use weft_core::binlog::resume::{CapturedServer, captured_flavour};
 use weft_core::binlog::successor::CapturedHistory;
 use weft_core::catalog::TableVersion;
-use weft_core::copy::job::{CopyTerms, TableJob};
-use weft_core::ddl::history::TableHistory;
-use weft_core::ddl::objects::definition::{ObjectLook, ObjectQuestion};
-use weft_core::ddl::origin::StatementId;
-use weft_core::hold::approval::Coverage;
-use weft_core::instance::InstanceId;
 use weft_core::moment::{Moment, NotAMoment};
 use weft_core::schema_history::at::{altered_since, tables_at};
 use weft_core::scn::Scn;
+use weft_core::sink::rekey::RenameProgress;
 use weft_core::site::DirectionName;
 use weft_core::stop::Reason;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
-use weft_mysql::apply::table_session::TableSession;
 
-use super::new_tables;
 use crate::admin::CommandError;
 use crate::admin::instances::{InstancePlace, Instances, SchemaQuery, SchemaView};
 use crate::config::{Deployment, Instance, ServerAccess, edit};
-use crate::copy::route::CopyRoute;
-use crate::copy::sites::{CopyRequest, DirectionRequest};
-use crate::node::operators::migrations::{MigrationAnswer, MigrationRequest};
-use crate::node::peers::forward::{
-    self, InstanceRouter, capture_is_behind, not_open, other_release, refused,
-};
+use crate::node::peers::forward::{self, InstanceRouter, not_open, other_release, refused};
 use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
 use crate::watch::report::WatchedTable;
@@ -69,6 +58,10 @@ pub enum InstanceQuery {
     Watched,
     /// Give up what is lost.
     Skip,
+    /// See [`statements::rename_progress`].
+    RenameProgress(DirectionName, TableName, (Scn, Scn)),
+    /// Whether the binlog shows that the table existed before this SCN.
+    HasSeen(TableName, Scn),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -80,6 +73,8 @@ pub enum InstanceAnswer {
     AlteredBy(Vec<u32>),
     Watched(Vec<WatchedTable>),
     Done,
+    RenameProgress(RenameProgress),
+    HasSeen(bool),
 }
 
 impl Instances for InstanceQueries {
@@ -128,119 +123,6 @@ impl Instances for InstanceQueries {
                 }
             }
             Ok(all)
-        }
-        .boxed()
-    }
-}
-
-impl SourceTables for InstanceQueries {
-    fn objects<'a>(
-        &'a self,
-        instance: &'a str,
-        question: &'a ObjectQuestion,
-    ) -> BoxFuture<'a, Result<ObjectLook, String>> {
-        async move {
-            let answer = self.0.ask(instance.to_owned(), CopyRequest::Objects(question.clone())).await;
-            let look = answer.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
-            serde_json::from_value(look).map_err(|_| other_release().to_string())
-        }
-        .boxed()
-    }
-
-    fn copy_missing<'a>(
-        &'a self,
-        direction: &'a DirectionName,
-        tables: &'a [TableName],
-        are_new: bool,
-    ) -> BoxFuture<'a, Result<Vec<TableName>, String>> {
-        async move {
-            new_tables::order(&self.0, self, direction, tables, are_new)
-                .await
-                .map_err(|error| error.to_string())
-        }
-        .boxed()
-    }
-
-    fn coverage<'a>(
-        &'a self,
-        statement: StatementId,
-        tables: &'a [TableName],
-        destroys: bool,
-    ) -> BoxFuture<'a, Result<Coverage, String>> {
-        let deployment = self.0.current.get().neighbours.deployment.clone();
-        let origin =
-            deployment.instances.values().find(|one| one.id == statement.origin).map(|one| one.name.clone());
-        async move {
-            let Some(origin) = origin else { return Ok(Coverage::NotApproved) };
-            let request =
-                MigrationRequest::Coverage { scn: statement.scn, tables: tables.to_vec(), destroys };
-            match self.0.ask(origin, request).await {
-                Ok(MigrationAnswer::Coverage(coverage)) => Ok(coverage),
-                other => Err(other.err().unwrap_or_else(other_release).to_string()),
-            }
-        }
-        .boxed()
-    }
-
-    fn look<'a>(
-        &'a self,
-        instance: &'a str,
-        table: &'a TableName,
-        time: Micros,
-    ) -> BoxFuture<'a, Result<TableLook, String>> {
-        async move {
-            match self.0.ask(instance.to_owned(), InstanceQuery::Look(table.clone(), time)).await {
-                Ok(InstanceAnswer::Look(look)) => Ok(look),
-                other => Err(other.err().unwrap_or_else(other_release).to_string()),
-            }
-        }
-        .boxed()
-    }
-
-    fn altered_by<'a>(
-        &'a self,
-        instance: &'a str,
-        table: &'a TableName,
-        since: Scn,
-    ) -> BoxFuture<'a, Result<Vec<InstanceId>, String>> {
-        async move {
-            match self
-                .0
-                .ask(instance.to_owned(), InstanceQuery::AlteredBy(table.clone(), since.to_string()))
-                .await
-            {
-                Ok(InstanceAnswer::AlteredBy(origins)) => Ok(origins.into_iter().map(InstanceId).collect()),
-                other => Err(other.err().unwrap_or_else(other_release).to_string()),
-            }
-        }
-        .boxed()
-    }
-
-    fn order_copy<'a>(
-        &'a self,
-        direction: &'a DirectionName,
-        tables: &'a [TableName],
-        statement: Scn,
-        source_is_right: bool,
-    ) -> BoxFuture<'a, Result<(), String>> {
-        async move {
-            let deployment = self.0.current.get().neighbours.deployment.clone();
-            let route = CopyRoute::find(&deployment, &direction.channel, &direction.to)
-                .ok_or_else(|| format!("{direction} is no longer configured"))?;
-            // Neither table is counted first, so it is both filled and compared.
-            let job = |table: &TableName| {
-                let terms = CopyTerms { is_shared: true, ..route.terms(table) };
-                let right = source_is_right.then(|| direction.from.clone());
-                TableJob {
-                    right,
-                    followed_to: Some(statement),
-                    ..TableJob::plan(table.clone(), route.target_of(table), (0, Some(0)), terms)
-                }
-            };
-            let order = DirectionRequest::Order(tables.iter().map(job).collect());
-            let answer =
-                self.0.ask(direction.to.clone(), CopyRequest::Direction(direction.clone(), order)).await;
-            answer.map_err(|error| error.to_string())?.map(drop).map_err(|error| error.to_string())
         }
         .boxed()
     }
@@ -308,7 +190,16 @@ impl forward::InstanceRequest for InstanceQuery {
             }
             InstanceQuery::AlteredBy(table, since) => {
                 let since = since.parse().map_err(|_| other_release())?;
-                altered_by(runtime, instance, table, since).await.map(InstanceAnswer::AlteredBy)
+                let history = statements::since(runtime, instance, table, since).await?;
+                Ok(InstanceAnswer::AlteredBy(history.ids().map(|id| id.origin.0).collect()))
+            }
+            InstanceQuery::RenameProgress(asking, table, scns) => {
+                statements::rename_progress(runtime, &asking, table, scns)
+                    .await
+                    .map(InstanceAnswer::RenameProgress)
+            }
+            InstanceQuery::HasSeen(table, scn) => {
+                statements::has_seen(runtime, instance, &table, scn).map(InstanceAnswer::HasSeen)
             }
             InstanceQuery::Skip => skip(runtime, instance).map(|()| InstanceAnswer::Done),
             InstanceQuery::Watched => {
@@ -342,27 +233,6 @@ fn skip(runtime: &Runtime, instance: &str) -> Result<(), CommandError> {
 fn capture_of<'a>(runtime: &'a Runtime, instance: &str) -> Option<&'a Arc<ReplicatorArgs>> {
     let post = runtime.posts.iter().find(|post| post.instance == instance)?;
     Some(&post.captured.as_ref()?.args)
-}
-
-async fn altered_by(
-    runtime: &Runtime,
-    instance: &str,
-    table: TableName,
-    since: Scn,
-) -> Result<Vec<u32>, CommandError> {
-    /// Who asks does so again.
-    const READ_WITHIN: Duration = Duration::from_secs(2);
-    let not_read = || refused(capture_is_behind(instance));
-    let args = capture_of(runtime, instance).ok_or_else(not_read)?;
-    let position = async {
-        TableSession::open(runtime.servers[instance].primary().endpoint, instance).await?.position().await
-    };
-    let (server_id, position) = position.await.map_err(|error| refused(error.to_string()))?;
-    if !args.ledger.passed(server_id, position, READ_WITHIN).await {
-        return Err(not_read());
-    }
-    let history = TableHistory::of(&args.buffer.catalog(), (args.id, since), &[table]);
-    Ok(history.ids().map(|id| id.origin.0).collect())
 }
 
 /// Asks the server that an operator names, and those that the instance has.

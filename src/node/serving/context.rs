@@ -13,6 +13,7 @@ use weft_core::gossip::roll::Members;
 use weft_core::hold::approval::Coverage;
 use weft_core::instance::InstanceId;
 use weft_core::scn::Scn;
+use weft_core::sink::rekey::RenameProgress;
 use weft_core::site::DirectionName;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
@@ -101,6 +102,24 @@ impl SourceTables for LateSources {
         since: Scn,
     ) -> BoxFuture<'a, Result<Vec<InstanceId>, String>> {
         Box::pin(async move { self.asks()?.altered_by(instance, table, since).await })
+    }
+
+    fn rename_progress<'a>(
+        &'a self,
+        direction: &'a DirectionName,
+        table: &'a TableName,
+        scns: (Scn, Scn),
+    ) -> BoxFuture<'a, Result<RenameProgress, String>> {
+        Box::pin(async move { self.asks()?.rename_progress(direction, table, scns).await })
+    }
+
+    fn has_seen<'a>(
+        &'a self,
+        instance: &'a str,
+        table: &'a TableName,
+        scn: Scn,
+    ) -> BoxFuture<'a, Result<bool, String>> {
+        Box::pin(async move { self.asks()?.has_seen(instance, table, scn).await })
     }
 
     fn order_copy<'a>(

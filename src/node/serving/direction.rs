@@ -95,6 +95,8 @@ fn plan(
     let holding = Holding {
         policy: channel.ddl,
         fuse: channel.fuse,
+        ddl_rows_max: channel.ddl_rows_max,
+        is_compared: channel.verify.is_some(),
         migration_tables: channel.migration_tables.clone(),
         delay: channel.delay.unwrap_or_default(),
         two_way: channel.is_two_way(),

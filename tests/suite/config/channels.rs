@@ -46,6 +46,10 @@ fn conflict_rules_fit_the_direction() {
     let orders = &accepted.channels["orders"];
     // Nobody but Weft waits for what a batch has locked.
     assert_eq!((orders.rule, orders.batch_rows_max), (ConflictRule::None, 40_000));
+    let rows_max = |text: String| parse(&text).expect("accepted").channels["orders"].ddl_rows_max;
+    let texts =
+        [one_way(""), one_way("ddl_rows_max = 5"), with_channel(""), with_channel("ddl_rows_max = 0")];
+    assert_eq!(texts.map(rows_max), [None, Some(5), Some(100_000), Some(0)]);
     assert!(!accepted.is_target("sh.main") && !accepted.is_source("bj.main"));
     assert!(
         refusal(&one_way("conflict = \"last-write-wins\""))

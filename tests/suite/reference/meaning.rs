@@ -286,6 +286,12 @@ pub const KEYS: &[(&str, &str, &str)] = &[
          DROP and RENAME stop the direction",
     ),
     (
+        "channels.NAME.ddl_rows_max",
+        "100000",
+        "With `ddl = \"replicate\"`, a statement that would block writes to a table with more rows than this is \
+         [held](reference/ddl.md#large-tables). A one-way channel has no limit unless this key is set",
+    ),
+    (
         "channels.NAME.migration_tables",
         "[\"*.django_migrations\", \"*.schema_migrations\", \"*.migrations\", \"*.flyway_schema_history\", \
          \"*.databasechangelog\", \"*.databasechangeloglock\", \"*.alembic_version\", \"*._prisma_migrations\"]",

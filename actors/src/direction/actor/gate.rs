@@ -4,6 +4,9 @@
 //! | file | what |
 //! |---|---|
 //! | `statement` | has a statement run at the target, once, or says why it waits |
+//! | `history` | the target's recent statements on some tables |
+//! | `sizes` | counts the rows that decide whether a statement runs |
+//! | `idle_drop` | recognizes a `DROP TABLE IF EXISTS` that dropped nothing |
 //! | `aftermath` | orders the copies that a statement calls for, and marks tables as unverified |
 //! | `approval` | asks whether a migration has approved a statement |
 //! | `new_tables` | has tables copied that the target lacks |
@@ -11,8 +14,11 @@
 
 pub(super) mod aftermath;
 mod approval;
+mod history;
+pub(super) mod idle_drop;
 mod new_tables;
 mod rows;
+mod sizes;
 mod statement;
 
 use std::time::Duration;
@@ -33,7 +39,6 @@ use crate::caught::caught;
 use crate::direction::holding::Finding;
 use crate::direction::message::DirectionMessage;
 use crate::ports::TargetError;
-use crate::sink::shard::stop_of;
 use crate::task;
 
 /// The main line waits so long for a statement. Then its tables wait for it alone; it runs on.
@@ -178,7 +183,7 @@ impl DirectionState {
                 self.wait_at(myself, hold, took);
             }
             (Finding::Ordered, _) => self.begin_anew(myself),
-            (Finding::Failed(error), _) => self.stop(myself, stop_of(error)),
+            (Finding::Failed(error), _) => self.stop(myself, error.into()),
         }
         self.drive(myself);
     }

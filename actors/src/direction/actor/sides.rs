@@ -36,7 +36,6 @@ use crate::direction::message::{Command, DirectionMessage};
 use crate::ports::TargetError;
 use crate::report::held::{HeldLine, shown};
 use crate::report::status::{DirectionStatus, Phase};
-use crate::sink::shard::stop_of;
 use crate::task;
 pub(super) use order::with_foreign_keys;
 
@@ -228,7 +227,7 @@ impl DirectionState {
                 self.life = Life::Resting;
                 self.begin(myself);
             }
-            Err(error) => self.stop(myself, stop_of(error)),
+            Err(error) => self.stop(myself, error.into()),
         }
     }
 

@@ -9,9 +9,10 @@ use weft_core::ddl::settlement::Settlement;
 use weft_core::ddl::statement::SchemaChange;
 use weft_core::scn::Scn;
 use weft_core::stop::{Reason, Stop, StopKind};
+use weft_core::time::Micros;
 use weft_core::transaction::{Body, Ddl};
 
-use super::gate::aftermath;
+use super::gate::{aftermath, idle_drop};
 use super::{DirectionState, Life};
 use crate::caught::{Panicked, caught};
 use crate::direction::args::DirectionArgs;
@@ -32,7 +33,8 @@ impl DirectionState {
             let scn = delivery.transaction.header.scn;
             let stop = match &delivery.transaction.header.body {
                 Body::Ddl(statement) => {
-                    let judged = caught(judge(&args, scn, statement, is_skipped)).await;
+                    let time = delivery.transaction.header.commit_time;
+                    let judged = caught(judge(&args, (scn, time), statement, is_skipped)).await;
                     judged.unwrap_or_else(|panicked| Some(broken(scn, &panicked)))
                 }
                 Body::Rows(_) | Body::Heartbeat { .. } => None,
@@ -80,7 +82,12 @@ fn broken(scn: Scn, panicked: &Panicked) -> Stop {
 }
 
 /// Why the direction stops at the statement; None: it is skipped.
-async fn judge(args: &Arc<DirectionArgs>, scn: Scn, statement: &Ddl, is_skipped: bool) -> Option<Stop> {
+async fn judge(
+    args: &Arc<DirectionArgs>,
+    (scn, time): (Scn, Micros),
+    statement: &Ddl,
+    is_skipped: bool,
+) -> Option<Stop> {
     let direction = Direction {
         channel: &args.channel,
         target: &args.target_name,
@@ -98,12 +105,12 @@ async fn judge(args: &Arc<DirectionArgs>, scn: Scn, statement: &Ddl, is_skipped:
         return recorded.err().map(|error| Stop { reason: error.reason(), ..stop });
     }
     let Some(taken) = direction.taken_by(statement) else { return Some(stop) };
-    match args.target.has_any(&taken).await {
-        Ok(false) => {
-            let (direction, statement) = (args.direction(), &statement.statement);
-            tracing::info!(direction, %scn, statement, "ignoring a statement that changes nothing at the target");
-            None
-        }
-        Ok(true) | Err(_) => Some(stop),
+    let is_harmless = args.target.has_any(&taken).await == Ok(false)
+        || idle_drop::passes(args, statement, (scn, time)).await == Ok(true);
+    if !is_harmless {
+        return Some(stop);
     }
+    let (direction, statement) = (args.direction(), &statement.statement);
+    tracing::info!(direction, %scn, statement, "ignoring a statement that removes nothing");
+    None
 }

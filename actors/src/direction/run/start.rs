@@ -15,15 +15,18 @@ use weft_core::channel::runs::ShardRuns;
 use weft_core::channel::schedule::{ScheduleConfig, Scheduler};
 use weft_core::channel::throttle::Throttle;
 use weft_core::channel::track::AllApplied;
+use weft_core::ddl::DdlPolicy;
 use weft_core::filter::transform::Transformer;
 use weft_core::hold::fuse::Fuse;
 use weft_core::hold::intake::{Intake, IntakeRules};
 use weft_core::link::floor::HeardFloor;
 use weft_core::mark::ScnRange as AppliedRun;
 use weft_core::sink::merge::Merging;
+use weft_core::site::DirectionName;
 
 use super::repeats::{RepeatWatch, SumGuard};
 use super::{Run, RunningShard};
+use crate::board::Board;
 use crate::direction::args::{DirectionArgs, PullFrom};
 use crate::direction::chunks::OpenChunks;
 use crate::direction::lag::Lag;
@@ -33,6 +36,7 @@ use crate::direction::recovery::Ready;
 use crate::link::puller::{PULLED_MAX, PullControl, PullHandle};
 use crate::sink::batch::BatchContext;
 use crate::sink::progress::ShardProgress;
+use crate::sink::rekey::Rekeyer;
 use crate::sink::shard::{Shard, ShardArgs};
 use crate::task;
 
@@ -54,14 +58,22 @@ impl Run {
             watch::channel(AllApplied { watermark, gtids: ready.start.gtids.clone() });
         let ordered = args.target.ordered_tables();
         ordered.update(OrderedTables::begin);
-        let mut shards = Vec::new();
+        let (mut shards, rekeyer) = (Vec::new(), rekeyer(args).map(Arc::new));
         for shard in 0..ready.shards {
             let runs = ready
                 .runs
                 .iter()
                 .find(|(of, _)| *of == shard)
                 .map_or_else(Vec::new, |(_, runs)| runs.clone());
-            let shard_args = shard_args(myself, args, incarnation, &ready, shard, runs, applied_rx.clone());
+            let shard_args = shard_args(
+                myself,
+                args,
+                incarnation,
+                &ready,
+                (shard, runs),
+                applied_rx.clone(),
+                rekeyer.clone(),
+            );
             let shard_args = ShardArgs { finds_broken, ..shard_args };
             let progress = shard_args.context.progress.clone();
             let (actor, _) = Actor::spawn_linked(None, Shard, shard_args, myself.get_cell()).await?;
@@ -96,6 +108,7 @@ impl Run {
             is_unplanned: args.copy.is_unplanned.clone(),
             pacer: Pacer::start(myself, args),
             shards,
+            rekeyer,
             began: Instant::now(),
             pull,
             control,
@@ -164,14 +177,34 @@ async fn forward(
     }
 }
 
+/// Only where Weft runs statements in both directions can rows be in flight towards a table that has changed before them.
+fn rekeyer(args: &DirectionArgs) -> Option<Rekeyer> {
+    let holding =
+        args.holding.as_ref().filter(|holding| holding.two_way && holding.policy == DdlPolicy::Replicate)?;
+    Some(Rekeyer {
+        direction: DirectionName {
+            channel: args.channel.clone(),
+            from: args.source.clone(),
+            to: args.target_name.clone(),
+        },
+        tables: args.schedule.tables.clone(),
+        may_keep_key: !args.apply.passes_on && matches!(args.apply.merging, Merging::No),
+        target: holding.target.clone(),
+        source: holding.source.clone(),
+        history: holding.history.clone()?,
+        ledger: args.ledger.clone()?,
+        known: Board::default(),
+    })
+}
+
 fn shard_args(
     myself: &ActorRef<DirectionMessage>,
     args: &DirectionArgs,
     incarnation: Incarnation,
     ready: &Ready,
-    shard: u16,
-    runs: Vec<AppliedRun>,
+    (shard, runs): (u16, Vec<AppliedRun>),
     applied: watch::Receiver<AllApplied>,
+    rekeyer: Option<Arc<Rekeyer>>,
 ) -> ShardArgs {
     let to_channel = myself.clone();
     ShardArgs {
@@ -182,6 +215,7 @@ fn shard_args(
             ledger: args.ledger_or_empty(),
             server_id: ready.server_id,
             fence_timeout: args.fence_timeout,
+            rekeyer,
             progress: ShardProgress::default(),
             metrics: args.metrics.clone(),
             trace: args.trace.shard(shard),

@@ -99,20 +99,14 @@ impl Bench {
         }
     }
 
-    /// Passes what is meant to wait for an operator, and raises the size of packets. Whatever else holds a table fails its case.
+    /// Has statements that failed tried again at once, and raises the size of packets. Whatever else holds a table fails its case.
     async fn pass_held(&self, channel: Channel) {
-        let is_meant = |statement: &String, why: &str| {
-            let two_ways =
-                statement.contains("MODIFY COLUMN") || why.contains("(1845)") || why.contains("(1846)");
-            statement.contains("RENAME COLUMN") || two_ways && !channel.orders_ddl()
-        };
         for CaseDirection { name, from, to } in channel.directions() {
             let status =
                 self.deployment.direction(to as usize, &name, &format!("{}.main", from.name())).await;
-            for HeldStatus { number, statement, why, .. } in status.into_iter().flat_map(|status| status.held)
-            {
+            for HeldStatus { number, code, why, .. } in status.into_iter().flat_map(|status| status.held) {
                 self.raise_packets(to.name(), &why).await;
-                if let Some(number) = number.filter(|_| statement.is_some_and(|sql| is_meant(&sql, &why))) {
+                if let Some(number) = number.filter(|_| code == Some(StopCode::DdlFailed)) {
                     let url = format!("{}/v1/held/{number}/pass", self.deployment.admin_url(to as usize));
                     // It may have gone on by itself meanwhile.
                     let _ = self.deployment.client.post(url).send().await;

@@ -7,7 +7,7 @@ use weft_core::stop::StopCode;
 
 use crate::copy::{edit, ended, weft};
 use crate::ddl::support::{
-    TABLES, assert_goes_on, pass, take, wait_alike, wait_held, wait_hold, wait_settled, wide_table,
+    TABLES, assert_goes_on, holding, pass, take, wait_alike, wait_held, wait_hold, wait_settled, wide_table,
 };
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, wait_rows};
 use crate::repair::assert_says;
@@ -48,10 +48,9 @@ async fn with_another_ddl_the_other_tables_go_on_and_what_does_not_fit_can_be_sk
 
 #[tokio::test]
 async fn what_is_advised_of_a_statement_that_the_target_refuses_has_it_run() {
-    let channel = format!("{BOTH_WAYS}ddl = \"replicate\"\n");
-    let mut pair =
-        Pair::servers(&format!("{TABLES}; CREATE TABLE notes (id INT PRIMARY KEY, v TEXT)"), "", &channel)
-            .await;
+    let channel = holding(&format!("{BOTH_WAYS}ddl = \"replicate\"\n"));
+    let notes = "CREATE TABLE notes (id INT PRIMARY KEY, v TEXT); INSERT INTO notes VALUES (1, 'a')";
+    let mut pair = Pair::servers(&format!("{TABLES}; {notes}"), "", &channel).await;
     let grant = "GRANT CREATE, ALTER, DROP, INDEX, REFERENCES";
     for server in [&pair.sh, &pair.bj] {
         server.execute(&format!("{}; {grant} ON shop.* TO weft@'%'", super::servers::ACCOUNT)).await;
@@ -101,7 +100,7 @@ async fn an_interrupted_swap_of_like_tables_is_run_by_hand_and_skipped() {
     reader.query_drop("BEGIN; SELECT * FROM shop.t").await.expect("it answers");
     let swap = "USE shop; RENAME TABLE t TO x, u TO t, x TO u";
     pair.sh.execute(&format!("{swap}; INSERT INTO t VALUES (2, 2)")).await;
-    let number = wait_hold(&pair.deployment, "bj.main", StopCode::DdlNeedsApproval, "renames a table")
+    let number = wait_hold(&pair.deployment, "bj.main", StopCode::DdlFailed, "in use at bj.main")
         .await
         .number
         .expect("it waits");

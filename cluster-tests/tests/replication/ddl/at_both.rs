@@ -6,7 +6,8 @@ use mysql_async::prelude::Queryable;
 use weft_core::stop::StopCode;
 
 use super::support::{
-    TABLES, TWO_WAYS, assert_goes_on, both, logged, take, wait_alike, wait_held, wait_hold, wait_settled,
+    TABLES, TWO_WAYS, assert_goes_on, both, holding, logged, take, wait_alike, wait_held, wait_hold,
+    wait_settled,
 };
 use crate::pair::{Pair, wait_rows};
 use crate::repair::assert_says;
@@ -127,7 +128,7 @@ async fn the_same_change_in_other_words_holds_no_later_statement() {
 /// Nothing tells sh.main whether bj.main has done by hand what it skipped: its `ALTER` may mean other columns.
 #[tokio::test]
 async fn a_statement_that_was_left_out_holds_the_next_one_from_there_and_no_more() {
-    let Pair { sh, bj, deployment } = &Pair::start(TABLES, TWO_WAYS).await;
+    let Pair { sh, bj, deployment } = &Pair::start(TABLES, &holding(TWO_WAYS)).await;
     let widen = "ALTER TABLE shop.t MODIFY v BIGINT";
     sh.execute(widen).await;
     take(deployment, "skip", &wait_held(deployment, "bj.main", "MODIFY v").await).await;

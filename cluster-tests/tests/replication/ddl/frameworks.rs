@@ -5,7 +5,7 @@ use std::process::Command;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server};
 
-use super::support::{Application, TABLES, TWO_WAYS, pass, wait_alike, wait_settled};
+use super::support::{Application, TABLES, TWO_WAYS, wait_alike, wait_settled};
 use super::tools::run;
 use crate::pair::Pair;
 
@@ -22,15 +22,14 @@ async fn migrate(server: &Server, line: &str) {
     run(command).await;
 }
 
-/// `steps`: the command of the first migration and of the second. `held`: words of the one statement that waits.
-async fn migrations(flavour: Flavour, steps: [&str; 2], tables: &'static [&'static str], held: &str) {
+/// `steps`: the command of the first migration and of the second. `retyping`: words of a statement that changes a column.
+async fn migrations(flavour: Flavour, steps: [&str; 2], tables: &'static [&'static str], retyping: &str) {
     let Pair { sh, bj, deployment } = &Pair::of([flavour; 2], TABLES, TWO_WAYS).await;
     migrate(sh, steps[0]).await;
     wait_settled(bj, "FOREIGN KEY", "ran").await;
     let applications = [sh, bj].map(|server| Application::start(server, tables));
     migrate(sh, steps[1]).await;
-    pass(deployment, held).await;
-    wait_settled(bj, held, "ran").await;
+    wait_settled(bj, retyping, "ran").await;
     for application in applications {
         application.finish(&[sh, bj]).await;
     }

@@ -6,8 +6,8 @@ use mysql_async::prelude::Queryable;
 use weft_core::stop::StopCode;
 
 use super::support::{
-    Application, ONE_WAY, TABLES, TWO_WAYS, assert_goes_on, both, logged, pass, take, wait_alike, wait_held,
-    wait_hold, wait_settled,
+    Application, ONE_WAY, TABLES, TWO_WAYS, assert_goes_on, both, holding, logged, pass, take, wait_alike,
+    wait_held, wait_hold, wait_settled,
 };
 use crate::pair::{Pair, wait_rows};
 use crate::repair::assert_says;
@@ -37,7 +37,6 @@ async fn rows_of_the_old_shape_that_were_written_while_the_link_was_cut_end_alik
     .await;
     bj.execute("USE shop; INSERT INTO t VALUES (3, 3, 3); UPDATE t SET v = 9; INSERT INTO u VALUES (3, 3, 'b'); INSERT INTO dropped VALUES (1, 1, 1)").await;
     both(&pair, "resume").await;
-    pass(deployment, "RENAME COLUMN").await;
     assert_eq!(pass(deployment, "dropped").await.rows, Some(1));
     wait_alike(deployment, &[sh, bj]).await;
     assert_eq!(
@@ -242,7 +241,7 @@ async fn a_statement_for_which_the_target_has_no_room_waits_and_runs_once_it_has
 #[tokio::test]
 async fn a_column_that_was_narrowed_and_widened_again_is_not_taken_for_unchanged() {
     let create = "CREATE TABLE t (id INT PRIMARY KEY, v DECIMAL(9, 2)); INSERT INTO t VALUES (1, 1.25)";
-    let pair = Pair::start(create, TWO_WAYS).await;
+    let pair = Pair::start(create, &holding(TWO_WAYS)).await;
     let Pair { sh, bj, deployment } = &pair;
     both(&pair, "pause").await;
     sh.execute("ALTER TABLE shop.t MODIFY v DECIMAL(9, 0); ALTER TABLE shop.t MODIFY v DECIMAL(9, 2)").await;

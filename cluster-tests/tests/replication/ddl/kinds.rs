@@ -2,11 +2,10 @@
 
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
-use weft_core::stop::StopCode;
 
 use super::support::{
-    Application, ONE_WAY, TABLES, TWO_WAYS, assert_goes_on, held, logged, pass, take, wait_alike, wait_held,
-    wait_hold, wait_settled, weft,
+    Application, ONE_WAY, TABLES, TWO_WAYS, assert_goes_on, holding, logged, pass, take, wait_alike,
+    wait_held, wait_settled, weft,
 };
 use crate::pair::{BJ, Pair, wait_metric, wait_rows};
 use crate::repair::assert_says;
@@ -74,7 +73,7 @@ async fn the_rest_is_held_two_ways_while_other_tables_go_on(flavour: Flavour) {
     let parts = "CREATE TABLE parts (id INT PRIMARY KEY) PARTITION BY RANGE (id) (PARTITION a VALUES LESS THAN (5), \
                  PARTITION b VALUES LESS THAN MAXVALUE); INSERT INTO parts VALUES (1), (9)";
     let Pair { sh, bj, deployment } =
-        &Pair::of([flavour; 2], &format!("{TABLES}; {}; {parts}", more.join("; ")), TWO_WAYS).await;
+        &Pair::of([flavour; 2], &format!("{TABLES}; {}; {parts}", more.join("; ")), &holding(TWO_WAYS)).await;
     let applications = [sh, bj].map(|server| Application::start(server, &["t", "free"]));
     sh.execute(
         "USE shop; ALTER TABLE t MODIFY v BIGINT; TRUNCATE emptied; INSERT INTO emptied VALUES (5, 5); DROP TABLE dropped; \
@@ -87,7 +86,7 @@ async fn the_rest_is_held_two_ways_while_other_tables_go_on(flavour: Flavour) {
         (truncate.rows, truncate.destroys, &truncate.tables[..]),
         (Some(2), true, &["shop.emptied".to_owned()][..])
     );
-    wait_metric(deployment, BJ, "weft_channel_held_tables", |tables| tables == 8.0).await;
+    wait_metric(deployment, BJ, "weft_channel_held_tables", |tables| tables == 6.0).await;
     assert_goes_on(sh, bj).await;
     assert_eq!(bj.text("SELECT COUNT(*) FROM shop.emptied").await, ["2"]);
     let number = truncate.number.expect("it waits");
@@ -102,7 +101,7 @@ async fn the_rest_is_held_two_ways_while_other_tables_go_on(flavour: Flavour) {
     assert_says(&weft(deployment, "status", 0).await, &["running", "see weft held list"]);
     assert_says(&weft(deployment, "repair orders --table t", 3).await, &["are held at bj.main"]);
 
-    for words in ["MODIFY v", "TRUNCATE", "dropped", "RENAME", "primary key", "DROP PARTITION"] {
+    for words in ["MODIFY v", "TRUNCATE", "dropped", "keyed", "DROP PARTITION"] {
         pass(deployment, words).await;
     }
     take(deployment, "skip", &wait_held(deployment, "bj.main", "kept").await).await;
@@ -140,16 +139,8 @@ async fn one_way_more_runs_by_itself(flavour: Flavour) {
          ALTER TABLE a ADD u SERIAL",
     )
     .await;
-    let volatile =
-        wait_hold(deployment, "bj.main", StopCode::DdlNeedsApproval, "different values at bj.main").await;
-    assert_eq!(
-        held(deployment).await.expect("it answers").iter().filter(|(_, one)| one.number.is_some()).count(),
-        1
-    );
-    take(deployment, "skip", &volatile).await;
-    sh.execute("ALTER TABLE shop.a DROP u").await;
+    wait_settled(bj, "ADD u", "ran").await;
     application.finish(&[bj]).await;
     wait_alike(deployment, &[sh, bj]).await;
     assert_eq!(bj.text("SHOW TABLES IN other").await, ["t"], "it is not the channel's");
-    wait_settled(bj, "DROP u", "needless").await;
 }

@@ -9,8 +9,8 @@ use mysql_async::prelude::Queryable;
 use weft_core::stop::StopCode;
 
 use super::support::{
-    Application, ONE_WAY, TABLES, TWO_WAYS, assert_goes_on, pass, take, wait_alike, wait_held, wait_hold,
-    wait_settled, weft, wide_table,
+    Application, ONE_WAY, TABLES, TWO_WAYS, assert_goes_on, holding, pass, take, wait_alike, wait_held,
+    wait_hold, wait_settled, weft, wide_table,
 };
 use crate::pair::{BJ, Pair, insert_many, wait_rows};
 use crate::repair::assert_says;
@@ -56,9 +56,9 @@ async fn a_table_that_does_not_fit_waits_alone_and_catches_up_by_itself() {
 async fn a_statement_about_tables_of_several_lines_waits_for_all_and_foreign_keys_keep_tables_together() {
     let create = format!(
         "{TABLES}; CREATE TABLE a LIKE t; CREATE TABLE b LIKE t; CREATE TABLE child (id INT PRIMARY KEY, FOREIGN KEY (id) \
-         REFERENCES a (id))"
+         REFERENCES a (id)); INSERT INTO a VALUES (9, 9); INSERT INTO b VALUES (9, 9)"
     );
-    let Pair { sh, bj, deployment } = &Pair::start(&create, TWO_WAYS).await;
+    let Pair { sh, bj, deployment } = &Pair::start(&create, &holding(TWO_WAYS)).await;
     sh.execute(
         "USE shop; ALTER TABLE a MODIFY v BIGINT; ALTER TABLE b MODIFY v SMALLINT; INSERT INTO a VALUES (1, 1); \
          INSERT INTO child VALUES (1); INSERT INTO b VALUES (2, 2); \
@@ -79,11 +79,12 @@ async fn a_statement_about_tables_of_several_lines_waits_for_all_and_foreign_key
 async fn ordered_commits_wait_together_for_a_held_table() {
     let channel = format!("{ONE_WAY}consistency = 'ordered'\n");
     let pair = Pair::start(TABLES, &channel).await;
+    pair.bj.execute("CREATE TABLE shop.u LIKE shop.t").await;
     pair.sh.execute("USE shop; RENAME TABLE t TO u; INSERT INTO free VALUES (1, 1)").await;
     assert_eq!(wait_held(&pair.deployment, "bj.main", "RENAME").await.tables, ["*.*"]);
     assert_eq!(pair.bj.text("SELECT id FROM shop.free").await, [""; 0]);
     weft(&pair.deployment, "channel rewind orders --to bj.main --since 1-1-1", 1).await;
-    pair.bj.execute("RENAME TABLE shop.t TO shop.u").await;
+    pair.bj.execute("USE shop; RENAME TABLE u TO gone, t TO u; DROP TABLE gone").await;
     take(&pair.deployment, "skip", &wait_held(&pair.deployment, "bj.main", "RENAME").await).await;
     wait_alike(&pair.deployment, &[&pair.sh, &pair.bj]).await;
 }
@@ -91,7 +92,7 @@ async fn ordered_commits_wait_together_for_a_held_table() {
 /// Alone on its machine: see the configuration of the test runner.
 #[tokio::test]
 async fn a_table_that_is_held_or_altered_for_long_delays_the_others_by_less_than_two_seconds() {
-    let Pair { sh, bj, deployment } = &Pair::start(TABLES, TWO_WAYS).await;
+    let Pair { sh, bj, deployment } = &Pair::start(TABLES, &holding(TWO_WAYS)).await;
     let application = Application::start(sh, &["t"]);
     let mut reader = bj.conn().await;
     let (began, mut longest) = (Instant::now(), Duration::ZERO);

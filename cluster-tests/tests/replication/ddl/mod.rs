@@ -18,6 +18,7 @@ mod sites;
 mod skips;
 pub mod support;
 mod tools;
+mod unattended;
 mod unverified;
 mod watch;
 mod zones;

@@ -4,7 +4,7 @@ use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, has_mysql};
 use mysql_async::prelude::Queryable;
 
-use super::support::{ONE_WAY, TWO_WAYS, both, pass, wait_alike};
+use super::support::{ONE_WAY, TWO_WAYS, both, wait_alike};
 use crate::pair::{Pair, wait_rows};
 
 on_both_flavours! {
@@ -47,6 +47,5 @@ async fn a_child_is_altered_whose_parent_another_site_deleted_meanwhile() {
     }
 
     sh.execute("ALTER TABLE shop.tree MODIFY v BIGINT; UPDATE shop.tree SET v = 1 << 40").await;
-    pass(deployment, "MODIFY v BIGINT").await;
     wait_alike(deployment, &[sh, bj]).await;
 }

@@ -3,7 +3,7 @@
 use cluster_tests::servers::Flavour;
 use cluster_tests::{on_both_flavours, on_mariadb11};
 
-use super::support::{ONE_WAY, TWO_WAYS, pass, wait_alike, wait_settled};
+use super::support::{ONE_WAY, TWO_WAYS, wait_alike, wait_settled};
 use crate::pair::{Pair, wait_rows};
 
 on_both_flavours! {
@@ -17,7 +17,9 @@ on_mariadb11! {
 async fn new_auto_increment_ids_and_month_names_are_those_of_the_source(flavour: Flavour) {
     let create = "CREATE TABLE m (a INT, b INT, PRIMARY KEY (a, b)); INSERT INTO m VALUES (1, 1), (2, 2), (3, 3); \
                   CREATE TABLE d (id INT PRIMARY KEY, day DATE); INSERT INTO d VALUES (1, '2024-03-01')";
-    let Pair { sh, bj, deployment } = &Pair::of([flavour; 2], create, TWO_WAYS).await;
+    // Otherwise the table would be copied after the statement, which would hide wrong ids.
+    let channel = format!("{TWO_WAYS}verify = 'off'\n");
+    let Pair { sh, bj, deployment } = &Pair::of([flavour; 2], create, &channel).await;
     let flags = match flavour.is_mariadb() {
         true => "SET check_constraint_checks = 0; ALTER TABLE d ADD CONSTRAINT large CHECK (id > 5)",
         false => {
@@ -30,9 +32,6 @@ async fn new_auto_increment_ids_and_month_names_are_those_of_the_source(flavour:
          ALTER TABLE d ADD name VARCHAR(20) DEFAULT (DATE_FORMAT(day, '%M')), ALGORITHM = COPY; {flags}"
     ))
     .await;
-    for words in ["DROP PRIMARY KEY", "ADD name", if flavour.is_mariadb() { "CHECK" } else { "CONVERT" }] {
-        pass(deployment, words).await;
-    }
     wait_alike(deployment, &[sh, bj]).await;
     assert_eq!(bj.text("SELECT a, id % 10 FROM shop.m ORDER BY a").await, ["1|3", "3|3"]);
     assert_eq!(bj.text("SELECT name FROM shop.d").await, ["März"]);

@@ -19,7 +19,7 @@ pub async fn sites_of(flavour: Flavour, channels: &str) -> ([Server; 3], Deploym
 
 async fn deploy(sites: &[&str], servers: &[Server], channels: &str) -> Deployment {
     for server in servers {
-        server.execute(&format!("CREATE DATABASE shop; USE shop; {TABLES}; CREATE TABLE gone LIKE t")).await;
+        server.execute(&format!("CREATE DATABASE shop; USE shop; {TABLES}; CREATE TABLE gone LIKE t; INSERT INTO gone VALUES (1, 1)")).await;
     }
     let channels = channels.replace("tables =", "ddl = 'replicate'\ntables =");
     let mut deployment = Deployment::new(sites, &Vec::from_iter(servers), "", &channels);

@@ -21,9 +21,11 @@ async fn rows_for_a_dropped_table_wait_until_the_drop_is_decided_at_their_site(f
     let create = "CREATE TABLE restored (id INT PRIMARY KEY); CREATE TABLE gone LIKE restored";
     let pair = Pair::of([flavour; 2], create, TWO_WAYS).await;
     let Pair { sh, bj, deployment } = &pair;
+    pair.channel("pause");
     sh.execute("DROP TABLE shop.restored; DROP TABLE shop.gone").await;
-    let mistake = wait_held(deployment, "bj.main", "restored").await;
     bj.execute("USE shop; INSERT INTO restored VALUES (1); INSERT INTO gone VALUES (2), (3)").await;
+    pair.channel("resume");
+    let mistake = wait_held(deployment, "bj.main", "restored").await;
     for table in ["restored", "gone"] {
         wait_hold(
             deployment,

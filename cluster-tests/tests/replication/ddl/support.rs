@@ -19,6 +19,11 @@ pub const TWO_WAYS: &str =
 pub const ONE_WAY: &str =
     "[channels.orders]\nfrom = 'sh.main'\nto = 'bj.main'\ntables = ['shop.*']\nddl = 'replicate'\n";
 
+/// The channel, so that it holds every statement that would block writes to a table with any rows.
+pub fn holding(channel: &str) -> String {
+    format!("{channel}ddl_rows_max = 0\n")
+}
+
 /// `free` is never held.
 pub const TABLES: &str = "CREATE TABLE t (id INT PRIMARY KEY, v INT); CREATE TABLE free LIKE t; \
                           INSERT INTO t VALUES (-1, 1), (-2, 2)";
@@ -209,4 +214,10 @@ pub async fn assert_goes_on(from: &Server, to: &Server) {
     let id = from.query::<i64>("SELECT IFNULL(MIN(id), 0) FROM shop.free WHERE id < 0").await[0] - 1;
     from.execute(&format!("INSERT INTO shop.free (id, v) VALUES ({id}, 0)")).await;
     wait_rows(to, &format!("SELECT v FROM shop.free WHERE id = {id}"), &["0"]).await;
+}
+
+/// MariaDB's commits have no finer times.
+pub async fn next_second(pair: &Pair) {
+    let now = pair.sh.text("SELECT UNIX_TIMESTAMP()").await.remove(0);
+    wait_rows(&pair.sh, &format!("SELECT UNIX_TIMESTAMP() > {now}"), &["1"]).await;
 }

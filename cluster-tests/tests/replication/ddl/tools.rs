@@ -7,7 +7,9 @@ use cluster_tests::nodes::{run_program, wait_equal};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, has_mysql};
 
-use super::support::{Application, TABLES, TWO_WAYS, logged, pass, wait_alike, wait_held, wait_settled};
+use super::support::{
+    Application, TABLES, TWO_WAYS, holding, logged, pass, wait_alike, wait_held, wait_settled,
+};
 use crate::pair::{ONE_WAY, Pair, insert_many};
 use crate::repair::assert_says;
 
@@ -96,7 +98,7 @@ async fn assert_loses_no_row(Pair { sh, bj, .. }: &Pair, options: &[&str]) {
 async fn pt_online_schema_change_loses_no_row_that_arrives_meanwhile_and_arrives_as_one_alter(
     flavour: Flavour,
 ) {
-    let Pair { sh, bj, deployment } = &Pair::of([flavour; 2], &filled(flavour), TWO_WAYS).await;
+    let Pair { sh, bj, deployment } = &Pair::of([flavour; 2], &filled(flavour), &holding(TWO_WAYS)).await;
     let applications = [sh, bj].map(|server| Application::start(server, &["t"]));
     pt_online_schema_change(sh, "ADD w INT NOT NULL DEFAULT 3, ADD INDEX (v)").await;
     wait_settled(bj, "ADD w", "ran").await;
@@ -114,7 +116,7 @@ async fn pt_online_schema_change_loses_no_row_that_arrives_meanwhile_and_arrives
 
 #[tokio::test]
 async fn a_statement_that_is_held_is_over_once_the_tool_has_run_as_its_reason_says() {
-    let Pair { sh, bj, deployment } = &Pair::start(TABLES, TWO_WAYS).await;
+    let Pair { sh, bj, deployment } = &Pair::start(TABLES, &holding(TWO_WAYS)).await;
     pt_online_schema_change(sh, "MODIFY v BIGINT").await;
     sh.execute("INSERT INTO shop.t VALUES (1, 1 << 40)").await;
     let why = wait_held(deployment, "bj.main", "MODIFY v").await.why;
@@ -127,7 +129,7 @@ async fn a_statement_that_is_held_is_over_once_the_tool_has_run_as_its_reason_sa
 }
 
 /// What gh-ost 1.1 has a server run: no registry has the program.
-async fn gh_ost(server: &Server, alter: &str, columns: &str) {
+pub async fn gh_ost(server: &Server, alter: &str, columns: &str) {
     server.execute(&format!(
         "USE shop; drop /* gh-ost */ table if exists `shop`.`_t_ghc`; \
          create /* gh-ost */ table `shop`.`_t_ghc` (id bigint unsigned auto_increment primary key, hint varchar(64)); \
@@ -145,7 +147,7 @@ async fn gh_ost(server: &Server, alter: &str, columns: &str) {
 async fn the_statements_of_gh_ost_arrive_as_one_alter_and_a_users_table_of_such_a_name_as_it_is(
     flavour: Flavour,
 ) {
-    let Pair { sh, bj, deployment } = &Pair::of([flavour; 2], TABLES, TWO_WAYS).await;
+    let Pair { sh, bj, deployment } = &Pair::of([flavour; 2], TABLES, &holding(TWO_WAYS)).await;
     gh_ost(sh, "ADD w INT", "id, v").await;
     sh.execute("USE shop; UPDATE t SET w = 1; CREATE TABLE _t_old LIKE t; CREATE TABLE _t_new LIKE t; INSERT INTO _t_new VALUES (1, 1, 1)").await;
     wait_settled(bj, "_t_new", "ran").await;

@@ -4,7 +4,7 @@ use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server};
 
 use super::sites::sites_of;
-use super::support::{ONE_WAY, TWO_WAYS, both, pass, wait_alike, wait_settled, weft};
+use super::support::{ONE_WAY, TWO_WAYS, both, wait_alike, wait_settled, weft};
 use super::tools::pt_online_schema_change;
 use crate::mesh::mesh;
 use crate::pair::{Pair, wait_rows};
@@ -45,7 +45,6 @@ async fn rows_under_way_are_converted_in_one_zone_at_both_sites(flavour: Flavour
     }
     both(&pair, "resume").await;
     for table in ["plain", "zoned"] {
-        pass(&pair.deployment, &format!("{table} MODIFY")).await;
         wait_settled(&pair.bj, &format!("{table} MODIFY"), "ran").await;
     }
     let both_times =

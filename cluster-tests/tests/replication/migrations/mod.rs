@@ -11,7 +11,7 @@ use cluster_tests::nodes::PATIENCE;
 use cluster_tests::wait::wait_until;
 use weft_actors::status::ChannelState;
 
-use crate::ddl::support::weft;
+use crate::ddl::support::{next_second, weft};
 use crate::pair::{Pair, SH, wait_rows};
 
 async fn at_sh(pair: &Pair, sql: &str) {
@@ -49,10 +49,4 @@ async fn repair(pair: &Pair, flags: &str) {
     })
     .await;
     weft(&pair.deployment, &format!("repair orders --table shop.t {flags} --apply"), 0).await;
-}
-
-/// MariaDB's commits have no finer times.
-async fn next_second(pair: &Pair) {
-    let now = pair.sh.text("SELECT UNIX_TIMESTAMP()").await.remove(0);
-    wait_rows(&pair.sh, &format!("SELECT UNIX_TIMESTAMP() > {now}"), &["1"]).await;
 }

@@ -37,12 +37,22 @@ pub fn table_map(
     labels: &[Vec<Vec<u8>>],
     head: MapHead,
 ) -> Result<Vec<u8>, Unpackable> {
-    let MapHead { flavour, server_id, timestamp, has_hidden_key } = head;
-    let typed = |column: &Column| {
-        let (type_code, meta) = layout(column, flavour).ok_or_else(|| Unpackable::of(column))?;
-        Ok(Column { type_code, meta, ..column.clone() })
-    };
-    let columns = table.columns.iter().map(typed).collect::<Result<Vec<Column>, Unpackable>>()?;
+    let columns = table.columns.iter().map(|column| typed(column, head.flavour)).collect::<Result<_, _>>()?;
+    Ok(table_map_of_typed(&TableVersion { columns, ..table.clone() }, labels, head))
+}
+
+/// The column with the type code and metadata that a server of this flavour logs for its printed type.
+///
+/// # Errors
+/// The layout of the type is not known.
+pub fn typed(column: &Column, flavour: Flavour) -> Result<Column, Unpackable> {
+    let (type_code, meta) = layout(column, flavour).ok_or_else(|| Unpackable::of(column))?;
+    Ok(Column { type_code, meta, ..column.clone() })
+}
+
+/// As [`table_map`], for columns that have their type codes and metadata.
+pub fn table_map_of_typed(table: &TableVersion, labels: &[Vec<Vec<u8>>], head: MapHead) -> Vec<u8> {
+    let (MapHead { flavour, server_id, timestamp, has_hidden_key }, columns) = (head, &table.columns);
     let header =
         EventHeader { timestamp, kind: EventType::TableMap, server_id, event_size: 0, log_pos: 0, flags: 0 };
     let mut event = header.to_bytes().to_vec();
@@ -57,14 +67,14 @@ pub fn table_map(
     };
     put_packed_bytes(&mut event, &columns.iter().flat_map(meta).collect::<Vec<u8>>());
     event.extend(bitmap(&columns.iter().map(|column| column.nullable).collect::<Vec<bool>>()));
-    for (field, content) in metadata(&columns, labels, &table.primary_key, flavour) {
+    for (field, content) in metadata(columns, labels, &table.primary_key, flavour) {
         if !content.is_empty() {
             event.push(field);
             put_packed_bytes(&mut event, &content);
         }
     }
     set_event_size(&mut event);
-    Ok(event)
+    event
 }
 
 /// Lowest bit first.
@@ -91,10 +101,10 @@ fn metadata(
         let collation = usize::from(column.text_collation().unwrap_or(BINARY));
         put_packed_bytes(&mut names, column.name.as_bytes());
         if is_numeric(code) {
-            unsigned.push(told.unsigned || code == YEAR);
+            unsigned.push(told.unsigned || column.unsigned || code == YEAR);
         } else if is_character(code, flavour) {
             put_packed(&mut collations, collation);
-        } else if told.is_labelled() {
+        } else if matches!(code, ENUM | SET) {
             put_packed(&mut of_labels, collation);
             let list = if code == SET { &mut sets } else { &mut enums };
             put_packed(list, labels.len());

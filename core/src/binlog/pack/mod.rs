@@ -8,7 +8,7 @@
 mod map;
 mod value;
 
-pub use map::{MapHead, table_map};
+pub use map::{MapHead, table_map, table_map_of_typed, typed};
 pub use value::printed;
 
 use crate::catalog::Column;

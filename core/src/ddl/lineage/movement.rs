@@ -75,7 +75,7 @@ pub(super) fn movements(schema: &str, statement: &str, has_rows: bool) -> Vec<Mo
 }
 
 /// `a TO tmp, b TO a, tmp TO b` becomes `a` to `b` and `b` to `a`.
-fn net_renames(tables: &[TableName]) -> Vec<(TableName, TableName)> {
+pub(in crate::ddl) fn net_renames(tables: &[TableName]) -> Vec<(TableName, TableName)> {
     let mut pairs: Vec<(TableName, TableName)> = Vec::new();
     for [from, to] in tables.as_chunks::<2>().0 {
         match pairs.iter_mut().find(|(_, now)| now == from) {

@@ -81,7 +81,7 @@ impl HelperFinder {
 }
 
 /// The tool that gives its tables such names, and the name of the real table.
-fn named_after(table: &TableName) -> Option<(Tool, &str)> {
+pub(super) fn named_after(table: &TableName) -> Option<(Tool, &str)> {
     let (base, suffix) = table.table.strip_prefix('_')?.rsplit_once('_')?;
     let is_timestamp =
         |part: &str| part.len() == TIMESTAMP_DIGITS && part.bytes().all(|byte| byte.is_ascii_digit());

@@ -43,6 +43,7 @@ mod keyless;
 mod merge_steps;
 mod merging;
 mod plan;
+mod rekeyed;
 mod stale;
 mod steps;
 mod unseen;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use weft_core::binlog::value::Value;
 use weft_core::catalog::TableVersion;
 use weft_core::catalog::index::IndexPart;
+use weft_core::ddl::column_history::keeps_former_key;
 use weft_core::key::exact::{KeysDiffer, keys_meet};
 use weft_core::key::prefix::truncate;
 use weft_core::key::rivals::rival_parts;
@@ -153,6 +154,9 @@ fn hashes_meet<'a>(
             continue;
         }
         looked_at = Some(table);
+        if keeps_former_key(table) {
+            continue;
+        }
         keys_meet(table, &shape.table).map_err(|cause| match cause {
             KeysDiffer::Columns => mapping::another_key(options, table, shape),
             KeysDiffer::Type { .. } | KeysDiffer::Collation { .. } => {

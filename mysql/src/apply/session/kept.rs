@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, HashMap};
 use weft_core::binlog::value::Value;
 use weft_core::catalog::Column;
 use weft_core::catalog::sql_type::SqlType;
+use weft_core::ddl::column_history::keeps_former_key;
 use weft_core::instance::InstanceId;
 use weft_core::key_hash::{KeyHash, KeyMap};
 use weft_core::mark::Mark;
@@ -133,7 +134,7 @@ pub(super) async fn find(
     let columns: Vec<&Column> = mapping.only_there.iter().map(|at| &shape.table.columns[*at]).collect();
     let mut kept = HashMap::new();
     let inserts = matches!(run.rows[0].op, WriteOp::Insert { .. });
-    if session.unsettled.mark.is_none() || columns.is_empty() || inserts {
+    if session.unsettled.mark.is_none() || columns.is_empty() || inserts || keeps_former_key(&run.table) {
         return Ok(kept);
     }
     let mut asked: BTreeMap<Vec<String>, usize> = BTreeMap::new();

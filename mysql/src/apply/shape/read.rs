@@ -1,6 +1,7 @@
 //! Shapes of tables from their definitions, many at once.
 
 use std::collections::{BTreeMap, HashMap};
+use std::mem::take;
 
 use weft_actors::ports::ColumnFacts;
 use weft_core::catalog::{Column, TableVersion};
@@ -34,16 +35,34 @@ pub(super) async fn read(
     Ok(shapes)
 }
 
-fn shape(table: &TableName, definition: DefinitionDigest, read: LoggedTable, engines: &[String]) -> Shape {
-    let is_transactional = engines.contains(&read.engine);
-    let table = TableVersion {
-        name: table.clone(),
-        columns: read.columns.into_iter().map(column).collect(),
-        primary_key: read.primary_key,
-        unique_keys: read.unique_keys,
+/// The table as it is defined now, without taking its lock. None: it does not exist.
+pub(in crate::apply) async fn present_table(
+    conn: &mut Conn,
+    table: &TableName,
+) -> Result<Option<TableVersion>, mysql_async::Error> {
+    let read =
+        logged::read(conn, &KnownCollations::default(), &table.schema, &[table.table.as_str()]).await?;
+    Ok(read.into_iter().find(|read| !read.columns.is_empty()).map(|mut read| take_version(table, &mut read)))
+}
+
+fn take_version(name: &TableName, read: &mut LoggedTable) -> TableVersion {
+    TableVersion {
+        name: name.clone(),
+        columns: take(&mut read.columns).into_iter().map(column).collect(),
+        primary_key: take(&mut read.primary_key),
+        unique_keys: take(&mut read.unique_keys),
         foreign_keys: Vec::new(),
         exact: true,
-    };
+    }
+}
+
+fn shape(
+    table: &TableName,
+    definition: DefinitionDigest,
+    mut read: LoggedTable,
+    engines: &[String],
+) -> Shape {
+    let (is_transactional, table) = (engines.contains(&read.engine), take_version(table, &mut read));
     Shape {
         table,
         collations: read.collations,

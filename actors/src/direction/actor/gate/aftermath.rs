@@ -1,6 +1,8 @@
 //! What must be stored before a direction moves past a statement: the copies that it calls for, and which tables are
 //! unverified. Both may be stored twice.
 
+use weft_core::channel::statement::Taken;
+use weft_core::ddl::DdlPolicy;
 use weft_core::ddl::doubt::cause_of_doubt;
 use weft_core::ddl::row_move::Crossing;
 use weft_core::ddl::settlement::Settlement;
@@ -26,7 +28,18 @@ pub async fn store(
     how: Settlement,
 ) -> Result<(), TargetError> {
     let Some(holding) = &args.holding else { return Ok(()) };
-    let entered = crossing(args, &change.ddl, scn).map(|crossing| crossing.entered).unwrap_or_default();
+    let mut entered = crossing(args, &change.ddl, scn).map(|crossing| crossing.entered).unwrap_or_default();
+    // The values that the source's server gave to the new column are in no binlog.
+    if holding.policy == DdlPolicy::Replicate
+        && holding.is_compared
+        && how == Settlement::Ran
+        && change.fills_differently()
+        && let Some(table) = change.tables_in(&args.schedule.tables).last()
+        && !entered.contains(table)
+        && args.target.has_any(&Taken::Rows(table.clone())).await?
+    {
+        entered.push(table.clone());
+    }
     if !entered.is_empty() && !matches!(how, Settlement::Skipped | Settlement::Echo(_)) {
         let direction = DirectionName {
             channel: args.channel.clone(),
@@ -37,7 +50,7 @@ pub async fn store(
         let ordered = holding.source.order_copy(&direction, &entered, scn, how.twin().is_none()).await;
         ordered.map_err(|why| {
             TargetError::Busy(StopCode::DdlInProgress.because(format!(
-                "the statement brought rows that are not in the binlog, and their copy cannot be started \
+                "the statement wrote data that is not in the binlog, and its copy cannot be started \
                  yet: {why}"
             )))
         })?;

@@ -13,7 +13,7 @@ use weft_core::tables::TableName;
 use weft_core::transaction::Body;
 use weft_core::unverified::{Doubt, DoubtCause};
 
-use super::statement::history_of;
+use super::history::history_of;
 use crate::direction::args::{DirectionArgs, PullFrom, StartPull};
 use crate::direction::holding::{Finding, Holding, SideLink};
 use crate::ports::TargetError;

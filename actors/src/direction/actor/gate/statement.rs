@@ -9,33 +9,27 @@ mod objects;
 use weft_core::binlog::settings::SessionSettings;
 use weft_core::channel::statement::Direction;
 use weft_core::ddl::DdlPolicy;
-use weft_core::ddl::history::{PAIRED_WITHIN_US, Precedent, TableHistory};
-use weft_core::ddl::judge::{Circumstances, StatementFate, judge, lacking_rows, tool_command};
+use weft_core::ddl::history::Precedent;
+use weft_core::ddl::judge::{Circumstances, StatementFate, blocks_writes, judge, lacking_rows, tool_command};
 use weft_core::ddl::row_move::Crossing;
 use weft_core::ddl::settlement::{Settlement, StatementRecord};
 use weft_core::ddl::statement::Locking;
 use weft_core::ddl::zone::SourceZone;
 use weft_core::hold::intake::ArrivedStatement;
 use weft_core::hold::waiting::{Hold, HoldKind};
-use weft_core::instance::InstanceId;
 use weft_core::mark::Epoch;
-use weft_core::moment::Moment;
 use weft_core::stop::{Reason, StopCode};
-use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_core::transaction::DdlKind;
 
+use super::history::history_of;
 use super::new_tables;
-use super::{aftermath, approval};
-use crate::binlog::when::committed_by;
+use super::{aftermath, approval, idle_drop, sizes};
 use crate::direction::args::DirectionArgs;
 use crate::direction::fence::fence;
 use crate::direction::holding::{Finding, Holding};
 use crate::ports::TargetError;
 use crate::ports::holding::{StatementEntry, StatementRefusal, StatementSession, TableLook};
-
-/// The rows that a statement would take are counted so far.
-const COUNTED_MAX: u64 = 1_000_000;
 
 /// The statement that a line stands at.
 pub struct StatementCase<'a> {
@@ -58,22 +52,6 @@ fn hold(statement: &ArrivedStatement, kind: HoldKind, why: Reason) -> Hold {
         statement: Some(statement.change.ddl.statement.clone()),
         rows: None,
     }
-}
-
-/// The target's statements on these tables, from a day before `time` on. Empty where it is not captured.
-pub(super) fn history_of(
-    args: &DirectionArgs,
-    holding: &Holding,
-    tables: &[TableName],
-    time: Micros,
-) -> TableHistory {
-    let Some(buffer) = holding.history.as_deref() else { return TableHistory::default() };
-    let since = committed_by(buffer, Moment::Time(time.minus(PAIRED_WITHIN_US))).ok().flatten();
-    TableHistory::of(
-        &buffer.catalog(),
-        (InstanceId::of(&args.target_name), since.unwrap_or_default()),
-        tables,
-    )
 }
 
 impl StatementCase<'_> {
@@ -157,6 +135,7 @@ impl StatementCase<'_> {
         let direction = Direction { channel, target, tables: &args.schedule.tables, transforms };
         Ok(match direction.taken_by(ddl) {
             Some(taken) if !args.target.has_any(&taken).await? => Finding::Settled,
+            _ if idle_drop::passes(args, ddl, (statement.scn, statement.time)).await? => Finding::Settled,
             _ => waits(
                 statement,
                 HoldKind::Unrunnable,
@@ -225,7 +204,7 @@ impl StatementCase<'_> {
         judged_by: &Precedent,
     ) -> Result<Option<StatementRefusal>, TargetError> {
         let StatementCase { holding, statement, .. } = *self;
-        let may_be_overtaken = statement.change.is_alter() && holding.history.is_some();
+        let may_be_overtaken = statement.change.alters_or_renames() && holding.history.is_some();
         let Some(table) = statement.tables.first().filter(|_| may_be_overtaken) else {
             return Ok(None);
         };
@@ -265,9 +244,10 @@ impl StatementCase<'_> {
         precedent: &Precedent,
     ) -> Result<Result<Settlement, Finding>, TargetError> {
         let StatementCase { holding, statement, .. } = *self;
-        let counts = self.rows_taken().await?;
+        let sizes = sizes::measure(self.args, holding, statement, look).await?;
+        let counts = &sizes.deleted;
         let most = counts.iter().max().copied().unwrap_or(0);
-        if statement.change.changes_nothing(&counts) {
+        if statement.change.changes_nothing(counts) {
             return Ok(Ok(Settlement::Needless));
         }
         let around = Circumstances {
@@ -279,19 +259,28 @@ impl StatementCase<'_> {
             key: &look.key,
             precedent,
             blows_fuse: holding.fuse.is_some_and(|fuse| most > fuse.rows),
-        };
-        let passable = match statement.is_passed {
-            true => HoldKind::Unrunnable,
-            false => HoldKind::Passable { destroys: statement.change.ddl.kind == DdlKind::Destructive },
+            has_rows: sizes.has_rows,
+            exceeded_limit: sizes.exceeded_limit,
         };
         let crossing = aftermath::crossing(self.args, &statement.change.ddl, statement.scn);
+        let passable = match statement.is_passed {
+            true => HoldKind::Unrunnable,
+            false => HoldKind::Passable {
+                destroys: statement.change.may_delete_rows()
+                    || statement.change.is_rename() && crossing.is_some(),
+            },
+        };
         let mut has_other_shape = false;
         let (kind, mut why, defers) = match (judge(&statement.change, &around), &statement.settings) {
             (StatementFate::Unrunnable(why), _) => (HoldKind::Unrunnable, why.and(self.by_hand()), false),
             (StatementFate::Hold(why), _) if !statement.is_passed => (passable, why, false),
             (_, settings) => {
                 let settings = settings.clone().expect("without them it cannot be run");
-                match self.run(session, (settings, crossing.as_ref()), (look, definitions), precedent).await?
+                let locking =
+                    Locking::of(holding.two_way, statement.is_passed, sizes.exceeded_limit.is_some());
+                match self
+                    .run(session, (settings, locking, crossing.as_ref()), (look, definitions), precedent)
+                    .await?
                 {
                     None => return Ok(Ok(Settlement::Ran)),
                     Some(StatementRefusal::Duplicates(why)) => {
@@ -300,6 +289,15 @@ impl StatementCase<'_> {
                     Some(StatementRefusal::OtherShape(why)) => {
                         has_other_shape = true;
                         (passable, StopCode::DdlFailed.because(why), false)
+                    }
+                    Some(StatementRefusal::WouldLock(why)) => {
+                        let why = match sizes.exceeded_limit {
+                            Some(limit) => StopCode::DdlNeedsApproval
+                                .because(blocks_writes(&self.args.target_name, limit))
+                                .and(why),
+                            None => StopCode::DdlFailed.because(why),
+                        };
+                        (passable, why, false)
                     }
                     Some(StatementRefusal::InUse(why) | StatementRefusal::Other(why)) => {
                         (passable, StopCode::DdlFailed.because(why), false)
@@ -330,22 +328,10 @@ impl StatementCase<'_> {
         Ok(Err(if defers { Finding::Defers(hold, tables) } else { Finding::Waits(hold, tables) }))
     }
 
-    /// Of each table that is there, where the statement takes all rows.
-    async fn rows_taken(&self) -> Result<Vec<u64>, TargetError> {
-        let StatementCase { holding, statement, .. } = *self;
-        let may_wait = !statement.is_passed && (holding.two_way || holding.fuse.is_some());
-        let most = if may_wait { COUNTED_MAX.max(holding.fuse.map_or(0, |fuse| fuse.rows + 1)) } else { 1 };
-        let mut counts = Vec::new();
-        for table in statement.tables.iter().filter(|_| statement.change.takes_all_rows()) {
-            counts.extend(holding.target.count(table, most).await?);
-        }
-        Ok(counts)
-    }
-
     async fn run(
         &self,
         session: &mut dyn StatementSession,
-        (mut settings, crossing): (SessionSettings, Option<&Crossing>),
+        (mut settings, locking, crossing): (SessionSettings, Locking, Option<&Crossing>),
         (look, definitions): (&TableLook, &str),
         judged_by: &Precedent,
     ) -> Result<Option<StatementRefusal>, TargetError> {
@@ -361,10 +347,10 @@ impl StatementCase<'_> {
                 }
             }
         }
-        let locking = Locking::of(holding.two_way, statement.is_passed);
         // The source has checked. To do so again would lock the table, and fail at a child whose parent another site has
         // deleted, or that the channel does not bring.
-        settings.checks_foreign_keys &= locking != Locking::Never && !statement.change.is_alter();
+        settings.checks_foreign_keys &=
+            (statement.is_passed || !holding.two_way) && !statement.change.is_alter();
         if !statement.change.uses_time() {
             settings.time = Micros::ZERO;
         }

@@ -10,7 +10,7 @@ use weft_core::unverified::{Doubt, DoubtCause};
 use weft_mysql::source::ServerSource;
 
 use super::wait_found;
-use crate::ddl::support::{ONE_WAY, TABLES, TWO_WAYS, pass, take, wait_held, weft};
+use crate::ddl::support::{ONE_WAY, TABLES, TWO_WAYS, take, wait_held, weft};
 use crate::pair::{BJ, Pair, SH, wait_metric, wait_rows};
 use crate::repair::assert_says;
 
@@ -97,7 +97,6 @@ async fn a_difference_that_an_operator_finds_is_shown_until_it_is_gone_even_unde
     bj.execute("SET sql_log_bin = 0; DELETE FROM shop.t WHERE id = -1").await;
     weft(deployment, "repair orders", 1).await;
     sh.execute("RENAME TABLE shop.t TO shop.u").await;
-    pass(deployment, "RENAME").await;
     wait_marks(deployment, &["shop.u"], &["shop.u"]).await;
 }
 

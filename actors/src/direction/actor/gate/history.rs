@@ -1,0 +1,27 @@
+//! The statements that the target has run recently.
+
+use weft_core::ddl::history::{PAIRED_WITHIN_US, TableHistory};
+use weft_core::instance::InstanceId;
+use weft_core::moment::Moment;
+use weft_core::tables::TableName;
+use weft_core::time::Micros;
+
+use crate::binlog::when::committed_by;
+use crate::direction::args::DirectionArgs;
+use crate::direction::holding::Holding;
+
+/// The target's statements on these tables, from a day before `time` on. Empty where it is not captured.
+pub(super) fn history_of(
+    args: &DirectionArgs,
+    holding: &Holding,
+    tables: &[TableName],
+    time: Micros,
+) -> TableHistory {
+    let Some(buffer) = holding.history.as_deref() else { return TableHistory::default() };
+    let since = committed_by(buffer, Moment::Time(time.minus(PAIRED_WITHIN_US))).ok().flatten();
+    TableHistory::of(
+        &buffer.catalog(),
+        (InstanceId::of(&args.target_name), since.unwrap_or_default()),
+        tables,
+    )
+}

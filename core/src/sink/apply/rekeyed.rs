@@ -1,0 +1,21 @@
+//! Exchanges the units of a batch for [rekeyed](crate::sink::rekey) ones.
+
+use std::sync::Arc;
+
+use super::change::Changes;
+use super::{Apply, Awaits};
+use crate::delivery::Unit;
+
+impl Apply {
+    /// In the order of pulling.
+    pub fn units(&self) -> Arc<Vec<Unit>> {
+        Arc::clone(&self.units)
+    }
+
+    /// Applies these instead. They must have the same SCNs, in the same order.
+    pub fn replace_units(&mut self, units: Vec<Unit>) {
+        assert_eq!(self.awaits, Awaits::Start, "units are replaced before the batch starts");
+        (self.changes, self.ahead) = (Changes::of(&units), None);
+        self.units = Arc::new(units);
+    }
+}

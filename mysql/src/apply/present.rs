@@ -1,0 +1,68 @@
+//! Questions about the target's tables that are asked outside of any batch, each on a connection of its own.
+
+use std::collections::BTreeSet;
+
+use mysql_async::Error;
+use weft_actors::ports::TargetError;
+use weft_core::catalog::TableVersion;
+use weft_core::ddl::origin::StatementId;
+use weft_core::tables::{NameCase, TableName};
+use weft_core::time::Micros;
+
+use super::{TargetOptions, shape, statements, working};
+use crate::ask::Ask;
+use crate::connect::{SessionRole, connect};
+use crate::names;
+
+/// See [`weft_actors::ports::holding::HoldingTarget::definition`].
+pub(super) async fn definition(
+    options: &TargetOptions,
+    table: &TableName,
+) -> Result<Option<TableVersion>, TargetError> {
+    let mut conn = connect(&options.endpoint, SessionRole::Control).await?;
+    let (id, doing) = (u64::from(conn.id()), format!("reading the definition of {table}"));
+    answered(options, id, &doing, shape::present_table(&mut conn, table)).await
+}
+
+pub(super) async fn name_case(options: &TargetOptions) -> Result<NameCase, TargetError> {
+    let mut conn = connect(&options.endpoint, SessionRole::Control).await?;
+    let id = u64::from(conn.id());
+    answered(options, id, "reading lower_case_table_names", names::name_case(&mut conn)).await
+}
+
+/// See [`weft_actors::ports::holding::StatementSession::accounted`].
+pub(super) async fn accounted(
+    options: &TargetOptions,
+    ids: &[StatementId],
+) -> Result<BTreeSet<StatementId>, TargetError> {
+    let mut conn = connect(&options.endpoint, SessionRole::Control).await?;
+    let id = u64::from(conn.id());
+    answered(options, id, "reading weft.ddl", statements::accounted(&mut conn, options, ids)).await
+}
+
+/// See [`weft_actors::ports::holding::HoldingTarget::is_created_since`].
+pub(super) async fn is_created_since(
+    options: &TargetOptions,
+    table: &TableName,
+    since: Micros,
+) -> Result<Option<bool>, TargetError> {
+    const IS_NEW: &str = "SELECT IFNULL(UNIX_TIMESTAMP(t.CREATE_TIME) >= ? AND t.CREATE_TIME > (SELECT m.CREATE_TIME \
+                          FROM information_schema.TABLES m WHERE m.TABLE_SCHEMA = 'weft' AND m.TABLE_NAME = 'mark'), 0) \
+                          FROM information_schema.TABLES t WHERE t.TABLE_SCHEMA = ? AND t.TABLE_NAME = ?";
+    let mut conn = connect(&options.endpoint, SessionRole::Control).await?;
+    let (id, doing) = (u64::from(conn.id()), format!("reading when {table} was created"));
+    let values = (since.0 / 1_000_000, table.schema.as_str(), table.table.as_str());
+    let is_new: Option<u8> = answered(options, id, &doing, conn.exec_first(IS_NEW, values)).await?;
+    Ok(is_new.map(|is_new| is_new == 1))
+}
+
+/// Waits for the answer on the connection with this id, for as long as the server works on it.
+async fn answered<T>(
+    options: &TargetOptions,
+    id: u64,
+    doing: &str,
+    question: impl Future<Output = Result<T, Error>>,
+) -> Result<T, TargetError> {
+    let failed = |error| TargetError::from(options.failure(&error, doing));
+    working::answered(options, id, async { question.await.map_err(failed) }).await
+}
