@@ -254,6 +254,18 @@ groups:
             lost in a conflict". Find the conflict with `weft conflicts list {{ $labels.target }}`, using `--table` and `--key`. The
             console shows the values that were lost. If the lost write should count, write it again.
 
+      - alert: WeftRowsOrphaned
+        expr: sum by (channel, source, target) (increase(weft_shard_orphaning_evictions_total[15m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "A conflict in channel {{ $labels.channel }} from {{ $labels.source }} to {{ $labels.target }} deleted a row that other rows refer to"
+          runbook: >-
+            Two rows needed the same value in a unique key, so the older one was deleted at all sites. Its child rows
+            remain without a parent. The log of the node that serves the target names the row and the child table, in a
+            line with the text "this row was evicted in a conflict". Get the row's values from
+            `weft conflicts list {{ $labels.target }}`. Then insert it again with another value in the unique key, or delete
+            its child rows.
+
       - alert: WeftMergeLeftOut
         expr: sum by (channel, source, target) (increase(weft_shard_merges_unfit_total[15m])) > 0
         labels: { severity: critical }

@@ -351,6 +351,18 @@ tests:
         eval_time: 24m
         exp_samples: []
 
+  - name: the first eviction that leaves child rows fires an alert
+    interval: 15s
+    input_series:
+      - series: 'weft_shard_orphaning_evictions_total{channel="orders", source="sh.main", target="bj.main"}'
+        values: "0x20 1x80"
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 10m
+        exp_samples:
+          - labels: 'ALERTS{alertname="WeftRowsOrphaned", alertstate="firing", severity="critical", channel="orders", source="sh.main", target="bj.main"}'
+            value: 1
+
   - name: merges fire nothing, and the first lost or omitted write fires an alert
     interval: 15s
     input_series:

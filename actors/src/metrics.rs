@@ -255,6 +255,8 @@ declare! {
         "Conflicts in which two sites inserted a row with the same key, so that one of the rows was lost.";
     SHARD_LOSSES = Counter "weft_shard_losses_total" ["channel", "source", "target"]
         "Rows that lost a write in a conflict, in the tables listed in alert_losses.";
+    SHARD_ORPHANING_EVICTIONS = Counter "weft_shard_orphaning_evictions_total" ["channel", "source", "target"]
+        "Evicted rows that child rows still referred to, counted once for each foreign key.";
     SHARD_MERGES_UNFIT = Counter "weft_shard_merges_unfit_total" ["channel", "source", "target"]
         "Merged rows in which part of a change was discarded, because it violated a CHECK constraint or \
          made a sum overflow its column.";

@@ -56,7 +56,7 @@ const fn series(rule: &'static str, metric: &'static str, test: SeriesTest) -> S
     SeriesRule { rule, metric, only: None, test, of_node: false }
 }
 
-const SERIES_RULES: [SeriesRule; 11] = {
+const SERIES_RULES: [SeriesRule; 12] = {
     use SeriesTest::{AboveZero, Rose};
     let stopped: Option<(&str, &[&str])> = Some(("state", &["stopped"]));
     let minute = Duration::from_secs(60);
@@ -69,6 +69,7 @@ const SERIES_RULES: [SeriesRule; 11] = {
         series(TABLES_HELD, "weft_channel_held_tables", AboveZero),
         series("WeftInsertsMeet", "weft_shard_inserts_met_total", Rose(QUARTER_HOUR)),
         series("WeftWriteLost", "weft_shard_losses_total", Rose(QUARTER_HOUR)),
+        series("WeftRowsOrphaned", "weft_shard_orphaning_evictions_total", Rose(QUARTER_HOUR)),
         series("WeftMergeLeftOut", "weft_shard_merges_unfit_total", Rose(QUARTER_HOUR)),
         series(SITES_DIFFER, "weft_verify_different_keys", AboveZero),
         series("WeftTableDiffers", "weft_verify_table_different_keys", AboveZero),
@@ -248,6 +249,7 @@ mod tests {
              weft_buffer_write_failures_total{{database=\"bj.main\"}} 1\nweft_channel_state{{{OF},state=\"stopped\"}} 1\n\
              weft_channel_state{{{OF},state=\"running\"}} 1\nweft_channel_held_tables{{{OF}}} 2\n\
              weft_shard_inserts_met_total{{{OF}}} 1\nweft_shard_losses_total{{{OF}}} 1\n\
+             weft_shard_orphaning_evictions_total{{{OF}}} 1\n\
              weft_shard_merges_unfit_total{{{OF}}} 1\nweft_verify_different_keys{{{OF}}} 3\n\
              weft_verify_table_different_keys{{channel=\"orders\",table=\"shop.a, \\\"b\\\"\\nc\"}} 4\n\
              weft_verify_table_different_keys{{channel=\"orders\",table=\"shop.gone\"}} NaN\n\

@@ -74,7 +74,12 @@ impl DirectionMetrics {
         {
             metrics::SHARD_RETRIES.counter(&self.with("cause", cause_label(cause))).increment(0);
         }
-        for losses in [&metrics::SHARD_INSERTS_MET, &metrics::SHARD_LOSSES, &metrics::SHARD_MERGES_UNFIT] {
+        for losses in [
+            &metrics::SHARD_INSERTS_MET,
+            &metrics::SHARD_LOSSES,
+            &metrics::SHARD_MERGES_UNFIT,
+            &metrics::SHARD_ORPHANING_EVICTIONS,
+        ] {
             losses.counter(&self.borrowed()).increment(0);
         }
         for kind in STOPS {

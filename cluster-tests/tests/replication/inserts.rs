@@ -6,10 +6,12 @@ use cluster_tests::nodes::run_program;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::Flavour;
 
+use crate::copy::weft;
 use crate::pair::{BJ, BOTH_WAYS, Pair, SH, wait_metric, wait_rows};
 
 on_both_flavours! {
     inserts_that_meet_are_a_kind_of_their_own_and_the_advice_keeps_both_rows
+    an_evicted_row_is_shown_by_its_key_and_its_orphans_are_counted
 }
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, code INT UNIQUE, customer VARCHAR(9))";
@@ -52,6 +54,36 @@ async fn inserts_that_meet_are_a_kind_of_their_own_and_the_advice_keeps_both_row
     assert!(!show(&pair, "Ann").await.contains("to keep both"));
     for site in [&pair.sh, &pair.bj] {
         wait_rows(site, ROWS, &["1|1|Di", "2|21|Ed", "3|31|Cy", "4|30|Flo", "5|20|Bo"]).await;
+    }
+}
+
+/// Three pages lose their paths. Only the first leaves orphans: the link refers to the path, which the newer page has.
+async fn an_evicted_row_is_shown_by_its_key_and_its_orphans_are_counted(flavour: Flavour) {
+    let tables = "CREATE TABLE page (id INT PRIMARY KEY, path VARBINARY(9) NOT NULL UNIQUE); \
+                  CREATE TABLE post (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES page (id)); \
+                  CREATE TABLE link (id INT PRIMARY KEY, path VARBINARY(9), FOREIGN KEY (path) REFERENCES page (path))";
+    let mut pair = Pair::of([flavour; 2], tables, BOTH_WAYS).await;
+    let said = weft(&pair.deployment, "check", 0).await;
+    assert!(
+        said.lines().any(|line| line.contains("[unique-keys]") && line.contains("shop.page (path)")),
+        "{said}"
+    );
+    pair.deployment.terminate(SH);
+    pair.deployment.terminate(BJ);
+    let older = "INSERT INTO shop.page VALUES (1, 'a'), (3, 'b'), (5, 'c'); INSERT INTO shop.post VALUES (1); \
+                 INSERT INTO shop.link VALUES (1, 'b')";
+    pair.sh.execute(older).await;
+    // Whole seconds decide.
+    tokio::time::sleep(Duration::from_millis(1_100)).await;
+    pair.bj.execute("INSERT INTO shop.page VALUES (2, 'a'), (4, 'b'), (6, 'c')").await;
+    pair.deployment.start_all().await;
+    for site in [&pair.sh, &pair.bj] {
+        wait_rows(site, "SELECT id FROM shop.page ORDER BY id", &["2", "4", "6"]).await;
+    }
+    wait_metric(&pair.deployment, SH, "weft_shard_orphaning_evictions_total{", |count| count == 1.0).await;
+    let listed = weft(&pair.deployment, "conflicts list sh.main", 0).await;
+    for key in ["id = 1", "id = 3", "id = 5"] {
+        assert!(listed.lines().any(|line| line.contains(key) && line.contains("local-evicted")), "{listed}");
     }
 }
 

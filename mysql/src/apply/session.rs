@@ -16,6 +16,7 @@
 //! | `moved` | such values in rows whose keys change |
 //! | `own_values` | reads them, for both |
 //! | `conflicts`, `losses` | the conflict log, and what is told of it |
+//! | `orphans` | child rows that evictions have left without a parent |
 //! | `alike` | whether a row is the one that a change was made upon |
 //! | `row_group` | rows that are written together |
 
@@ -31,6 +32,7 @@ mod losses;
 mod moved;
 mod names;
 mod opening;
+mod orphans;
 mod own_values;
 mod rehearsal;
 mod row_events;
@@ -94,6 +96,7 @@ pub(super) struct TargetSession {
     conflicts_written: u64,
     /// Of the open transaction.
     losses: losses::Losses,
+    orphans: orphans::OrphanSearch,
     holder_search: search::HolderSearch,
     held: held::HeldTables,
     credits: credits::CreditsWritten,
@@ -244,8 +247,10 @@ impl TargetSession {
                 self.simple("COMMIT", "committing").await?;
                 self.count_dropped();
                 self.holder_search.committed();
+                let evicted = std::mem::take(&mut self.losses.evicted);
                 std::mem::take(&mut self.losses).tell(&self.options);
                 self.transaction_ended();
+                self.orphans.report(&mut self.conn, &self.options, evicted).await;
                 conflicts::trim(self).await;
                 credits::trim(self).await;
                 Ok(Outcome::Ok)

@@ -1,12 +1,10 @@
 //! What shows only with both ends of a channel.
 
-use std::collections::BTreeSet;
-
 use weft_core::catalog::is_same_column;
 use weft_core::ddl::DdlPolicy;
 use weft_core::filter::transform::TableTransform;
 use weft_core::key::exact::values_meet;
-use weft_core::tables::quote;
+use weft_core::tables::{TableName, may_be_chosen, quote};
 
 use super::{CheckedDirection, PERSIST, transform};
 use crate::check::facts::{ColumnFacts, InstanceFacts, TableFacts};
@@ -88,9 +86,14 @@ pub(super) fn schemas_that_differ(link: &CheckedDirection<'_>) -> Vec<Finding> {
     if !first || channel.ddl != DdlPolicy::Replicate {
         return Vec::new();
     }
-    let chosen = from.chosen(&channel.tables_at(&from.instance));
-    let schemas = BTreeSet::from_iter(chosen.map(|table| &*table.name.schema));
-    let differing = schemas.into_iter().filter_map(|schema| {
+    let case = from.name_case();
+    let tables = case.filter(channel.tables_at(&from.instance));
+    // Also schemas without tables: that is how a new application starts.
+    let schemas = from.schema_collations.iter().filter(|&(schema, collation)| {
+        to.schema_collations.get(schema).is_some_and(|other| other != collation)
+            && may_be_chosen(&tables, &case.name(TableName::new(schema.as_str(), "*")))
+    });
+    let differing = schemas.filter_map(|(schema, _)| {
         let of =
             |facts: &InstanceFacts| Some(facts.schema_collations.get(schema)?.replace("utf8_", "utf8mb3_"));
         let (theirs, own) = of(from).zip(of(to)).filter(|(theirs, own)| theirs != own)?;

@@ -13,6 +13,7 @@ mod rows;
 mod server;
 mod tables;
 mod transform;
+mod two_ways;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -95,7 +96,7 @@ const PROBES: [Probe; 26] = [
     server::settings_to_know,
 ];
 
-const LINK_PROBES: [DirectionProbe; 8] = [
+const LINK_PROBES: [DirectionProbe; 9] = [
     link::native_circle,
     link::clocks_apart,
     link::packets,
@@ -104,6 +105,7 @@ const LINK_PROBES: [DirectionProbe; 8] = [
     link::tables_that_differ,
     rows::left_behind,
     transform::misfits,
+    two_ways::contested_keys,
 ];
 
 /// What the facts of one instance show. A server that is not supported is not looked at further.

@@ -12,6 +12,7 @@ use weft_core::sink::step::ConflictRecord;
 
 use super::TargetSession;
 use super::find::{self, RowRead};
+use super::orphans::EvictedRow;
 use crate::apply::errors::StepFailure;
 use crate::apply::notes::{REWOUND, SKIPPED};
 use crate::apply::{exact, json, values};
@@ -184,6 +185,8 @@ fn fields(
     let ruling = if kept.is_some() { Ruling::Open } else { Ruling::Abandoned };
     let ruling = (is_contest && session.options.decides).then_some(ruling.as_str());
     let (row_key, loser) = kept.map_or((None, None), |kept| (Some(kept.row_key), kept.loser));
+    let incoming = incoming.map(|values| json::object(table, &values, moments));
+    note_eviction(session, record, incoming.as_deref(), local.json.as_deref());
     Ok([
         session.options.channel.as_str().into(),
         session.options.source.as_str().into(),
@@ -191,7 +194,7 @@ fn fields(
         table.name.schema.as_str().into(),
         table.name.table.as_str().into(),
         format!("{:?}", record.key).into(),
-        incoming.map(|values| json::object(table, &values, moments)).into(),
+        incoming.into(),
         local.json.into(),
         record.incoming_version.time.0.into(),
         record.incoming_version.origin.0.into(),
@@ -206,6 +209,24 @@ fn fields(
         kind.into(),
         record.merged.as_ref().map(|account| serde_json::to_string(account).expect("texts are JSON")).into(),
     ])
+}
+
+/// Has the children of an evicted row looked for after the commit. One way, a copy brings the row back if the source has it.
+fn note_eviction(
+    session: &mut TargetSession,
+    record: &ConflictRecord,
+    incoming: Option<&str>,
+    local: Option<&str>,
+) {
+    let shown = match record.verdict {
+        Verdict::IncomingEvicted => incoming,
+        Verdict::LocalEvicted => local,
+        _ => None,
+    };
+    let Some(shown) = shown.filter(|_| session.options.by_version) else { return };
+    let table = &record.delivery.tables[usize::from(record.table)].name;
+    let evicted = EvictedRow::of(&session.shapes.proved(table).table, shown);
+    session.losses.evicted.entry(table.clone()).or_default().extend(evicted);
 }
 
 /// What writes the row that lost once more, when a rule or an operator wants it.

@@ -1,8 +1,11 @@
 //! What the conflicts of a transaction have lost. It is told behind the commit, as what is rolled back is met again.
 
+use std::collections::BTreeMap;
+
 use weft_actors::metrics;
 use weft_core::tables::TableName;
 
+use super::orphans::EvictedRow;
 use crate::apply::TargetOptions;
 
 #[derive(Debug, Default)]
@@ -13,6 +16,8 @@ pub(super) struct Losses {
     pub unfit: u64,
     /// Rows of the tables of `alert_losses` that lost something, each with its primary key as JSON.
     pub watched: Vec<(TableName, String)>,
+    /// Rows that were evicted two ways, by table.
+    pub evicted: BTreeMap<TableName, Vec<EvictedRow>>,
 }
 
 impl Losses {

@@ -9,6 +9,7 @@ use weft_core::channel::order::OrderedTables;
 use weft_core::mark::Epoch;
 
 use super::kept::Unsettled;
+use super::orphans::OrphanSearch;
 use super::row_events::Replayer;
 use super::search::{HolderScans, HolderSearch};
 use super::{TargetSession, credits, held, losses, names};
@@ -68,6 +69,7 @@ pub(in crate::apply) async fn open(
         unsettled: Unsettled::default(),
         conflicts_written: 0,
         losses: losses::Losses::default(),
+        orphans: OrphanSearch::default(),
         holder_search: HolderSearch::new(scans),
         held: held::HeldTables::default(),
         credits: credits::CreditsWritten::default(),

@@ -170,3 +170,42 @@ fn tables_that_cannot_be_replicated_are_errors_of_their_channel() {
     };
     assert_eq!(found(taken_out), []);
 }
+
+#[test]
+fn a_schema_with_another_default_collation_is_reported_before_it_has_a_table() {
+    let mut deployment = deployment();
+    let channel = deployment.channels.get_mut("orders").expect("the contract's channel");
+    channel.ddl = DdlPolicy::Replicate;
+    let [from, to] =
+        [("sh.main", "utf8mb4_general_ci"), ("bj.main", "latin1_swedish_ci")].map(|(name, collation)| {
+            let schemas = ["shop", "other", "mysql"].map(|schema| (schema.to_owned(), collation.to_owned()));
+            InstanceFacts { tables: Vec::new().into(), schema_collations: schemas.into(), ..good(name, 1) }
+        });
+    let findings =
+        link(&CheckedDirection { channel, from: &from, to: &to, first: true, upstream: Vec::new() });
+    let [finding] = &findings[..] else { panic!("{findings:?}") };
+    assert_eq!((finding.level, finding.code), (Level::Warning, "schema-differs"));
+    assert!(finding.fix.starts_with("ALTER DATABASE `shop`"), "{}", finding.fix);
+}
+
+#[test]
+fn unique_keys_are_listed_if_two_sites_can_contest_them() {
+    let with = |key: &str, columns: &[&str], prefix: bool| {
+        found_between(|from, to| {
+            let part = |column: &&str| KeyColumnFacts {
+                key: key.to_owned(),
+                column: (*column).to_owned(),
+                prefix,
+                collation: None,
+            };
+            for facts in [from, to] {
+                facts.tables[0].keys.retain(|other| other.key != key);
+                facts.tables[0].keys.extend(columns.iter().map(part));
+            }
+        })
+    };
+    let noted = [(Level::Note, "unique-keys")];
+    assert_eq!(with("by_path", &["path"], false), noted);
+    assert_eq!(with("PRIMARY", &["id"], true), noted);
+    assert_eq!(with("with_id", &["path", "id"], false), []);
+}
