@@ -7,6 +7,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::instance::InstanceId;
+use crate::time::Micros;
 use crate::version::Version;
 
 /// 128-bit hash over a table's name, which of its keys it is, and the key's values in the weights
@@ -69,6 +70,20 @@ pub fn overwritten(row: KeyHash, of: InstanceId) -> KeyHash {
     KeyHash(about(row, 1 << 33 | u64::from(of.0)))
 }
 
+/// The upper half of the values that [`ended_at`] makes.
+const ENDED_AT: u128 = u64::from_be_bytes(*b"ended at") as u128;
+
+/// A unique value that says when a delete ended a row of a system-versioned table. A frame has no field for that time. No row
+/// holds the value, so every release takes it for one more reason to keep changes in order.
+pub fn ended_at(time: Micros) -> KeyHash {
+    KeyHash((ENDED_AT << 64) | u128::from(time.0))
+}
+
+/// The reverse of [`ended_at`]; None for all other values.
+pub fn time_ended(value: KeyHash) -> Option<Micros> {
+    (value.0 >> 64 == ENDED_AT).then_some(Micros(value.0 as u64))
+}
+
 /// For a key that says something of a row, as those of [its columns](crate::ledger::columns) do.
 pub(crate) fn about(row: KeyHash, what: u64) -> u128 {
     let mut bytes = [0; 24];
@@ -112,7 +127,6 @@ impl Hasher for AlreadyHashed {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::time::Micros;
 
     /// Ledgers and marks have them: with another hash, a later build would not find what an earlier one knew.
     #[test]

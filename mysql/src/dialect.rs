@@ -127,7 +127,11 @@ impl Dialect {
     /// An `INSERT`, `REPLACE` or `UPDATE` that is not strict, in a session that stays so however it ends.
     pub(crate) fn lenient(self, statement: &str) -> String {
         match self.flavour {
-            Flavour::MariaDb => format!("SET STATEMENT sql_mode = '{AS_WRITTEN}' FOR {statement}"),
+            // Of two nested lists of settings, only one would count.
+            Flavour::MariaDb => match statement.strip_prefix("SET STATEMENT ") {
+                Some(rest) => format!("SET STATEMENT sql_mode = '{AS_WRITTEN}', {rest}"),
+                None => format!("SET STATEMENT sql_mode = '{AS_WRITTEN}' FOR {statement}"),
+            },
             Flavour::MySql => {
                 statement.replacen(' ', &format!(" /*+ SET_VAR(sql_mode = '{AS_WRITTEN}') */ "), 1)
             }

@@ -109,6 +109,9 @@ pub struct TableFacts {
     pub name: TableName,
     pub engine: String,
     pub transactional: bool,
+    /// `WITH SYSTEM VERSIONING`.
+    #[serde(default)]
+    pub is_versioned: bool,
     /// It keeps what its rows were, by numbers of transactions in place of times.
     pub versioned_by_transaction: bool,
     /// A key of it is over periods that must not overlap.

@@ -36,7 +36,7 @@ pub(super) async fn read(conn: &mut Conn, filters: &[TableFilter]) -> Result<Vec
     let all = Definitions::read(conn, Scope::All, &CHECKED).await?;
     let unseen = TableDefinition::default();
     let mut tables = Vec::with_capacity(chosen.len());
-    for (name, TableStorage { engine, .. }) in &chosen {
+    for (name, TableStorage { engine, is_versioned }) in &chosen {
         let table = all.get(name).unwrap_or(&unseen);
         let forbids_overlaps = forbids_overlaps(conn, name, key_types(table).into_iter()).await?;
         let mut period = table.columns.iter().filter(|column| column.period.is_some());
@@ -45,6 +45,7 @@ pub(super) async fn read(conn: &mut Conn, filters: &[TableFilter]) -> Result<Vec
             name: name.clone(),
             engine: engine.clone(),
             transactional: transactional.contains(engine),
+            is_versioned: *is_versioned,
             versioned_by_transaction: period.any(|column| column.column_type.starts_with("bigint")),
             forbids_overlaps,
             columns: table.data_columns().map(column).collect(),

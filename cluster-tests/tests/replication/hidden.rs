@@ -136,6 +136,8 @@ async fn tables_with_system_versioning_go_both_ways_and_each_site_keeps_their_pa
             continue;
         }
         let mut pair = Pair::of(flavours, &versioned(), BOTH_WAYS).await;
+        let said = check(&pair);
+        assert!(has_finding(&said, "note     [own-history]", "shop.concealed"), "{said}");
         rows_go_both_ways(&mut pair).await;
         for server in [&pair.sh, &pair.bj] {
             let past = "SELECT DISTINCT v FROM shop.own FOR SYSTEM_TIME ALL WHERE id = 1 ORDER BY v LIMIT 4";
@@ -151,6 +153,34 @@ async fn tables_with_system_versioning_go_both_ways_and_each_site_keeps_their_pa
         assert_eq!(status, Some(1), "{said}");
         assert!(said.contains("shop.own: key (id = 77) is missing at bj.main"), "{said}");
     }
+}
+
+/// The changes arrive in one batch, which kept only the last state of each row.
+#[tokio::test]
+async fn one_way_the_history_has_every_state_with_the_times_of_the_source() {
+    let plain = "CREATE TABLE audited (id INT PRIMARY KEY, v INT)";
+    let mut pair = Pair::servers(&format!("{}; {plain}", versioned()), "", ONE_WAY).await;
+    pair.bj.execute("ALTER TABLE shop.audited ADD SYSTEM VERSIONING").await;
+    pair.deployment.start_all().await;
+    pair.untroubled(BJ, "sh.main").await;
+    pair.deployment.terminate(SH);
+    pair.deployment.terminate(BJ);
+    let changes = "INSERT INTO TABLE (id, v) VALUES (1, 1), (2, 2), (3, 3); UPDATE TABLE SET v = 10 WHERE id = 1; \
+                   BEGIN; UPDATE TABLE SET v = v + 1; UPDATE TABLE SET v = v + 1; DELETE FROM TABLE WHERE id = 2; COMMIT; \
+                   UPDATE TABLE SET id = 4 WHERE id = 3; REPLACE INTO TABLE (id, v) VALUES (1, 20); \
+                   INSERT INTO TABLE (id, v) VALUES (2, 30); DELETE FROM TABLE WHERE id > 1";
+    for table in ["own", "shown"] {
+        pair.sh.execute(&changes.replace("TABLE", &format!("shop.{table}"))).await;
+    }
+    pair.sh.execute("INSERT INTO shop.audited VALUES (1, 1); UPDATE shop.audited SET v = 2; UPDATE shop.audited SET v = 3").await;
+    pair.deployment.start_all().await;
+    for (table, period) in [("own", "row_start, row_end"), ("shown", "since, until")] {
+        let history = format!("SELECT id, v, {period} FROM shop.{table} FOR SYSTEM_TIME ALL ORDER BY 1, 3");
+        let states = pair.sh.text(&history).await;
+        assert_eq!(states.len(), 13, "{states:#?}");
+        wait_rows(&pair.bj, &history, &Vec::from_iter(states.iter().map(String::as_str))).await;
+    }
+    wait_rows(&pair.bj, "SELECT v FROM shop.audited FOR SYSTEM_TIME ALL ORDER BY v", &["1", "2", "3"]).await;
 }
 
 /// Whoever wants to see what was, may have only one site keep it.

@@ -1,5 +1,7 @@
 //! Column values, borrowed from a row image.
 
+use crate::time::Micros;
+
 /// One column's value. Numbers are decoded; character, binary and JSON values stay the bytes that
 /// the image holds, without length prefixes.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -57,4 +59,12 @@ pub enum Value<'a> {
     /// CHAR, VARCHAR, TEXT, BINARY, VARBINARY, BLOB, GEOMETRY, and JSON of MariaDB (which is text).
     /// BINARY(n) comes without the zero bytes that the server cut off its end: the column knows n.
     Bytes(&'a [u8]),
+}
+
+impl Value<'_> {
+    /// The time of a TIMESTAMP.
+    pub fn moment(&self) -> Option<Micros> {
+        let Value::Timestamp { seconds, micros, .. } = *self else { return None };
+        Some(Micros::from_secs(seconds.into()).plus(micros.into()))
+    }
 }

@@ -31,6 +31,11 @@ impl Column {
         self.column_type.as_deref().is_some_and(|kind| kind.ends_with(words))
     }
 
+    /// Whether the column says since when a row is as it is.
+    pub fn is_row_start(&self) -> bool {
+        self.ends_as(ROW_START)
+    }
+
     /// Whether the column says until when a row was as it is.
     pub fn is_row_end(&self) -> bool {
         self.ends_as(ROW_END)

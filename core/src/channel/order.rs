@@ -4,6 +4,8 @@
 //! has got one first. Changes that were folded, or passed each other, could meet in it for ever, though no state of the source
 //! breaks it. And one that has passed another cannot be taken back: so nothing is written to such a table before the direction
 //! has begun again, knowing of it.
+//!
+//! The same goes for a table that is system-versioned only at the target, whose history needs every state.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -63,7 +65,7 @@ impl OrderedTables {
     ) -> Result<(), Stop> {
         let (mut need, mut need_not) = (BTreeSet::new(), BTreeSet::new());
         for (source, target) in tables {
-            if !stamps_cover(source, target) {
+            if !stamps_cover(source, target) || target.is_versioned() && !source.is_versioned() {
                 need.insert(&source.name);
             } else if self.kept.contains(&source.name) {
                 need_not.insert(&source.name);
@@ -76,8 +78,9 @@ impl OrderedTables {
         }
         let names = Vec::from_iter(need.iter().map(ToString::to_string)).join(", ");
         self.found.extend(need.into_iter().cloned());
-        let reason = StopCode::TableDiffers
-            .because(format!("the target has a unique key in {names} that the source does not have"));
+        let reason = StopCode::TableDiffers.because(format!(
+            "the target has a unique key or system versioning in {names} that the source does not have"
+        ));
         Err(Stop { scn: None, reason, kind: StopKind::Unordered })
     }
 }

@@ -20,3 +20,4 @@ pub mod queue;
 pub mod rekey;
 mod spelling;
 pub mod step;
+pub mod versioned;

@@ -9,7 +9,8 @@
 //! | `DELETE` | an update that ends it |
 //! | `DELETE HISTORY` | deletes of rows that have ended |
 //!
-//! What is replicated is what statements see: the present. Each instance keeps the past of its own rows, as it was there.
+//! What is replicated is what statements see: the present. Each server writes its own history from that, one way
+//! [with the source's times](crate::sink::versioned).
 
 use std::ops::Range;
 
@@ -18,6 +19,7 @@ use crate::binlog::rows::RowImages;
 use crate::binlog::value::Value;
 use crate::catalog::{Column, TableVersion};
 use crate::cursor::Malformed;
+use crate::time::Micros;
 
 /// The end of a row that has not ended, in seconds since 1970: the greatest that the server knows. MariaDB 11.5 raised
 /// it. Microseconds follow, all of them.
@@ -50,6 +52,21 @@ impl<'a> PresentRows<'a> {
         Ok(RowImages { before: present(images.before)?, after: present(images.after)? })
     }
 
+    /// When the row ended, if the change is a delete that keeps it as history.
+    ///
+    /// # Errors
+    /// An image cannot be read.
+    pub(super) fn ended(&self, images: &RowImages, event: &[u8]) -> Result<Option<Micros>, Malformed> {
+        let (Some(end), Some(before), Some(after)) = (self.end, &images.before, &images.after) else {
+            return Ok(None);
+        };
+        let after = &event[after.clone()];
+        if !self.lasts(end, &event[before.clone()])? || self.lasts(end, after)? {
+            return Ok(None);
+        }
+        Ok(Values::new(self.columns, after).nth(end).transpose()?.and_then(|value| value.moment()))
+    }
+
     fn lasts(&self, end: usize, image: &[u8]) -> Result<bool, Malformed> {
         Ok(match Values::new(self.columns, image).nth(end).transpose()? {
             Some(Value::Timestamp { seconds, micros, .. }) => {
@@ -71,7 +88,9 @@ mod tests {
     use crate::binlog::table_map::TableMap;
     use crate::binlog::testing::{event, versioned_shape, versioned_table_map};
     use crate::catalog::CatalogId;
+    use crate::key_hash::time_ended;
     use crate::stamp::{Resolved, Scanned, Scanner};
+    use crate::time::Micros;
     use crate::transaction::RowKind;
 
     /// Since 10.11, and since 11.5.
@@ -96,6 +115,15 @@ mod tests {
             Resolved::Wanted(CatalogId(1), Arc::new(version))
         };
         Scanner::new("sh.main").scan(&events, &mariadb(), 0, &mut resolve).expect("readable")
+    }
+
+    #[test]
+    fn a_delete_says_when_it_ended_its_row() {
+        let (now, past) = (|id| image(id, None, NEVER[0]), |id| image(id, Some(6), NEVER[0]));
+        let scanned =
+            scan(rows(EventType::UpdateRowsV1, &[now(1), now(1), now(2), past(2), past(3), past(3)]));
+        let times = scanned.rows.unique.iter().filter_map(|stamp| Some((stamp.row, time_ended(stamp.hash)?)));
+        assert_eq!(Vec::from_iter(times), [(1, Micros(6_999_999))]);
     }
 
     #[test]

@@ -29,7 +29,7 @@ use crate::catalog::{CatalogId, TableVersion};
 use crate::cursor::Malformed;
 use crate::instance::InstanceId;
 use crate::key::TableKeys;
-use crate::key_hash::KeyHash;
+use crate::key_hash::{KeyHash, ended_at};
 use crate::stamp::passing::Passing;
 use crate::stamp::passing::ScanError;
 use crate::tables::TableFilter;
@@ -296,7 +296,15 @@ impl Scan<'_, '_> {
                 let of = EventRows { version: &version, id, table: index, event, at };
                 let (present, mut values) = (PresentRows::of(&version), KeyValues::new());
                 for images in rows.images(&version.columns)? {
-                    self.row(&of, &present.images(images?, event)?, &mut values)?;
+                    let (images, row) = (images?, self.rows.rows.len() as u32);
+                    let ended = present.ended(&images, event)?.map(ended_at);
+                    self.row(&of, &present.images(images, event)?, &mut values)?;
+                    self.rows.unique.extend(ended.map(|hash| UniqueStamp {
+                        row,
+                        hash,
+                        after: false,
+                        changed: false,
+                    }));
                 }
             }
             Some(Mapped::Own(own)) => {

@@ -12,6 +12,7 @@
 //! | `row_events` | writes rows by `BINLOG` |
 //! | `write` | writes rows by SQL, where replay cannot |
 //! | `keyless` | updates and deletes in tables without a key |
+//! | `clock` | the times of statements for system-versioned tables |
 //! | `kept` | values in columns that the source does not have yet |
 //! | `moved` | such values in rows whose keys change |
 //! | `own_values` | reads them, for both |
@@ -21,6 +22,7 @@
 //! | `row_group` | rows that are written together |
 
 mod alike;
+mod clock;
 mod conflicts;
 mod credits;
 mod find;
@@ -107,6 +109,8 @@ pub(super) struct TargetSession {
     lost: bool,
     /// The server undoes a whole transaction where a lock is not had in time, and not the statement alone.
     undoes_all: bool,
+    /// Whether the server lets the session set the time of a statement. None: it was not needed yet.
+    may_set_time: Option<bool>,
     /// The server's `max_allowed_packet`: no statement may be longer.
     packet_bytes: usize,
 }

@@ -96,7 +96,7 @@ const PROBES: [Probe; 26] = [
     server::settings_to_know,
 ];
 
-const LINK_PROBES: [DirectionProbe; 9] = [
+const LINK_PROBES: [DirectionProbe; 10] = [
     link::native_circle,
     link::clocks_apart,
     link::packets,
@@ -106,6 +106,7 @@ const LINK_PROBES: [DirectionProbe; 9] = [
     rows::left_behind,
     transform::misfits,
     two_ways::contested_keys,
+    two_ways::own_histories,
 ];
 
 /// What the facts of one instance show. A server that is not supported is not looked at further.

@@ -75,6 +75,7 @@ fn table(name: &str) -> TableFacts {
         name: TableName::new("shop", name),
         engine: "InnoDB".to_owned(),
         transactional: true,
+        is_versioned: false,
         versioned_by_transaction: false,
         forbids_overlaps: false,
         columns: vec![id],

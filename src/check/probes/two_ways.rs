@@ -28,6 +28,20 @@ pub(super) fn contested_keys(link: &CheckedDirection<'_>) -> Vec<Finding> {
     vec![Finding { instance: None, ..Finding::note("unique-keys", "", what) }.of_channel(&link.channel.name)]
 }
 
+/// The tables that are system-versioned at either site.
+pub(super) fn own_histories(link: &CheckedDirection<'_>) -> Vec<Finding> {
+    let versioned = tables(link).into_iter().filter(|table| {
+        table.is_versioned || link.to.table(&table.name).is_some_and(|other| other.is_versioned)
+    });
+    let names = Vec::from_iter(versioned.map(|table| table.name.to_string()));
+    let Some(names) = listed(&names) else { return Vec::new() };
+    let what = format!(
+        "each site keeps its own history of these system-versioned tables, with the times at which changes \
+         arrived at that site. Only their current rows are replicated and compared: {names}"
+    );
+    vec![Finding { instance: None, ..Finding::note("own-history", "", what) }.of_channel(&link.channel.name)]
+}
+
 /// The channel's tables, once for both directions. None if it is one way.
 fn tables<'a>(link: &CheckedDirection<'a>) -> Vec<&'a TableFacts> {
     if !link.first || !link.channel.is_two_way() {

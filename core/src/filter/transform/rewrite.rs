@@ -20,7 +20,7 @@ use crate::catalog::{CatalogId, TableVersion};
 use crate::cursor::Malformed;
 use crate::delivery::Delivery;
 use crate::key::TableKeys;
-use crate::key_hash::{KeyHash, upon_answer};
+use crate::key_hash::{KeyHash, time_ended, upon_answer};
 use crate::stamp::scan::push_unique;
 use crate::stop::StopCode;
 use crate::tables::TableName;
@@ -296,7 +296,7 @@ impl MadeOver {
     }
 
     /// Children name their parents by the source's tables: a row that comes or goes keeps the keys that it
-    /// has there.
+    /// has there. A delete also keeps the time at which it ended its row.
     fn keep_as_parent<'a>(
         &mut self,
         new_row: u32,
@@ -309,6 +309,8 @@ impl MadeOver {
             made.is_some_and(|made| !keeps(made.kind) || !keeps(source.kind) || source.moved.is_some());
         // In any case: the values of a row that is left out are skipped too.
         let values: Vec<&UniqueStamp> = unique.collect();
+        let ended = values.iter().filter(|value| made.is_some() && time_ended(value.hash).is_some());
+        self.rows.unique.extend(ended.map(|value| UniqueStamp { row: new_row, ..**value }));
         let any = made.is_some() && (comes_or_goes || values.iter().any(|value| value.changed));
         let keys = source.keys().chain(values.into_iter().map(|value| value.hash)).filter(|_| any);
         let stamp = |hash| ParentStamp { row: new_row, hash, side: ParentSide::Parent };

@@ -236,7 +236,7 @@ pub(super) struct Changes {
     /// Of the others: see [`super::keyless`].
     pub keyless: Vec<Change>,
     /// By table number: no unique key of the table changes hands in the batch and all its keys are
-    /// weighed, so that only the last state of each of its rows counts.
+    /// weighed, so that only the last state of each of its rows counts. A system-versioned table keeps every state.
     pub foldable: Vec<bool>,
     /// By table number: a key of the table is not weighed exactly, or was not by the release that stamped a change, so
     /// that two key hashes may be one row.
@@ -260,7 +260,7 @@ impl Changes {
                     changes.foldable.resize(tables.len(), true);
                     changes.unweighed.resize(tables.len(), false);
                     let is_weighed = unweighed(table).is_none();
-                    changes.foldable[number] &= is_weighed;
+                    changes.foldable[number] &= is_weighed && !table.is_versioned();
                     changes.unweighed[number] |= !is_weighed;
                     before.resize(tables.len(), None);
                     before[number] = before[number].or_else(|| value_of_all_rows_before(table));

@@ -10,11 +10,12 @@ use weft_core::catalog::sql_type::SqlType;
 use weft_core::sink::step::{Outcome, RowWrite, WriteOp};
 use weft_core::stop::StopCode;
 use weft_core::tables::{TableName, quote};
+use weft_core::time::Micros;
 use weft_core::transaction::Span;
 use weft_core::unverified::{Doubt, DoubtCause};
 
 use super::row_group::RowGroup;
-use super::{TargetSession, row_events};
+use super::{TargetSession, clock, row_events};
 use crate::apply::errors::StepFailure;
 use crate::apply::json::has_no_text;
 use crate::apply::mapping::Mapping;
@@ -44,10 +45,13 @@ pub(super) async fn change(
     mapping.leaves_generated_out =
         session.replayer.source(&first.format).is_some_and(Dialect::leaves_generated_out);
     let mut is_any_missing = false;
-    for row in run.rows {
+    let groups = clock::by_time(session, run, shape).await?;
+    let timed =
+        Vec::from_iter(groups.into_iter().flat_map(|(rows, time)| rows.iter().map(move |row| (row, time))));
+    for (row, time) in timed {
         // A replay can miss a row that SQL finds: it compares generated columns too, and JSON as it is stored.
         let is_replayed = replays && replay(session, run, std::slice::from_ref(row)).await?;
-        is_any_missing |= !is_replayed && !by_sql(session, (run, shape, &mapping), row).await?;
+        is_any_missing |= !is_replayed && !by_sql(session, (run, shape, &mapping), (row, time)).await?;
     }
     if is_any_missing { mark_unverified(session, &run.table.name).await } else { Ok(()) }
 }
@@ -84,7 +88,7 @@ async fn replay(
 async fn by_sql(
     session: &mut TargetSession,
     (run, shape, mapping): (&RowGroup<'_>, &Shape, &Mapping<'_>),
-    row: &RowWrite,
+    (row, time): (&RowWrite, Option<Micros>),
 ) -> Result<bool, StepFailure> {
     let (options, table) = (Arc::clone(&session.options), &run.table.name);
     let image = |span: Span| values::decode(&options, &run.table, row.delivery.transaction.bytes(span));
@@ -99,13 +103,14 @@ async fn by_sql(
         format!("WHERE {} LIMIT 1", if equal.is_empty() { "TRUE".to_owned() } else { equal.join(" AND ") });
     let doing = format!("writing {table}");
     let Some(after) = after else {
-        return affects_rows(session, &format!("DELETE FROM {} {one_row}", table.quoted()), &doing).await;
+        let delete = format!("DELETE FROM {} {one_row}", table.quoted());
+        return affects_rows(session, &clock::at(time, delete), &doing).await;
     };
     let (literals, dropped) = mapping.row(&after)?;
     session.unsettled.values_dropped += dropped;
     let update =
         format!("UPDATE {} SET {} {one_row}", table.quoted(), sql::assignments(&mapping.columns, &literals));
-    let is_found = affects_rows(session, &update, &doing).await?;
+    let is_found = affects_rows(session, &clock::at(time, update), &doing).await?;
     if !is_found {
         session.write_rows(&sql::insert(table, &mapping.columns, &[literals]), &doing).await?;
     }

@@ -76,6 +76,7 @@ pub(in crate::apply) async fn open(
         marked_unverified: HashMap::new(),
         server_id,
         lost: false,
+        may_set_time: None,
         undoes_all,
     })
 }

@@ -7,10 +7,11 @@ use weft_core::catalog::TableVersion;
 use weft_core::sink::step::{RowWrite, WriteOp};
 use weft_core::stop::Stop;
 use weft_core::tables::quote;
+use weft_core::time::Micros;
 
 use super::moved::MovedValues;
 use super::row_group::RowGroup;
-use super::{TargetSession, holder, kept, keyless, row_events};
+use super::{TargetSession, clock, holder, kept, keyless, row_events};
 use crate::apply::errors::StepFailure;
 use crate::apply::mapping::Mapping;
 use crate::apply::shape::Shape;
@@ -55,8 +56,11 @@ pub(super) async fn write(session: &mut TargetSession, rows: &[RowWrite]) -> Res
             replayed.push(run);
         } else {
             row_events::replay(session, &std::mem::take(&mut replayed)).await?;
-            let written = by_sql(session, &run, &mut step, &mut moved, &shape).await;
-            written.map_err(|failure| failure.about([&run.table.name]))?;
+            for (rows, time) in clock::by_time(session, &run, &shape).await? {
+                let some = RowGroup { table: Arc::clone(&run.table), rows, ..run };
+                let written = by_sql(session, (&some, time), &mut step, &mut moved, &shape).await;
+                written.map_err(|failure| failure.about([&run.table.name]))?;
+            }
         }
     }
     row_events::replay(session, &replayed).await
@@ -82,9 +86,10 @@ fn same_run(a: &RowWrite, b: &RowWrite) -> bool {
         && (Arc::ptr_eq(format, other) || format == other)
 }
 
+/// The statements run with this `time`; None: by the server's clock.
 async fn by_sql(
     session: &mut TargetSession,
-    run: &RowGroup<'_>,
+    (run, time): (&RowGroup<'_>, Option<Micros>),
     step: &mut kept::StepWrites<'_>,
     moved: &mut MovedValues,
     shape: &Shape,
@@ -144,31 +149,31 @@ async fn by_sql(
         let has_other_columns = statements.last().is_some_and(|last| last.len() != literals.len());
         let goes_alone = literals.iter().any(|literal| lenient::is_needed(literal));
         if bytes + row_bytes > bytes_max || statements.len() >= KEYS_MAX || has_other_columns || goes_alone {
-            run_checked(session, run, &mapping, &std::mem::take(&mut statements), number).await?;
+            run_checked(session, (run, time), &mapping, &std::mem::take(&mut statements), number).await?;
             bytes = 0;
         }
         // It leaves no room for the next one.
         bytes += if goes_alone { bytes_max } else { row_bytes };
         statements.push(literals);
     }
-    run_checked(session, run, &mapping, &statements, run.rows.len()).await
+    run_checked(session, (run, time), &mapping, &statements, run.rows.len()).await
 }
 
 /// Writes the rows of the run that end before `end`. Where merged ones break a CHECK, finds out which: what is written
 /// meanwhile is taken back with the rest.
 async fn run_checked(
     session: &mut TargetSession,
-    run: &RowGroup<'_>,
+    (run, time): (&RowGroup<'_>, Option<Micros>),
     mapping: &Mapping<'_>,
     rows: &[Vec<String>],
     end: usize,
 ) -> Result<(), StepFailure> {
-    let (mut merged, reason) = match run_literals(session, run, mapping, rows).await {
+    let (mut merged, reason) = match run_literals(session, (run, time), mapping, rows).await {
         Err(StepFailure::BreaksCheck { merged, reason }) if run.rows[0].delivery.merged => (merged, reason),
         other => return other,
     };
     for (write, row) in run.rows[end - rows.len()..end].iter().zip(rows) {
-        match run_literals(session, run, mapping, std::slice::from_ref(row)).await {
+        match run_literals(session, (run, time), mapping, std::slice::from_ref(row)).await {
             Err(StepFailure::BreaksCheck { .. }) => {
                 merged.extend(write.delivery.transaction.rows().map(|rows| rows.rows[0].key));
             }
@@ -183,7 +188,7 @@ async fn run_checked(
 /// Inserts and deletes are one statement for all rows; updates one for each, sent together.
 async fn run_literals(
     session: &mut TargetSession,
-    run: &RowGroup<'_>,
+    (run, time): (&RowGroup<'_>, Option<Micros>),
     mapping: &Mapping<'_>,
     rows: &[Vec<String>],
 ) -> Result<(), StepFailure> {
@@ -191,15 +196,16 @@ async fn run_literals(
         return Ok(());
     }
     let table = &run.table.name;
-    let (text, each) = match run.rows[0].op {
+    let (statements, each) = match run.rows[0].op {
         WriteOp::Insert { .. } => {
-            (sql::insert(table, &mapping.inserted(rows[0].len()), rows), rows.len() as u64)
+            (vec![sql::insert(table, &mapping.inserted(rows[0].len()), rows)], rows.len() as u64)
         }
         WriteOp::Delete { .. } => {
-            (sql::delete(session.dialect, table, &mapping.key, rows), rows.len() as u64)
+            (vec![sql::delete(session.dialect, table, &mapping.key, rows)], rows.len() as u64)
         }
-        WriteOp::Update { .. } | WriteOp::DeleteHolder { .. } => (rows.concat().join(";"), 1),
+        WriteOp::Update { .. } | WriteOp::DeleteHolder { .. } => (rows.concat(), 1),
     };
+    let text = Vec::from_iter(statements.into_iter().map(|statement| clock::at(time, statement))).join(";");
     let doing = format!("writing {table}");
     let answers =
         session.write_rows(&text, &doing).await.map_err(|failure| match run.rows[0].delivery.merged {

@@ -209,3 +209,9 @@ fn unique_keys_are_listed_if_two_sites_can_contest_them() {
     assert_eq!(with("PRIMARY", &["id"], true), noted);
     assert_eq!(with("with_id", &["path", "id"], false), []);
 }
+
+#[test]
+fn a_table_that_is_system_versioned_at_either_site_is_noted_two_ways() {
+    assert_eq!(found_between(|from, _| from.tables[0].is_versioned = true), [(Level::Note, "own-history")]);
+    assert_eq!(found_between(|_, to| to.tables[0].is_versioned = true), [(Level::Note, "own-history")]);
+}
