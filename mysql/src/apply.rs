@@ -171,7 +171,7 @@ impl TargetOptions {
     /// A mark that is logged without all its columns stays in the binlog, and no capture gets past it.
     async fn refuse_partial_rows(&self, conn: &mut Conn) -> Result<(), TargetError> {
         let said = conn.variables(["binlog_row_image"]).await;
-        let [image] = said.map_err(|error| self.failure(&error, "asking how rows are logged"))?;
+        let [image] = said.map_err(|error| self.failure(&error, "reading binlog_row_image"))?;
         if image == "FULL" {
             return Ok(());
         }
@@ -385,7 +385,7 @@ impl From<StepFailure> for TargetError {
             StepFailure::Lost(reason) => TargetError::Unreachable(reason),
             // Outside of a batch these pass by themselves.
             other => TargetError::Busy(StopCode::TargetBusy.because(format!(
-                "another session at the target was in the way ({other}). Weft retries automatically"
+                "another session at the target blocked the change ({other}). Weft retries automatically"
             ))),
         }
     }

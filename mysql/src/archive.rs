@@ -138,7 +138,7 @@ async fn session_at(servers: &Servers, server_id: u32) -> Option<Conn> {
 async fn look_at(endpoint: Endpoint) -> Result<ServerBinlog, SourceError> {
     let mut conn = connect(&endpoint, SessionRole::Control).await?;
     let (identity, dialect) = (identify(&mut conn, &endpoint).await?, conn.dialect());
-    let failed = |error| failed(&endpoint, dialect, "asking for the binlog's files", &error);
+    let failed = |error| failed(&endpoint, dialect, "listing the binlog files", &error);
     let facts = read_facts(&mut conn).await.map_err(failed)?;
     let binlog = read_binlog(&mut conn).await.map_err(failed)?;
     let _ = conn.disconnect().await;

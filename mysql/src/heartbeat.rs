@@ -67,7 +67,7 @@ pub(super) async fn clock(lane: &Lane, node: &str, question: ClockQuestion) -> R
     let prefix = |heartbeat: Micros| format!("/clock/{:020}", heartbeat.0);
     let name = format!("{}/{}", prefix(question.heartbeat), question.commits_from.0);
     let expired = (prefix(Micros::ZERO), prefix(question.heartbeat.minus(ANSWER_KEPT_US)));
-    lane.run("asking for the time", |conn| {
+    lane.run("reading the server's clock", |conn| {
         let (name, node, expired) = (name.clone(), node.to_owned(), expired.clone());
         async move {
             let now = conn.query_first(format!("SELECT UNIX_TIMESTAMP(), {TAKES_WRITES}")).await?;

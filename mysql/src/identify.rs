@@ -32,11 +32,14 @@ struct ServerIdentity {
 /// MySQL lists a transaction a moment after it is in the file.
 pub(super) async fn identify(conn: &mut Conn, endpoint: &Endpoint) -> Result<SourceIdentity, SourceError> {
     let dialect = conn.dialect();
-    let answer =
-        ask(conn, dialect).await.map_err(|error| failed(endpoint, dialect, "asking who answers", &error))?;
+    let answer = ask(conn, dialect)
+        .await
+        .map_err(|error| failed(endpoint, dialect, "identifying the server", &error))?;
     let address = endpoint.address();
     let stored = binlog_store::refusal(conn, &address).await;
-    if let Some(why) = stored.map_err(|error| failed(endpoint, dialect, "asking for the binlog", &error))? {
+    if let Some(why) =
+        stored.map_err(|error| failed(endpoint, dialect, "checking how the binlog is stored", &error))?
+    {
         return Err(SourceError::Refused(StopCode::ServerSetting.because(why)));
     }
     let Some((file, position)) = answer.binlog else {

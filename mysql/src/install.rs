@@ -36,7 +36,7 @@ type Row = (u32, u32, String, u64, String, u64);
 /// Where the history begins; None: it did not begin yet, and nothing was written.
 pub(super) async fn history(lane: &Lane, instance: &str) -> Result<Option<CaptureStart>, SourceError> {
     let stored = lane
-        .run("asking where the history begins", |conn| read_history(conn, instance.to_owned()).boxed())
+        .run("reading the start position of capture", |conn| read_history(conn, instance.to_owned()).boxed())
         .await?;
     stored.map(|stored| capture_start(lane, stored)).transpose()
 }
@@ -52,7 +52,7 @@ pub(super) async fn begin(
 ) -> Result<CaptureStart, SourceError> {
     lane.run("creating the schema weft", |conn| create_missing(conn).boxed()).await?;
     let stored = lane
-        .run("storing where the history begins", |conn| {
+        .run("storing the start position of capture", |conn| {
             begin_history(conn, instance.to_owned(), at.clone()).boxed()
         })
         .await?;
@@ -234,7 +234,7 @@ pub(super) async fn begin_epoch(lane: &Lane, instance: &str, start: EpochStart) 
         server_id,
     );
     let stored = lane
-        .run("storing where the epoch begins", |conn| {
+        .run("storing the start position of the epoch", |conn| {
             store_epoch(conn, instance.to_owned(), row.clone(), earlier.to_string()).boxed()
         })
         .await?;
@@ -277,7 +277,7 @@ pub(super) async fn channel_start(
     channel: &str,
 ) -> Result<Option<ChannelStart>, SourceError> {
     let row = lane
-        .run("asking where the channel begins", |conn| {
+        .run("reading the channel's start position", |conn| {
             read_channel(conn, instance.to_owned(), channel.to_owned()).boxed()
         })
         .await?;
@@ -293,7 +293,7 @@ pub(super) async fn begin_channel(
 ) -> Result<ChannelStart, SourceError> {
     let row = (start.after.to_string(), start.asked.as_ref().map(StartAt::to_string));
     let stored = lane
-        .run("storing where the channel begins", |conn| {
+        .run("storing the channel's start position", |conn| {
             store_channel(conn, instance.to_owned(), channel.to_owned(), row.clone()).boxed()
         })
         .await?;

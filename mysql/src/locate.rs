@@ -42,7 +42,7 @@ pub(super) async fn locate(
     ids: &ReplicaIds,
     wanted: &StartAt,
 ) -> Result<BinlogPlace, SourceError> {
-    let binlog = lane.run("asking for the binlog's files", |conn| read_binlog(conn).boxed()).await?;
+    let binlog = lane.run("listing the binlog files", |conn| read_binlog(conn).boxed()).await?;
     let endpoint = lane.endpoint();
     let search = Search { endpoint: &endpoint, ids, binlog: &binlog };
     match wanted {
@@ -62,7 +62,7 @@ pub(super) async fn locate(
 
 /// See [`weft_actors::ports::Source::files`].
 pub(super) async fn files(lane: &Lane) -> Result<ServerFiles, SourceError> {
-    let binlog = lane.run("asking for the binlog's files", |conn| read_binlog(conn).boxed()).await?;
+    let binlog = lane.run("listing the binlog files", |conn| read_binlog(conn).boxed()).await?;
     let end = |file: &BinlogFile| {
         Some(LogPosition { log_index: split_log_name(&file.name)?.1, log_pos: file.size })
     };

@@ -52,7 +52,7 @@ impl ReplicaWatch {
 }
 
 async fn committed(lane: &Lane) -> Option<GtidPosition> {
-    let asked = lane.run("asking how far a replica is", |conn| gtids(conn).boxed());
+    let asked = lane.run("reading a replica's GTID position", |conn| gtids(conn).boxed());
     asked.await.ok()?.parse().ok()
 }
 

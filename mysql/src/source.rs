@@ -84,8 +84,12 @@ impl ServerSource {
     /// Asks the server that is captured now; it answers and takes writes.
     async fn is_still_primary(&self, server_id: u32) -> bool {
         let sql = format!("SELECT @@GLOBAL.server_id, {TAKES_WRITES}");
-        let asked: Result<Option<(u32, u8)>, SourceError> =
-            self.heartbeat.run("asking for the primary", |conn| conn.query_first(sql.clone()).boxed()).await;
+        let asked: Result<Option<(u32, u8)>, SourceError> = self
+            .heartbeat
+            .run("checking that the server is still the primary", |conn| {
+                conn.query_first(sql.clone()).boxed()
+            })
+            .await;
         matches!(asked, Ok(Some((id, 1))) if id == server_id)
     }
 }
@@ -193,11 +197,11 @@ impl Source for ServerSource {
     }
 
     fn name_case(&self) -> BoxFuture<'_, Result<NameCase, SourceError>> {
-        self.control.run("asking how names are compared", |conn| names::name_case(conn).boxed()).boxed()
+        self.control.run("reading lower_case_table_names", |conn| names::name_case(conn).boxed()).boxed()
     }
 
     fn unlogged_tables(&self) -> BoxFuture<'_, Result<Vec<TableName>, SourceError>> {
-        self.control.run("asking for binlog filters", |conn| unlogged_tables(conn).boxed()).boxed()
+        self.control.run("reading the binlog filters", |conn| unlogged_tables(conn).boxed()).boxed()
     }
 
     fn mark_unverified<'a>(&'a self, doubt: &'a Doubt) -> BoxFuture<'a, Result<(), SourceError>> {

@@ -217,7 +217,7 @@ async fn find(state: &dyn AdminState, number: &str) -> Result<HeldTables, Comman
             (Some(one), true) => return Ok(one),
             (Some(_), false) => {
                 let line =
-                    "happens to be the number of two held changes; run one of them manually at its target";
+                    "is the number of two different held changes; run one of them manually at its target";
                 return Err(CommandError::Conflict(format!("{number} {line}")));
             }
             (None, _) => sleep(AGAIN_AFTER).await,

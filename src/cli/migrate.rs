@@ -206,7 +206,7 @@ fn render(progress: &MigrationProgress) -> Lines {
             MigrationTargetState::Applied => {
                 text.add(format!("weft: {to} has applied {}", counted(progress.statements, "statement")))
             }
-            MigrationTargetState::NotAwaited => text.add(format!("weft: {to} is not awaited: {why}")),
+            MigrationTargetState::NotAwaited => text.add(format!("weft: not waiting for {to}: {why}")),
             MigrationTargetState::Waiting | MigrationTargetState::Skipped => {
                 text.add(format!("weft: {to} has not applied the migration: {why}"));
                 missing

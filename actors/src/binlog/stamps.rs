@@ -18,7 +18,7 @@ pub(super) async fn keep_forgetting(args: Arc<ReplicatorArgs>) {
     loop {
         tokio::time::sleep(ASK_EVERY).await;
         if let Err(error) = forget(&args).await {
-            tracing::debug!(instance = args.instance, %error, "no stamps were forgotten");
+            tracing::debug!(instance = args.instance, %error, "cannot delete old row versions");
         }
     }
 }

@@ -179,7 +179,7 @@ impl Run {
     fn tell_of_repeats(&mut self, first: Scn) {
         if !std::mem::replace(&mut self.has_told_of_repeats, true) {
             let (from, to, _) = &self.between;
-            tracing::info!(from, to, %first, "another server repeats transactions; they are not applied twice");
+            tracing::info!(from, to, %first, "a promoted server sends transactions again; they are not applied twice");
         }
     }
 

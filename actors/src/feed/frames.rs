@@ -151,7 +151,7 @@ impl FeedFrames {
     }
 
     pub fn of_buffer(&self, error: &BufferError) -> FeedError {
-        tracing::debug!(instance = self.args.instance, %error, "a reader of a feed lost its place");
+        tracing::debug!(instance = self.args.instance, %error, "a feed reader fell behind the event buffer");
         let detail = "this node's event buffer no longer has the next transaction; repeat the request";
         FeedErrorKind::Elsewhere.error(detail)
     }

@@ -209,7 +209,7 @@ async fn yield_seat(group: Group, instance: String, command: SiteCommand) {
 /// The node left, and is back.
 async fn undrain(group: Group, node: String) {
     if let Err(error) = group.propose(SiteCommand::Undrain { node }).await {
-        tracing::debug!(%error, "the site still takes this node for one that leaves");
+        tracing::debug!(%error, "cannot tell the site that this node is back, so it is still drained");
     }
 }
 

@@ -475,7 +475,7 @@ fn large_again(units: &[Unit], cause: RetryCause) -> Stop {
         RetryCause::FenceTimedOut => "commits that Weft has not yet read from the binlog",
     };
     let reason = StopCode::TransactionRestarted.because(format!(
-        "a large transaction ran into {met} at the target. Weft applies it again from its start"
+        "a large transaction was interrupted at the target by {met}. Weft applies it again from its start"
     ));
     Stop { scn: units.first().map(|unit| unit.scn), reason, kind: StopKind::ConnectionLost }
 }

@@ -63,7 +63,7 @@ pub(super) async fn persist(disk: &Arc<dyn RaftDisk>, change: DiskChange) {
 pub(super) async fn attempt(disk: &Arc<dyn RaftDisk>, change: DiskChange) {
     let disk = disk.clone();
     if let Ok(Err(cause)) = offload(move || disk.write(&change)).await {
-        tracing::debug!(%cause, "a note in the group's log is left out");
+        tracing::debug!(%cause, "an optional write to the site's Raft log failed");
     }
 }
 

@@ -61,7 +61,7 @@ async fn each_line_of_a_json_log_is_an_object_with_every_name_once() {
     .await;
     assert!(stopped["scn"].is_string() && stopped["trace_id"].is_string(), "{stopped:?}");
     assert!(
-        lines(BJ).iter().any(|line| line["message"] == "the session is lost"),
+        lines(BJ).iter().any(|line| line["message"] == "lost the connection to the target"),
         "{}",
         pair.deployment.log(BJ)
     );

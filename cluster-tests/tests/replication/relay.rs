@@ -221,7 +221,7 @@ async fn changes_that_leave_no_event_at_the_middle_may_be_more_than_a_packet_tog
     sh.execute(&(1..=12).map(|id| format!("DELETE FROM shop.t WHERE id = {id};")).collect::<String>()).await;
     deployment.start(MIDDLE);
     wait_rows(gz, "SELECT COUNT(*) FROM shop.t", &["0"]).await;
-    assert!(!deployment.log(MIDDLE).contains("the session is lost"));
+    assert!(!deployment.log(MIDDLE).contains("lost the connection to the target"));
 }
 
 /// The first row was evicted for a value that it had given up long since.

@@ -65,8 +65,8 @@ async fn places_that_are_not_there_are_told_by_check_and_node_alike_until_they_a
     };
     super::refill::purge(&pair.sh).await;
     for (place, why) in [
-        (format!("file:{old_file}:{old}"), "is purged"),
-        (format!("gtid:{before}"), "is purged"),
+        (format!("file:{old_file}:{old}"), "have been purged"),
+        (format!("gtid:{before}"), "have been purged"),
         (format!("file:{file}:{}", end - 5), "no event ends at"),
         (format!("file:{file}:{last_event}"), "is in the middle of a transaction"),
         (format!("file:{file}:{}", end + 1_000), "beyond the end"),

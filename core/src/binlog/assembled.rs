@@ -151,20 +151,26 @@ pub enum AssembleError {
          unknown. Run SET GLOBAL binlog_row_image = FULL on that server, and then resynchronize"
     )]
     PartialMark,
-    #[error("a {kind:?} event came before any format description event")]
+    #[error("the binlog has a {kind:?} event before its format description event")]
     NoFormat { kind: EventType },
-    #[error("a {kind:?} event came outside of a transaction: the dump did not begin between transactions")]
+    #[error(
+        "the binlog has a {kind:?} event outside a transaction, because the dump started in the middle of \
+         one"
+    )]
     OutsideTransaction { kind: EventType },
-    #[error("a transaction begins before the one before it has ended")]
+    #[error("a transaction in the binlog starts before the previous one has ended")]
     NotEnded,
-    #[error("a transaction payload holds a {kind:?} event, which does not belong in one")]
+    #[error("a compressed transaction contains an unexpected {kind:?} event")]
     InPayload { kind: EventType },
-    #[error("the binlog file's name '{0}' does not end in a number")]
+    #[error("the name of the binlog file '{0}' does not end in a number")]
     FileName(String),
-    #[error("a transaction is rolled back to savepoint '{0}', and none of its last million is spelt so")]
+    #[error(
+        "a transaction was rolled back to savepoint '{0}', but none of its last million savepoints has that \
+         name"
+    )]
     Savepoint(String),
-    #[error("a rows event names table {table_id}, which no table map before it does")]
+    #[error("a rows event refers to table id {table_id}, which has no preceding table map event")]
     NoTableMap { table_id: u64 },
-    #[error("one statement locks more tables than this release holds")]
+    #[error("a statement locks more tables than this release of Weft supports")]
     TooManyTables,
 }

@@ -14,30 +14,37 @@ use crate::gtid::{GtidPosition, GtidSet};
 pub enum LocateError {
     #[error(transparent)]
     Malformed(#[from] Malformed),
-    #[error("{0} is in the middle of a transaction; take a position that the server or a dump gave")]
+    #[error("{0} is in the middle of a transaction; use a position that the server or a dump reported")]
     InTransaction(String),
-    #[error("no event ends at {0}; take a position that the server or a dump gave")]
+    #[error("no event ends at {0}; use a position that the server or a dump reported")]
     InEvent(String),
     #[error(
-        "{place} is beyond the end of that file, {end}: it lost its end, or the position is of another server"
+        "{place} is beyond the end of that file, which has {end} bytes. Either the file was truncated, or \
+         the position is from another server"
     )]
     Beyond { place: String, end: u64 },
     #[error(
-        "the server has no binlog file {file}, only {first} to {last}: the position is of another server"
+        "the server has no binlog file {file}, only {first} to {last}, so the position is from another \
+         server"
     )]
     NoSuchFile { file: String, first: String, last: String },
-    #[error("the binlog before {first} is purged, with {missing}; take a new dump and begin at its position")]
+    #[error(
+        "the binlog files before {first} have been purged, including {missing}; take a new dump, and start \
+         from its position"
+    )]
     Purged { first: String, missing: String },
-    #[error("the server has none of these GTIDs in its binlog: they are of another server or flavour")]
+    #[error("the server has none of these GTIDs in its binlog, so they are from another server")]
     Foreign,
     #[error(
-        "{missing} are not in the server's binlog: it lost its end, or they are of another server; leave out what the \
-         server never wrote, or make the sites equal and take a new position"
+        "{missing} are not in the server's binlog. Either the server has lost its last transactions, or \
+         these GTIDs are from another server. Omit the GTIDs that the server never wrote, or make the sites \
+         equal and use a new position"
     )]
     Ahead { missing: String },
     #[error(
-        "these GTIDs are no single place in the binlog: from {place} on some are among them and some are not; let the \
-         replica that they are of go on until it has no gaps, or begin at file and position"
+        "these GTIDs do not match a single position in the binlog, because they include only some of the \
+         transactions after {place}. Let the replica that reported them run until it has no gaps, or start \
+         from a file and position"
     )]
     Scattered { place: String },
 }

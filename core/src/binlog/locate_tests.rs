@@ -86,7 +86,7 @@ fn the_end_of_a_whole_file_is_the_beginning_of_the_next_one() {
     let next = [rotate(740, "b.000008"), event(EventType::Rotate, 0, &rotate(0, "b.000008")[19..])];
     assert_eq!(found("file:b.000007:700", &next), "b.000007:700 0-7-12");
     assert_eq!(found("file:b.000007:740", &next), "b.000008:4 0-7-12");
-    assert!(found("file:b.000007:741", &next).contains("beyond the end of that file, 740"));
+    assert!(found("file:b.000007:741", &next).contains("beyond the end of that file, which has 740 bytes"));
 }
 
 #[test]
@@ -163,8 +163,8 @@ fn a_place_is_good_only_if_nothing_asked_for_is_behind_it() {
     assert!(verdict("3-3-9", "", "0-1-9").contains("none of these GTIDs"));
     assert!(verdict("0-1-12", "0-1-9", "0-1-9").starts_with("0-1-12 are not in"));
     // Domain 1 was ahead when the replica stopped: 1-1-7 is behind 0-1-6, which is not among them.
-    assert!(verdict("0-1-5,1-1-7", "0-1-5,1-1-6", "0-1-9,1-1-9").contains("no single place"));
-    assert!(verdict("0-2-5", "0-1-5", "0-1-9").contains("no single place"));
+    assert!(verdict("0-1-5,1-1-7", "0-1-5,1-1-6", "0-1-9,1-1-9").contains("do not match a single position"));
+    assert!(verdict("0-2-5", "0-1-5", "0-1-9").contains("do not match a single position"));
 }
 
 #[test]
@@ -172,7 +172,10 @@ fn sets_are_good_without_gaps_and_with_what_is_of_others() {
     let (all, other) = (format!("{UUID}:1-9"), "aaaaaaaa-0000-0000-0000-000000000001");
     assert_eq!(verdict(&format!("{UUID}:1-5"), &format!("{UUID}:1-5"), &all), "good");
     assert_eq!(verdict(&format!("{UUID}:1-5,{other}:1-3"), &format!("{UUID}:1-5"), &all), "good");
-    assert!(verdict(&format!("{UUID}:1-5:7"), &format!("{UUID}:1-5"), &all).contains("no single place"));
+    assert!(
+        verdict(&format!("{UUID}:1-5:7"), &format!("{UUID}:1-5"), &all)
+            .contains("do not match a single position")
+    );
     let ahead = verdict(&format!("{UUID}:1-12"), &all, &all);
     assert!(ahead.starts_with(&format!("{UUID}:10-12 are not in")), "{ahead}");
     assert!(verdict("0-1-5", "", &all).contains("none of these GTIDs"), "of the other flavour");

@@ -21,7 +21,7 @@ pub enum EngineError {
     Table(#[from] TableMapError),
     #[error(transparent)]
     Event(#[from] EventError),
-    #[error("rows came before the format description event")]
+    #[error("the binlog has rows before its format description event")]
     RowsBeforeFormat,
     #[error(
         "the server's binlog file {file} is not the file that was captured under that name. The server has \

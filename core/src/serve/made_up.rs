@@ -88,7 +88,7 @@ impl EventMaker {
     /// One of the same length that does nothing, for who counts bytes and knows no such event.
     pub fn dummy(self, header: EventHeader, body_bytes: usize) -> Vec<u8> {
         if let Some(room) = body_bytes.checked_sub(EMPTY_QUERY_BYTES).filter(|room| *room > 0) {
-            let mut text = format!("# an event of type {} stood here", header.kind.code()).into_bytes();
+            let mut text = format!("# replaces an event of type {}", header.kind.code()).into_bytes();
             text.resize(room, b' ');
             return self.query(header, &[], &text);
         }

@@ -21,7 +21,7 @@ pub struct Passing {
 /// others stop the stream.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum ScanError {
-    #[error("the shape of {name} is not known yet")]
+    #[error("the definition of table {name} is not known yet")]
     UnknownTable {
         name: TableName,
         /// The event that is to be described: one of the transaction's, or one that a mark carries.
@@ -42,12 +42,12 @@ pub enum ScanError {
          match the output of weft check --print-schema, and then resynchronize"
     )]
     OwnTable { table: &'static str },
-    #[error("a rows event refers to table id {0}, which no table map before it names")]
+    #[error("a rows event refers to table id {0}, which has no preceding table map event")]
     NoTableMap(u64),
-    #[error("a transaction holds an event of type {0}, which is neither a table map nor rows")]
+    #[error("a transaction contains an event of type {0}, which is neither a table map nor a rows event")]
     Unexpected(u8),
-    #[error("the events that a mark carries do not change the row that it names")]
+    #[error("a row of weft.mark contains events that do not change the row that it refers to")]
     WrongCarried,
-    #[error("a chunk of a transaction is too large: {0} bytes, or too many tables")]
+    #[error("a part of a transaction is too large ({0} bytes), or changes too many tables")]
     TooLarge(usize),
 }

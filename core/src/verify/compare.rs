@@ -119,7 +119,7 @@ impl Comparison {
                 self.findings.given_up.extend(settled.given_up);
                 self.go_on()
             }
-            (asked, answer) => panic!("asked for {asked:?}, was answered {answer:?}"),
+            (asked, answer) => panic!("requested {asked:?}, but received {answer:?}"),
         }
     }
 

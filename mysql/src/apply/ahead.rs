@@ -109,7 +109,7 @@ impl Ahead {
         if !questions.is_empty() {
             let (statements, wanted) =
                 (question.statements() * questions.len(), ExpectedAnswer::Defined(question, definitions));
-            self.wait(questions.join("; "), statements, "reading the shapes of tables", wanted);
+            self.wait(questions.join("; "), statements, "reading table definitions", wanted);
         }
     }
 

@@ -254,7 +254,7 @@ async fn find(
     let text: Option<String> = conn
         .query_first(statement)
         .await
-        .map_err(|error| options.failure(&error, &format!("holding a row of {}", case.table)))?;
+        .map_err(|error| options.failure(&error, &format!("reading a row of {}", case.table)))?;
     let row = match text {
         Some(text) => Some(serde_json::from_str(&text).map_err(|_| {
             StepFailure::refused(StopCode::ServerError.because(format!(

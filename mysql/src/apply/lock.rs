@@ -42,7 +42,7 @@ pub(super) async fn shut_out(
                 instance = options.target,
                 shard,
                 connection = id,
-                "killing the session of the old owner"
+                "killing the connection that applied this shard before"
             );
             match conn.query_drop(format!("KILL CONNECTION {id}")).await {
                 Ok(()) => {}
@@ -63,7 +63,7 @@ pub(super) async fn shut_out(
                 channel = options.channel,
                 instance = options.target,
                 shard,
-                "the old owner's session does not go"
+                "the connection that applied this shard before is still open"
             );
             return Err(TargetError::Unreachable(format!(
                 "{}: the connection that applied shard {shard} before is still open after {} s; find it with \

@@ -162,11 +162,13 @@ impl PackedTable {
     ) -> Result<Vec<u8>, StepFailure> {
         let unfit = |cause: &dyn Display| unfit(options, &self.table, cause);
         let [Some(nulls), values @ ..] = answer else {
-            return Err(unfit(&"the server answers without the row"));
+            return Err(unfit(&"the server did not return the row"));
         };
         // A server prints NULL, with a warning, for what its packets have no room for.
         if nulls.iter().zip(values).any(|(is_null, value)| *is_null == b'0' && value.is_none()) {
-            return Err(unfit(&"a value is longer than max_allowed_packet, which must be raised there"));
+            return Err(unfit(
+                &"a value is longer than that server's max_allowed_packet, which must be raised",
+            ));
         }
         pack::image(&self.table.columns, values, |_| false).map_err(|error| unfit(&error))
     }

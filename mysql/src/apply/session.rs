@@ -411,7 +411,7 @@ impl TargetSession {
                     instance = self.options.target,
                     shard = self.shard,
                     why,
-                    "the session is lost"
+                    "lost the connection to the target"
                 );
             }
             // The server may have undone no more than the statement.

@@ -45,7 +45,8 @@ pub(super) async fn answered<T, E: From<StepFailure>>(
             answer = &mut answer => return answer,
             () = sleep_until(worked_at + silence_max) => {
                 let (place, seconds) = (options.place(), silence_max.as_secs());
-                let lost = format!("{place}: no answer, and no sign of work on it, within {seconds} s");
+                let lost = format!("{place} did not respond within {seconds} s, and does not appear to be running the \
+                     statement");
                 return Err(StepFailure::Lost(lost).into());
             }
             seen = looks => worked_at = seen.map_or(worked_at, |seen| seen.max(worked_at)),

@@ -59,7 +59,7 @@ impl CopyPass<'_> {
         for (next, jobs) in orders {
             if let Err(error) = sites.ask_direction::<()>(&next, DirectionRequest::Order(jobs)).await {
                 unheard = Some(format!(
-                    "the table must also be copied on to {}, but that copy could not be started: {error}",
+                    "the table must also be copied to {}, but that copy could not be started: {error}",
                     next.to
                 ));
             }

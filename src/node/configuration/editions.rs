@@ -59,7 +59,7 @@ async fn ask(settings: &ClusterSettings, other: Member) {
     if let Ok(Some(news)) = settings.rpc.ask(&other, &KnownEdition(known)).await
         && let Err(error) = settings.go_over_to(&news).await
     {
-        tracing::debug!(%error, from = other.name, "the site stays with its configuration");
+        tracing::debug!(%error, from = other.name, "cannot adopt the configuration of another site");
     }
 }
 

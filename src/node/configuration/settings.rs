@@ -118,7 +118,7 @@ pub async fn other_than(group: &Group, text: &str, over: u64) -> String {
 pub async fn give_way(group: &Group, node: &str) -> Infallible {
     let leaves = group.state().borrow().draining.contains(node);
     if !leaves && let Err(error) = group.propose(SiteCommand::Drain { node: node.to_owned() }).await {
-        tracing::debug!(%error, "nobody could be told to take over");
+        tracing::debug!(%error, "cannot ask the other nodes of the site to take over");
     }
     std::future::pending().await
 }

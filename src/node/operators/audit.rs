@@ -108,7 +108,7 @@ impl AuditLog {
                         return;
                     }
                 }
-                tracing::debug!("a site was not told of a change");
+                tracing::debug!("cannot send an audit record to another site");
             });
         }
     }

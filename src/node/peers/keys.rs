@@ -106,7 +106,7 @@ async fn tell(keys: &LearnedKeys, own: &str, id: String, peer: String, rpc: &Rpc
         Ok(told) => keys.learn(&told.node, told.secret),
         Err(RpcError::Unreadable { .. }) => {}
         Err(RpcError::Call(error)) => {
-            tracing::debug!(node = to.name, %error, "was not told the key of gossip")
+            tracing::debug!(node = to.name, %error, "cannot get the gossip key of another node")
         }
     }
 }

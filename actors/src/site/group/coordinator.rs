@@ -92,13 +92,13 @@ async fn coordinate(group: Group, gather: GatherFacts) {
                     Answer::Verdict(CommandVerdict::Changed) => assignments.increment(1),
                     Answer::Verdict(CommandVerdict::Unchanged) => {}
                     // The next plan is made on what holds then.
-                    other => tracing::debug!(?other, "not carried out"),
+                    other => tracing::debug!(?other, "the site did not carry out a planned assignment"),
                 }
             }
             if let Removal::Now(names) = group.removal(&facts)
                 && let Ok(Err(cause)) = timeout(CHANGE_MAX, group.take_out(&names)).await
             {
-                tracing::debug!(%cause, "the removed nodes are still there");
+                tracing::debug!(%cause, "cannot take the removed nodes out of the site's Raft group yet");
             }
         }
         tokio::select! {

@@ -88,7 +88,7 @@ async fn found(group: &Group, members: Vec<Member>) {
     let members: BTreeMap<NodeId, Member> = members.into_iter().map(|member| (member.id(), member)).collect();
     // All who found it do the same; one that another reached first has its log from there.
     if let Err(cause) = group.0.raft.initialize(members).await {
-        tracing::debug!(%cause, "another node was first");
+        tracing::debug!(%cause, "another node has already created the site's Raft group");
     }
 }
 

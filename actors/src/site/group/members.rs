@@ -151,7 +151,7 @@ async fn name_founding(group: &Group) {
     if group.0.shared.founding().is_none() {
         let founding = Founding(rand::random());
         let answer = group.lead(Order::Propose(SiteCommand::Found(founding))).await;
-        tracing::debug!(?answer, "named the group's founding");
+        tracing::debug!(?answer, "proposed an id for the site's Raft group");
     }
 }
 
@@ -168,7 +168,7 @@ async fn finish_changes(group: &Group, metrics: &RaftMetrics) {
     };
     let Ok(_one) = group.0.changes.try_lock() else { return };
     if let Ok(Err(cause)) = timeout(CHANGE_MAX, group.change(change, true)).await {
-        tracing::debug!(%cause, "the members are not changed yet");
+        tracing::debug!(%cause, "cannot change the members of the site's Raft group yet");
     }
 }
 

@@ -53,7 +53,7 @@ impl Sites {
     /// Once each time that the direction begins, which it does anew where the link cuts a large transaction off.
     fn assert_told_of_repeats(&self) {
         let log = self.deployment.log(BJ);
-        let told = |life: &str| life.matches("another server repeats transactions").count();
+        let told = |life: &str| life.matches("a promoted server sends transactions again").count();
         assert_eq!(log.split("fetching changes").map(told).max(), Some(1), "{log}");
     }
 }

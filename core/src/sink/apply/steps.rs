@@ -156,7 +156,7 @@ impl Apply {
                 Then::Stop(stop) => Step::Stop(stop),
                 Then::Done => self.done(),
             },
-            (awaited, outcome) => panic!("a session answered {outcome:?} where {awaited:?} was due"),
+            (awaited, outcome) => panic!("a session returned {outcome:?}, but {awaited:?} was expected"),
         }
     }
 

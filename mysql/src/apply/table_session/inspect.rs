@@ -53,7 +53,7 @@ impl TableSession {
             tables.push(match self.inspect_one(name, is_ordered).await {
                 Ok(table) => Some(table),
                 Err(error) if is_among(&error, &MISSING) => None,
-                Err(error) => match self.options.failure(&error, "looking at it") {
+                Err(error) => match self.options.failure(&error, "inspecting the table") {
                     lost @ StepFailure::Lost(_) => return Err(lost.into()),
                     // It may have rows.
                     why => Some(InspectedTable {

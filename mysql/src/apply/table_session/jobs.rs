@@ -128,7 +128,10 @@ impl TableSession {
         )
         .await?;
         match self.conn.affected_rows() {
-            0 => Err(TargetError::Fenced(format!("{} is read-only, or another copy was ordered", of.to))),
+            0 => Err(TargetError::Fenced(format!(
+                "{} is read-only, or another copy of the table was started",
+                of.to
+            ))),
             _ => Ok(()),
         }
     }

@@ -194,10 +194,12 @@ fn explain(name: &DirectionName, report: &DirectionReport, outstanding: Outstand
             )
         }
         (Some(held), _) => match held.number {
-            Some(number) => format!("held change {number} comes first (see weft held list): {}", held.why),
+            Some(number) => {
+                format!("it is waiting for held change {number} (see weft held list): {}", held.why)
+            }
             None => format!("its tables are held (see weft held list): {}", held.why),
         },
-        (None, Some(reason)) => format!("channel {name} has not come that far: {reason}"),
-        (None, None) => format!("channel {name} has not come that far yet"),
+        (None, Some(reason)) => format!("channel {name} has not reached the end of the migration: {reason}"),
+        (None, None) => format!("channel {name} has not reached the end of the migration yet"),
     }
 }
