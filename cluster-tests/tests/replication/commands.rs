@@ -154,7 +154,7 @@ async fn a_truncated_table_stops_the_direction_until_the_operator_resumes_it() {
     pair.deployment.wait_state(1, "orders", "sh.main", ChannelState::Running).await;
     wait_equal(&[&pair.sh, &pair.bj], &["shop.t"]).await;
     assert_eq!(count_at_bj(&pair, "shop.t").await, 1);
-    let repeated =
-        pair.deployment.log(1).lines().filter(|line| line.contains("which is not replicated")).count();
+    let code = StopCode::DdlNotReplicated.as_str();
+    let repeated = pair.deployment.log(1).lines().filter(|line| line.contains(code)).count();
     assert_eq!(repeated, 1, "told once:\n{}", pair.deployment.log(1));
 }

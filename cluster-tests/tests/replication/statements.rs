@@ -185,7 +185,7 @@ async fn what_the_reason_says_ends_the_stop_for_both_directions() {
         wait_equal(&[sh, bj], &["shop.t", "shop.x"]).await;
         assert_eq!(sh.text("SELECT COUNT(*) FROM shop.x").await, ["3"]);
         let log = pair.deployment.log(SH);
-        assert!(!log.contains("which is not replicated"), "the other direction never stopped");
+        assert!(!log.contains(StopCode::DdlNotReplicated.as_str()), "the other direction never stopped");
     }
 }
 
@@ -209,7 +209,7 @@ async fn a_statement_that_takes_nothing_away_at_the_target_is_no_matter(flavour:
         if passed == 2 { Ok(()) } else { Err(format!("{passed}")) }
     })
     .await;
-    assert!(!pair.deployment.log(BJ).contains("which is not replicated"));
+    assert!(!pair.deployment.log(BJ).contains(StopCode::DdlNotReplicated.as_str()));
 }
 
 /// A dump drops each table before it makes it anew.
