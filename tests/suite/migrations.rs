@@ -8,6 +8,7 @@ use weft::admin::migrations::{
     Migration, MigrationProgress, MigrationState, MigrationTarget, MigrationTargetState, Migrations,
     NewApproval, Renewal,
 };
+use weft_core::site::audit::AuditEffect;
 
 use crate::admin::{command, start, words};
 
@@ -114,5 +115,9 @@ async fn only_the_named_changes_are_passed_and_a_check_fails_while_anything_is_h
         reqwest::Client::new().post(format!("http://{address}/v1/held/pass")).json(&body).send().await;
     let answer: serde_json::Value = answer.expect("answered").json().await.expect("JSON");
     assert_eq!(answer, serde_json::json!({ "passed": 1, "gone": 2, "problems": [] }));
+    // The history shows this pass, but not the earlier one, which found nothing to pass.
+    let records = std::mem::take(&mut *node.records.lock().expect("nobody panicked"));
+    let effects: Vec<&AuditEffect> = records.iter().filter_map(|record| record.effect.as_deref()).collect();
+    assert_eq!(effects, [&AuditEffect::PassedTogether { channels: ["orders".to_owned()].into(), count: 1 }]);
     server.stop().await;
 }

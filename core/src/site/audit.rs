@@ -1,6 +1,6 @@
 //! Who changed what: a log that all nodes of a site have.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::fmt::Display;
 
 use serde::{Deserialize, Serialize};
@@ -51,6 +51,11 @@ pub enum AuditEffect {
         number: u32,
         is_skip: bool,
     },
+    /// Several held changes and waiting statements were passed with one request.
+    PassedTogether {
+        channels: BTreeSet<String>,
+        count: u64,
+    },
     /// An effect that only a later release knows.
     #[serde(other)]
     Unknown,
@@ -65,6 +70,24 @@ impl Record {
 
     pub fn is_refused(&self) -> bool {
         self.outcome.as_ref().is_some_and(|outcome| outcome.starts_with(REFUSED))
+    }
+
+    /// The same, with the effect that the texts of a record from release e7a59f37 imply.
+    ///
+    /// That release stored no effect. The texts below are its formats, and must not follow later changes of wording.
+    fn with_implied_effect(self) -> Record {
+        if self.effect.is_some() || self.outcome.is_none() || self.is_refused() {
+            return self;
+        }
+        let held = self.subject.strip_prefix("held ").and_then(|number| number.parse::<u32>().ok());
+        let effect = match (held, self.detail.split_once(' ')) {
+            (_, Some(("+" | "-" | "~", _))) => AuditEffect::Configured,
+            (Some(number), Some((channel, _))) => {
+                AuditEffect::Decided { channel: channel.to_owned(), number, is_skip: self.action == "skip" }
+            }
+            _ => return self,
+        };
+        Record { effect: Some(Box::new(effect)), ..self }
     }
 
     /// The same with every text cut to its limit.
@@ -85,12 +108,21 @@ impl Record {
 
 /// The last changes, in the order in which the site heard of them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
+#[serde(from = "Vec<Record>")]
 pub struct Audit(VecDeque<Record>);
+
+/// The records of a stored snapshot.
+impl From<Vec<Record>> for Audit {
+    fn from(stored: Vec<Record>) -> Audit {
+        Audit(stored.into_iter().map(Record::with_implied_effect).collect())
+    }
+}
 
 impl Audit {
     /// Adds a record, or what became of one that is there; false: that was known.
     pub(super) fn note(&mut self, record: Record) -> bool {
+        // The entry may come from the stored Raft log, or from a node that is not upgraded yet.
+        let record = record.with_implied_effect();
         match self.0.iter_mut().rev().find(|known| known.id == record.id) {
             Some(known) if known.outcome.is_none() && record.outcome.is_some() => *known = record,
             Some(_) => return false,
@@ -146,6 +178,51 @@ mod tests {
         json["effect"] = serde_json::json!({ "kind": "not_invented_yet", "with": 1 });
         let later: Record = serde_json::from_value(json).expect("it opens");
         assert_eq!(later.effect.as_deref(), Some(&AuditEffect::Unknown));
+    }
+
+    #[test]
+    fn records_of_release_e7a59f37_get_their_effects_from_a_snapshot_and_from_the_log() {
+        let decided =
+            |is_skip| Some(AuditEffect::Decided { channel: "orders".to_owned(), number: 658_233, is_skip });
+        let held = "orders to bj.main: TRUNCATE shop.carts";
+        let cases = [
+            (
+                "apply",
+                "configuration",
+                "+ channels.a.shards = 2",
+                Some("done"),
+                Some(AuditEffect::Configured),
+            ),
+            (
+                "remove",
+                "channel a",
+                "- channels.a",
+                Some("not everywhere: bj"),
+                Some(AuditEffect::Configured),
+            ),
+            ("set", "channel a", "~ channels.a.shards", Some("done"), Some(AuditEffect::Configured)),
+            ("pass", "held 658233", held, Some("done"), decided(false)),
+            ("skip", "held 658233", held, Some("done"), decided(true)),
+            ("apply", "configuration", "", Some("done"), None),
+            ("apply", "configuration", "+ channels.a.shards = 2", None, None),
+            ("pass", "held 658233", held, Some("refused: no"), None),
+            ("skip", "channel orders", "to bj.main", Some("done"), None),
+        ];
+        for (action, subject, detail, outcome, expected) in cases {
+            let stored = serde_json::json!([{
+                "id": 1, "time_ms": 1, "who": "oncall", "node": "sh-1",
+                "action": action, "subject": subject, "detail": detail, "outcome": outcome,
+            }]);
+            let from_snapshot: Audit = serde_json::from_value(stored.clone()).expect("it opens");
+            let effects: Vec<_> = from_snapshot.newest().map(|record| record.effect.as_deref()).collect();
+            assert_eq!(effects, [expected.as_ref()], "{stored}");
+
+            let mut from_log = Audit::default();
+            assert!(from_log.note(serde_json::from_value(stored[0].clone()).expect("it opens")));
+            assert_eq!(from_log, from_snapshot);
+            // That release must still read the next snapshot, which has to be a plain list.
+            assert!(serde_json::to_value(&from_log).expect("plain data").is_array());
+        }
     }
 
     #[test]

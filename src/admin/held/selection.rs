@@ -8,6 +8,7 @@ use actix_web::{HttpResponse, web};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use weft_core::hold::waiting::WayOut;
+use weft_core::site::audit::AuditEffect;
 
 use super::{HeldTables, all, await_result, command_for, require_admin, tell};
 use crate::admin::access::Caller;
@@ -49,10 +50,36 @@ pub struct PassedChanges {
     pub problems: Vec<String>,
 }
 
-impl Outcome for PassedChanges {
+/// The response, and what the audit log needs besides.
+#[derive(Debug, Default)]
+struct PassedSelection {
+    changes: PassedChanges,
+    /// The channels in which something was passed.
+    channels: BTreeSet<String>,
+}
+
+impl PassedSelection {
+    /// Notes the result of passing `count` changes of one group.
+    fn add(&mut self, one: &HeldTables, count: usize, result: Result<(), CommandError>) {
+        match result {
+            Ok(()) => {
+                self.changes.passed += count as u64;
+                self.channels.insert(one.channel.clone());
+            }
+            Err(error) => self.changes.problems.push(error.to_string()),
+        }
+    }
+}
+
+impl Outcome for PassedSelection {
     fn outcome(&self) -> String {
-        let passed = format!("passed {}", counted(self.passed, "change"));
-        [passed].into_iter().chain(self.problems.iter().cloned()).collect::<Vec<_>>().join("; ")
+        let passed = format!("passed {}", counted(self.changes.passed, "change"));
+        [passed].into_iter().chain(self.changes.problems.iter().cloned()).collect::<Vec<_>>().join("; ")
+    }
+
+    fn effect(&self) -> Option<AuditEffect> {
+        let count = self.changes.passed;
+        (count > 0).then(|| AuditEffect::PassedTogether { channels: self.channels.clone(), count })
     }
 }
 
@@ -123,32 +150,32 @@ pub(in crate::admin) async fn pass_selection(
     }
     let gone = (selection.numbers.len() + selection.statements.len()).saturating_sub(texts.len()) as u64;
     let work = move |state: Arc<dyn AdminState>| async move {
-        Ok::<_, CommandError>(PassedChanges { gone, ..pass(state.as_ref(), &chosen).await })
+        Ok::<_, CommandError>(pass(state.as_ref(), &chosen).await)
     };
-    Ok(fresh(StatusCode::OK, carry_out(&state, &caller, change, work).await?))
+    let passed = carry_out(&state, &caller, change, work).await?;
+    Ok(fresh(StatusCode::OK, PassedChanges { gone, ..passed.changes }))
 }
 
-async fn pass(state: &dyn AdminState, chosen: &[(HeldTables, bool)]) -> PassedChanges {
-    let mut result = PassedChanges::default();
+async fn pass(state: &dyn AdminState, chosen: &[(HeldTables, bool)]) -> PassedSelection {
+    let mut result = PassedSelection::default();
     // The waiting statements come first. Once a held change has run, its tables move on to them.
     for (one, _) in chosen {
-        result.problems.extend(one.problem.clone());
+        result.changes.problems.extend(one.problem.clone());
         if !one.waiting.is_empty() {
-            match state.held().pass_waiting(one).await {
-                Ok(()) => result.passed += one.waiting.len() as u64,
-                Err(error) => result.problems.push(error.to_string()),
-            }
+            let passed = state.held().pass_waiting(one).await;
+            result.add(one, one.waiting.len(), passed);
         }
     }
-    let mut passes = Vec::new();
+    let (mut selected, mut passes) = (Vec::new(), Vec::new());
     for (one, is_selected) in chosen {
-        passes.extend(is_selected.then(|| pass_held(state, one)));
-    }
-    for passed in join_all(passes).await {
-        match passed {
-            Ok(()) => result.passed += 1,
-            Err(error) => result.problems.push(error.to_string()),
+        if *is_selected {
+            selected.push(one);
+            passes.push(pass_held(state, one));
         }
+    }
+    let results = join_all(passes).await;
+    for (one, passed) in selected.into_iter().zip(results) {
+        result.add(one, 1, passed);
     }
     result
 }

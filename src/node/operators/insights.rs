@@ -25,6 +25,7 @@ use crate::node::neighbours::heard::Heard;
 use crate::node::peers::forward::{InstanceRouter, refused};
 use crate::node::rpc::{NodeRequest, RequestKind, RpcError};
 use crate::node::wall_clock::WallClock;
+use crate::words::counted;
 pub use tables::TablesRequest;
 
 /// Of more events the newest are given.
@@ -126,6 +127,10 @@ fn operator_event(record: &Record) -> Option<HistoryEvent> {
             let decision = if *is_skip { "skipped" } else { "ran" };
             let text = format!("{who} {decision} the held change {number}");
             HistoryEvent::new(*time_ms, HistoryEventKind::Statement, text).about([channel.clone()])
+        }
+        AuditEffect::PassedTogether { channels, count } => {
+            let text = format!("{who} passed {}", counted(*count, "held change"));
+            HistoryEvent::new(*time_ms, HistoryEventKind::Statement, text).about(channels.iter().cloned())
         }
         AuditEffect::Unknown => return None,
     };
