@@ -1,4 +1,4 @@
-# Two of three nodes are a majority, without which the site stands still.
+# Two of three nodes are a majority, without which the site stops replicating.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

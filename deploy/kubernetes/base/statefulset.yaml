@@ -72,7 +72,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # Upgrades wait for it. A channel may stand for a reason that no pod mends, such as a table that was dropped.
+          # Upgrades wait for it. A channel may be stopped for a reason that no pod can fix, such as a dropped table.
           readinessProbe:
             httpGet:
               path: /readyz?exclude=channels
