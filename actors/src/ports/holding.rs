@@ -49,7 +49,7 @@ pub trait HoldingTarget: Send + Sync {
     ) -> BoxFuture<'a, Result<u64, TargetError>>;
     /// The foreign keys of the tables in these schemas, and in all schemas that those refer to.
     fn foreign_keys(&self, schemas: BTreeSet<String>) -> BoxFuture<'_, Result<ForeignKeyGraph, TargetError>>;
-    /// How many rows the table has, up to `most`; None: it is not there.
+    /// How many rows the table has, up to `most`; None: it is not there. A whole schema counts as 1 if it has any table.
     fn count<'a>(
         &'a self,
         table: &'a TableName,

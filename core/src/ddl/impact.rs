@@ -28,6 +28,11 @@ impl SchemaChange {
         self.ddl.kind == DdlKind::Destructive && !self.is_rename()
     }
 
+    /// Whether it is `DROP DATABASE`.
+    pub fn drops_schema(&self) -> bool {
+        matches!(self.verb, Verb::Grave(_)) && self.tables().any(TableName::is_schema)
+    }
+
     /// Whether it drops a column of this primary key, and defines no other key.
     pub fn drops_key_column(&self, key: &[(String, bool)]) -> bool {
         let is_in_key = |name: &str| key.iter().any(|(column, _)| is_same_column(column, name));

@@ -5,10 +5,13 @@
 //! | one that deletes no rows, such as `CREATE TABLE`, `RENAME TABLE` and most `ALTER`s | runs | runs |
 //! | the same, if it would block writes to a table above `ddl_rows_max` | held | held |
 //! | an `ALTER` or a rename of a table that the target has altered at the same time | runs | held |
-//! | one that would delete rows, where the target has none | runs | runs |
+//! | one that would delete rows, where the target has none | runs | held |
 //! | `TRUNCATE`, `DROP TABLE` | runs, unless the fuse holds it | held |
 //! | partitions that go, `ALTER IGNORE`, `CREATE OR REPLACE`, `DROP DATABASE`, a dropped column of the key | held | held |
 //! | one that moves rows into or out of the channel | held | held |
+//!
+//! Two ways, an application may write a row between the count and the statement. Only `LOCK TABLES` could prevent that, and
+//! Weft's account need not have that privilege.
 //!
 //! Only the server knows whether most `ALTER`s block writes. On a large table they [run with](super::statement::Locking)
 //! `LOCK=NONE`, and are held if the server refuses that.
@@ -146,7 +149,7 @@ fn objection(change: &SchemaChange, around: &Circumstances<'_>) -> Option<String
             "pt-online-schema-change was working on the table, and may have replaced it with a new one"
                 .into(),
         ),
-        _ if !around.has_rows => None,
+        _ if !around.has_rows && !around.two_way => None,
         Verb::Truncate | Verb::Drop if around.two_way => Some(format!(
             "the statement would also delete any rows written at {target} after it ran at {source}"
         )),

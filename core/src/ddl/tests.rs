@@ -132,9 +132,9 @@ fn each_kind_of_statement_runs_or_is_held_as_the_table_says() {
 #[test]
 fn the_number_of_rows_at_the_target_decides_whether_a_statement_deletes_or_blocks_anything() {
     for (statement, empty, large) in [
-        ("DROP TABLE t", "rr", "rh"),
-        ("DROP DATABASE IF EXISTS shop", "rr", "hh"),
-        ("ALTER IGNORE TABLE t ADD UNIQUE (a)", "rr", "hh"),
+        ("DROP TABLE t", "rh", "rh"),
+        ("DROP DATABASE IF EXISTS shop", "rh", "hh"),
+        ("ALTER IGNORE TABLE t ADD UNIQUE (a)", "rh", "hh"),
         ("ALTER TABLE t DROP id", "rr", "hh"),
         ("ALTER TABLE t PARTITION BY HASH (id)", "rr", "hh"),
         ("DROP INDEX `PRIMARY` ON t", "rr", "hh"),

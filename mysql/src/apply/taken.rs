@@ -42,7 +42,12 @@ pub(super) async fn count(
     let mut conn = connect(&options.endpoint, SessionRole::Control).await?;
     let id = u64::from(conn.id());
     let counted = async {
-        if !any_there(&mut conn, std::slice::from_ref(table)).await? {
+        let is_there = any_there(&mut conn, std::slice::from_ref(table)).await?;
+        if table.is_schema() {
+            let select = "SELECT 1 FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = ?";
+            let schema: Option<u8> = conn.exec_first(select, (table.schema.as_str(),)).await?;
+            return Ok(schema.map(|_| u64::from(is_there)));
+        } else if !is_there {
             return Ok(None);
         }
         conn.query_first(format!("SELECT COUNT(*) FROM (SELECT 1 FROM {} LIMIT {most}) t", table.quoted()))

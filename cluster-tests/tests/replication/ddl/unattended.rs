@@ -5,7 +5,8 @@ use cluster_tests::servers::Flavour;
 use weft_core::stop::StopCode;
 
 use super::support::{
-    TABLES, TWO_WAYS, assert_goes_on, both, logged, next_second, take, wait_alike, wait_hold, wait_settled,
+    TABLES, TWO_WAYS, assert_goes_on, both, logged, next_second, pass, take, wait_alike, wait_hold,
+    wait_settled,
 };
 use super::tools::gh_ost;
 use crate::pair::{BJ, BOTH_WAYS, Pair, SH, wait_rows};
@@ -83,8 +84,9 @@ async fn only_a_statement_that_blocks_writes_to_a_large_table_is_held(flavour: F
          CREATE TABLE unused LIKE t; DROP TABLE unused",
     )
     .await;
-    wait_settled(bj, "shop_of_nobody", "ran").await;
-    wait_settled(bj, "DROP TABLE", "ran").await;
+    wait_settled(bj, "shop_of_nobody", "needless").await;
+    // An application at bj.main could write to the empty table just before it is dropped.
+    assert_eq!(pass(deployment, "DROP TABLE").await.rows, Some(0));
     wait_alike(deployment, &[sh, bj]).await;
 
     sh.execute("ALTER TABLE shop.big MODIFY v BIGINT").await;

@@ -57,7 +57,7 @@ pub async fn store(
     }
     let cause = match how {
         Settlement::Skipped => Some(DoubtCause::SkippedStatement),
-        Settlement::Needless if change.takes_all_rows() => None,
+        Settlement::Needless if change.may_delete_rows() => None,
         _ => cause_of_doubt(change, holding.policy, holding.two_way),
     };
     let Some(cause) = cause else { return Ok(()) };

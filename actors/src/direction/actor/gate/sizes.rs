@@ -1,9 +1,7 @@
 //! Counts the rows of a statement's tables at the target, as far as they decide whether the statement runs.
 
-use weft_core::channel::statement::Taken;
 use weft_core::hold::intake::ArrivedStatement;
 
-use crate::direction::args::DirectionArgs;
 use crate::direction::holding::Holding;
 use crate::ports::TargetError;
 use crate::ports::holding::TableLook;
@@ -17,12 +15,13 @@ pub struct TableSizes {
     pub deleted: Vec<u64>,
     /// For a statement that may delete rows or a column of their key: whether there are any. For a database, whether it has any table.
     pub has_rows: bool,
+    /// The statement drops a database that the target does not have.
+    pub lacks_schema: bool,
     /// For a statement that may block writes: the channel's `ddl_rows_max`, if the table has more rows.
     pub exceeded_limit: Option<u64>,
 }
 
 pub async fn measure(
-    args: &DirectionArgs,
     holding: &Holding,
     statement: &ArrivedStatement,
     look: &TableLook,
@@ -38,12 +37,9 @@ pub async fn measure(
         sizes.has_rows = sizes.deleted.iter().any(|rows| *rows > 0);
     } else if change.may_delete_rows() || change.drops_key_column(&look.key) {
         for table in tables {
-            let taken = if table.is_schema() {
-                Taken::Tables(vec![table.clone()])
-            } else {
-                Taken::Rows(table.clone())
-            };
-            sizes.has_rows = sizes.has_rows || args.target.has_any(&taken).await?;
+            let rows = holding.target.count(table, 1).await?;
+            sizes.has_rows |= rows > Some(0);
+            sizes.lacks_schema = rows.is_none() && change.drops_schema();
         }
     } else if let Some((limit, table)) = holding.ddl_rows_max.zip(tables.first())
         && !is_passed

@@ -244,10 +244,10 @@ impl StatementCase<'_> {
         precedent: &Precedent,
     ) -> Result<Result<Settlement, Finding>, TargetError> {
         let StatementCase { holding, statement, .. } = *self;
-        let sizes = sizes::measure(self.args, holding, statement, look).await?;
+        let sizes = sizes::measure(holding, statement, look).await?;
         let counts = &sizes.deleted;
         let most = counts.iter().max().copied().unwrap_or(0);
-        if statement.change.changes_nothing(counts) {
+        if sizes.lacks_schema || statement.change.changes_nothing(counts) {
             return Ok(Ok(Settlement::Needless));
         }
         let around = Circumstances {
