@@ -60,6 +60,8 @@ pub trait HoldingTarget: Send + Sync {
         &'a self,
         table: &'a TableName,
     ) -> BoxFuture<'a, Result<Option<TableVersion>, TargetError>>;
+    /// Whether the table exists and declares no primary key. A unique key may serve as one.
+    fn lacks_primary_key<'a>(&'a self, table: &'a TableName) -> BoxFuture<'a, Result<bool, TargetError>>;
     fn name_case(&self) -> BoxFuture<'_, Result<NameCase, TargetError>>;
     /// See [`StatementSession::accounted`].
     fn accounted(&self, ids: Vec<StatementId>) -> BoxFuture<'_, Result<BTreeSet<StatementId>, TargetError>>;

@@ -63,7 +63,17 @@ impl SchemaChange {
             matches!(clause, Clause::PrimaryKey | Clause::ChangeColumn(_) | Clause::Convert)
         };
         let has_tables = self.tables().next().is_some();
-        has_tables && (self.is_rename() || self.clauses().iter().any(may_change_key))
+        has_tables
+            && (self.is_rename() || self.may_promote_key() || self.clauses().iter().any(may_change_key))
+    }
+
+    /// Whether it may add or drop a unique key. In a table without a primary key, the first one on `NOT NULL` columns
+    /// identifies the rows.
+    pub fn may_promote_key(&self) -> bool {
+        let words: Vec<&str> = self.wording.split(' ').collect();
+        let adds = words.iter().any(|word| matches!(*word, "unique" | "serial"));
+        let drops = words.windows(2).any(|pair| matches!(pair, ["drop", "index" | "key" | "constraint"]));
+        self.is_alter() && (adds || drops)
     }
 
     /// Whether each server fills a new column with values of its own, as with `UUID()` or `AUTO_INCREMENT`.
@@ -124,6 +134,12 @@ mod tests {
             ("ALTER TABLE t RENAME COLUMN a TO b", "bk"),
             ("ALTER TABLE t RENAME INDEX a TO b, ROW_FORMAT = DYNAMIC", "b"),
             ("ALTER TABLE t CONVERT TO CHARACTER SET utf8mb4", "bk"),
+            ("ALTER TABLE t ADD INDEX (a), DROP FOREIGN KEY f", "b"),
+            ("ALTER TABLE t ADD CONSTRAINT u UNIQUE (a)", "bk"),
+            ("ALTER TABLE t ADD a INT NOT NULL UNIQUE", "bk"),
+            ("ALTER TABLE t DROP CONSTRAINT u", "bk"),
+            ("CREATE UNIQUE INDEX u ON t (a)", "bk"),
+            ("DROP INDEX u ON t", "bk"),
             ("ALTER TABLE t DROP KEY k, ADD PRIMARY KEY (a, b)", "bk"),
             ("ALTER TABLE t ADD COLUMN id INT UNSIGNED NOT NULL AUTO_INCREMENT PRIMARY KEY FIRST", "bkf"),
             ("ALTER TABLE t ADD u CHAR(36) DEFAULT (UUID())", "bf"),

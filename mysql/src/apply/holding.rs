@@ -74,6 +74,10 @@ impl HoldingTarget for ServerTarget {
         async move { present::definition(&*self.at_primary().await?, table).await }.boxed()
     }
 
+    fn lacks_primary_key<'a>(&'a self, table: &'a TableName) -> BoxFuture<'a, Result<bool, TargetError>> {
+        async move { present::lacks_primary_key(&*self.at_primary().await?, table).await }.boxed()
+    }
+
     fn name_case(&self) -> BoxFuture<'_, Result<NameCase, TargetError>> {
         async move { present::name_case(&*self.at_primary().await?).await }.boxed()
     }

@@ -24,6 +24,22 @@ pub(super) async fn definition(
     answered(options, id, &doing, shape::present_table(&mut conn, table)).await
 }
 
+/// See [`weft_actors::ports::holding::HoldingTarget::lacks_primary_key`].
+pub(super) async fn lacks_primary_key(
+    options: &TargetOptions,
+    table: &TableName,
+) -> Result<bool, TargetError> {
+    const LACKS: &str = "SELECT 1 FROM information_schema.TABLES t WHERE t.TABLE_SCHEMA = ? AND t.TABLE_NAME = ? AND \
+                         NOT EXISTS (SELECT 1 FROM information_schema.STATISTICS s WHERE s.TABLE_SCHEMA = ? AND \
+                         s.TABLE_NAME = ? AND s.INDEX_NAME = 'PRIMARY')";
+    let mut conn = connect(&options.endpoint, SessionRole::Control).await?;
+    let (id, doing) = (u64::from(conn.id()), format!("reading the keys of {table}"));
+    let (schema, name) = (table.schema.as_str(), table.table.as_str());
+    let found: Option<u8> =
+        answered(options, id, &doing, conn.exec_first(LACKS, (schema, name, schema, name))).await?;
+    Ok(found.is_some())
+}
+
 pub(super) async fn name_case(options: &TargetOptions) -> Result<NameCase, TargetError> {
     let mut conn = connect(&options.endpoint, SessionRole::Control).await?;
     let id = u64::from(conn.id());

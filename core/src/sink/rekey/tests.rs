@@ -253,6 +253,21 @@ fn an_update_of_a_column_that_joined_the_key_moves_its_row() {
 }
 
 #[test]
+fn rows_follow_a_unique_key_that_the_server_promotes() {
+    let (mut site, row): (_, &[&[u8]]) = (Site::default(), &[b"1", b"7"]);
+    let (old, present) = (numbers("t", &[0]), numbers("t", &[1]));
+    site.writes(&old, row, 30);
+    site.runs("DROP INDEX by_id ON t");
+    assert!(site.changes().concern(&old.name));
+    let rekeyed = site.receives(&update(&old, row, row), &present).expect("it fits");
+    assert_eq!(site.newest(&rekeyed, rewritten(&rekeyed).key), Some(version(30, TARGET)));
+
+    // The insert of a keyless row may have had the same version as this update.
+    let stamp = rewritten(&site.receives(&update(&numbers("t", &[]), row, row), &present).expect("it fits"));
+    assert_eq!((stamp.key, stamp.base), (hash(&present, row), Some(stamp.version)));
+}
+
+#[test]
 fn a_row_keeps_its_former_key_if_it_lacks_a_column_of_the_present_one() {
     let mut site = Site::default();
     site.runs("ALTER TABLE t DROP PRIMARY KEY, ADD new INT AUTO_INCREMENT PRIMARY KEY");

@@ -180,6 +180,8 @@ impl BatchRekeyer<'_> {
         };
         // Versions rose only for each former key, so a row that comes to a key may meet its own version there.
         let arrives = if plan.has_other_key() { Some(row.version) } else { None };
+        // Without a key, successive changes of one row can have the same version, and must not be taken for repeats.
+        let former_base = arrives.filter(|_| plan.source.is_keyless()).or(row.base);
         Some(match row.kind {
             RowKind::Insert => {
                 let after = image(row.after)?;
@@ -187,11 +189,11 @@ impl BatchRekeyer<'_> {
             }
             RowKind::Delete | RowKind::Evict => {
                 let before = image(row.before)?;
-                RowStamp { key: before.key, before: before.span, ..row.clone() }
+                RowStamp { key: before.key, base: former_base, before: before.span, ..row.clone() }
             }
             RowKind::Update => {
                 let (before, after) = (image(row.before)?, image(row.after)?);
-                let left = row.moved.as_ref().map_or(row.base, |moved| moved.base);
+                let left = row.moved.as_ref().map_or(former_base, |moved| moved.base);
                 let (moved, base) = match before.key == after.key {
                     true => (None, left),
                     false => {

@@ -55,11 +55,20 @@ pub async fn store(
             )))
         })?;
     }
-    let cause = match how {
+    let mut cause = match how {
         Settlement::Skipped => Some(DoubtCause::SkippedStatement),
         Settlement::Needless if change.may_delete_rows() => None,
         _ => cause_of_doubt(change, holding.policy, holding.two_way),
     };
+    // Without a primary key, another unique key may now identify the rows that are in flight.
+    if cause.is_none()
+        && holding.two_way
+        && change.may_promote_key()
+        && let Some(table) = change.tables_in(&args.schedule.tables).last()
+        && holding.target.lacks_primary_key(&args.at_target(table)).await?
+    {
+        cause = Some(DoubtCause::RowsDuringAlter);
+    }
     let Some(cause) = cause else { return Ok(()) };
     // A statement whose tables were not recognised may have changed any.
     let tables: Vec<TableName> =

@@ -284,7 +284,9 @@ impl StatementCase<'_> {
                 {
                     None => return Ok(Ok(Settlement::Ran)),
                     Some(StatementRefusal::Duplicates(why)) => {
-                        (passable, StopCode::DdlFailed.because(why), statement.change.is_of_indexes())
+                        // In a table without a key, the rows that follow may be identified by the new index.
+                        let defers = statement.change.is_of_indexes() && !look.key.is_empty();
+                        (passable, StopCode::DdlFailed.because(why), defers)
                     }
                     Some(StatementRefusal::OtherShape(why)) => {
                         has_other_shape = true;
