@@ -86,6 +86,11 @@ impl SchemaChange {
         })
     }
 
+    /// Whether it does that to a table without a key, whose rows cannot be matched between the sites afterwards.
+    pub fn fills_keyless(&self, key: &[(String, bool)]) -> bool {
+        key.is_empty() && self.fills_differently()
+    }
+
     /// Whether it may leave every definition as it was, and undo itself when it is run twice.
     pub fn may_swap(&self) -> bool {
         let renames = self.renames();

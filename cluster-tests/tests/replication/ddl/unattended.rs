@@ -115,6 +115,15 @@ async fn columns_that_each_server_fills_by_itself_end_with_the_same_values() {
     wait_alike(deployment, &[sh, bj]).await;
     assert_eq!(bj.text("SELECT token FROM shop.t ORDER BY id").await, tokens);
     assert_eq!(bj.text("SELECT COUNT(*), MAX(v) FROM shop.u").await, ["21|100"]);
+
+    // Rows without a key can only be replaced as a whole, which would discard those that bj.main is writing.
+    sh.execute(
+        "USE shop; CREATE TABLE log (v INT); INSERT INTO log VALUES (1); ALTER TABLE log ADD id SERIAL",
+    )
+    .await;
+    let held = wait_hold(deployment, "bj.main", StopCode::DdlNeedsApproval, "no primary key").await;
+    take(deployment, "pass", &held).await;
+    wait_alike(deployment, &[sh, bj]).await;
 }
 
 #[tokio::test]

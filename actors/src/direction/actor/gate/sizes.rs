@@ -13,7 +13,8 @@ const COUNTED_MAX: u64 = 1_000_000;
 pub struct TableSizes {
     /// For a statement that deletes all rows: the rows of each of its tables that exists.
     pub deleted: Vec<u64>,
-    /// For a statement that may delete rows or a column of their key: whether there are any. For a database, whether it has any table.
+    /// For a statement that may delete rows or a column of their key, or fill keyless rows: whether there are any.
+    /// For a database, whether it has any table.
     pub has_rows: bool,
     /// The statement drops a database that the target does not have.
     pub lacks_schema: bool,
@@ -35,7 +36,10 @@ pub async fn measure(
             sizes.deleted.extend(holding.target.count(table, most).await?);
         }
         sizes.has_rows = sizes.deleted.iter().any(|rows| *rows > 0);
-    } else if change.may_delete_rows() || change.drops_key_column(&look.key) {
+    } else if change.may_delete_rows()
+        || change.drops_key_column(&look.key)
+        || holding.two_way && change.fills_keyless(&look.key)
+    {
         for table in tables {
             let rows = holding.target.count(table, 1).await?;
             sizes.has_rows |= rows > Some(0);
