@@ -55,8 +55,9 @@ pub(super) fn hashes_alike(one: &Column, other: &Column) -> bool {
                 }
         }
     };
-    // A label is hashed as its number.
-    types_meet && one.labels.iter().zip(&other.labels).all(|(own, others)| own == others)
+    // A label is hashed as its number. A printed type may not show a label exactly, so equal types decide by themselves.
+    let is_unchanged = one.column_type.is_some() && one.column_type == other.column_type;
+    types_meet && (is_unchanged || one.labels.iter().zip(&other.labels).all(|(own, others)| own == others))
 }
 
 /// Whether [`convert`] knows what the server makes of the values.
