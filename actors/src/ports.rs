@@ -16,6 +16,7 @@ use weft_core::binlog::events::Events;
 use weft_core::binlog::primary::{Candidate, LastCaptured};
 use weft_core::binlog::programs::{ProgramEntry, StoredProgram};
 use weft_core::buffer::history::HistoryDigest;
+use weft_core::cascade::{CascadeGraph, CascadeKey};
 use weft_core::catalog::{CatalogEntry, CatalogId, ForeignKey, UniqueKey};
 use weft_core::channel::order::OrderedTables;
 use weft_core::channel::recovery::StoredWatermark;
@@ -28,7 +29,7 @@ use weft_core::scn::Scn;
 use weft_core::sink::step::{Outcome, Step};
 use weft_core::stamp::ClockQuestion;
 use weft_core::stop::{Reason, Stop, StopCode, StopKind};
-use weft_core::tables::{NameCase, TableName};
+use weft_core::tables::{NameCase, TableFilter, TableName};
 use weft_core::time::Micros;
 use weft_core::transaction::Transaction;
 use weft_core::unverified::Doubt;
@@ -67,6 +68,13 @@ pub trait Source: Send + Sync {
     -> BoxFuture<'a, Result<Option<TableFacts>, SourceError>>;
     /// The views, triggers or routines that are there now, as far as the account sees them.
     fn programs<'a>(&'a self, _: &'a ProgramEntry) -> BoxFuture<'a, Result<Vec<StoredProgram>, SourceError>> {
+        Box::pin(std::future::ready(Ok(Vec::new())))
+    }
+    /// The cascading foreign keys of these tables now, sorted. There are none if the server logs cascades.
+    fn unlogged_cascades<'a>(
+        &'a self,
+        _: &'a [TableFilter],
+    ) -> BoxFuture<'a, Result<Vec<CascadeKey>, SourceError>> {
         Box::pin(std::future::ready(Ok(Vec::new())))
     }
     /// Where the instance's captured history begins; None: nothing was captured ever, and nothing is
@@ -352,6 +360,14 @@ pub trait Target: Send + Sync {
     /// Its sessions write only what this admits.
     fn ordered_tables(&self) -> Board<OrderedTables> {
         Board::default()
+    }
+    /// The cascading foreign keys that its sessions carry out, as the last recovery found them.
+    fn cascades(&self) -> Arc<CascadeGraph> {
+        Arc::default()
+    }
+    /// Whether its tables have other such keys by now.
+    fn has_other_cascades(&self) -> BoxFuture<'_, Result<bool, TargetError>> {
+        Box::pin(std::future::ready(Ok(false)))
     }
     /// Puts on record, in `weft.conflict`, that the operator skipped the change at this SCN.
     fn record_skip<'a>(&'a self, scn: Scn, what: &'a str) -> BoxFuture<'a, Result<(), TargetError>>;

@@ -17,6 +17,7 @@
 //! | `key`, `mark`, `ledger`, `stamp` | which row a change is of, and which of two is the later |
 //! | `capture` | all of that as one engine: events in, frames out |
 //! | `buffer`, `delivery` | transactions as they are kept, and as they arrive |
+//! | `cascade` | foreign keys that change rows which the binlog does not show |
 //! | `filter`, `channel`, `sink` | what is wanted and who wins, in which order, and by which steps at the target |
 //! | `hold` | tables that wait for an operator while the others go on |
 //! | `link`, `site`, `gossip` | what nodes say to each other, and agree on |
@@ -28,6 +29,7 @@ pub mod archive;
 pub mod binlog;
 pub mod buffer;
 pub mod capture;
+pub mod cascade;
 pub mod catalog;
 pub mod channel;
 pub mod charset;

@@ -27,6 +27,7 @@ pub enum DoubtCause {
     Renamed,
     RowNotFound,
     Rewound,
+    CascadesUncertain,
     /// No longer a doubt: a comparison has found a difference.
     Difference,
     /// A cause that a later release stored.
@@ -52,6 +53,7 @@ impl DoubtCause {
             DoubtCause::Renamed => "renamed",
             DoubtCause::RowNotFound => "row_not_found",
             DoubtCause::Rewound => "rewound",
+            DoubtCause::CascadesUncertain => "cascades_uncertain",
             DoubtCause::Difference => "difference",
             DoubtCause::Unknown => "unknown",
         }
@@ -91,6 +93,9 @@ impl DoubtCause {
             DoubtCause::RowNotFound => "it has no primary key, and an update or delete found no equal row",
             DoubtCause::Rewound => {
                 "it has no primary key, so its changes were not applied again after a rewind"
+            }
+            DoubtCause::CascadesUncertain => {
+                "a cascade may have changed other rows at the target than at the source"
             }
             DoubtCause::Difference => "a comparison found a difference",
             DoubtCause::Unknown => "a later release of Weft marked it",
@@ -160,6 +165,7 @@ mod tests {
             Renamed,
             RowNotFound,
             Rewound,
+            CascadesUncertain,
             Difference,
         ] {
             assert_eq!(DoubtCause::named(cause.as_str()), cause);

@@ -12,6 +12,7 @@
 //! | `session` | a shard's session: one step, one answer |
 //! | `ahead` | saves round trips |
 //! | `shape` | the tables as they are there now, checked in every transaction |
+//! | `cascade_keys` | the cascading foreign keys that the sessions carry out |
 //! | `dictionary` | where they are asked for, so that the answer is of the present |
 //! | `mapping` | which column of the source's goes into which of the target's, and whether it holds the value |
 //! | `absent` | a column that the target does not have |
@@ -33,6 +34,7 @@
 
 mod absent;
 mod ahead;
+mod cascade_keys;
 mod dictionary;
 mod discards;
 pub mod docket;
@@ -74,6 +76,7 @@ use futures::future::BoxFuture;
 use mysql_async::Row;
 use weft_actors::board::Board;
 use weft_actors::ports::{Recovered, Session, SourceError, Target, TargetError};
+use weft_core::cascade::CascadeGraph;
 use weft_core::channel::order::OrderedTables;
 use weft_core::channel::statement::Taken;
 use weft_core::filter::transform::Transforms;
@@ -84,13 +87,14 @@ use weft_core::scn::Scn;
 pub use weft_core::sink::apply::row_events;
 use weft_core::stop::StopCode;
 use weft_core::tables::TableFilter;
-use weft_core::unverified::Doubt;
+use weft_core::unverified::{Doubt, DoubtCause};
 
 use super::ask::Ask;
 use super::conn::Conn;
 use super::connect::{ConnectError, Endpoint, SessionRole, connect};
 use super::replicas::ReplicaWatch;
 use super::servers::{Primary, Servers};
+use cascade_keys::KnownCascades;
 use errors::{StepFailure, classify};
 use history::TargetHistory;
 pub use marks::LINES_GUARD;
@@ -126,6 +130,8 @@ pub struct TargetOptions {
     pub history: TargetHistory,
     /// The source's statements are run here.
     pub replicates: bool,
+    /// The tables whose cascades the sessions carry out, by their names at the target. None: the channel is two-way.
+    pub cascades_in: Option<TableFilter>,
     /// None: the direction's main line.
     pub line: Option<LineId>,
 }
@@ -148,6 +154,7 @@ impl TargetOptions {
             transforms: Transforms::default(),
             history: TargetHistory::default(),
             replicates: false,
+            cascades_in: None,
             line: None,
         }
     }
@@ -216,6 +223,7 @@ pub struct ServerTarget {
     finds_primary: bool,
     ours: OurConnections,
     shapes: Arc<KnownShapes>,
+    cascades: KnownCascades,
     ordered: Board<OrderedTables>,
     scans: session::HolderScans,
     /// The epoch that our last recovery raised the marks to; 0 before the first.
@@ -246,6 +254,7 @@ impl ServerTarget {
             finds_primary: !captured,
             ours: OurConnections::default(),
             shapes: Arc::default(),
+            cascades: KnownCascades::default(),
             ordered: Board::default(),
             scans: session::HolderScans::default(),
             raised: AtomicU64::new(0),
@@ -277,8 +286,20 @@ impl Target for ServerTarget {
         Box::pin(async move {
             let options = self.at_primary().await?;
             let recovered = recover::recover(&options, shards, start).await?;
-            self.raised.store(recovered.epoch.0, Ordering::Relaxed);
-            self.server_id.store(recovered.server_id, Ordering::Relaxed);
+            let raised = self.raised.swap(recovered.epoch.0, Ordering::Relaxed);
+            let server_id = self.server_id.swap(recovered.server_id, Ordering::Relaxed);
+            // Another owner may have run statements since.
+            if (raised, server_id) != (recovered.before.0, recovered.server_id) {
+                self.cascades.expire();
+            }
+            if recovered.marks.is_some() {
+                self.cascades.refresh(&options).await?;
+            }
+            let children = self.cascades.graph().children().cloned().collect::<Vec<_>>();
+            // After a rewind, old removals meet newer rows.
+            if recovered.renews_to.is_some() && !children.is_empty() {
+                unverified::mark(&options, &Doubt::of(DoubtCause::CascadesUncertain, children)).await?;
+            }
             Ok(recovered)
         })
     }
@@ -287,9 +308,9 @@ impl Target for ServerTarget {
         Box::pin(async move {
             let server_id = self.server_id.load(Ordering::Relaxed);
             let owner = session::Owner { shard, epoch, server_id };
-            let (ours, shapes) = (Arc::clone(&self.ours), Arc::clone(&self.shapes));
+            let (ours, known) = (Arc::clone(&self.ours), (Arc::clone(&self.shapes), self.cascades.clone()));
             let session =
-                session::open(self.options(), ours, shapes, self.ordered_tables(), self.scans.clone(), owner)
+                session::open(self.options(), ours, known, self.ordered_tables(), self.scans.clone(), owner)
                     .await?;
             Ok(Box::new(session) as Box<dyn Session>)
         })
@@ -297,6 +318,14 @@ impl Target for ServerTarget {
 
     fn ordered_tables(&self) -> Board<OrderedTables> {
         self.ordered.clone()
+    }
+
+    fn cascades(&self) -> Arc<CascadeGraph> {
+        self.cascades.graph()
+    }
+
+    fn has_other_cascades(&self) -> BoxFuture<'_, Result<bool, TargetError>> {
+        Box::pin(async move { self.cascades.have_changed(&self.options()).await })
     }
 
     fn owned_by_other(&self) -> BoxFuture<'_, Result<bool, TargetError>> {
@@ -334,7 +363,9 @@ impl Target for ServerTarget {
     }
 
     fn mark_unverified<'a>(&'a self, doubt: &'a Doubt) -> BoxFuture<'a, Result<(), TargetError>> {
-        Box::pin(async move { unverified::mark(&*self.at_primary().await?, doubt).await })
+        Box::pin(
+            async move { unverified::mark(&*self.at_primary().await?, &self.cascades.widen(doubt)).await },
+        )
     }
 
     fn lagging_replica(&self, lag_max: Duration) -> BoxFuture<'_, Option<String>> {
@@ -342,6 +373,8 @@ impl Target for ServerTarget {
     }
 
     fn record_skip<'a>(&'a self, scn: Scn, what: &'a str) -> BoxFuture<'a, Result<(), TargetError>> {
+        // An operator may have run the skipped statement by hand.
+        self.cascades.expire();
         Box::pin(async move { notes::record_skip(&self.options(), scn, what).await })
     }
 }

@@ -1,22 +1,33 @@
-//! Foreign keys that change rows by themselves.
+//! Reads the foreign keys that [change rows by themselves](weft_core::cascade), and whether a server logs those rows.
 //!
-//! Most servers do not log those rows, and a target does not cascade: it applies what the source has checked without
-//! checking again. So they stay as they were at every other site.
+//! Their actions come from `SHOW CREATE TABLE`, because MariaDB hides them in `information_schema` from an account that can
+//! only read the table.
 
 use std::time::Duration;
 
+use futures::FutureExt;
+use mysql_async::Error;
 use tokio::time::timeout;
-use weft_core::tables::{TableName, quote};
+use weft_actors::ports::SourceError;
+use weft_core::cascade::CascadeKey;
+use weft_core::copy::definition::PrintedTable;
+use weft_core::tables::{NameCase, TableFilter, TableName, may_be_chosen, quote};
 
 use super::ask::Ask;
+use super::conn::Conn;
 use super::connect::{SessionRole, connect};
-use super::definition::{Aspect, Definitions, Scope, TableDefinition};
+use super::definition::{Aspect, Definitions, Scope, create_table};
 use super::dialect::Dialect;
+use super::lane::Lane;
+use super::names::{SCHEMAS, name_case};
 use super::servers::Servers;
 
 /// How long the question may take: MariaDB opens every table for it.
 const ANSWER_MAX: Duration = Duration::from_secs(60);
+/// Tables in one question about foreign keys.
+const ASKED_AT_ONCE: usize = 500;
 
+/// One action of a foreign key, as `weft check` gets it from nodes of all releases.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Cascade {
     pub constraint: String,
@@ -25,26 +36,21 @@ pub struct Cascade {
 }
 
 impl Cascade {
-    /// Of a table whose [`Aspect::ReferenceRules`] were read.
-    pub fn all_of(table: &TableDefinition) -> Vec<Cascade> {
+    pub fn all_of(keys: &[CascadeKey]) -> Vec<Cascade> {
         let mut cascades = Vec::new();
-        for rules in &table.reference_rules {
-            for (event, rule) in [("DELETE", &rules.on_delete), ("UPDATE", &rules.on_update)] {
-                if matches!(rule.as_str(), "CASCADE" | "SET NULL" | "SET DEFAULT") {
-                    cascades
-                        .push(Cascade { constraint: rules.name.clone(), rule: format!("ON {event} {rule}") });
-                }
-            }
+        for key in keys {
+            cascades
+                .extend(key.rules().into_iter().map(|rule| Cascade { constraint: key.name.clone(), rule }));
         }
         cascades
     }
 
-    /// What is wrong with it where it is not logged.
+    /// What is wrong with it in a two-way channel, where it is not logged.
     pub fn what(&self, table: &TableName) -> String {
         let Cascade { constraint, rule } = self;
         format!(
-            "foreign key {constraint} of table {table} has {rule}, but the server does not log the rows \
-             that this changes, so the sites would differ"
+            "foreign key {constraint} of table {table} has {rule}, but the server does not log the rows that this \
+             changes. Only a one-way channel can replicate them, so the sites of a two-way channel would differ"
         )
     }
 
@@ -60,25 +66,84 @@ impl Cascade {
     }
 }
 
-/// The tables at the instance's primary with cascades that it does not log, each with a line that says so and what to do.
-/// None: it does not answer.
-pub async fn look(servers: &Servers) -> Option<Vec<(TableName, String)>> {
-    let looking = async {
-        // MariaDB hides the rules of foreign keys from an account that can only read the table.
-        let endpoint = servers.for_writing(servers.reached().await?);
-        let mut conn = connect(&endpoint, SessionRole::Control).await.ok()?;
-        let dialect = conn.dialect();
-        if dialect.can_log_cascades()
-            && conn.query_first("SELECT @@GLOBAL.innodb_native_foreign_keys").await.ok()? == Some(0_u8)
-        {
-            return Some(Vec::new());
+/// Whether the binlog has the rows that foreign keys change.
+pub(crate) async fn are_logged(conn: &mut Conn) -> Result<bool, Error> {
+    if !conn.dialect().can_log_cascades() {
+        return Ok(false);
+    }
+    Ok(conn.query_first("SELECT @@GLOBAL.innodb_native_foreign_keys").await? == Some(0_u8))
+}
+
+/// The keys of which this table is the child. Tables have their names as the server compares them.
+///
+/// # Errors
+/// The server does not answer.
+pub async fn of_table(conn: &mut Conn, table: &TableName, case: NameCase) -> Result<Vec<CascadeKey>, Error> {
+    let text = create_table::text(conn, table).await?.unwrap_or_default();
+    let keys = PrintedTable::read(&text).map(|printed| printed.cascade_keys(table)).unwrap_or_default();
+    let as_compared =
+        |key: CascadeKey| CascadeKey { child: case.name(key.child), parent: case.name(key.parent), ..key };
+    Ok(keys.into_iter().map(as_compared).collect())
+}
+
+/// The keys of all tables that one of the filters chooses, sorted. No other table is opened.
+pub(crate) async fn of_tables(conn: &mut Conn, filters: &[TableFilter]) -> Result<Vec<CascadeKey>, Error> {
+    const TABLES: &str =
+        "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = ?";
+    let case = name_case(conn).await?;
+    let filters: Vec<TableFilter> = filters.iter().map(|filter| case.filter(filter.clone())).collect();
+    let is_chosen = |schema: &str, table: &str| {
+        let name = case.name(TableName::new(schema, table));
+        !name.is_internal() && filters.iter().any(|filter| may_be_chosen(filter, &name))
+    };
+    let (mut schemas, mut keys): (Vec<String>, Vec<CascadeKey>) = (conn.query(SCHEMAS).await?, Vec::new());
+    schemas.retain(|schema| is_chosen(schema, "*"));
+    for schema in &schemas {
+        let mut listed: Vec<(String, String)> = conn.exec(TABLES, (schema.as_str(),)).await?;
+        listed.retain(|(schema, table)| is_chosen(schema, table));
+        let names: Vec<&str> = listed.iter().map(|(_, table)| table.as_str()).collect();
+        for names in names.chunks(ASKED_AT_ONCE) {
+            let found =
+                Definitions::read(conn, Scope::Tables { schema, names }, &[Aspect::References]).await?;
+            let children: Vec<TableName> = found.tables().map(|(name, _)| name.clone()).collect();
+            for child in children {
+                if is_chosen(&child.schema, &child.table) {
+                    keys.extend(of_table(conn, &child, case).await?);
+                }
+            }
         }
-        let all = Definitions::read(&mut conn, Scope::All, &[Aspect::ReferenceRules]).await.ok()?;
-        let line = |(name, table): (&TableName, &TableDefinition)| {
-            let cascade = Cascade::all_of(table).into_iter().next()?;
-            Some((name.clone(), format!("{}; {}", cascade.what(name), cascade.fix(name, dialect))))
-        };
-        Some(all.tables().filter_map(line).collect())
+    }
+    keys.sort();
+    // MariaDB may answer for a table or schema whose name differs only in case.
+    keys.dedup();
+    Ok(keys)
+}
+
+/// The same, but none where the server logs cascades.
+async fn unlogged(conn: &mut Conn, filters: Vec<TableFilter>) -> Result<Vec<CascadeKey>, Error> {
+    if are_logged(conn).await? { Ok(Vec::new()) } else { of_tables(conn, &filters).await }
+}
+
+/// See [`weft_actors::ports::Source::unlogged_cascades`].
+pub(super) async fn at(lane: &Lane, filters: &[TableFilter]) -> Result<Vec<CascadeKey>, SourceError> {
+    lane.run("reading foreign keys", |conn| unlogged(conn, filters.to_vec()).boxed()).await
+}
+
+/// The cascades that a server does not log.
+#[derive(Debug)]
+pub struct UnloggedCascades {
+    pub dialect: Dialect,
+    pub case: NameCase,
+    pub keys: Vec<CascadeKey>,
+}
+
+/// All of them at the instance's primary. None: it does not answer.
+pub async fn look(servers: &Servers) -> Option<UnloggedCascades> {
+    let looking = async {
+        let mut conn = connect(&servers.reached().await?, SessionRole::Control).await.ok()?;
+        let case = name_case(&mut conn).await.ok()?;
+        let keys = unlogged(&mut conn, vec![TableFilter::new(["*.*"])]).await.ok()?;
+        Some(UnloggedCascades { dialect: conn.dialect(), case, keys })
     };
     timeout(ANSWER_MAX, looking).await.ok()?
 }

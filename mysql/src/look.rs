@@ -7,9 +7,11 @@ use weft_core::tables::TableName;
 use weft_core::time::Micros;
 
 use crate::ask::Ask;
+use crate::cascades;
 use crate::conn::Conn;
 use crate::connect::{Endpoint, SessionRole, connect};
 use crate::definition::create_table::DefinitionDigest;
+use crate::names::name_case;
 
 /// In a session of [`SessionRole::Control`], as `sql_mode` changes how a definition is printed.
 pub(crate) async fn read(conn: &mut Conn, table: &TableName, time: Micros) -> Result<TableLook, Error> {
@@ -20,7 +22,13 @@ pub(crate) async fn read(conn: &mut Conn, table: &TableName, time: Micros) -> Re
     let definition = DefinitionDigest::read(conn, table).await?.map(|digest| digest.to_string());
     let key = conn.exec(KEY, (&*table.schema, &*table.table)).await?;
     let timestamps = conn.exec(TIMESTAMPS, (&*table.schema, &*table.table)).await?;
-    Ok(TableLook { definition, key, timestamps, zones: zones(conn, time).await? })
+    let unlogged_cascades = if cascades::are_logged(conn).await? {
+        None
+    } else {
+        let case = name_case(conn).await?;
+        Some(cascades::of_table(conn, table, case).await?)
+    };
+    Ok(TableLook { definition, unlogged_cascades, key, timestamps, zones: zones(conn, time).await? })
 }
 
 async fn zones(conn: &mut Conn, time: Micros) -> Result<ServerZones, Error> {

@@ -14,15 +14,17 @@ use weft_actors::ports::{
 use weft_core::binlog::begin::{BinlogPlace, StartAt};
 use weft_core::binlog::primary::LastCaptured;
 use weft_core::binlog::programs::{ProgramEntry, StoredProgram};
+use weft_core::cascade::CascadeKey;
 use weft_core::mark::Mark;
 use weft_core::stamp::ClockQuestion;
 use weft_core::stop::StopCode;
-use weft_core::tables::{NameCase, TableName};
+use weft_core::tables::{NameCase, TableFilter, TableName};
 use weft_core::time::Micros;
 use weft_core::unverified::Doubt;
 
 use super::ask::Ask;
 use super::binlog_filter::unlogged_tables;
+use super::cascades;
 use super::connect::Endpoint;
 use super::describe::Described;
 use super::dialect::TAKES_WRITES;
@@ -159,6 +161,13 @@ impl Source for ServerSource {
         entry: &'a ProgramEntry,
     ) -> BoxFuture<'a, Result<Vec<StoredProgram>, SourceError>> {
         programs::at(&self.control, entry).boxed()
+    }
+
+    fn unlogged_cascades<'a>(
+        &'a self,
+        tables: &'a [TableFilter],
+    ) -> BoxFuture<'a, Result<Vec<CascadeKey>, SourceError>> {
+        cascades::at(&self.control, tables).boxed()
     }
 
     fn history(&self) -> BoxFuture<'_, Result<Option<CaptureStart>, SourceError>> {

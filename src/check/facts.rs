@@ -5,6 +5,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
+use weft_core::cascade::CascadeKey;
 use weft_core::tables::{NameCase, TableFilter, TableName};
 use weft_mysql::binlog_filter::BinlogFilters;
 
@@ -123,6 +124,9 @@ pub struct TableFacts {
     pub triggers: Vec<String>,
     /// Foreign keys of this table that change its rows when the parent's row goes or changes.
     pub cascades: Vec<Cascade>,
+    /// The same in full. A node of an earlier release does not send them.
+    #[serde(default)]
+    pub cascade_keys: Vec<CascadeKey>,
     /// Foreign keys of this table to others that are chosen, by which rows are not kept in order.
     pub unordered: Vec<Unordered>,
 }

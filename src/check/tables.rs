@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use mysql_async::Error;
 use weft_core::tables::{TableFilter, TableName};
 use weft_mysql::ask::Ask;
-use weft_mysql::cascades::Cascade;
+use weft_mysql::cascades::{self, Cascade};
 use weft_mysql::collation::{self, CollationIds};
 use weft_mysql::conn::Conn;
 use weft_mysql::definition::create_table::forbids_overlaps;
@@ -22,8 +22,7 @@ use super::name_index::NameIndex;
 /// Schemas that are never replicated, as a list for `NOT IN`.
 const INTERNAL: &str = "('mysql', 'information_schema', 'performance_schema', 'sys', 'weft')";
 
-const CHECKED: [Aspect; 5] =
-    [Aspect::Columns, Aspect::UniqueKeys, Aspect::Triggers, Aspect::ReferenceRules, Aspect::References];
+const CHECKED: [Aspect; 4] = [Aspect::Columns, Aspect::UniqueKeys, Aspect::Triggers, Aspect::References];
 
 /// Facts of the tables that one of `filters` chooses, by name.
 pub(super) async fn read(conn: &mut Conn, filters: &[TableFilter]) -> Result<Vec<TableFacts>, Error> {
@@ -33,12 +32,18 @@ pub(super) async fn read(conn: &mut Conn, filters: &[TableFilter]) -> Result<Vec
     }
     let transactional = transactional_engines(conn).await?;
     let ids = collation::read(conn).await?;
+    let case = name_case(conn).await?;
     let all = Definitions::read(conn, Scope::All, &CHECKED).await?;
     let unseen = TableDefinition::default();
     let mut tables = Vec::with_capacity(chosen.len());
     for (name, TableStorage { engine, is_versioned }) in &chosen {
         let table = all.get(name).unwrap_or(&unseen);
         let forbids_overlaps = forbids_overlaps(conn, name, key_types(table).into_iter()).await?;
+        let cascade_keys = if table.references.is_empty() {
+            Vec::new()
+        } else {
+            cascades::of_table(conn, name, case).await?
+        };
         let mut period = table.columns.iter().filter(|column| column.period.is_some());
         let among_chosen = table.references.iter().filter(|key| chosen.contains_key(&key.parent));
         tables.push(TableFacts {
@@ -51,24 +56,21 @@ pub(super) async fn read(conn: &mut Conn, filters: &[TableFilter]) -> Result<Vec
             columns: table.data_columns().map(column).collect(),
             keys: key_columns(table, &ids),
             triggers: table.triggers.clone(),
-            cascades: Cascade::all_of(table),
+            cascades: Cascade::all_of(&cascade_keys),
+            cascade_keys,
             unordered: among_chosen.filter_map(|key| unordered(table, key, all.get(&key.parent)?)).collect(),
         });
     }
     Ok(tables)
 }
 
-/// Adds the triggers and cascades that only the account of this session sees. Servers hide triggers from an account that
-/// can only read a table, and MariaDB also hides the rules of its foreign keys.
+/// Adds the triggers that only the account of this session sees. Servers hide them from an account that can only read a table.
 pub(super) async fn add_hidden(conn: &mut Conn, tables: &mut [TableFacts]) -> Result<(), Error> {
-    let all = Definitions::read(conn, Scope::All, &[Aspect::Triggers, Aspect::ReferenceRules]).await?;
+    let all = Definitions::read(conn, Scope::All, &[Aspect::Triggers]).await?;
     for table in tables {
         let Some(seen) = all.get(&table.name) else { continue };
         if table.triggers.is_empty() {
             table.triggers.clone_from(&seen.triggers);
-        }
-        if table.cascades.is_empty() {
-            table.cascades = Cascade::all_of(seen);
         }
     }
     Ok(())

@@ -8,8 +8,10 @@
 //! | `objects` | creates views, triggers, routines and events |
 //! | `fill` | brings the rows |
 //! | `compare` | makes equal what still differs |
+//! | `cascades` | the order and the rounds of that for tables with cascading foreign keys |
 //! | `keyless` | both of these for a table without a key |
 
+mod cascades;
 mod compare;
 mod fill;
 mod follow;
@@ -134,7 +136,7 @@ impl Copier<'_> {
         signals.is_filling.set(!book.due(CopyStep::Fill).is_empty());
         pass.fill().boxed().await?;
         signals.is_filling.set(false);
-        pass.each(CopyStep::Compare, |stored| pass.compare(stored).boxed()).await
+        pass.each(CopyStep::Compare, |stored| pass.compare_in_order(stored).boxed()).await
     }
 
     fn planner(&self) -> CopyPlanner<'_> {

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use weft_actors::node::post::Post;
-use weft_core::tables::TableName;
-use weft_mysql::cascades;
+use weft_core::filter::transform::Transforms;
+use weft_core::tables::TableFilter;
+use weft_mysql::cascades::{self, Cascade, UnloggedCascades};
 
 use super::runtime::Runtime;
 use crate::config::Deployment;
@@ -15,7 +16,8 @@ const CASCADES_EVERY: Duration = Duration::from_secs(2);
 /// Statements may come all the time: the server is asked for one part in so many of it at most.
 const REST_TIMES: u32 = 20;
 
-/// Notes the cascades that a source does not log. They come and go by statements, which its schema history has, or with
+/// Notes the cascades that a source does not log and that Weft cannot make up for.
+/// They come and go by statements, which its schema history has, or with
 /// the server's settings, which takes a new connection to its binlog.
 pub async fn keep_looking(runtime: &Runtime, post: &Post) {
     let Some(captured) = &post.captured else { return };
@@ -39,21 +41,33 @@ pub async fn keep_looking(runtime: &Runtime, post: &Post) {
     }
 }
 
-/// For each channel and feed that reads from the instance, the line of the first of its tables.
-fn by_channel(
-    deployment: &Deployment,
-    instance: &str,
-    found: &[(TableName, String)],
-) -> BTreeMap<String, String> {
+/// For each channel and feed that reads from the instance, a line about the first of them.
+fn by_channel(deployment: &Deployment, instance: &str, found: &UnloggedCascades) -> BTreeMap<String, String> {
     let reading = deployment.directions().filter(|(_, direction)| direction.from == instance);
-    let lines = reading.filter_map(|(channel, _)| {
-        let tables = found.first().map(|_| channel.tables_at(instance))?;
-        let (_, line) = found.iter().find(|(table, _)| tables.chooses(table))?;
-        Some((channel.name.clone(), line.clone()))
+    let lines = reading.filter_map(|(channel, direction)| {
+        let tables = found.keys.first().map(|_| found.case.filter(channel.tables_at(instance)))?;
+        let line = match channel.is_two_way() {
+            true => in_two_way(found, &tables),
+            false => obstacle(found, &tables, &channel.transforms(direction)),
+        };
+        Some((channel.name.clone(), line?))
     });
     let of_feeds = deployment.feeds_from(instance).filter_map(|feed| {
-        let (_, line) = found.iter().find(|(table, _)| feed.tables.chooses(table))?;
-        Some((format!("feed {}", feed.name), line.clone()))
+        let line = obstacle(found, &found.case.filter(feed.tables.clone()), &feed.transforms)?;
+        Some((format!("feed {}", feed.name), line))
     });
     lines.chain(of_feeds).collect()
+}
+
+fn in_two_way(found: &UnloggedCascades, tables: &TableFilter) -> Option<String> {
+    let key = found.keys.iter().find(|key| tables.chooses(&key.child))?;
+    let cascade = Cascade::all_of(std::slice::from_ref(key)).into_iter().next()?;
+    Some(format!("{}; {}", cascade.what(&key.child), cascade.fix(&key.child, found.dialect)))
+}
+
+fn obstacle(found: &UnloggedCascades, tables: &TableFilter, transforms: &Transforms) -> Option<String> {
+    found.keys.iter().filter(|key| tables.chooses(&key.child)).find_map(|key| {
+        let obstacle = transforms.obstacle_to(key, tables.chooses(&key.parent))?;
+        Some(format!("{}; {}", obstacle.what(key), obstacle.fix(key)))
+    })
 }

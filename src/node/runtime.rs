@@ -38,7 +38,7 @@ pub struct Runtime {
     pub posts: Vec<Arc<Post>>,
     /// The servers of each instance that this node has a post for.
     pub servers: BTreeMap<String, Arc<Servers>>,
-    /// For each of these, by channel, or by `feed NAME`: a cascade of its tables that is not logged there, in a line.
+    /// For each of these, by channel, or by `feed NAME`: a line about a cascade that is neither logged nor carried out.
     pub unlogged: BTreeMap<String, Board<BTreeMap<String, String>>>,
     /// For each of these, by channel: a warning that it generates another site's AUTO_INCREMENT values.
     pub auto_increment: BTreeMap<String, Board<BTreeMap<String, String>>>,

@@ -1,6 +1,8 @@
 //! Runs the capture engine: carries out its effects, and finds the answers to its questions. The capture and the refill
 //! differ only in where the transactions go, and whose ledger stamps them.
 
+mod cascades;
+
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::ops::{Deref, DerefMut};
@@ -27,6 +29,7 @@ use crate::ports::{
     BufferError, EventBuffer, EventStream, SourceError, Spill, SpilledChunks, StoreError, StreamFrom,
     TableFacts,
 };
+use cascades::FedCascades;
 
 /// Where stamped transactions go.
 pub trait Output: Send {
@@ -48,6 +51,8 @@ pub struct Pipe {
     /// What was marked as unverified for the present batch of events. The server committed the whole batch before
     /// that, so one mark covers it. None: this history was captured before, and marked then.
     marked: Option<Vec<Doubt>>,
+    /// None: the instance has no feeds, or this history was captured before.
+    cascades: Option<FedCascades>,
 }
 
 impl Pipe {
@@ -63,6 +68,7 @@ impl Pipe {
             Reading::Again(_) => Arc::new(SharedLedger::new(Ledger::default())),
         };
         let marked = matches!(reading, Reading::First).then(Vec::new);
+        let cascades = (marked.is_some() && !args.feeds.0.is_empty()).then(FedCascades::default);
         let config = CaptureConfig {
             instance: args.instance.clone(),
             origin: args.id,
@@ -91,6 +97,7 @@ impl Pipe {
             spills: HashMap::new(),
             search: None,
             marked,
+            cascades,
             args,
         })
     }
@@ -146,9 +153,15 @@ impl Pipe {
             }
             CaptureEffect::SaveLogFiles(files) => self.args.store.save_log_files(&files)?,
             CaptureEffect::AddToCatalog { began, what } => {
+                self.cascades.iter_mut().for_each(|cascades| cascades.see(&what));
                 self.engine.cataloged(add_to_catalog(self.args.buffer.as_ref(), began, what)?);
             }
             CaptureEffect::Describe(table) => {
+                if let Some(cascades) = &mut self.cascades
+                    && let Some((began, note)) = cascades.news(&self.args).await
+                {
+                    add_to_catalog(self.args.buffer.as_ref(), began, note)?;
+                }
                 let facts = self.args.source.describe(&table).await?;
                 self.engine.described(facts.map(shape_of), &self.memory)?;
             }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::{Notify, oneshot};
+use weft_core::cascade::CascadeGraph;
 use weft_core::channel::schedule::Scheduler;
 use weft_core::copy::window::ChunkWindows;
 use weft_core::delivery::{ChunkId, Unit};
@@ -77,12 +78,19 @@ impl OpenChunks {
     }
 
     /// Schedules the chunks whose place has come.
-    pub fn schedule(&mut self, scheduler: &mut Scheduler, transformer: &mut Transformer) {
+    pub fn schedule(
+        &mut self,
+        scheduler: &mut Scheduler,
+        transformer: &mut Transformer,
+        graph: &CascadeGraph,
+    ) {
         self.reloads.schedule(scheduler, transformer, || self.windows.next_id());
         let Some(behind) = scheduler.pushed_to() else { return };
         while let Some((id, delivery)) = self.windows.take_due(behind) {
             self.awaited.entry(id).and_modify(|chunk| chunk.behind = behind);
-            match delivery.map(|delivery| Unit::of_chunk(id, transformer.transform(Arc::new(delivery)))) {
+            let delivery =
+                delivery.map(|rows| graph.stamped(Arc::new(rows), |rows| transformer.transform(rows)));
+            match delivery.map(|delivery| Unit::of_chunk(id, delivery)) {
                 None => self.ended(id, ChunkOutcome::Void),
                 Some(unit) if unit.rows.is_empty() => {
                     self.ended(id, ChunkOutcome::Written { inserted: 0, in_doubt: 0 })

@@ -1,5 +1,6 @@
 //! One life of a direction, from a finished recovery to its end: scheduler, pull and shards.
 
+mod cascades;
 mod repeats;
 mod start;
 
@@ -37,6 +38,7 @@ use crate::board::Board;
 use crate::link::puller::PullControl;
 use crate::pulled::Pulled;
 use crate::report::metrics::DirectionMetrics;
+use crate::sink::cascades::LineCascades;
 use crate::sink::message::ShardMessage;
 use crate::sink::progress::{Broken, ShardProgress};
 use crate::sink::rekey::Rekeyer;
@@ -58,6 +60,7 @@ pub struct Run {
     has_given_up: bool,
     beside: JoinSet<()>,
     transformer: Transformer,
+    pub(super) cascades: LineCascades,
     ordered: Board<OrderedTables>,
     scheduler: Scheduler,
     pub(super) chunks: OpenChunks,
@@ -193,7 +196,9 @@ impl Run {
                         self.lag.heartbeat(scn, written);
                     }
                     self.chunks.windows.pulled(&delivery.transaction, |scn| self.scheduler.was_applied(scn));
-                    let mut delivery = self.transformer.transform(self.chunks.reloads.divert(delivery));
+                    let delivery = self.chunks.reloads.divert(delivery);
+                    let mut delivery =
+                        self.cascades.graph.stamped(delivery, |rows| self.transformer.transform(rows));
                     self.ordered.update(|ordered| ordered.stamp(&mut delivery));
                     if self.scheduler.push(delivery, bytes) == Pushed::Broken {
                         return again(
@@ -294,7 +299,7 @@ impl Run {
         self.scheduler.throttle.clock_reads(self.began.elapsed());
         self.scheduler.throttle.is_shut = self.pacer.waits_for_replica();
         if !self.holding && !self.is_unplanned.get() {
-            self.chunks.schedule(&mut self.scheduler, &mut self.transformer);
+            self.chunks.schedule(&mut self.scheduler, &mut self.transformer, &self.cascades.graph);
             self.hand_out();
             if self.scheduler.take_wants_more() {
                 self.control.widen();

@@ -20,7 +20,7 @@ use crate::direction::args::DirectionArgs;
 use crate::direction::chunks::CopySignals;
 use crate::direction::message::{Command, DirectionMessage};
 use crate::direction::objects::{self, CopiedObjects};
-use crate::ports::TargetError;
+use crate::ports::{Target, TargetError};
 use crate::report::status::DirectionStatus;
 use crate::report::status::Phase;
 
@@ -55,6 +55,11 @@ impl RunningDirection {
     /// As the site knows it.
     pub fn name(&self) -> DirectionName {
         DirectionName { channel: self.channel.clone(), from: self.from.clone(), to: self.to.clone() }
+    }
+
+    /// Of its main line.
+    pub fn target(&self) -> &dyn Target {
+        &*self.args.target
     }
 
     /// See [`objects::copy`].

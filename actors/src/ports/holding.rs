@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use weft_core::binlog::settings::SessionSettings;
+use weft_core::cascade::CascadeKey;
 use weft_core::catalog::TableVersion;
 use weft_core::ddl::objects::definition::{ObjectLook, ObjectQuestion};
 use weft_core::ddl::origin::StatementId;
@@ -173,6 +174,9 @@ pub struct TableLook {
     /// Its TIMESTAMP columns.
     pub timestamps: Vec<String>,
     pub zones: ServerZones,
+    /// Its cascading foreign keys. None: the server logs cascades, or a node of an earlier release has answered.
+    #[serde(default)]
+    pub unlogged_cascades: Option<Vec<CascadeKey>>,
 }
 
 /// Asks the node that serves another instance.

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use weft_core::cascade::CascadeStep;
 use weft_core::delivery::Unit;
 use weft_core::scn::LogPosition;
 use weft_core::sink::apply::Apply;
@@ -13,6 +14,7 @@ use weft_core::stop::{Stop, StopKind};
 use crate::binlog::ledger::SharedLedger;
 use crate::ports::Session;
 use crate::report::metrics::DirectionMetrics;
+use crate::sink::cascades::LineCascades;
 use crate::sink::progress::ShardProgress;
 use crate::sink::rekey::{RekeyedBatch, Rekeyer};
 use crate::trace::direction::BatchTrace;
@@ -65,6 +67,7 @@ pub struct BatchContext {
     pub fence_timeout: Duration,
     /// None: rows are applied under the names and keys that they come with.
     pub rekeyer: Option<Arc<Rekeyer>>,
+    pub cascades: LineCascades,
     pub progress: ShardProgress,
     pub metrics: DirectionMetrics,
     pub trace: BatchTrace,
@@ -94,7 +97,10 @@ pub async fn run(
         context.trace.step(&step);
         context.progress.step(&step);
         let outcome = match step {
-            Step::Done(report) => return BatchEnd::Done(report),
+            Step::Done(report) => {
+                context.cascades.committed(&report);
+                return BatchEnd::Done(report);
+            }
             Step::Retry(cause) => return BatchEnd::Retry(cause),
             Step::Stop(stop) => {
                 let is_overtaken = match rekeyed.filter(|_| stop.kind == StopKind::DoesNotFit) {
@@ -118,6 +124,7 @@ pub async fn run(
                     matches!(outcome, Outcome::Ok) && rekeyed.is_some_and(RekeyedBatch::is_outdated);
                 if is_outdated { Outcome::Deadlock } else { outcome }
             }
+            Step::Cascade(CascadeStep::Admit(loss)) => context.cascades.admit(loss).await,
             other => session.run(other).await,
         };
         if matches!(outcome, Outcome::LockTimedOut) {

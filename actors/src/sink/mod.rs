@@ -3,8 +3,10 @@
 //!
 //! [`shard`] is the actor, [`batch`] carries out the steps that `weft_core::sink::apply` decides, [`progress`] is where
 //! its direction sees how it gets on. [`rekey`] prepares batches for tables that the target has renamed or altered.
+//! [`cascades`] has the foreign keys that the shards carry out, and asks the mass-delete guard for them.
 
 pub mod batch;
+pub mod cascades;
 pub mod message;
 pub mod progress;
 pub mod rekey;

@@ -286,6 +286,7 @@ impl ShardState {
         self.args.context.trace.begins(&units);
         let apply =
             Apply::new(batch, self.mark_base()).after_races(self.races).over_stale(self.args.stale.get());
+        let apply = self.args.context.cascades.given_to(apply);
         let apply = Box::new(if self.may_gather(&units) { apply.asking_for_more() } else { apply });
         self.run(myself, session, apply, None, units);
     }

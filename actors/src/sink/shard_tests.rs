@@ -22,6 +22,7 @@ use super::*;
 use crate::binlog::ledger::SharedLedger;
 use crate::ports::Recovered;
 use crate::report::metrics::DirectionMetrics;
+use crate::sink::cascades::LineCascades;
 use crate::sink::progress::ShardProgress;
 use crate::testing::clock::ModelClock;
 use crate::testing::transactions::{one_row, scn};
@@ -120,6 +121,7 @@ async fn start(
             server_id: 2,
             fence_timeout: Duration::from_secs(1),
             rekeyer: None,
+            cascades: LineCascades::default(),
             progress: ShardProgress::default(),
             metrics: DirectionMetrics::new("orders", "sh.main", "bj.main"),
             trace: BatchTrace::default(),

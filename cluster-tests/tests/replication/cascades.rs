@@ -1,11 +1,13 @@
 //! Foreign keys that change rows by themselves, where the server logs those rows: they arrive as any others,
-//! and the target adds none of its own. Where it does not, the status says so.
+//! and the target adds none of its own. Where it does not, the status of a two-way channel says so.
+
+mod one_way;
 
 use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
 use cluster_tests::servers::{Flavour, has_mysql};
 use cluster_tests::wait::wait_until;
 
-use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
+use crate::pair::{BJ, BOTH_WAYS, Pair, SH, wait_rows};
 
 /// A parent, rows that go or change with it, and rows that go with those.
 const TABLES: &str = "\
@@ -79,10 +81,10 @@ async fn rows_that_cascades_change_arrive_by_sql() {
 }
 
 #[tokio::test]
-async fn a_cascade_that_is_not_logged_is_named_by_its_direction_for_as_long_as_it_is_there() {
+async fn two_ways_a_cascade_that_is_not_logged_is_named_for_as_long_as_it_is_there() {
     let tables = "CREATE TABLE parent (id INT PRIMARY KEY); CREATE TABLE child (id INT PRIMARY KEY); CREATE DATABASE own; \
                   CREATE TABLE own.t (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES shop.parent (id) ON DELETE CASCADE)";
-    let pair = Pair::start(tables, ONE_WAY).await;
+    let pair = Pair::start(tables, BOTH_WAYS).await;
     let reason = async |is_there: bool| {
         wait_until(PATIENCE, "the status follows", async || {
             let reason = pair.deployment.direction(BJ, "orders", "sh.main").await?.reason.unwrap_or_default();

@@ -38,6 +38,7 @@ pub mod readers;
 pub mod resume;
 pub mod reuse;
 pub mod rows;
+pub mod rows_index;
 pub mod savepoints;
 pub mod search_back;
 pub mod settings;

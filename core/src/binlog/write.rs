@@ -63,12 +63,20 @@ fn write_statement<const N: usize>(events: [&[u8]; N], statement: &mut String) {
 ///
 /// Layout: [`crate::binlog::format`].
 pub fn mysql_format() -> Vec<u8> {
+    own_format(b"8.0.0")
+}
+
+/// The same for MariaDB, for events that Weft makes before the session has had any of a source.
+pub fn mariadb_format() -> Vec<u8> {
+    own_format(b"10.5.0-MariaDB")
+}
+
+fn own_format(version: &[u8]) -> Vec<u8> {
     /// By event type, from 1 to 32.
     const POST_HEADERS: [u8; 32] = [
         0, 13, 0, 8, 0, 0, 0, 0, 4, 0, 4, 0, 0, 0, 89, 0, 4, 26, 8, 0, 0, 0, 8, 8, 8, 2, 0, 0, 0, 10, 10, 10,
     ];
-    const VERSION: &[u8; 50] =
-        b"8.0.0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0";
+    const VERSION_BYTES: usize = 50;
     let header = EventHeader {
         timestamp: 0,
         kind: EventType::FormatDescription,
@@ -79,7 +87,7 @@ pub fn mysql_format() -> Vec<u8> {
     };
     let mut event = header.to_bytes().to_vec();
     event.extend_from_slice(&4u16.to_le_bytes());
-    event.extend_from_slice(VERSION);
+    event.extend(version.iter().copied().chain(std::iter::repeat(0)).take(VERSION_BYTES));
     event.extend_from_slice(&0u32.to_le_bytes());
     event.push(HEADER_BYTES as u8);
     event.extend_from_slice(&POST_HEADERS);
@@ -93,9 +101,12 @@ pub fn mysql_format() -> Vec<u8> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Holds {
     kind: RowsKind,
-    /// Before-images have the columns of the primary key alone.
+    /// Before-images do not have all columns.
     keys: bool,
 }
+
+/// The columns that before-images and after-images have, as bitmaps. None: all of them.
+type ImageColumns<'a> = [Option<&'a [u8]>; 2];
 
 /// Gathers row images into `BINLOG` statements, in the order in which they are given. Its memory is used again for
 /// each of them, and for those given back: new memory costs more than what is written there.
@@ -167,13 +178,40 @@ impl ReplayBuilder {
             } else {
                 &[]
             };
-            self.make_room(holds, key, columns, first.len() + second.len());
+            self.make_room(holds, [key.map(KeyImage::columns), None], columns, first.len() + second.len());
             match key {
                 Some(key) => key.cut(first, &mut self.rows)?,
                 None => self.rows.extend_from_slice(first),
             }
             self.rows.extend_from_slice(second);
         }
+        Ok(())
+    }
+
+    /// Adds deletes and updates of one table, each as its before-image and after-image. These have only the columns at
+    /// `places`, which must include the primary key.
+    ///
+    /// # Errors
+    /// `table_map_event` is not a table map event.
+    pub fn partial_rows<'a>(
+        &mut self,
+        table_map_event: &[u8],
+        places: &[usize],
+        rows: impl IntoIterator<Item = (&'a [u8], Option<&'a [u8]>)>,
+    ) -> Result<(), Malformed> {
+        let columns = TableMap::column_count_of(table_map_event)?;
+        let mut bitmap = vec![0_u8; columns.div_ceil(8)];
+        places.iter().for_each(|at| bitmap[at / 8] |= 1 << (at % 8));
+        self.close_event();
+        self.table_map = table_map_event.to_vec();
+        for (before, after) in rows {
+            let holds = Holds { kind: after.map_or(RowsKind::Delete, |_| RowsKind::Update), keys: true };
+            let after = after.unwrap_or_default();
+            self.make_room(holds, [Some(bitmap.as_slice()); 2], columns, before.len() + after.len());
+            self.rows.extend_from_slice(before);
+            self.rows.extend_from_slice(after);
+        }
+        self.close_event();
         Ok(())
     }
 
@@ -203,7 +241,7 @@ impl ReplayBuilder {
     }
 
     /// Sees to it that a rows event for these rows is open, with room for this many bytes.
-    fn make_room(&mut self, holds: Holds, key: Option<&KeyImage<'_>>, columns: usize, bytes: usize) {
+    fn make_room(&mut self, holds: Holds, present: ImageColumns<'_>, columns: usize, bytes: usize) {
         let head = HEADER_BYTES + 10 + 9 + 2 * columns.div_ceil(8);
         let needed = self.table_map.len() + head + bytes;
         if !self.rows.is_empty() && self.maps.len() + self.rows.len() + needed > self.limit_bytes {
@@ -225,7 +263,7 @@ impl ReplayBuilder {
         let timestamp = EventHeader::parse(&self.table_map).map_or(0, |header| header.timestamp);
         let server_id = EventHeader::parse(&self.table_map).map_or(0, |header| header.server_id);
         let head = RowsHead { kind: holds.kind, v2: self.v2, table_id, columns, timestamp, server_id };
-        head.push(&mut self.rows, key);
+        head.push(&mut self.rows, present);
     }
 
     /// The id of the table whose rows are being added, in this statement.
@@ -291,7 +329,7 @@ struct RowsHead {
 
 impl RowsHead {
     /// Header, post-header, column count and bitmaps.
-    fn push(&self, events: &mut Vec<u8>, key: Option<&KeyImage<'_>>) {
+    fn push(&self, events: &mut Vec<u8>, [before, after]: ImageColumns<'_>) {
         let kind = match (self.kind, self.v2) {
             (RowsKind::Write, false) => EventType::WriteRowsV1,
             (RowsKind::Update, false) => EventType::UpdateRowsV1,
@@ -304,7 +342,7 @@ impl RowsHead {
         let header = EventHeader { timestamp, kind, server_id, event_size: 0, log_pos: 0, flags: 0 };
         events.extend_from_slice(&header.to_bytes());
         events.extend_from_slice(&self.table_id.to_le_bytes()[..6]);
-        let complete = if key.is_some() { 0 } else { COMPLETE_ROWS };
+        let complete = if before.is_some() { 0 } else { COMPLETE_ROWS };
         events.extend_from_slice(&(NO_FOREIGN_KEY_CHECKS | complete).to_le_bytes());
         if self.v2 {
             // Length of the extra data, which counts itself.
@@ -317,13 +355,11 @@ impl RowsHead {
                 events.extend_from_slice(&(self.columns as u16).to_le_bytes());
             }
         }
-        let all = all_columns(self.columns);
-        match key {
-            Some(key) => events.extend_from_slice(key.columns()),
-            None => events.extend(all.clone()),
-        }
-        if self.kind == RowsKind::Update {
-            events.extend(all);
+        for present in [before, after].into_iter().take(1 + usize::from(self.kind == RowsKind::Update)) {
+            match present {
+                Some(bitmap) => events.extend_from_slice(bitmap),
+                None => events.extend(all_columns(self.columns)),
+            }
         }
     }
 }

@@ -20,8 +20,9 @@
 //! a multiple of 16, so that an archive in a mapped file that begins aligned is aligned too.
 //!
 //! The raw bytes of a captured frame are whole events. In a frame that was cut down to some rows
-//! ([`select`](super::select)) they are the table map events still in use, then row images without
-//! the rows events around them: a reader may rely on the spans only.
+//! ([`select`](super::select)) they are the table map events still in use, then the row images.
+//! Those stand behind the [heads](crate::binlog::rows_index) of their rows events, but without the rest of
+//! these events. Release e7a59f37 leaves the heads out too.
 
 use bytes::Bytes;
 use rkyv::rancor::Failure;

@@ -3,6 +3,8 @@
 
 use bytes::{Bytes, BytesMut};
 
+use crate::binlog::event::set_event_size;
+use crate::binlog::rows_index::RowsEventIndex;
 use crate::buffer::row_filter::RowFilter;
 use crate::ddl::objects::statement::is_wanted;
 use crate::instance::InstanceId;
@@ -107,7 +109,10 @@ impl TableRule {
 /// A new place for what was kept of the raw bytes.
 struct Compaction<'a> {
     from: &'a Transaction,
+    events: RowsEventIndex<'a>,
     raw: BytesMut,
+    /// The head of the event from which the last image was kept, and where its copy starts.
+    head: Option<(&'a [u8], usize)>,
 }
 
 impl Compaction<'_> {
@@ -120,6 +125,21 @@ impl Compaction<'_> {
         self.raw.extend_from_slice(self.from.bytes(span));
         Span { at, len: span.len }
     }
+
+    /// The same for a row image, which keeps the flags of its event.
+    fn keep_image(&mut self, span: Span) -> Span {
+        if let Some(head) = self.events.head_of(span)
+            && self.head.is_none_or(|(last, _)| !std::ptr::eq(last, head))
+        {
+            self.head = Some((head, self.raw.len()));
+            self.raw.extend_from_slice(head);
+        }
+        let kept = self.keep(span);
+        if let Some((_, at)) = self.head {
+            set_event_size(&mut self.raw[at..]);
+        }
+        kept
+    }
 }
 
 fn cut_down(transaction: &Transaction, rows: &Rows, wanted: impl Fn(&RowStamp) -> bool) -> Transaction {
@@ -129,13 +149,14 @@ fn cut_down(transaction: &Transaction, rows: &Rows, wanted: impl Fn(&RowStamp) -
     let bytes: u64 = spans.map(|span| u64::from(span.len)).sum();
     // Spans that overlap could grow without bound when each is copied; the old bytes serve them.
     let raw = if bytes <= transaction.raw.len() as u64 {
-        let mut compaction = Compaction { from: transaction, raw: BytesMut::with_capacity(bytes as usize) };
+        let (events, raw) = (RowsEventIndex::of(&transaction.raw), BytesMut::with_capacity(bytes as usize));
+        let mut compaction = Compaction { from: transaction, events, raw, head: None };
         for table in &mut kept.tables {
             table.table_map = compaction.keep(table.table_map);
         }
         for row in &mut kept.rows {
-            row.before = compaction.keep(row.before);
-            row.after = compaction.keep(row.after);
+            row.before = compaction.keep_image(row.before);
+            row.after = compaction.keep_image(row.after);
         }
         compaction.raw.freeze()
     } else {

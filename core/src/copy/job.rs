@@ -31,6 +31,9 @@ pub struct InspectedTable {
     /// It has neither a primary key nor a unique key that serves as one.
     #[serde(default)]
     pub is_keyless: bool,
+    /// Its rows are changed by cascades that the server does not log.
+    #[serde(default)]
+    pub has_unlogged_cascades: bool,
 }
 
 impl InspectedTable {
@@ -111,7 +114,7 @@ pub struct TableJob {
     pub right: Option<String>,
     /// Instances that get the source's rows by way of the target were told to fill the table in turn.
     pub is_announced: bool,
-    /// The target's table has a secondary unique key, and was not compared to its end yet.
+    /// The target's table has a secondary unique key or cascades, and was not compared to its end yet.
     #[serde(default)]
     pub may_clash: bool,
     /// If the table has no key, a [reload](super::reload) may replace the rows that the target has.

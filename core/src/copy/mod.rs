@@ -19,7 +19,8 @@
 //! |---|---|
 //! | `job` | what is done for one table, and how far that is |
 //! | `definition` | the output of `SHOW CREATE TABLE`, read by tokens |
-//! | `defaults` | the column defaults that it prints inexactly |
+//! | `cascade_keys` | the cascading foreign keys in it |
+//! | `defaults` | the column defaults that the server prints inexactly |
 //! | `create` | the statement that makes a table at the target |
 //! | `moves` | what becomes of a job whose table is renamed, emptied or dropped at the source |
 //! | `deletes` | how many rows a job would delete, and whether that needs approval |
@@ -28,6 +29,7 @@
 //! | `reload` | a table without a key, which is replaced as a whole |
 //! | `rate` | rows a second, and the time left |
 
+mod cascade_keys;
 pub mod chunk;
 pub mod create;
 pub mod defaults;

@@ -279,6 +279,7 @@ fn envelope(name: &str, mut fields: Vec<Json>) -> String {
         field("op", "string"),
         field("ts_ms", "int64"),
         of_struct(Some("transaction"), "event.block", block),
+        field("unlogged_cascade", "boolean"),
         field("id", "string"),
     ]);
     of_struct(None, name, fields).to_string()

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use hashbrown::HashMap;
 
+use super::cascades::NotedCascades;
 use super::envelope::{Envelopes, RowChange, TableEnvelope};
 use super::error::{FeedError, FeedErrorKind};
 use super::existing::{ExistingChunk, FeedCopy, PlacedChanges};
@@ -38,6 +39,7 @@ pub struct FeedEngine {
     copy: Option<FeedCopy>,
     transformer: Transformer,
     tables: HashMap<CatalogId, KnownTable>,
+    cascades: NotedCascades,
     /// The last format that was looked at, and whether its server leaves generated columns out.
     format: Option<(CatalogId, bool)>,
     envelopes: Envelopes,
@@ -61,6 +63,8 @@ struct PendingLines {
     rows: Arc<Delivery>,
     /// Parallel to its tables.
     tables: Vec<Arc<TableEnvelope>>,
+    /// The numbers of the rows that may have cascaded silently, rising.
+    removals: Vec<u32>,
     next_row: usize,
     /// It follows the rows, so that their ids are the same as at a node of an earlier release.
     notice: Option<ShownStatement>,
@@ -76,6 +80,7 @@ impl FeedEngine {
             transformer: Transformer::following(view.transforms.clone()),
             copy: position.copy.clone().map(FeedCopy::new),
             tables: HashMap::new(),
+            cascades: NotedCascades::default(),
             format: None,
             envelopes: Envelopes::default(),
             pending: VecDeque::new(),
@@ -146,6 +151,7 @@ impl FeedEngine {
         let tables = self.select(&mut frame, catalog).map_err(|why| unreadable(why, behind.clone()))?;
         let rows =
             Delivery { transaction: frame, tables, format: Arc::default(), refused: None, merged: false };
+        let removals = self.cascades.removals(&rows, catalog);
         let placed = self.copy.as_mut().map(|copy| copy.place(&rows)).transpose();
         let placed = placed.map_err(|why| unreadable(&why.to_string(), behind.clone()))?.unwrap_or_default();
         let rows = self.transformed(rows).map_err(|why| unreadable(&why, behind.clone()))?;
@@ -158,6 +164,7 @@ impl FeedEngine {
             statement,
             rows,
             tables,
+            removals,
             next_row: 0,
             notice,
             placed,
@@ -305,6 +312,7 @@ impl FeedEngine {
                 statement: None,
                 rows,
                 tables,
+                removals: Vec::new(),
                 next_row: 0,
                 notice: None,
                 placed,
@@ -334,7 +342,16 @@ impl FeedEngine {
                 // A chunk does not know where its rows were written.
                 let (before, after, origin) = (image(row.before), image(row.after), row.version.origin);
                 let withheld = pending.placed.withheld.get(&row.row).copied().unwrap_or_default();
-                let change = RowChange { before, after, origin, row: row.row, omits_generated, withheld };
+                let unlogged_cascade = pending.removals.binary_search(&row.row).is_ok();
+                let change = RowChange {
+                    before,
+                    after,
+                    origin,
+                    row: row.row,
+                    omits_generated,
+                    withheld,
+                    unlogged_cascade,
+                };
                 let table = (&self.view, &*pending.tables[usize::from(row.table)]);
                 let written = self.envelopes.change(table, &change, now, out);
                 written.map_err(|why| unreadable(&why.to_string(), pending.behind.clone()))?;

@@ -111,6 +111,8 @@ pub(super) struct RowChange<'a> {
     pub omits_generated: bool,
     /// Whether a copy has yet to send the row before the change, and the row after it. Such a side gets no line.
     pub withheld: [bool; 2],
+    /// Foreign keys may have changed other rows, which the binlog does not have.
+    pub unlogged_cascade: bool,
 }
 
 /// Writes the lines of one transaction after the other, and keeps its memory.
@@ -232,6 +234,9 @@ impl Envelopes {
         let order = *order;
         self.close_source(bytes, view.origin(change.origin), change.row);
         self.close_record(out, Some((op, order)), now);
+        if change.unlogged_cascade {
+            out.bytes.extend_from_slice(b",\"unlogged_cascade\":true");
+        }
         let existing =
             self.is_existing.then(|| RecordId::Existing(xxh3_128_with_seed(&self.sides[1].0, table.hash)));
         self.close_with_id(&mut out.bytes, existing.as_ref());

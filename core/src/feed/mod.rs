@@ -8,6 +8,7 @@
 //! | `position` | where a reader is |
 //! | `error` | why it gets no further |
 //! | `captured` | since when the event buffer has the tables of a feed |
+//! | `cascades` | which changes made the server change other rows without logging them |
 //! | `seek` | finds a position again in the binlog of another server |
 //! | `value`, `connect` | values as JSON, and Kafka Connect's schema of them |
 //! | `output`, `envelope` | the lines |
@@ -19,6 +20,7 @@
 //! | `ration` | the processor time of readers while a channel catches up |
 
 pub mod captured;
+pub mod cascades;
 mod connect;
 pub mod engine;
 pub mod envelope;

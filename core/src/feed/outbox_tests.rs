@@ -67,6 +67,7 @@ fn output() -> FeedOutput {
                 row,
                 omits_generated: false,
                 withheld: [false; 2],
+                unlogged_cascade: false,
             };
             envelopes.change((&view, &table), &change, now, &mut out).expect("the rows are sound");
         }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use serde_json::{Value as Json, json};
 
+use super::cascades::note;
 use super::engine::FeedEngine;
 use super::error::FeedErrorKind;
 use super::existing::ExistingChunk;
@@ -21,6 +22,7 @@ use crate::binlog::testing::{columns, image, rows, table_map};
 use crate::buffer::row_filter::RowFilter;
 use crate::buffer::select::{Selection, select};
 use crate::capture::inexact::with_note;
+use crate::cascade::{CascadeKey, ReferentialAction};
 use crate::catalog::{CatalogEntry, CatalogId, CatalogItem, TableVersion};
 use crate::copy::chunk::{Chunk, ChunkRows, KeyCursor};
 use crate::filter::transform::mask::Mask;
@@ -149,6 +151,32 @@ fn a_changed_key_is_a_delete_and_a_create_and_the_end_has_the_position() {
         lines[3..],
         [json!({ "status": "END", "id": "0-7-3", "event_count": 3, "position": position })]
     );
+}
+
+#[test]
+fn a_removal_is_flagged_once_its_key_is_noted() {
+    let keys = [CascadeKey {
+        name: "up".into(),
+        child: TableName::new("d", "child"),
+        columns: vec!["p".into()],
+        parent: table().name,
+        parent_columns: vec!["id".into()],
+        on_delete: Some(ReferentialAction::Cascade),
+        on_update: None,
+    }];
+    let mut catalog = catalog();
+    let what = note(&keys, &catalog).expect("it is news");
+    catalog.push(Arc::new(CatalogEntry { id: CatalogId(1), began: scn(1), what }));
+    assert_eq!(note(&keys, &catalog), None);
+    let (mut engine, mut out) = (FeedEngine::new(view(vec![]), start(None)), FeedOutput::default());
+    for number in [1, 2] {
+        let frame =
+            changes(number, &[(row(1, "a"), None), (row(2, "a"), row(3, "a"))], &mut Ledger::default());
+        engine.take(frame, &catalog).expect("readable");
+        assert_eq!(engine.write(Micros(9_000), &mut out), Ok(true));
+    }
+    let flagged = lines(&out).into_iter().filter(|line| line["unlogged_cascade"] == true);
+    assert_eq!(Vec::from_iter(flagged.map(|line| line["id"].clone())), ["0-7-2/1"]);
 }
 
 #[test]

@@ -3,6 +3,8 @@
 //! A row that comes makes up for one that went, so a table that is a queue loses nothing. How many a table has is asked
 //! only when it has lost more than the fuse's count, and then no further than decides it.
 
+mod cascades;
+
 use std::collections::{BTreeMap, VecDeque};
 
 use super::line::BlownFuse;
@@ -10,6 +12,7 @@ use crate::scn::Scn;
 use crate::tables::TableName;
 use crate::time::Micros;
 use crate::transaction::{RowKind, Rows};
+pub use cascades::CascadeFuse;
 
 /// Losses count together for so long, in microseconds.
 pub const MINUTE_US: u64 = 60_000_000;
@@ -107,28 +110,40 @@ impl Fuse {
             return None;
         }
         self.now = self.now.max(time);
-        let (now, transaction) = (self.now, scn.transaction());
         let changed = || rows.tables.iter().map(|table| &table.name).zip(net_losses(rows));
         for (name, more) in changed().filter(|(name, net)| *net > 0 && counts(name)) {
-            let table = self.tables.entry(name.clone()).or_default();
-            let before = table.lost(now);
-            let lost = before + more.unsigned_abs();
-            let allowed = if now <= table.allowed.1 { table.allowed.0 } else { 0 };
-            if lost > self.limit.rows.max(allowed) {
-                let at = BlownFuse { table: name.clone(), scn: transaction, time };
-                let gone = before.saturating_sub(table.open_in(transaction));
-                return Some(Losses { at, lost, gone, count_to: 2 * lost * 100 / self.limit.percent });
+            if let Some(losses) = self.exceeding(name, more.unsigned_abs(), (scn.transaction(), time)) {
+                return Some(losses);
             }
         }
         for (name, net) in changed().filter(|(name, _)| counts(name)) {
-            match self.tables.get_mut(name) {
-                Some(table) if net > 0 => table.lose(net.unsigned_abs(), transaction, now),
-                Some(table) => table.gain(net.unsigned_abs()),
-                None => {}
-            }
+            self.count(name, net, scn.transaction());
         }
         self.counted_to = scn;
         None
+    }
+
+    /// None: the table may lose `more` rows in this transaction, whatever its size.
+    fn exceeding(&mut self, name: &TableName, more: u64, (scn, time): (Scn, Micros)) -> Option<Losses> {
+        let table = self.tables.entry(name.clone()).or_default();
+        let before = table.lost(self.now);
+        let lost = before + more;
+        let allowed = if self.now <= table.allowed.1 { table.allowed.0 } else { 0 };
+        (lost > self.limit.rows.max(allowed)).then(|| Losses {
+            at: BlownFuse { table: name.clone(), scn, time, cascades_into: None },
+            lost,
+            gone: before.saturating_sub(table.open_in(scn)),
+            count_to: 2 * lost * 100 / self.limit.percent,
+        })
+    }
+
+    /// `net` is how many more rows go than come in this transaction.
+    fn count(&mut self, name: &TableName, net: i64, scn: Scn) {
+        if net > 0 {
+            self.tables.entry(name.clone()).or_default().lose(net.unsigned_abs(), scn, self.now);
+        } else if let Some(table) = self.tables.get_mut(name) {
+            table.gain(net.unsigned_abs());
+        }
     }
 
     /// Whether the losses are too many, where the table has so many rows at the target now.

@@ -87,6 +87,9 @@ pub struct BlownFuse {
     pub scn: Scn,
     /// At the source.
     pub time: Micros,
+    /// The table that would lose them, by its name at the target, if a cascade from `table` would delete them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cascades_into: Option<TableName>,
 }
 
 /// The changes of a table in the transactions from `first` to `last`, as far as they were committed by `until`.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::step::{RetryCause, Step};
+use crate::cascade::CascadeStep;
 use crate::stop::{Reason, StopCode};
 
 /// What is done sooner is not told of.
@@ -41,17 +42,21 @@ impl Doing {
     pub fn of(step: &Step) -> Option<Doing> {
         match step {
             Step::AwaitLedger(_) => Some(Doing::AwaitingLedger),
-            Step::Begin(_) | Step::Lock(_) => Some(Doing::Locking),
+            Step::Begin(_) | Step::Lock(_) | Step::Cascade(CascadeStep::Lock(_)) => Some(Doing::Locking),
             Step::WriteMark(_)
             | Step::Rehearse(_)
             | Step::Savepoint
             | Step::Write(_)
             | Step::DeleteSome(_)
+            | Step::Cascade(CascadeStep::Write(_))
             | Step::WriteCredits(..)
             | Step::RecordConflicts(_) => Some(Doing::Writing),
             Step::Commit => Some(Doing::Committing),
             Step::RollBack | Step::RollBackToSavepoint => Some(Doing::RollingBack),
-            Step::ReadPosition | Step::ReadRows(_) | Step::ReadCredits(_) => Some(Doing::Reading),
+            Step::ReadPosition
+            | Step::ReadRows(_)
+            | Step::ReadCredits(_)
+            | Step::Cascade(CascadeStep::Admit(_)) => Some(Doing::Reading),
             Step::NeedPart | Step::Done(_) | Step::Retry(_) | Step::Stop(_) => None,
         }
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::cascade::{CascadeRows, CascadeStep, NetDeletes};
 use crate::delivery::Delivery;
 use crate::filter::referee::opens;
 use crate::filter::verdict::Verdict;
@@ -47,6 +48,8 @@ pub enum Step {
     Write(Vec<RowWrite>),
     /// Delete some rows of a table without a key, whichever they are.
     DeleteSome(TableName),
+    /// Carry out part of a cascade that the source did not log.
+    Cascade(CascadeStep),
     /// Insert into `weft.conflict`.
     RecordConflicts(Vec<ConflictRecord>),
     Commit,
@@ -272,6 +275,8 @@ pub enum Outcome {
     Locked(Vec<Found>),
     /// Answer to `DeleteSome`: how many rows were deleted. 0: the table is empty.
     Deleted(u64),
+    /// Answer to [`CascadeStep::Lock`].
+    Children(Arc<CascadeRows>),
     /// Answer to `ReadPosition`.
     Position(LogPosition),
     /// Answer to `AwaitLedger`: the ledger did not pass in time.
@@ -331,6 +336,8 @@ pub struct Report {
     /// Of a chunk: rows that are missing at the target and were not inserted. Only a comparison tells whether rightly.
     pub rows_in_doubt: u64,
     pub conflicts: Vec<(Verdict, u64)>,
+    /// For the mass-delete guard, if the channel has one.
+    pub net_deletes: NetDeletes,
     /// The target committed a mark: false where there was nothing to write.
     pub committed: bool,
     /// The mark's runs after this batch.

@@ -1,6 +1,7 @@
 //! Scheduling and applying, each engine against its promises.
 
 mod answers;
+mod cascades;
 mod converge;
 mod gaps;
 mod handouts;

@@ -202,6 +202,7 @@ fn name_of(step: &Step) -> &'static str {
         Step::RollBackToSavepoint => "RollBackToSavepoint",
         Step::Write(_) => "Write",
         Step::DeleteSome(_) => "DeleteSome",
+        Step::Cascade(_) => "Cascade",
         Step::RecordConflicts(_) => "RecordConflicts",
         Step::Commit => "Commit",
         Step::NeedPart => "NeedPart",

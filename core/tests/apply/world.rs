@@ -296,6 +296,7 @@ impl World {
                 unreachable!("nothing is merged")
             }
             Step::DeleteSome(_) => unreachable!("all tables have a key"),
+            Step::Cascade(_) => unreachable!("no foreign key cascades"),
             Step::NeedPart | Step::Done(_) | Step::Retry(_) | Step::Stop(_) => unreachable!("handled before"),
         };
         self.answer(index, step, outcome);

@@ -31,6 +31,8 @@ impl HoldingTarget for ServerTarget {
 
     fn regroup(&self, regroup: Regroup) -> BoxFuture<'_, Result<(), TargetError>> {
         async move {
+            // A side line may have run statements.
+            self.cascades.expire();
             if let Some(epoch) = lines::regroup(&*self.at_primary().await?, regroup).await? {
                 self.raised.store(epoch.0, Ordering::Relaxed);
             }

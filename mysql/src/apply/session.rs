@@ -11,6 +11,7 @@
 //! | `rehearsal` | tries merged rows, and takes them back |
 //! | `row_events` | writes rows by `BINLOG` |
 //! | `write` | writes rows by SQL, where replay cannot |
+//! | `cascade` | finds and changes the rows that a cascade reaches |
 //! | `keyless` | updates and deletes in tables without a key |
 //! | `clock` | the times of statements for system-versioned tables |
 //! | `kept` | values in columns that the source does not have yet |
@@ -22,6 +23,7 @@
 //! | `row_group` | rows that are written together |
 
 mod alike;
+mod cascade;
 mod clock;
 mod conflicts;
 mod credits;
@@ -59,6 +61,7 @@ use weft_core::stop::StopCode;
 use weft_core::tables::TableName;
 
 use super::ahead::{self, Ahead};
+use super::cascade_keys::KnownCascades;
 use super::errors::StepFailure;
 use super::shape::{Shape, Shapes};
 use super::sql::{bytes_literal, text_literal};
@@ -87,6 +90,8 @@ pub(super) struct TargetSession {
     shard: u16,
     epoch: Epoch,
     shapes: Shapes,
+    cascades: KnownCascades,
+    child_layouts: cascade::ChildLayouts,
     ordered: Board<OrderedTables>,
     names: names::KnownNames,
     replayer: Replayer,
@@ -236,6 +241,7 @@ impl TargetSession {
                 written.map(|()| Outcome::Ok)
             }
             Step::DeleteSome(table) => keyless::delete_some(self, &table).await,
+            Step::Cascade(step) => Box::pin(cascade::carry_out(self, step)).await,
             Step::RecordConflicts(records) => {
                 self.send_ahead().await?;
                 conflicts::record(self, &records).await?;

@@ -63,6 +63,22 @@ impl Shape {
         self.definition.is_copied
     }
 
+    /// The [digest](weft_core::cascade::digest) of its cascading foreign keys.
+    pub(super) fn cascades(&self) -> u64 {
+        self.definition.cascades
+    }
+
+    /// The same table as if it had only the columns at these places, which rise.
+    pub(super) fn narrowed(&self, places: &[usize]) -> Shape {
+        let mut narrow = self.of_table(&self.table.name);
+        let place = |at: &u16| places.binary_search(&usize::from(*at)).ok().map(|place| place as u16);
+        narrow.table.primary_key = self.table.primary_key.iter().filter_map(place).collect();
+        narrow.table.columns = places.iter().map(|at| self.table.columns[*at].clone()).collect();
+        narrow.collations = places.iter().map(|at| self.collations[*at].clone()).collect();
+        narrow.table.unique_keys.clear();
+        narrow
+    }
+
     /// The shape of another table with the same definition.
     fn of_table(&self, name: &TableName) -> Shape {
         let table = TableVersion { name: name.clone(), ..self.table.clone() };

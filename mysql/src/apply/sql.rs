@@ -29,6 +29,11 @@ pub(super) struct KeyColumn {
 }
 
 impl KeyColumn {
+    /// The value in the list's column with this number, in this column's collation or type.
+    pub(super) fn listed(&self, number: usize) -> String {
+        self.compared("", &format!("k.k{number}")).value
+    }
+
     /// With a value as SQL. `alias` goes before the column's name.
     fn compared(&self, alias: &str, value: &str) -> KeyComparison {
         let value = match (&self.collation, &self.date) {
@@ -120,6 +125,27 @@ pub(super) fn delete(
         list(dialect, rows),
         table.quoted(),
         matches(key)
+    )
+}
+
+/// Updates the rows with these keys. Each has the values of the `changed` columns after its key. The `kept` columns are set
+/// to what they are, so that they do not follow the clock.
+pub(super) fn update_listed(
+    dialect: Dialect,
+    table: &TableName,
+    key: &[KeyColumn],
+    (changed, kept): (&[String], &[String]),
+    rows: LiteralRows<'_>,
+) -> String {
+    let new = (key.len()..).zip(changed).map(|(number, name)| format!("t.{}=k.k{number}", quote(name)));
+    let same =
+        kept.iter().filter(|name| !changed.contains(name)).map(|name| format!("t.{0}=t.{0}", quote(name)));
+    format!(
+        "UPDATE ({} SELECT * FROM k) k STRAIGHT_JOIN {} t ON {} SET {}",
+        list(dialect, rows),
+        table.quoted(),
+        matches(key),
+        Vec::from_iter(new.chain(same)).join(",")
     )
 }
 

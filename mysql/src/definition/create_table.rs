@@ -2,6 +2,7 @@
 //! table knows every other one with the same text.
 
 use mysql_async::{Error, Row};
+use weft_core::cascade;
 use weft_core::copy::definition::PrintedTable;
 use weft_core::tables::TableName;
 use xxhash_rust::xxh3::xxh3_128;
@@ -15,17 +16,22 @@ pub(crate) struct DefinitionDigest {
     pub(crate) digest: u128,
     /// The table is being copied into a new one, as far as that was asked.
     pub(crate) is_copied: bool,
+    /// The [digest](cascade::digest) of its cascading foreign keys.
+    pub(crate) cascades: u64,
 }
 
 impl DefinitionDigest {
     /// Of what `SHOW CREATE TABLE` answers; None: it is no base table.
     pub(crate) fn of(create: &str) -> Option<DefinitionDigest> {
-        let digest = match PrintedTable::read(create) {
+        let printed = PrintedTable::read(create);
+        let keys =
+            printed.as_ref().map(|table| table.cascade_keys(&TableName::new("", ""))).unwrap_or_default();
+        let digest = match printed {
             Some(table) => xxh3_128(table.without_name_and_counter().concat().as_bytes()),
             None if create.starts_with("CREATE TABLE") => xxh3_128(create.as_bytes()),
             None => return None,
         };
-        Some(DefinitionDigest { digest, is_copied: false })
+        Some(DefinitionDigest { digest, is_copied: false, cascades: cascade::digest(&keys) })
     }
 
     /// Asks for the table's definition; None: there is no such table, or none that the account may see.
@@ -43,7 +49,8 @@ impl std::fmt::Display for DefinitionDigest {
     }
 }
 
-async fn text(conn: &mut Conn, table: &TableName) -> Result<Option<String>, Error> {
+/// None: there is no such table, or none that the account may see.
+pub(crate) async fn text(conn: &mut Conn, table: &TableName) -> Result<Option<String>, Error> {
     /// ER_BAD_DB_ERROR, ER_TABLEACCESS_DENIED_ERROR and ER_NO_SUCH_TABLE.
     const NOT_THERE: [u16; 3] = [1049, 1142, 1146];
     // A view's answer has more columns.

@@ -99,7 +99,6 @@ pub struct TableDefinition {
     pub promoted_key: Option<String>,
     /// Foreign keys. By name, as the server sorts.
     pub references: Vec<Reference>,
-    pub reference_rules: Vec<ReferenceRules>,
     pub triggers: Vec<String>,
 }
 
@@ -186,12 +185,4 @@ pub struct Reference {
     pub parent: TableName,
     /// The child's columns and those that they refer to.
     pub columns: Vec<(String, String)>,
-}
-
-/// What a foreign key does to the child's rows, for example `CASCADE`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReferenceRules {
-    pub name: String,
-    pub on_update: String,
-    pub on_delete: String,
 }

@@ -3,10 +3,7 @@
 use weft_core::tables::TableName;
 
 use super::query::{Aspect, DefinitionQuery};
-use super::{
-    ColumnDefinition, Definitions, KeyDefinition, KeyPart, PeriodBound, Reference, ReferenceRules,
-    TableStorage,
-};
+use super::{ColumnDefinition, Definitions, KeyDefinition, KeyPart, PeriodBound, Reference, TableStorage};
 use crate::ask::{TextRow, Unexpected};
 
 impl Definitions {
@@ -43,11 +40,6 @@ impl Definitions {
                     None => table.references.push(Reference { name, parent, columns: vec![pair] }),
                 }
             }
-            Aspect::ReferenceRules => table.reference_rules.push(ReferenceRules {
-                name: fields.text()?,
-                on_update: fields.text()?,
-                on_delete: fields.text()?,
-            }),
             Aspect::Triggers => table.triggers.push(fields.text()?),
         }
         fields.end()

@@ -27,7 +27,6 @@ pub enum Aspect {
     Columns,
     UniqueKeys,
     References,
-    ReferenceRules,
     Triggers,
 }
 
@@ -43,7 +42,6 @@ pub struct DefinitionQuery<'a> {
 impl Aspect {
     pub fn query(self, dialect: Dialect, scope: Scope<'_>) -> DefinitionQuery<'_> {
         let (schema, table) = match self {
-            Aspect::ReferenceRules => ("CONSTRAINT_SCHEMA", "TABLE_NAME"),
             Aspect::Triggers => ("EVENT_OBJECT_SCHEMA", "EVENT_OBJECT_TABLE"),
             _ => ("TABLE_SCHEMA", "TABLE_NAME"),
         };
@@ -71,10 +69,6 @@ impl Aspect {
                 "CONSTRAINT_NAME, REFERENCED_TABLE_SCHEMA, REFERENCED_TABLE_NAME, COLUMN_NAME, REFERENCED_COLUMN_NAME \
                  FROM information_schema.KEY_COLUMN_USAGE WHERE {chosen} AND REFERENCED_TABLE_NAME IS NOT NULL \
                  ORDER BY CONSTRAINT_NAME, ORDINAL_POSITION"
-            ),
-            Aspect::ReferenceRules => format!(
-                "CONSTRAINT_NAME, UPDATE_RULE, DELETE_RULE FROM information_schema.REFERENTIAL_CONSTRAINTS \
-                 WHERE {chosen}"
             ),
             Aspect::Triggers => format!("TRIGGER_NAME FROM information_schema.TRIGGERS WHERE {chosen}"),
         };

@@ -2,8 +2,8 @@
 
 use weft_core::tables::{TableFilter, quote};
 
-use super::Subject;
 use super::transform::{at_source, missing_table};
+use super::{Subject, cascades};
 use crate::check::finding::Finding;
 use crate::config::Feed;
 
@@ -46,10 +46,7 @@ fn of_feed(subject: &Subject<'_>, feed: &Feed) -> Vec<Finding> {
                 "add a primary key, or exclude the table from the feed",
             ));
         }
-        for cascade in table.cascades.iter().filter(|_| !facts.logs_cascades()) {
-            let (what, fix) = (named(cascade.what(&table.name)), cascade.fix(&table.name, facts.dialect()));
-            findings.push(Finding::error("cascade", &facts.instance, what, fix));
-        }
+        findings.extend(cascades::of_feed(facts, feed, table));
     }
     for transform in &feed.transforms.list {
         // Its table would go out as it is, with all that was to be masked.

@@ -3,6 +3,7 @@
 mod apply;
 mod binlog;
 mod capture;
+mod cascades;
 mod feed;
 mod grants;
 mod link;
@@ -86,7 +87,7 @@ const PROBES: [Probe; 26] = [
     tables::keys_and_engines,
     tables::left_out,
     tables::deciding_columns,
-    tables::cascades,
+    cascades::two_way,
     tables::unordered,
     tables::triggers,
     feed::tables,
@@ -96,7 +97,7 @@ const PROBES: [Probe; 26] = [
     server::settings_to_know,
 ];
 
-const LINK_PROBES: [DirectionProbe; 10] = [
+const LINK_PROBES: [DirectionProbe; 11] = [
     link::native_circle,
     link::clocks_apart,
     link::packets,
@@ -104,6 +105,7 @@ const LINK_PROBES: [DirectionProbe; 10] = [
     link::schemas_that_differ,
     link::tables_that_differ,
     rows::left_behind,
+    cascades::unrepeatable,
     transform::misfits,
     two_ways::contested_keys,
     two_ways::own_histories,

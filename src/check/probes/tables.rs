@@ -221,20 +221,6 @@ pub(super) fn deciding_columns(subject: &Subject<'_>) -> Vec<Finding> {
     findings
 }
 
-/// Where the server does not log the rows that they change.
-pub(super) fn cascades(subject: &Subject<'_>) -> Vec<Finding> {
-    if subject.facts.logs_cascades() {
-        return Vec::new();
-    }
-    let found = sent(subject).flat_map(|(channel, table)| {
-        table.cascades.iter().map(move |cascade| {
-            let (what, fix) = (cascade.what(&table.name), cascade.fix(&table.name, subject.facts.dialect()));
-            Finding::error("cascade", &subject.facts.instance, what, fix).of_channel(&channel.name)
-        })
-    });
-    found.collect()
-}
-
 /// A child and its parent that share no key: only `ordered` keeps them in order.
 pub(super) fn unordered(subject: &Subject<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();

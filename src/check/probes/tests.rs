@@ -1,6 +1,7 @@
 //! Each probe against facts made up for it.
 
 mod accounts;
+mod cascades;
 mod objects;
 mod sites;
 mod tables;
@@ -87,6 +88,7 @@ fn table(name: &str) -> TableFacts {
         }],
         triggers: Vec::new(),
         cascades: Vec::new(),
+        cascade_keys: Vec::new(),
         unordered: Vec::new(),
     }
 }

@@ -47,6 +47,8 @@ impl CopyPass<'_> {
         let is_replica =
             !terms.is_shared && !route.channel.is_two_way() && !route.filters_rows_of(&job.table);
         job.may_replace |= is_empty || is_replica || job.right.as_ref() == Some(&route.direction.from);
+        let cascades = pair.source.has_unlogged_cascades && !route.channel.is_two_way() && !terms.is_fan_in;
+        (job.compares, job.may_clash) = (job.compares || cascades, cascades);
         if let Some(aside) = &job.aside {
             session.set_aside(&job.into, aside).await?;
             let like = format!("CREATE TABLE {} LIKE {}", job.into.quoted(), aside.quoted());
@@ -74,7 +76,7 @@ impl CopyPass<'_> {
             (job.fills, job.filled_to, job.rows_filled) = (!pair.needs_no_reload(), None, 0);
             return Ok(stored);
         };
-        job.may_clash = target.has_unique_key();
+        job.may_clash |= target.has_unique_key();
         if pair.needs_no_reload() && (is_empty || job.compares || terms.is_fan_in) {
             job.fills = false;
         }

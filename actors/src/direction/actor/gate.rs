@@ -9,11 +9,13 @@
 //! | `idle_drop` | recognizes a `DROP TABLE IF EXISTS` that dropped nothing |
 //! | `aftermath` | orders the copies that a statement calls for, and marks tables as unverified |
 //! | `approval` | asks whether a migration has approved a statement |
+//! | `cascades` | sees to it that the changes after a statement cascade by the right foreign keys |
 //! | `new_tables` | has tables copied that the target lacks |
 //! | `rows` | rows that blow the fuse, do not fit, or are skipped |
 
 pub(super) mod aftermath;
 mod approval;
+mod cascades;
 mod history;
 pub(super) mod idle_drop;
 mod new_tables;
@@ -27,7 +29,7 @@ use ractor::ActorRef;
 use tokio::time::Instant;
 use weft_core::ddl::DdlPolicy;
 use weft_core::hold::intake::Gate;
-use weft_core::hold::line::LineOrder;
+use weft_core::hold::line::{BlownFuse, LineOrder};
 use weft_core::hold::waiting::{Hold, HoldKind};
 use weft_core::scn::Scn;
 use weft_core::stop::{Reason, Stop, StopCode, StopKind};
@@ -65,9 +67,13 @@ impl DirectionState {
                     });
                 }
                 self.find(myself, async move {
-                    StatementCase { args: &args, holding: args.holding(), statement: &statement, epoch }
-                        .settle()
-                        .await
+                    cascades::settle(StatementCase {
+                        args: &args,
+                        holding: args.holding(),
+                        statement: &statement,
+                        epoch,
+                    })
+                    .await
                 });
             }
             Gate::Shared(statement) => {
@@ -87,7 +93,10 @@ impl DirectionState {
             Gate::Blown(at) => {
                 let side = args.side().expect("only a side line has orders").clone();
                 side.report.update(|report| report.hold = Some(rows::blown(at.clone(), args.holding().fuse)));
-                run.beside(rows::tally(args.pulls.clone(), run.watermark(), at, side));
+                // The binlog does not tell how many rows a cascade deletes.
+                if at.cascades_into.is_none() {
+                    run.beside(rows::tally(args.pulls.clone(), run.watermark(), at, side));
+                }
             }
         }
     }
@@ -105,9 +114,18 @@ impl DirectionState {
             tracing::info!(
                 direction,
                 why = stop.reason.text,
-                "changes to these tables will be applied serially"
+                "restarting the direction to apply its changes in another order"
             );
             return self.begin_anew(myself);
+        }
+        if let Life::Running(run) = &mut self.life
+            && let Some(at) = stop.scn.and_then(|scn| run.cascades.blown_at(scn))
+        {
+            if run.give_up() {
+                let at = BlownFuse { table: self.args.at_source(&at.table), ..at };
+                self.hold_deletes(myself, at);
+            }
+            return;
         }
         let holds =
             self.args.holding.as_ref().is_some_and(|one| one.policy != DdlPolicy::Stop || one.side.is_some());
@@ -121,6 +139,18 @@ impl DirectionState {
             self.find(myself, async move {
                 rows::misfit((&args, args.holding()), (scn, stop.reason), tables).await
             });
+        }
+    }
+
+    /// The mass-delete guard has tripped: the table's changes wait for an operator from there on.
+    fn hold_deletes(&mut self, myself: &ActorRef<DirectionMessage>, at: BlownFuse) {
+        let (args, table) = (self.args.clone(), at.table.clone());
+        match args.side().map(|side| side.id) {
+            None => self.part(myself, rows::blown(at, args.holding().fuse), vec![table]),
+            Some(line) => self.find(myself, async move {
+                args.holding().target.add_order(line, &LineOrder::Blown(at), None).await?;
+                Ok(Finding::Ordered)
+            }),
         }
     }
 
@@ -157,16 +187,10 @@ impl DirectionState {
         let side = self.args.side().cloned();
         match (finding, side) {
             (Finding::Settled, _) => run.open_gate(),
-            (Finding::Counted(losses, rows), side) => {
-                let blows = run.intake.fuse.as_mut().is_some_and(|fuse| fuse.blows(&losses, rows));
-                let (args, table) = (self.args.clone(), losses.at.table.clone());
-                match side {
-                    _ if !blows => run.open_gate(),
-                    None => self.part(myself, rows::blown(losses.at, args.holding().fuse), vec![table]),
-                    Some(side) => self.find(myself, async move {
-                        args.holding().target.add_order(side.id, &LineOrder::Blown(losses.at), None).await?;
-                        Ok(Finding::Ordered)
-                    }),
+            (Finding::Counted(losses, rows), _) => {
+                match run.intake.fuse.as_mut().is_some_and(|fuse| fuse.blows(&losses, rows)) {
+                    true => self.hold_deletes(myself, losses.at),
+                    false => run.open_gate(),
                 }
             }
             (Finding::Waits(hold, tables) | Finding::Defers(hold, tables), None) => {

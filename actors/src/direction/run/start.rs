@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use tokio::sync::watch;
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use weft_core::channel::order::OrderedTables;
 use weft_core::channel::repeat_doubt::{RepeatDecision, RepeatDoubt};
@@ -25,7 +25,7 @@ use weft_core::sink::merge::Merging;
 use weft_core::site::DirectionName;
 
 use super::repeats::{RepeatWatch, SumGuard};
-use super::{Run, RunningShard};
+use super::{Run, RunningShard, cascades};
 use crate::board::Board;
 use crate::direction::args::{DirectionArgs, PullFrom};
 use crate::direction::chunks::OpenChunks;
@@ -35,6 +35,7 @@ use crate::direction::pacer::Pacer;
 use crate::direction::recovery::Ready;
 use crate::link::puller::{PULLED_MAX, PullControl, PullHandle};
 use crate::sink::batch::BatchContext;
+use crate::sink::cascades::LineCascades;
 use crate::sink::progress::ShardProgress;
 use crate::sink::rekey::Rekeyer;
 use crate::sink::shard::{Shard, ShardArgs};
@@ -59,6 +60,7 @@ impl Run {
         let ordered = args.target.ordered_tables();
         ordered.update(OrderedTables::begin);
         let (mut shards, rekeyer) = (Vec::new(), rekeyer(args).map(Arc::new));
+        let cascades = cascades::of_life(args, &ready.lines);
         for shard in 0..ready.shards {
             let runs = ready
                 .runs
@@ -72,7 +74,7 @@ impl Run {
                 &ready,
                 (shard, runs),
                 applied_rx.clone(),
-                rekeyer.clone(),
+                (rekeyer.clone(), cascades.clone()),
             );
             let shard_args = ShardArgs { finds_broken, ..shard_args };
             let progress = shard_args.context.progress.clone();
@@ -100,7 +102,8 @@ impl Run {
             intake: Intake::new(rules, watermark.scn, fuse),
             is_at_gate: false,
             has_given_up: false,
-            beside: JoinSet::new(),
+            beside: cascades::watching(args, myself, incarnation),
+            cascades,
             transformer: Transformer::new(args.transforms.clone()),
             ordered,
             scheduler,
@@ -204,7 +207,7 @@ fn shard_args(
     ready: &Ready,
     (shard, runs): (u16, Vec<AppliedRun>),
     applied: watch::Receiver<AllApplied>,
-    rekeyer: Option<Arc<Rekeyer>>,
+    (rekeyer, cascades): (Option<Arc<Rekeyer>>, LineCascades),
 ) -> ShardArgs {
     let to_channel = myself.clone();
     ShardArgs {
@@ -216,6 +219,7 @@ fn shard_args(
             server_id: ready.server_id,
             fence_timeout: args.fence_timeout,
             rekeyer,
+            cascades,
             progress: ShardProgress::default(),
             metrics: args.metrics.clone(),
             trace: args.trace.shard(shard),

@@ -172,6 +172,7 @@ fn name_of(step: &Step) -> Option<&'static str> {
         Step::Lock(_) => Some("lock"),
         Step::AwaitLedger(_) => Some("ledger"),
         Step::WriteMark(_) | Step::Write(_) => Some("write"),
+        Step::Cascade(_) => Some("cascade"),
         Step::NeedPart => Some("parts"),
         Step::Commit => Some("commit"),
         _ => None,

@@ -59,6 +59,7 @@ pub fn run(
         }
         Step::RollBack => database.roll_back(session),
         Step::DeleteSome(_) => unreachable!("the simulated tables have keys"),
+        Step::Cascade(_) => unreachable!("the simulated foreign keys do not cascade"),
         Step::AwaitLedger(_)
         | Step::WriteMark(_)
         | Step::Commit

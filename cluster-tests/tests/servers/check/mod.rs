@@ -154,7 +154,7 @@ async fn each_of_two_accounts_is_told_only_its_own_grants(mut pair: Pair) {
     let writer = pair.sh.text("SHOW GRANTS FOR writer@'127.0.0.1'").await.join("\n");
     assert!(writer.contains("BINLOG REPLAY") && !writer.contains("REPLICATION SLAVE"), "{writer}");
 
-    // MariaDB shows neither of these to the account that only reads.
+    // The information schema shows neither of these to the account that only reads.
     let hidden = "CREATE TABLE shop.child (id INT PRIMARY KEY, t INT, FOREIGN KEY (t) REFERENCES shop.t (id) ON DELETE \
                   CASCADE); CREATE TRIGGER shop.audit BEFORE INSERT ON shop.t FOR EACH ROW SET @seen = 1";
     pair.sh.execute(hidden).await;

@@ -18,6 +18,7 @@
 //!
 //! A condition that is unknown does not hold.
 
+mod cascades;
 mod compare;
 pub mod condition;
 mod fit;
@@ -29,6 +30,7 @@ mod rewrite;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+pub use cascades::CascadeObstacle;
 pub use fit::{Fitted, TransformError};
 pub use follow::{Exposure, Followed};
 pub use rewrite::Transformer;

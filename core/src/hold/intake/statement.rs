@@ -7,6 +7,7 @@ use crate::binlog::classify::{Statement, classify};
 use crate::binlog::format::Format;
 use crate::binlog::query::{Query, leading};
 use crate::binlog::settings::SessionSettings;
+use crate::cascade::may_change_keys;
 use crate::ddl::DdlPolicy;
 use crate::ddl::doubt::cause_of_doubt;
 use crate::ddl::objects::signature::shortened;
@@ -76,7 +77,10 @@ pub(super) fn route(rules: &IntakeRules, orders: &mut Vec<LineOrder>, delivery: 
     let is_only_marked = !is_judged
         && !is_destructive
         && (change.creates_table() || cause_of_doubt(&change, rules.policy, false).is_some());
-    if is_only_marked {
+    // The removals in the parent that follow it need the same keys at the target.
+    let changes_keys =
+        !tables.is_empty() && !is_echo && !change.creates_table() && may_change_keys(&change.ddl.statement);
+    if is_only_marked && !changes_keys {
         involved.clone_from(&tables);
     }
     // Defaults of a schema are nothing to the tables that it has.
@@ -84,7 +88,8 @@ pub(super) fn route(rules: &IntakeRules, orders: &mut Vec<LineOrder>, delivery: 
         true => rules.lines.owners(&involved),
         false => involved.iter().map(|table| rules.lines.owner(table)).collect(),
     };
-    if !(is_judged || is_only_marked) || change.is_of_a_copy() || !owners.contains(&rules.own) {
+    if !(is_judged || is_only_marked || changes_keys) || change.is_of_a_copy() || !owners.contains(&rules.own)
+    {
         return Route::Settled;
     }
     if is_destructive && owners.len() == 1 && rules.policy == DdlPolicy::Stop && rules.own.is_none() {

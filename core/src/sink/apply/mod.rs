@@ -25,6 +25,7 @@
 //!   back to the savepoint behind its mark. What holds others up for a while holds them up too, and no more: they
 //!   would cost as much again, and meet the same again. See [`Apply::waits_on`]. Rows that meet others in a unique
 //!   value are postponed, as a later part may give the value up: to the next one that changes them, or else the last.
+//! - Without a rule, a batch that has removals is written in stages, each followed by its cascades: see `cascade`.
 //! - A chunk of a copy inserts what is missing: see `fill`.
 //! - The changes of tables without a key join the plan when it is complete: see `keyless`.
 //! - A row that may have been written without the ledger's knowledge is read before it is replaced: see `unseen`.
@@ -36,6 +37,7 @@ mod batch;
 mod cannot_plan;
 mod careful;
 mod carry;
+mod cascade;
 mod change;
 mod comparable;
 mod fill;
@@ -142,6 +144,8 @@ pub struct Apply {
     /// See [`LedgerView::came_again`].
     came_again: KeyMap<Version>,
     merge: merge_steps::MergeStage,
+    /// None: the channel has no cascades to carry out.
+    cascading: Option<cascade::Cascading>,
     /// Changes of earlier parts whose rows met others in a unique value.
     postponed: Vec<Change>,
     /// Whether to ask for what comes behind the batch before a row is evicted.
@@ -197,6 +201,8 @@ enum Awaits {
     Carried,
     CreditsWritten,
     Conflicts,
+    Children,
+    Cascade,
     Part,
     Commit,
     RollBack(Then),
@@ -238,6 +244,7 @@ impl Apply {
             uncommitted: KeyMap::default(),
             came_again: KeyMap::default(),
             merge: merge_steps::MergeStage::default(),
+            cascading: None,
             postponed: Vec::new(),
             asks_for_more: false,
             marked: false,
@@ -292,6 +299,8 @@ impl Apply {
             self.report.rows_applied -= self.changes.follow(due);
             self.care = Care::Careful;
         }
+        self.cut_stages();
+        self.rewind_stages();
         (self.goes_on, self.lock_waits) = (true, 0);
         self.look()
     }
@@ -318,12 +327,16 @@ impl Apply {
             Outcome::Refused(stop) => self.refused(stop),
             Outcome::BreaksCheck(keys, stop) => self.restrain(&awaited, &keys, stop),
             Outcome::DuplicateKey | Outcome::MissingRow => {
-                assert!(matches!(awaited, Awaits::Write | Awaits::Rehearsal), "only a write meets rows");
+                assert!(
+                    matches!(awaited, Awaits::Write | Awaits::Rehearsal | Awaits::Cascade),
+                    "only a write meets rows"
+                );
                 self.write_failed(matches!(outcome, Outcome::DuplicateKey))
             }
             Outcome::Ok
             | Outcome::Locked(_)
             | Outcome::Deleted(_)
+            | Outcome::Children(_)
             | Outcome::Position(_)
             | Outcome::RowsRead(_)
             | Outcome::Credits(_) => self.go_on(awaited, outcome, ledger),

@@ -38,6 +38,10 @@ impl StaleTables {
         Arc::make_mut(&mut self.0).remove(table)
     }
 
+    pub(super) fn contains(&self, table: &TableName) -> bool {
+        self.0.contains(table)
+    }
+
     pub(super) fn may_block(&self, change: &Change) -> bool {
         change.present && (self.0.contains(&change.table().name) || is_known_by_bytes(change.table()))
     }

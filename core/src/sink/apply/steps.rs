@@ -31,6 +31,7 @@ impl Apply {
         self.merge.facts.taken.clear();
         self.merge.written.clear();
         self.postponed.clear();
+        self.rewind_stages();
         Step::Begin(self.isolation)
     }
 
@@ -129,14 +130,19 @@ impl Apply {
             }
             (Awaits::Mark, Outcome::Ok) => {
                 self.marked = true;
-                if self.plan.writes.is_empty() || !self.is_in_parts() {
+                // The one savepoint of a part with stages takes back all of them.
+                let may_fail = self.stage().map_or(!self.plan.writes.is_empty(), |stage| stage == 0);
+                if !may_fail || !self.is_in_parts() {
                     return self.write();
                 }
                 self.awaits = Awaits::Savepoint;
                 Step::Savepoint
             }
             (Awaits::Savepoint, Outcome::Ok) => self.write(),
-            (Awaits::SavepointRolledBack, Outcome::Ok) => self.look(),
+            (Awaits::SavepointRolledBack, Outcome::Ok) => {
+                self.rewind_stages();
+                self.look()
+            }
             (Awaits::Write, Outcome::Ok) if self.may_have_missed_a_row() => {
                 self.awaits = Awaits::PositionAfter;
                 Step::ReadPosition
@@ -149,6 +155,8 @@ impl Apply {
             (Awaits::CarriedRows, Outcome::Locked(found)) => self.carry_as_found(found),
             (Awaits::Carried | Awaits::CreditsWritten, Outcome::Ok) => self.written(),
             (Awaits::Conflicts, Outcome::Ok) => self.recorded(),
+            (Awaits::Children, Outcome::Children(rows)) => self.children_locked(&rows),
+            (Awaits::Cascade, Outcome::Ok) => self.cascade(),
             (Awaits::Commit, Outcome::Ok) => self.done(),
             (Awaits::RollBack(then), Outcome::Ok) => match then {
                 Then::BeginAgain => self.begin(),
@@ -238,9 +246,12 @@ impl Apply {
             *version = binlog.newest(key);
         }
         keyless::add(&mut self.plan, &self.changes.keyless, &self.units, &self.config);
-        let resumed = self.marked && self.care == Care::Corrected;
-        if resumed {
+        let needs_no_mark = match self.stage() {
             // The mark before the savepoint names the same keys.
+            None | Some(0) => self.marked && self.care == Care::Corrected,
+            Some(_) => !self.config.names() && self.plan.to_read.is_empty(),
+        };
+        if needs_no_mark {
             return self.write();
         }
         if !self.plan.to_read.is_empty() {
@@ -254,7 +265,8 @@ impl Apply {
         // A batch of which nothing counts writes nothing: or two channels would answer each other's
         // marks for ever. But a transaction that is begun ends with a mark that claims it.
         let claims = self.marked;
-        if self.plan.is_empty() && self.task().is_none() && (!claims || self.is_partial()) {
+        let is_idle = self.plan.is_empty() && self.task().is_none() && self.stage() != Some(0);
+        if is_idle && (!claims || self.is_partial()) {
             return self.recorded();
         }
         let evictions = self.plan.evictions.iter();
@@ -298,7 +310,9 @@ impl Apply {
                 self.look_again()
             }
             (ConflictRule::None, Care::Corrected)
-                if duplicate && self.changes.all.iter().any(|change| self.stale.may_block(change)) =>
+                if duplicate
+                    && (self.cascades_into_stale_table()
+                        || self.changes.all.iter().any(|change| self.stale.may_block(change))) =>
             {
                 self.care = Care::Evicting;
                 self.look_again()
@@ -332,7 +346,7 @@ impl Apply {
     /// twice: the first mark of it stays, and names evictions.
     pub(super) fn may_wait_for_locks(&self, awaited: &Awaits) -> bool {
         let can = match awaited {
-            Awaits::Lock => true,
+            Awaits::Lock | Awaits::Children | Awaits::Cascade => true,
             Awaits::Write => self.care != Care::Careful,
             _ => false,
         };
@@ -342,7 +356,7 @@ impl Apply {
     pub(super) fn wait_for_locks(&mut self, awaited: &Awaits) -> Step {
         self.lock_waits += 1;
         match awaited {
-            Awaits::Write => self.look_again(),
+            Awaits::Write | Awaits::Children | Awaits::Cascade => self.look_again(),
             _ => self.look(),
         }
     }
@@ -389,7 +403,7 @@ impl Apply {
         Step::RecordConflicts(std::mem::take(&mut self.plan.conflicts))
     }
 
-    /// The batch, or this part of it, is all at the target.
+    /// The plan is carried out.
     fn recorded(&mut self) -> Step {
         let plan = std::mem::take(&mut self.plan);
         self.part_is_merged();
@@ -397,6 +411,11 @@ impl Apply {
         self.report.rows_skipped += plan.skipped;
         self.report.rows_mended += plan.mended;
         self.report.rows_in_doubt += plan.in_doubt;
+        self.cascade()
+    }
+
+    /// The batch, or this part of it, is all at the target.
+    pub(super) fn all_written(&mut self) -> Step {
         if self.is_partial() {
             self.awaits = Awaits::Part;
             return Step::NeedPart;

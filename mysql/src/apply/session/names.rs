@@ -63,6 +63,17 @@ pub(super) async fn meet(session: &mut TargetSession, step: &mut Step) -> Result
     Ok(())
 }
 
+/// One version of a table with the target's names, for rows that were written at this time.
+pub(super) async fn at_target(
+    session: &mut TargetSession,
+    table: &Arc<TableVersion>,
+    written: Micros,
+) -> Result<Arc<TableVersion>, StepFailure> {
+    let shape = session.shape(&table.name).await?;
+    let renamed = session.names.of(&session.options, shape)?.rename(&session.options, table, written)?;
+    Ok(renamed.unwrap_or_else(|| Arc::clone(table)))
+}
+
 /// And the number of its rows.
 fn versions_of(step: &mut Step) -> (Vec<UsedVersion>, usize) {
     let (mut used, mut rows): (Vec<UsedVersion>, usize) = (Vec::new(), 0);

@@ -12,8 +12,9 @@ use super::kept::Unsettled;
 use super::orphans::OrphanSearch;
 use super::row_events::Replayer;
 use super::search::{HolderScans, HolderSearch};
-use super::{TargetSession, credits, held, losses, names};
+use super::{TargetSession, cascade, credits, held, losses, names};
 use crate::apply::ahead::Ahead;
+use crate::apply::cascade_keys::KnownCascades;
 use crate::apply::shape::{KnownShapes, Shapes};
 use crate::apply::{OurConnections, TargetOptions, lock, recover, working};
 use crate::ask::Ask;
@@ -33,7 +34,7 @@ pub(in crate::apply) struct Owner {
 pub(in crate::apply) async fn open(
     options: Arc<TargetOptions>,
     ours: OurConnections,
-    known: Arc<KnownShapes>,
+    (known, cascades): (Arc<KnownShapes>, KnownCascades),
     ordered: Board<OrderedTables>,
     scans: HolderScans,
     owner: Owner,
@@ -63,6 +64,8 @@ pub(in crate::apply) async fn open(
         shard,
         epoch,
         shapes,
+        cascades,
+        child_layouts: cascade::ChildLayouts::default(),
         ordered,
         names: names::KnownNames::default(),
         rows_read: Vec::new(),

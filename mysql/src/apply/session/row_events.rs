@@ -7,7 +7,8 @@ use mysql_async::Error;
 use weft_core::binlog::format::Format;
 use weft_core::binlog::key_image::KeyImage;
 use weft_core::binlog::rows::RowsKind;
-use weft_core::binlog::write::{ReplayBuilder, binlog_statement, mysql_format};
+use weft_core::binlog::write::{ReplayBuilder, binlog_statement, mariadb_format, mysql_format};
+use weft_core::cascade::ChildWrite;
 use weft_core::cursor::Malformed;
 use weft_core::flavour::Flavour;
 use weft_core::sink::step::{RowWrite, WriteOp};
@@ -159,6 +160,33 @@ pub(super) async fn replay(session: &mut TargetSession, runs: &[RowGroup<'_>]) -
         statements.builder.give_back(statement);
     }
     session.replayer.builder = statements.builder;
+    Ok(())
+}
+
+/// Replays what a cascade does to rows whose images have only the columns at these places of the table `map`.
+pub(super) async fn replay_children(
+    session: &mut TargetSession,
+    map: &[u8],
+    places: &[usize],
+    write: &ChildWrite,
+) -> Result<(), StepFailure> {
+    let (flavour, doing) = (session.replayer.flavour, format!("writing {}", write.key.child));
+    if flavour == Flavour::MariaDb && session.replayer.format.is_none() {
+        let format = mariadb_format();
+        session.ask(&binlog_statement(&format), &doing).await?;
+        session.replayer.format = Some(format.into());
+    }
+    // An event starts with its time, which the target logs.
+    let map = [&((write.rows.time.0 / 1_000_000) as u32).to_le_bytes()[..], &map[4..]].concat();
+    let mut builder = ReplayBuilder::new(session.replayer.limit_bytes.unwrap_or_default(), flavour);
+    let added = builder.partial_rows(&map, places, write.rows().map(|row| (row.before, row.after)));
+    added.expect("the map was read when it was made");
+    for statement in builder.statements() {
+        session.ahead.replay(statement.len());
+        let result = session.ask(&statement, &doing).await;
+        session.ahead.replayed();
+        result?;
+    }
     Ok(())
 }
 

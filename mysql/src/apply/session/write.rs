@@ -29,6 +29,7 @@ pub(super) async fn write(session: &mut TargetSession, rows: &[RowWrite]) -> Res
         runs.push((rows, session.shape(&table_of(&rows[0]).name).await?));
     }
     require_order(session, &runs)?;
+    runs.iter().try_for_each(|(_, shape)| session.cascades.require_same(&session.options, shape))?;
     let (mut step, mut moved) = (kept::StepWrites::new(rows), MovedValues::default());
     // Runs for one replay: same format description event.
     let mut replayed: Vec<RowGroup<'_>> = Vec::new();

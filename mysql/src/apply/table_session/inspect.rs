@@ -12,6 +12,7 @@ use weft_core::time::Micros;
 use super::{MISSING, TableSession, failed, is_among};
 use crate::apply::errors::StepFailure;
 use crate::ask::Ask;
+use crate::cascades;
 use crate::definition::{Aspect, Definitions, Scope};
 use crate::names::{SCHEMAS, name_case};
 
@@ -88,6 +89,8 @@ impl TableSession {
                             COLUMN_KEY = 'PRI' LIMIT 1";
                 self.conn.exec_first::<u8, _, _>(promoted, (&*name.schema, &*name.table)).await?.is_none()
             };
+        let has_cascades = printed.as_ref().is_some_and(|table| !table.cascade_keys(name).is_empty());
+        let has_unlogged_cascades = has_cascades && !cascades::are_logged(&mut self.conn).await?;
         let obstacle = if printed.as_ref().is_some_and(PrintedTable::has_old_times) {
             Some(format!(
                 "at {at}, it has date or time columns in an obsolete storage format; rebuild the table at \
@@ -115,6 +118,7 @@ impl TableSession {
             rows: any.map_or(0, |_| estimate.max(1)),
             obstacle,
             is_keyless,
+            has_unlogged_cascades,
         })
     }
 

@@ -28,9 +28,12 @@ pub async fn count(args: &DirectionArgs, holding: &Holding, losses: Losses) -> R
 pub fn blown(at: BlownFuse, limit: Option<FuseLimit>) -> Hold {
     let over =
         limit.map(|limit| format!(" ({}% and {} rows)", limit.percent, limit.rows)).unwrap_or_default();
+    let table = at.cascades_into.as_ref().unwrap_or(&at.table);
+    let cause =
+        at.cascades_into.as_ref().map(|_| format!(", because deletes in {} cascade into it", at.table));
     let why = StopCode::MassDelete.because(format!(
-        "more rows of {} would be deleted within a minute than the mass-delete guard allows{over}",
-        at.table
+        "more rows of {table} would be deleted within a minute than the mass-delete guard allows{over}{}",
+        cause.unwrap_or_default()
     ));
     Hold { scn: at.scn, kind: HoldKind::Fuse(at), why, statement: None, rows: None }
 }

@@ -1,0 +1,65 @@
+//! A life of a line orders its changes by one set of [cascading keys](weft_core::cascade), and ends when the target has others.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ractor::ActorRef;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+use weft_core::hold::fuse::CascadeFuse;
+use weft_core::hold::line::{LineOrder, SideLines, Stretch};
+
+use crate::board::Board;
+use crate::direction::args::DirectionArgs;
+use crate::direction::message::{DirectionMessage, Incarnation};
+use crate::ports::Target;
+use crate::sink::cascades::{CascadeGuard, LineCascades};
+use crate::task;
+
+const LOOK_EVERY: Duration = Duration::from_secs(60);
+/// MariaDB opens every table to tell its keys. It is asked for at most one part in so many of the time.
+const REST_TIMES: u32 = 200;
+
+/// As the recovery has just found them.
+pub(super) fn of_life(args: &DirectionArgs, lines: &SideLines) -> LineCascades {
+    let graph = args.target.cascades();
+    let guard = args.holding.as_ref().filter(|_| !graph.is_empty()).and_then(|holding| {
+        let orders =
+            args.side().and_then(|side| lines.get(side.id)).into_iter().flat_map(|line| &line.orders);
+        let decided = orders.filter_map(|order| match order {
+            LineOrder::PassDeletes(of) | LineOrder::SkipDeletes(of) => {
+                Some(Stretch { table: args.at_target(&of.table), ..of.clone() })
+            }
+            _ => None,
+        });
+        let fuse = Board::new(CascadeFuse::new(holding.fuse?, decided.collect()));
+        Some(CascadeGuard { fuse, target: holding.target.clone() })
+    });
+    LineCascades { graph, guard }
+}
+
+/// Notices keys that somebody changes at the target alone. It is noticed sooner if the source has a statement about them, or
+/// changes a row of their table.
+pub(super) fn watching(
+    args: &DirectionArgs,
+    line: &ActorRef<DirectionMessage>,
+    life: Incarnation,
+) -> JoinSet<()> {
+    let mut tasks = JoinSet::new();
+    task::spawn_in(&mut tasks, watch(args.target.clone(), line.clone(), life));
+    tasks
+}
+
+async fn watch(target: Arc<dyn Target>, line: ActorRef<DirectionMessage>, life: Incarnation) {
+    let mut rest = LOOK_EVERY;
+    loop {
+        sleep(rest).await;
+        let began = Instant::now();
+        // The shards report a target that does not answer.
+        if target.has_other_cascades().await == Ok(true) {
+            let _ = line.cast(DirectionMessage::Retry(Some(life)));
+            return;
+        }
+        rest = LOOK_EVERY.max(began.elapsed().min(LOOK_EVERY) * REST_TIMES);
+    }
+}

@@ -1,0 +1,69 @@
+//! What the shards of one life of a line share to carry out [cascades](weft_core::cascade).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::timeout;
+use weft_core::cascade::{CascadeGraph, CascadeLoss};
+use weft_core::hold::fuse::CascadeFuse;
+use weft_core::hold::line::BlownFuse;
+use weft_core::scn::Scn;
+use weft_core::sink::apply::Apply;
+use weft_core::sink::step::{Outcome, Report};
+use weft_core::stop::{Stop, StopCode, StopKind};
+
+use crate::board::Board;
+use crate::ports::holding::HoldingTarget;
+
+/// Rows are counted in another session. That may wait behind an `ALTER TABLE` which waits for the shard's transaction.
+const COUNT_MAX: Duration = Duration::from_secs(300);
+
+#[derive(Clone, Default)]
+pub struct LineCascades {
+    pub graph: Arc<CascadeGraph>,
+    /// None: the channel has no mass-delete guard.
+    pub guard: Option<CascadeGuard>,
+}
+
+#[derive(Clone)]
+pub struct CascadeGuard {
+    pub fuse: Board<CascadeFuse>,
+    pub target: Arc<dyn HoldingTarget>,
+}
+
+impl LineCascades {
+    /// The engine, ready to cascade.
+    pub fn given_to(&self, apply: Apply) -> Apply {
+        apply.cascading(&self.graph, self.guard.is_some())
+    }
+
+    /// Answers whether a cascade may delete so many rows.
+    pub async fn admit(&self, loss: CascadeLoss) -> Outcome {
+        let Some(CascadeGuard { fuse, target }) = &self.guard else { return Outcome::Ok };
+        let Some(losses) = fuse.update(|fuse| fuse.admit(&loss)) else { return Outcome::Ok };
+        let rows = match timeout(COUNT_MAX, target.count(&loss.table, losses.count_to)).await {
+            Ok(Ok(rows)) => rows.unwrap_or(losses.count_to),
+            Ok(Err(error)) => return Outcome::Refused(error.into()),
+            Err(_) => return Outcome::Deadlock,
+        };
+        if !fuse.update(|fuse| fuse.blows(&loss, &losses, rows)) {
+            return Outcome::Ok;
+        }
+        let why =
+            format!("a cascade would delete more rows of {} than the mass-delete guard allows", loss.table);
+        let reason = StopCode::MassDelete.because(why);
+        Outcome::Refused(Stop { scn: Some(loss.scn), reason, kind: StopKind::DoesNotFit })
+    }
+
+    /// Counts what a batch has committed.
+    pub fn committed(&self, report: &Report) {
+        if let Some(guard) = &self.guard {
+            guard.fuse.update(|fuse| fuse.committed(&report.net_deletes));
+        }
+    }
+
+    /// The deletes that the guard has refused in this transaction, with the target's names.
+    pub fn blown_at(&self, scn: Scn) -> Option<BlownFuse> {
+        self.guard.as_ref()?.fuse.update(|fuse| fuse.blown_at(scn))
+    }
+}

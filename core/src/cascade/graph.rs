@@ -1,0 +1,277 @@
+//! The cascading keys among some tables.
+//!
+//! Tables that such keys connect form a *family*, which has one scheduling key. A removal changes that key, and every other
+//! change of a child table refers to it. So removals keep their order against all of these changes, while the others may
+//! still pass each other.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use hashbrown::HashMap;
+use smallvec::SmallVec;
+
+use super::key::{CascadeKey, ReferentialAction, digest, may_change_keys};
+use crate::binlog::rows_index::RowsEventIndex;
+use crate::binlog::sql::SqlTokens;
+use crate::catalog::{TableVersion, is_same_column};
+use crate::delivery::Delivery;
+use crate::key::KeyHasher;
+use crate::key_hash::KeyHash;
+use crate::tables::{NameCase, TableName};
+use crate::transaction::{Body, Ddl, ParentSide, ParentStamp, RowKind, RowStamp, Rows, Transaction};
+
+/// Names the scheduling key of a family. No index has this name.
+const FAMILY: &str = "\0family";
+
+/// The numbers of some rows in their transaction, rising.
+type RowNumbers = SmallVec<[u32; 8]>;
+
+/// The keys of which a table is the child, and those of which it is the parent.
+type TableLinks = [Vec<Arc<CascadeKey>>; 2];
+
+#[derive(Debug, Default)]
+pub struct CascadeGraph {
+    case: NameCase,
+    tables: HashMap<TableName, LinkedTable>,
+}
+
+/// A table that is the parent or the child of a cascading key.
+#[derive(Debug)]
+pub struct LinkedTable {
+    pub name: TableName,
+    /// The keys of which it is the child.
+    pub own: Vec<Arc<CascadeKey>>,
+    /// The keys of which it is the parent, in the order in which InnoDB carries them out.
+    pub referring: Vec<Arc<CascadeKey>>,
+    /// The tables that a removal in it may change. They include the table itself if it is part of a cycle.
+    pub descendants: BTreeSet<TableName>,
+    /// Whether the cascades of deletes in it have the same result in any order. They may not if one key sets a column to
+    /// NULL that another key uses.
+    pub deletes_commute: bool,
+    /// The [`digest`] of its own keys.
+    pub digest: u64,
+    family: KeyHash,
+}
+
+impl CascadeGraph {
+    /// `case` is how the server of these keys compares table names.
+    pub fn new(keys: impl IntoIterator<Item = CascadeKey>, case: NameCase) -> CascadeGraph {
+        let as_compared = |key: CascadeKey| CascadeKey {
+            child: case.name(key.child),
+            parent: case.name(key.parent),
+            ..key
+        };
+        let mut keys: Vec<Arc<CascadeKey>> = keys.into_iter().map(as_compared).map(Arc::new).collect();
+        keys.sort();
+        let mut links: BTreeMap<TableName, TableLinks> = BTreeMap::new();
+        for key in &keys {
+            links.entry(key.child.clone()).or_default()[0].push(Arc::clone(key));
+            links.entry(key.parent.clone()).or_default()[1].push(Arc::clone(key));
+        }
+        let children =
+            |table: &TableName| Vec::from_iter(links[table][1].iter().map(|key| key.child.clone()));
+        let neighbours = |table: &TableName| {
+            Vec::from_iter(links[table][0].iter().map(|key| key.parent.clone()).chain(children(table)))
+        };
+        let mut families: BTreeMap<TableName, KeyHash> = BTreeMap::new();
+        let mut tables = HashMap::new();
+        for (name, [own, referring]) in &links {
+            if !families.contains_key(name) {
+                let family = KeyHasher::new(name, FAMILY).finish().expect("it has no values, and so no NULL");
+                families.extend(reached(name, neighbours).into_iter().map(|member| (member, family)));
+            }
+            let descendants = reached(name, children);
+            let deletes_commute = !descendants.iter().any(|table| nulls_a_shared_column(&links[table]));
+            let (own, referring, family) = (own.clone(), referring.clone(), families[name]);
+            let digest = digest(own.iter().map(Arc::as_ref));
+            let table = LinkedTable {
+                name: name.clone(),
+                own,
+                referring,
+                descendants,
+                deletes_commute,
+                digest,
+                family,
+            };
+            tables.insert(name.clone(), table);
+        }
+        CascadeGraph { case, tables }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.tables.is_empty()
+    }
+
+    /// None: no cascading key involves the table.
+    pub fn table(&self, name: &TableName) -> Option<&LinkedTable> {
+        match self.case {
+            NameCase::Matters => self.tables.get(name),
+            NameCase::Ignored => self.tables.get(&self.case.name(name.clone())),
+        }
+    }
+
+    /// The tables that cascades may change.
+    pub fn children(&self) -> impl Iterator<Item = &TableName> {
+        self.tables.values().filter(|table| !table.own.is_empty()).map(|table| &table.name)
+    }
+
+    /// The tables that a removal in this one may change.
+    pub fn descendants(&self, name: &TableName) -> BTreeSet<TableName> {
+        self.table(name).map(|table| table.descendants.clone()).unwrap_or_default()
+    }
+
+    /// Whether the keys must be read again after this statement.
+    pub fn may_be_changed_by(&self, ddl: &Ddl) -> bool {
+        let is_linked = |name: &TableName| self.table(name).is_some() || name.is_schema() && !self.is_empty();
+        let mut words = SqlTokens::new(&ddl.statement);
+        !words.accept("TRUNCATE")
+            && (ddl.tables.iter().any(is_linked)
+                || may_change_keys(&ddl.statement)
+                || words.any(|word| word.is("RENAME")))
+    }
+
+    /// The numbers of the delivery's removals, rising. Its raw bytes must be as they were captured.
+    pub fn removals(&self, delivery: &Delivery) -> Vec<u32> {
+        let silent = silent_rows(&delivery.transaction);
+        let rows = delivery.transaction.rows().into_iter().flat_map(|rows| &rows.rows);
+        let is_removal = |row: &&RowStamp| {
+            let version = &delivery.tables[usize::from(row.table)];
+            silent.binary_search(&row.row).is_ok()
+                && self
+                    .table(&version.name)
+                    .is_some_and(|table| table.acts_on(&delivery.transaction, version, row))
+        };
+        rows.filter(is_removal).map(|row| row.row).collect()
+    }
+
+    /// Transforms a delivery, and then gives its rows the scheduling keys of their families. The flags of its events are read
+    /// first, because a transform may move row images out of their events.
+    pub fn stamped(
+        &self,
+        delivery: Arc<Delivery>,
+        transform: impl FnOnce(Arc<Delivery>) -> Arc<Delivery>,
+    ) -> Arc<Delivery> {
+        if self.is_empty() {
+            return transform(delivery);
+        }
+        let silent = silent_rows(&delivery.transaction);
+        let mut delivery = transform(delivery);
+        let stamps = self.stamps(&delivery, &silent);
+        if !stamps.is_empty()
+            && let Body::Rows(rows) = &mut Arc::make_mut(&mut delivery).transaction.header.body
+        {
+            rows.parents.extend(stamps);
+            rows.parents.sort_by_key(|stamp| stamp.row);
+        }
+        delivery
+    }
+
+    fn stamps(&self, delivery: &Delivery, silent: &[u32]) -> SmallVec<[ParentStamp; 4]> {
+        let tables: SmallVec<[Option<&LinkedTable>; 4]> =
+            delivery.tables.iter().map(|table| self.table(&table.name)).collect();
+        let stamp = |(row, index): (&RowStamp, u32)| {
+            let at = usize::from(row.table);
+            let table = tables[at]?;
+            let is_removal = silent.binary_search(&row.row).is_ok()
+                && table.acts_on(&delivery.transaction, &delivery.tables[at], row);
+            let side = if is_removal { ParentSide::Parent } else { ParentSide::Child };
+            (is_removal || !table.own.is_empty()).then_some(ParentStamp {
+                row: index,
+                hash: table.family,
+                side,
+            })
+        };
+        delivery
+            .transaction
+            .rows()
+            .into_iter()
+            .flat_map(|rows| &rows.rows)
+            .zip(0..)
+            .filter_map(stamp)
+            .collect()
+    }
+}
+
+impl LinkedTable {
+    /// Whether the row of this table at `index` was [stamped](CascadeGraph::stamped) as a removal.
+    pub fn is_removal(&self, rows: &Rows, index: u32) -> bool {
+        let first = rows.parents.partition_point(|stamp| stamp.row < index);
+        let mut stamps = rows.parents[first..].iter().take_while(|stamp| stamp.row == index);
+        stamps.any(|stamp| stamp.side == ParentSide::Parent && stamp.hash == self.family)
+    }
+
+    /// Whether any key has an action for this delete or update.
+    fn acts_on(&self, transaction: &Transaction, version: &TableVersion, row: &RowStamp) -> bool {
+        let after = (row.kind == RowKind::Update).then(|| transaction.bytes(row.after));
+        self.referring
+            .iter()
+            .any(|key| key.action_on(version, transaction.bytes(row.before), after).is_some())
+    }
+}
+
+/// The deletes and updates whose referential actions, if they had any, are not in the binlog.
+fn silent_rows(transaction: &Transaction) -> RowNumbers {
+    let rows = transaction.rows().into_iter().flat_map(|rows| &rows.rows);
+    let mut changes = rows.filter(|row| matches!(row.kind, RowKind::Update | RowKind::Delete)).peekable();
+    if changes.peek().is_none() {
+        return RowNumbers::new();
+    }
+    let events = RowsEventIndex::of(&transaction.raw);
+    changes.filter(|row| events.cascades_silently(row.before)).map(|row| row.row).collect()
+}
+
+/// The tables that one or more steps lead to.
+fn reached(from: &TableName, step: impl Fn(&TableName) -> Vec<TableName>) -> BTreeSet<TableName> {
+    let (mut found, mut next) = (BTreeSet::new(), step(from));
+    while let Some(table) = next.pop() {
+        if !found.contains(&table) {
+            next.extend(step(&table));
+            found.insert(table);
+        }
+    }
+    found
+}
+
+/// Whether an `ON DELETE SET NULL` of a table changes a column that another of its keys has, or that a key refers to.
+fn nulls_a_shared_column([own, referring]: &TableLinks) -> bool {
+    own.iter().filter(|key| key.on_delete == Some(ReferentialAction::SetNull)).any(|nulling| {
+        let of_others = own.iter().filter(|key| !Arc::ptr_eq(key, nulling)).flat_map(|key| &key.columns);
+        let mut used = of_others.chain(referring.iter().flat_map(|key| &key.parent_columns));
+        used.any(|used| nulling.columns.iter().any(|column| is_same_column(column, used)))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// From `child.column>parent.column`, with `ON DELETE SET NULL` if it ends with `0`.
+    fn key(text: &str) -> CascadeKey {
+        let names: Vec<&str> = text.trim_end_matches('0').split(['.', '>']).collect();
+        let action =
+            if text.ends_with('0') { ReferentialAction::SetNull } else { ReferentialAction::Cascade };
+        CascadeKey {
+            name: text.to_owned(),
+            child: TableName::new("s", names[0]),
+            columns: vec![names[1].to_owned()],
+            parent: TableName::new("s", names[2]),
+            parent_columns: vec![names[3].to_owned()],
+            on_delete: Some(action),
+            on_update: Some(ReferentialAction::Cascade),
+        }
+    }
+
+    #[test]
+    fn connected_tables_share_a_family_and_know_their_descendants() {
+        let keys = ["b.a>A.id", "c.b>b.id", "c.z>z.id0", "t.up>t.id", "n.m>m.id0", "o.m>n.m"];
+        let graph = CascadeGraph::new(keys.map(key), NameCase::Ignored);
+        let table = |name: &'static str| graph.table(&TableName::new("S", name)).expect("a key names it");
+        let below = |name: &'static str| {
+            Vec::from_iter(table(name).descendants.iter().map(|table| table.table.as_str()))
+        };
+        assert_eq!([below("a"), below("c"), below("t")], [vec!["b", "c"], vec![], vec!["t"]]);
+        assert_eq!(table("a").family, table("z").family);
+        assert_ne!(table("a").family, table("t").family);
+        assert_eq!(["a", "z", "m"].map(|name| table(name).deletes_commute), [true, true, false]);
+    }
+}

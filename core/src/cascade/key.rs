@@ -1,0 +1,203 @@
+//! One cascading foreign key.
+
+use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::binlog::image::Values;
+use crate::binlog::sql::{SqlToken, SqlTokens};
+use crate::binlog::value::Value;
+use crate::catalog::{Column, TableVersion, is_same_column};
+use crate::key::KeyHasher;
+use crate::key::exact::is_weighed;
+use crate::key_hash::KeyHash;
+use crate::paste::sql_line;
+use crate::tables::{NameCase, TableName, quote};
+
+/// An action that changes child rows. `RESTRICT` and `NO ACTION` change none, and InnoDB does not carry out `SET DEFAULT`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ReferentialAction {
+    Cascade,
+    SetNull,
+}
+
+/// A foreign key with at least one such action.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct CascadeKey {
+    pub name: String,
+    pub child: TableName,
+    pub columns: Vec<String>,
+    pub parent: TableName,
+    /// Parallel to `columns`.
+    pub parent_columns: Vec<String>,
+    pub on_delete: Option<ReferentialAction>,
+    pub on_update: Option<ReferentialAction>,
+}
+
+/// The referenced columns of one row, with their values.
+type Referenced<'a> = SmallVec<[(&'a Column, Value<'a>); 2]>;
+
+impl CascadeKey {
+    /// Its actions as SQL, such as `ON DELETE CASCADE`.
+    pub fn rules(&self) -> Vec<String> {
+        let rule = |(event, action): (&str, Option<ReferentialAction>)| match action? {
+            ReferentialAction::Cascade => Some(format!("ON {event} CASCADE")),
+            ReferentialAction::SetNull => Some(format!("ON {event} SET NULL")),
+        };
+        [("DELETE", self.on_delete), ("UPDATE", self.on_update)].into_iter().filter_map(rule).collect()
+    }
+
+    /// The clause that defines it, without its name.
+    pub fn clause(&self) -> String {
+        let list = |columns: &[String]| Vec::from_iter(columns.iter().map(|name| quote(name))).join(", ");
+        let (columns, parent, referenced) =
+            (list(&self.columns), self.parent.quoted(), list(&self.parent_columns));
+        format!("FOREIGN KEY ({columns}) REFERENCES {parent} ({referenced}) {}", self.rules().join(" "))
+    }
+
+    /// Whether both keys of a table change the same rows. Their names do not matter, and one of their servers may ignore
+    /// the case of table names.
+    fn acts_like(&self, other: &CascadeKey) -> bool {
+        let are_same = |a: &[String], b: &[String]| {
+            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| is_same_column(a, b))
+        };
+        (self.on_delete, self.on_update) == (other.on_delete, other.on_update)
+            && NameCase::Ignored.name(self.parent.clone()) == NameCase::Ignored.name(other.parent.clone())
+            && are_same(&self.columns, &other.columns)
+            && are_same(&self.parent_columns, &other.parent_columns)
+    }
+
+    /// What happens to the children of a row of `parent` that is deleted, or that is updated to `after`.
+    ///
+    /// If the images do not have the referenced columns under these names, the action is assumed to apply. The session at the
+    /// target knows which columns were renamed, and decides.
+    pub fn action_on(
+        &self,
+        parent: &TableVersion,
+        before: &[u8],
+        after: Option<&[u8]>,
+    ) -> Option<ReferentialAction> {
+        let action = if after.is_some() { self.on_update? } else { self.on_delete? };
+        let Some(old) = self.referenced(parent, before) else { return Some(action) };
+        // InnoDB compares bytes here, so a change of case cascades too.
+        let is_unchanged = after
+            .and_then(|after| self.referenced(parent, after))
+            .is_some_and(|new| old.iter().zip(&new).all(|((_, old), (_, new))| old == new));
+        let has_null = old.iter().any(|(_, value)| *value == Value::Null);
+        (!is_unchanged && !has_null).then_some(action)
+    }
+
+    /// A hash for each referenced column of a row of `parent`, which is equal for values that the server takes for equal.
+    /// NULLs are left out. None: Weft cannot compare these values as the server does.
+    pub fn hashes(&self, parent: &TableVersion, image: &[u8]) -> Option<Vec<KeyHash>> {
+        let mut hashes = Vec::with_capacity(self.parent_columns.len());
+        for (column, value) in self.referenced(parent, image)? {
+            if !is_weighed(column) {
+                return None;
+            }
+            let mut hasher = KeyHasher::new(&self.parent, &column.name);
+            hasher.push(column, &value);
+            hashes.extend(hasher.finish());
+        }
+        Some(hashes)
+    }
+
+    fn referenced<'a>(&self, parent: &'a TableVersion, image: &'a [u8]) -> Option<Referenced<'a>> {
+        let read = |name: &String| {
+            let at = parent.column(name)?;
+            Some((&parent.columns[at], Values::new(&parent.columns, image).nth(at)?.ok()?))
+        };
+        self.parent_columns.iter().map(read).collect()
+    }
+}
+
+/// A key that only one of two sites has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyMismatch<'a> {
+    OnlyAtSource(&'a CascadeKey),
+    OnlyAtTarget(&'a CascadeKey),
+}
+
+/// Compares the keys of one table. Both lists have the target's names.
+pub fn mismatches<'a>(source: &'a [CascadeKey], target: &'a [CascadeKey]) -> Vec<KeyMismatch<'a>> {
+    let only_in = |own: &'a [CascadeKey], others: &'a [CascadeKey]| {
+        own.iter().filter(move |key| !others.iter().any(|other| key.acts_like(other)))
+    };
+    let at_source = only_in(source, target).map(KeyMismatch::OnlyAtSource);
+    at_source.chain(only_in(target, source).map(KeyMismatch::OnlyAtTarget)).collect()
+}
+
+impl KeyMismatch<'_> {
+    /// What is wrong. The arguments are the full names of the instances.
+    pub fn what(self, source: &str, target: &str) -> String {
+        let (key, has, lacks) = match self {
+            KeyMismatch::OnlyAtSource(key) => (key, source, target),
+            KeyMismatch::OnlyAtTarget(key) => (key, target, source),
+        };
+        format!(
+            "foreign key {} of table {} has {} at {has}, but {lacks} has no such key. {source} does not log cascades, so \
+             Weft carries them out with the foreign keys of {target}",
+            key.name,
+            key.child,
+            key.rules().join(" ")
+        )
+    }
+
+    /// The statement that makes the target like the source.
+    pub fn fix(self) -> String {
+        sql_line(&match self {
+            KeyMismatch::OnlyAtSource(key) => {
+                format!("ALTER TABLE {} ADD {}", key.child.quoted(), key.clause())
+            }
+            KeyMismatch::OnlyAtTarget(key) => {
+                format!("ALTER TABLE {} DROP FOREIGN KEY {}", key.child.quoted(), quote(&key.name))
+            }
+        })
+    }
+}
+
+/// A number that changes with the keys of one table, and is 0 if it has none. It does not depend on their order, on the
+/// table's name or schema, or on the case of names.
+pub fn digest<'a>(keys: impl IntoIterator<Item = &'a CascadeKey>) -> u64 {
+    let of = |key: &CascadeKey| {
+        let parts = [
+            key.columns.join(","),
+            key.parent.table.to_string(),
+            key.parent_columns.join(","),
+            key.rules().concat(),
+        ];
+        xxh3_64(parts.join("\0").to_lowercase().as_bytes())
+    };
+    keys.into_iter().map(of).fold(0, u64::wrapping_add)
+}
+
+/// Whether a DDL statement may add or drop a cascading foreign key.
+pub fn may_change_keys(statement: &str) -> bool {
+    let tokens: Vec<SqlToken> = SqlTokens::new(statement).collect();
+    let has = |words: &[&str]| {
+        tokens.windows(words.len()).any(|some| some.iter().zip(words).all(|(token, word)| token.is(word)))
+    };
+    let acts = ["DELETE", "UPDATE"]
+        .into_iter()
+        .any(|event| has(&["ON", event, "CASCADE"]) || has(&["ON", event, "SET", "NULL"]));
+    acts || has(&["DROP", "FOREIGN"]) || has(&["DROP", "CONSTRAINT"])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn statements_that_add_or_drop_a_cascading_key_are_recognized() {
+        for (statement, changes) in [
+            ("ALTER TABLE c ADD FOREIGN KEY (p) REFERENCES p (id) on delete cascade", true),
+            ("CREATE TABLE c (p INT REFERENCES p (id) ON UPDATE SET NULL)", true),
+            ("ALTER TABLE c DROP FOREIGN KEY up", true),
+            ("ALTER TABLE c ADD FOREIGN KEY (p) REFERENCES p (id) ON DELETE RESTRICT", false),
+            ("ALTER TABLE c DROP `foreign` CASCADE, COMMENT 'ON DELETE CASCADE'", false),
+        ] {
+            assert_eq!(may_change_keys(statement), changes, "{statement}");
+        }
+    }
+}

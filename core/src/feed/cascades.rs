@@ -1,0 +1,58 @@
+//! Which changes made the server change other rows without logging them.
+//!
+//! Capture notes the cascading keys of the feeds' tables in the catalog, so that every node marks the same lines at any later
+//! time. The note is a comment in the place of a statement, which earlier releases pass over.
+
+use std::borrow::Borrow;
+
+use crate::cascade::{CascadeGraph, CascadeKey};
+use crate::catalog::{CatalogEntry, CatalogItem};
+use crate::delivery::Delivery;
+use crate::scn::Scn;
+use crate::tables::{NameCase, WEFT_SCHEMA};
+
+/// The keys follow as JSON.
+const NOTE: &str = "-- cascades 1 ";
+
+/// What to add to the catalog if these are the keys now. None: the catalog has them already.
+pub fn note(keys: &[CascadeKey], catalog: &[impl Borrow<CatalogEntry>]) -> Option<CatalogItem> {
+    let noted = catalog.iter().rev().find_map(|entry| keys_in(entry.borrow())).unwrap_or_default();
+    let statement = format!("{NOTE}{}", serde_json::to_string(keys).expect("plain data is always JSON"));
+    (noted != keys).then(|| CatalogItem::Ddl { schema: WEFT_SCHEMA.to_owned(), statement })
+}
+
+fn keys_in(entry: &CatalogEntry) -> Option<Vec<CascadeKey>> {
+    match &entry.what {
+        CatalogItem::Ddl { schema, statement } if schema == WEFT_SCHEMA => {
+            serde_json::from_str(statement.strip_prefix(NOTE)?).ok()
+        }
+        _ => None,
+    }
+}
+
+/// The keys that hold where a reader is.
+#[derive(Debug, Default)]
+pub(super) struct NotedCascades {
+    /// Index of the first catalog entry that was not looked at yet.
+    next: usize,
+    graph: CascadeGraph,
+    /// A note that was read, and that holds for the transactions after this SCN.
+    coming: Option<(Scn, Vec<CascadeKey>)>,
+}
+
+impl NotedCascades {
+    /// The numbers of the rows that may have cascaded silently, rising. Frames must come in their order.
+    pub fn removals(&mut self, frame: &Delivery, catalog: &[impl Borrow<CatalogEntry>]) -> Vec<u32> {
+        let scn = frame.transaction.header.scn.transaction();
+        loop {
+            if let Some((_, keys)) = self.coming.take_if(|(after, _)| *after < scn) {
+                self.graph = CascadeGraph::new(keys, NameCase::Matters);
+            }
+            let Some(entry) = catalog.get(self.next).filter(|_| self.coming.is_none()) else { break };
+            let entry: &CatalogEntry = entry.borrow();
+            self.coming = keys_in(entry).map(|keys| (entry.began, keys));
+            self.next += 1;
+        }
+        if self.graph.is_empty() { Vec::new() } else { self.graph.removals(frame) }
+    }
+}

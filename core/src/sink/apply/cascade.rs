@@ -1,0 +1,183 @@
+//! Carries out the [cascades](crate::cascade) that the source did not log. Only one-way channels do this.
+//!
+//! A batch with removals is cut into *stages*. Each stage is planned and written like a batch, and then its removals
+//! cascade. All stages are in one transaction, and start again from the first if a row is not as expected.
+//!
+//! | file | what |
+//! |---|---|
+//! | `stages` | which changes may be written before the cascades of earlier removals |
+//! | `walk` | goes from the removed rows to their descendants |
+
+mod stages;
+mod walk;
+
+use std::sync::Arc;
+
+use super::change::Changes;
+use super::{Apply, Awaits, Care};
+use crate::binlog::image::Values;
+use crate::binlog::value::Value;
+use crate::cascade::{CascadeGraph, CascadeLoss, CascadeRows, CascadeStep, ChildChange, ChildWrite};
+use crate::filter::decide::ConflictRule;
+use crate::key::TableKeys;
+use crate::key_hash::KeyHash;
+use crate::mark::{Mark, Named};
+use crate::sink::step::{Report, Step};
+use crate::tables::TableName;
+use crate::transaction::RowKind;
+use stages::{BatchStage, RemovedRow};
+use walk::{CascadeWalk, WalkStep};
+
+/// The cascades of one batch.
+#[derive(Debug)]
+pub(super) struct Cascading {
+    graph: Arc<CascadeGraph>,
+    /// The channel has a mass-delete guard.
+    is_guarded: bool,
+    /// Of the batch, or of this part of a large transaction. Empty: it has no removals.
+    stages: Vec<BatchStage>,
+    /// Index of the stage that is being applied.
+    at: usize,
+    /// None: the stage's own rows are not written yet.
+    walk: Option<CascadeWalk>,
+    /// What was counted before the first stage.
+    report_before: Report,
+}
+
+impl Apply {
+    /// Has the engine carry out the actions of these keys, with which its units were [stamped](CascadeGraph::stamped). If
+    /// the channel `is_guarded`, the engine asks before a cascade deletes rows, and reports what its tables have lost.
+    pub fn cascading(mut self, graph: &Arc<CascadeGraph>, is_guarded: bool) -> Apply {
+        if self.config.rule == ConflictRule::None && !graph.is_empty() {
+            let (graph, stages, report_before) = (Arc::clone(graph), Vec::new(), Report::default());
+            self.cascading = Some(Cascading { graph, is_guarded, stages, at: 0, walk: None, report_before });
+            self.cut_stages();
+        }
+        self
+    }
+
+    /// Looks for removals in new units.
+    pub(super) fn cut_stages(&mut self) {
+        let Some(cascading) = &mut self.cascading else { return };
+        for unit in self.units.iter().filter(|_| cascading.is_guarded) {
+            self.report.net_deletes.time = unit.delivery.transaction.header.commit_time;
+            for (_, row) in unit.stamps() {
+                let net = i64::from(row.kind == RowKind::Delete) - i64::from(row.kind == RowKind::Insert);
+                let table = cascading.graph.table(&unit.delivery.tables[usize::from(row.table)].name);
+                if let Some(child) = table.filter(|table| net != 0 && !table.own.is_empty()) {
+                    *self.report.net_deletes.tables.entry(child.name.clone()).or_default() += net;
+                }
+            }
+        }
+        (cascading.stages, cascading.walk) = (stages::cut(&self.units, &cascading.graph), None);
+        cascading.report_before = self.report.clone();
+    }
+
+    /// The index of the stage that is being applied. None: there are no removals.
+    pub(super) fn stage(&self) -> Option<usize> {
+        self.cascading.as_ref().filter(|cascading| !cascading.stages.is_empty()).map(|cascading| cascading.at)
+    }
+
+    /// Goes to the first stage, when nothing of these units is written.
+    pub(super) fn rewind_stages(&mut self) {
+        let Some(cascading) = self.cascading.as_ref().filter(|cascading| !cascading.stages.is_empty()) else {
+            return;
+        };
+        self.report = cascading.report_before.clone();
+        self.enter_stage(0);
+    }
+
+    fn enter_stage(&mut self, at: usize) {
+        let cascading = self.cascading.as_mut().expect("only batches that cascade have stages");
+        (cascading.at, cascading.walk) = (at, None);
+        self.changes = Changes::of(&cascading.stages[at].units);
+        self.ahead = None;
+    }
+
+    /// The next step once the rows of a stage are written: of its cascades, of the next stage, or of the batch's end.
+    pub(super) fn cascade(&mut self) -> Step {
+        let Some(Cascading { graph, stages, at, walk, .. }) =
+            self.cascading.as_mut().filter(|cascading| !cascading.stages.is_empty())
+        else {
+            return self.all_written();
+        };
+        let (removals, next) = (&stages[*at].removals, *at + 1);
+        let makes_room = |table: &TableName| self.care == Care::Evicting && self.stale.contains(table);
+        match walk.get_or_insert_with(|| CascadeWalk::of(removals, graph)).next(graph, makes_room) {
+            Some(WalkStep::Lock(query)) => {
+                self.awaits = Awaits::Children;
+                Step::Cascade(CascadeStep::Lock(query))
+            }
+            Some(WalkStep::Name(write)) => {
+                let named = named(&write, removals);
+                self.awaits = Awaits::Cascade;
+                Step::WriteMark(Box::new(Mark { named, ..self.bare_mark() }))
+            }
+            Some(WalkStep::Write(write)) => {
+                self.awaits = Awaits::Cascade;
+                Step::Cascade(CascadeStep::Write(write))
+            }
+            None if next == stages.len() => self.all_written(),
+            None => {
+                self.enter_stage(next);
+                self.look()
+            }
+        }
+    }
+
+    /// Takes the answer to a query for children.
+    pub(super) fn children_locked(&mut self, rows: &Arc<CascadeRows>) -> Step {
+        let Some(Cascading { graph, is_guarded, stages, at, walk: Some(walk), .. }) = &mut self.cascading
+        else {
+            unreachable!("only a walk asks for children")
+        };
+        let query = walk.found(rows, graph, self.config.names());
+        self.report.rows_applied += rows.len() as u64;
+        if !*is_guarded || query.change != ChildChange::Delete || rows.is_empty() {
+            return self.cascade();
+        }
+        let table = query.key.child.clone();
+        let net = self.report.net_deletes.tables.entry(table.clone()).or_default();
+        *net += rows.len() as i64;
+        let removal = &stages[*at].removals[rows.get(0).cause as usize];
+        let header = &removal.delivery.transaction.header;
+        self.awaits = Awaits::Cascade;
+        Step::Cascade(CascadeStep::Admit(CascadeLoss {
+            table,
+            rows: u64::try_from(*net).unwrap_or(0),
+            parent: removal.table().name.clone(),
+            scn: header.scn.transaction(),
+            time: header.commit_time,
+        }))
+    }
+
+    /// Whether the rows that a cascade is writing are in a table that a copy has yet to compare.
+    pub(super) fn cascades_into_stale_table(&self) -> bool {
+        let walk = self.cascading.as_ref().and_then(|cascading| cascading.walk.as_ref());
+        walk.and_then(CascadeWalk::table).is_some_and(|table| self.stale.contains(table))
+    }
+}
+
+/// Gives each row the version of its removal, so that it counts as the source's change wherever the target's binlog is read.
+fn named(write: &ChildWrite, removals: &[RemovedRow]) -> Vec<Named> {
+    let table = &write.rows.table;
+    let mut keys = TableKeys::new(table);
+    let mut key_of = |image: &[u8]| -> KeyHash {
+        let values: Vec<Value<'_>> = Values::new(&table.columns, image).map_while(Result::ok).collect();
+        keys.primary(&table.columns, &values)
+    };
+    let mut named: Vec<Named> = Vec::new();
+    for row in write.rows() {
+        let version = removals[row.cause as usize].stamp().version;
+        if named.last().is_none_or(|last| last.version != version) {
+            named.push(Named { version, keys: Vec::new() });
+        }
+        let old = key_of(row.before);
+        let new = row.after.map(&mut key_of).filter(|new| *new != old);
+        let group = named.last_mut().expect("one was just added");
+        // All rows of a table without a key have the same hash.
+        let old = Some(old).filter(|old| group.keys.last() != Some(old));
+        group.keys.extend(old.into_iter().chain(new));
+    }
+    named
+}

@@ -1,0 +1,102 @@
+//! The target's [cascading keys](weft_core::cascade), as the present life of a line knows them.
+
+use std::sync::Arc;
+
+use tokio::time::Instant;
+use weft_actors::board::Board;
+use weft_actors::ports::TargetError;
+use weft_core::cascade::{CascadeGraph, CascadeKey};
+use weft_core::stop::{StopCode, StopKind};
+use weft_core::tables::NameCase;
+use weft_core::unverified::{Doubt, DoubtCause};
+
+use super::TargetOptions;
+use super::errors::StepFailure;
+use super::shape::Shape;
+use super::working::watched;
+use crate::cascades;
+use crate::connect::{SessionRole, connect};
+use crate::names::name_case;
+
+/// A stopped line recovers every few seconds. Its keys are used again for so many times as long as they took to read.
+const KEPT_TIMES: u32 = 50;
+
+/// Shared by a target and its sessions.
+#[derive(Debug, Clone, Default)]
+pub(super) struct KnownCascades(Board<KeyScan>);
+
+#[derive(Debug, Clone, Default)]
+struct KeyScan {
+    keys: Vec<CascadeKey>,
+    case: NameCase,
+    graph: Arc<CascadeGraph>,
+    /// None: the next recovery reads them again.
+    kept_until: Option<Instant>,
+}
+
+impl KnownCascades {
+    pub(super) fn graph(&self) -> Arc<CascadeGraph> {
+        self.0.update(|scan| Arc::clone(&scan.graph))
+    }
+
+    /// Has the next recovery read them again.
+    pub(super) fn expire(&self) {
+        self.0.update(|scan| scan.kept_until = None);
+    }
+
+    /// Reads them for a new life, unless those of the last one are recent enough.
+    pub(super) async fn refresh(&self, options: &TargetOptions) -> Result<(), TargetError> {
+        if self.0.update(|scan| scan.kept_until).is_none_or(|until| until <= Instant::now()) {
+            self.0.set(scan(options).await?);
+        }
+        Ok(())
+    }
+
+    /// Whether the server has other keys by now.
+    pub(super) async fn have_changed(&self, options: &TargetOptions) -> Result<bool, TargetError> {
+        let now = scan(options).await?;
+        let have_changed = self.0.update(|known| known.keys != now.keys);
+        if have_changed {
+            self.expire();
+        }
+        Ok(have_changed)
+    }
+
+    /// Ends the life if the table has other keys than those by which its changes were scheduled.
+    pub(super) fn require_same(&self, options: &TargetOptions, shape: &Shape) -> Result<(), StepFailure> {
+        let (Some(tables), name) = (&options.cascades_in, &shape.table.name) else { return Ok(()) };
+        let (digest, case) =
+            self.0.update(|scan| (scan.graph.table(name).map_or(0, |table| table.digest), scan.case));
+        if digest == shape.cascades() || !case.filter(tables.clone()).chooses(&case.name(name.clone())) {
+            return Ok(());
+        }
+        self.expire();
+        let why = format!("the cascading foreign keys of {name} have changed at {}", options.target);
+        Err(StepFailure::Refused { kind: StopKind::Unordered, reason: StopCode::TableDiffers.because(why) })
+    }
+
+    /// A removal that was left out or repeated casts doubt on the descendants of its table too.
+    pub(super) fn widen(&self, doubt: &Doubt) -> Doubt {
+        let graph = self.graph();
+        let is_of_removals = matches!(
+            doubt.cause,
+            DoubtCause::SkippedChange | DoubtCause::AppliedTwice | DoubtCause::CascadesUncertain
+        );
+        let below = doubt.tables.iter().filter(|_| is_of_removals).flat_map(|table| graph.descendants(table));
+        Doubt::of(doubt.cause, doubt.tables.iter().cloned().chain(below))
+    }
+}
+
+async fn scan(options: &TargetOptions) -> Result<KeyScan, TargetError> {
+    let Some(tables) = &options.cascades_in else { return Ok(KeyScan::default()) };
+    let conn = connect(&options.endpoint, SessionRole::Control).await?;
+    watched(options, conn, |mut conn| async move {
+        let failed = |error| TargetError::from(options.failure(&error, "reading foreign keys"));
+        let (began, case) = (Instant::now(), name_case(&mut conn).await.map_err(failed)?);
+        let keys = cascades::of_tables(&mut conn, std::slice::from_ref(tables)).await.map_err(failed)?;
+        let kept_until = Some(began + began.elapsed() * KEPT_TIMES);
+        conn.disconnect().await.map_err(failed)?;
+        Ok(KeyScan { graph: Arc::new(CascadeGraph::new(keys.clone(), case)), keys, case, kept_until })
+    })
+    .await
+}

@@ -1,0 +1,117 @@
+//! Foreign keys with `CASCADE` or `SET NULL` on servers that do not log the rows which they change.
+
+use weft_core::cascade::{CascadeKey, mismatches};
+use weft_core::filter::transform::Transforms;
+use weft_core::tables::TableFilter;
+
+use super::{CheckedDirection, Subject};
+use crate::check::facts::{InstanceFacts, TableFacts};
+use crate::check::finding::Finding;
+use crate::config::Feed;
+
+/// The cascades at an end of a two-way channel.
+pub(super) fn two_way(subject: &Subject<'_>) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for channel in subject.channels.iter().filter(|channel| channel.is_two_way()) {
+        let found = into_two_way(subject.facts, &channel.tables_at(&subject.facts.instance));
+        findings.extend(found.into_iter().map(|finding| finding.of_channel(&channel.name)));
+    }
+    findings
+}
+
+/// The cascades that a direction's target cannot carry out as its source does.
+pub(super) fn unrepeatable(link: &CheckedDirection<'_>) -> Vec<Finding> {
+    let tables = link.from.name_case().filter(link.channel.tables_at(&link.from.instance));
+    let found: Vec<Finding> = if link.channel.is_two_way() {
+        let others = link.upstream.iter().filter(|facts| facts.instance != link.from.instance);
+        others.flat_map(|facts| into_two_way(facts, &tables)).collect()
+    } else if link.from.logs_cascades() {
+        Vec::new()
+    } else {
+        let transforms = link.transforms();
+        link.from.chosen(&tables).flat_map(|table| one_way(link, (&tables, &transforms), table)).collect()
+    };
+    found.into_iter().map(|finding| finding.of_channel(&link.channel.name)).collect()
+}
+
+/// Cascades that are not logged may not reach a two-way channel, whether at one of its ends or through other channels.
+fn into_two_way(facts: &InstanceFacts, tables: &TableFilter) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for table in facts.chosen(tables).filter(|_| !facts.logs_cascades()) {
+        for cascade in &table.cascades {
+            let (what, fix) = (cascade.what(&table.name), cascade.fix(&table.name, facts.dialect()));
+            findings.push(Finding::error("cascade", &facts.instance, what, fix));
+        }
+    }
+    findings
+}
+
+fn one_way(
+    link: &CheckedDirection<'_>,
+    (tables, transforms): (&TableFilter, &Transforms),
+    table: &TableFacts,
+) -> Vec<Finding> {
+    let (source, target) = (&link.from.instance, &link.to.instance);
+    let into = transforms.of(&table.name).map_or(&table.name, |transform| transform.target());
+    let at_target = link.to.table(&link.to.name_case().name(into.clone())).or_else(|| link.to.table(into));
+    if let Some(finding) = old_node(source, table).or_else(|| old_node(target, at_target?)) {
+        return vec![finding];
+    }
+    let obstacles = table.cascade_keys.iter().filter_map(|key| {
+        let obstacle = transforms.obstacle_to(key, tables.chooses(&key.parent))?;
+        Some(Finding::error("cascade", source, obstacle.what(key), obstacle.fix(key)))
+    });
+    let obstacles: Vec<Finding> = obstacles.collect();
+    // A copy creates a missing table with the source's keys.
+    let Some(at_target) = at_target.filter(|_| obstacles.is_empty()) else { return obstacles };
+    let wanted: Vec<CascadeKey> =
+        table.cascade_keys.iter().map(|key| transforms.key_at_target(key)).collect();
+    // No removal arrives for a parent that the channel does not bring.
+    let brought = link.to.name_case().filter(link.channel.tables_at(target));
+    let acting: Vec<CascadeKey> =
+        at_target.cascade_keys.iter().filter(|key| brought.chooses(&key.parent)).cloned().collect();
+    let found = mismatches(&wanted, &acting).into_iter();
+    found
+        .map(|mismatch| Finding::error("cascade", target, mismatch.what(source, target), mismatch.fix()))
+        .collect()
+}
+
+/// A node of an earlier release reports only that a table has cascades, and cannot replicate them.
+fn old_node(instance: &str, table: &TableFacts) -> Option<Finding> {
+    (table.cascade_keys.is_empty() && !table.cascades.is_empty()).then(|| {
+        let what = format!(
+            "table {} has a cascading foreign key, and the node that serves {instance} runs an earlier release, which \
+             cannot replicate cascades that are not logged",
+            table.name
+        );
+        Finding::error("cascade", instance, what, "upgrade all nodes")
+    })
+}
+
+/// What the readers of a feed must know of one of its tables.
+pub(super) fn of_feed(facts: &InstanceFacts, feed: &Feed, table: &TableFacts) -> Vec<Finding> {
+    if table.cascades.is_empty() || facts.logs_cascades() {
+        return Vec::new();
+    }
+    let tables = facts.name_case().filter(feed.tables.clone());
+    let of_key = |key: &CascadeKey| match feed.transforms.obstacle_to(key, tables.chooses(&key.parent)) {
+        Some(obstacle) => {
+            let what = format!("feed {}: {}", feed.name, obstacle.what(key));
+            Finding::error("cascade", &facts.instance, what, obstacle.fix(key))
+        }
+        None => {
+            let what = format!(
+                "feed {}: foreign key {} of table {} has {}, and the server does not log the rows that this changes. \
+                 They get no lines, and the line of their parent has \"unlogged_cascade\": true",
+                feed.name,
+                key.name,
+                key.child,
+                key.rules().join(" ")
+            );
+            let fix = "have the readers apply the foreign key's action, or read the feed from the target of a one-way \
+                       channel, whose binlog has every cascaded row";
+            Finding::warning("cascade", &facts.instance, what, fix)
+        }
+    };
+    table.cascade_keys.iter().map(of_key).chain(old_node(&facts.instance, table)).collect()
+}
