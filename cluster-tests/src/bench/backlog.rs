@@ -13,6 +13,9 @@ const WRITERS: u64 = 4;
 const TABLES: u32 = 1_000;
 /// Ids of each side.
 const SIDE_IDS: u64 = 100_000_000;
+/// Parents in the backlog that cascades, and the children of each.
+const PARENTS: u64 = 100;
+const CHILDREN_EACH: u64 = 10_000;
 
 /// A kind of load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,6 +28,8 @@ pub enum Backlog {
     C,
     /// B, spread over 1,000 tables.
     Spread,
+    /// One `DELETE` that cascades into a million rows. Only on MariaDB, which does not log them.
+    Cascade,
 }
 
 impl Backlog {
@@ -33,6 +38,7 @@ impl Backlog {
             Backlog::A => 30_000,
             Backlog::B | Backlog::Spread => 100_000,
             Backlog::C => 500,
+            Backlog::Cascade => return 1,
         };
         (whole * percent / 100).max(WRITERS)
     }
@@ -43,6 +49,7 @@ impl Backlog {
             Backlog::A => 4,
             Backlog::B | Backlog::Spread => 1,
             Backlog::C => 1_000,
+            Backlog::Cascade => percent.min(PARENTS) * CHILDREN_EACH,
         };
         self.transactions(percent) * each
     }
@@ -52,6 +59,7 @@ impl Backlog {
         match self {
             Backlog::A => (1..=8).map(|n| format!("bench.sbtest{n}")).collect(),
             Backlog::B | Backlog::C => vec!["bench.orders".to_owned()],
+            Backlog::Cascade => vec!["bench.customers".to_owned(), "bench.orders".to_owned()],
             Backlog::Spread => (0..TABLES).map(|n| format!("bench.orders{n}")).collect(),
         }
     }
@@ -60,7 +68,7 @@ impl Backlog {
     pub fn indexed_column(self) -> &'static str {
         match self {
             Backlog::A => "k",
-            Backlog::B | Backlog::C | Backlog::Spread => "customer",
+            Backlog::B | Backlog::C | Backlog::Spread | Backlog::Cascade => "customer",
         }
     }
 
@@ -69,6 +77,16 @@ impl Backlog {
         server.execute("CREATE DATABASE bench").await;
         match self {
             Backlog::A => sysbench(server, &["--table-size=100000", "--threads=2", "prepare"]).await,
+            Backlog::Cascade => {
+                let children = PARENTS * CHILDREN_EACH;
+                let tables = format!(
+                    "USE bench; CREATE TABLE customers (customer INT PRIMARY KEY); CREATE TABLE orders (id BIGINT PRIMARY \
+                     KEY, customer INT NOT NULL, note VARCHAR(60) NOT NULL, FOREIGN KEY (customer) REFERENCES customers \
+                     (customer) ON DELETE CASCADE); INSERT INTO customers SELECT seq FROM seq_1_to_{PARENTS}; INSERT INTO \
+                     orders SELECT seq, (seq - 1) DIV {CHILDREN_EACH} + 1, 'what the order is about' FROM seq_1_to_{children}"
+                );
+                server.execute(&tables).await;
+            }
             Backlog::B | Backlog::C | Backlog::Spread => {
                 let columns = "id BIGINT PRIMARY KEY, customer INT NOT NULL, note VARCHAR(60) NOT NULL";
                 let create = |table| format!("CREATE TABLE {table} ({columns}, KEY (customer))");
@@ -99,6 +117,9 @@ impl Backlog {
             Backlog::B | Backlog::C | Backlog::Spread => {
                 let rows = self.rows(percent) / transactions;
                 insert(server, &self.tables(), (transactions, rows), side).await;
+            }
+            Backlog::Cascade => {
+                server.execute(&format!("DELETE FROM bench.customers WHERE customer <= {percent}")).await
             }
         }
     }

@@ -120,6 +120,7 @@ impl Race {
                 }
             }
             (Backlog::C | Backlog::Spread, _) => 1.0,
+            (Backlog::Cascade, _) => 0.5,
         };
         let mut figures = vec![Figure {
             what: format!("{}: rate, to the best native", self.what()),
@@ -127,7 +128,7 @@ impl Race {
             measured: self.spread(|round| round.weft.rows_per_second() / round.native.rows_per_second()),
             target: Target::AtLeast(rate),
         }];
-        if self.backlog != Backlog::C {
+        if !matches!(self.backlog, Backlog::C | Backlog::Cascade) {
             figures.push(Figure {
                 what: format!("{}: CPU of node and target per row, to native's", self.what()),
                 unit: "x",

@@ -33,7 +33,7 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(900);
 /// What it took to catch up with a backlog.
 #[derive(Debug, Clone, Copy)]
 pub struct CatchUp {
-    /// Changed rows, as the source's binlog has them.
+    /// Rows that changed at the source.
     pub rows: u64,
     /// From the beginning of the binlog's dump until all is committed at the target.
     pub took: Duration,

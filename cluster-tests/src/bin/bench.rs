@@ -26,6 +26,8 @@ enum BenchPart {
     /// 500 transactions of 1,000 rows: the same.
     #[value(name = "C")]
     C,
+    /// One `DELETE` that cascades into a million rows, on MariaDB: the same.
+    Cascade,
     /// What the source's node does alone: from the binlog to the event buffer, and from there to a reader.
     Capture,
     /// Five million rows into an empty site: by a dump, and by `start = "copy"`.
@@ -57,6 +59,7 @@ impl BenchPart {
             BenchPart::A => Some(Backlog::A),
             BenchPart::B => Some(Backlog::B),
             BenchPart::C => Some(Backlog::C),
+            BenchPart::Cascade => Some(Backlog::Cascade),
             _ => None,
         }
     }
@@ -141,6 +144,9 @@ async fn race(args: &BenchArgs, flavour: Flavour, backlog: Backlog, report: &mut
 
 /// Measures one part on one flavour.
 async fn measure(args: &BenchArgs, part: BenchPart, flavour: Flavour, report: &mut Report) {
+    if part == BenchPart::Cascade && !flavour.is_mariadb() {
+        return;
+    }
     if let Some(backlog) = part.backlog() {
         return race(args, flavour, backlog, report).await;
     }
