@@ -86,9 +86,9 @@ impl SchemaChange {
         })
     }
 
-    /// Whether it does that to a table without a key, whose rows cannot be matched between the sites afterwards.
-    pub fn fills_keyless(&self, key: &[(String, bool)]) -> bool {
-        key.is_empty() && self.fills_differently()
+    /// Whether it does that while the table has no key or gets a new one. Rows cannot be matched between the sites then.
+    pub fn confuses_rows(&self, key: &[(String, bool)]) -> bool {
+        (key.is_empty() || self.clauses().contains(&Clause::PrimaryKey)) && self.fills_differently()
     }
 
     /// Whether it may leave every definition as it was, and undo itself when it is run twice.

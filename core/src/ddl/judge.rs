@@ -6,7 +6,7 @@
 //! | the same, if it would block writes to a table above `ddl_rows_max` | held | held |
 //! | an `ALTER` or a rename of a table that the target has altered at the same time | runs | held |
 //! | one that would delete rows, where the target has none | runs | held |
-//! | a column that each server fills by itself, in a table that has rows and no key | runs | held |
+//! | a column that each server fills by itself, in a table that has rows and no key or a new key | runs | held |
 //! | `TRUNCATE`, `DROP TABLE` | runs, unless the fuse holds it | held |
 //! | partitions that go, `ALTER IGNORE`, `CREATE OR REPLACE`, `DROP DATABASE`, a dropped column of the key | held | held |
 //! | one that moves rows into or out of the channel | held | held |
@@ -48,7 +48,7 @@ pub struct Circumstances<'a> {
     pub precedent: &'a Precedent,
     /// It takes more rows than the channel's fuse allows.
     pub blows_fuse: bool,
-    /// For a statement that would delete rows or a column of their key, or fill keyless rows: whether the target has any.
+    /// For a statement that would delete rows or a column of their key, or confuse rows: whether the target has any.
     pub has_rows: bool,
     /// The channel's `ddl_rows_max`, if the statement may block writes to a table with more rows.
     pub exceeded_limit: Option<u64>,
@@ -142,11 +142,12 @@ fn objection(change: &SchemaChange, around: &Circumstances<'_>) -> Option<String
         Verb::Alter { .. } if around.has_rows && change.drops_key_column(around.key) => {
             Some("the statement drops a column of the primary key, by which Weft identifies rows".into())
         }
-        Verb::Alter { .. } if around.two_way && around.has_rows && change.fills_keyless(around.key) => {
+        Verb::Alter { .. } if around.two_way && around.has_rows && change.confuses_rows(around.key) => {
             Some(format!(
-                "the table has no primary key, and a new column would get different values at {target} than at \
-                 {source}, so the rows at {target} must be replaced by a copy. Before you pass the statement, stop \
-                 writing to the table at {target} and wait until its rows have reached {source}"
+                "a new column could get different values at {target} than at {source}, and the table keeps no \
+                 primary key by which its rows could be matched, so the rows at {target} must be replaced by a \
+                 copy. Before you pass the statement, stop writing to the table at {target} and wait until its \
+                 rows have reached {source}"
             ))
         }
         Verb::Alter { .. } => {

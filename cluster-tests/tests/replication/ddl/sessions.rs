@@ -28,7 +28,7 @@ async fn new_auto_increment_ids_and_month_names_are_those_of_the_source(flavour:
     };
     sh.execute(&format!(
         "USE shop; SET auto_increment_increment = 10, auto_increment_offset = 3, lc_time_names = 'de_DE'; \
-         ALTER TABLE m DROP PRIMARY KEY, ADD id BIGINT AUTO_INCREMENT PRIMARY KEY; DELETE FROM m WHERE a = 2; \
+         ALTER TABLE m ADD id BIGINT AUTO_INCREMENT UNIQUE; DELETE FROM m WHERE a = 2; \
          ALTER TABLE d ADD name VARCHAR(20) DEFAULT (DATE_FORMAT(day, '%M')), ALGORITHM = COPY; {flags}"
     ))
     .await;

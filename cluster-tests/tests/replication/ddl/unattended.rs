@@ -112,6 +112,10 @@ async fn columns_that_each_server_fills_by_itself_end_with_the_same_values() {
     bj.execute("USE shop; INSERT INTO u VALUES (21, 21); UPDATE u SET v = 100 WHERE id = 1").await;
     both(&pair, "resume").await;
     wait_rows(sh, "SELECT COUNT(*), MAX(v) FROM shop.u", &["21|100"]).await;
+    // Until bj.main's rows have reached sh.main, the sites could give one number to different rows.
+    let held = wait_hold(deployment, "bj.main", StopCode::DdlNeedsApproval, "no primary key").await;
+    assert_eq!(held.tables, ["shop.u"]);
+    take(deployment, "pass", &held).await;
     wait_alike(deployment, &[sh, bj]).await;
     assert_eq!(bj.text("SELECT token FROM shop.t ORDER BY id").await, tokens);
     assert_eq!(bj.text("SELECT COUNT(*), MAX(v) FROM shop.u").await, ["21|100"]);

@@ -13,7 +13,7 @@ const COUNTED_MAX: u64 = 1_000_000;
 pub struct TableSizes {
     /// For a statement that deletes all rows: the rows of each of its tables that exists.
     pub deleted: Vec<u64>,
-    /// For a statement that may delete rows or a column of their key, or fill keyless rows: whether there are any.
+    /// For a statement that may delete rows or a column of their key, or confuse rows: whether there are any.
     /// For a database, whether it has any table.
     pub has_rows: bool,
     /// The statement drops a database that the target does not have.
@@ -38,7 +38,7 @@ pub async fn measure(
         sizes.has_rows = sizes.deleted.iter().any(|rows| *rows > 0);
     } else if change.may_delete_rows()
         || change.drops_key_column(&look.key)
-        || holding.two_way && change.fills_keyless(&look.key)
+        || holding.two_way && change.confuses_rows(&look.key)
     {
         for table in tables {
             let rows = holding.target.count(table, 1).await?;
