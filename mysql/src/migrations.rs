@@ -16,13 +16,14 @@ use weft_core::hold::approval::{Approval, ApprovalState, RENEWED_WITHIN_S};
 use weft_core::instance::InstanceId;
 use weft_core::scn::{LogPosition, Scn};
 use weft_core::site::DirectionName;
+use weft_core::time::Micros;
 
 use super::ask::Ask;
 use super::conn::Conn;
 use super::identify::binlog_position;
 use super::install::create_if_missing;
 use super::lane::Lane;
-use super::schema::MIGRATION;
+use super::schema::{MIGRATION, SKIPPED_GAP};
 use super::servers::Servers;
 
 /// Less than the node that asks waits for an answer.
@@ -32,7 +33,7 @@ const KEPT_DAYS: u32 = 400;
 const NO_SUCH_TABLE: u16 = 1146;
 const IS_RUNNING: &str = "finished = 0 AND expires > UNIX_TIMESTAMP()";
 
-type ApprovalRow = (String, String, String, u8, String, String, u8, u8);
+type ApprovalRow = (String, String, String, u8, u64, String, String, u8);
 
 /// The approvals of one instance, on a session of their own.
 #[derive(Debug)]
@@ -58,16 +59,17 @@ impl MigrationStore {
     /// Stores a new approval. Storing it again changes nothing.
     pub async fn insert(&self, approval: &Approval) -> Result<(), SourceError> {
         let insert = format!(
-            "INSERT INTO weft.migration (instance, id, channel, who, may_destroy, after_scn, through_scn, expires) VALUES \
-             (?, ?, ?, ?, ?, ?, ?, UNIX_TIMESTAMP() + {RENEWED_WITHIN_S}) ON DUPLICATE KEY UPDATE id = id"
+            "INSERT INTO weft.migration (instance, id, channel, who, may_destroy, started, after_scn, through_scn, expires) \
+             VALUES (?, ?, ?, ?, ?, ?, ?, ?, UNIX_TIMESTAMP() + {RENEWED_WITHIN_S}) ON DUPLICATE KEY UPDATE id = id"
         );
-        let Approval { id, channel, who, may_destroy, after, through, .. } = approval;
+        let Approval { id, channel, who, may_destroy, started, after, through, .. } = approval;
         let values = vec![
             self.instance.as_str().into(),
             id.as_str().into(),
             channel.as_str().into(),
             who.as_str().into(),
             u8::from(*may_destroy).into(),
+            started.0.into(),
             after.to_string().into(),
             through.to_string().into(),
         ];
@@ -107,11 +109,11 @@ impl MigrationStore {
         direction: &DirectionName,
         origin: InstanceId,
         (after, through): (Scn, Scn),
-        listed: &[Scn],
+        of_objects: &[Scn],
     ) -> Result<Vec<(Scn, bool)>, SourceError> {
-        // A statement on a stored object is recorded under a hash of its SCN, so it is found only if it is listed.
+        // A statement on a stored object is recorded under a hash of its SCN, so it is not in the range.
         let short: BTreeMap<StatementId, Scn> =
-            listed.iter().map(|scn| (shortened(StatementId { origin, scn: *scn }), *scn)).collect();
+            of_objects.iter().map(|scn| (shortened(StatementId { origin, scn: *scn }), *scn)).collect();
         let ids = short.keys().fold("''".to_owned(), |ids, id| format!("{ids}, '{id}'"));
         let select = format!(
             "SELECT origin, outcome FROM weft.ddl WHERE (origin > ? AND origin <= ? OR origin IN ({ids})) AND \
@@ -131,6 +133,29 @@ impl MigrationStore {
         Ok(rows.await?.into_iter().filter_map(settled).collect())
     }
 
+    /// At the target of a direction: whether it has skipped a gap since this time that began before `end` at its source.
+    pub async fn has_skipped_gap(
+        &self,
+        direction: &DirectionName,
+        since: Micros,
+        end: Scn,
+    ) -> Result<bool, SourceError> {
+        let select = "SELECT 1 FROM weft.ddl WHERE origin = '' AND outcome = ? AND channel = ? AND source = ? AND \
+                      scn < ? AND UNIX_TIMESTAMP(at) >= ?";
+        let values = (
+            SKIPPED_GAP,
+            direction.channel.clone(),
+            direction.from.clone(),
+            end.to_string(),
+            since.0 / 1_000_000,
+        );
+        let rows = self.lane.run("reading weft.ddl", |conn| {
+            let values = values.clone();
+            async move { none_without_table(conn.exec::<u8, _, _>(select, values).await) }.boxed()
+        });
+        Ok(!rows.await?.is_empty())
+    }
+
     async fn write(&self, statement: String, values: Vec<Value>) -> Result<(), SourceError> {
         let values = if values.is_empty() { Params::Empty } else { Params::Positional(values) };
         let written = self.lane.run("writing weft.migration", |conn| {
@@ -148,8 +173,8 @@ impl MigrationStore {
     /// `condition` has one parameter.
     async fn read(&self, condition: &str, value: String) -> Result<Vec<Approval>, SourceError> {
         let select = format!(
-            "SELECT id, channel, who, may_destroy, after_scn, through_scn, finished, {IS_RUNNING} FROM weft.migration WHERE \
-             instance = ? AND {condition}"
+            "SELECT id, channel, who, may_destroy, started, after_scn, through_scn, IF({IS_RUNNING}, 2, finished) FROM \
+             weft.migration WHERE instance = ? AND {condition}"
         );
         let rows = self.lane.run("reading weft.migration", |conn| {
             let (select, values) = (select.clone(), (self.instance.clone(), value.clone()));
@@ -174,13 +199,22 @@ fn none_without_table<T>(rows: Result<Vec<T>, Error>) -> Result<Vec<T>, Error> {
 
 /// A row that cannot be read approves nothing.
 fn approval_of(
-    (id, channel, who, may_destroy, after, through, finished, running): ApprovalRow,
+    (id, channel, who, may_destroy, started, after, through, state): ApprovalRow,
 ) -> Option<Approval> {
-    let state = match (finished, running) {
-        (0, 0) => ApprovalState::Expired,
-        (0, _) => ApprovalState::Running,
-        _ => ApprovalState::Finished,
+    let state = match state {
+        0 => ApprovalState::Expired,
+        1 => ApprovalState::Finished,
+        _ => ApprovalState::Running,
     };
     let (after, through) = (after.parse().ok()?, through.parse().ok()?);
-    Some(Approval { id, channel, who, may_destroy: may_destroy != 0, after, through, state })
+    Some(Approval {
+        id,
+        channel,
+        who,
+        may_destroy: may_destroy != 0,
+        started: Micros(started),
+        after,
+        through,
+        state,
+    })
 }

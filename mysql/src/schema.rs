@@ -232,7 +232,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`ddl` (
   `scn` VARCHAR(64) NOT NULL,
   `at` TIMESTAMP(6) NOT NULL DEFAULT CURRENT_TIMESTAMP(6),
   `origin` VARCHAR(64) NOT NULL COMMENT 'where the statement first ran, as given in its signature',
-  `outcome` VARCHAR(16) NOT NULL COMMENT 'begun, ran, needless, twin, echo, skipped',
+  `outcome` VARCHAR(16) NOT NULL COMMENT 'begun, ran, needless, twin, echo, skipped; gap if changes from this SCN on were lost',
   `twin` VARCHAR(64) NULL COMMENT 'origin of the equivalent statement at this instance',
   `definitions` TEXT NOT NULL COMMENT 'while the outcome is begun, digests of the table definitions before the statement',
   `statement` LONGTEXT NOT NULL,
@@ -242,6 +242,9 @@ CREATE TABLE IF NOT EXISTS `weft`.`ddl` (
   KEY `at` (`at`)
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
 };
+
+/// The `outcome` of a row of [`DDL`] that stands for whatever statements were in a gap that the direction skipped.
+pub(crate) const SKIPPED_GAP: &str = "gap";
 
 /// The approvals of the migrations that were run at this instance. Created with the first.
 pub const MIGRATION: WeftTable = WeftTable {
@@ -253,6 +256,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`migration` (
   `channel` VARCHAR(64) NOT NULL,
   `who` TEXT NOT NULL COMMENT 'name of the token that started the migration',
   `may_destroy` TINYINT UNSIGNED NOT NULL COMMENT '1 if statements that delete rows or drop tables are approved too',
+  `started` BIGINT UNSIGNED NOT NULL COMMENT 'microseconds since 1970 UTC',
   `after_scn` VARCHAR(64) NOT NULL COMMENT 'the approved statements begin after this SCN (exclusive)',
   `through_scn` VARCHAR(64) NOT NULL COMMENT 'the approved statements end at this SCN (inclusive)',
   `finished` TINYINT UNSIGNED NOT NULL DEFAULT 0,

@@ -81,7 +81,7 @@ pub enum MigrationState {
 
 impl Migration {
     pub fn of(instance: &str, approval: Approval) -> Migration {
-        let Approval { id, channel, who, may_destroy, after, through, state } = approval;
+        let Approval { id, channel, who, may_destroy, after, through, state, .. } = approval;
         let state = match state {
             ApprovalState::Running => MigrationState::Running,
             ApprovalState::Finished => MigrationState::Finished,
@@ -108,7 +108,7 @@ pub struct MigrationProgress {
     pub migration: Migration,
     /// The number of approved statements on the channel's tables.
     pub statements: u64,
-    /// True if the migration is finished, and no target is `waiting` or has `skipped` a statement.
+    /// True if the migration is finished, and every target is `applied` or `not-awaited`.
     pub applied: bool,
     /// Every direction that carries the channel's tables from the instance, directly or through relays.
     pub targets: Vec<MigrationTarget>,
@@ -127,13 +127,22 @@ pub struct MigrationTarget {
     pub missing: Vec<String>,
 }
 
-/// A target is `not-awaited` if it belongs to another channel that has a `delay` or does not replicate DDL.
+impl MigrationTarget {
+    /// Whether the target needs the migration, and is not known to have all of it.
+    pub fn lacks_migration(&self) -> bool {
+        !matches!(self.state, MigrationTargetState::Applied | MigrationTargetState::NotAwaited)
+    }
+}
+
+/// A target is `skipped` if an operator skipped a statement, or a gap that may have had one. It is `not-replicated` if its
+/// channel does not replicate DDL. It is `not-awaited` if such a channel, or a delayed one, has none of the changed tables.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum MigrationTargetState {
     Applied,
     Waiting,
     Skipped,
+    NotReplicated,
     NotAwaited,
 }
 

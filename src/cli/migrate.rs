@@ -55,6 +55,9 @@ impl AdminNodes {
 pub async fn run(args: &MigrateArgs) -> Result<u8, Failure> {
     check_name("channel", &args.channel)?;
     check_instance(&args.from)?;
+    for instance in &args.except {
+        check_instance(instance)?;
+    }
     let urls = std::iter::once(&args.admin.admin).chain(&args.fallback);
     let clients = urls.map(|url| AdminClient::at(url, &args.admin.credentials)).collect::<Result<_, _>>()?;
     let nodes = AdminNodes { clients, current: Cell::new(0) };
@@ -76,7 +79,7 @@ pub async fn run(args: &MigrateArgs) -> Result<u8, Failure> {
     let finished = finish(&nodes, &path).await;
     let (status, ()) = (ended?, finished?);
     // A command that failed may have changed some tables, and the other sites are to have the same changes.
-    let applied = wait_until_applied(&nodes, &path, args.wait).await;
+    let applied = wait_until_applied(&nodes, &path, args).await;
     if status.success() {
         return applied.map(|()| 0);
     }
@@ -157,22 +160,26 @@ async fn finish(nodes: &AdminNodes, path: &str) -> Result<(), Failure> {
     }
 }
 
-async fn wait_until_applied(nodes: &AdminNodes, path: &str, wait: Duration) -> Result<(), Failure> {
+async fn wait_until_applied(nodes: &AdminNodes, path: &str, args: &MigrateArgs) -> Result<(), Failure> {
     let (give_up, mut report_at, mut reported) =
-        (Instant::now() + wait, Instant::now() + REPORT_EVERY, Lines::default());
+        (Instant::now() + args.wait, Instant::now() + REPORT_EVERY, Lines::default());
     loop {
         let progress: Result<MigrationProgress, Failure> =
             nodes.ask(|client| client.get(path).timeout(PROGRESS_MAX)).await;
         let is_waiting = |target: &MigrationTarget| target.state == MigrationTargetState::Waiting;
-        let is_over = progress.as_ref().is_ok_and(|progress| !progress.targets.iter().any(is_waiting));
+        let is_over =
+            progress.as_ref().is_ok_and(|progress| !lacking(progress, &args.except).any(is_waiting));
         if is_over || Instant::now() >= give_up {
             let unknown = |failure| {
                 Failure::Failed(format!("cannot find out which sites have applied the migration: {failure}"))
             };
-            return conclude(&progress.map_err(unknown)?);
+            return conclude(&progress.map_err(unknown)?, &args.except);
         }
         if Instant::now() >= report_at {
-            let text = progress.as_ref().map_or_else(|failure| Lines::of(format!("weft: {failure}")), render);
+            let text = progress.as_ref().map_or_else(
+                |failure| Lines::of(format!("weft: {failure}")),
+                |progress| render(progress, &args.except),
+            );
             if text != reported {
                 out::aside(text.as_str());
             }
@@ -182,23 +189,35 @@ async fn wait_until_applied(nodes: &AdminNodes, path: &str, wait: Duration) -> R
     }
 }
 
-fn conclude(progress: &MigrationProgress) -> Result<(), Failure> {
-    out::aside(render(progress).as_str());
-    if progress.applied {
+/// The targets that keep the migration from succeeding.
+fn lacking<'a>(
+    progress: &'a MigrationProgress,
+    except: &'a [String],
+) -> impl Iterator<Item = &'a MigrationTarget> {
+    progress.targets.iter().filter(move |target| target.lacks_migration() && !except.contains(&target.to))
+}
+
+fn conclude(progress: &MigrationProgress, except: &[String]) -> Result<(), Failure> {
+    // A promoted replica may lack the last renewals, and then has too short a range of statements.
+    if progress.migration.state != MigrationState::Finished {
+        return Err(Failure::Failed(format!(
+            "{} has lost the record that the migration finished, probably in a failover. Check that it has all of the \
+             migration's changes, and look for unapproved statements with weft held list",
+            progress.migration.from
+        )));
+    }
+    out::aside(render(progress, except).as_str());
+    let names: Vec<&str> = lacking(progress, except).map(|target| target.to.as_str()).collect();
+    if names.is_empty() {
         return Ok(());
     }
-    let is_lacking = |target: &&MigrationTarget| {
-        matches!(target.state, MigrationTargetState::Waiting | MigrationTargetState::Skipped)
-    };
-    let lacking: Vec<&str> =
-        progress.targets.iter().filter(is_lacking).map(|target| target.to.as_str()).collect();
     Err(Failure::Failed(format!(
-        "the migration is not applied at {}; its statements stay approved, and run when they arrive",
-        lacking.join(", ")
+        "the migration is not applied at {}; statements that are still on their way stay approved",
+        names.join(", ")
     )))
 }
 
-fn render(progress: &MigrationProgress) -> Lines {
+fn render(progress: &MigrationProgress, except: &[String]) -> Lines {
     let mut text = Lines::default();
     for MigrationTarget { to, state, why, missing, .. } in &progress.targets {
         let why = why.as_deref().unwrap_or_default();
@@ -207,7 +226,10 @@ fn render(progress: &MigrationProgress) -> Lines {
                 text.add(format!("weft: {to} has applied {}", counted(progress.statements, "statement")))
             }
             MigrationTargetState::NotAwaited => text.add(format!("weft: not waiting for {to}: {why}")),
-            MigrationTargetState::Waiting | MigrationTargetState::Skipped => {
+            _ if except.contains(to) => text.add(format!("weft: not waiting for {to}, because of --except")),
+            MigrationTargetState::Waiting
+            | MigrationTargetState::Skipped
+            | MigrationTargetState::NotReplicated => {
                 text.add(format!("weft: {to} has not applied the migration: {why}"));
                 missing
                     .iter()

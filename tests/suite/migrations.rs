@@ -95,6 +95,10 @@ async fn a_migration_succeeds_only_if_its_command_did_and_every_site_has_applied
         let failed = migrate(from, program).await;
         assert!(failed.status == 1 && failed.stderr.contains(named), "{failed:?}");
     }
+    for (except, status) in [("gz.main", 0), ("hk.main", 1), ("gz", 2)] {
+        let ended = migrate(&format!("bj.main --except {except}"), "true").await;
+        assert_eq!(ended.status, status, "{ended:?}");
+    }
     assert_eq!(migrate("main", "true").await.status, 2);
     server.stop().await;
 }

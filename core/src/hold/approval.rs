@@ -9,6 +9,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::scn::Scn;
+use crate::time::Micros;
 
 /// An approval that was not renewed for this many seconds cannot be renewed or finished any more.
 pub const RENEWED_WITHIN_S: u64 = 60;
@@ -22,6 +23,8 @@ pub struct Approval {
     pub who: String,
     /// It also covers statements that delete rows or drop tables.
     pub may_destroy: bool,
+    /// When it was started, by the clock of the instance's node.
+    pub started: Micros,
     /// The start of the range (exclusive).
     pub after: Scn,
     /// Its end (inclusive).
@@ -69,7 +72,8 @@ mod tests {
 
     fn approval(after: u64, through: u64, state: ApprovalState) -> Approval {
         let (id, channel, who) = (format!("from {after}"), "orders".to_owned(), "deploy".to_owned());
-        Approval { id, channel, who, may_destroy: false, after: scn(after), through: scn(through), state }
+        let (after, through) = (scn(after), scn(through));
+        Approval { id, channel, who, may_destroy: false, started: Micros::ZERO, after, through, state }
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::binlog::classify::{Statement, classify};
+use crate::buffer::row_filter::RowFilter;
 use crate::catalog::{CatalogEntry, CatalogItem};
 use crate::ddl::objects::scope::has_objects;
 use crate::ddl::objects::statement as objects;
@@ -13,7 +14,7 @@ use crate::ddl::statement::SchemaChange;
 use crate::ddl::tools::{HelperTables, ToolStep};
 use crate::instance::InstanceId;
 use crate::scn::Scn;
-use crate::tables::{NameCase, TableFilter, TableName};
+use crate::tables::{NameCase, TableFilter, TableName, may_be_chosen};
 use crate::transaction::DdlKind;
 
 /// The most characters of a statement that are shown.
@@ -46,6 +47,8 @@ pub struct IssuedStatements {
     pub unlisted: u64,
     /// The channel's tables that any of them changes.
     pub tables: BTreeSet<TableName>,
+    /// The SCNs of all that change stored objects, listed or not.
+    pub of_objects: Vec<Scn>,
 }
 
 impl IssuedStatements {
@@ -82,6 +85,9 @@ impl IssuedStatements {
             {
                 continue;
             }
+            if tables.iter().any(TableName::is_stored_objects) {
+                found.of_objects.push(entry.began);
+            }
             found.tables.extend(tables);
             if found.listed.len() < LISTED_MAX {
                 let destroys = change.ddl.kind == DdlKind::Destructive;
@@ -91,6 +97,18 @@ impl IssuedStatements {
             }
         }
         found
+    }
+
+    /// Whether a direction with this filter has a table or object that they change. They were issued at `origin`.
+    pub fn concern(&self, filter: &RowFilter, origin: InstanceId) -> bool {
+        // The schema history has names as they were typed.
+        let in_lower_case = filter.tables.in_lower_case();
+        self.tables.iter().any(|table| {
+            (may_be_chosen(&filter.tables, table)
+                || may_be_chosen(&in_lower_case, &NameCase::Ignored.name(table.clone())))
+                && (has_objects(&filter.tables) || !table.is_stored_objects())
+                && !filter.comes_otherwise(origin, std::slice::from_ref(table))
+        })
     }
 }
 
@@ -138,5 +156,19 @@ mod tests {
         };
         assert_eq!(changed(&tables), BTreeSet::new());
         assert_eq!(changed(&with_objects(tables)), BTreeSet::from([TableName::stored_objects_of("shop")]));
+    }
+
+    #[test]
+    fn statements_concern_only_the_directions_that_bring_their_tables() {
+        let tables = BTreeSet::from([TableName::new("shop", "Orders"), TableName::stored_objects_of("crm")]);
+        let (issued, origin) = (IssuedStatements { tables, ..IssuedStatements::default() }, InstanceId(1));
+        let concern = |tables: TableFilter, direct: &str| {
+            let direct = vec![(origin, TableFilter::new([direct]))];
+            issued.concern(&RowFilter { tables, target: InstanceId(3), direct }, origin)
+        };
+        assert!(concern(TableFilter::new(["shop.orders"]), "other.*"));
+        assert!(!concern(TableFilter::new(["shop.*"]), "shop.*"));
+        assert!(!concern(TableFilter::new(["shop.items", "crm.*"]), "other.*"));
+        assert!(concern(with_objects(TableFilter::new(["crm.*"])), "other.*"));
     }
 }

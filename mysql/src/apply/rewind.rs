@@ -14,6 +14,7 @@ use super::{TargetOptions, lock, marks, notes};
 use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
+use crate::schema::SKIPPED_GAP;
 
 /// See [`weft_actors::ports::Target::may_rewind`]. Whoever applies the direction goes on meanwhile.
 pub(super) async fn may_rewind(options: &TargetOptions, to: Scn) -> Result<(), TargetError> {
@@ -69,6 +70,10 @@ pub(super) async fn rewind(options: &TargetOptions, to: Scn) -> Result<Epoch, Ta
 pub(super) async fn skip_to(options: &TargetOptions, to: Scn) -> Result<Epoch, TargetError> {
     watched(options, options.connect_marking().await?, |conn| async move {
         let mut held = HeldMarks::take(conn, options).await?;
+        let lowest = held.marks.iter().map(|(_, mark)| mark.watermark).min();
+        if let Some(after) = lowest.filter(|_| options.replicates) {
+            record_gap(&mut held.conn, options, after).await?;
+        }
         held.marks.iter_mut().for_each(|(_, mark)| mark.skip_to(to));
         let what =
             "skipped: all changes up to this SCN, because some of them were lost; a copy compares the tables";
@@ -76,6 +81,17 @@ pub(super) async fn skip_to(options: &TargetOptions, to: Scn) -> Result<Epoch, T
         held.commit(options).await
     })
     .await
+}
+
+/// The watermark will not show that statements were lost, and `weft migrate` has to know. No statement has a row number in
+/// its SCN, so the record replaces none of theirs.
+async fn record_gap(conn: &mut Conn, options: &TargetOptions, after: Scn) -> Result<(), TargetError> {
+    let replace = "REPLACE INTO weft.ddl (channel, source, scn, origin, outcome, definitions, statement) VALUES \
+                   (?, ?, ?, '', ?, '', '')";
+    let row = (&options.channel, &options.source, after.with_row(1).to_string(), SKIPPED_GAP);
+    conn.exec_drop(replace, row)
+        .await
+        .map_err(|error| options.failure(&error, "recording a gap in weft.ddl").into())
 }
 
 /// The marks of a direction whose owner is shut out, locked in an open transaction.

@@ -19,6 +19,9 @@ pub struct MigrateArgs {
     /// Maximum time to wait for the other sites after the command has ended, such as 30s or 2h
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = span)]
     pub wait: Duration,
+    /// Full name of an instance that need not have applied the migration, such as a delayed one; can be repeated
+    #[arg(long, value_name = "INSTANCE")]
+    pub except: Vec<String>,
     #[command(flatten)]
     pub admin: AdminArgs,
     /// Admin address of another node, which is used if the first one fails; can be repeated

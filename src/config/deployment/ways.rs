@@ -20,16 +20,20 @@ impl Deployment {
                 filter.direct.iter().any(|(from, direct)| *from == id && direct.covers(&filter.tables));
             (other.name == channel.name || shared_glob(&tables, &filter.tables).is_some()) && !gets_otherwise
         };
-        let (mut ways, mut reached, mut sources) =
-            (Vec::new(), BTreeSet::from([origin]), BTreeSet::from([origin]));
+        let mut ways: Vec<(&Channel, &Direction)> = Vec::new();
+        let mut sources = BTreeSet::from([origin]);
         while !sources.is_empty() {
+            // An instance may get some tables by a short way, and others by a longer one.
+            let is_reached = |other: &Channel, to: &str| {
+                let mut known = ways.iter().filter(|(known, way)| way.to == to || known.name == other.name);
+                to == origin || known.any(|(known, _)| known.tables_at(to).covers(&other.tables_at(to)))
+            };
             let onward = self.directions().filter(|(other, direction)| {
                 sources.contains(direction.from.as_str())
-                    && !reached.contains(direction.to.as_str())
+                    && !is_reached(other, &direction.to)
                     && carries(other, direction)
             });
             let onward: Vec<_> = onward.collect();
-            reached.extend(onward.iter().map(|&(_, direction)| direction.to.as_str()));
             let replicating = onward.iter().filter(|(other, _)| other.ddl == DdlPolicy::Replicate);
             sources = replicating.map(|&(_, direction)| direction.to.as_str()).collect();
             ways.extend(onward);

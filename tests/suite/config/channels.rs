@@ -195,6 +195,25 @@ fn a_two_way_table_goes_by_way_of_a_site_between_where_there_is_no_channel() {
 }
 
 #[test]
+fn a_migration_is_followed_to_every_instance_by_each_way_that_brings_other_tables() {
+    let ways = |channels: &str| {
+        let text = format!("{TWO_SITES}\n{}{channels}", more_sites())
+            .replace("between = [\"sh.main\", \"bj.main\"]", "from = \"sh.main\"\nto = \"bj.main\"")
+            .replace("\ntables ", "\nddl = \"replicate\"\ntables ");
+        let deployment = parse(&text).expect("accepted");
+        let ways = deployment.ways_from(&deployment.channels["orders"], "sh.main").into_iter();
+        Vec::from_iter(ways.map(|(channel, way)| format!("{} {}", channel.name, way.to)))
+    };
+    let one_way = |from: &str, table: &str| {
+        format!("[channels.{table}]\nfrom = \"{from}.main\"\nto = \"gz.main\"\ntables = [\"shop.{table}\"]\n")
+    };
+    assert_eq!(
+        ways(&(one_way("sh", "short") + &one_way("bj", "long"))),
+        ["orders bj.main", "short gz.main", "long gz.main"]
+    );
+}
+
+#[test]
 fn what_cannot_be_passed_on_is_refused_with_what_would_help() {
     let of = |channels: &str| format!("{TWO_SITES}\n{}{channels}", more_sites());
     let unsupported = |text: &str| match parse(text).expect_err("refused") {

@@ -1,5 +1,6 @@
 //! Who owns the channel: recoveries, fences, kills.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use cluster_tests::nodes::PATIENCE;
@@ -15,10 +16,13 @@ use weft_core::hold::regroup::Regroup;
 use weft_core::mark::Epoch;
 use weft_core::scn::Scn;
 use weft_core::sink::step::{LockBy, Outcome, Step};
+use weft_core::site::DirectionName;
 use weft_core::stop::StopCode;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
 use weft_mysql::apply::{ServerTarget, TargetOptions};
+use weft_mysql::migrations::MigrationStore;
+use weft_mysql::servers::Servers;
 
 use crate::sessions::support::{
     Pair, TARGET, Way, apply, begin, installed, mark, ok, options, requests, writes,
@@ -289,4 +293,23 @@ async fn skipped_change_is_on_record_until_the_watermark_passes_it() {
     ok(&mut session, Step::WriteMark(Box::new(mark(6)))).await;
     ok(&mut session, Step::Commit).await;
     assert_eq!(target.recover(1, None).await.expect("the target is free").skipped, []);
+}
+
+#[tokio::test]
+async fn a_skipped_gap_counts_only_for_migrations_that_it_may_have_cut() {
+    let server = installed(2, TARGET).await;
+    let options = TargetOptions { replicates: true, ..options(&server) };
+    let (channel, from, to) = (options.channel.clone(), options.source.clone(), TARGET.to_owned());
+    let (direction, target) = (DirectionName { channel, from, to }, ServerTarget::new(options));
+    let store = MigrationStore::new(TARGET, Arc::new(Servers::new(TARGET, vec![server.endpoint()])));
+    let scn = |at| Scn::of_transaction(1, 1, at);
+    target.recover(1, Some(scn(10))).await.expect("the target is free");
+    let before = Micros(server.query::<u64>("SELECT UNIX_TIMESTAMP()").await[0] * 1_000_000);
+    assert!(!store.has_skipped_gap(&direction, before, scn(20)).await.expect("it answers"));
+    target.skip_to(scn(30)).await.expect("the target answers");
+    let later = before.plus(3_600_000_000);
+    for (started, end, is_cut) in [(before, 20, true), (before, 10, false), (later, 40, false)] {
+        let found = store.has_skipped_gap(&direction, started, scn(end)).await.expect("it answers");
+        assert_eq!(found, is_cut, "{started:?} to {end}");
+    }
 }

@@ -55,25 +55,26 @@ impl NodeMigrations {
         let migration = FollowedMigration { origin, approval: &approval, end, statements: &statements };
         let mut targets: Vec<MigrationTarget> = Vec::new();
         for (channel, direction) in deployment.ways_from(channel, origin) {
-            let target = self.target(&migration, (channel, direction), &targets).await;
+            let is_concerned =
+                statements.concern(&deployment.row_filter(channel, direction), InstanceId::of(origin));
+            let target = self.target(&migration, (channel, direction), is_concerned, &targets).await;
             targets.push(target);
         }
-        let is_done = |target: &MigrationTarget| {
-            matches!(target.state, MigrationTargetState::Applied | MigrationTargetState::NotAwaited)
-        };
         Ok(MigrationProgress {
             statements: statements.listed.len() as u64 + statements.unlisted,
-            applied: approval.state == ApprovalState::Finished && targets.iter().all(is_done),
+            applied: approval.state == ApprovalState::Finished
+                && !targets.iter().any(MigrationTarget::lacks_migration),
             migration: Migration::of(origin, approval),
             targets,
         })
     }
 
-    /// `earlier` has the directions into the source of this one.
+    /// `is_concerned`: the direction has tables that the statements change. `earlier` has the directions into its source.
     async fn target(
         &self,
         migration: &FollowedMigration<'_>,
         (channel, direction): (&Channel, &Direction),
+        is_concerned: bool,
         earlier: &[MigrationTarget],
     ) -> MigrationTarget {
         let (name, Direction { from, to }) = (&channel.name, direction);
@@ -84,17 +85,18 @@ impl NodeMigrations {
             why: Some(why),
             missing: migration.statements.listed.iter().map(|one| one.text.clone()).collect(),
         };
-        if channel.ddl != DdlPolicy::Replicate {
-            let why =
-                format!("channel {name} does not replicate schema changes, so run the migration at {to} too");
-            return lacking(MigrationTargetState::NotAwaited, why);
-        } else if channel.delay.is_some() && *name != migration.approval.channel {
-            let why = format!("channel {name} applies the migration after its delay");
-            return lacking(MigrationTargetState::NotAwaited, why);
+        let replicates = channel.ddl == DdlPolicy::Replicate;
+        if !is_concerned && *name != migration.approval.channel && (!replicates || channel.delay.is_some()) {
+            let why = format!("the migration's statements change no table that channel {name} brings to it");
+            return MigrationTarget { missing: Vec::new(), ..lacking(MigrationTargetState::NotAwaited, why) };
+        } else if !replicates {
+            let why = format!(
+                "channel {name} does not replicate schema changes, so make the same changes at {to} yourself. To \
+                 leave it out of later migrations, use --except {to}"
+            );
+            return lacking(MigrationTargetState::NotReplicated, why);
         }
-        if let Some(relay) =
-            earlier.iter().find(|one| one.to == *from && one.state != MigrationTargetState::Applied)
-        {
+        if let Some(relay) = earlier.iter().find(|one| one.to == *from && one.lacks_migration()) {
             return lacking(
                 relay.state,
                 format!("it receives the migration through {from}, which has not applied it"),
@@ -120,25 +122,50 @@ impl NodeMigrations {
             name.clone(),
             InstanceId::of(origin),
             (approval.after, approval.through),
-            statements.listed.iter().map(|one| one.scn).collect(),
+            statements.of_objects.clone(),
         );
         let MigrationAnswer::Settled(settled) = self.ask_briefly(&name.to, request).await? else {
             return Err(other_release());
         };
         let outstanding = report.place.outstanding(end, &statements.tables, &channel.migration_tables);
+        let has_gap = outstanding.is_none() && self.has_skipped_gap(approval, &name, end).await?;
         let (state, why) = match outstanding {
             _ if settled.iter().any(|(_, is_skipped)| *is_skipped) => {
                 let why =
                     format!("an operator skipped part of the migration. Make the same change at {}", name.to);
                 (MigrationTargetState::Skipped, Some(why))
             }
-            Some(outstanding) => (MigrationTargetState::Waiting, Some(explain(&name, &report, outstanding))),
+            Some(outstanding) => {
+                (MigrationTargetState::Waiting, Some(explain((&name, channel), &report, outstanding)))
+            }
+            None if has_gap => {
+                let DirectionName { from, to, .. } = &name;
+                let why = format!(
+                    "an operator skipped lost changes from {from}, and they may include part of the migration. Compare \
+                     the table definitions at {from} and {to}, and make any missing change at {to}"
+                );
+                (MigrationTargetState::Skipped, Some(why))
+            }
             None => (MigrationTargetState::Applied, None),
         };
         let missing =
             statements.listed.iter().filter(|one| why.is_some() && !settled.contains(&(one.scn, false)));
         let missing = missing.map(|one| one.text.clone()).collect();
         Ok(MigrationTarget { channel: name.channel, to: name.to, state, why, missing })
+    }
+
+    /// A skipped gap moves the watermark past statements that have not run, and that the source may not even list.
+    async fn has_skipped_gap(
+        &self,
+        approval: &Approval,
+        name: &DirectionName,
+        end: Scn,
+    ) -> Result<bool, CommandError> {
+        let request = MigrationRequest::SkippedGap(name.clone(), approval.started, end);
+        match self.ask_briefly(&name.to, request).await? {
+            MigrationAnswer::SkippedGap(has_skipped) => Ok(has_skipped),
+            _ => Err(other_release()),
+        }
     }
 
     /// The relay has applied all that the approval covers so far.
@@ -183,7 +210,11 @@ impl NodeMigrations {
     }
 }
 
-fn explain(name: &DirectionName, report: &DirectionReport, outstanding: Outstanding) -> String {
+fn explain(
+    (name, channel): (&DirectionName, &Channel),
+    report: &DirectionReport,
+    outstanding: Outstanding,
+) -> String {
     let mut lines = report.place.lines.iter().zip(&report.held);
     let held = lines.find(|(line, _)| outstanding == Outstanding::Held(line.id)).map(|(_, held)| held);
     match (held, &report.reason) {
@@ -200,6 +231,10 @@ fn explain(name: &DirectionName, report: &DirectionReport, outstanding: Outstand
             None => format!("its tables are held (see weft held list): {}", held.why),
         },
         (None, Some(reason)) => format!("channel {name} has not reached the end of the migration: {reason}"),
+        (None, None) if channel.delay.is_some() => format!(
+            "channel {name} applies the migration after its delay. To leave it out of later migrations, use --except {}",
+            name.to
+        ),
         (None, None) => format!("channel {name} has not reached the end of the migration yet"),
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use weft_actors::binlog::args::ReplicatorArgs;
 use weft_actors::node::direction::RunningDirection;
-use weft_actors::ports::SourceError;
+use weft_actors::ports::{Clock, SourceError};
 use weft_actors::report::status::Phase;
 use weft_actors::status::HeldStatus;
 use weft_core::binlog::resume::CapturedServer;
@@ -19,6 +19,7 @@ use weft_core::instance::InstanceId;
 use weft_core::scn::{LogPosition, Scn};
 use weft_core::site::DirectionName;
 use weft_core::tables::{TableName, may_be_chosen};
+use weft_core::time::Micros;
 use weft_mysql::migrations::MigrationStore;
 
 use crate::admin::CommandError;
@@ -27,6 +28,7 @@ use crate::config::Channel;
 use crate::node::peers::forward::{InstanceRequest, capture_is_behind, not_open, refused, unserved};
 use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
+use crate::node::wall_clock::WallClock;
 
 /// Whoever gets no answer asks again.
 const CAPTURED_WITHIN: Duration = Duration::from_secs(2);
@@ -52,7 +54,10 @@ pub enum MigrationRequest {
     /// To a target: how far the direction has come.
     Place(DirectionName),
     /// To a target: which statements of this origin, in this range of SCNs, the direction has finished with.
+    /// The list has those on stored objects.
     Settled(DirectionName, InstanceId, (Scn, Scn), Vec<Scn>),
+    /// To a target: whether the direction has skipped a gap since this time that began before this SCN.
+    SkippedGap(DirectionName, Micros, Scn),
     /// To a target: passes these statements in the side line with this id.
     Pass(DirectionName, u64, Vec<Scn>),
 }
@@ -66,6 +71,7 @@ pub enum MigrationAnswer {
     Place(DirectionReport),
     /// The SCN of each at its origin, and whether it was skipped.
     Settled(Vec<(Scn, bool)>),
+    SkippedGap(bool),
     Done,
 }
 
@@ -109,8 +115,11 @@ impl InstanceRequest for MigrationRequest {
                 MigrationAnswer::Statements(served.waiting(&name, &line)?)
             }
             MigrationRequest::Place(name) => MigrationAnswer::Place(report(served.direction(&name)?)),
-            MigrationRequest::Settled(name, origin, range, listed) => {
-                MigrationAnswer::Settled(store.settled(&name, origin, range, &listed).await.map_err(failed)?)
+            MigrationRequest::Settled(name, origin, range, of_objects) => MigrationAnswer::Settled(
+                store.settled(&name, origin, range, &of_objects).await.map_err(failed)?,
+            ),
+            MigrationRequest::SkippedGap(name, since, end) => {
+                MigrationAnswer::SkippedGap(store.has_skipped_gap(&name, since, end).await.map_err(failed)?)
             }
             MigrationRequest::Pass(name, line, statements) => {
                 served.direction(&name)?.pass_statements(LineId(line), statements).await.map_err(refused)?;
@@ -164,6 +173,7 @@ impl MigrationHost<'_> {
             channel,
             who,
             may_destroy,
+            started: WallClock.now(),
             after: now,
             through: now,
             state: ApprovalState::Running,
