@@ -2,9 +2,11 @@
 
 use super::clause::{Clause, FillKind};
 use super::lineage::movement::net_renames;
+use super::row_move::Crossing;
 use super::statement::{SchemaChange, Verb};
 use crate::catalog::is_same_column;
-use crate::tables::TableName;
+use crate::scn::Scn;
+use crate::tables::{TableFilter, TableName};
 use crate::transaction::DdlKind;
 
 impl SchemaChange {
@@ -26,6 +28,12 @@ impl SchemaChange {
     /// Whether rows leave its tables, provided that they have any.
     pub fn may_delete_rows(&self) -> bool {
         self.ddl.kind == DdlKind::Destructive && !self.is_rename()
+    }
+
+    /// Whether a channel with these tables may lose rows by it, so that passing it requires the role `admin`.
+    pub fn destroys(&self, tables: &TableFilter) -> bool {
+        self.may_delete_rows()
+            || self.is_rename() && Crossing::in_channel(&self.ddl, Scn::ZERO, tables).is_some()
     }
 
     /// Whether it is `DROP DATABASE`.

@@ -15,7 +15,6 @@ use crate::ddl::tools::{HelperTables, ToolStep};
 use crate::instance::InstanceId;
 use crate::scn::Scn;
 use crate::tables::{NameCase, TableFilter, TableName, may_be_chosen};
-use crate::transaction::DdlKind;
 
 /// The most characters of a statement that are shown.
 const SHOWN_CHARS_MAX: usize = 2_000;
@@ -90,7 +89,7 @@ impl IssuedStatements {
             }
             found.tables.extend(tables);
             if found.listed.len() < LISTED_MAX {
-                let destroys = change.ddl.kind == DdlKind::Destructive;
+                let destroys = change.destroys(filter);
                 found.listed.push(IssuedStatement { scn: entry.began, text: shortened(statement), destroys });
             } else {
                 found.unlisted += 1;

@@ -251,7 +251,9 @@ impl MigrationHost<'_> {
             return false;
         };
         let filters = [filter.in_lower_case(), filter];
-        tables.iter().all(|table| filters.iter().any(|filter| may_be_chosen(filter, table)))
+        // A statement whose tables were not recognized may belong to any channel.
+        !tables.is_empty()
+            && tables.iter().all(|table| filters.iter().any(|filter| may_be_chosen(filter, table)))
     }
 
     /// A channel that reads from the instance.

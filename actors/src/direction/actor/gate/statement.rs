@@ -94,20 +94,20 @@ impl StatementCase<'_> {
         session: &mut dyn StatementSession,
         record: Option<StatementRecord>,
     ) -> Result<Result<Settlement, Finding>, TargetError> {
-        let outcome = self.replicate(session, record).await?;
+        let outcome = self.replicate(session, record, false).await?;
         let Err(Finding::Waits(hold, _) | Finding::Defers(hold, _)) = &outcome else { return Ok(outcome) };
         let HoldKind::Passable { destroys } = hold.kind else { return Ok(outcome) };
-        // Whoever approved the migration could not know of a schema change at the target.
-        let collides =
-            self.holding.two_way && matches!(self.known_precedent(session).await?, Precedent::Rival(..));
+        let collides = self.collides(&self.known_precedent(session).await?);
         if collides || !approval::is_approved(self.args, self.statement, destroys).await {
             return Ok(outcome);
         }
-        let passed = ArrivedStatement { is_passed: true, ..self.statement.clone() };
-        let record = session.record(passed.scn).await?;
-        let case =
-            StatementCase { args: self.args, holding: self.holding, statement: &passed, epoch: self.epoch };
-        case.replicate(session, record).await
+        let record = session.record(self.statement.scn).await?;
+        self.replicate(session, record, true).await
+    }
+
+    /// Whoever approved a migration could not know of a schema change at the target.
+    fn collides(&self, precedent: &Precedent) -> bool {
+        self.holding.two_way && matches!(precedent, Precedent::Rival(..))
     }
 
     async fn store_aftermath(&self, how: Settlement) -> Result<(), TargetError> {
@@ -149,8 +149,9 @@ impl StatementCase<'_> {
         &self,
         session: &mut dyn StatementSession,
         record: Option<StatementRecord>,
+        is_approved: bool,
     ) -> Result<Result<Settlement, Finding>, TargetError> {
-        let StatementCase { holding, statement, .. } = *self;
+        let StatementCase { args, holding, statement, epoch } = *self;
         if statement.is_skipped {
             return Ok(Ok(Settlement::Skipped));
         } else if statement.is_echo {
@@ -180,7 +181,11 @@ impl StatementCase<'_> {
             _ => {}
         }
         let look = looks.into_iter().next().unwrap_or_default();
-        self.run_or_hold(session, (&look, &definitions), &precedent).await
+        // The target may have been altered while the approval was asked for.
+        let passed = (is_approved && !self.collides(&precedent))
+            .then(|| ArrivedStatement { is_passed: true, ..statement.clone() });
+        let case = StatementCase { args, holding, statement: passed.as_ref().unwrap_or(statement), epoch };
+        case.run_or_hold(session, (&look, &definitions), &precedent).await
     }
 
     /// By all that the target has committed.
@@ -265,10 +270,7 @@ impl StatementCase<'_> {
         let crossing = aftermath::crossing(self.args, &statement.change.ddl, statement.scn);
         let passable = match statement.is_passed {
             true => HoldKind::Unrunnable,
-            false => HoldKind::Passable {
-                destroys: statement.change.may_delete_rows()
-                    || statement.change.is_rename() && crossing.is_some(),
-            },
+            false => HoldKind::Passable { destroys: statement.change.destroys(&self.args.schedule.tables) },
         };
         let mut has_other_shape = false;
         let (kind, mut why, defers) = match (judge(&statement.change, &around), &statement.settings) {
