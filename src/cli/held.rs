@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use weft_actors::status::StatusReport;
 use weft_core::hold::waiting::WayOut;
 use weft_core::lines::Lines;
 
@@ -24,7 +25,15 @@ pub async fn run(args: &HeldArgs) -> Result<u8, Failure> {
     match &args.verb {
         HeldVerbArgs::List(ListHeldArgs { check, look }) => {
             let client = AdminClient::new(&look.admin)?;
+            // The status is read first, so that every direction that it knows is also in the list.
+            let status: Option<StatusReport> =
+                if *check { Some(client.ask(client.get("/v1/status")).await?) } else { None };
             let all: Vec<HeldTables> = client.ask(client.get("/v1/held")).await?;
+            if let Some(why) = status.filter(|_| all.is_empty()).as_ref().and_then(why_unknown) {
+                return Err(Failure::Failed(format!(
+                    "cannot find out whether anything is held, because {why}; see weft status"
+                )));
+            }
             out::answer(&all, look.json, |all| render(all))?;
             Ok(u8::from(*check && !all.is_empty()))
         }
@@ -34,6 +43,18 @@ pub async fn run(args: &HeldArgs) -> Result<u8, Failure> {
         },
         HeldVerbArgs::Skip(WayOutArgs { number, look }) => take(WayOut::Skip, *number, look).await,
     }
+}
+
+/// Why an empty list does not prove that nothing is held, as a clause that follows "because".
+fn why_unknown(status: &StatusReport) -> Option<String> {
+    let is_heard = |site: &str| status.nodes.iter().any(|node| node.alive && node.site == site);
+    if let Some(node) = status.nodes.iter().find(|node| !is_heard(&node.site)) {
+        return Some(format!("no node of site {} is reachable", node.site));
+    }
+    // A direction reads its held tables from the target together with its position.
+    let unknown =
+        status.channels.iter().find(|one| one.last_heard_ms.is_some() || one.watermark.is_none())?;
+    Some(format!("the current state of channel {} to {} is not known", unknown.name, unknown.to))
 }
 
 /// Sends back what it has listed, so that nothing is passed unseen.

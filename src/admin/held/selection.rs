@@ -158,8 +158,17 @@ pub(in crate::admin) async fn pass_selection(
 
 async fn pass(state: &dyn AdminState, chosen: &[(HeldTables, bool)]) -> PassedSelection {
     let mut result = PassedSelection::default();
+    let (opposed, chosen): (Vec<_>, Vec<_>) =
+        chosen.iter().partition(|one| chosen.iter().any(|other| are_opposed(one, other)));
+    for (HeldTables { from, to, held, .. }, _) in opposed {
+        result.changes.problems.push(format!(
+            "the statements from {from} on {} were not passed, because statements from {to} on those tables are held \
+             too. Running both could leave the sites with different definitions, so pass them by number",
+            held.tables.join(", ")
+        ));
+    }
     // The waiting statements come first. Once a held change has run, its tables move on to them.
-    for (one, _) in chosen {
+    for (one, _) in &chosen {
         result.changes.problems.extend(one.problem.clone());
         if !one.waiting.is_empty() {
             let passed = state.held().pass_waiting(one).await;
@@ -178,6 +187,18 @@ async fn pass(state: &dyn AdminState, chosen: &[(HeldTables, bool)]) -> PassedSe
         result.add(one, 1, passed);
     }
     result
+}
+
+/// Whether each of two sites is to run statements of the other on the same table.
+fn are_opposed(one: &(HeldTables, bool), other: &(HeldTables, bool)) -> bool {
+    let has_statements = |(group, is_selected): &(HeldTables, bool)| {
+        !group.waiting.is_empty() || *is_selected && group.held.statement.is_some()
+    };
+    let (forth, back) = (&one.0, &other.0);
+    (&forth.channel, &forth.from, &forth.to) == (&back.channel, &back.to, &back.from)
+        && has_statements(one)
+        && has_statements(other)
+        && forth.held.tables.iter().any(|table| back.held.tables.contains(table))
 }
 
 async fn pass_held(state: &dyn AdminState, one: &HeldTables) -> Result<(), CommandError> {

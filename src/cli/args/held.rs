@@ -33,7 +33,7 @@ pub struct WayOutArgs {
 
 #[derive(Debug, clap::Args)]
 pub struct ListHeldArgs {
-    /// Exit with status 1 if anything is held
+    /// Exit with status 1 if anything is held, or if that is not known for some site
     #[arg(long)]
     pub check: bool,
     #[command(flatten)]

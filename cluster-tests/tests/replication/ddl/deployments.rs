@@ -9,7 +9,7 @@ use cluster_tests::servers::{Flavour, Server};
 use cluster_tests::wait::wait_until;
 
 use super::sites::sites_of;
-use super::support::{TWO_WAYS, assert_goes_on, take, wait_alike, wait_held, weft};
+use super::support::{TWO_WAYS, assert_goes_on, take, try_weft, wait_alike, wait_held, weft};
 use crate::pair::{BJ, Pair, SH, wait_rows};
 use crate::relay::chain;
 use crate::repair::assert_says;
@@ -23,7 +23,11 @@ const SHOP: &str = "CREATE TABLE customer (id INT PRIMARY KEY); \
 #[tokio::test]
 async fn only_dependent_changes_wait_for_a_held_statement_and_all_that_is_listed_can_be_passed() {
     let Pair { sh, bj, deployment } = &Pair::start(SHOP, TWO_WAYS).await;
-    weft(deployment, "held list --check", 0).await;
+    wait_until(PATIENCE, "both sites report that nothing is held", async || {
+        let (status, said) = try_weft(deployment, "held list --check").await;
+        if status == Some(0) { Ok(()) } else { Err(said) }
+    })
+    .await;
     sh.execute("TRUNCATE shop.item").await;
     assert_eq!(wait_held(deployment, "bj.main", "TRUNCATE").await.tables, ["shop.item"]);
 

@@ -115,7 +115,11 @@ async fn two_ways_objects_are_copied_changed_and_dropped_once(flavour: Flavour) 
     }
     both(&pair, "resume").await;
     wait_held(deployment, "sh.main", "from_bj").await;
-    take(deployment, "pass", &wait_held(deployment, "bj.main", "from_sh").await).await;
+    let from_sh = wait_held(deployment, "bj.main", "from_sh").await;
+    // Passing both would only exchange the two definitions.
+    weft(deployment, "held pass --all", 1).await;
+    wait_held(deployment, "sh.main", "from_bj").await;
+    take(deployment, "pass", &from_sh).await;
     wait_objects(deployment, &[sh, bj], 10).await;
     assert!(objects(sh).await.iter().any(|object| object.contains("from_sh")));
     weft(deployment, "verify", 0).await;
