@@ -1,5 +1,7 @@
 //! One direction among the others: what they mean for the copy of a table.
 
+use std::collections::BTreeSet;
+
 use weft_core::copy::job::CopyTerms;
 use weft_core::filter::transform::TableTransform;
 use weft_core::site::DirectionName;
@@ -51,10 +53,20 @@ impl<'a> CopyRoute<'a> {
 
     /// Whether the table is copied without an order if the target lacks it. A copy would end the delay of a delayed channel.
     /// If the channel hides any data, a new table may have the same data, and needs a transform of its own.
+    /// The same holds for every [downstream](CopyRoute::downstream) direction, because the copy continues there.
     pub fn copies_by_itself(self, table: &TableName) -> bool {
-        let transforms = self.channel.transforms(self.direction);
-        let may_leak = transforms.hides_data() && transforms.of(table).is_none();
-        self.channel.copies && self.channel.delay.is_none() && self.carries(table) && !may_leak
+        let (mut next, mut seen) = (vec![(self, table.clone())], BTreeSet::new());
+        while let Some((route, table)) = next.pop() {
+            let transforms = route.channel.transforms(route.direction);
+            if route.channel.delay.is_some() || transforms.hides_data() && transforms.of(&table).is_none() {
+                return false;
+            }
+            if seen.insert((route.name(), table.clone())) {
+                let there = route.target_of(&table);
+                next.extend(route.downstream(&table).into_iter().map(|onward| (onward, there.clone())));
+            }
+        }
+        self.channel.copies && self.carries(table)
     }
 
     /// The table's name at the target.

@@ -1,12 +1,13 @@
 //! Channels in configuration files: rules, tables, and what is passed on between more than two sites.
 
 use weft::config::{ConfigProblem, Deployment};
+use weft::copy::route::CopyRoute;
 use weft_core::ddl::DdlPolicy;
 use weft_core::filter::decide::ConflictRule;
 use weft_core::hold::fuse::FuseLimit;
 use weft_core::instance::InstanceId;
 use weft_core::link::message::Pull;
-use weft_core::tables::TableFilter;
+use weft_core::tables::{TableFilter, TableName};
 
 use super::{TWO_SITES, parse, refusal, with, with_channel};
 
@@ -211,6 +212,25 @@ fn a_migration_is_followed_to_every_instance_by_each_way_that_brings_other_table
         ways(&(one_way("sh", "short") + &one_way("bj", "long"))),
         ["orders bj.main", "short gz.main", "long gz.main"]
     );
+}
+
+#[test]
+fn a_new_table_is_not_copied_unasked_if_the_copy_would_reach_a_delayed_or_filtered_channel() {
+    let is_copied = |onward: &str, table: &str| {
+        let first = with(
+            "between = [\"sh.main\", \"bj.main\"]",
+            "start = \"copy\"\nfrom = \"sh.main\"\nto = \"bj.main\"",
+        );
+        let second = "[channels.onward]\nfrom = \"bj.main\"\nto = \"gz.main\"\ntables = [\"shop.*\"]";
+        let deployment = parse(&format!("{first}\n{}{second}\n{onward}", more_sites())).expect("accepted");
+        let route = CopyRoute::find(&deployment, "orders", "bj.main").expect("it is configured");
+        route.copies_by_itself(&TableName::new("shop", table))
+    };
+    let filtered = "[[channels.onward.transform]]\ntable = \"shop.users\"\nwhere = \"id > 10\"";
+    assert!(is_copied("", "users_backup"));
+    assert!(!is_copied("delay = \"1h\"", "users_backup"));
+    assert!(!is_copied(filtered, "users_backup"));
+    assert!(is_copied(filtered, "users"));
 }
 
 #[test]
