@@ -7,6 +7,10 @@ use weft_core::tables::TableName;
 use crate::ask::Ask;
 use crate::conn::Conn;
 
+/// The two queries whose results [`Grants::parse`] takes.
+pub const CURRENT_USER: &str = "SELECT CURRENT_USER()";
+pub const SHOW_GRANTS: &str = "SHOW GRANTS";
+
 /// The privileges of the user that Weft logs in as.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Grants {
@@ -46,8 +50,8 @@ impl Grants {
     /// # Errors
     /// The server does not answer.
     pub async fn read(conn: &mut Conn) -> Result<Grants, Error> {
-        let user: String = conn.query_first("SELECT CURRENT_USER()").await?.unwrap_or_default();
-        let lines: Vec<String> = conn.query("SHOW GRANTS").await?;
+        let user: String = conn.query_first(CURRENT_USER).await?.unwrap_or_default();
+        let lines: Vec<String> = conn.query(SHOW_GRANTS).await?;
         Ok(Grants::parse(&user, lines.iter().map(String::as_str)))
     }
 

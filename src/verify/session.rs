@@ -13,6 +13,7 @@ use weft_mysql::ask::{Ask, RowAnswer};
 use weft_mysql::conn::Conn;
 use weft_mysql::connect::{ConnectError, Endpoint, SessionRole, connect};
 use weft_mysql::dialect::{Dialect, VERSION};
+use weft_mysql::grants::SHOW_GRANTS;
 
 /// Where the statements of a side are run.
 #[derive(Clone)]
@@ -133,6 +134,12 @@ impl Reader {
     /// # Errors
     /// What the server says, or that it is no query.
     pub async fn run(&mut self, statement: &ReadStatement) -> Result<TextRows, String> {
+        if statement.sql == SHOW_GRANTS {
+            let lines: Vec<String> = self.0.query(SHOW_GRANTS).await.map_err(|error| error.to_string())?;
+            // MariaDB appends the hash of the account's password.
+            let row = |line: &String| vec![line.split(" IDENTIFIED ").next().map(str::to_owned)];
+            return Ok(lines.iter().map(row).collect());
+        }
         if !["SELECT ", "WITH ", "SHOW INDEX FROM "].iter().any(|word| statement.sql.starts_with(word)) {
             return Err("a node runs only SELECT statements for other nodes".to_owned());
         }

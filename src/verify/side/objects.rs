@@ -6,7 +6,9 @@ use weft_core::ddl::objects::definition::{ObjectDefinition, ObjectDifference, di
 use weft_core::ddl::objects::scope::{carries, wanted_in};
 use weft_core::tables::{NameCase, TableFilter, TableName};
 use weft_mysql::ask::TextRow;
+use weft_mysql::grants::{CURRENT_USER, Grants, SHOW_GRANTS};
 use weft_mysql::names::{NAME_CASE, SCHEMAS};
+use weft_mysql::objects::privileges::lacking_to_read;
 use weft_mysql::objects::query::ObjectQuery;
 
 use super::Side;
@@ -35,6 +37,20 @@ impl Side {
         let mut schemas: Vec<String> = self.query("listing schemas", SCHEMAS.to_owned()).await?;
         schemas.retain(|schema| !wanted_in(&filter, schema).is_empty());
         Ok(schemas.iter().map(|schema| TableName::stored_objects_of(schema)).collect())
+    }
+
+    /// The `GRANT` statements without which the server would hide some of the objects; None: it shows them all.
+    async fn missing_grants(
+        &mut self,
+        filter: &TableFilter,
+        schema: &str,
+    ) -> Result<Option<String>, VerifyError> {
+        let (filter, _) = self.in_own_case(filter).await?;
+        let doing = "reading the privileges of Weft's account";
+        let user: Vec<String> = self.query(doing, CURRENT_USER.to_owned()).await?;
+        let lines: Vec<String> = self.query(doing, SHOW_GRANTS.to_owned()).await?;
+        let grants = Grants::parse(&user.concat(), lines.iter().map(String::as_str));
+        Ok(lacking_to_read(self.dialect, &grants, &wanted_in(&filter, schema)).statements(&grants))
     }
 
     async fn objects(
@@ -66,6 +82,19 @@ pub(in crate::verify) async fn compare(
 ) -> Result<(), VerifyError> {
     let (schema, is_one_flavour) =
         (found.table.schema.clone(), left.dialect.flavour() == right.dialect.flavour());
+    for (side, filter) in [(&mut *left, &pair.left_tables), (&mut *right, &pair.right_tables)] {
+        if let Some(fix) = side.missing_grants(filter, &schema).await? {
+            let problem = format!(
+                "Weft's account at {} cannot see all stored objects of {schema}; run this on that server: {fix}",
+                side.name
+            );
+            listener.line(format!("could not compare: {problem}"));
+            found.problems.push(problem);
+        }
+    }
+    if !found.problems.is_empty() {
+        return Ok(());
+    }
     let mut readings = 0;
     let (count, different) = loop {
         let (at_left, at_right) = (

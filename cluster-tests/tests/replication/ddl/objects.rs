@@ -134,6 +134,12 @@ async fn two_ways_objects_are_copied_changed_and_dropped_once(flavour: Flavour) 
     .await;
     wait_objects(deployment, &[sh, bj], 0).await;
     weft(deployment, "verify", 0).await;
+
+    // Without the privilege, a server lists no events and reports no error.
+    for server in [sh, bj] {
+        server.execute("SET sql_log_bin = 0; REVOKE EVENT ON *.* FROM CURRENT_USER()").await;
+    }
+    assert_says(&weft(deployment, "verify", 3).await, &["sh.main", "bj.main", "GRANT EVENT ON `shop`.*"]);
 }
 
 #[tokio::test]
