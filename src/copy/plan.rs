@@ -39,10 +39,14 @@ pub struct TablePair {
 }
 
 impl TablePair {
-    /// Whether the table has neither a key nor rows at the source. The channel brings all that it gets from now on, and a reload
-    /// would only disturb those who write at the target.
-    pub fn needs_no_reload(&self) -> bool {
+    /// Whether the table has neither a key nor rows at the source.
+    pub fn is_keyless_and_empty(&self) -> bool {
         self.source.is_keyless && self.source.rows == 0
+    }
+
+    /// Also true if the target has no such table.
+    pub fn is_target_empty(&self) -> bool {
+        self.target.as_ref().is_none_or(|target| target.rows == 0)
     }
 
     /// What a person must see to first.
@@ -167,8 +171,7 @@ impl CopyPlanner<'_> {
         terms: CopyTerms,
     ) -> Result<Option<String>, CopyError> {
         let (to, into) = (&order.to, pair.into.clone());
-        let is_empty = pair.target.as_ref().is_none_or(|target| target.rows == 0);
-        Ok(if terms.source_yields && is_empty && pair.source.rows > 0 {
+        Ok(if terms.source_yields && pair.is_target_empty() && pair.source.rows > 0 {
             Some(format!(
                 "the table has no rows at {to}, so all its rows at the other sites would be deleted; omit \
                  --right"
@@ -244,7 +247,7 @@ impl CopyPlanner<'_> {
         let rows = (pair.source.rows, pair.target.as_ref().map(|target| target.rows));
         let job = TableJob::plan(pair.table.clone(), pair.into.clone(), rows, terms);
         let (refused, target_rows) = (pair.obstacle(&self.route.direction.to), rows.1.unwrap_or_default());
-        let is_fan_in = terms.is_fan_in && pair.source.is_keyless && !pair.needs_no_reload();
+        let is_fan_in = terms.is_fan_in && pair.source.is_keyless && pair.source.rows > 0;
         let refused = refused.or_else(|| is_fan_in.then(|| self.route.keyless_fan_in()));
         PlannedJob { job, refused, target_rows, deletes: Vec::new() }
     }

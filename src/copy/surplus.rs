@@ -20,6 +20,15 @@ const PREVIEWED_AT_ONCE: usize = 4;
 /// Where the queries for an instance are run.
 pub type ServerOf<'a> = &'a (dyn Fn(&str) -> SideServer + Sync);
 
+/// How a job deletes rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DeletedBy {
+    /// It deletes nothing at a target that has a `where` filter.
+    Comparison,
+    /// It replaces all rows of a table without a key.
+    Reload,
+}
+
 /// The instances at which the comparison of one table deletes rows.
 pub struct DeleteScope {
     scope: TableScope,
@@ -41,11 +50,12 @@ impl DeleteScope {
         Ok(DeleteScope { scope, keepers })
     }
 
-    /// The index and name of each instance that may lose rows. Nothing is deleted behind a `where`.
-    pub fn losers(&self) -> Vec<(usize, &str)> {
+    /// The index and name of each instance that may lose rows.
+    pub fn losers(&self, by: DeletedBy) -> Vec<(usize, &str)> {
         let may_lose = |at: &usize| {
             let transform = self.scope.copies[*at].transform.as_ref();
-            !self.keepers.contains(at) && transform.is_none_or(|transform| transform.condition.is_none())
+            let is_filtered = transform.is_some_and(|transform| transform.condition.is_some());
+            !self.keepers.contains(at) && (by == DeletedBy::Reload || !is_filtered)
         };
         (0..self.scope.copies.len())
             .filter(may_lose)
@@ -103,7 +113,7 @@ async fn preview_one(
 ) {
     let Ok(scope) = DeleteScope::of(route, &planned.job) else { return };
     let (source_rows, target_rows) = (planned.job.rows_expected, planned.target_rows);
-    for (loser, instance) in scope.losers() {
+    for (loser, instance) in scope.losers(DeletedBy::Comparison) {
         let (table_rows, right_rows) = match instance {
             _ if instance == route.direction.to => (target_rows, source_rows),
             _ if instance == route.direction.from => (source_rows, target_rows),

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cluster_tests::nodes::PATIENCE;
+use cluster_tests::nodes::{Deployment, PATIENCE};
 use cluster_tests::on_both_flavours;
-use cluster_tests::servers::{Flavour, Server};
+use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
 
-use crate::copy::{edit, ended, weft};
+use crate::copy::{approve, edit, ended, waits_for, weft};
 use crate::ddl::support::{ONE_WAY, TABLES, TWO_WAYS, assert_goes_on, both, wait_held};
 use crate::pair::{BJ, Pair, SH, wait_rows};
 use crate::repair::assert_says;
@@ -102,6 +102,32 @@ async fn one_way_duplicates_are_copied_under_load_changed_one_at_a_time_and_comp
     )
     .await;
     wait_rows(bj, "SELECT CONCAT(a, '|', b) FROM shop.turn ORDER BY b", &["2|0", "2|12"]).await;
+}
+
+/// The relay's table is still empty when the copy to the third site is planned.
+#[tokio::test]
+async fn a_chain_copies_rows_to_its_end_and_deletes_many_only_after_approval() {
+    let start = |id| Server::start(ServerOptions::of(Flavour::MariaDb, id));
+    let (sh, bj, gz) = tokio::join!(start(11), start(12), start(13));
+    for server in [&sh, &bj, &gz] {
+        server
+            .execute("CREATE DATABASE shop; USE shop; CREATE TABLE log (v INT); CREATE TABLE old (v INT)")
+            .await;
+    }
+    sh.execute("INSERT INTO shop.log VALUES (1), (1), (2); INSERT INTO shop.old VALUES (3), (-3)").await;
+    gz.execute("INSERT INTO shop.old VALUES (7), (7)").await;
+    let channels = format!(
+        "[channels.first]\nfrom = 'sh.main'\nto = 'bj.main'\ntables = ['shop.*']\n{COPY}\
+         [channels.orders]\nfrom = 'bj.main'\nto = 'gz.main'\ntables = ['shop.*']\n{COPY}"
+    );
+    let mut deployment = Deployment::new(&["sh", "bj", "gz"], &[&sh, &bj, &gz], "", &channels);
+    deployment.start_all().await;
+    wait_rows(&gz, "SELECT v FROM shop.log ORDER BY v", &["1", "1", "2"]).await;
+    waits_for(&deployment, "\"needs_approval\":true").await;
+    // The rows that bj.main was filled with may have been relayed already, but nothing is deleted yet.
+    assert_eq!(gz.text("SELECT v FROM shop.old WHERE v NOT IN (3, -3)").await, ["7", "7"]);
+    approve(&deployment).await;
+    wait_rows(&gz, "SELECT v FROM shop.old ORDER BY v", &["-3", "3"]).await;
 }
 
 async fn without_the_replay_privilege_a_change_finds_exactly_its_row(flavour: Flavour) {

@@ -8,6 +8,7 @@ use weft_mysql::apply::table_session::jobs::StoredJob;
 
 use super::{Copier, CopyPass, in_time};
 use crate::copy::sites::DirectionRequest;
+use crate::copy::surplus::DeletedBy;
 use crate::repair::barrier;
 use crate::repair::mend::{MendTerms, TableMender};
 use crate::repair::report::RepairKey;
@@ -54,7 +55,7 @@ impl CopyPass<'_> {
             // What was under way between two of them when a channel began may never reach the third.
             barrier::pass(repairs, &scope).await?;
         }
-        self.guard_deletes(&mut stored).await?;
+        self.guard_deletes(&mut stored, DeletedBy::Comparison).await?;
         let (mended, left) = (Board::new(stored.job.rows_mended), Board::new(None));
         let report = |key: RepairKey| match key.repaired {
             true => mended.update(|mended| *mended += 1),

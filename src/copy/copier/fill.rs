@@ -14,6 +14,7 @@ use weft_mysql::apply::table_session::jobs::StoredJob;
 
 use super::{Copier, CopyPass, TABLE_AGAIN_AFTER, in_time};
 use crate::copy::sites::{CopyRequest, DirectionRequest};
+use crate::copy::surplus::DeletedBy;
 
 const SAVE_EVERY: Duration = Duration::from_secs(1);
 /// The first so many rows are offered once more at the end.
@@ -105,7 +106,7 @@ impl CopyPass<'_> {
                 )));
             }
         }
-        self.guard_deletes(&mut stored).await?;
+        self.guard_deletes(&mut stored, DeletedBy::Comparison).await?;
         match self.walk(&mut stored, size).await {
             Err(CopyError::Keyless) => return self.reload(stored, size).boxed().await,
             walked => walked?,

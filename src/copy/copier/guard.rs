@@ -5,19 +5,19 @@ use weft_core::copy::job::CopyStep;
 use weft_mysql::apply::table_session::jobs::StoredJob;
 
 use super::{Copier, CopyPass};
-use crate::copy::surplus::DeleteScope;
+use crate::copy::surplus::{DeleteScope, DeletedBy};
 use crate::repair::sites::RepairError;
 
 impl CopyPass<'_> {
     /// The target is counted before it is filled, as the copied rows would make the share look smaller. Other instances are
     /// counted before the comparison, which is the first step that needs them.
-    pub(super) async fn guard_deletes(&self, stored: &mut StoredJob) -> Result<(), CopyError> {
+    pub(super) async fn guard_deletes(&self, stored: &mut StoredJob, by: DeletedBy) -> Result<(), CopyError> {
         let Copier { route, book, repairs, .. } = self.copier;
         if !stored.job.compares {
             return Ok(());
         }
         let (scope, before) = (DeleteScope::of(route, &stored.job)?, stored.job.deletes.clone());
-        for (loser, instance) in scope.losers() {
+        for (loser, instance) in scope.losers(by) {
             let is_due = stored.job.step == CopyStep::Compare || instance == route.direction.to;
             if is_due && !stored.job.deletes.has_counted(instance) {
                 let counted = scope.count(loser, &|instance| repairs.server(instance)).await;

@@ -7,17 +7,19 @@ use weft_core::copy::chunk::ChunkSize;
 use weft_core::copy::deletes::SurplusRows;
 use weft_core::copy::job::CopyStep;
 use weft_core::paste::shell_word;
+use weft_core::unverified::{Doubt, DoubtCause};
 use weft_mysql::apply::table_session::jobs::StoredJob;
 
-use super::{Copier, CopyPass};
-use crate::repair::findings;
+use super::{Copier, CopyPass, in_time};
+use crate::copy::surplus::DeletedBy;
 use crate::repair::keyless::compare_whole;
 use crate::repair::scope::TableScope;
 use crate::repair::sites::{ComparisonResult, RepairError};
+use crate::repair::{barrier, findings};
 use crate::verify::survey::Survey;
 
 impl CopyPass<'_> {
-    /// The deletes of a job that compares were already guarded.
+    /// Call it only while the direction runs, and after the copies into the source have filled the table.
     pub(super) async fn reload(
         &self,
         mut stored: StoredJob,
@@ -25,6 +27,11 @@ impl CopyPass<'_> {
     ) -> Result<StoredJob, CopyError> {
         let Copier { route, book, repairs, snapshots, .. } = self.copier;
         let terms = route.terms(&stored.job.table);
+        let pair = self.copier.planner().inspect(std::slice::from_ref(&stored.job.table)).await?.pop();
+        let pair = pair.ok_or(CopyError::Dropped)?;
+        if pair.is_keyless_and_empty() && (pair.is_target_empty() || terms.is_fan_in) {
+            return Ok(stored);
+        }
         if terms.is_fan_in {
             return Err(CopyError::Waits(route.keyless_fan_in()));
         }
@@ -36,6 +43,7 @@ impl CopyPass<'_> {
         if !stored.job.may_replace {
             return Ok(stored);
         }
+        self.guard_deletes(&mut stored, DeletedBy::Reload).await?;
         // It is stored as a job that compares, in case it is interrupted and the table gets a key meanwhile.
         (stored.job.filled_to, stored.job.rows_filled) = (None, 0);
         self.save(&stored).await?;
@@ -47,21 +55,22 @@ impl CopyPass<'_> {
             book.got_on(&stored, rows);
         };
         reload(&book.direction, snapshots, first, count).await?;
+        // The changes of a reload do not cascade, and its table misses the cascades that run meanwhile.
+        let below = book.direction.target().cascades().descendants(&stored.job.into);
+        if !below.is_empty() {
+            let doubt = Doubt::of(DoubtCause::CascadesUncertain, below);
+            in_time(book.direction.target().mark_unverified(&doubt)).await?;
+        }
+        let is_child = pair.source.definition.contains(" REFERENCES ");
         if route.channel.is_two_way() || terms.is_shared {
             // Rows that were written at the target meanwhile may be missing there, or be there twice.
             stored.job.may_replace = false;
-        } else if !self.has_foreign_key(&stored).await? {
+        } else if !is_child {
             stored.job.compares = false;
             let finding = ComparisonResult::EqualRows { took: began.elapsed() };
             findings::publish(repairs, route.channel, &stored.job.table, &finding).await;
         }
         Ok(stored)
-    }
-
-    /// A cascade changes the rows of such a table without changes of its own, which a reload cannot put in order with its snapshot.
-    async fn has_foreign_key(&self, stored: &StoredJob) -> Result<bool, CopyError> {
-        let pairs = self.copier.planner().inspect(std::slice::from_ref(&stored.job.table)).await?;
-        Ok(pairs.iter().any(|pair| pair.source.definition.contains(" REFERENCES ")))
     }
 
     /// Compares the target with the source. Other instances are left to their own copies.
@@ -72,6 +81,8 @@ impl CopyPass<'_> {
     ) -> Result<StoredJob, CopyError> {
         let Copier { route, book, repairs, .. } = self.copier;
         let (channel, from, to) = (&route.channel.name, &route.direction.from, &route.direction.to);
+        // Equal tables prove nothing before the directions have started.
+        barrier::pass(repairs, scope).await?;
         let mut pair = scope.copies.clone();
         pair.retain(|copy| copy.instance == *from || copy.instance == *to);
         let mut survey =

@@ -42,13 +42,21 @@ impl CopyPass<'_> {
 
     async fn make(&self, mut stored: StoredJob, pair: &TablePair) -> Result<StoredJob, CopyError> {
         let (route, job, mut session) = (self.copier.route, &mut stored.job, self.session.lock().await);
-        let (terms, is_empty) =
-            (route.terms(&job.table), pair.target.as_ref().is_none_or(|target| target.rows == 0));
+        let (terms, is_empty) = (route.terms(&job.table), job.aside.is_some() || pair.is_target_empty());
         let is_replica =
             !terms.is_shared && !route.channel.is_two_way() && !route.filters_rows_of(&job.table);
         job.may_replace |= is_empty || is_replica || job.right.as_ref() == Some(&route.direction.from);
         let cascades = pair.source.has_unlogged_cascades && !route.channel.is_two_way() && !terms.is_fan_in;
         (job.compares, job.may_clash) = (job.compares || cascades, cascades);
+        // A reload would disturb the target's other writers. But a source that relays the table may yet get rows by a copy,
+        // and the channel does not bring those.
+        let skips_reload = pair.is_keyless_and_empty()
+            && (route.channel.is_two_way() || terms.is_shared)
+            && route.upstream(&job.table).is_empty();
+        job.fills &= !skips_reload;
+        // Only a job that compares counts the rows that a reload would delete. Without a reload, the comparison finds the rows
+        // that the source gets before the channel has started.
+        job.compares |= pair.source.is_keyless && !terms.is_fan_in && (skips_reload || !is_empty);
         if let Some(aside) = &job.aside {
             session.set_aside(&job.into, aside).await?;
             let like = format!("CREATE TABLE {} LIKE {}", job.into.quoted(), aside.quoted());
@@ -73,13 +81,10 @@ impl CopyPass<'_> {
         let Some(target) = &pair.target else {
             let statement = pair.statement.as_ref().expect("a table that cannot be created has an obstacle");
             session.create(&job.into, statement, &pair.source.collation).await?;
-            (job.fills, job.filled_to, job.rows_filled) = (!pair.needs_no_reload(), None, 0);
+            (job.fills, job.filled_to, job.rows_filled) = (!skips_reload, None, 0);
             return Ok(stored);
         };
         job.may_clash |= target.has_unique_key();
-        if pair.needs_no_reload() && (is_empty || job.compares || terms.is_fan_in) {
-            job.fills = false;
-        }
         // Whoever made it meanwhile may have put anything into it.
         job.compares |= job.makes && target.rows > 0 && !route.terms(&job.table).is_fan_in;
         // Or the first rows that are inserted there would take the keys of the source's oldest.
