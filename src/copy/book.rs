@@ -15,7 +15,7 @@ use weft_core::paste::shell_word;
 use weft_core::scn::Scn;
 use weft_core::sink::apply::StaleTables;
 use weft_core::site::DirectionName;
-use weft_core::tables::{TableFilter, TableName};
+use weft_core::tables::{NameCase, TableFilter, TableName};
 use weft_mysql::apply::table_session::TableSession;
 use weft_mysql::apply::table_session::jobs::StoredJob;
 
@@ -238,12 +238,14 @@ impl CopyBook {
     }
 
     /// Whether rows are still to be filled into the table of this name at the target, or that is not known yet.
+    /// The target may ignore case, and to wait for another table does no harm.
     pub fn is_filling(&self, table: &TableName) -> bool {
+        let lower = |name: &TableName| NameCase::Ignored.name(name.clone());
         let pages = self.pages();
         let mut jobs = pages.entries.values().map(|entry| &entry.stored.job);
         !pages.is_loaded
             || self.direction.copy.is_unplanned.get()
-            || jobs.any(|job| job.into == *table && job.owes(CopyStep::Fill))
+            || jobs.any(|job| job.owes(CopyStep::Fill) && lower(&job.into) == lower(table))
     }
 
     pub fn report(&self) -> DirectionCopy {

@@ -48,11 +48,17 @@ impl CopyPass<'_> {
             (BTreeMap::<DirectionName, Vec<TableJob>>::new(), book.due(CopyStep::Fill));
         announced
             .retain(|stored| !stored.job.is_announced && !route.downstream(&stored.job.table).is_empty());
+        if announced.is_empty() {
+            return Ok(());
+        }
+        let case = in_time(self.session.lock().await.name_case()).await?;
         for StoredJob { job, .. } in &announced {
+            // As the target's binlog has it. The next copy finds the table's changes and transforms by this name.
+            let table = case.name(job.into.clone());
             for next in route.downstream(&job.table) {
                 let rows = (job.rows_expected, Some(0));
                 let onward =
-                    TableJob::plan(job.into.clone(), next.target_of(&job.into), rows, CopyTerms::default());
+                    TableJob::plan(table.clone(), next.target_of(&table), rows, CopyTerms::default());
                 orders.entry(next.name()).or_default().push(onward);
             }
         }

@@ -29,6 +29,14 @@ impl TableSession {
     /// Starts the snapshot that [`TableSession::read_snapshot`] reads. Returns the place in the binlog up to which it has all
     /// changes of the table, and after which it has none.
     pub async fn begin_snapshot(&mut self, name: &TableName) -> Result<LogPosition, CopyError> {
+        // The direction would not recognize the table's changes, and would apply those that the snapshot has a second time.
+        let logged = self.name_case().await?.name(name.clone());
+        if logged != *name {
+            return Err(CopyError::Waits(format!(
+                "the binlog of {} calls the table {logged}; stop this copy, and start one under that name",
+                self.options.target
+            )));
+        }
         self.see_all_that_is_logged().await?;
         self.begin().await?;
         let before = match self.packed(name).await {
