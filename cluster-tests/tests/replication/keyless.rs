@@ -102,6 +102,14 @@ async fn one_way_duplicates_are_copied_under_load_changed_one_at_a_time_and_comp
     )
     .await;
     wait_rows(bj, "SELECT CONCAT(a, '|', b) FROM shop.turn ORDER BY b", &["2|0", "2|12"]).await;
+
+    // These updates fit the unique key only in their order.
+    sh.execute(
+        "USE shop; CREATE TABLE place (u INT UNIQUE); INSERT INTO place VALUES (1), (2), (3); \
+         UPDATE place SET u = u + 1 ORDER BY u DESC",
+    )
+    .await;
+    wait_rows(bj, "SELECT u FROM shop.place ORDER BY u", &["2", "3", "4"]).await;
 }
 
 /// The relay's table is still empty when the copy to the third site is planned.

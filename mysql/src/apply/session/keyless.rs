@@ -67,7 +67,7 @@ async fn mark_unverified(session: &mut TargetSession, table: &TableName) -> Resu
     Ok(())
 }
 
-/// False: a row was not found, and none of them is changed.
+/// False: none of the rows is changed, because one was not found or they must be replayed singly.
 async fn replay(
     session: &mut TargetSession,
     run: &RowGroup<'_>,
@@ -76,7 +76,9 @@ async fn replay(
     session.ahead.savepoint(SAVEPOINT, session.dialect.flavour());
     let some = [RowGroup { table: Arc::clone(&run.table), rows, ..*run }];
     match row_events::replay(session, &some).await {
-        Err(StepFailure::MissingRow) => {
+        Err(StepFailure::DuplicateKey) if rows.len() == 1 => Err(StepFailure::DuplicateKey),
+        // MySQL changes the rows of one event in the order in which it finds them, so that unique values can clash.
+        Err(StepFailure::MissingRow | StepFailure::DuplicateKey) => {
             let undo = format!("ROLLBACK TO SAVEPOINT {SAVEPOINT}");
             session.ask(&undo, "rolling back to the savepoint").await.map(|_| false)
         }
