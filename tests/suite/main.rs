@@ -5,6 +5,7 @@ mod admin;
 mod alert_delivery;
 mod alerts;
 mod binlogs;
+mod certificates;
 mod cli;
 mod config;
 mod demo;
