@@ -9,7 +9,7 @@ use crate::tables::TableName;
 use crate::time::Micros;
 
 /// What happened to the tables.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DoubtCause {
     SkippedChange,
@@ -28,6 +28,8 @@ pub enum DoubtCause {
     RowNotFound,
     Rewound,
     CascadesUncertain,
+    /// Two ways, what the trigger wrote is replicated back, so no comparison clears this one either.
+    TriggerFired,
     /// No longer a doubt: a comparison has found a difference.
     Difference,
     /// A cause that a later release stored.
@@ -53,6 +55,7 @@ impl DoubtCause {
             DoubtCause::Renamed => "renamed",
             DoubtCause::RowNotFound => "row_not_found",
             DoubtCause::Rewound => "rewound",
+            DoubtCause::TriggerFired => "trigger_fired",
             DoubtCause::CascadesUncertain => "cascades_uncertain",
             DoubtCause::Difference => "difference",
             DoubtCause::Unknown => "unknown",
@@ -96,6 +99,9 @@ impl DoubtCause {
             }
             DoubtCause::CascadesUncertain => {
                 "a cascade may have changed other rows at the target than at the source"
+            }
+            DoubtCause::TriggerFired => {
+                "its rows were applied as SQL statements, which fired its triggers a second time"
             }
             DoubtCause::Difference => "a comparison found a difference",
             DoubtCause::Unknown => "a later release of Weft marked it",
@@ -166,6 +172,7 @@ mod tests {
             RowNotFound,
             Rewound,
             CascadesUncertain,
+            TriggerFired,
             Difference,
         ] {
             assert_eq!(DoubtCause::named(cause.as_str()), cause);

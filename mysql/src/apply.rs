@@ -130,6 +130,8 @@ pub struct TargetOptions {
     pub history: TargetHistory,
     /// The source's statements are run here.
     pub replicates: bool,
+    /// The source's triggers are created here too.
+    pub replicates_triggers: bool,
     /// The tables whose cascades the sessions carry out, by their names at the target. None: the channel is two-way.
     pub cascades_in: Option<TableFilter>,
     /// None: the direction's main line.
@@ -154,6 +156,7 @@ impl TargetOptions {
             transforms: Transforms::default(),
             history: TargetHistory::default(),
             replicates: false,
+            replicates_triggers: false,
             cascades_in: None,
             line: None,
         }

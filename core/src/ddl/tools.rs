@@ -20,7 +20,7 @@ use crate::tables::{NameCase, TableName};
 use crate::transaction::{Ddl, DdlKind};
 
 const OF_GH_OST: &str = "/* gh-ost */";
-pub(super) const TRIGGERS_BEGIN: &str = "pt_osc_";
+pub const TRIGGERS_BEGIN: &str = "pt_osc_";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tool {

@@ -45,7 +45,7 @@ impl Agenda {
         let mut before = std::mem::take(&mut self.entries);
         self.for_operator.clear();
         for mark in marks {
-            if mark.cause == DoubtCause::MergedTwice {
+            if matches!(mark.cause, DoubtCause::MergedTwice | DoubtCause::TriggerFired) {
                 self.for_operator.push(mark);
             } else {
                 self.entries.entry(mark.table.clone()).or_default().marks.push(mark);

@@ -13,6 +13,7 @@
 //! | `write` | writes rows by SQL, where replay cannot |
 //! | `cascade` | finds and changes the rows that a cascade reaches |
 //! | `keyless` | updates and deletes in tables without a key |
+//! | `doubts` | marks tables as unverified, for example when SQL fires their triggers |
 //! | `clock` | the times of statements for system-versioned tables |
 //! | `kept` | values in columns that the source does not have yet |
 //! | `moved` | such values in rows whose keys change |
@@ -27,6 +28,7 @@ mod cascade;
 mod clock;
 mod conflicts;
 mod credits;
+mod doubts;
 mod find;
 mod held;
 mod holder;
@@ -44,9 +46,7 @@ mod row_group;
 mod search;
 mod write;
 
-use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Instant;
 
 use futures::future::BoxFuture;
 use mysql_async::Row;
@@ -107,8 +107,7 @@ pub(super) struct TargetSession {
     holder_search: search::HolderSearch,
     held: held::HeldTables,
     credits: credits::CreditsWritten,
-    /// When the session last marked each table in which it had missed a row.
-    marked_unverified: HashMap<TableName, Instant>,
+    doubts: doubts::SessionDoubts,
     server_id: u32,
     /// The connection is in an unknown state: it is not used again.
     lost: bool,
@@ -399,6 +398,7 @@ impl TargetSession {
         self.shapes.transaction_ended();
         self.rows_read.clear();
         self.holder_search.transaction_ended();
+        self.doubts.transaction_ended();
         self.losses = losses::Losses::default();
         self.unsettled = Unsettled::default();
     }

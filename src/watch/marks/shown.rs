@@ -33,6 +33,10 @@ impl InstanceMarks {
                     "a comparison cannot find a sum that is wrong at all sites; check the sums yourself, and then \
                      run weft verify dismiss {channel}"
                 )),
+                DoubtCause::TriggerFired => Some(format!(
+                    "what the triggers wrote may be doubled at all sites; check it yourself, and then run weft verify \
+                     dismiss {channel}"
+                )),
                 _ => mark.problem.or(problem),
             },
         };

@@ -174,6 +174,16 @@ async fn one_way_each_statement_on_an_object_runs_once_though_the_node_is_killed
     }
     wait_objects(&pair.deployment, &[&pair.sh, &pair.bj], rounds * 10).await;
     assert_eq!(logged(&pair.bj, "x`()").await, rounds * 10);
+
+    // A column that only the target has makes rows go by SQL. Only the table with a trigger is marked.
+    let Pair { sh, bj, .. } = &pair;
+    sh.execute("CREATE TRIGGER shop.noted AFTER INSERT ON shop.t FOR EACH ROW SET @seen = NEW.id").await;
+    wait_settled(bj, "noted", "ran").await;
+    bj.execute("ALTER TABLE shop.t ADD w INT; ALTER TABLE shop.free ADD w INT").await;
+    sh.execute("INSERT INTO shop.t VALUES (1, 1)").await;
+    wait_rows(bj, "SELECT v FROM shop.t WHERE id = 1", &["1"]).await;
+    assert_goes_on(sh, bj).await;
+    assert_eq!(bj.text("SELECT table_name FROM weft.unverified WHERE cause = 'trigger_fired'").await, ["t"]);
 }
 
 #[tokio::test]

@@ -4,7 +4,6 @@
 //! which is the closest that the target can come to the source, and the table is marked as unverified.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use weft_core::catalog::sql_type::SqlType;
 use weft_core::sink::step::{Outcome, RowWrite, WriteOp};
@@ -12,22 +11,20 @@ use weft_core::stop::StopCode;
 use weft_core::tables::{TableName, quote};
 use weft_core::time::Micros;
 use weft_core::transaction::Span;
-use weft_core::unverified::{Doubt, DoubtCause};
+use weft_core::unverified::DoubtCause;
 
 use super::row_group::RowGroup;
-use super::{TargetSession, clock, row_events};
+use super::{TargetSession, clock, doubts, row_events};
 use crate::apply::errors::StepFailure;
 use crate::apply::json::has_no_text;
 use crate::apply::mapping::Mapping;
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, text_literal};
-use crate::apply::{unverified, values};
+use crate::apply::values;
 use crate::dialect::Dialect;
 
 /// Rows that one transaction deletes when a table is emptied.
 const DELETED_ROWS_MAX: u32 = 10_000;
-/// A table that differs a lot would otherwise cost a connection and a line in the log for each batch.
-const MARK_AGAIN_AFTER: Duration = Duration::from_secs(5);
 const SAVEPOINT: &str = "weft_rows";
 
 /// Writes a run of updates, or of deletes. `replays`: the table takes the source's images.
@@ -53,18 +50,11 @@ pub(super) async fn change(
         let is_replayed = replays && replay(session, run, std::slice::from_ref(row)).await?;
         is_any_missing |= !is_replayed && !by_sql(session, (run, shape, &mapping), (row, time)).await?;
     }
-    if is_any_missing { mark_unverified(session, &run.table.name).await } else { Ok(()) }
-}
-
-async fn mark_unverified(session: &mut TargetSession, table: &TableName) -> Result<(), StepFailure> {
-    if session.marked_unverified.get(table).is_some_and(|marked| marked.elapsed() < MARK_AGAIN_AFTER) {
-        return Ok(());
+    if is_any_missing {
+        doubts::mark(session, DoubtCause::RowNotFound, &run.table.name).await
+    } else {
+        Ok(())
     }
-    let marked =
-        unverified::mark(&session.options, &Doubt::of(DoubtCause::RowNotFound, [table.clone()])).await;
-    marked.map_err(|error| StepFailure::refused(error.reason()))?;
-    session.marked_unverified.insert(table.clone(), Instant::now());
-    Ok(())
 }
 
 /// False: none of the rows is changed, because one was not found or they must be replayed singly.

@@ -1,6 +1,5 @@
 //! Opens a shard's session: at the server that was recovered, with the shard's lock, under its epoch.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use weft_actors::board::Board;
@@ -8,6 +7,7 @@ use weft_actors::ports::TargetError;
 use weft_core::channel::order::OrderedTables;
 use weft_core::mark::Epoch;
 
+use super::doubts::SessionDoubts;
 use super::kept::Unsettled;
 use super::orphans::OrphanSearch;
 use super::row_events::Replayer;
@@ -76,7 +76,7 @@ pub(in crate::apply) async fn open(
         holder_search: HolderSearch::new(scans),
         held: held::HeldTables::default(),
         credits: credits::CreditsWritten::default(),
-        marked_unverified: HashMap::new(),
+        doubts: SessionDoubts::default(),
         server_id,
         lost: false,
         may_set_time: None,

@@ -11,7 +11,7 @@ use weft_core::time::Micros;
 
 use super::moved::MovedValues;
 use super::row_group::RowGroup;
-use super::{TargetSession, clock, holder, kept, keyless, row_events};
+use super::{TargetSession, clock, doubts, holder, kept, keyless, row_events};
 use crate::apply::errors::StepFailure;
 use crate::apply::mapping::Mapping;
 use crate::apply::shape::Shape;
@@ -44,6 +44,9 @@ pub(super) async fn write(session: &mut TargetSession, rows: &[RowWrite]) -> Res
             WriteOp::Delete { .. } => true,
         };
         let replays = by_image && session.takes_images(&rows[0].delivery.format, &run.table, &shape);
+        if by_image && !replays {
+            doubts::mark_if_triggers_fire(session, &run).await?;
+        }
         if run.table.is_keyless() && !matches!(rows[0].op, WriteOp::Insert { .. }) {
             row_events::replay(session, &std::mem::take(&mut replayed)).await?;
             keyless::change(session, &run, &shape, replays)

@@ -1,0 +1,85 @@
+//! Marks tables as unverified while their rows are written. A mark is committed before those rows.
+
+use std::collections::{HashMap, HashSet};
+use std::time::{Duration, Instant};
+
+use weft_core::ddl::tools::TRIGGERS_BEGIN;
+use weft_core::sink::step::WriteOp;
+use weft_core::tables::TableName;
+use weft_core::unverified::{Doubt, DoubtCause};
+
+use super::TargetSession;
+use super::row_group::RowGroup;
+use crate::apply::errors::StepFailure;
+use crate::apply::sql::text_literal;
+use crate::apply::unverified;
+
+/// A cause that lasts would otherwise cost a connection and a line in the log for each batch.
+const MARK_AGAIN_AFTER: Duration = Duration::from_secs(5);
+
+/// What a session has already marked or looked into.
+#[derive(Debug, Default)]
+pub(super) struct SessionDoubts {
+    marked: HashMap<(DoubtCause, TableName), Instant>,
+    /// The kinds of statement for which the open transaction has looked for a table's triggers.
+    looked_for: HashSet<(&'static str, TableName)>,
+}
+
+impl SessionDoubts {
+    /// Its metadata locks are gone, so triggers can be created again.
+    pub(super) fn transaction_ended(&mut self) {
+        self.looked_for.clear();
+    }
+}
+
+pub(super) async fn mark(
+    session: &mut TargetSession,
+    cause: DoubtCause,
+    table: &TableName,
+) -> Result<(), StepFailure> {
+    let key = (cause, table.clone());
+    if session.doubts.marked.get(&key).is_some_and(|marked| marked.elapsed() < MARK_AGAIN_AFTER) {
+        return Ok(());
+    }
+    let marked = unverified::mark(&session.options, &Doubt::of(cause, [table.clone()])).await;
+    marked.map_err(|error| StepFailure::refused(error.reason()))?;
+    session.doubts.marked.insert(key, Instant::now());
+    Ok(())
+}
+
+/// For rows that are about to be written by SQL, although a replicated trigger may have fired for them at the source.
+///
+/// Between MySQL and MariaDB all rows go by SQL, so an operator has had to accept that for each trigger.
+pub(super) async fn mark_if_triggers_fire(
+    session: &mut TargetSession,
+    run: &RowGroup<'_>,
+) -> Result<(), StepFailure> {
+    if !session.options.replicates_triggers {
+        return Ok(());
+    }
+    let (table, first) = (&run.table.name, &run.rows[0]);
+    let event = match first.op {
+        WriteOp::Insert { .. } => "INSERT",
+        WriteOp::Update { .. } => "UPDATE",
+        WriteOp::Delete { .. } | WriteOp::DeleteHolder { .. } => "DELETE",
+    };
+    let source = session.replayer.source(&first.delivery.format);
+    if source.is_some_and(|source| source.flavour() != session.dialect.flavour())
+        || !session.doubts.looked_for.insert((event, table.clone()))
+    {
+        return Ok(());
+    }
+    // The triggers of pt-online-schema-change are meant to fire.
+    let select = format!(
+        "SELECT 1 FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {} AND EVENT_OBJECT_TABLE = {} AND \
+         EVENT_MANIPULATION = '{event}' AND LEFT(TRIGGER_NAME, {}) <> {}",
+        text_literal(&table.schema),
+        text_literal(&table.table),
+        TRIGGERS_BEGIN.len(),
+        text_literal(TRIGGERS_BEGIN)
+    );
+    if session.rows_of(table, &select, "looking for the triggers of").await?.is_empty() {
+        return Ok(());
+    }
+    mark(session, DoubtCause::TriggerFired, table).await
+}
