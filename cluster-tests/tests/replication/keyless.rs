@@ -8,6 +8,7 @@ use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use cluster_tests::wait::wait_until;
 use mysql_async::prelude::Queryable;
+use weft_mysql::schema::UNVERIFIED;
 
 use crate::copy::{approve, edit, ended, waits_for, weft};
 use crate::ddl::support::{ONE_WAY, TABLES, TWO_WAYS, assert_goes_on, both, wait_held};
@@ -45,6 +46,11 @@ async fn wait_same(pair: &Pair, sql: &str) {
         if at_sh == at_bj { Ok(()) } else { Err(format!("{}, but {}", shown(&at_sh), shown(&at_bj))) }
     })
     .await;
+}
+
+/// Waits until the server has this table of the schema `shop`.
+async fn wait_table(server: &Server, table: &str) {
+    wait_rows(server, &format!("SHOW TABLES FROM shop LIKE '{table}'"), &[table]).await;
 }
 
 /// Inserts, updates and deletes equal rows of `shop.tally` until the returned future is awaited.
@@ -101,6 +107,7 @@ async fn one_way_duplicates_are_copied_under_load_changed_one_at_a_time_and_comp
          DELETE FROM turn WHERE a = 1",
     )
     .await;
+    wait_table(bj, "turn").await;
     wait_rows(bj, "SELECT CONCAT(a, '|', b) FROM shop.turn ORDER BY b", &["2|0", "2|12"]).await;
 
     // These updates fit the unique key only in their order.
@@ -109,6 +116,7 @@ async fn one_way_duplicates_are_copied_under_load_changed_one_at_a_time_and_comp
          UPDATE place SET u = u + 1 ORDER BY u DESC",
     )
     .await;
+    wait_table(bj, "place").await;
     wait_rows(bj, "SELECT u FROM shop.place ORDER BY u", &["2", "3", "4"]).await;
 }
 
@@ -153,6 +161,8 @@ async fn without_the_replay_privilege_a_change_finds_exactly_its_row(flavour: Fl
     ended(&pair.deployment).await;
     pair.sh.execute(ALIKE_CHANGES).await;
     wait_same(&pair, ALIKE_READ).await;
+    // Weft creates this table only with the first mark.
+    pair.bj.execute(UNVERIFIED.create).await;
     let marks = "SELECT COUNT(*) FROM weft.unverified WHERE table_name = 'alike'";
     assert_eq!(pair.bj.text(marks).await, ["0"]);
 
@@ -197,6 +207,17 @@ async fn two_ways_inserts_arrive_once_a_delete_holds_the_table_and_the_printed_k
     for server in [sh, bj] {
         wait_rows(server, count, &["200"]).await;
     }
+
+    // A doubtful failover leaves this behind: a repeated insert, which is not sent back, and a mark for all tables.
+    bj.execute(UNVERIFIED.create).await;
+    bj.execute(
+        "SET sql_log_bin = 0; INSERT INTO shop.log VALUES (1); \
+         INSERT INTO weft.unverified (instance, channel, table_schema, table_name, cause, since, marked, different) \
+         VALUES ('bj.main', 'orders', '', '', 'applied_twice', 1, 1, 0)",
+    )
+    .await;
+    wait_rows(bj, "SELECT table_name FROM weft.unverified WHERE cause = 'difference'", &["log"]).await;
+    bj.execute("SET sql_log_bin = 0; DELETE FROM shop.log LIMIT 1").await;
 
     sh.execute("INSERT INTO shop.log VALUES (2); DELETE FROM shop.log WHERE v = 1 LIMIT 1; UPDATE shop.log SET v = 3 LIMIT 5").await;
     assert_says(&wait_held(deployment, "bj.main", "no primary key").await.why, &[statement.as_str()]);
