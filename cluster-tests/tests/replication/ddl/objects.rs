@@ -194,9 +194,10 @@ async fn a_trigger_is_held_between_mariadb_and_mysql_and_the_other_objects_arriv
     let pair =
         Pair::of([Flavour::MariaDb, Flavour::MySql], TABLES, &format!("{ONE_WAY}{WITH_OBJECTS}")).await;
     let Pair { sh, bj, deployment } = &pair;
+    // A view can be read only where its definer exists, and MySQL has no root@127.0.0.1.
     sh.execute(
         "USE shop; CREATE TRIGGER twice BEFORE INSERT ON t FOR EACH ROW SET NEW.v = NEW.v * 2; INSERT INTO t VALUES (1, 1); \
-         CREATE VIEW v AS SELECT id FROM t; CREATE PROCEDURE last_one() DO 1",
+         CREATE DEFINER = root@localhost VIEW v AS SELECT id FROM t; CREATE PROCEDURE last_one() DO 1",
     )
     .await;
     let trigger = wait_held(deployment, "bj.main", "TRIGGER twice").await;
