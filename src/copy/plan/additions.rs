@@ -3,7 +3,7 @@
 use futures::FutureExt;
 use weft_actors::node::fill::CopyError;
 use weft_core::copy::job::TableJob;
-use weft_core::tables::TableName;
+use weft_core::tables::{TableFilter, TableName};
 
 use super::{CopyPlanner, PlannedJob};
 use crate::copy::report::{CopyState, DirectionCopy};
@@ -38,6 +38,11 @@ impl CopyPlanner<'_> {
         let unfinished = own.flat_map(|copy| &copy.tables).filter(|table| table.state != CopyState::Done);
         let unfinished: Vec<&String> = unfinished.map(|table| &table.table).collect();
         tables.retain(|table| !unfinished.contains(&&table.to_string()));
+        // The helper table of an online schema change may have the rows of a table that the channel excludes.
+        if tables.iter().any(|table| table.table.starts_with('_')) {
+            let helpers = self.source_tables(TableFilter::default()).await?.helpers;
+            tables.retain(|table| !helpers.contains(table));
+        }
         if tables.is_empty() {
             return Ok(tables);
         }
