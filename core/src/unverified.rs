@@ -98,10 +98,10 @@ impl DoubtCause {
                 "it has no primary key, so its changes were not applied again after a rewind"
             }
             DoubtCause::CascadesUncertain => {
-                "a cascade may have changed other rows at the target than at the source"
+                "a cascade may not have changed the same rows at the target as at the source"
             }
             DoubtCause::TriggerFired => {
-                "its rows were applied as SQL statements, which fired its triggers a second time"
+                "its rows were applied as SQL statements, which fired triggers that should not have fired"
             }
             DoubtCause::Difference => "a comparison found a difference",
             DoubtCause::Unknown => "a later release of Weft marked it",

@@ -23,8 +23,8 @@ use crate::transaction::{Body, Ddl, ParentSide, ParentStamp, RowKind, RowStamp, 
 /// Names the scheduling key of a family. No index has this name.
 const FAMILY: &str = "\0family";
 
-/// The numbers of some rows in their transaction, rising.
-type RowNumbers = SmallVec<[u32; 8]>;
+/// The numbers of some rows in their transaction, rising, and what the source did to each.
+type SilentRows = SmallVec<[(u32, RowKind); 8]>;
 
 /// The keys of which a table is the child, and those of which it is the parent.
 type TableLinks = [Vec<Arc<CascadeKey>>; 2];
@@ -136,12 +136,40 @@ impl CascadeGraph {
         let rows = delivery.transaction.rows().into_iter().flat_map(|rows| &rows.rows);
         let is_removal = |row: &&RowStamp| {
             let version = &delivery.tables[usize::from(row.table)];
-            silent.binary_search(&row.row).is_ok()
+            is_among(row, &silent)
                 && self
                     .table(&version.name)
                     .is_some_and(|table| table.acts_on(&delivery.transaction, version, row))
         };
         rows.filter(is_removal).map(|row| row.row).collect()
+    }
+
+    /// The tables that may miss a cascade, because the delivery does not say whether its changes cascaded. Release e7a59f37
+    /// leaves that out of a frame that it cuts down. `at_target` gives the name that a table of the source has in this graph.
+    pub fn may_miss(
+        &self,
+        delivery: &Delivery,
+        at_target: impl Fn(&TableName) -> TableName,
+    ) -> BTreeSet<TableName> {
+        let (transaction, mut found) = (&delivery.transaction, BTreeSet::new());
+        let Some(rows) = transaction.rows().filter(|_| !self.is_empty()) else { return found };
+        let mut events = None;
+        for (at, version) in delivery.tables.iter().enumerate() {
+            let Some(table) = self.table(&at_target(&version.name)) else { continue };
+            let is_unknown = |row: &RowStamp| {
+                usize::from(row.table) == at
+                    && matches!(row.kind, RowKind::Update | RowKind::Delete)
+                    && events
+                        .get_or_insert_with(|| RowsEventIndex::of(&transaction.raw))
+                        .head_of(row.before)
+                        .is_none()
+                    && table.acts_on(transaction, version, row)
+            };
+            if !table.referring.is_empty() && rows.rows.iter().any(is_unknown) {
+                found.extend(table.descendants.iter().cloned());
+            }
+        }
+        found
     }
 
     /// Transforms a delivery, and then gives its rows the scheduling keys of their families. The flags of its events are read
@@ -166,14 +194,14 @@ impl CascadeGraph {
         delivery
     }
 
-    fn stamps(&self, delivery: &Delivery, silent: &[u32]) -> SmallVec<[ParentStamp; 4]> {
+    fn stamps(&self, delivery: &Delivery, silent: &[(u32, RowKind)]) -> SmallVec<[ParentStamp; 4]> {
         let tables: SmallVec<[Option<&LinkedTable>; 4]> =
             delivery.tables.iter().map(|table| self.table(&table.name)).collect();
         let stamp = |(row, index): (&RowStamp, u32)| {
             let at = usize::from(row.table);
             let table = tables[at]?;
-            let is_removal = silent.binary_search(&row.row).is_ok()
-                && table.acts_on(&delivery.transaction, &delivery.tables[at], row);
+            let is_removal =
+                is_among(row, silent) && table.acts_on(&delivery.transaction, &delivery.tables[at], row);
             let side = if is_removal { ParentSide::Parent } else { ParentSide::Child };
             (is_removal || !table.own.is_empty()).then_some(ParentStamp {
                 row: index,
@@ -210,14 +238,20 @@ impl LinkedTable {
 }
 
 /// The deletes and updates whose referential actions, if they had any, are not in the binlog.
-fn silent_rows(transaction: &Transaction) -> RowNumbers {
+fn silent_rows(transaction: &Transaction) -> SilentRows {
     let rows = transaction.rows().into_iter().flat_map(|rows| &rows.rows);
     let mut changes = rows.filter(|row| matches!(row.kind, RowKind::Update | RowKind::Delete)).peekable();
     if changes.peek().is_none() {
-        return RowNumbers::new();
+        return SilentRows::new();
     }
     let events = RowsEventIndex::of(&transaction.raw);
-    changes.filter(|row| events.cascades_silently(row.before)).map(|row| row.row).collect()
+    changes.filter(|row| events.cascades_silently(row.before)).map(|row| (row.row, row.kind)).collect()
+}
+
+/// A `where` filter turns an update into a delete when the row leaves it. The source still has that row's children, so such
+/// a delete does not count.
+fn is_among(row: &RowStamp, silent: &[(u32, RowKind)]) -> bool {
+    silent.binary_search_by_key(&row.row, |(number, _)| *number).is_ok_and(|at| silent[at].1 == row.kind)
 }
 
 /// The tables that one or more steps lead to.

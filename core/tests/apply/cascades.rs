@@ -16,7 +16,7 @@ use weft_core::cascade::CascadeGraph;
 use weft_core::channel::recovery::start_after;
 use weft_core::channel::runs::ShardRuns;
 use weft_core::channel::schedule::{Pushed, Scheduler, ShardId};
-use weft_core::delivery::Consistency;
+use weft_core::delivery::{Consistency, Delivery};
 use weft_core::filter::decide::ConflictRule;
 use weft_core::ledger::Ledger;
 use weft_core::mark::{Epoch, Mark};
@@ -24,6 +24,7 @@ use weft_core::sink::apply::{Apply, ApplyConfig, Batcher, MarkBase};
 use weft_core::sink::queue::Queue;
 use weft_core::sink::step::Step;
 use weft_core::tables::{NameCase, TableName};
+use weft_core::transaction::{Body, RowKind};
 
 use super::{paths, schedule};
 use database::{EXCLUDED, TABLES, draw_keys, place_of};
@@ -203,6 +204,52 @@ fn run_all(usual: u64, logs_cascades: bool) -> u64 {
 #[test]
 fn a_target_ends_equal_to_a_source_that_cascades_silently() {
     assert!(run_all(SEEDS, false) > 0);
+}
+
+/// Random keys, each with the frames in which its source has cascaded silently.
+fn frames_with_removals() -> Vec<(Arc<CascadeGraph>, Arc<Delivery>)> {
+    let mut frames = Vec::new();
+    for seed in 0..SEEDS / 10 {
+        let mut rng = StdRng::seed_from_u64(seed);
+        let keys = draw_keys(&mut rng);
+        let graph = Arc::new(CascadeGraph::new(keys.clone(), NameCase::Matters));
+        let mut source = CascadingSource::new(keys, false);
+        (0..40).for_each(|_| source.commit(&mut rng));
+        let cascading = source.log.into_iter().filter(|frame| !graph.removals(frame).is_empty());
+        frames.extend(cascading.map(|frame| (Arc::clone(&graph), frame)));
+    }
+    assert!(!frames.is_empty());
+    frames
+}
+
+#[test]
+fn a_removal_without_the_head_of_its_event_puts_its_descendants_in_doubt() {
+    for (graph, frame) in frames_with_removals() {
+        assert!(graph.may_miss(&frame, TableName::clone).is_empty());
+        let mut not_events = Delivery::clone(&frame);
+        not_events.transaction.raw = [&frame.transaction.raw[..], &[0]].concat().into();
+        assert!(!graph.may_miss(&not_events, TableName::clone).is_empty());
+    }
+}
+
+#[test]
+fn an_update_that_a_filter_turns_into_a_delete_does_not_cascade() {
+    let leave_filter = |mut frame: Arc<Delivery>| {
+        if let Body::Rows(rows) = &mut Arc::make_mut(&mut frame).transaction.header.body {
+            for row in rows.rows.iter_mut().filter(|row| row.kind == RowKind::Update) {
+                row.kind = RowKind::Delete;
+            }
+        }
+        frame
+    };
+    for (graph, frame) in frames_with_removals() {
+        let stamped = graph.stamped(Arc::clone(&frame), leave_filter);
+        let [logged, rows] = [&frame, &stamped].map(|one| one.transaction.rows().expect("it has rows"));
+        for (row, index) in logged.rows.iter().zip(0..).filter(|(row, _)| row.kind == RowKind::Update) {
+            let table = graph.table(&frame.tables[usize::from(row.table)].name);
+            assert!(!table.is_some_and(|table| table.is_removal(rows, index)));
+        }
+    }
 }
 
 #[test]

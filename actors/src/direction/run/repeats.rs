@@ -6,7 +6,9 @@ use std::time::Duration;
 use weft_core::channel::repeat_doubt::{RepeatDecision, RepeatDoubt};
 use weft_core::channel::repeats::Repeats;
 use weft_core::channel::rewind::RewindFilter;
+use weft_core::filter::transform::Transforms;
 use weft_core::mark::receipts::is_change;
+use weft_core::tables::TableName;
 use weft_core::transaction::TransactionHeader;
 use weft_core::unverified::{Doubt, DoubtCause};
 
@@ -55,10 +57,11 @@ impl Run {
     }
 }
 
-/// Has the tables marked as unverified before a change may be applied a second time.
+/// Has the tables marked as unverified before a change may be applied a second time, or without its cascades.
 pub(super) struct RepeatWatch {
     repeats: Repeats,
     rewind: RewindFilter,
+    transforms: Transforms,
     target: Arc<dyn Target>,
     adds_sums: bool,
     /// Every change that is in doubt stops the direction, so none is applied.
@@ -69,34 +72,40 @@ impl RepeatWatch {
     pub fn new(
         repeats: Repeats,
         rewind: RewindFilter,
+        transforms: Transforms,
         target: Arc<dyn Target>,
         guard: Option<&SumGuard>,
     ) -> RepeatWatch {
         let stops = guard.is_some_and(|guard| guard.decided.is_empty());
-        RepeatWatch { repeats, rewind, target, adds_sums: guard.is_some(), stops }
+        RepeatWatch { repeats, rewind, transforms, target, adds_sums: guard.is_some(), stops }
     }
 
     /// Returns once any doubt about these is stored at the target. Until then `tell` is given the reason why they wait.
     pub async fn look_at(&mut self, pulled: &mut [Pulled], tell: impl Fn(Pulled)) {
         let (mut compares, mut doubts_sums, mut rewound) = (false, false, Vec::new());
+        let (graph, mut uncascaded) = (self.target.cascades(), Vec::new());
         for one in pulled {
             if let Pulled::Delivery(delivery, _) = one {
                 let verdict = self.repeats.arrives(&delivery.transaction.header);
                 compares |= if self.stops { verdict.doubts_earlier } else { verdict.needs_comparison() };
                 doubts_sums |= verdict.doubts_earlier && self.adds_sums;
                 rewound.extend(self.rewind.filter(delivery));
+                let at_target =
+                    |name: &TableName| self.transforms.of(name).map_or(name, |own| own.target()).clone();
+                uncascaded.extend(graph.may_miss(delivery, at_target));
             }
         }
         let doubts = [
             compares.then(|| Doubt::of_all(DoubtCause::AppliedTwice)),
             doubts_sums.then(|| Doubt::of_all(DoubtCause::MergedTwice)),
             (!rewound.is_empty()).then(|| Doubt::of(DoubtCause::Rewound, rewound)),
+            (!uncascaded.is_empty()).then(|| Doubt::of(DoubtCause::CascadesUncertain, uncascaded)),
         ];
         for doubt in doubts.into_iter().flatten() {
             while let Err(error) = self.target.mark_unverified(&doubt).await {
-                let reason = error
-                    .reason()
-                    .context("changes may be applied twice, and the tables cannot be marked as unverified");
+                let reason = error.reason().context(
+                    "the next changes may make tables differ, and these cannot be marked as unverified",
+                );
                 tell(Pulled::Disconnected { reason });
                 tokio::time::sleep(MARK_RETRY).await;
             }

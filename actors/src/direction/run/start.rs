@@ -151,7 +151,13 @@ fn start_pull(
         (args.pulls)(PullFrom { after, renews_to: ready.renews_to, receipts: Some(gtids.receipts.clone()) });
     let control = pull.control.clone();
     let rewind = RewindFilter::new(ready.renews_to, args.transforms.clone());
-    let watch = RepeatWatch::new(Repeats::new(gtids.clone()), rewind, args.target.clone(), sum_guard);
+    let watch = RepeatWatch::new(
+        Repeats::new(gtids.clone()),
+        rewind,
+        args.transforms.clone(),
+        args.target.clone(),
+        sum_guard,
+    );
     (task::spawn(forward(pull, watch, myself.clone(), incarnation)), control)
 }
 

@@ -20,7 +20,7 @@ impl CascadeObstacle {
     /// What is wrong.
     pub fn what(&self, key: &CascadeKey) -> String {
         let cause = match self {
-            CascadeObstacle::ParentExcluded => format!("its parent table {} is not included", key.parent),
+            CascadeObstacle::ParentExcluded => format!("the parent table {} is not included", key.parent),
             CascadeObstacle::Filtered(table) => format!("table {table} has a where filter"),
             CascadeObstacle::Masked(table, column) => format!("column {column} of table {table} is masked"),
         };

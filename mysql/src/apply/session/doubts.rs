@@ -64,9 +64,19 @@ pub(super) async fn mark_if_triggers_fire(
         WriteOp::Delete { .. } | WriteOp::DeleteHolder { .. } => "DELETE",
     };
     let source = session.replayer.source(&first.delivery.format);
-    if source.is_some_and(|source| source.flavour() != session.dialect.flavour())
-        || !session.doubts.looked_for.insert((event, table.clone()))
-    {
+    if source.is_some_and(|source| source.flavour() != session.dialect.flavour()) {
+        return Ok(());
+    }
+    mark_if_fired_by(session, event, table).await
+}
+
+/// For an `INSERT`, `UPDATE` or `DELETE` statement that is about to run, and that should fire none of the table's triggers.
+pub(super) async fn mark_if_fired_by(
+    session: &mut TargetSession,
+    event: &'static str,
+    table: &TableName,
+) -> Result<(), StepFailure> {
+    if !session.options.replicates_triggers || !session.doubts.looked_for.insert((event, table.clone())) {
         return Ok(());
     }
     // The triggers of pt-online-schema-change are meant to fire.

@@ -15,7 +15,7 @@ use weft_core::tables::quote;
 use super::{layout, places_of};
 use crate::apply::TargetOptions;
 use crate::apply::errors::StepFailure;
-use crate::apply::session::{TargetSession, row_events};
+use crate::apply::session::{TargetSession, doubts, row_events};
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KEYS_MAX};
 use crate::apply::values::{decode, literal};
@@ -61,6 +61,8 @@ fn takes_events(session: &TargetSession, write: &ChildWrite, shape: &Shape) -> b
 /// Rows are found by their primary key. In a table without one, all rows with the same foreign key change together.
 async fn by_sql(session: &mut TargetSession, write: &ChildWrite, shape: &Shape) -> Result<(), StepFailure> {
     let (options, table) = (Arc::clone(&session.options), &*write.rows.table);
+    let event = if write.rows().any(|row| row.after.is_some()) { "UPDATE" } else { "DELETE" };
+    doubts::mark_if_fired_by(session, event, &table.name).await?;
     let by = match table.is_keyless() {
         true => places_of(&options, &write.key, table, &write.key.columns)?,
         false => table.primary_key.iter().map(|at| usize::from(*at)).collect(),
