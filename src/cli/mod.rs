@@ -33,8 +33,8 @@ use std::ffi::OsString;
 use std::panic::{self, AssertUnwindSafe};
 use std::process::ExitCode;
 
-use clap::Parser;
 use clap::error::ErrorKind;
+use clap::{CommandFactory, Parser};
 use weft_demo::DemoOptions;
 
 use crate::admin::NodeVerb;
@@ -46,9 +46,10 @@ use args::{Args, Command};
 
 /// Runs the command line `arguments`, the program's name first, and says how the process ends.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
-    let args = match Args::try_parse_from(arguments) {
+    let arguments: Vec<OsString> = arguments.into_iter().collect();
+    let args = match Args::try_parse_from(&arguments) {
         Ok(args) => args,
-        Err(error) => return end_of_parsing(&error),
+        Err(error) => return end_of_parsing(&error, &arguments),
     };
     let run = || crate::log::install(args.log.as_deref(), args.log_format).and_then(|()| run(args.command));
     // What was unforeseen ends with 1, as documented, and not with the runtime's own status.
@@ -145,8 +146,21 @@ fn known_instance<'a>(deployment: &'a Deployment, name: &str) -> Result<&'a Inst
     )))
 }
 
+/// The command that the arguments start with, such as `weft held pass`.
+fn named_command(arguments: &[OsString]) -> String {
+    let root = Args::command();
+    let mut command = &root;
+    let mut names = vec!["weft"];
+    for argument in arguments.iter().skip(1) {
+        let Some(inner) = command.find_subcommand(argument) else { break };
+        names.push(inner.get_name());
+        command = inner;
+    }
+    names.join(" ")
+}
+
 /// Help and version are answers; everything else is a bad command line, told in one line.
-fn end_of_parsing(error: &clap::Error) -> ExitCode {
+fn end_of_parsing(error: &clap::Error, arguments: &[OsString]) -> ExitCode {
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => match out::raw(&error.render().to_string()) {
             Ok(()) => ExitCode::SUCCESS,
@@ -164,7 +178,7 @@ fn end_of_parsing(error: &clap::Error) -> ExitCode {
             let what = text.split("\n\nUsage:").next().unwrap_or(&text);
             let what = what.split("\n\nFor more information").next().unwrap_or(what);
             let what = text::on_one_line(what.trim_start_matches("error: "));
-            out::complain(format!("{what}; see weft --help"));
+            out::complain(format!("{what}; see {} --help", named_command(arguments)));
             ExitCode::from(2)
         }
     }

@@ -96,18 +96,14 @@ fn render(run: &RepairRun) -> Lines {
         RepairState::Running => "still running",
         RepairState::Stopped => "stopped",
     };
-    let compared = format!(
-        "{}, {}",
-        counted(sum(|table| table.done.into()), "table"),
-        counted(sum(|table| table.rows), "row")
-    );
+    let tables = counted(sum(|table| table.done.into()), "table");
     let keys = counted(sum(|table| table.different), "key");
     text.add(match (run.order.apply, run.state) {
-        (true, _) => format!("{state}: {} of {keys} repaired in {compared}", sum(|table| table.repaired)),
+        (true, _) => format!("{state}: {} of {keys} repaired in {tables}", sum(|table| table.repaired)),
         (false, RepairState::Different) => {
-            format!("{state}: {keys} in {compared}; nothing was changed; add --apply to repair the rows")
+            format!("{state}: {keys} in {tables}; nothing was changed; add --apply to repair the rows")
         }
-        (false, _) => format!("{state}: {compared}"),
+        (false, _) => format!("{state}: {tables}, {}", counted(sum(|table| table.rows), "row")),
     });
     text
 }

@@ -58,6 +58,8 @@ fn a_bad_command_line_is_one_line_and_exit_status_2() {
     for (arguments, said) in [
         (vec!["check"], "--config <FILE>"),
         (vec!["chek"], "unrecognized subcommand 'chek'"),
+        (vec!["chek", "held"], "see weft --help"),
+        (vec!["held", "pass", "shop.carts"], "see weft held pass --help"),
         (vec!["status", "--jsn"], "unexpected argument '--jsn'"),
         (vec!["node", "--config", "x"], "--node <ID>"),
         (vec!["node", "--config", "x", "list"], "cannot be used with"),

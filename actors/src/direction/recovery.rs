@@ -211,7 +211,7 @@ async fn ask_start(pulls: &StartPull) -> Result<Scn, RecoveryError> {
         Err(RecoveryError::NoStart(trouble))
     });
     let silent = |_| {
-        Err(RecoveryError::NoStart(StopCode::NodeUnreachable.because("the source's node cannot be reached")))
+        Err(RecoveryError::NoStart(StopCode::NodeUnreachable.because("the source's node has not answered")))
     };
     answer.await.unwrap_or_else(silent)
 }

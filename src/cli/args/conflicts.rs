@@ -43,7 +43,7 @@ pub struct ListConflictsArgs {
     /// Show only the conflicts in this table
     #[arg(long, value_name = "TABLE")]
     pub table: Option<String>,
-    /// Show only the conflicts in which a row contains this value, such as its primary key
+    /// Show only the conflicts in which a row contains this value, such as 42 for the primary key id = 42
     #[arg(long, value_name = "VALUE")]
     pub key: Option<String>,
     /// Show only the conflicts that are older than the one with this id
