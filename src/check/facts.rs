@@ -217,6 +217,11 @@ impl InstanceFacts {
         let alike = self.tables.index().spelled(&name.to_string());
         alike.into_iter().map(|at| &self.tables[at]).find(|table| table.name == *name)
     }
+
+    /// Whether the table is known not to exist. The server hides a schema from an account without privileges in it.
+    pub fn lacks_table(&self, name: &TableName) -> bool {
+        self.table(name).is_none() && self.grants.somewhere_in("SELECT", &name.schema)
+    }
 }
 
 impl TableFacts {

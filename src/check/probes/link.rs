@@ -157,7 +157,7 @@ fn differing(
             name.quoted(),
             link.from.instance
         );
-        return (!link.channel.copies)
+        return (!link.channel.copies && link.to.lacks_table(name))
             .then(|| Finding::warning("no-table", instance, what, fix).of_channel(&link.channel.name));
     };
     if !same_primary_key(there, table) {

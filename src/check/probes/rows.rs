@@ -22,7 +22,7 @@ pub(super) fn left_behind(link: &CheckedDirection<'_>) -> Vec<Finding> {
         let transform = transforms.of(name);
         let there = transform.map_or(*name, |transform| transform.target());
         let takes_all = transform.is_none_or(|transform| transform.condition.is_none());
-        from.filled.contains(name) && takes_all && (to.empty.contains(there) || to.table(there).is_none())
+        from.filled.contains(name) && takes_all && (to.empty.contains(there) || to.lacks_table(there))
     };
     let chosen = from.chosen(&channel.tables_at(&from.instance)).map(|table| &table.name);
     let left: Vec<String> = chosen.filter(is_left).map(ToString::to_string).collect();

@@ -380,6 +380,11 @@ fn clocks_packets_and_shapes_that_differ_are_found() {
         |from: &mut InstanceFacts, _: &mut InstanceFacts| set("max_allowed_packet", "33554432")(from);
     assert_eq!(found_between(larger), [(Level::Error, "max-allowed-packet")]);
     assert_eq!(found_between(|_, to| to.tables.clear()), [(Level::Warning, "no-table")]);
+    let hidden = found_between(|_, to| {
+        to.tables.clear();
+        to.grants = Grants::parse("weft@%", ["GRANT SELECT ON `weft`.* TO `weft`@`%`"]);
+    });
+    assert!(hidden.is_empty(), "a table that the account cannot see may exist: {hidden:?}");
     let wider = |_: &mut InstanceFacts, to: &mut InstanceFacts| {
         to.tables[0].columns[0].column_type = "bigint(20)".to_owned();
     };
