@@ -94,8 +94,11 @@ async fn take(way: WayOut, number: u32, look: &LookArgs) -> Result<u8, Failure> 
     let request = client.post(&format!("/v1/held/{number}/{}", way.as_str()));
     let one: HeldTables = client.ask(request.timeout(COMMAND_MAX)).await?;
     out::answer(&one, look.json, |HeldTables { held, .. }| {
-        let outcome = if way == WayOut::Pass { &held.pass } else { &held.skip };
-        Lines::of(format!("{} {number}: {}", way.as_str(), outcome.as_deref().unwrap_or_default()))
+        let (done, outcome) = match way {
+            WayOut::Pass => ("passed", &held.pass),
+            WayOut::Skip => ("skipped", &held.skip),
+        };
+        Lines::of(format!("{done} change {number}, which {}", outcome.as_deref().unwrap_or_default()))
     })?;
     Ok(0)
 }

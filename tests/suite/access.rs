@@ -115,11 +115,14 @@ async fn only_an_admin_passes_what_takes_rows_away_and_who_else_tried_is_on_reco
     let records = std::mem::take(&mut *node.records.lock().expect("nobody panicked"));
     let [Record { who, action, outcome: Some(_), .. }] = records.as_slice() else { panic!("{records:?}") };
     assert_eq!((who.as_str(), action.as_str()), ("oncall", "pass"));
-    assert_eq!(held("skip 123456", "oncall").await.stdout, "skip 123456: goes on without it\n");
+    assert_eq!(
+        held("skip 123456", "oncall").await.stdout,
+        "skipped change 123456, which goes on without it\n"
+    );
     // This node's status never shows that the statement has run.
     assert_eq!(
         held("pass 123456", "deploy").await.stdout,
-        "pass 123456: runs it; the statement has not finished yet, so check it with weft held list\n"
+        "passed change 123456, which runs it; the statement has not finished yet, so check it with weft held list\n"
     );
     assert!(held("pass 654321", "deploy").await.one_line().contains("no held change 654321"));
     server.stop().await;
