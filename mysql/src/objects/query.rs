@@ -118,6 +118,10 @@ impl ObjectQuery {
                 parts,
                 printed: None,
             };
+            // MySQL stores the semicolon after a body only if another statement followed it in the same request.
+            if let Some(body) = found.parts.get_mut("body") {
+                body.truncate(body.trim_end_matches(';').trim_end().len());
+            }
             found.table =
                 found.parts.get("table").map(|table| TableName::new(found.object.name.schema.clone(), table));
             Some(found)

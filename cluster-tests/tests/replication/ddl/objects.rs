@@ -34,7 +34,8 @@ async fn objects(server: &Server) -> Vec<String> {
         let select = format!(
             "SELECT {prefix}_NAME, {settings}, {parts} FROM information_schema.{table} WHERE {prefix}_SCHEMA = 'shop'"
         );
-        all.extend(server.text(&select).await);
+        // MySQL keeps the semicolon that ends a statement only if another statement follows.
+        all.extend(server.text(&select).await.iter().map(|row| row.trim_end_matches(';').to_owned()));
     }
     all.sort();
     all
