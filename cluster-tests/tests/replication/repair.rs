@@ -79,7 +79,10 @@ async fn damage_is_listed_and_then_mended_on_record(flavour: Flavour) {
     assert_eq!(bj.text(record).await, ["sh.main|repaired|loopback|c|new|5"]);
     assert_eq!(sh.text("SELECT verdict FROM weft.conflict").await, [""; 0]);
     let asked = |words: &[&str]| run_program(&[words, &["--admin", &deployment.admin_url(SH)]].concat()).1;
-    assert_says(&asked(&["audit"]), &["repair channel orders", "users; bj.main is right; key (-9)"]);
+    assert_says(
+        &asked(&["audit"]),
+        &["repair channel orders", "users; bj.main has the correct rows; key (-9)"],
+    );
     assert_says(&asked(&["conflicts", "list", "bj.main"]), &["repaired"]);
     wait_metric(deployment, SH, "weft_repair_rows_total", |rows| rows == 5.0).await;
 

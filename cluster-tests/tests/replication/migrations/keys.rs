@@ -58,7 +58,7 @@ async fn rows_do_not_meet_in_a_key_that_the_target_has_got_first(flavour: Flavou
     pair.channel("resume");
     wait_both(&pair, "t", &["1|20", "2|10", "200|30"]).await;
     let (log, metrics) = (pair.deployment.log(BJ), metrics(&pair.deployment, BJ).await);
-    assert_eq!(log.matches("has a unique key in shop.t").count(), 1, "{log}");
+    assert_eq!(log.matches("has a unique key or system versioning in shop.t").count(), 1, "{log}");
     let stops = Vec::from_iter(metrics.lines().filter(|line| line.starts_with("weft_shard_stops_total")));
     assert!(!stops.is_empty() && stops.iter().all(|line| line.ends_with(" 0")), "{stops:?}");
 }
