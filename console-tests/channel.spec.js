@@ -77,7 +77,7 @@ test("a command that is refused says why, and changes nothing", async ({ page })
   await world("equal/sh", "shop.later");
   const dialog = page.getByRole("dialog");
   await dialog.getByRole("button", { name: "Skip permanently" }).click();
-  await expect(dialog.getByRole("alert")).toContainText("is not stopped at");
+  await expect(dialog.getByRole("alert")).toContainText("is no longer stopped at");
   await picture(page, "refused");
   await dialog.getByRole("button", { name: "Close" }).click();
   await expect(direction(page).locator(".badge")).toHaveText("running");

@@ -2,9 +2,12 @@ import { expect, picture, test, world } from "./support.js";
 
 // Both sites changed the same three rows while neither heard of the other; bj was later.
 
+/** Earlier tests leave entries about other tables in the conflict log. */
+const ofUsers = (page) => page.locator(".conflict", { hasText: "shop.users" });
+
 test("conflicts show both rows, with what differs, whatever is in them", async ({ page }) => {
   await page.goto("/#/conflicts?instance=bj.main");
-  const conflicts = page.locator(".conflict");
+  const conflicts = ofUsers(page);
   await expect(conflicts).toHaveCount(3);
   const hostile = conflicts.filter({ hasText: "id = 1" });
   // It is text, and no picture that does not load.
@@ -34,14 +37,14 @@ test("conflicts show both rows, with what differs, whatever is in them", async (
 test("the other row is taken, comes to all sites, and is taken only while nothing came after it", async ({ page }) => {
   await page.goto("/#/conflicts?instance=sh.main");
   const take = async (key) => {
-    await page.locator(".conflict", { hasText: key }).getByRole("button", { name: /^Restore the row|^Apply the delete/ }).click();
+    await ofUsers(page).filter({ hasText: key }).getByRole("button", { name: /^Restore the row|^Apply the delete/ }).click();
     return page.getByRole("dialog");
   };
   const dialog = await take("id = 1");
   await expect(dialog).toContainText("Restore the row from sh.main?");
   await dialog.getByRole("button", { name: "Restore this row" }).click();
   await expect(dialog).toBeHidden();
-  await expect(page.locator(".conflict", { hasText: "id = 1" })).toContainText("was restored by an operator");
+  await expect(ofUsers(page).filter({ hasText: "id = 1" })).toContainText("was restored by an operator");
   await world("equal/sh", "shop.users");
   const row = "SELECT CONCAT_WS(' ', name, score = CAST(0.1 AS FLOAT), HEX(photo)) FROM shop.users WHERE id = 1";
   expect(await world("ask/sh", row)).toBe("<img src=x onerror=alert(1)> 1 00FF");
@@ -54,14 +57,14 @@ test("the other row is taken, comes to all sites, and is taken only while nothin
   await late.getByRole("button", { name: "Close" }).click();
   expect(await world("ask/bj", "SELECT city FROM shop.users WHERE id = 2")).toBe("Deal");
   await page.reload();
-  const changed = page.locator(".conflict", { hasText: "id = 2" });
+  const changed = ofUsers(page).filter({ hasText: "id = 2" });
   await expect(changed).toContainText("The row has changed again");
   await expect(changed).not.toContainText("Current row");
   await expect(changed.getByRole("button")).toHaveCount(0);
 
   // The conflict log of the other site is read and used by way of this one.
   await page.goto("/#/conflicts?instance=bj.main");
-  await expect(page.locator(".conflict", { hasText: "id = 1" })).toContainText("The row that lost was restored, and is the current row.");
+  await expect(ofUsers(page).filter({ hasText: "id = 1" })).toContainText("The row that lost was restored, and is the current row.");
   const gone = await take("id = 3");
   await gone.getByRole("button", { name: "Delete the row" }).click();
   await expect(gone).toBeHidden();
