@@ -28,7 +28,8 @@ impl<'a> Review<'a> {
         acceptance: &Acceptance,
     ) -> Review<'a> {
         let mut review = Review::default();
-        for finding in findings {
+        // Warnings decide nothing, and thousands of channels can have several each.
+        for finding in findings.iter().filter(|one| one.level == Level::Error || one.is_inconclusive()) {
             let is_accepted = acceptance.codes.contains(&finding.code);
             let mut feeds = new.feeds.values().filter(|feed| changes.feeds.contains(&feed.name));
             let mut blocks = finding.level == Level::Error && feeds.any(|feed| finding.concerns_feed(feed));
