@@ -88,7 +88,9 @@ async fn one_way_rows_wait_for_the_word_that_the_target_is_altered(flavour: Flav
 
 #[tokio::test]
 async fn replicated_statements_need_no_word_and_a_merged_row_follows_its_columns_too() {
-    let merging = format!("{TWO_WAYS}conflict = 'merge'\ndecides = 'sh'\nsums = ['shop.t.v']\n");
+    let merging = format!(
+        "{TWO_WAYS}conflict = 'merge'\ndecides = 'sh'\nsums = ['shop.t.v']\naccept = ['sum-nullable']\n"
+    );
     let mut pair = with_a_row(Flavour::MariaDb, &merging).await;
     pair.deployment.terminate(BJ);
     at_sh(&pair, &format!("{AGAIN}; UPDATE t SET v = v + 1, a = 7")).await;
