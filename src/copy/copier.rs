@@ -123,6 +123,7 @@ impl Copier<'_> {
         if followed == Ok(true) {
             return Ok(());
         }
+        let statement_settled = pass.next_statement_settled();
         pass.prepare().boxed().await?;
         book.signal_stale(route);
         signals.is_unplanned.set(false);
@@ -133,10 +134,17 @@ impl Copier<'_> {
             return Ok(());
         }
         pass.objects().boxed().await?;
-        signals.is_filling.set(!book.due(CopyStep::Fill).is_empty());
-        pass.fill().boxed().await?;
-        signals.is_filling.set(false);
-        pass.each(CopyStep::Compare, |stored| pass.compare_in_order(stored).boxed()).await
+        let rows = async {
+            signals.is_filling.set(!book.due(CopyStep::Fill).is_empty());
+            pass.fill().boxed().await?;
+            signals.is_filling.set(false);
+            pass.each(CopyStep::Compare, |stored| pass.compare_in_order(stored).boxed()).await
+        };
+        // The rows of other tables can take hours, and a table that no longer has to wait needs a new pass.
+        tokio::select! {
+            ended = rows => ended,
+            () = statement_settled => Ok(()),
+        }
     }
 
     fn planner(&self) -> CopyPlanner<'_> {

@@ -1,5 +1,8 @@
 //! Keeps the jobs in step with the source's renames, truncations and drops. The decisions are [`weft_core::copy::moves`]'s.
 
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tokio::time::sleep;
 use weft_actors::node::fill::CopyError;
 use weft_core::copy::job::{CopyStep, TableJob};
 use weft_core::copy::moves::TableMoves;
@@ -7,7 +10,7 @@ use weft_core::hold::line::SideLines;
 use weft_core::tables::TableName;
 use weft_mysql::apply::table_session::jobs::StoredJob;
 
-use super::{Copier, CopyPass, in_time};
+use super::{Copier, CopyPass, TABLE_AGAIN_AFTER, in_time};
 use crate::copy::sites::moved;
 
 impl CopyPass<'_> {
@@ -73,6 +76,19 @@ impl CopyPass<'_> {
             "a statement at {from} renamed, emptied or dropped the table (SCN {scn}); the copy continues once that \
              statement was run or skipped at {to}: see weft status and weft held list"
         )))
+    }
+
+    /// Completes when one of the jobs that are waiting for a statement at the time of the call is due again.
+    pub(super) fn next_statement_settled(&self) -> BoxFuture<'_, ()> {
+        let mut waiting = self.copier.book.unfinished();
+        waiting.retain(|stored| stored.job.is_open() && self.require_statement_settled(&stored.job).is_err());
+        async move {
+            while waiting.iter().all(|stored| self.require_statement_settled(&stored.job).is_err()) {
+                sleep(TABLE_AGAIN_AFTER).await;
+            }
+            sleep(TABLE_AGAIN_AFTER).await;
+        }
+        .boxed()
     }
 
     /// Removes the job of a table that the source no longer has, unless the target still has it.
