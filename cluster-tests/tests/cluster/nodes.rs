@@ -202,8 +202,9 @@ async fn a_new_configuration_is_applied_to_all_sites_while_they_run() {
         let (config, admin) = (new.display().to_string(), cluster.deployment.admin_url(1));
         let (status, out, err) =
             run_program(&[&["apply", "--config", &config, "--admin", &admin], more].concat());
-        // The servers of a test are not set up as those of a site should be.
-        let said: String = out.split_inclusive('\n').filter(|line| !line.starts_with("warning ")).collect();
+        // The servers of a test are not set up as those of a site should be, and `shop.u` has a unique key.
+        let is_finding = |line: &str| line.starts_with("warning ") || line.contains("[unique-keys]");
+        let said: String = out.split_inclusive('\n').filter(|line| !is_finding(line)).collect();
         (status, said, err)
     };
     let (status, out, err) = apply(&["--dry-run"]);
