@@ -16,6 +16,10 @@ const SIDE_IDS: u64 = 100_000_000;
 /// Parents in the backlog that cascades, and the children of each.
 const PARENTS: u64 = 100;
 const CHILDREN_EACH: u64 = 10_000;
+/// The customers that inserted orders refer to.
+const CUSTOMERS: u64 = 1_000;
+const ORDER_COLUMNS: &str =
+    "id BIGINT PRIMARY KEY, customer INT NOT NULL, note VARCHAR(60) NOT NULL, KEY (customer)";
 
 /// A kind of load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,13 +34,15 @@ pub enum Backlog {
     Spread,
     /// One `DELETE` that cascades into a million rows. Only on MariaDB, which does not log them.
     Cascade,
+    /// B, with a cascading foreign key from each row to one of 1,000 parents. No parent is deleted.
+    Linked,
 }
 
 impl Backlog {
     fn transactions(self, percent: u64) -> u64 {
         let whole = match self {
             Backlog::A => 30_000,
-            Backlog::B | Backlog::Spread => 100_000,
+            Backlog::B | Backlog::Spread | Backlog::Linked => 100_000,
             Backlog::C => 500,
             Backlog::Cascade => return 1,
         };
@@ -47,7 +53,7 @@ impl Backlog {
     pub fn rows(self, percent: u64) -> u64 {
         let each = match self {
             Backlog::A => 4,
-            Backlog::B | Backlog::Spread => 1,
+            Backlog::B | Backlog::Spread | Backlog::Linked => 1,
             Backlog::C => 1_000,
             Backlog::Cascade => percent.min(PARENTS) * CHILDREN_EACH,
         };
@@ -58,7 +64,7 @@ impl Backlog {
     pub fn tables(self) -> Vec<String> {
         match self {
             Backlog::A => (1..=8).map(|n| format!("bench.sbtest{n}")).collect(),
-            Backlog::B | Backlog::C => vec!["bench.orders".to_owned()],
+            Backlog::B | Backlog::C | Backlog::Linked => vec!["bench.orders".to_owned()],
             Backlog::Cascade => vec!["bench.customers".to_owned(), "bench.orders".to_owned()],
             Backlog::Spread => (0..TABLES).map(|n| format!("bench.orders{n}")).collect(),
         }
@@ -68,7 +74,7 @@ impl Backlog {
     pub fn indexed_column(self) -> &'static str {
         match self {
             Backlog::A => "k",
-            Backlog::B | Backlog::C | Backlog::Spread | Backlog::Cascade => "customer",
+            Backlog::B | Backlog::C | Backlog::Spread | Backlog::Cascade | Backlog::Linked => "customer",
         }
     }
 
@@ -79,17 +85,15 @@ impl Backlog {
             Backlog::A => sysbench(server, &["--table-size=100000", "--threads=2", "prepare"]).await,
             Backlog::Cascade => {
                 let children = PARENTS * CHILDREN_EACH;
-                let tables = format!(
-                    "USE bench; CREATE TABLE customers (customer INT PRIMARY KEY); CREATE TABLE orders (id BIGINT PRIMARY \
-                     KEY, customer INT NOT NULL, note VARCHAR(60) NOT NULL, FOREIGN KEY (customer) REFERENCES customers \
-                     (customer) ON DELETE CASCADE); INSERT INTO customers SELECT seq FROM seq_1_to_{PARENTS}; INSERT INTO \
-                     orders SELECT seq, (seq - 1) DIV {CHILDREN_EACH} + 1, 'what the order is about' FROM seq_1_to_{children}"
+                let orders = format!(
+                    "INSERT INTO orders SELECT seq, (seq - 1) DIV {CHILDREN_EACH}, 'what the order is about' \
+                     FROM seq_1_to_{children}"
                 );
-                server.execute(&tables).await;
+                server.execute(&format!("{}; {orders}", linked_tables())).await;
             }
+            Backlog::Linked => server.execute(&linked_tables()).await,
             Backlog::B | Backlog::C | Backlog::Spread => {
-                let columns = "id BIGINT PRIMARY KEY, customer INT NOT NULL, note VARCHAR(60) NOT NULL";
-                let create = |table| format!("CREATE TABLE {table} ({columns}, KEY (customer))");
+                let create = |table| format!("CREATE TABLE {table} ({ORDER_COLUMNS})");
                 let statements: Vec<String> = self.tables().into_iter().map(create).collect();
                 server.execute(&statements.join(";")).await;
             }
@@ -114,15 +118,25 @@ impl Backlog {
                 let threads = format!("--threads={WRITERS}");
                 sysbench(server, &["--table-size=100000", "--time=0", &events, &threads, "run"]).await;
             }
-            Backlog::B | Backlog::C | Backlog::Spread => {
+            Backlog::B | Backlog::C | Backlog::Spread | Backlog::Linked => {
                 let rows = self.rows(percent) / transactions;
                 insert(server, &self.tables(), (transactions, rows), side).await;
             }
             Backlog::Cascade => {
-                server.execute(&format!("DELETE FROM bench.customers WHERE customer <= {percent}")).await
+                let parents = percent.min(PARENTS);
+                server.execute(&format!("DELETE FROM bench.customers WHERE customer < {parents}")).await
             }
         }
     }
+}
+
+/// The customers, and an empty table of orders that go with them.
+fn linked_tables() -> String {
+    let customers = Vec::from_iter((0..CUSTOMERS).map(|customer| format!("({customer})"))).join(",");
+    format!(
+        "USE bench; CREATE TABLE customers (customer INT PRIMARY KEY); INSERT INTO customers VALUES {customers}; \
+         CREATE TABLE orders ({ORDER_COLUMNS}, FOREIGN KEY (customer) REFERENCES customers (customer) ON DELETE CASCADE)"
+    )
 }
 
 async fn sysbench(server: &Server, arguments: &[&str]) {
@@ -163,6 +177,7 @@ async fn insert(server: &Server, tables: &[String], (transactions, each): (u64, 
 }
 
 fn insert_rows(table: &str, first: u64, rows: u64) -> String {
-    let values = (first..first + rows).map(|id| format!("({id},{},'what order {id} is about')", id % 1_000));
+    let values =
+        (first..first + rows).map(|id| format!("({id},{},'what order {id} is about')", id % CUSTOMERS));
     format!("INSERT INTO {table} VALUES {}", values.collect::<Vec<_>>().join(","))
 }

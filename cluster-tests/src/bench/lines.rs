@@ -119,7 +119,7 @@ impl Race {
                     10.0
                 }
             }
-            (Backlog::C | Backlog::Spread, _) => 1.0,
+            (Backlog::C | Backlog::Spread | Backlog::Linked, _) => 1.0,
             (Backlog::Cascade, _) => 0.5,
         };
         let mut figures = vec![Figure {

@@ -157,6 +157,42 @@ impl Sites {
     }
 }
 
+/// What a cascade has cost a two-way channel.
+#[derive(Debug, Clone, Copy)]
+pub struct TwoWayCascade {
+    /// Until the target has committed it.
+    pub there: CatchUp,
+    /// From then until the source has applied the cascaded rows, which come back to it.
+    pub back: Duration,
+    /// The rows that came back.
+    pub rows_back: u64,
+    /// The entries of the larger of the two ledgers.
+    pub ledger_keys: f64,
+}
+
+/// As [`catch_up`], but also waits for what the target's cascade sends back. The memory includes that.
+pub async fn cascade_two_ways(prepared: &Prepared) -> TwoWayCascade {
+    let sites = Sites::paused(prepared, false, (BenchWays::Both, SHARDS), "").await;
+    let began = Instant::now();
+    sites.order(BJ, "resume").await;
+    sites.wait_target(&prepared.end).await;
+    let (took, cpu) = (began.elapsed(), sites.cpu());
+    sites.wait_source(&sites.target.binlog_position().await).await;
+    let back = began.elapsed() - took;
+    prepared.assert_equal(&sites.source, &sites.target).await;
+    let status =
+        sites.deployment.direction(SH, "bench", "bj.main").await.expect("the node has just answered");
+    let there = CatchUp { rows: prepared.rows, took, cpu, memory_mib: sites.memory_mib() };
+    let mut ledger_keys = 0.0_f64;
+    for node in [SH, BJ] {
+        let metrics = sites.deployment.metrics(node).await.expect("the node has just answered");
+        let line = metrics.lines().find(|line| line.starts_with("weft_ledger_keys"));
+        let keys = line.and_then(|line| line.rsplit(' ').next()?.parse().ok());
+        ledger_keys = ledger_keys.max(keys.expect("a node that captures has a ledger"));
+    }
+    TwoWayCascade { there, back, rows_back: status.rows_applied + status.rows_skipped, ledger_keys }
+}
+
 /// Has a channel catch up with the source's backlog, once its direction into the target is resumed: as a replica that
 /// was stopped is started. The CPU is that of all, from the binlog on.
 pub async fn catch_up(prepared: &Prepared, durable: bool, ways: BenchWays, shards: u16) -> CatchUp {

@@ -11,7 +11,9 @@ use cluster_tests::bench::backlog::Backlog;
 use cluster_tests::bench::lines::Race;
 use cluster_tests::bench::prepared::Prepared;
 use cluster_tests::bench::report::Report;
-use cluster_tests::bench::{binlog, capture, copy, delay, distance, feed, readers, scale, two_ways};
+use cluster_tests::bench::{
+    binlog, capture, copy, delay, distance, feed, foreign_keys, readers, scale, two_ways,
+};
 use cluster_tests::servers::Flavour;
 
 /// What can be measured alone.
@@ -28,6 +30,8 @@ enum BenchPart {
     C,
     /// One `DELETE` that cascades into a million rows, on MariaDB: the same.
     Cascade,
+    /// Inserts into a table with a cascading key, against one without; and that `DELETE` in a two-way channel.
+    ForeignKeys,
     /// What the source's node does alone: from the binlog to the event buffer, and from there to a reader.
     Capture,
     /// Five million rows into an empty site: by a dump, and by `start = "copy"`.
@@ -154,6 +158,7 @@ async fn measure(args: &BenchArgs, part: BenchPart, flavour: Flavour, report: &m
     let (percent, rounds) = (args.percent, args.rounds);
     report.others.extend(match part {
         BenchPart::Capture => capture::measure(flavour, percent, rounds).await,
+        BenchPart::ForeignKeys => foreign_keys::measure(flavour, percent, rounds).await,
         BenchPart::Copy => copy::measure(flavour, percent, rounds).await,
         BenchPart::Feed => feed::measure(flavour, percent, rounds).await,
         BenchPart::Readers => readers::measure(flavour, percent, rounds).await,
