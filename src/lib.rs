@@ -3,6 +3,7 @@
 
 pub mod admin;
 pub mod alerts;
+pub mod barrier;
 pub mod cause;
 pub mod check;
 pub mod cli;

@@ -1,10 +1,18 @@
 //! What one actor writes and others read.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::Notify;
 
 /// A value that one actor writes and others read: small, copied whole.
 #[derive(Debug, Default)]
-pub struct Board<T>(Arc<Mutex<T>>);
+pub struct Board<T>(Arc<BoardValue<T>>);
+
+#[derive(Debug, Default)]
+struct BoardValue<T> {
+    value: Mutex<T>,
+    updated: Notify,
+}
 
 impl<T> Clone for Board<T> {
     fn clone(&self) -> Board<T> {
@@ -14,11 +22,15 @@ impl<T> Clone for Board<T> {
 
 impl<T: Clone> Board<T> {
     pub fn new(value: T) -> Board<T> {
-        Board(Arc::new(Mutex::new(value)))
+        Board(Arc::new(BoardValue { value: Mutex::new(value), updated: Notify::new() }))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, T> {
+        self.0.value.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub fn get(&self) -> T {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.lock().clone()
     }
 
     pub fn set(&self, value: T) {
@@ -26,6 +38,41 @@ impl<T: Clone> Board<T> {
     }
 
     pub fn update<R>(&self, change: impl FnOnce(&mut T) -> R) -> R {
-        change(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        let result = change(&mut self.lock());
+        self.0.updated.notify_waiters();
+        result
+    }
+
+    /// Returns once the value meets the condition, which is checked now and after updates. Cancel-safe.
+    pub async fn wait_for(&self, condition: impl Fn(&T) -> bool) {
+        loop {
+            // It is created before the check, so that it also sees an update between the check and the await.
+            let updated = self.0.updated.notified();
+            if condition(&self.lock()) {
+                return;
+            }
+            updated.await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[test]
+    fn a_waiter_returns_at_the_update_that_meets_its_condition() {
+        let board = Board::new(1);
+        assert!(board.wait_for(|value| *value == 1).now_or_never().is_some());
+        let mut waiting = pin!(board.wait_for(|value| *value == 3));
+        assert!(waiting.as_mut().now_or_never().is_none());
+        board.set(2);
+        assert!(waiting.as_mut().now_or_never().is_none());
+        board.set(3);
+        assert!(waiting.now_or_never().is_some());
     }
 }

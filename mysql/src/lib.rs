@@ -4,6 +4,7 @@ pub mod apply;
 pub mod archive;
 pub mod ask;
 pub mod auto_increment;
+pub mod binlog_end;
 pub mod binlog_filter;
 pub mod binlog_store;
 pub mod cascades;

@@ -115,6 +115,13 @@ impl Servers {
         }
     }
 
+    /// Whether this server answers, and no other server that can be reached now has been promoted in its place.
+    pub(super) async fn is_still_chosen(&self, server_id: u32) -> bool {
+        let last = LastCaptured { server_id, gtids: Default::default() };
+        let chosen = self.look(PrimaryUse::Read, Some(&last), REACH_MAX).await;
+        chosen.is_ok_and(|(_, identity)| identity.server.server_id == server_id)
+    }
+
     /// The primary, whatever it lacks, if it can be got at from here now.
     pub async fn reached(&self) -> Option<Endpoint> {
         let (index, _) = self.look(None, REACH_MAX).await.ok()?;

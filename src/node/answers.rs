@@ -7,6 +7,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::ports::Answers;
 
+use crate::barrier::request::BarrierRequest;
 use crate::copy::sites::CopyRequest;
 use crate::node::configuration::{editions, findings};
 use crate::node::operators::conflicts::ConflictRequest;
@@ -59,6 +60,9 @@ impl Answers for NodeAnswers {
                 RequestKind::Readers => serve(own, payload, |asked| comparisons.readers.read(asked)).await,
                 RequestKind::Repairs => {
                     serve(own, payload, |asked| repairs.sites.router.route::<RepairRequest>(asked)).await
+                }
+                RequestKind::Barriers => {
+                    serve(own, payload, |asked| repairs.sites.router.route::<BarrierRequest>(asked)).await
                 }
                 RequestKind::Copies => {
                     serve(own, payload, |asked| repairs.sites.router.route::<CopyRequest>(asked)).await

@@ -60,10 +60,12 @@ pub enum RequestKind {
     Archives = b'b',
     /// Approvals of migrations, and the details of held tables.
     Migrations = b'M',
+    /// Positions and watermarks, for a barrier.
+    Barriers = b'W',
 }
 
 impl RequestKind {
-    const ALL: [RequestKind; 23] = [
+    const ALL: [RequestKind; 24] = [
         RequestKind::Group,
         RequestKind::Orders,
         RequestKind::Conflicts,
@@ -87,6 +89,7 @@ impl RequestKind {
         RequestKind::FeedOrders,
         RequestKind::Archives,
         RequestKind::Migrations,
+        RequestKind::Barriers,
     ];
 
     /// The kind of a request, and its payload; None: a newer release asks.

@@ -25,6 +25,7 @@ use crate::node::serving::traces::Traces;
 use crate::node::serving::{direction, referee};
 use crate::watch::marks::InstanceMarks;
 use crate::watch::report::WatchReport;
+use weft_mysql::binlog_end::BinlogEndReader;
 use weft_mysql::migrations::MigrationStore;
 use weft_mysql::servers::Servers;
 
@@ -52,6 +53,8 @@ pub struct Runtime {
     pub marks: BTreeMap<String, InstanceMarks>,
     /// By instance: the approvals of its migrations.
     pub migrations: BTreeMap<String, MigrationStore>,
+    /// By instance: asks its primary where the binlog ends.
+    pub binlog_ends: BTreeMap<String, BinlogEndReader>,
     /// Of each direction into this site.
     pub books: Vec<CopyBook>,
     /// By feed: the sinks of those whose instance is at this site.
@@ -84,6 +87,7 @@ impl Runtime {
             watched: BTreeMap::new(),
             marks: BTreeMap::new(),
             migrations: BTreeMap::new(),
+            binlog_ends: BTreeMap::new(),
             books: Vec::new(),
             sinks: BTreeMap::new(),
             reader_ration: Board::default(),
@@ -145,6 +149,10 @@ impl Runtime {
             migrations: servers
                 .iter()
                 .map(|(name, servers)| (name.clone(), MigrationStore::new(name, servers.clone())))
+                .collect(),
+            binlog_ends: servers
+                .iter()
+                .map(|(name, servers)| (name.clone(), BinlogEndReader::new(name, servers.clone())))
                 .collect(),
             conflicts_24h: servers.keys().map(|name| (name.clone(), Board::default())).collect(),
             is_down: servers.keys().map(|name| (name.clone(), Board::default())).collect(),

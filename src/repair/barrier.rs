@@ -1,16 +1,18 @@
-//! Waits until everything that was committed anywhere has arrived everywhere.
+//! The [barrier](crate::barrier) for one table: waits until everything that was committed anywhere has arrived everywhere.
 
 use std::time::Duration;
 
-use futures::future::try_join_all;
-use tokio::time::{Instant, sleep};
-use weft_core::repair::BarrierState;
+use futures::FutureExt;
+use futures::future::{BoxFuture, try_join_all};
+use tokio::time::{Instant, sleep_until};
 use weft_core::scn::Scn;
 use weft_core::site::DirectionName;
 
 use super::scope::TableScope;
 use super::sites::{RepairAnswer, RepairError, RepairRequest, RepairSites};
+use crate::barrier::ArrivalProbe;
 
+/// A node of an older release does not wait for progress before it replies.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// A direction is waited for as long as it gets on, and then so long.
 const STILL_MAX: Duration = Duration::from_secs(60);
@@ -22,7 +24,7 @@ pub struct SourceEpochs(Vec<Option<u32>>);
 /// So that nobody learns it only behind a comparison of hours.
 pub(super) async fn require_running(sites: &dyn RepairSites, scope: &TableScope) -> Result<(), RepairError> {
     for direction in &scope.directions {
-        watermark(sites, scope, direction).await?;
+        watermark(sites, scope, direction, None).await?;
     }
     Ok(())
 }
@@ -50,23 +52,45 @@ async fn arrival(
     scope: &TableScope,
     direction: &DirectionName,
 ) -> Result<Option<Scn>, RepairError> {
-    let (mut wanted, mut seen_before) = (tip(sites, direction).await?, None);
-    let mut moved = (None, Instant::now());
-    loop {
-        let now = watermark(sites, scope, direction).await?;
-        match BarrierState::of(wanted, seen_before, now) {
-            BarrierState::Arrived => return Ok(wanted),
-            BarrierState::TipIsStale => (wanted, seen_before) = (tip(sites, direction).await?, now),
-            BarrierState::Behind if now != moved.0 => moved = (now, Instant::now()),
-            BarrierState::Behind if moved.1.elapsed() > STILL_MAX => {
-                let DirectionName { from, to, .. } = direction;
-                return Err(RepairError::Away(format!(
-                    "replication from {from} to {to} is making no progress; run weft status to see why"
-                )));
+    let wanted = tip(sites, direction).await?;
+    crate::barrier::arrival(&TableProbe { sites, scope, direction }, wanted).await
+}
+
+/// Observes a direction for one table. Other tables may be held, but it gives up if the direction does not run.
+struct TableProbe<'a> {
+    sites: &'a dyn RepairSites,
+    scope: &'a TableScope,
+    direction: &'a DirectionName,
+}
+
+impl ArrivalProbe for TableProbe<'_> {
+    type Error = RepairError;
+
+    fn position(&self) -> BoxFuture<'_, Result<Option<Scn>, RepairError>> {
+        tip(self.sites, self.direction).boxed()
+    }
+
+    fn watermark(&self, wanted: Option<Scn>) -> BoxFuture<'_, Result<Option<Scn>, RepairError>> {
+        async move {
+            let mut moved = (None, Instant::now());
+            loop {
+                let asked = Instant::now();
+                let now = watermark(self.sites, self.scope, self.direction, wanted).await?;
+                if now >= wanted {
+                    return Ok(now);
+                }
+                if now != moved.0 {
+                    moved = (now, Instant::now());
+                } else if moved.1.elapsed() > STILL_MAX {
+                    let DirectionName { from, to, .. } = self.direction;
+                    return Err(RepairError::Away(format!(
+                        "replication from {from} to {to} is making no progress; run weft status to see why"
+                    )));
+                }
+                sleep_until(asked + LOOK_EVERY).await;
             }
-            BarrierState::Behind => {}
         }
-        sleep(LOOK_EVERY).await;
+        .boxed()
     }
 }
 
@@ -78,11 +102,12 @@ async fn watermark(
     sites: &dyn RepairSites,
     scope: &TableScope,
     direction: &DirectionName,
+    until: Option<Scn>,
 ) -> Result<Option<Scn>, RepairError> {
     let DirectionName { channel, from, to } = direction.clone();
     let table = scope.copies.iter().find(|copy| copy.instance == from).map(|copy| copy.table.clone());
     let unless_copying = scope.waits_for_copies;
-    scn(sites.ask(&to, RepairRequest::Watermark { channel, from, table, unless_copying }).await?)
+    scn(sites.ask(&to, RepairRequest::Watermark { channel, from, table, unless_copying, until }).await?)
 }
 
 fn scn(answer: RepairAnswer) -> Result<Option<Scn>, RepairError> {
@@ -96,9 +121,6 @@ fn scn(answer: RepairAnswer) -> Result<Option<Scn>, RepairError> {
 mod tests {
     use std::collections::VecDeque;
     use std::sync::Mutex;
-
-    use futures::FutureExt;
-    use futures::future::BoxFuture;
 
     use super::*;
     use crate::verify::session::SideServer;

@@ -50,6 +50,9 @@ pub enum RepairRequest {
         /// Also refused while the direction copies existing rows.
         #[serde(default)]
         unless_copying: bool,
+        /// The reply may be delayed for a second while the watermark is before this SCN. Older releases reply at once.
+        #[serde(default)]
+        until: Option<Scn>,
     },
     Look {
         table: TableName,

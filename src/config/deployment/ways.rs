@@ -1,13 +1,14 @@
-//! The directions over which an instance's statements reach the other instances.
+//! The directions over which an instance's changes and statements reach the other instances.
 
 use std::collections::BTreeSet;
 
 use weft_core::ddl::DdlPolicy;
 use weft_core::instance::InstanceId;
+use weft_core::site::DirectionName;
 
 use super::Deployment;
 use crate::config::channel::{Channel, Direction};
-use crate::config::overlap::shared_glob;
+use crate::config::overlap::{may_share, shared_glob};
 
 impl Deployment {
     /// The directions that carry changes of the channel's tables from `origin`, in any channel. Each comes after the
@@ -39,5 +40,44 @@ impl Deployment {
             ways.extend(onward);
         }
         ways
+    }
+
+    /// Every sequence of directions over which rows that are written at `origin` may reach `target`.
+    pub fn paths(&self, origin: &str, target: &str) -> Vec<Vec<DirectionName>> {
+        let first_hops = self.directions().filter(|(_, direction)| direction.from == origin);
+        let mut unfinished: Vec<Vec<(&Channel, &Direction)>> = first_hops.map(|hop| vec![hop]).collect();
+        let mut paths: Vec<Vec<DirectionName>> = Vec::new();
+        while let Some(path) = unfinished.pop() {
+            let (incoming, last) = path[path.len() - 1];
+            if last.to == target {
+                let name = |(channel, Direction { from, to }): (&Channel, &Direction)| DirectionName {
+                    channel: channel.name.clone(),
+                    from: from.clone(),
+                    to: to.clone(),
+                };
+                paths.push(path.into_iter().map(name).collect());
+                continue;
+            }
+            for (channel, onward) in self.directions().filter(|(_, onward)| onward.from == last.to) {
+                let is_visited = path.iter().any(|(_, earlier)| earlier.from == onward.to);
+                if !is_visited && self.relays(origin, incoming, channel, onward) {
+                    unfinished.push(path.iter().copied().chain([(channel, onward)]).collect());
+                }
+            }
+        }
+        paths.sort();
+        paths
+    }
+
+    /// Whether rows of `origin` that `incoming` has brought to the source of `onward` may be sent on in that direction.
+    fn relays(&self, origin: &str, incoming: &Channel, channel: &Channel, onward: &Direction) -> bool {
+        let (brought, sent) = (incoming.tables_at(&onward.from), channel.tables_at(&onward.from));
+        let id = InstanceId::of(origin);
+        may_share(&brought, &sent)
+            && !self
+                .row_filter(channel, onward)
+                .direct
+                .iter()
+                .any(|(from, direct)| *from == id && (direct.covers(&brought) || direct.covers(&sent)))
     }
 }

@@ -9,6 +9,7 @@
 //! | `migrations` | approvals of migrations, and the details of held tables |
 //! | `new_tables` | copies of tables that a direction finds missing |
 //! | `orders` | operators' commands, carried out by the node that serves the target |
+//! | `positions` | positions and watermarks, for the barrier of any node |
 //! | `copy` | copies into the instances that the node serves, and its part in anybody's |
 //! | `repair`, `restate` | repairs that the node runs, and its part in anybody's |
 //! | `rewind` | where a direction begins again |
@@ -25,6 +26,7 @@ pub mod instances;
 pub mod migrations;
 mod new_tables;
 pub mod orders;
+mod positions;
 pub mod repair;
 mod restate;
 pub mod rewind;

@@ -14,7 +14,9 @@ use weft_core::verify::{RowKey, successors};
 use weft_mysql::apply::table_session::TableSession;
 use weft_mysql::apply::table_session::restate::RepairRecord;
 
+use super::positions;
 use crate::admin::CommandError;
+use crate::barrier::request::{BarrierReply, SeenCommits};
 use crate::node::peers::forward::{InstanceRequest, capture_is_behind, refused};
 use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
@@ -60,7 +62,15 @@ async fn carry_out(
         })
     };
     Ok(match request {
-        RepairRequest::Watermark { channel, from, table, unless_copying } => {
+        RepairRequest::Watermark { channel, from, table, unless_copying, until } => {
+            if let Some(direction) =
+                post.directions.iter().find(|one| one.channel == channel && one.from == from)
+            {
+                let progress =
+                    direction.board.wait_for(|status| status.watermark >= until || !status.phase.runs());
+                // The watermark is reported whether or not the time has run out.
+                let _ = tokio::time::timeout(positions::HOLD_MAX, progress).await;
+            }
             watermark(post, (&channel, &from), table.as_ref(), unless_copying)?
         }
         RepairRequest::Successors(table) => {
@@ -75,8 +85,14 @@ async fn carry_out(
             RepairAnswer::Handled(dismissed.map_err(not_stored)?)
         }
         RepairRequest::Tip => {
-            fence(&mut open(runtime, post).await?, source()?).await?;
-            RepairAnswer::Scn(source()?.buffer.newest())
+            let (capture, seen) = (source()?, SeenCommits::default());
+            match positions::position(runtime, capture, &seen, None)
+                .await
+                .map_err(TargetError::Unreachable)?
+            {
+                BarrierReply::Reached(_) => RepairAnswer::Scn(capture.buffer.newest()),
+                _ => return Err(TargetError::Unreachable(capture_is_behind(&capture.instance))),
+            }
         }
         RepairRequest::Look { table, keys } => {
             let mut session = open(runtime, post).await?;

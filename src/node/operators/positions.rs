@@ -1,0 +1,132 @@
+//! What the node that serves an instance replies to a [barrier](crate::barrier), wherever that runs.
+
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use weft_actors::binlog::args::ReplicatorArgs;
+use weft_actors::node::direction::RunningDirection;
+use weft_actors::node::post::Post;
+use weft_actors::report::status::{DirectionStatus, Phase};
+use weft_core::gtid::GtidPosition;
+use weft_core::scn::{LogPosition, Scn};
+use weft_mysql::binlog_end::BinlogEnd;
+
+use crate::admin::CommandError;
+use crate::barrier::request::{BarrierReply, BarrierRequest, BarrierSites, CaptureGoal, SeenCommits};
+use crate::node::peers::forward::{InstanceRequest, InstanceRouter, refused, unserved};
+use crate::node::rpc::RequestKind;
+use crate::node::runtime::Runtime;
+
+/// The longest that a request waits for progress. The node that asks gives up after five seconds.
+pub(super) const HOLD_MAX: Duration = Duration::from_secs(1);
+
+impl BarrierSites for InstanceRouter {
+    fn ask_serving_node<'a>(
+        &'a self,
+        instance: &'a str,
+        request: BarrierRequest,
+    ) -> BoxFuture<'a, Result<BarrierReply, String>> {
+        async move { self.ask(instance.to_owned(), request).await.map_err(|error| error.to_string()) }.boxed()
+    }
+}
+
+impl InstanceRequest for BarrierRequest {
+    const KIND: RequestKind = RequestKind::Barriers;
+    type Answer = BarrierReply;
+
+    fn is_for(&self, runtime: &Runtime, instance: &str) -> bool {
+        runtime.serves(instance)
+    }
+
+    async fn answer(self, runtime: &Runtime, instance: &str) -> Result<BarrierReply, CommandError> {
+        let post = runtime.served(instance).ok_or_else(|| refused(unserved(instance)))?;
+        // A runtime that is being replaced must not be kept open.
+        tokio::select! {
+            reply = reply(self, runtime, post).boxed() => reply.map_err(refused),
+            () = runtime.closed.cancelled() => Err(refused(unserved(instance))),
+        }
+    }
+}
+
+async fn reply(request: BarrierRequest, runtime: &Runtime, post: &Post) -> Result<BarrierReply, String> {
+    let instance = &post.instance;
+    match request {
+        BarrierRequest::Position { seen, goal } => {
+            let captured =
+                post.captured.as_ref().ok_or_else(|| format!("no channel or feed reads from {instance}"))?;
+            position(runtime, &captured.args, &seen, goal).await
+        }
+        BarrierRequest::Watermark { channel, from, wanted, within } => {
+            let direction = post.directions.iter().find(|one| one.channel == channel && one.from == from);
+            let direction = direction.ok_or_else(|| {
+                format!("the site of {instance} runs a configuration without this direction. Run weft apply")
+            })?;
+            Ok(watermark(direction, wanted, within.min(HOLD_MAX)).await)
+        }
+    }
+}
+
+/// The reply to [`BarrierRequest::Position`].
+pub(super) async fn position(
+    runtime: &Runtime,
+    capture: &ReplicatorArgs,
+    seen: &SeenCommits,
+    goal: Option<CaptureGoal>,
+) -> Result<BarrierReply, String> {
+    let goal = match goal.filter(|goal| goal.server_id == capture.ledger.server_id()) {
+        Some(goal) => goal,
+        None => {
+            let required = seen.gtids.parse::<GtidPosition>().map_err(|error| error.to_string())?;
+            let end = runtime.binlog_ends[&capture.instance].read(&required).await;
+            let Some(BinlogEnd { server_id, position }) = end.map_err(|error| error.to_string())? else {
+                return Ok(BarrierReply::Missing);
+            };
+            CaptureGoal { server_id, log_index: position.log_index, log_pos: position.log_pos }
+        }
+    };
+    let CaptureGoal { server_id, log_index, log_pos } = goal;
+    if !capture.ledger.passed(server_id, LogPosition { log_index, log_pos }, HOLD_MAX).await {
+        return Ok(BarrierReply::Capturing(goal));
+    }
+    let position = capture.tip();
+    Ok(if seen.scn > Some(position) { BarrierReply::Missing } else { BarrierReply::Reached(position) })
+}
+
+async fn watermark(direction: &RunningDirection, wanted: Scn, within: Duration) -> BarrierReply {
+    let applied = |status: &DirectionStatus| {
+        let is_copying = direction.copy.is_unplanned.get() || direction.copy.standing.get().is_some();
+        complete_to(status).filter(|watermark| !is_copying && *watermark >= wanted)
+    };
+    // The status is read again below, whether or not the time has run out.
+    let _ = tokio::time::timeout(within, direction.board.wait_for(|status| applied(status).is_some())).await;
+    let status = direction.board.get();
+    match applied(&status) {
+        Some(watermark) => BarrierReply::Reached(watermark),
+        None => BarrierReply::Behind(obstacle(&status, wanted)),
+    }
+}
+
+/// The SCN up to which the target has the changes of all tables, including held ones. A direction that does not run has
+/// none, because its target may have been replaced by a server that lacks the last commits. During a copy, rows are missing.
+fn complete_to(status: &DirectionStatus) -> Option<Scn> {
+    status.lowest_watermark().filter(|_| status.phase == Phase::Running)
+}
+
+fn obstacle(status: &DirectionStatus, wanted: Scn) -> String {
+    let held = status.held.iter().filter(|held| held.watermark < wanted);
+    let held: Vec<&str> = held.flat_map(|held| &held.shown.tables).map(String::as_str).collect();
+    let reason = status.stall().map(|outage| &outage.reason).or(status.reason.as_ref().map(|why| &why.text));
+    match (status.phase, reason) {
+        (Phase::Paused, _) => "it is paused. Resume it with weft channel resume".to_owned(),
+        (Phase::Copying, _) => "a copy of existing rows has not finished. Check weft status".to_owned(),
+        (_, Some(reason)) => reason.clone(),
+        (Phase::Starting | Phase::Stopped, None) => {
+            "it is not running. Run weft status to see why".to_owned()
+        }
+        (Phase::Running, None) if !held.is_empty() => {
+            format!("changes to {} are held. Run weft held list to see why", held.join(", "))
+        }
+        (Phase::Running, None) => "it is lagging, or its delay has not passed. Check weft status".to_owned(),
+    }
+}
