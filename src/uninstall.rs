@@ -160,7 +160,8 @@ impl UninstallSession {
     }
 
     async fn heartbeats(&mut self) -> Result<Vec<(String, u64, String)>, UninstallError> {
-        let select = "SELECT `instance`, `written`, `node` FROM `weft`.`heartbeat`";
+        let select = "SELECT `instance`, `written`, `node` FROM `weft`.`heartbeat` \
+                      WHERE `instance` NOT LIKE '/feeds/%'";
         self.run("reading weft.heartbeat", async |conn| if_there(conn.query(select).await)).await
     }
 

@@ -22,13 +22,21 @@ fn write_statement() -> String {
 /// Not the session's own, which it got when it was opened.
 const SERVER_ID: &str = "SELECT @@GLOBAL.server_id";
 
-/// Writes the row of `instance`; gives the id of its server.
-pub(super) async fn write(lane: &Lane, instance: &str, node: &str, now: Micros) -> Result<u32, SourceError> {
-    let row = (instance.to_owned(), now.0, node.to_owned());
+/// Writes these rows, given as `instance` and `node`, in one transaction; gives the id of the server.
+pub(super) async fn write(lane: &Lane, rows: Vec<(String, String)>, now: Micros) -> Result<u32, SourceError> {
     lane.run("writing the heartbeat", |conn| {
-        let row = row.clone();
+        let rows = rows.clone();
         async move {
-            conn.exec_drop(write_statement(), row).await?;
+            let has_several = rows.len() > 1;
+            if has_several {
+                conn.query_drop("START TRANSACTION").await?;
+            }
+            for (instance, node) in rows {
+                conn.exec_drop(write_statement(), (instance, now.0, node)).await?;
+            }
+            if has_several {
+                conn.query_drop("COMMIT").await?;
+            }
             Ok(conn.query_first(SERVER_ID).await?.unwrap_or_default())
         }
         .boxed()

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::archive::history;
+use weft_actors::node::progress::ProgressReporter;
 use weft_actors::ports::archive::Archive;
 use weft_actors::ports::{
     ArchivedStretch, CaptureStart, ChannelStart, EpochStart, EventStream, ServerFiles, Source, SourceError,
@@ -52,6 +53,7 @@ pub struct ServerSource {
     replicas: ReplicaIds,
     described: Arc<Described>,
     archive: Option<Arc<dyn Archive>>,
+    reporter: Option<ProgressReporter>,
 }
 
 impl ServerSource {
@@ -72,6 +74,7 @@ impl ServerSource {
             replicas: ReplicaIds::new(node, instance),
             described: Arc::default(),
             archive: None,
+            reporter: None,
         }
     }
 
@@ -79,6 +82,12 @@ impl ServerSource {
     #[must_use]
     pub fn with_archive(self, archive: Option<Arc<dyn Archive>>) -> ServerSource {
         ServerSource { archive, ..self }
+    }
+
+    /// The same with heartbeats that say how far the instance has applied the others.
+    #[must_use]
+    pub fn with_reporter(self, reporter: Option<ProgressReporter>) -> ServerSource {
+        ServerSource { reporter, ..self }
     }
 }
 
@@ -231,6 +240,8 @@ impl Source for ServerSource {
     }
 
     fn heartbeat(&self, now: Micros) -> BoxFuture<'_, Result<u32, SourceError>> {
-        heartbeat::write(&self.heartbeat, &self.instance, &self.node, now).boxed()
+        let mut rows = vec![(self.instance.clone(), self.node.clone())];
+        rows.extend(self.reporter.iter().flat_map(ProgressReporter::rows));
+        heartbeat::write(&self.heartbeat, rows, now).boxed()
     }
 }

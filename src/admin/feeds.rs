@@ -45,6 +45,9 @@ pub struct FeedRequest {
     pub limit: Option<u64>,
     /// It ends once there was something and nothing more is there, or nothing came for so long.
     pub wait: Option<Duration>,
+    /// A position of another site is accepted. Nodes of release e7a59f37 do not send the field.
+    #[serde(default)]
+    pub failover: bool,
     pub who: String,
     pub address: String,
 }
@@ -105,6 +108,7 @@ pub(super) struct ChangesQuery {
     tables: Option<String>,
     limit: Option<std::num::NonZeroU64>,
     wait: Option<String>,
+    failover: Option<bool>,
 }
 
 #[derive(Deserialize)]
@@ -172,13 +176,14 @@ pub(super) async fn changes(
     state: web::Data<dyn AdminState>,
 ) -> Result<HttpResponse, Refusal> {
     let (caller, feed) = (admit(&request, &name)?, name.into_inner());
-    let ChangesQuery { after, tables, limit, wait } = input::query(&request)?;
+    let ChangesQuery { after, tables, limit, wait, failover } = input::query(&request)?;
     let asked = FeedRequest {
         feed: feed.clone(),
         after: after.as_deref().map(start).transpose()?.unwrap_or_default(),
         tables: tables.as_deref().map(narrowed).transpose()?,
         limit: limit.map(u64::from),
         wait: wait.as_deref().map(time_to_wait).transpose()?,
+        failover: failover.unwrap_or_default(),
         who: caller.who().to_owned(),
         address: request.peer_addr().map(|address| address.to_string()).unwrap_or_default(),
     };

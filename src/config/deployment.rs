@@ -1,6 +1,7 @@
 //! The whole deployment, checked.
 
 mod deciders;
+mod failover;
 mod feeds;
 mod relay;
 mod start;

@@ -275,6 +275,7 @@ impl DirectionState {
             Ok(ready) => {
                 (self.waiting, self.is_regrouping, self.lines) = (None, false, ready.lines.clone());
                 self.sides.ties = ready.foreign_keys.ties(&ready.lines);
+                self.show_recovery(ready.server_id);
                 let watermark = ready.start.watermark.scn;
                 match self.stopped_at.as_ref().filter(|stop| shows_later(stop)) {
                     _ if self.args.side().is_some() => {}
@@ -319,6 +320,7 @@ impl DirectionState {
 
     fn pulled(&mut self, myself: &ActorRef<DirectionMessage>, pulled: Vec<Pulled>) {
         self.limit_intake();
+        self.hear_reports(&pulled);
         let Life::Running(run) = &mut self.life else { return };
         if let Some(stop) = run.pulled(pulled, self.args.clock.now()) {
             return self.stop(myself, stop);
@@ -382,6 +384,9 @@ impl DirectionState {
         if let Some(stop) = run.admit(now) {
             return self.stop(myself, stop);
         }
+        // Before the shards get anything, so that no report says less than the target has.
+        let bounds = Some((run.watermark(), run.reached()));
+        self.args.board.update(|status| status.extent.bounds = bounds);
         run.drive(now);
         let watermark = run.watermark();
         self.sides.let_up_to(watermark);

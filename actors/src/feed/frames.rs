@@ -64,6 +64,16 @@ impl FeedFrames {
         self.since.map(|since| since.max(self.args.buffer.oldest().unwrap_or(since)))
     }
 
+    /// The feed's tables were captured after this SCN; None: they are not captured.
+    pub fn since(&self) -> Option<Scn> {
+        self.since
+    }
+
+    /// The next frame is the first one after this SCN.
+    pub fn seek(&mut self, after: Scn) {
+        (self.read_to, self.is_in_parts, self.from) = (after, false, None);
+    }
+
     pub fn at(&self, scn: Scn) -> FeedPosition {
         FeedPosition { instance: self.args.id, scn, gtid: None, copy: None }
     }

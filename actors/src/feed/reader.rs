@@ -7,9 +7,10 @@ use futures::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use weft_core::feed::engine::FeedEngine;
-use weft_core::feed::envelope::position_line;
+use weft_core::feed::envelope::{position_line, position_line_with};
 use weft_core::feed::error::FeedError;
 use weft_core::feed::existing::ExistingChunk;
+use weft_core::feed::failover::notice::FailoverNotice;
 use weft_core::feed::output::FeedOutput;
 use weft_core::feed::position::{CopyCursor, FeedPosition, FeedStart};
 use weft_core::feed::select::FeedView;
@@ -72,6 +73,8 @@ pub struct FeedReader {
     time: Micros,
     /// Comes behind the lines that were written before it.
     failed: Option<FeedError>,
+    /// Goes into the first line.
+    notice: Option<FailoverNotice>,
 }
 
 /// The view for names as the instance's server compares them.
@@ -114,6 +117,7 @@ impl FeedReader {
             was_current: false,
             time,
             failed: None,
+            notice: None,
         })
     }
 
@@ -121,6 +125,12 @@ impl FeedReader {
     #[must_use]
     pub fn describing(self) -> FeedReader {
         FeedReader { describes: true, ..self }
+    }
+
+    /// For a reader that comes from another site.
+    #[must_use]
+    pub fn announcing(self, notice: Option<FailoverNotice>) -> FeedReader {
+        FeedReader { notice, ..self }
     }
 
     pub fn position(&self) -> &FeedPosition {
@@ -156,6 +166,10 @@ impl FeedReader {
     async fn fill(&mut self, out: &mut FeedOutput, records_max: u64) -> Result<bool, FeedError> {
         let (mut now, was_copying) = (self.frames.args.clock.now(), self.position().copy.is_some());
         let began = self.position().scn;
+        if let Some(notice) = self.notice.take() {
+            position_line_with(Some(&notice), self.position(), out);
+            return Ok(false);
+        }
         for turn in 0_u32.. {
             if turn % FRAMES_PER_TURN == 0 {
                 if out.bytes.is_empty() && !self.engine.is_midway() && Instant::now() >= self.position_due {

@@ -30,9 +30,10 @@ pub(super) async fn find(frames: &mut FeedFrames, start: FeedStart) -> Result<Fe
     if matches!(&start, FeedStart::After(at) if at.instance != frames.args.id) {
         let detail =
             format!("the position does not belong to {}, the source of this feed", frames.args.instance);
-        return Err(FeedErrorKind::Foreign
-            .error(detail)
-            .with_reader_advice("Start again with after=copy or after=now"));
+        return Err(FeedErrorKind::Foreign.error(detail).with_reader_advice(
+            "If it is from a feed of the same tables at another site, add failover=true. Otherwise start \
+                 again with after=copy or after=now",
+        ));
     }
     let wanted = if let FeedStart::After(at) = &start { at.scn } else { Scn::ZERO };
     let (oldest, tip) = loop {
@@ -144,7 +145,7 @@ async fn go_on(
 }
 
 /// Of the transaction at this SCN, or else of the next one.
-fn header_from(frames: &FeedFrames, scn: Scn) -> Result<Option<TransactionHeader>, FeedError> {
+pub(super) fn header_from(frames: &FeedFrames, scn: Scn) -> Result<Option<TransactionHeader>, FeedError> {
     let before = Scn { log_pos: scn.log_pos.saturating_sub(1), ..scn };
     if frames.args.buffer.oldest().is_none_or(|oldest| before < oldest) {
         return Ok(None);

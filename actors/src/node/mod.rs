@@ -8,6 +8,7 @@
 //! | `direction` | a direction into an instance |
 //! | `fill` | copies a table's rows through a direction |
 //! | `facts` | what the node tells the others, and what the leader of its site plans on |
+//! | `progress` | what an instance's heartbeats say about the directions into it |
 //! | `supervisor` | keeps the actors of a post alive |
 
 pub mod captured;
@@ -15,6 +16,7 @@ pub mod direction;
 pub mod facts;
 pub mod fill;
 pub mod post;
+pub mod progress;
 pub mod seat;
 pub mod supervisor;
 #[cfg(test)]

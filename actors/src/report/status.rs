@@ -1,6 +1,9 @@
 //! What a direction shows of itself. Written by its actor, but for a stall; read by the admin API.
 
-use weft_core::hold::line::SideLines;
+use std::sync::Arc;
+
+use weft_core::feed::failover::report::ProgressReport;
+use weft_core::hold::line::{LineId, SideLines};
 use weft_core::scn::Scn;
 use weft_core::stop::{Reason, StopCode, StopKind};
 use weft_core::tables::TableName;
@@ -74,6 +77,21 @@ pub struct DirectionStatus {
     pub conflicts: u64,
     /// The side lines.
     pub held: Vec<HeldLine>,
+    pub extent: DirectionExtent,
+}
+
+/// What the instance's [progress reports](crate::node::progress) need to know of a direction.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct DirectionExtent {
+    /// Of the target's server at the last recovery.
+    pub server_id: u32,
+    /// The main line's watermark, and the newest SCN that may have been applied. None: it has not run since the recovery.
+    pub bounds: Option<(Scn, Scn)>,
+    /// Where each side line began. Unlike `held`, this is complete before the main line moves on.
+    pub parted: Vec<(LineId, Scn)>,
+    pub is_copying: bool,
+    /// The reports in the source's last heartbeat that had any.
+    pub heard: Arc<Vec<ProgressReport>>,
 }
 
 impl DirectionStatus {
@@ -139,6 +157,7 @@ impl Default for DirectionStatus {
             rows_skipped: 0,
             conflicts: 0,
             held: Vec::new(),
+            extent: DirectionExtent::default(),
         }
     }
 }

@@ -8,6 +8,7 @@ use hashbrown::HashMap;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
 
 use super::error::FeedError;
+use super::failover::notice::FailoverNotice;
 use super::output::{FeedOutput, LineKind, RecordId, RowLine};
 use super::position::{FeedPosition, padded, transaction_text};
 use super::select::{FeedView, ShownStatement};
@@ -346,8 +347,17 @@ fn close_with(out: &mut Vec<u8>, position: &FeedPosition) {
 
 /// Between two transactions.
 pub fn position_line(position: &FeedPosition, out: &mut FeedOutput) {
+    position_line_with(None, position, out);
+}
+
+/// The notice is in the same line as the first position, so that no reader can store the one without seeing the other.
+pub fn position_line_with(notice: Option<&FailoverNotice>, position: &FeedPosition, out: &mut FeedOutput) {
     let began = out.bytes.len();
     out.bytes.extend_from_slice(b"{\"status\":\"POSITION\"");
+    if let Some(notice) = notice {
+        out.bytes.extend_from_slice(b",\"failover\":");
+        json(&mut out.bytes, notice);
+    }
     close_with(&mut out.bytes, position);
     out.end_line(began, || LineKind::Position(position.clone()));
 }

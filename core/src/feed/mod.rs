@@ -10,6 +10,7 @@
 //! | `captured` | since when the event buffer has the tables of a feed |
 //! | `cascades` | which changes made the server change other rows without logging them |
 //! | `seek` | finds a position again in the binlog of another server |
+//! | `failover` | translates a position of another site |
 //! | `value`, `connect` | values as JSON, and Kafka Connect's schema of them |
 //! | `output`, `envelope` | the lines |
 //! | `select` | what a feed has of a frame, and what its readers may not see |
@@ -26,6 +27,7 @@ pub mod engine;
 pub mod envelope;
 pub mod error;
 pub mod existing;
+pub mod failover;
 pub mod outbox;
 #[cfg(test)]
 mod outbox_tests;

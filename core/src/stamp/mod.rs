@@ -45,6 +45,7 @@ use thin_vec::ThinVec;
 pub use columns::MergedTables;
 pub use fed::drop_copied;
 pub use naming::{Naming, PlacedMark};
+pub use own::heartbeat_rows;
 pub use passing::{Passing, ScanError};
 pub use scan::{Resolved, Scanned, Scanner, UNSTAMPED};
 pub use statement::note_statement;

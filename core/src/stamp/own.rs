@@ -1,5 +1,7 @@
 //! What Weft's own tables say when they come by in the binlog.
 
+use crate::binlog::event::{EventHeader, EventType, HEADER_BYTES};
+use crate::binlog::format::Format;
 use crate::binlog::image::Values;
 use crate::binlog::rows::RowsEvent;
 use crate::binlog::table_map::{ColumnShape, TableMap, TableShape};
@@ -115,4 +117,32 @@ impl OwnTable {
             }
         }
     }
+}
+
+/// The columns `instance` and `node` of the rows that these canonical events write into `weft.heartbeat`. None: the events
+/// cannot be read.
+pub fn heartbeat_rows(mut events: &[u8], format: &Format) -> Option<Vec<(String, String)>> {
+    let (mut heartbeat, mut written) = (None, Vec::new());
+    while !events.is_empty() {
+        let header = EventHeader::parse(events).ok()?;
+        let (event, rest) = events.split_at_checked((header.event_size as usize).max(HEADER_BYTES))?;
+        events = rest;
+        if header.kind == EventType::TableMap {
+            let own = OwnTable::of(&TableMap::parse(event, format).ok()?).ok()?;
+            heartbeat = own.filter(|own| own.kind == OwnKind::Heartbeat);
+            continue;
+        }
+        let (Some(table), Ok(rows)) = (&heartbeat, RowsEvent::parse(event, format)) else { continue };
+        for images in rows.images(&table.version.columns).ok()? {
+            let Some(after) = images.ok()?.after else { continue };
+            let values: Vec<Value<'_>> =
+                Values::new(&table.version.columns, &event[after]).collect::<Result<_, Malformed>>().ok()?;
+            let text = |name: &str| match values.get(table.version.column(name)?)? {
+                Value::Bytes(bytes) => Some(String::from_utf8_lossy(bytes).into_owned()),
+                _ => None,
+            };
+            written.push((text("instance")?, text("node")?));
+        }
+    }
+    Some(written)
 }

@@ -85,6 +85,14 @@ fn heartbeat_events(instance: &str, written: u64) -> Vec<u8> {
     [map, rows(8, EventType::WriteRowsV1, 3, &[image])].concat()
 }
 
+#[test]
+fn all_rows_of_a_heartbeat_transaction_are_read() {
+    let events = [heartbeat_events("sh.main", 1), heartbeat_events("/feeds/0", 1)].concat();
+    let row = |name: &str| (name.to_owned(), "n".to_owned());
+    assert_eq!(stamp::heartbeat_rows(&events, &mariadb()), Some(vec![row("sh.main"), row("/feeds/0")]));
+    assert_eq!(stamp::heartbeat_rows(&events[..events.len() - 1], &mariadb()), None);
+}
+
 /// Its instance has a number that would be negative with a sign.
 const LOST: Version = Version::new(Micros(40), InstanceId(0xF000_0001));
 

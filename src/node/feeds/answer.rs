@@ -210,8 +210,7 @@ impl Answer {
 
     async fn open_here(&mut self) -> Result<LinesFrom, FeedError> {
         self.tried_here = Instant::now();
-        let FeedRequest { feed, after, tables, .. } = self.request.clone();
-        Ok(LinesFrom::Here(Box::new(LocalReader::open(&self.current.get(), &feed, after, tables).await?)))
+        Ok(LinesFrom::Here(Box::new(LocalReader::open(&self.current.get(), &self.request).await?)))
     }
 }
 

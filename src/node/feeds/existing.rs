@@ -9,7 +9,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use weft_actors::binlog::args::ReplicatorArgs;
 use weft_actors::binlog::chunk::{captured_up_to, seal};
-use weft_actors::feed::reader::ExistingRows;
+use weft_actors::feed::reader::{ExistingRows, as_compared};
 use weft_actors::node::fill::{ChunkQuery, CopyError};
 use weft_core::copy::chunk::ChunkSize;
 use weft_core::ddl::lineage::provenance::Provenance;
@@ -135,6 +135,32 @@ impl TableReader {
         let chunk = self.chunk(&mut session, view, cursor).await?;
         self.session = chunk.next.is_some().then_some((session, permit));
         Ok(chunk)
+    }
+}
+
+/// For a reader that fails over. A repeated insert into a table without a key would be another row at the reader.
+pub(super) async fn require_keys(
+    args: &ReplicatorArgs,
+    servers: &Servers,
+    view: &FeedView,
+) -> Result<(), FeedError> {
+    let (view, instance) = (as_compared(args, view.clone()).await?, &args.instance);
+    let list = async {
+        let mut session = TableSession::open(servers.primary().endpoint, instance).await?;
+        session.keyless_tables(&view.tables).await
+    };
+    let Ok(Ok(tables)) = timeout(SILENCE_MAX, list).await else {
+        let detail =
+            format!("{instance} does not respond, so the keys of its tables cannot be checked. Try again");
+        return Err(FeedErrorKind::Unavailable.error(detail));
+    };
+    match tables.iter().find(|table| view.has(table)) {
+        None => Ok(()),
+        Some(table) => Err(FeedErrorKind::Foreign.error(format!(
+            "{instance} cannot continue from a position of another site, because the table {table} has no \
+             primary key, so repeated changes would duplicate its rows. Leave the table out with the \
+             parameter tables, or start again with after=copy"
+        ))),
     }
 }
 

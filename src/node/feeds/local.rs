@@ -4,14 +4,17 @@ use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 use weft_actors::binlog::args::ReplicatorArgs;
+use weft_actors::feed::failover::translate;
 use weft_actors::feed::reader::{FeedPart, FeedReader};
 use weft_core::feed::error::{FeedError, FeedErrorKind};
+use weft_core::feed::failover::notice::FailoverNotice;
 use weft_core::feed::position::FeedStart;
 use weft_core::tables::TableFilter;
 
-use super::existing::TableReader;
+use super::existing::{TableReader, require_keys};
 use super::hidden::require_traceable;
 use super::pace::PacedReader;
+use crate::admin::feeds::FeedRequest;
 use crate::config::Feed;
 use crate::node::runtime::Runtime;
 
@@ -57,15 +60,45 @@ pub(super) async fn open(
     runtime.closed.run_until_cancelled(opening).await.ok_or_else(reconfigured)?
 }
 
+/// Where the reader starts, and what it is told if it fails over from another site.
+async fn start_of(
+    runtime: &Runtime,
+    request: &FeedRequest,
+) -> Result<(FeedStart, Option<FailoverNotice>), FeedError> {
+    let (feed, deployment) = (known(runtime, &request.feed)?, &runtime.neighbours.deployment);
+    let args = capture(runtime, feed).ok_or_else(reconfigured)?;
+    let read = match &request.after {
+        FeedStart::After(read) if request.failover && read.instance != args.id => read,
+        after => return Ok((after.clone(), None)),
+    };
+    let routes = deployment.failover_routes(feed, read.instance).map_err(|why| {
+        FeedErrorKind::Foreign
+            .error(format!("feed {} of {} cannot continue from this position: {why}", feed.name, feed.from))
+            .with_reader_advice("Use another feed, or start again with after=copy")
+    })?;
+    let view = deployment.view(feed, request.tables.clone());
+    let translating = async {
+        let translated = translate(args, &view, &routes, read).await?;
+        require_keys(args, &runtime.servers[&feed.from], &view).await.map(|()| translated)
+    };
+    let (position, notice) =
+        runtime.closed.run_until_cancelled(translating).await.ok_or_else(reconfigured)??;
+    tracing::info!(
+        feed = feed.name,
+        reader = request.who,
+        from = notice.from,
+        scn = %position.scn,
+        unreceived = ?notice.unreceived,
+        "a reader fails over from another site"
+    );
+    Ok((FeedStart::After(position), Some(notice)))
+}
+
 impl LocalReader {
-    pub async fn open(
-        runtime: &Runtime,
-        name: &str,
-        after: FeedStart,
-        tables: Option<TableFilter>,
-    ) -> Result<LocalReader, FeedError> {
-        let reader = PacedReader::new(open(runtime, name, after, tables).await?, runtime);
-        Ok(LocalReader { reader, closed: runtime.closed.clone() })
+    pub async fn open(runtime: &Runtime, request: &FeedRequest) -> Result<LocalReader, FeedError> {
+        let (after, notice) = start_of(runtime, request).await?;
+        let reader = open(runtime, &request.feed, after, request.tables.clone()).await?.announcing(notice);
+        Ok(LocalReader { reader: PacedReader::new(reader, runtime), closed: runtime.closed.clone() })
     }
 
     pub async fn next(&mut self, records_max: u64) -> Result<FeedPart, FeedError> {

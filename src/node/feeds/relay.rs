@@ -120,9 +120,8 @@ impl Relays {
     fn begin(&self, id: u64, request: FeedRequest) -> RelayedParts {
         let ((parts, taken), runtime, open) = (mpsc::channel(1), self.current.get(), self.open.clone());
         let reading = async move {
-            let FeedRequest { feed, after, tables, limit, .. } = request;
-            let (mut left, closed) = (limit.unwrap_or(u64::MAX), runtime.closed.clone());
-            let mut reader = LocalReader::open(&runtime, &feed, after, tables).await;
+            let (mut left, closed) = (request.limit.unwrap_or(u64::MAX), runtime.closed.clone());
+            let mut reader = LocalReader::open(&runtime, &request).await;
             drop(runtime);
             while let Some(Ok(Ok(room))) =
                 closed.run_until_cancelled(timeout(IDLE_MAX, parts.reserve())).await

@@ -10,6 +10,7 @@ use weft_actors::binlog::follow::args::FollowerArgs;
 use weft_actors::binlog::ledger::SharedLedger;
 use weft_actors::board::Board;
 use weft_actors::node::captured::{Captured, Inbound, InboundDirection, Relays, inbound_time};
+use weft_actors::node::progress::ProgressReporter;
 use weft_actors::ports::{EventBuffer, Source};
 use weft_core::ledger::Ledger;
 use weft_core::scn::Scn;
@@ -77,8 +78,6 @@ impl LocalInstance {
         let NodeContext { node, data, watermarks, clock, peers, .. } = context;
         let servers = servers(deployment, instance)?;
         let archive = context.archives.of(data, instance).map(|archive| archive as _);
-        let source: Arc<dyn Source> =
-            Arc::new(ServerSource::among(servers.clone(), &instance.name, &node.id).with_archive(archive));
         let options = BufferOptions {
             instance: instance.name.clone(),
             budget_bytes: instance.buffer.0,
@@ -102,6 +101,14 @@ impl LocalInstance {
         outgoing.dedup_by(|one, before| one.channel == before.channel);
         let merged = deployment.channels.values().filter(|channel| channel.is_merged_at(&instance.name));
         let inbound = Inbound::default();
+        let reporter = deployment.report_scope(&instance.name).map(|scope| ProgressReporter {
+            instance: instance.id,
+            scope,
+            inbound: inbound.clone(),
+            buffer: buffer.clone(),
+        });
+        let source = ServerSource::among(servers.clone(), &instance.name, &node.id);
+        let source: Arc<dyn Source> = Arc::new(source.with_archive(archive).with_reporter(reporter));
         let relays = relays(deployment, &instance.name);
         let trace = traces.map(|traces| traces.of_source(instance, !relays.is_empty())).unwrap_or_default();
         let args = ReplicatorArgs {

@@ -1,12 +1,16 @@
 //! What a direction does by the clock, and what it shows of itself.
 
+use std::sync::Arc;
+
 use ractor::ActorRef;
+use weft_core::feed::failover::report::reports_in;
 use weft_core::stop::{Stop, StopKind};
 
 use super::standing::standing;
 use super::{DirectionState, Life, TICK};
 use crate::direction::message::DirectionMessage;
 use crate::direction::run::Applied;
+use crate::pulled::Pulled;
 use crate::report::status::Phase;
 
 impl DirectionState {
@@ -33,6 +37,7 @@ impl DirectionState {
             let ticked_us = TICK.as_micros() as u64;
             self.args.board.update(|status| status.lag_us += ticked_us);
         }
+        self.show_copy();
         self.forget_stop();
         self.show();
         match (self.args.side(), &self.life) {
@@ -47,6 +52,32 @@ impl DirectionState {
                 self.begin_anew(myself);
             }
             (Some(_), _) => {}
+        }
+    }
+
+    pub(super) fn show_recovery(&self, server_id: u32) {
+        let parted = self.lines.0.iter().map(|line| (line.id, line.begins)).collect();
+        self.args.board.update(|status| {
+            let extent = &mut status.extent;
+            (extent.server_id, extent.bounds, extent.parted) = (server_id, None, parted);
+        });
+        self.show_copy();
+    }
+
+    fn show_copy(&self) {
+        let copy = &self.args.copy;
+        let is_copying = copy.is_unplanned.get() || copy.is_filling.get() || copy.standing.get().is_some();
+        self.args.board.update(|status| status.extent.is_copying = is_copying);
+    }
+
+    /// Keeps the progress reports of the newest heartbeat that was pulled.
+    pub(super) fn hear_reports(&self, pulled: &[Pulled]) {
+        let reports = pulled.iter().rev().find_map(|one| match one {
+            Pulled::Delivery(delivery, _) => reports_in(&delivery.transaction, &delivery.format),
+            _ => None,
+        });
+        if let Some(reports) = reports {
+            self.args.board.update(|status| status.extent.heard = Arc::new(reports));
         }
     }
 

@@ -31,6 +31,20 @@ impl TableSession {
         Ok(names.filter(|name| chosen.chooses(name) && !without.chooses(name)).collect())
     }
 
+    /// The tables that `chosen` takes in, and that have neither a primary key nor a unique key that serves as one.
+    pub async fn keyless_tables(&mut self, chosen: &TableFilter) -> Result<Vec<TableName>, TargetError> {
+        let mut tables = self.tables(chosen, &TableFilter::default()).await?;
+        let case = self.name_case().await?;
+        let select =
+            "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.COLUMNS WHERE COLUMN_KEY = 'PRI'";
+        let keyed: Vec<(String, String)> =
+            self.conn.query(select).await.map_err(|error| failed(&self.options, &error))?;
+        let keyed: std::collections::HashSet<TableName> =
+            keyed.into_iter().map(|(schema, table)| case.name(TableName::new(schema, table))).collect();
+        tables.retain(|table| !keyed.contains(table));
+        Ok(tables)
+    }
+
     /// The schemas in which `chosen` may take a table in.
     pub async fn schemas(&mut self, chosen: &TableFilter) -> Result<Vec<String>, TargetError> {
         let chosen = self.name_case().await?.filter(chosen.clone());

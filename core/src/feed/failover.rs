@@ -1,0 +1,20 @@
+//! Continues a reader at another site. `docs/reference/feeds.md` has the design.
+//!
+//! Call the reader's instance *old* and the other one *new*. A position of the old instance is translated into an SCN of the
+//! new one, up to which the new instance had no change that the old one lacked at that position. Every site keeps the
+//! greatest version of each row. So a row that does not change after that SCN is already right at the reader, unless the
+//! reader has a change that the new instance never received. The same translation, backwards, finds those changes.
+//!
+//! | file | what |
+//! |---|---|
+//! | `report` | what each instance says in its heartbeats about how far it has applied the others |
+//! | `route` | the way between two instances, and the translation of an SCN along it |
+//! | `lookback` | the stretches of history in which reports are searched |
+//! | `notice` | what the reader is told |
+
+pub mod lookback;
+#[cfg(test)]
+mod model_tests;
+pub mod notice;
+pub mod report;
+pub mod route;

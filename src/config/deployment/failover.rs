@@ -1,0 +1,104 @@
+//! Between which feeds a reader can fail over.
+
+use std::collections::BTreeSet;
+
+use weft_actors::node::progress::ReportScope;
+use weft_core::feed::failover::route::FailoverRoute;
+use weft_core::instance::InstanceId;
+use weft_core::tables::TableFilter;
+
+use super::Deployment;
+use crate::config::channel::Channel;
+use crate::config::feed::Feed;
+use crate::config::overlap::may_share;
+
+impl Deployment {
+    fn two_way_channels_at<'a>(&'a self, instance: &'a str) -> impl Iterator<Item = &'a Channel> {
+        let is_there = move |channel: &&Channel| channel.instances().any(|name| name == instance);
+        self.channels.values().filter(|channel| channel.is_two_way()).filter(is_there)
+    }
+
+    /// What the heartbeats of an instance (full name) report. None: no reader can fail over to it, from it or past it.
+    pub fn report_scope(&self, instance: &str) -> Option<ReportScope> {
+        let mut scope = ReportScope::default();
+        for channel in self.two_way_channels_at(instance) {
+            let members: BTreeSet<&str> =
+                self.group(channel).into_iter().flat_map(Channel::instances).collect();
+            let tables = channel.tables_at(instance);
+            let feeds = members.iter().copied().flat_map(|member| self.feeds_from(member));
+            let feeds: Vec<&Feed> = feeds.filter(|feed| may_share(&feed.tables, &tables)).collect();
+            if feeds.iter().all(|feed| feed.from == feeds[0].from) {
+                continue;
+            }
+            let inbound = channel.directions.iter().filter(|direction| direction.to == instance);
+            scope.directions.extend(inbound.map(|direction| (channel.name.clone(), direction.from.clone())));
+            scope.tables.extend(feeds.iter().map(|feed| feed.tables.clone()));
+            scope.instances.extend(members.iter().copied().map(InstanceId::of));
+        }
+        (!scope.directions.is_empty()).then_some(scope)
+    }
+
+    /// The routes along which a position of the instance `old` is translated for this feed.
+    ///
+    /// # Errors
+    /// Why the feed does not accept positions of that instance, in a clause.
+    pub fn failover_routes(&self, feed: &Feed, old: InstanceId) -> Result<Vec<FailoverRoute>, String> {
+        let Some(old) = self.instances.values().find(|instance| instance.id == old) else {
+            return Err("the position belongs to an instance that is not in the configuration".to_owned());
+        };
+        let (old, new) = (old.name.as_str(), feed.from.as_str());
+        let is_same = |other: &Feed| {
+            other.tables.covers(&feed.tables)
+                && feed.tables.covers(&other.tables)
+                && other.transforms == feed.transforms
+        };
+        if !self.feeds_from(old).any(is_same) {
+            return Err(format!(
+                "the position belongs to {old}, which has no feed with the same tables and transforms"
+            ));
+        }
+        for instance in [old, new] {
+            self.require_replicated(feed, instance)?;
+        }
+        let mut routes = Vec::new();
+        for channel in self.channels_of_feed(feed, new) {
+            let group = self.group(channel);
+            if let Some(renames) = group.iter().find(|one| !one.transforms(&one.directions[0]).is_empty()) {
+                return Err(format!(
+                    "channel {} has transforms, so the sites have different tables",
+                    renames.name
+                ));
+            }
+            let directions = group.iter().flat_map(|one| &one.directions);
+            let directions: Vec<_> = directions.map(|one| (one.from.as_str(), one.to.as_str())).collect();
+            let route = FailoverRoute::new(&directions, old, new).map_err(|why| why.to_string())?;
+            if !routes.contains(&route) {
+                routes.push(route);
+            }
+        }
+        Ok(routes)
+    }
+
+    fn channels_of_feed<'a>(
+        &'a self,
+        feed: &'a Feed,
+        instance: &'a str,
+    ) -> impl Iterator<Item = &'a Channel> {
+        self.two_way_channels_at(instance)
+            .filter(move |channel| may_share(&channel.tables_at(instance), &feed.tables))
+    }
+
+    /// Every table that the feed can have must be in a two-way channel of the instance.
+    fn require_replicated(&self, feed: &Feed, instance: &str) -> Result<(), String> {
+        let (excluded, included): (Vec<&String>, Vec<&String>) =
+            feed.tables.globs.iter().partition(|glob| glob.starts_with('!'));
+        for glob in included {
+            let part = TableFilter::new(excluded.iter().copied().chain([glob]).cloned());
+            if !self.channels_of_feed(feed, instance).any(|channel| channel.tables_at(instance).covers(&part))
+            {
+                return Err(format!("no two-way channel of {instance} replicates all of the tables {glob}"));
+            }
+        }
+        Ok(())
+    }
+}
