@@ -22,6 +22,7 @@
 //! | `hold` | tables that wait for an operator while the others go on |
 //! | `link`, `site`, `gossip` | what nodes say to each other, and agree on |
 //! | `verify`, `repair`, `copy`, `trace` | comparing sites, making them equal, filling one, and following one transaction |
+//! | `switchover` | moving all writes from one instance to another |
 //! | `feed` | changes as lines of JSON, for programs and queues |
 //! | `archive`, `serve` | binlog files as their servers wrote them, and dumps of them for replicas |
 
@@ -60,6 +61,7 @@ pub mod sink;
 pub mod site;
 pub mod stamp;
 pub mod stop;
+pub mod switchover;
 pub mod tables;
 pub mod time;
 pub mod trace;

@@ -8,7 +8,7 @@ use std::ops::{Deref, DerefMut};
 use mysql_async::{Error, Opts, ServerError};
 
 use super::ask::Ask;
-use super::dialect::{Dialect, TAKES_WRITES, VERSION};
+use super::dialect::{Dialect, IS_OPEN, TAKES_WRITES, VERSION};
 
 /// Of a statement that writes, at a read-only server.
 const ER_OPTION_PREVENTS_STATEMENT: u16 = 1290;
@@ -48,6 +48,12 @@ impl Conn {
     }
 
     /// Whether the server takes writes now from those who may not write to a read-only one.
+    pub async fn is_open_to_applications(&mut self) -> Result<bool, Error> {
+        let is_open: Option<u8> = self.query_first(format!("SELECT {IS_OPEN}")).await?;
+        Ok(is_open == Some(1))
+    }
+
+    /// Whether Weft may write now: the server is open to applications, or a switchover has fenced it.
     pub async fn takes_writes(&mut self) -> Result<bool, Error> {
         let takes: Option<u8> = self.query_first(format!("SELECT {TAKES_WRITES}")).await?;
         Ok(takes == Some(1))

@@ -11,10 +11,14 @@ const AS_WRITTEN: &str = "ALLOW_INVALID_DATES,NO_AUTO_VALUE_ON_ZERO";
 /// number tells whose it is: MySQL went from 9.7 to 26.7.
 pub const VERSION: &str = "SELECT CONCAT_WS(' ', VERSION(), @@version_comment)";
 
-/// Holds where a server takes writes, as a condition in any statement. Compared as text: `read_only` is a word since
+/// Holds where a server takes the applications' writes, as a condition in any statement. Compared as text: `read_only` is a word since
 /// MariaDB 12 (`OFF`, `ON`, `NO_LOCK`, `NO_LOCK_NO_ADMIN`), and any word is equal to the number 0.
-pub const TAKES_WRITES: &str =
+pub const IS_OPEN: &str =
     "(CONCAT(@@GLOBAL.read_only) IN ('0', 'OFF') AND CONCAT(@@GLOBAL.innodb_read_only) IN ('0', 'OFF'))";
+
+/// Holds where Weft may write: where [`IS_OPEN`] does, and at a server that a [switchover](crate::switchover) has fenced.
+pub const TAKES_WRITES: &str = "((CONCAT(@@GLOBAL.read_only) IN ('0', 'OFF') OR IS_USED_LOCK('weft.fence') IS NOT \
+                                NULL) AND CONCAT(@@GLOBAL.innodb_read_only) IN ('0', 'OFF'))";
 
 /// Major, minor and patch level of a server.
 type Version = (u16, u16, u16);

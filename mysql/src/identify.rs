@@ -11,7 +11,7 @@ use super::ask::Ask;
 use super::binlog_store;
 use super::conn::Conn;
 use super::connect::Endpoint;
-use super::dialect::{Dialect, TAKES_WRITES};
+use super::dialect::{Dialect, IS_OPEN};
 use super::source_error::failed;
 
 /// What the server said, before it is judged.
@@ -66,7 +66,7 @@ pub(super) fn no_binlog(place: &str) -> Reason {
 }
 
 async fn ask(conn: &mut Conn, dialect: Dialect) -> Result<ServerIdentity, Error> {
-    let sql = format!("SELECT @@GLOBAL.server_id, VERSION(), {TAKES_WRITES}");
+    let sql = format!("SELECT @@GLOBAL.server_id, VERSION(), {IS_OPEN}");
     let (server_id, version, writable): (u32, String, u8) = conn.query_first(sql).await?.unwrap_or_default();
     let replicates_from = replicates_from(conn, dialect).await?;
     let binlog = binlog_position(conn).await?;

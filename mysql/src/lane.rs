@@ -34,6 +34,14 @@ impl Lane {
         self.servers.primary().endpoint
     }
 
+    /// Ends the kept session. The next call opens another.
+    pub(super) async fn close(&self) {
+        let kept = self.kept.lock().await.take();
+        if let Some((_, conn)) = kept {
+            let _ = tokio::time::timeout(self.timeout, conn.disconnect()).await;
+        }
+    }
+
     /// Runs the statements of `call`, which may run twice: a kept session that turns out dead is
     /// replaced once. `what` is said in errors.
     pub(super) async fn run<T, F>(&self, what: &str, call: F) -> Result<T, SourceError>

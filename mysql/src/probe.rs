@@ -37,13 +37,14 @@ impl PrimaryProbe {
         if let Some(conn) = self.kept.take() {
             self.kept = takes_writes(conn).await;
         }
-        if self.kept.is_none()
-            && let Some(endpoint) = self.servers.reached().await
-            && let Ok(conn) = connect(&endpoint, SessionRole::Control).await
-        {
-            self.kept = takes_writes(conn).await;
+        if self.kept.is_some() {
+            return true;
         }
-        self.kept.is_some()
+        let Some(endpoint) = self.servers.reached_to_read().await else { return false };
+        let Ok(conn) = connect(&endpoint, SessionRole::Control).await else { return false };
+        // A read-only server is the primary only until another is promoted, so all are asked again next time.
+        self.kept = takes_writes(conn).await;
+        true
     }
 }
 

@@ -265,6 +265,17 @@ CREATE TABLE IF NOT EXISTS `weft`.`migration` (
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
 };
 
+/// The fence of this instance, and the last switchover to it. Created with the first switchover.
+pub const SWITCHOVER: WeftTable = WeftTable {
+    name: "switchover",
+    create: "\
+CREATE TABLE IF NOT EXISTS `weft`.`switchover` (
+  `instance` VARCHAR(130) NOT NULL COMMENT 'rows that name another instance were restored from a dump and are ignored',
+  `body` LONGTEXT NOT NULL COMMENT 'JSON',
+  PRIMARY KEY (`instance`)
+) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
+};
+
 /// How far the channels that are compared all the time have come with each table. Made with the first.
 pub const VERIFY: WeftTable = WeftTable {
     name: "verify",
@@ -325,7 +336,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`fulltext_guard` (
 pub fn statements() -> impl Iterator<Item = &'static str> {
     let tables = TABLES
         .into_iter()
-        .chain([LINE, DDL, MIGRATION, VERIFY, UNVERIFIED, CREDIT, FULLTEXT_GUARD])
+        .chain([LINE, DDL, MIGRATION, SWITCHOVER, VERIFY, UNVERIFIED, CREDIT, FULLTEXT_GUARD])
         .map(|table| table.create);
     [CREATE_SCHEMA].into_iter().chain(tables).chain([COPY])
 }

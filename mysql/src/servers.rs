@@ -7,10 +7,14 @@ use std::time::Duration;
 use futures::future::{join_all, select_ok};
 use weft_actors::ports::{SourceError, SourceIdentity};
 use weft_core::binlog::primary::{Candidate, Choice, LastCaptured, Promotion, choose, promotion_over};
+use weft_core::binlog::read_only::{ReadOnlyRole, count_fence, last_primary};
 use weft_core::binlog::successor::{CapturedHistory, succeed};
 
+use super::conn::Conn;
 use super::connect::{ApplyAccount, Endpoint, SessionRole, connect};
+use super::fence::read_only_role;
 use super::identify;
+use super::source_error::failed;
 
 /// Longest wait for what a server says of itself, connecting included.
 const ANSWER_MAX: Duration = Duration::from_secs(8);
@@ -39,6 +43,14 @@ struct CurrentPrimary {
     index: usize,
     /// Of the server that answered there; 0: none was found yet.
     server_id: u32,
+}
+
+/// What the primary is looked for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum PrimaryUse {
+    Write,
+    /// The last primary will do even if it is read-only now.
+    Read,
 }
 
 /// Where to connect.
@@ -101,14 +113,30 @@ impl Servers {
     /// # Errors
     /// None can be reached, none or more than one is the primary, or it lacks what was captured.
     pub async fn find(&self, last: Option<&LastCaptured>) -> Result<SourceIdentity, SourceError> {
-        let (index, identity) = self.look(last, ANSWER_MAX).await?;
+        self.find_for(PrimaryUse::Write, last).await
+    }
+
+    /// The same for capture, which also reads a primary that was made read-only.
+    pub(super) async fn find_to_read(
+        &self,
+        last: Option<&LastCaptured>,
+    ) -> Result<SourceIdentity, SourceError> {
+        self.find_for(PrimaryUse::Read, last).await
+    }
+
+    async fn find_for(
+        &self,
+        usage: PrimaryUse,
+        last: Option<&LastCaptured>,
+    ) -> Result<SourceIdentity, SourceError> {
+        let (index, identity) = self.look(usage, last, ANSWER_MAX).await?;
         *self.now() = CurrentPrimary { index, server_id: identity.server.server_id };
         Ok(identity)
     }
 
     /// Whether another server than `last` is the primary now, or changes were lost.
     pub(super) async fn has_moved(&self, last: &LastCaptured) -> bool {
-        match self.look(Some(last), ANSWER_MAX).await {
+        match self.look(PrimaryUse::Read, Some(last), ANSWER_MAX).await {
             Ok((_, identity)) => identity.server.server_id != last.server_id,
             Err(SourceError::Unreachable(_)) => false,
             Err(SourceError::Purged(_) | SourceError::Refused(_)) => true,
@@ -124,24 +152,30 @@ impl Servers {
 
     /// The primary, whatever it lacks, if it can be got at from here now.
     pub async fn reached(&self) -> Option<Endpoint> {
-        let (index, _) = self.look(None, REACH_MAX).await.ok()?;
+        let (index, _) = self.look(PrimaryUse::Write, None, REACH_MAX).await.ok()?;
+        Some(self.endpoints[index].clone())
+    }
+
+    /// The same, also if it was made read-only.
+    pub(super) async fn reached_to_read(&self) -> Option<Endpoint> {
+        let (index, _) = self.look(PrimaryUse::Read, None, REACH_MAX).await.ok()?;
         Some(self.endpoints[index].clone())
     }
 
     /// By what those say of themselves that can be got at from here now.
     pub(super) async fn promotion_over(&self, old: u32, seen: Option<u32>) -> Promotion {
-        promotion_over(old, &candidates(self.endpoints.iter()).await, self.endpoints.len(), seen)
+        promotion_over(old, &self.candidates(self.endpoints.iter()).await, self.endpoints.len(), seen)
     }
 
     /// The same without waiting for the primary, which may be silent, where all others say that they are not promoted.
     pub(super) async fn promotion_by_standbys(&self, old: u32) -> Promotion {
         let primary = self.now().index;
         let (before, behind) = (&self.endpoints[..primary], &self.endpoints[primary + 1..]);
-        let mut answered = candidates(before.iter().chain(behind)).await;
+        let mut answered = self.candidates(before.iter().chain(behind)).await;
         if !self.is_one() && promotion_over(old, &answered, self.endpoints.len(), None) == Promotion::None {
             return Promotion::None;
         }
-        answered.extend(candidates(std::iter::once(&self.endpoints[primary])).await);
+        answered.extend(self.candidates(std::iter::once(&self.endpoints[primary])).await);
         promotion_over(old, &answered, self.endpoints.len(), None)
     }
 
@@ -153,8 +187,10 @@ impl Servers {
         }
         let finding = self.endpoints.iter().enumerate().map(|(index, endpoint)| {
             Box::pin(async move {
-                let is_it =
-                    ask(endpoint, ANSWER_MAX).await.is_ok_and(|found| found.server.server_id == server_id);
+                let is_it = self
+                    .ask(endpoint, ANSWER_MAX)
+                    .await
+                    .is_ok_and(|(found, _)| found.server.server_id == server_id);
                 is_it.then_some(index).ok_or(())
             })
         });
@@ -180,11 +216,11 @@ impl Servers {
         new: &Endpoint,
         captured: Option<&CapturedHistory>,
     ) -> Result<Vec<usize>, String> {
-        let asking = self.endpoints.iter().map(|endpoint| ask(endpoint, NAMED_MAX));
-        let (new, others) = tokio::join!(ask(new, NAMED_MAX), join_all(asking));
-        let new = new.map_err(|error| error.to_string())?.server;
+        let asking = self.endpoints.iter().map(|endpoint| self.ask(endpoint, NAMED_MAX));
+        let (new, others) = tokio::join!(self.ask(new, NAMED_MAX), join_all(asking));
+        let new = new.map_err(|error| error.to_string())?.0.server;
         let answered =
-            others.into_iter().enumerate().filter_map(|(index, one)| Some((index, one.ok()?.server)));
+            others.into_iter().enumerate().filter_map(|(index, one)| Some((index, one.ok()?.0.server)));
         let (places, others): (Vec<usize>, Vec<Candidate>) = answered.unzip();
         let stay = succeed(captured, &new, &others)?;
         Ok(stay.into_iter().map(|index| places[index]).collect())
@@ -193,24 +229,38 @@ impl Servers {
     /// Chooses among the servers that answer within `limit`.
     async fn look(
         &self,
+        usage: PrimaryUse,
         last: Option<&LastCaptured>,
         limit: Duration,
     ) -> Result<(usize, SourceIdentity), SourceError> {
-        let mut answers = Vec::new();
+        let (mut answers, mut roles) = (Vec::new(), Vec::new());
         let mut failures = Vec::new();
-        let asking = self.endpoints.iter().map(|endpoint| ask(endpoint, limit));
+        let asking = self.endpoints.iter().map(|endpoint| self.ask(endpoint, limit));
         for (index, asked) in join_all(asking).await.into_iter().enumerate() {
             match asked {
-                Ok(identity) => answers.push((index, identity)),
+                Ok((identity, role)) => {
+                    answers.push((index, identity));
+                    roles.push(role);
+                }
                 Err(error) => failures.push(error),
             }
         }
         if answers.is_empty() {
             return Err(all_failed(failures));
         }
-        let candidates: Vec<Candidate> = answers.iter().map(|(_, one)| one.server.clone()).collect();
-        match choose(last, &candidates) {
-            Choice::Server(chosen) => Ok(answers.swap_remove(chosen)),
+        let mut candidates: Vec<Candidate> = answers.iter().map(|(_, one)| one.server.clone()).collect();
+        count_fence(&mut candidates, &roles);
+        let choice = match choose(last, &candidates) {
+            nobody @ Choice::Nobody(_) if usage == PrimaryUse::Read && last.is_none() => {
+                last_primary(&candidates, &roles, self.endpoints.len()).map_or(nobody, Choice::Server)
+            }
+            choice => choice,
+        };
+        match choice {
+            Choice::Server(chosen) => {
+                let (index, identity) = answers.swap_remove(chosen);
+                Ok((index, SourceIdentity { server: candidates.swap_remove(chosen), ..identity }))
+            }
             Choice::Nobody(reason) => {
                 let failed = failures.iter().map(|error| format!("; {error}"));
                 Err(SourceError::Unreachable(format!(
@@ -222,26 +272,49 @@ impl Servers {
             Choice::Stop(reason) => Err(SourceError::Refused(reason.context(&self.instance))),
         }
     }
+
+    /// Those that can be got at from here now.
+    async fn candidates(&self, endpoints: impl Iterator<Item = &Endpoint>) -> Vec<Candidate> {
+        let asked = join_all(endpoints.map(|endpoint| self.ask(endpoint, REACH_MAX))).await;
+        let (mut candidates, roles): (Vec<Candidate>, Vec<ReadOnlyRole>) =
+            asked.into_iter().flatten().map(|(identity, role)| (identity.server, role)).unzip();
+        count_fence(&mut candidates, &roles);
+        candidates
+    }
+
+    async fn ask(
+        &self,
+        endpoint: &Endpoint,
+        limit: Duration,
+    ) -> Result<(SourceIdentity, ReadOnlyRole), SourceError> {
+        let asking = async {
+            let mut conn = connect(endpoint, SessionRole::Control).await?;
+            let identity = identify_with_role(&mut conn, endpoint, &self.instance).await;
+            // The answer is there; how the connection ends does not change it.
+            let _ = conn.disconnect().await;
+            identity
+        };
+        tokio::time::timeout(limit, asking).await.unwrap_or_else(|_| {
+            let address = endpoint.address();
+            Err(SourceError::Unreachable(format!("the server at {address} did not answer within {limit:?}")))
+        })
+    }
 }
 
-/// Those that can be got at from here now.
-async fn candidates(endpoints: impl Iterator<Item = &Endpoint>) -> Vec<Candidate> {
-    let asked = join_all(endpoints.map(|endpoint| ask(endpoint, REACH_MAX))).await;
-    asked.into_iter().filter_map(|answer| Some(answer.ok()?.server)).collect()
-}
-
-async fn ask(endpoint: &Endpoint, limit: Duration) -> Result<SourceIdentity, SourceError> {
-    let asking = async {
-        let mut conn = connect(endpoint, SessionRole::Control).await?;
-        let identity = identify::identify(&mut conn, endpoint).await;
-        // The answer is there; how the connection ends does not change it.
-        let _ = conn.disconnect().await;
-        identity
-    };
-    tokio::time::timeout(limit, asking).await.unwrap_or_else(|_| {
-        let address = endpoint.address();
-        Err(SourceError::Unreachable(format!("the server at {address} did not answer within {limit:?}")))
-    })
+async fn identify_with_role(
+    conn: &mut Conn,
+    endpoint: &Endpoint,
+    instance: &str,
+) -> Result<(SourceIdentity, ReadOnlyRole), SourceError> {
+    let (identity, dialect) = (identify::identify(conn, endpoint).await?, conn.dialect());
+    if identity.server.writable {
+        return Ok((identity, ReadOnlyRole::Unknown));
+    }
+    let role = read_only_role(conn, instance).await;
+    Ok((
+        identity,
+        role.map_err(|error| failed(endpoint, dialect, "looking for the fence of a switchover", &error))?,
+    ))
 }
 
 /// What a person can mend is said first: one that is refused comes back by no waiting.

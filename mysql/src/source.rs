@@ -28,7 +28,7 @@ use super::binlog_filter::unlogged_tables;
 use super::cascades;
 use super::connect::Endpoint;
 use super::describe::Described;
-use super::dialect::TAKES_WRITES;
+use super::dialect::IS_OPEN;
 use super::lane::Lane;
 use super::servers::Servers;
 use super::stream::{self, EventForm, ReplicaIds};
@@ -94,7 +94,7 @@ impl ServerSource {
 impl ServerSource {
     /// Asks the server that is captured now; it answers and takes writes.
     async fn is_still_primary(&self, server_id: u32) -> bool {
-        let sql = format!("SELECT @@GLOBAL.server_id, {TAKES_WRITES}");
+        let sql = format!("SELECT @@GLOBAL.server_id, {IS_OPEN}");
         let asked: Result<Option<(u32, u8)>, SourceError> = self
             .heartbeat
             .run("checking that the server is still the primary", |conn| {
@@ -108,7 +108,7 @@ impl ServerSource {
 impl Source for ServerSource {
     fn identify(&self, last: Option<LastCaptured>) -> BoxFuture<'_, Result<SourceIdentity, SourceError>> {
         async move {
-            let found = self.servers.find(last.as_ref()).await?;
+            let found = self.servers.find_to_read(last.as_ref()).await?;
             let Some(what) = binlog_store::unnumbered(&found.file) else { return Ok(found) };
             Err(SourceError::Refused(StopCode::ServerSetting.because(format!(
                 "{}: {what}; {}",

@@ -34,6 +34,7 @@ pub mod payload;
 pub mod primary;
 pub mod programs;
 pub mod query;
+pub mod read_only;
 pub mod readers;
 pub mod resume;
 pub mod reuse;

@@ -2,6 +2,7 @@
 //! marks are read.
 
 use weft_actors::ports::{Recovered, TargetError};
+use weft_core::binlog::read_only::ReadOnlyRole;
 use weft_core::flavour::Flavour;
 use weft_core::hold::regroup::LineMarks;
 use weft_core::mark::{Epoch, Mark};
@@ -12,6 +13,7 @@ use weft_core::time::Micros;
 use super::{TargetOptions, lock, marks, notes, working};
 use crate::ask::Ask;
 use crate::conn::Conn;
+use crate::fence::read_only_role;
 use crate::identify::{binlog_position, no_binlog};
 use crate::install;
 use crate::schema::{CREDIT, DDL, FULLTEXT_GUARD};
@@ -97,10 +99,16 @@ pub(super) fn owned_shards(shards: u16, known: &[(u16, u64, Vec<u8>)]) -> std::c
 /// A read-only target is never written, not even with the privilege to do so: its data comes from
 /// elsewhere.
 pub(super) async fn refuse_read_only(conn: &mut Conn, options: &TargetOptions) -> Result<(), TargetError> {
-    if is_read_only(conn).await.map_err(|error| failed(options, &error))? {
-        return Err(TargetError::Refused(read_only(options)));
+    if !is_read_only(conn).await.map_err(|error| failed(options, &error))? {
+        return Ok(());
     }
-    Ok(())
+    Err(match read_only_role(conn, &options.target).await.map_err(|error| failed(options, &error))? {
+        ReadOnlyRole::Fenced { .. } => TargetError::Busy(StopCode::TargetBusy.because(format!(
+            "{} is fenced by a switchover. Weft writes to it as soon as this node has checked the fence",
+            options.place()
+        ))),
+        ReadOnlyRole::Unknown | ReadOnlyRole::Captured => TargetError::Refused(read_only(options)),
+    })
 }
 
 /// What is written in a session with these settings must come into the binlog as rows.
