@@ -16,6 +16,7 @@
 //! | `nodes` | commands for nodes |
 //! | `instances` | the database servers: positions, schema history, another primary |
 //! | `conflicts`, `verify`, `repairs`, `copies` | rows that met, whether both sides have the same, and making it so |
+//! | `waits` | positions, and waiting until changes have arrived |
 //! | `insights` | the last day, tables, and the machines of nodes |
 //! | `console` | the files of the web console |
 //! | `log` | what the node writes to its log |
@@ -49,6 +50,7 @@ mod server;
 mod state;
 mod tls;
 pub mod verify;
+pub mod waits;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -142,6 +144,8 @@ pub trait AdminState: Send + Sync {
     fn binlogs(&self) -> &dyn binlogs::Binlogs;
     /// The repairs that this node runs.
     fn repairs(&self) -> &dyn Repairs;
+    /// Positions, and waiting for changes.
+    fn waits(&self) -> &dyn waits::Waits;
     /// Brings the metrics up to date that are measured only when somebody asks for them.
     fn measure(&self);
     /// What is shown of the recorder's text.

@@ -3,6 +3,7 @@
 mod insights;
 mod openapi;
 mod schema_changes;
+mod waits;
 
 use actix_web::body::BoxBody;
 use actix_web::dev::ServiceRequest;
@@ -133,6 +134,7 @@ pub fn routes() -> Vec<Served> {
         of_copies(),
         of_feeds(),
         of_binlogs(),
+        waits::routes(),
     ];
     all.into_iter().flatten().collect()
 }

@@ -35,6 +35,7 @@ const HOLD_FIRST: Duration = Duration::from_millis(100);
 const HOLD_LATER: Duration = Duration::from_secs(1);
 /// A given position is checked at its source only if the target has not reached it after this time.
 const CHECK_AFTER: Duration = Duration::from_millis(100);
+const UNEXPECTED_REPLY: &str = "a node sent an unexpected reply. Run the same release of Weft on all nodes";
 
 /// One direction, as [`arrival`] observes it.
 pub trait ArrivalProbe: Sync {
@@ -188,7 +189,8 @@ impl<'a> Barrier<'a> {
                     goal = Some(end);
                     note("Weft has not read its binlog to the end. If this persists, check weft status");
                 }
-                Ok(BarrierReply::Behind(why)) | Err(why) => note(&why),
+                Err(why) => note(&why),
+                Ok(_) => note(UNEXPECTED_REPLY),
             }
             sleep_until(asked + ASK_AGAIN_AFTER).await;
         }
@@ -210,7 +212,7 @@ impl<'a> Barrier<'a> {
                     return watermark;
                 }
                 Ok(BarrierReply::Behind(why)) | Err(why) => note(&why),
-                Ok(_) => note("a node sent an unexpected reply. Run the same release of Weft on all nodes"),
+                Ok(_) => note(UNEXPECTED_REPLY),
             }
             within = HOLD_LATER;
             sleep_until(asked + ASK_AGAIN_AFTER).await;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
+use weft_core::feed::position::FeedPosition;
 use weft_core::scn::Scn;
 
 /// The way to those nodes.
@@ -43,6 +44,8 @@ pub enum BarrierRequest {
         /// From an earlier [`BarrierReply::Capturing`]. Without it, a capture that lags would chase the binlog's end forever.
         goal: Option<CaptureGoal>,
     },
+    /// The position with this SCN, in the form that callers get.
+    Describe(Scn),
     /// Waits, at most for `within`, until all tables of a direction into the instance are applied up to `wanted`.
     Watermark { channel: String, from: String, wanted: Scn, within: Duration },
 }
@@ -51,6 +54,7 @@ pub enum BarrierRequest {
 pub enum BarrierReply {
     /// The position, or a watermark at or after the wanted one.
     Reached(Scn),
+    Described(FeedPosition),
     /// The binlog ended at this place, and capture has not read that far yet.
     Capturing(CaptureGoal),
     /// Why the direction has not reached the wanted SCN yet.

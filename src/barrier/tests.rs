@@ -29,7 +29,7 @@ impl ScriptedSites {
     fn awaited(&self) -> Vec<Scn> {
         let wanted = |request: &BarrierRequest| match request {
             BarrierRequest::Watermark { wanted, .. } => Some(*wanted),
-            BarrierRequest::Position { .. } => None,
+            _ => None,
         };
         self.asked.lock().expect("nobody panicked").iter().filter_map(wanted).collect()
     }

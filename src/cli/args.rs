@@ -12,6 +12,7 @@ mod manual_tests;
 mod migrate;
 mod node;
 mod verify;
+mod wait;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -33,6 +34,7 @@ pub use instance::{BinlogArgs, InstanceArgs, InstanceVerbArgs, SchemaArgs, ShowI
 pub use migrate::MigrateArgs;
 pub use node::{NodeArgs, NodeVerbArgs, RunNodeArgs};
 pub use verify::{RepairArgs, StartVerifyArgs, VerifyArgs, VerifyHereArgs, VerifyVerbArgs};
+pub use wait::WaitArgs;
 
 /// Headings for the options that many commands share. Help lists them after a command's own options.
 const OF_NODE: &str = "Connection options";
@@ -81,6 +83,8 @@ pub enum Command {
     Migrate(MigrateArgs),
     /// Show instances, their table definitions and archived binlogs, or switch to a new primary
     Instance(InstanceArgs),
+    /// Wait until one instance has applied everything that another has committed
+    Wait(WaitArgs),
     /// Show rows that were changed at two sites at the same time, or restore a row that lost
     Conflicts(ConflictsArgs),
     /// Move a node's work to the other nodes of its site, before maintenance

@@ -36,7 +36,7 @@ const FISH: &str = r#"function __fish_weft_names
     weft completions fish -- (commandline -opc) 2>/dev/null | string match -r '.+'
 end
 complete -c weft -f -n '__fish_weft_names >/dev/null' -a '(__fish_weft_names)'
-complete -c weft -x -n '__fish_weft_names >/dev/null' -a '(__fish_weft_names)' -l to -l right -l channel
+complete -c weft -x -n '__fish_weft_names >/dev/null' -a '(__fish_weft_names)' -l from -l to -l right -l channel
 "#;
 
 /// Prints the script by which the shell completes `weft`, or the names that it asks for.
@@ -76,7 +76,10 @@ async fn names(typed: &[String]) -> Option<BTreeSet<String>> {
             |report| report.channels.into_iter().map(|one| one.name).collect()
         }
         ("feed", "feed") => |report| report.feeds.into_iter().map(|one| one.name).collect(),
-        ("instance", "name") | ("channel" | "copy", "to") | (_, "instance" | "right") => |report| {
+        ("instance", "name")
+        | ("wait", "from" | "to")
+        | ("channel" | "copy", "to")
+        | (_, "instance" | "right") => |report| {
             let ends = report.channels.into_iter().flat_map(|one| [one.from, one.to]);
             ends.chain(report.sources.into_iter().map(|one| one.instance)).collect()
         },

@@ -10,6 +10,7 @@ use super::{binlog, check_instance, out, status};
 use crate::admin::instances::{
     ColumnView, InstancePlace, InstanceView, SchemaView, StatementView, SwitchBody, TableView,
 };
+use crate::admin::waits::InstancePosition;
 use crate::config::edit::check_place;
 use crate::error::Failure;
 
@@ -17,6 +18,7 @@ pub async fn run(args: &InstanceArgs) -> Result<u8, Failure> {
     match &args.verb {
         InstanceVerbArgs::List(look) => list(look).await,
         InstanceVerbArgs::Show(args) => show(&args.name, &args.look).await,
+        InstanceVerbArgs::Position(args) => position(&args.name, &args.look).await,
         InstanceVerbArgs::Schema(args) => schema(args).await,
         InstanceVerbArgs::Switch(args) => switch(args).await,
         InstanceVerbArgs::Replicas(args) => binlog::replicas(args).await,
@@ -58,6 +60,15 @@ async fn show(name: &str, look: &LookArgs) -> Result<u8, Failure> {
         status::reasons_of_channels(&mut text, channels);
         text
     })?;
+    Ok(0)
+}
+
+/// Prints nothing but the position, so that scripts can pass it on.
+async fn position(name: &str, look: &LookArgs) -> Result<u8, Failure> {
+    check_instance(name)?;
+    let client = AdminClient::new(&look.admin)?;
+    let found: InstancePosition = client.ask(client.get(&format!("/v1/instances/{name}/position"))).await?;
+    out::answer(&found, look.json, |found| Lines::of(found.position.clone()))?;
     Ok(0)
 }
 

@@ -28,6 +28,7 @@ mod status;
 mod text;
 mod token;
 mod verify;
+mod wait;
 
 use std::ffi::OsString;
 use std::panic::{self, AssertUnwindSafe};
@@ -83,6 +84,7 @@ fn run(command: Command) -> Result<u8, Failure> {
             Command::Held(held) => held::run(&held).await,
             Command::Migrate(args) => migrate::run(&args).await,
             Command::Instance(instance) => instance::run(&instance).await,
+            Command::Wait(args) => wait::run(&args).await,
             Command::Conflicts(conflicts) => conflicts::run(&conflicts).await,
             Command::Alerts(args) => alerts::run(&args).await,
             Command::Audit(audit) => audit::run(&audit).await,

@@ -220,6 +220,10 @@ impl AdminState for FakeNode {
         &crate::insights::FakeInsights
     }
 
+    fn waits(&self) -> &dyn weft::admin::waits::Waits {
+        &crate::waits::FakeWaits
+    }
+
     fn repairs(&self) -> &dyn Repairs {
         &FakeRepairs
     }

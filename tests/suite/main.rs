@@ -24,3 +24,4 @@ mod rules;
 mod shell;
 mod transforms;
 mod verbs;
+mod waits;

@@ -21,6 +21,9 @@ pub enum InstanceVerbArgs {
     /// Show an instance's servers and positions, and the directions from and to it
     #[command(after_help = "Example:\n  weft instance show sh.main")]
     Show(ShowInstanceArgs),
+    /// Print a position that covers everything that an instance has committed, for weft wait
+    #[command(after_help = "Example:\n  weft instance position sh.main")]
+    Position(ShowInstanceArgs),
     /// Show the current or past definitions of an instance's tables
     #[command(
         after_help = "Example:\n  weft instance schema sh.main --table shop.orders --at 2026-12-17T13:45:07Z"

@@ -16,6 +16,7 @@
 //! | `seats` | nodes that an operator has serve nothing |
 //! | `skip` | up to where statements are skipped |
 //! | `verify` | comparisons that operators have the node make |
+//! | `waits` | positions and waits that callers request |
 //! | `watch` | those that a channel has it make all the time |
 
 pub mod audit;
@@ -34,4 +35,5 @@ mod run_notes;
 pub mod seats;
 pub mod skip;
 pub mod verify;
+mod waits;
 pub mod watch;

@@ -8,7 +8,9 @@ use weft_actors::binlog::args::ReplicatorArgs;
 use weft_actors::node::direction::RunningDirection;
 use weft_actors::node::post::Post;
 use weft_actors::report::status::{DirectionStatus, Phase};
-use weft_core::gtid::GtidPosition;
+use weft_core::buffer::frame;
+use weft_core::feed::position::FeedPosition;
+use weft_core::gtid::{Gtid, GtidPosition};
 use weft_core::scn::{LogPosition, Scn};
 use weft_mysql::binlog_end::BinlogEnd;
 
@@ -51,11 +53,16 @@ impl InstanceRequest for BarrierRequest {
 
 async fn reply(request: BarrierRequest, runtime: &Runtime, post: &Post) -> Result<BarrierReply, String> {
     let instance = &post.instance;
+    let capture = || {
+        let capture = post.captured.as_ref().map(|captured| &*captured.args);
+        capture.ok_or_else(|| format!("no channel or feed reads from {instance}"))
+    };
     match request {
-        BarrierRequest::Position { seen, goal } => {
-            let captured =
-                post.captured.as_ref().ok_or_else(|| format!("no channel or feed reads from {instance}"))?;
-            position(runtime, &captured.args, &seen, goal).await
+        BarrierRequest::Position { seen, goal } => position(runtime, capture()?, &seen, goal).await,
+        BarrierRequest::Describe(scn) => {
+            let capture = capture()?;
+            let gtid = gtid_at(capture, scn);
+            Ok(BarrierReply::Described(FeedPosition { instance: capture.id, scn, gtid, copy: None }))
         }
         BarrierRequest::Watermark { channel, from, wanted, within } => {
             let direction = post.directions.iter().find(|one| one.channel == channel && one.from == from);
@@ -91,6 +98,14 @@ pub(super) async fn position(
     }
     let position = capture.tip();
     Ok(if seen.scn > Some(position) { BarrierReply::Missing } else { BarrierReply::Reached(position) })
+}
+
+/// The GTID by which a promoted replica can be asked for the transaction. None if the event buffer does not have it.
+fn gtid_at(capture: &ReplicatorArgs, scn: Scn) -> Option<Gtid> {
+    let mut reader = capture.buffer.reader(Scn { log_pos: scn.log_pos.checked_sub(1)?, ..scn }).ok()?;
+    let bytes = reader.next().ok()??;
+    let header = frame::decode(&bytes).ok()?.header;
+    header.gtid.filter(|_| header.scn.transaction() == scn)
 }
 
 async fn watermark(direction: &RunningDirection, wanted: Scn, within: Duration) -> BarrierReply {

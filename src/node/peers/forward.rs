@@ -94,7 +94,7 @@ impl InstanceRouter {
 }
 
 /// Refuses an instance that there is not.
-fn known(runtime: &Runtime, instance: &str) -> Result<(), CommandError> {
+pub fn known(runtime: &Runtime, instance: &str) -> Result<(), CommandError> {
     let known = &runtime.neighbours.deployment.instances;
     if known.contains_key(instance) {
         return Ok(());

@@ -26,6 +26,7 @@ use crate::admin::instances::Instances;
 use crate::admin::migrations::Migrations;
 use crate::admin::repairs::Repairs;
 use crate::admin::verify::Verifications;
+use crate::admin::waits::Waits;
 use crate::admin::{
     AdminState, Applied, ApplyDepth, ChannelCommand, ChannelVerb, CommandError, Compared, Edit, NodeCommand,
 };
@@ -407,6 +408,10 @@ impl AdminState for NodeState {
 
     fn binlogs(&self) -> &dyn Binlogs {
         &self.archives
+    }
+
+    fn waits(&self) -> &dyn Waits {
+        &self.repairs.sites.router
     }
 
     fn repairs(&self) -> &dyn Repairs {
