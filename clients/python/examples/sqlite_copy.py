@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Keeps SQLite tables equal to those of a feed: sqlite_copy.py NODE[,NODE...] FEED FILE
+"""Keeps SQLite tables equal to those of a feed: sqlite_copy.py NODE[,NODE...] FEED FILE [NODE[,NODE...] FEED]...
 
 The rows of shop.orders are in the table "shop.orders". The position is in `weft_position`, written in the
 same transaction as the rows: killed at any moment and started again, it applies each change once.
@@ -7,6 +7,9 @@ The token is taken from WEFT_TOKEN.
 
 A column is added when the first row has it, and is NULL in rows that have not changed since, whatever its
 default. Of statements only TRUNCATE is followed: after one that rewrites rows, begin with a new FILE.
+
+The arguments after FILE name other sites to fail over to. The keys of the last 100,000 changes are then kept
+in `weft_recent`. After a failover, `weft_unreceived` lists those that the new site may not have received.
 """
 
 import json
@@ -16,6 +19,8 @@ import sqlite3
 import sys
 
 import weft
+
+RECENT_CHANGES = 100_000
 
 
 def quoted(name):
@@ -30,14 +35,17 @@ def stored(value):
 
 
 class Copy:
-    def __init__(self, path, feed):
+    def __init__(self, path, feed, may_fail_over):
         self.feed = feed
+        self.may_fail_over = may_fail_over
         self.inserts = {}
         self.db = sqlite3.connect(path, isolation_level=None, timeout=60)
         self.db.execute("PRAGMA journal_mode = WAL")
         # A power cut may take the last transactions, but their position with them: they come again.
         self.db.execute("PRAGMA synchronous = NORMAL")
         self.db.execute("CREATE TABLE IF NOT EXISTS weft_position (feed PRIMARY KEY, position, copying)")
+        for journal in ("weft_recent", "weft_unreceived") if may_fail_over else ():
+            self.db.execute(f"CREATE TABLE IF NOT EXISTS {journal} (instance, origin, scn, op, name, key)")
 
     def position(self):
         row = self.db.execute("SELECT position FROM weft_position WHERE feed = ?", [self.feed]).fetchone()
@@ -48,8 +56,29 @@ class Copy:
             self.db.execute("BEGIN IMMEDIATE")
             for change in transaction.changes:
                 self.change(change)
+            if transaction.failover:
+                self.list_unreceived(transaction.failover)
+            elif self.may_fail_over:
+                self.remember(transaction.changes)
             reached = [self.feed, transaction.position, transaction.copying]
             self.db.execute("REPLACE INTO weft_position VALUES (?, ?, ?)", reached)
+
+    def remember(self, changes):
+        for change in changes:
+            place = [change.envelope["source"][field] for field in ("instance", "origin", "scn")]
+            what = [change.op, f"{change.schema}.{change.table}", json.dumps(change.key)]
+            self.db.execute("INSERT INTO weft_recent VALUES (?, ?, ?, ?, ?, ?)", place + what)
+        forget = "DELETE FROM weft_recent WHERE _rowid_ <= (SELECT MAX(_rowid_) FROM weft_recent) - ?"
+        self.db.execute(forget, [RECENT_CHANGES])
+
+    def list_unreceived(self, failover):
+        insert = """INSERT INTO weft_unreceived SELECT * FROM weft_recent
+            WHERE instance = ? AND (origin = ? OR op = 'r') AND scn BETWEEN ? AND ?
+            EXCEPT SELECT * FROM weft_unreceived"""
+        for each in failover.unreceived:
+            count = self.db.execute(insert, [failover.from_instance, each.origin, each.first, each.last]).rowcount
+            if count:
+                logging.warning("%s may lack %d changes; see the table weft_unreceived", failover.to_instance, count)
 
     def change(self, change):
         table = quoted(f"{change.schema}.{change.table}")
@@ -89,15 +118,17 @@ class Copy:
         self.db.execute(f"DELETE FROM {table} WHERE _rowid_ = ({one})", [stored(v) for v in row.values()])
 
 
-def main(nodes, feed, path):
-    copy = Copy(path, feed)
+def main(nodes, feed, path, *others):
+    failover = [(urls.split(","), name) for urls, name in zip(others[::2], others[1::2])]
+    copy = Copy(path, feed, bool(failover))
     after = copy.position() or "copy"
-    for transaction in weft.feed(nodes.split(","), feed, after, token=os.environ.get("WEFT_TOKEN")):
+    token = os.environ.get("WEFT_TOKEN")
+    for transaction in weft.feed(nodes.split(","), feed, after, token=token, failover=failover):
         copy.apply(transaction)
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 4:
+    if len(sys.argv) < 4 or len(sys.argv) % 2:
         sys.exit(__doc__)
     logging.basicConfig(format="%(asctime)s %(message)s")
     try:

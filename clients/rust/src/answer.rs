@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use reqwest::header::RETRY_AFTER;
 use reqwest::{RequestBuilder, Response, StatusCode};
+use serde::Deserialize;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::error::{Ending, Problem};
+use crate::failover::Failover;
 use crate::transaction::{OpenTransaction, Transaction};
 
 const PROBLEM_BYTES_MAX: usize = 64 * 1024;
@@ -27,6 +29,8 @@ pub(crate) struct Answer {
     lines: Lines,
     open: OpenTransaction,
     positions: u64,
+    /// From the first line.
+    pub failover: Option<Failover>,
 }
 
 impl Answer {
@@ -43,6 +47,7 @@ impl Answer {
             lines: Lines::default(),
             open: OpenTransaction::default(),
             positions: 0,
+            failover: None,
         }
     }
 
@@ -60,6 +65,9 @@ impl Answer {
         loop {
             while let Some(line) = self.lines.next() {
                 if let Some(transaction) = self.open.push(line)? {
+                    if self.positions == 0 {
+                        self.failover = failover_in(line)?;
+                    }
                     self.positions += 1;
                     return Ok(transaction);
                 }
@@ -77,6 +85,15 @@ impl Answer {
             }
         }
     }
+}
+
+fn failover_in(line: &[u8]) -> Result<Option<Failover>, Ending> {
+    #[derive(Deserialize)]
+    struct FirstLine {
+        failover: Option<Failover>,
+    }
+    let first = serde_json::from_slice::<FirstLine>(line);
+    first.map(|first| first.failover).map_err(|_| Ending::broken("the node sent an invalid failover notice"))
 }
 
 fn silent(silence: Duration) -> Ending {

@@ -7,7 +7,8 @@ use tokio::time::Instant;
 
 use crate::answer::Answer;
 use crate::error::{Ending, Error};
-use crate::nodes::{Nodes, Settings, invalid};
+use crate::failover::Failover;
+use crate::nodes::{Nodes, Settings, SiteFeed, invalid};
 use crate::retries::Retries;
 use crate::transaction::Transaction;
 
@@ -26,6 +27,20 @@ pub struct Feed {
     answer: Option<Answer>,
     retries: Option<Retries>,
     pause: Duration,
+    failover_after: Duration,
+    /// Came with the transaction that was given last.
+    failover: Option<Failover>,
+    search: SiteSearch,
+}
+
+/// The search for a site that serves, since one last did.
+#[derive(Default)]
+struct SiteSearch {
+    /// When the present site first failed.
+    failing_since: Option<Instant>,
+    sites_left: usize,
+    /// Of the first site that refused the position.
+    refusal: Option<Error>,
 }
 
 /// What the caller got last.
@@ -38,9 +53,8 @@ struct Told {
 impl Feed {
     /// Of the feed `name`, from now on. `nodes` are urls of nodes of one site, which are asked in turn.
     pub fn new(nodes: impl IntoIterator<Item = impl AsRef<str>>, name: impl Into<String>) -> Self {
-        let nodes = nodes.into_iter().map(|node| node.as_ref().to_owned()).collect();
         Self {
-            settings: Settings { nodes, name: name.into(), ..Settings::default() },
+            settings: Settings { sites: vec![SiteFeed::new(nodes, name)], ..Settings::default() },
             after: "now".to_owned(),
             give_up_after: Duration::MAX,
             idle: Duration::from_secs(10),
@@ -51,6 +65,9 @@ impl Feed {
             answer: None,
             retries: None,
             pause: Duration::ZERO,
+            failover_after: Duration::from_secs(10),
+            failover: None,
+            search: SiteSearch::default(),
         }
     }
 
@@ -94,6 +111,28 @@ impl Feed {
         Self { silence, ..self.disconnected() }
     }
 
+    /// Adds a site to continue at, with the name of its feed of the same tables. Changes may repeat after a failover: see
+    /// [`failed_over`](Self::failed_over).
+    pub fn failover(
+        mut self,
+        nodes: impl IntoIterator<Item = impl AsRef<str>>,
+        name: impl Into<String>,
+    ) -> Self {
+        self.settings.sites.push(SiteFeed::new(nodes, name));
+        self.disconnected()
+    }
+
+    /// How long all nodes of a site must fail before the next site is tried; 10 s by default.
+    pub fn failover_after(self, failover_after: Duration) -> Self {
+        Self { failover_after, ..self }
+    }
+
+    /// Set if the transaction that [`next`](Self::next) has just given is the first one after a failover. That transaction
+    /// has no changes.
+    pub fn failed_over(&self) -> Option<&Failover> {
+        self.failover.as_ref()
+    }
+
     /// The next transaction. One without changes comes for the first position, when `copying` turns false,
     /// and at most each [`idle`](Self::idle) while only the position moves. Store their positions like any
     /// other: that of a quiet feed would otherwise grow older than the history.
@@ -113,7 +152,9 @@ impl Feed {
                     self.answer.insert(answer)
                 }
             };
-            match answer.next().await {
+            let next = answer.next().await;
+            self.failover = answer.failover.take();
+            match next {
                 Ok(transaction) if self.advance(&transaction) => return Ok(transaction),
                 Ok(_) => {}
                 Err(ending) => self.pause = self.leave_node(ending).inspect_err(|_| self.retries = None)?,
@@ -122,7 +163,7 @@ impl Feed {
     }
 
     fn disconnected(self) -> Self {
-        Self { nodes: None, answer: None, retries: None, ..self }
+        Self { nodes: None, answer: None, retries: None, search: SiteSearch::default(), ..self }
     }
 
     fn ask(&mut self) -> Result<Answer, Error> {
@@ -147,7 +188,11 @@ impl Feed {
         let is_news = |told: &Told| {
             told.copying != *copying || (told.position != *position && now - told.at >= self.idle)
         };
-        let tell = !changes.is_empty() || self.told.as_ref().is_none_or(is_news);
+        (self.search.sites_left, self.search.refusal) = (0, None);
+        if let Some(failover) = &self.failover {
+            tracing::warn!(?failover, "the feed continues at another site, and changes may repeat");
+        }
+        let tell = !changes.is_empty() || self.failover.is_some() || self.told.as_ref().is_none_or(is_news);
         if tell {
             self.told = Some(Told { position: position.clone(), copying: *copying, at: now });
         }
@@ -159,17 +204,23 @@ impl Feed {
         let answer = self.answer.take().expect("only an answer ends");
         let mut failure = match ending {
             Ending::Retry(failure) => failure,
+            Ending::Final(
+                error @ (Error::Lost { .. } | Error::TooOld { .. } | Error::Refused { status: 400, .. }),
+            ) if !answer.has_begun() => {
+                self.search.refusal.get_or_insert(error);
+                return self.leave_site().map(|()| Duration::ZERO);
+            }
             Ending::Final(error) => return Err(error),
         };
         let node = self.nodes.as_mut().expect("an answer is of a node").rotate();
         tracing::warn!(
-            feed = self.settings.name,
+            feed = self.settings.current().name,
             node,
             reason = failure.detail,
             "a node failed to serve the feed"
         );
         if answer.has_served() {
-            self.retries = None;
+            (self.retries, self.search.failing_since) = (None, None);
             return Ok(Duration::ZERO);
         }
         if answer.has_begun() {
@@ -177,9 +228,28 @@ impl Feed {
         }
         let now = Instant::now();
         let retries = self.retries.get_or_insert_with(|| Retries::new(now));
-        if retries.note(node, failure) < self.settings.nodes.len() {
+        let failing_since = *self.search.failing_since.get_or_insert(now);
+        if retries.note(node, failure) < self.settings.current().nodes.len() {
             return Ok(Duration::ZERO);
         }
-        retries.end_round(now, self.give_up_after, self.position.as_deref())
+        let pause = retries.end_round(now, self.give_up_after, self.position.as_deref())?;
+        if now - failing_since >= self.failover_after {
+            self.leave_site()?;
+        }
+        Ok(pause)
+    }
+
+    /// Goes on to the next site, if there is one. A refused position is an error once every site has been tried.
+    fn leave_site(&mut self) -> Result<(), Error> {
+        let sites = self.settings.sites.len();
+        if sites > 1 {
+            (self.settings.site, self.nodes) = ((self.settings.site + 1) % sites, None);
+            self.retries.iter_mut().for_each(Retries::forget_round);
+        }
+        (self.search.failing_since, self.search.sites_left) = (None, self.search.sites_left + 1);
+        if self.search.sites_left < sites {
+            return Ok(());
+        }
+        mem::take(&mut self.search).refusal.map_or(Ok(()), Err)
     }
 }

@@ -14,11 +14,13 @@
 
 mod answer;
 mod error;
+mod failover;
 mod feed;
 mod nodes;
 mod retries;
 mod transaction;
 
 pub use error::Error;
+pub use failover::{Failover, Unreceived};
 pub use feed::Feed;
 pub use transaction::{Change, Op, Row, Transaction};

@@ -9,11 +9,31 @@ use crate::error::Error;
 /// As the caller gave them.
 #[derive(Default)]
 pub(crate) struct Settings {
-    pub nodes: Vec<String>,
-    pub name: String,
+    /// Never empty. All but the first are there to fail over to.
+    pub sites: Vec<SiteFeed>,
+    /// The one that is being read.
+    pub site: usize,
     pub token: String,
     pub tables: Option<String>,
     pub ca_pem: Option<Vec<u8>>,
+}
+
+/// A feed, and the nodes that serve it.
+pub(crate) struct SiteFeed {
+    pub nodes: Vec<String>,
+    pub name: String,
+}
+
+impl SiteFeed {
+    pub fn new(nodes: impl IntoIterator<Item = impl AsRef<str>>, name: impl Into<String>) -> Self {
+        Self { nodes: nodes.into_iter().map(|node| node.as_ref().to_owned()).collect(), name: name.into() }
+    }
+}
+
+impl Settings {
+    pub fn current(&self) -> &SiteFeed {
+        &self.sites[self.site]
+    }
 }
 
 /// The nodes of a site, and whose turn it is.
@@ -29,14 +49,19 @@ impl TryFrom<&Settings> for Nodes {
 
     fn try_from(settings: &Settings) -> Result<Self, Error> {
         let empty = [
-            ("nodes", settings.nodes.is_empty()),
-            ("name", settings.name.is_empty()),
+            ("nodes", settings.sites.iter().any(|site| site.nodes.is_empty())),
+            ("name", settings.sites.iter().any(|site| site.name.is_empty())),
             ("tables", settings.tables.as_deref() == Some("")),
         ];
         if let Some((setting, _)) = empty.into_iter().find(|(_, empty)| *empty) {
             return Err(invalid(setting, "must not be empty"));
         }
-        let urls = settings.nodes.iter().map(|node| url(node, settings)).collect::<Result<_, _>>()?;
+        // A wrong URL of another site must not stay hidden until the day of the failover.
+        for node in settings.sites.iter().flat_map(|site| &site.nodes) {
+            url(node, settings)?;
+        }
+        let urls =
+            settings.current().nodes.iter().map(|node| url(node, settings)).collect::<Result<_, _>>()?;
         Ok(Self { client: client(settings)?, urls, turn: 0 })
     }
 }
@@ -71,10 +96,13 @@ fn url(node: &str, settings: &Settings) -> Result<Url, Error> {
     if !matches!(url.scheme(), "http" | "https") || has_user || url.query().or(url.fragment()).is_some() {
         return Err(wrong());
     }
-    let path = ["v1", "feeds", &settings.name, "changes"];
+    let path = ["v1", "feeds", &settings.current().name, "changes"];
     url.path_segments_mut().map_err(|()| wrong())?.pop_if_empty().extend(path);
     if let Some(tables) = &settings.tables {
         url.query_pairs_mut().append_pair("tables", tables);
+    }
+    if settings.sites.len() > 1 {
+        url.query_pairs_mut().append_pair("failover", "true");
     }
     Ok(url)
 }

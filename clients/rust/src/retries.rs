@@ -31,6 +31,11 @@ impl Retries {
         self.round.len()
     }
 
+    /// The next round is of another site's nodes.
+    pub fn forget_round(&mut self) {
+        self.round.clear();
+    }
+
     /// The pause before the next round, or why there is to be none.
     pub fn end_round(
         &mut self,

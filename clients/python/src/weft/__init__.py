@@ -2,10 +2,11 @@
 
 from ._errors import FeedError, Lost, Refused, TooOld, Unreachable, Unreadable
 from ._feed import feed
-from ._transaction import Change, Transaction
+from ._transaction import Change, Failover, Transaction, Unreceived
 
 __all__ = [
     "Change",
+    "Failover",
     "FeedError",
     "Lost",
     "Refused",
@@ -13,5 +14,6 @@ __all__ = [
     "Transaction",
     "Unreachable",
     "Unreadable",
+    "Unreceived",
     "feed",
 ]

@@ -28,6 +28,34 @@ class Change:
 
 
 @dataclass
+class Unreceived:
+    """The changes with this `source.origin`, and a `source.scn` from `first` to `last`. SCNs compare as text."""
+
+    origin: str
+    first: str
+    last: str
+
+
+@dataclass
+class Failover:
+    """The feed continues at another site. Changes may repeat, so apply them as upserts."""
+
+    from_instance: str
+    to_instance: str
+    unreceived: list[Unreceived]
+    """What was read from `from_instance`, and may not have reached `to_instance`."""
+
+    def lacks(self, change: Change) -> bool:
+        """Whether `to_instance` may lack this change, which was read before the failover."""
+        source = change.envelope["source"]
+        # A copied row does not say where it was written.
+        return source["instance"] == self.from_instance and any(
+            each.first <= source["scn"] <= each.last and (change.op == "r" or source["origin"] == each.origin)
+            for each in self.unreceived
+        )
+
+
+@dataclass
 class Transaction:
     """A whole transaction or, without changes, only a position."""
 
@@ -36,6 +64,8 @@ class Transaction:
     """As `after`, it gives what follows this transaction, at any node."""
     copying: bool
     """Whether existing rows are still to come."""
+    failover: Failover | None = None
+    """Set in the first transaction after a failover, which has no changes."""
 
 
 def transactions(lines: Iterable[bytes]) -> Iterator[Transaction]:
@@ -53,6 +83,7 @@ def transactions(lines: Iterable[bytes]) -> Iterator[Transaction]:
             if status not in ("END", "POSITION"):
                 continue
             position = line["position"]
+            failover = _failover(line["failover"]) if "failover" in line else None
         except (ValueError, LookupError, AttributeError, TypeError) as error:
             # Passing over it could lose a row. Its text stays out of the log: it may be somebody's data.
             raise NodeFailure(f"the node sent an invalid feed line ({type(error).__name__})") from None
@@ -60,8 +91,13 @@ def transactions(lines: Iterable[bytes]) -> Iterator[Transaction]:
             raise NodeFailure(f"the node sent a line with the status {status} but no position")
         if changes and status == "POSITION":
             raise NodeFailure("the node sent a position line in the middle of a transaction")
-        yield Transaction(changes, position, line.get("copying") is True)
+        yield Transaction(changes, position, line.get("copying") is True, failover)
         changes = []
+
+
+def _failover(notice: dict[str, Any]) -> Failover:
+    unreceived = [Unreceived(each["origin"], each["first"], each["last"]) for each in notice["unreceived"]]
+    return Failover(notice["from"], notice["to"], unreceived)
 
 
 def _change(line: dict[str, Any]) -> Change:

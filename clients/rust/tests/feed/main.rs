@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod failover;
 mod failures;
 mod python;
 mod reading;
