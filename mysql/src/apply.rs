@@ -407,7 +407,8 @@ impl From<ConnectError> for TargetError {
             }
             ConnectError::AccessDenied { .. }
             | ConnectError::ShutOut { .. }
-            | ConnectError::Refused { .. } => TargetError::Refused(error.reason()),
+            | ConnectError::Refused { .. }
+            | ConnectError::Unfit { .. } => TargetError::Refused(error.reason()),
         }
     }
 }

@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use std::ops::{Deref, DerefMut};
 
 use mysql_async::{Error, Opts, ServerError};
+use weft_core::flavour::Flavour;
 
 use super::ask::Ask;
 use super::dialect::{Dialect, IS_OPEN, TAKES_WRITES, VERSION};
@@ -18,6 +19,9 @@ const ER_OPTION_PREVENTS_STATEMENT: u16 = 1290;
 pub struct Conn {
     driver: mysql_async::Conn,
     dialect: Dialect,
+    /// `CONNECTION_ID()`. The driver has the id of the greeting, which may be a proxy's own.
+    id: u32,
+    is_galera: bool,
 }
 
 impl Conn {
@@ -25,7 +29,34 @@ impl Conn {
     pub(super) async fn open(opts: Opts) -> Result<Conn, Error> {
         let mut driver = mysql_async::Conn::new(opts).await?;
         let version: Option<String> = driver.query_first(VERSION).await?;
-        Ok(Conn { driver, dialect: Dialect::from(version.unwrap_or_default().as_str()) })
+        let dialect = Dialect::from(version.unwrap_or_default().as_str());
+        // ProxySQL answers the bare function itself.
+        let questions = match dialect.flavour() {
+            Flavour::MariaDb => "SELECT CONNECTION_ID() + 0; SHOW SESSION VARIABLES LIKE 'wsrep_on'",
+            Flavour::MySql => "SELECT CONNECTION_ID() + 0",
+        };
+        let mut answers = Vec::new();
+        driver.query_all(questions, &mut answers).await?;
+        let text = |answer: usize, column: usize| -> Option<String> {
+            answers.get(answer)?.1.first()?.get_opt(column)?.ok()
+        };
+        let id = text(0, 0).and_then(|id| id.parse().ok()).unwrap_or(driver.id());
+        Ok(Conn { driver, dialect, id, is_galera: text(1, 1).as_deref() == Some("ON") })
+    }
+
+    /// The session's id at the server, as `KILL`, `SHOW PROCESSLIST` and `IS_USED_LOCK` know it.
+    pub fn id(&self) -> u32 {
+        self.id
+    }
+
+    /// Whether a proxy that speaks the MySQL protocol is in between. One that only forwards TCP cannot be seen.
+    pub fn is_proxied(&self) -> bool {
+        self.id != self.driver.id()
+    }
+
+    /// Whether the server is a node of a MariaDB Galera cluster.
+    pub fn is_galera(&self) -> bool {
+        self.is_galera
     }
 
     /// Of the server at the other end.

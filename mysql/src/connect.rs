@@ -12,6 +12,7 @@ use super::ask::Ask;
 use super::conn::Conn;
 use super::dialect::Dialect;
 pub use super::endpoint::{ApplyAccount, Endpoint, SessionRole};
+use super::galera::{self, GaleraNode};
 use super::schema::account;
 use super::wire::{PACKET_BYTES_MAX, WireSession};
 
@@ -55,6 +56,9 @@ pub enum ConnectError {
          docs/quick-start.md"
     )]
     Refused { address: String, cause: String },
+    /// The server works, but one of its settings makes it unsafe to use.
+    #[error("Weft cannot use the server at {address}: {cause}")]
+    Unfit { address: String, cause: String },
 }
 
 impl ConnectError {
@@ -64,6 +68,7 @@ impl ConnectError {
             ConnectError::AccessDenied { .. }
             | ConnectError::ShutOut { .. }
             | ConnectError::Refused { .. } => StopCode::LoginRefused,
+            ConnectError::Unfit { .. } => StopCode::ServerSetting,
         };
         code.because(self.to_string())
     }
@@ -77,14 +82,24 @@ impl From<ConnectError> for SourceError {
             }
             ConnectError::AccessDenied { .. }
             | ConnectError::ShutOut { .. }
-            | ConnectError::Refused { .. } => SourceError::Refused(error.reason()),
+            | ConnectError::Refused { .. }
+            | ConnectError::Unfit { .. } => SourceError::Refused(error.reason()),
         }
     }
 }
 
 /// Opens a session for this role. `UPDATE` counts the rows it found, not those it changed.
 pub async fn connect(endpoint: &Endpoint, role: SessionRole) -> Result<Conn, ConnectError> {
-    opened(endpoint, open(endpoint, role)).await
+    let (conn, node) = opened(endpoint, open(endpoint, role)).await?;
+    match node.as_ref().and_then(GaleraNode::refusal) {
+        Some(cause) => Err(ConnectError::Unfit { address: endpoint.address(), cause }),
+        None => Ok(conn),
+    }
+}
+
+/// Opens a session that only examines the server, even if that is [unfit](ConnectError::Unfit) for replication.
+pub async fn connect_to_examine(endpoint: &Endpoint) -> Result<Conn, ConnectError> {
+    Ok(opened(endpoint, open(endpoint, SessionRole::Control)).await?.0)
 }
 
 /// Opens a session of our own that reads a dump.
@@ -106,10 +121,11 @@ async fn opened<T>(
     }
 }
 
-async fn open(endpoint: &Endpoint, role: SessionRole) -> Result<Conn, Error> {
+async fn open(endpoint: &Endpoint, role: SessionRole) -> Result<(Conn, Option<GaleraNode>), Error> {
     let mut conn = Conn::open(options(endpoint, role)).await?;
     set_up(&mut conn, role).await?;
-    Ok(conn)
+    let node = if conn.is_galera() { Some(galera::enter(&mut conn).await?) } else { None };
+    Ok((conn, node))
 }
 
 /// Gives the session the settings of this role.
@@ -197,6 +213,9 @@ fn relief(code: u16) -> Option<&'static str> {
         1203 | 1226 => "raise the account's resource limit on that server",
         3032 => "when maintenance is over, run SET GLOBAL offline_mode = OFF on that server",
         1184 => "correct init_connect on that server, or grant the account the privileges that it needs",
+        galera::NOT_READY => {
+            "wait until the Galera node has joined its cluster, or check that no proxy rejects Weft's commands"
+        }
         // Memory, threads.
         1037 | 1041 | 1135 => "check what is using up the memory on that server's machine",
         _ => return None,
@@ -288,6 +307,7 @@ mod tests {
             (1226, "resource limit"),
             (3032, "offline_mode = OFF"),
             (1135, "memory"),
+            (1047, "Galera"),
         ] {
             let SourceError::Unreachable(text) = failed(code) else { panic!("{code} is tried again") };
             assert!(text.contains("said so") && text.contains(relief) && !text.contains("reach"), "{text}");

@@ -12,6 +12,7 @@ use super::binlog_store;
 use super::conn::Conn;
 use super::connect::Endpoint;
 use super::dialect::{Dialect, IS_OPEN};
+use super::galera;
 use super::source_error::failed;
 
 /// What the server said, before it is judged.
@@ -101,6 +102,7 @@ const ER_SPECIFIC_ACCESS_DENIED: u16 = 1227;
 
 /// The file being written and the position in it; None while the binlog is off.
 pub async fn binlog_position(conn: &mut Conn) -> Result<Option<(String, u64)>, Error> {
+    galera::catch_up(conn).await?;
     let position = conn.dialect().position();
     let row: Option<Row> = conn.query_first(position).await?;
     Ok(row.and_then(|row| Some((row.get_opt(0)?.ok()?, row.get_opt(1)?.ok()?))))

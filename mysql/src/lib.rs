@@ -17,6 +17,7 @@ pub mod dialect;
 mod endpoint;
 pub mod fence;
 pub mod foreign;
+pub mod galera;
 pub mod grants;
 mod heartbeat;
 pub mod identify;

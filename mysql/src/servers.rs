@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures::future::{join_all, select_ok};
 use weft_actors::ports::{SourceError, SourceIdentity};
+use weft_core::binlog::cluster::{ClusterMember, keep_one_writable};
 use weft_core::binlog::primary::{Candidate, Choice, LastCaptured, Promotion, choose, promotion_over};
 use weft_core::binlog::read_only::{ReadOnlyRole, count_fence, last_primary};
 use weft_core::binlog::successor::{CapturedHistory, succeed};
@@ -13,6 +14,7 @@ use weft_core::binlog::successor::{CapturedHistory, succeed};
 use super::conn::Conn;
 use super::connect::{ApplyAccount, Endpoint, SessionRole, connect};
 use super::fence::read_only_role;
+use super::galera;
 use super::identify;
 use super::source_error::failed;
 
@@ -59,6 +61,13 @@ pub struct Primary {
     pub endpoint: Endpoint,
     /// Of the server that was found there; 0: not known.
     pub server_id: u32,
+}
+
+/// What one server reports about itself.
+struct ServerReport {
+    identity: SourceIdentity,
+    role: ReadOnlyRole,
+    member: Option<ClusterMember>,
 }
 
 impl Servers {
@@ -190,7 +199,7 @@ impl Servers {
                 let is_it = self
                     .ask(endpoint, ANSWER_MAX)
                     .await
-                    .is_ok_and(|(found, _)| found.server.server_id == server_id);
+                    .is_ok_and(|found| found.identity.server.server_id == server_id);
                 is_it.then_some(index).ok_or(())
             })
         });
@@ -218,11 +227,20 @@ impl Servers {
     ) -> Result<Vec<usize>, String> {
         let asking = self.endpoints.iter().map(|endpoint| self.ask(endpoint, NAMED_MAX));
         let (new, others) = tokio::join!(self.ask(new, NAMED_MAX), join_all(asking));
-        let new = new.map_err(|error| error.to_string())?.0.server;
-        let answered =
-            others.into_iter().enumerate().filter_map(|(index, one)| Some((index, one.ok()?.0.server)));
+        let new = new.map_err(|error| error.to_string())?;
+        if new.member.is_some() && !self.is_one() {
+            return Err(format!(
+                "{} is a Galera node, and Weft moves between the nodes of a cluster by itself; list them in the urls of \
+                 {}, and run weft apply",
+                new.identity.server.address, self.instance
+            ));
+        }
+        let answered = others
+            .into_iter()
+            .enumerate()
+            .filter_map(|(index, one)| Some((index, one.ok()?.identity.server)));
         let (places, others): (Vec<usize>, Vec<Candidate>) = answered.unzip();
-        let stay = succeed(captured, &new, &others)?;
+        let stay = succeed(captured, &new.identity.server, &others)?;
         Ok(stay.into_iter().map(|index| places[index]).collect())
     }
 
@@ -233,14 +251,15 @@ impl Servers {
         last: Option<&LastCaptured>,
         limit: Duration,
     ) -> Result<(usize, SourceIdentity), SourceError> {
-        let (mut answers, mut roles) = (Vec::new(), Vec::new());
+        let (mut answers, mut roles, mut members) = (Vec::new(), Vec::new(), Vec::new());
         let mut failures = Vec::new();
         let asking = self.endpoints.iter().map(|endpoint| self.ask(endpoint, limit));
         for (index, asked) in join_all(asking).await.into_iter().enumerate() {
             match asked {
-                Ok((identity, role)) => {
+                Ok(ServerReport { identity, role, member }) => {
                     answers.push((index, identity));
                     roles.push(role);
+                    members.push(member);
                 }
                 Err(error) => failures.push(error),
             }
@@ -249,6 +268,8 @@ impl Servers {
             return Err(all_failed(failures));
         }
         let mut candidates: Vec<Candidate> = answers.iter().map(|(_, one)| one.server.clone()).collect();
+        let in_use = self.now().server_id;
+        keep_one_writable(&mut candidates, &members, last, in_use);
         count_fence(&mut candidates, &roles);
         let choice = match choose(last, &candidates) {
             nobody @ Choice::Nobody(_) if usage == PrimaryUse::Read && last.is_none() => {
@@ -258,6 +279,11 @@ impl Servers {
         };
         match choice {
             Choice::Server(chosen) => {
+                if let (Some(member), Some(last)) = (&members[chosen], last)
+                    && let Some(reason) = member.refusal(&candidates[chosen], last)
+                {
+                    return Err(SourceError::Refused(reason.context(&self.instance)));
+                }
                 let (index, identity) = answers.swap_remove(chosen);
                 Ok((index, SourceIdentity { server: candidates.swap_remove(chosen), ..identity }))
             }
@@ -277,16 +303,12 @@ impl Servers {
     async fn candidates(&self, endpoints: impl Iterator<Item = &Endpoint>) -> Vec<Candidate> {
         let asked = join_all(endpoints.map(|endpoint| self.ask(endpoint, REACH_MAX))).await;
         let (mut candidates, roles): (Vec<Candidate>, Vec<ReadOnlyRole>) =
-            asked.into_iter().flatten().map(|(identity, role)| (identity.server, role)).unzip();
+            asked.into_iter().flatten().map(|report| (report.identity.server, report.role)).unzip();
         count_fence(&mut candidates, &roles);
         candidates
     }
 
-    async fn ask(
-        &self,
-        endpoint: &Endpoint,
-        limit: Duration,
-    ) -> Result<(SourceIdentity, ReadOnlyRole), SourceError> {
+    async fn ask(&self, endpoint: &Endpoint, limit: Duration) -> Result<ServerReport, SourceError> {
         let asking = async {
             let mut conn = connect(endpoint, SessionRole::Control).await?;
             let identity = identify_with_role(&mut conn, endpoint, &self.instance).await;
@@ -305,16 +327,18 @@ async fn identify_with_role(
     conn: &mut Conn,
     endpoint: &Endpoint,
     instance: &str,
-) -> Result<(SourceIdentity, ReadOnlyRole), SourceError> {
+) -> Result<ServerReport, SourceError> {
     let (identity, dialect) = (identify::identify(conn, endpoint).await?, conn.dialect());
+    let member = galera::member(conn).await;
+    let member =
+        member.map_err(|error| failed(endpoint, dialect, "identifying the Galera cluster", &error))?;
     if identity.server.writable {
-        return Ok((identity, ReadOnlyRole::Unknown));
+        return Ok(ServerReport { identity, role: ReadOnlyRole::Unknown, member });
     }
     let role = read_only_role(conn, instance).await;
-    Ok((
-        identity,
-        role.map_err(|error| failed(endpoint, dialect, "looking for the fence of a switchover", &error))?,
-    ))
+    let role =
+        role.map_err(|error| failed(endpoint, dialect, "looking for the fence of a switchover", &error))?;
+    Ok(ServerReport { identity, role, member })
 }
 
 /// What a person can mend is said first: one that is refused comes back by no waiting.

@@ -15,7 +15,7 @@ use crate::cause::root_cause;
 use crate::config::{Secret, ServerAccess};
 use weft_mysql::ask::Ask;
 use weft_mysql::conn::Conn;
-use weft_mysql::connect::{ApplyAccount, ConnectError, SessionRole, connect};
+use weft_mysql::connect::{ApplyAccount, ConnectError, SessionRole, connect, connect_to_examine};
 use weft_mysql::grants::Grants;
 use weft_mysql::identify::binlog_position;
 use weft_mysql::serve::is_binlog_server;
@@ -64,7 +64,7 @@ pub(super) async fn gather(
 
 async fn open(instance: &str, server: &ServerAccess, login: CheckedAccount) -> Result<Conn, Finding> {
     let endpoint = server.endpoint();
-    match connect(&endpoint, SessionRole::Control).await {
+    match connect_to_examine(&endpoint).await {
         Ok(conn) => Ok(conn),
         Err(ConnectError::Unreachable { cause, .. }) => Err(unreachable(instance, server, &cause)),
         Err(ConnectError::Busy { address, cause, relief }) => {
@@ -88,7 +88,7 @@ async fn open(instance: &str, server: &ServerAccess, login: CheckedAccount) -> R
             let what = format!("the server {address} rejected the login of user {user}: {cause}");
             Err(Finding::error("access-denied", instance, what, relief))
         }
-        Err(ConnectError::Refused { address, cause }) => {
+        Err(ConnectError::Refused { address, cause } | ConnectError::Unfit { address, cause }) => {
             let what = format!("the server {address} refused the connection: {cause}");
             let fix = "configure the server as described in docs/quick-start.md, or correct the instance's url \
                  and tls settings";

@@ -10,6 +10,7 @@ pub mod begin;
 pub(crate) mod bytes_form;
 pub(crate) mod characters;
 pub mod classify;
+pub mod cluster;
 pub mod decimal;
 pub mod epochs;
 pub mod event;
