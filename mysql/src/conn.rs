@@ -14,6 +14,9 @@ use super::dialect::{Dialect, IS_OPEN, TAKES_WRITES, VERSION};
 /// Of a statement that writes, at a read-only server.
 const ER_OPTION_PREVENTS_STATEMENT: u16 = 1290;
 
+/// With the sum, because some proxies answer the bare function themselves.
+const SESSION_ID: &str = "SELECT CONNECTION_ID() + 0";
+
 /// An open session.
 #[derive(Debug)]
 pub struct Conn {
@@ -30,13 +33,12 @@ impl Conn {
         let mut driver = mysql_async::Conn::new(opts).await?;
         let version: Option<String> = driver.query_first(VERSION).await?;
         let dialect = Dialect::from(version.unwrap_or_default().as_str());
-        // ProxySQL answers the bare function itself.
         let questions = match dialect.flavour() {
-            Flavour::MariaDb => "SELECT CONNECTION_ID() + 0; SHOW SESSION VARIABLES LIKE 'wsrep_on'",
-            Flavour::MySql => "SELECT CONNECTION_ID() + 0",
+            Flavour::MariaDb => format!("{SESSION_ID}; SHOW SESSION VARIABLES LIKE 'wsrep_on'"),
+            Flavour::MySql => SESSION_ID.to_owned(),
         };
         let mut answers = Vec::new();
-        driver.query_all(questions, &mut answers).await?;
+        driver.query_all(&questions, &mut answers).await?;
         let text = |answer: usize, column: usize| -> Option<String> {
             answers.get(answer)?.1.first()?.get_opt(column)?.ok()
         };
@@ -52,6 +54,14 @@ impl Conn {
     /// Whether a proxy that speaks the MySQL protocol is in between. One that only forwards TCP cannot be seen.
     pub fn is_proxied(&self) -> bool {
         self.id != self.driver.id()
+    }
+
+    /// Whether a proxy now sends the statements to another session than the one that was opened.
+    pub(super) async fn was_moved(&mut self) -> Result<bool, Error> {
+        if !self.is_proxied() {
+            return Ok(false);
+        }
+        Ok(self.query_first::<u32, _>(SESSION_ID).await? != Some(self.id))
     }
 
     /// Whether the server is a node of a MariaDB Galera cluster.

@@ -251,7 +251,13 @@ async fn judge(
         ExpectedAnswer::Owned { replays } => replays,
     };
     let failed = |error| options.failure(&error, "writing the mark");
-    Err(if recover::is_read_only(conn).await.map_err(failed)? {
+    Err(if conn.was_moved().await.map_err(failed)? {
+        StepFailure::Lost(format!(
+            "the proxy at {} sent Weft's statements to another session. Configure it to keep each of Weft's connections \
+             on one session of one server",
+            options.place()
+        ))
+    } else if recover::is_read_only(conn).await.map_err(failed)? {
         StepFailure::refused(recover::read_only(options))
     } else if replays && !conn.replays_faithfully().await.map_err(failed)? {
         StepFailure::Lost(format!(

@@ -5,6 +5,7 @@
 //! | `opening` | settings, lock and epoch of a new session |
 //! | `names` | gives rows the target's names for their columns |
 //! | `find` | locks and reads rows by the keys of images |
+//! | `certify` | makes those locks count on all nodes of a Galera cluster |
 //! | `holder` | the row that holds a unique key, as the event that deletes it |
 //! | `search` | whether the holders of a prefix key are found by its index or by a scan |
 //! | `held`, `credits` | rows that are read whole to be merged, and what they hold on credit |
@@ -25,6 +26,7 @@
 
 mod alike;
 mod cascade;
+mod certify;
 mod clock;
 mod conflicts;
 mod credits;
@@ -204,7 +206,11 @@ impl TargetSession {
                 self.ahead.begin(isolation);
                 Ok(Outcome::Ok)
             }
-            Step::Lock(rows) => Ok(Outcome::Locked(find::lock(self, &rows).await?)),
+            Step::Lock(rows) => {
+                let found = find::lock(self, &rows).await?;
+                certify::locked_rows(self, &rows, &found).await?;
+                Ok(Outcome::Locked(found))
+            }
             Step::Rehearse(rows) => Ok(Outcome::Locked(rehearsal::rehearse(self, &rows).await?)),
             Step::ReadPosition => self.position().await,
             Step::ReadRows(rows) => {
@@ -316,17 +322,23 @@ impl TargetSession {
 
     /// The update that writes the mark. It finds its row only while nobody has raised the epoch, and while the
     /// server is not read-only: it was demoted then, and the account may be one that could write all the same. In a
-    /// session that replays, also only while no `SET GLOBAL` has changed what that does.
+    /// session that replays, also only while no `SET GLOBAL` has changed what that does. Behind an SQL proxy, also only in the
+    /// session that was opened: another one has neither its settings nor its lock.
     fn update_of(&self, mark: &Mark) -> String {
         let body = bytes_literal(&mark.encode());
         let [channel, source] = [&self.options.marks(), &self.options.source].map(|name| text_literal(name));
         let (epoch, shard) = (self.epoch.0, self.shard);
         let as_opened =
             if self.replayer.may_replay() { &self.conn.dialect().replays_faithfully() } else { "TRUE" };
-        format!(
+        let mut update = format!(
             "UPDATE weft.mark SET epoch = {epoch}, body = {body} WHERE channel = {channel} AND source = {source} \
              AND shard = {shard} AND epoch <= {epoch} AND {TAKES_WRITES} AND {as_opened}"
-        )
+        );
+        if self.conn.is_proxied() {
+            let (session, server) = (self.conn.id(), self.server_id);
+            update += &format!(" AND CONNECTION_ID() = {session} AND @@GLOBAL.server_id = {server}");
+        }
+        update
     }
 
     /// Runs statements, with what waits ahead of them.

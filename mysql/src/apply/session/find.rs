@@ -77,6 +77,24 @@ pub(super) async fn lock(session: &mut TargetSession, rows: &[LockRow]) -> Resul
     Ok(found)
 }
 
+/// A table, its key, and as many values of that key as one statement can have.
+pub(super) type KeyList = (TableName, Vec<KeyColumn>, Vec<Vec<String>>);
+
+/// The keys by which these rows are locked.
+pub(super) async fn listed_keys(
+    session: &mut TargetSession,
+    rows: &[LockRow],
+) -> Result<Vec<KeyList>, StepFailure> {
+    let mut lists = Vec::new();
+    for (asked, keys) in group(session, rows)? {
+        let shape = session.shape(&asked.table).await?;
+        let key = key_columns(session, &asked, &shape)?;
+        let keys = converted(&session.options, &asked, keys, rows, &shape)?;
+        lists.extend(chunks(&keys, &key).map(|(literals, _)| (asked.table.clone(), key.clone(), literals)));
+    }
+    Ok(lists)
+}
+
 /// A row as it was read for the conflict log.
 #[derive(Debug, Clone, Default)]
 pub(super) struct RowRead {
