@@ -132,6 +132,8 @@ pub struct TargetOptions {
     pub replicates: bool,
     /// The source's triggers are created here too.
     pub replicates_triggers: bool,
+    /// If the account may not apply row events, the direction stops before a row that would fire a trigger.
+    pub refuses_triggers: bool,
     /// The tables whose cascades the sessions carry out, by their names at the target. None: the channel is two-way.
     pub cascades_in: Option<TableFilter>,
     /// None: the direction's main line.
@@ -157,6 +159,7 @@ impl TargetOptions {
             history: TargetHistory::default(),
             replicates: false,
             replicates_triggers: false,
+            refuses_triggers: false,
             cascades_in: None,
             line: None,
         }

@@ -92,6 +92,7 @@ fn plan(
         target.map(|target| TargetHistory::of(target.captured.args.buffer.clone())).unwrap_or_default();
     options.replicates = channel.ddl == DdlPolicy::Replicate;
     options.replicates_triggers = channel.stored_objects;
+    options.refuses_triggers = !channel.accept.contains("grant-replay");
     options.cascades_in = (!channel.is_two_way()).then(|| channel.tables_at(&direction.to));
     let server = Arc::new(ServerTarget::among(options, servers, target.is_some()));
     let holding = Holding {

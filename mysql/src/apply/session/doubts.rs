@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use weft_core::ddl::tools::TRIGGERS_BEGIN;
 use weft_core::sink::step::WriteOp;
+use weft_core::stop::StopCode;
 use weft_core::tables::TableName;
 use weft_core::unverified::{Doubt, DoubtCause};
 
@@ -54,7 +55,7 @@ pub(super) async fn mark_if_triggers_fire(
     session: &mut TargetSession,
     run: &RowGroup<'_>,
 ) -> Result<(), StepFailure> {
-    if !session.options.replicates_triggers {
+    if !minds_triggers(session) {
         return Ok(());
     }
     let (table, first) = (&run.table.name, &run.rows[0]);
@@ -71,12 +72,13 @@ pub(super) async fn mark_if_triggers_fire(
 }
 
 /// For an `INSERT`, `UPDATE` or `DELETE` statement that is about to run, and that should fire none of the table's triggers.
+/// Fails if a privilege would prevent that, unless an operator has accepted it.
 pub(super) async fn mark_if_fired_by(
     session: &mut TargetSession,
     event: &'static str,
     table: &TableName,
 ) -> Result<(), StepFailure> {
-    if !session.options.replicates_triggers || !session.doubts.looked_for.insert((event, table.clone())) {
+    if !minds_triggers(session) || !session.doubts.looked_for.insert((event, table.clone())) {
         return Ok(());
     }
     // The triggers of pt-online-schema-change are meant to fire.
@@ -91,5 +93,26 @@ pub(super) async fn mark_if_fired_by(
     if session.rows_of(table, &select, "looking for the triggers of").await?.is_empty() {
         return Ok(());
     }
+    if refuses_triggers(session) {
+        let reason = StopCode::MissingPrivilege.because(format!(
+            "{table} has a trigger on {event} at {}, which would fire again for replicated rows, because Weft's account \
+             may not apply row events. Grant it {}, or drop the trigger. If the trigger may fire for replicated rows, add \
+             grant-replay to the accept key of channel {}",
+            session.options.place(),
+            session.dialect.replay_privileges().join(" and "),
+            session.options.channel
+        ));
+        // The same question must be asked again if the transaction continues.
+        session.doubts.looked_for.remove(&(event, table.clone()));
+        return Err(StepFailure::refused(reason.about([table])));
+    }
     mark(session, DoubtCause::TriggerFired, table).await
+}
+
+fn refuses_triggers(session: &TargetSession) -> bool {
+    session.options.refuses_triggers && session.replayer.is_denied()
+}
+
+fn minds_triggers(session: &TargetSession) -> bool {
+    session.options.replicates_triggers || refuses_triggers(session)
 }

@@ -42,6 +42,7 @@ pub(super) struct Replayer {
     format: Option<Arc<[u8]>>,
     /// The format that was looked at last, and who writes it.
     seen: Option<(Arc<[u8]>, Dialect)>,
+    is_denied: bool,
 }
 
 impl Replayer {
@@ -52,7 +53,7 @@ impl Replayer {
 
     fn new(limit_bytes: Option<usize>, flavour: Flavour) -> Replayer {
         let builder = ReplayBuilder::new(limit_bytes.unwrap_or_default(), flavour);
-        Replayer { limit_bytes, builder, flavour, format: None, seen: None }
+        Replayer { limit_bytes, builder, flavour, format: None, seen: None, is_denied: false }
     }
 
     /// Sees whether the account may replay, and readies the session for it. `packet_bytes` is the
@@ -82,7 +83,12 @@ impl Replayer {
             }
         };
         let limit_bytes = packet_bytes.min(STATEMENT_BYTES_MAX).saturating_sub(SLACK_BYTES);
-        Ok(Replayer::new(may.then_some(limit_bytes), flavour))
+        Ok(Replayer { is_denied: !may, ..Replayer::new(may.then_some(limit_bytes), flavour) })
+    }
+
+    /// Whether the account's privileges are the reason why no row may be replayed.
+    pub(super) fn is_denied(&self) -> bool {
+        self.is_denied
     }
 
     pub(super) fn may_replay(&self) -> bool {
