@@ -103,7 +103,7 @@ fn example(name: &str, urls: &[String], into: &str) -> Process {
     Process::spawn(command)
 }
 
-fn sqlite(file: &Path, sql: &str) -> Result<Vec<String>, String> {
+pub fn sqlite(file: &Path, sql: &str) -> Result<Vec<String>, String> {
     let program = "import sqlite3, sys\nfor row in sqlite3.connect(sys.argv[1], 60).execute(sys.argv[2]): \
                    print(*row, sep='|')";
     Ok(python(program, &[&file.display().to_string(), sql])?.lines().map(str::to_owned).collect())

@@ -4,6 +4,7 @@ mod changelog;
 mod debezium;
 mod failover;
 mod guide;
+mod lost_site;
 mod masks;
 mod mirror;
 mod readers;
