@@ -102,6 +102,9 @@ pub struct SourceStatus {
     /// By channel: a warning that the instance recently inserted an AUTO_INCREMENT value outside its own series.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub auto_increment: BTreeMap<String, String>,
+    /// Present while the instance is fenced by a switchover, or a switchover to it is not finished.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub switchover: Option<String>,
     /// Present if the node is unreachable. The other fields are then this many milliseconds old.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_heard_ms: Option<u64>,
@@ -302,6 +305,7 @@ mod tests {
                 code: None,
                 unlogged: BTreeMap::new(),
                 auto_increment: BTreeMap::new(),
+                switchover: None,
                 last_heard_ms: None,
             }],
             channels: vec![ChannelStatus {

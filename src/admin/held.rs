@@ -146,7 +146,11 @@ pub(super) async fn command(
 }
 
 /// Refuses a caller with a lower role, and records the attempt in the audit log.
-async fn require_admin(state: &dyn AdminState, caller: &Caller, change: &Change) -> Result<(), Refusal> {
+pub(super) async fn require_admin(
+    state: &dyn AdminState,
+    caller: &Caller,
+    change: &Change,
+) -> Result<(), Refusal> {
     if caller.role >= Role::Admin {
         return Ok(());
     }

@@ -12,6 +12,7 @@
 //! | `channels` | commands for channels |
 //! | `held` | tables that wait for an operator |
 //! | `migrations` | approves the statements of a migration in advance |
+//! | `switchovers` | moves all writes to another instance |
 //! | `feeds` | changes for programs, and commands for sinks |
 //! | `nodes` | commands for nodes |
 //! | `instances` | the database servers: positions, schema history, another primary |
@@ -48,6 +49,7 @@ pub mod repairs;
 mod routes;
 mod server;
 mod state;
+pub mod switchovers;
 mod tls;
 pub mod verify;
 pub mod waits;
@@ -146,6 +148,8 @@ pub trait AdminState: Send + Sync {
     fn repairs(&self) -> &dyn Repairs;
     /// Positions, and waiting for changes.
     fn waits(&self) -> &dyn waits::Waits;
+    /// The switchovers and fences of all sites.
+    fn switchovers(&self) -> &dyn switchovers::Switchovers;
     /// Brings the metrics up to date that are measured only when somebody asks for them.
     fn measure(&self);
     /// What is shown of the recorder's text.

@@ -3,6 +3,7 @@
 mod insights;
 mod openapi;
 mod schema_changes;
+mod switchovers;
 mod waits;
 
 use actix_web::body::BoxBody;
@@ -130,6 +131,7 @@ pub fn routes() -> Vec<Served> {
         insights::routes(),
         of_channels(),
         schema_changes::routes(),
+        switchovers::routes(),
         of_data(),
         of_copies(),
         of_feeds(),

@@ -5,6 +5,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
+use weft_core::binlog::read_only::ReadOnlyRole;
 use weft_core::cascade::CascadeKey;
 use weft_core::tables::{NameCase, TableFilter, TableName};
 use weft_mysql::binlog_filter::BinlogFilters;
@@ -40,6 +41,9 @@ pub struct InstanceFacts {
     /// Microseconds that the server's clock is ahead of this machine's, and how unsure that is.
     pub clock_ahead_us: i64,
     pub clock_unsure_us: i64,
+    /// Why a read-only server may be the primary nevertheless.
+    #[serde(default)]
+    pub read_only_role: ReadOnlyRole,
     /// The schema `weft` is there.
     pub has_weft_schema: bool,
     /// Columns that its tables, made by an earlier release, have not got yet.
@@ -193,6 +197,11 @@ impl InstanceFacts {
     pub fn takes_writes(&self) -> bool {
         let off = |name| matches!(self.variable(name).to_ascii_uppercase().as_str(), "" | "0" | "OFF");
         off("read_only") && off("innodb_read_only")
+    }
+
+    /// Whether Weft may write to the server. It also does so after a switchover has made the server read-only.
+    pub fn takes_weft_writes(&self) -> bool {
+        self.takes_writes() || matches!(self.read_only_role, ReadOnlyRole::Fenced { .. })
     }
 
     /// Whether the binlog has the rows that foreign keys change by themselves.

@@ -16,6 +16,7 @@ use crate::config::{Secret, ServerAccess};
 use weft_mysql::ask::Ask;
 use weft_mysql::conn::Conn;
 use weft_mysql::connect::{ApplyAccount, ConnectError, SessionRole, connect, connect_to_examine};
+use weft_mysql::fence::read_only_role;
 use weft_mysql::grants::Grants;
 use weft_mysql::identify::binlog_position;
 use weft_mysql::serve::is_binlog_server;
@@ -196,6 +197,9 @@ async fn read(
     facts.lacks_own_columns = lacking.map(|added| format!("weft.{}.{}", added.table, added.column)).collect();
     let schemas = "SELECT schema_name, default_collation_name FROM information_schema.schemata";
     facts.schema_collations = conn.query::<(String, String), _>(schemas).await?.into_iter().collect();
+    if !facts.takes_writes() {
+        facts.read_only_role = read_only_role(conn, instance).await?;
+    }
     facts.begun = begun(conn, instance).await?;
     facts.tables = tables::read(conn, filters).await?.into();
     facts.sequences = tables::sequences(conn, filters).await?;

@@ -13,6 +13,7 @@ mod name_index;
 pub mod probes;
 mod sites;
 mod starts;
+mod switchover;
 mod tables;
 mod uncompared;
 
@@ -21,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
+use weft_core::binlog::read_only::ReadOnlyRole;
 use weft_core::flavour::Flavour;
 use weft_core::tables::TableFilter;
 
@@ -62,6 +64,26 @@ const TOLERABLE: [&str; 19] = [
 /// # Errors
 /// A variable or password file of an instance is missing.
 pub async fn run(deployment: &Deployment, site: Option<&str>) -> Result<Vec<Finding>, ConfigError> {
+    Ok(examine(deployment, site).await?.0)
+}
+
+/// The same, and also what `weft switchover` would need.
+///
+/// # Errors
+/// As for [`run`].
+pub async fn run_with_advice(
+    deployment: &Deployment,
+    site: Option<&str>,
+) -> Result<Vec<Finding>, ConfigError> {
+    let (mut findings, facts) = examine(deployment, site).await?;
+    findings.extend(facts.values().filter_map(|read| switchover::privileges(deployment, read)));
+    Ok(findings)
+}
+
+async fn examine(
+    deployment: &Deployment,
+    site: Option<&str>,
+) -> Result<(Vec<Finding>, BTreeMap<String, InstanceFacts>), ConfigError> {
     let wanted = |instance: &&Instance| site.is_none_or(|site| instance.site == site);
     let instances: Vec<&Instance> = deployment.instances.values().filter(wanted).collect();
     let (mut findings, mut facts) = (Vec::new(), BTreeMap::new());
@@ -71,7 +93,7 @@ pub async fn run(deployment: &Deployment, site: Option<&str>) -> Result<Vec<Find
     }
     findings.extend(judge(deployment, site, &facts, &DirectSites(deployment)).await);
     acceptance::downgrade_accepted(deployment, &mut findings);
-    Ok(findings)
+    Ok((findings, facts))
 }
 
 /// All that takes the passwords of an instance, so that a node of its site can tell it to another.
@@ -153,11 +175,14 @@ fn probe(deployment: &Deployment, facts: &BTreeMap<String, InstanceFacts>) -> Ve
 pub async fn fatal(deployment: &Deployment, instance: &str) -> Result<Vec<Finding>, ConfigError> {
     let instance = &deployment.instances[instance];
     let gathered = gather_all(deployment, instance, &instance.servers()?).await?;
+    // The node must deliver what the binlog of a primary has that was made read-only.
+    let was_primary =
+        gathered.primary.as_ref().is_some_and(|facts| facts.read_only_role == ReadOnlyRole::Captured);
     let mut findings = gathered.unreachable;
     findings.extend(gathered.primary.iter().flat_map(|facts| of_instance(deployment, instance, facts)));
     findings.retain(|finding| {
         let stays = finding.level == Level::Error && finding.code != "unreachable";
-        stays && !TOLERABLE.contains(&finding.code)
+        stays && !(was_primary && finding.code == "read-only") && !TOLERABLE.contains(&finding.code)
     });
     Ok(findings)
 }
@@ -187,6 +212,7 @@ async fn gather_all(
         }
     }
     let writable = gathered.standbys.iter().position(InstanceFacts::takes_writes);
+    let writable = writable.or_else(|| gathered.standbys.iter().position(InstanceFacts::takes_weft_writes));
     // What is wrong with an only server is said of it; of several, a read-only one is no primary.
     if let Some(primary) = writable.or((servers.len() == 1 && !gathered.standbys.is_empty()).then_some(0)) {
         gathered.primary = Some(gathered.standbys.remove(primary));

@@ -11,6 +11,7 @@ mod instance;
 mod manual_tests;
 mod migrate;
 mod node;
+mod switchover;
 mod verify;
 mod wait;
 
@@ -33,6 +34,7 @@ pub use held::{HeldArgs, HeldVerbArgs, ListHeldArgs, PassHeldArgs, WayOutArgs};
 pub use instance::{BinlogArgs, InstanceArgs, InstanceVerbArgs, SchemaArgs, ShowInstanceArgs, SwitchArgs};
 pub use migrate::MigrateArgs;
 pub use node::{NodeArgs, NodeVerbArgs, RunNodeArgs};
+pub use switchover::SwitchoverArgs;
 pub use verify::{RepairArgs, StartVerifyArgs, VerifyArgs, VerifyHereArgs, VerifyVerbArgs};
 pub use wait::WaitArgs;
 
@@ -85,6 +87,8 @@ pub enum Command {
     Instance(InstanceArgs),
     /// Wait until one instance has applied everything that another has committed
     Wait(WaitArgs),
+    /// Move all writes to another site, with proof that it has everything
+    Switchover(SwitchoverArgs),
     /// Show rows that were changed at two sites at the same time, or restore a row that lost
     Conflicts(ConflictsArgs),
     /// Move a node's work to the other nodes of its site, before maintenance

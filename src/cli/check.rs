@@ -22,7 +22,7 @@ pub async fn run(args: &CheckArgs) -> Result<u8, Failure> {
         let file = deployment.file.display();
         return Err(Failure::Usage(format!("{file} has no site {site}; its sites are {known}")));
     }
-    let mut findings = check::run(&deployment, args.site.as_deref()).await?;
+    let mut findings = check::run_with_advice(&deployment, args.site.as_deref()).await?;
     let accepted = findings.iter_mut().filter(|finding| args.accept.iter().any(|code| code == finding.code));
     accepted.for_each(|finding| finding.level = Level::Warning);
     findings.sort_by_key(|finding| finding.level);

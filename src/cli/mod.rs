@@ -25,6 +25,7 @@ mod out;
 mod ready;
 mod repair;
 mod status;
+mod switchover;
 mod text;
 mod token;
 mod verify;
@@ -85,6 +86,7 @@ fn run(command: Command) -> Result<u8, Failure> {
             Command::Migrate(args) => migrate::run(&args).await,
             Command::Instance(instance) => instance::run(&instance).await,
             Command::Wait(args) => wait::run(&args).await,
+            Command::Switchover(args) => switchover::run(&args).await,
             Command::Conflicts(conflicts) => conflicts::run(&conflicts).await,
             Command::Alerts(args) => alerts::run(&args).await,
             Command::Audit(audit) => audit::run(&audit).await,

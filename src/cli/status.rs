@@ -172,6 +172,14 @@ pub(super) fn reasons_of_sources(out: &mut Lines, sources: &[SourceStatus]) {
             let reason = as_heard(&coded(source.code, reason), source.last_heard_ms);
             out.add(format!("{} at {}: {reason}", source.instance, source.node));
         }
+        if let Some(switchover) = &source.switchover {
+            out.add(format!(
+                "{} at {}: {}",
+                source.instance,
+                source.node,
+                as_heard(switchover, source.last_heard_ms)
+            ));
+        }
     }
 }
 

@@ -14,6 +14,7 @@ use crate::node::operators::conflicts::ConflictRequest;
 use crate::node::operators::insights::TablesRequest;
 use crate::node::operators::instances::InstanceQuery;
 use crate::node::operators::migrations::MigrationRequest;
+use crate::node::operators::switchover::SwitchoverRequest;
 use crate::node::peers::keys::{self, GossipKeys};
 use crate::node::rpc::{RequestKind, serve};
 use crate::node::view::status::NodeState;
@@ -92,6 +93,9 @@ impl Answers for NodeAnswers {
                 }
                 RequestKind::Migrations => {
                     serve(own, payload, |asked| migrations.router.route::<MigrationRequest>(asked)).await
+                }
+                RequestKind::Switchovers => {
+                    serve(own, payload, |asked| repairs.sites.router.route::<SwitchoverRequest>(asked)).await
                 }
                 RequestKind::Seats => serve(own, payload, |asked| seats.agree(asked)).await,
                 RequestKind::Keys => match &self.keys {

@@ -88,6 +88,7 @@ use operators::migrations::NodeMigrations;
 use operators::orders::Orders;
 use operators::repair::NodeRepairs;
 use operators::seats::Seats;
+use operators::switchover::NodeSwitchovers;
 use operators::verify::Comparisons;
 use peers::forward::InstanceRouter;
 use peers::keys::GossipKeys;
@@ -189,6 +190,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         audit,
         insights: NodeInsights::new(router(), group.clone(), heard.clone(), data.path().to_owned()),
         migrations: NodeMigrations::new(router()),
+        switchovers: NodeSwitchovers(router()),
         seats: Seats {
             site: node.site.clone(),
             group: group.clone(),

@@ -15,7 +15,7 @@ use weft_core::site::Sight;
 use weft_core::site::pulse::{Pulse, Rhythm};
 use weft_core::time::Micros;
 
-use crate::node::operators::{conflicts, watch};
+use crate::node::operators::{conflicts, switchover, watch};
 use crate::node::runtime::Runtime;
 use crate::node::view::stalls;
 use crate::node::view::status::NodeState;
@@ -54,8 +54,12 @@ pub fn look_out(state: Arc<NodeState>, runtime: Arc<Runtime>) -> Looking {
                 conflicts::keep_counting(&runtime, post),
             )
         });
+        let router = &state.switchovers.0;
+        let fences: Vec<_> =
+            runtime.posts.iter().map(|post| switchover::keep(router, &state.audit, &runtime, post)).collect();
         tokio::join!(
             join_all(lookouts),
+            join_all(fences),
             stalls::keep_looking(&state, &runtime),
             state.copies.attend(&runtime),
             state.feeds.attend(&runtime),

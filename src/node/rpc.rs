@@ -60,12 +60,14 @@ pub enum RequestKind {
     Archives = b'b',
     /// Approvals of migrations, and the details of held tables.
     Migrations = b'M',
+    /// The orders and questions of a switchover.
+    Switchovers = b'S',
     /// Positions and watermarks, for a barrier.
     Barriers = b'W',
 }
 
 impl RequestKind {
-    const ALL: [RequestKind; 24] = [
+    const ALL: [RequestKind; 25] = [
         RequestKind::Group,
         RequestKind::Orders,
         RequestKind::Conflicts,
@@ -89,6 +91,7 @@ impl RequestKind {
         RequestKind::FeedOrders,
         RequestKind::Archives,
         RequestKind::Migrations,
+        RequestKind::Switchovers,
         RequestKind::Barriers,
     ];
 

@@ -21,6 +21,7 @@ use crate::node::preflight::refuse_what_cannot_work;
 use crate::node::serving::archive::{self, ArchivePlan};
 use crate::node::serving::context::NodeContext;
 use crate::node::serving::instance::{self, LocalInstance};
+use crate::node::serving::switchover::SwitchoverSlot;
 use crate::node::serving::traces::Traces;
 use crate::node::serving::{direction, referee};
 use crate::watch::marks::InstanceMarks;
@@ -55,6 +56,8 @@ pub struct Runtime {
     pub migrations: BTreeMap<String, MigrationStore>,
     /// By instance: asks its primary where the binlog ends.
     pub binlog_ends: BTreeMap<String, BinlogEndReader>,
+    /// By instance of a two-way channel: its fence, and the switchover to it.
+    pub switchovers: BTreeMap<String, SwitchoverSlot>,
     /// Of each direction into this site.
     pub books: Vec<CopyBook>,
     /// By feed: the sinks of those whose instance is at this site.
@@ -88,6 +91,7 @@ impl Runtime {
             marks: BTreeMap::new(),
             migrations: BTreeMap::new(),
             binlog_ends: BTreeMap::new(),
+            switchovers: BTreeMap::new(),
             books: Vec::new(),
             sinks: BTreeMap::new(),
             reader_ration: Board::default(),
@@ -143,7 +147,16 @@ impl Runtime {
         let marks = |(name, servers): (&String, &Arc<Servers>)| {
             (name.clone(), InstanceMarks::new(deployment, name, servers.clone()))
         };
+        let is_two_way = |instance: &str| {
+            deployment
+                .directions()
+                .any(|(channel, direction)| channel.is_two_way() && direction.to == instance)
+        };
+        let switchovers = opened.iter().filter(|one| is_two_way(&one.captured.name)).map(|one| {
+            (one.captured.name.clone(), SwitchoverSlot::new(one.captured.args.clone(), one.servers.clone()))
+        });
         Ok(Runtime {
+            switchovers: switchovers.collect(),
             posts,
             marks: servers.iter().map(marks).collect(),
             migrations: servers

@@ -13,7 +13,7 @@ use crate::admin::{command, start_as, words};
 use crate::program::weft;
 
 /// The token of an account is its name.
-fn accounts() -> Vec<Account> {
+pub fn accounts() -> Vec<Account> {
     let account = |name: &str, role| Account {
         feeds: vec!["orders".to_owned()],
         name: name.to_owned(),
@@ -143,6 +143,8 @@ fn change_by(route: &Served) -> &'static str {
         "/v1/held/pass" => "{}",
         "/v1/instances/{name}/migrations" => "{\"channel\":\"orders\"}",
         "/v1/instances/{name}/migrations/{id}/finish" => "",
+        "/v1/switchovers" => r#"{"channel": "orders", "from": "sh.main", "to": "bj.main"}"#,
+        "/v1/instances/{name}/switchover/abort" | "/v1/instances/{name}/switchover/release" => "",
         "/v1/config" => "cluster",
         "/v1/log" => "{\"level\":\"info\"}",
         "/v1/compared" => {

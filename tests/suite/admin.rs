@@ -13,6 +13,7 @@ use weft::admin::insights::Insights;
 use weft::admin::instances::Instances;
 use weft::admin::migrations::Migrations;
 use weft::admin::repairs::Repairs;
+use weft::admin::switchovers::Switchovers;
 use weft::admin::verify::Verifications;
 use weft::admin::{
     AdminError, AdminServer, AdminState, AdminTls, Applied, ApplyDepth, ChannelCommand, ChannelVerb,
@@ -226,6 +227,10 @@ impl AdminState for FakeNode {
 
     fn repairs(&self) -> &dyn Repairs {
         &FakeRepairs
+    }
+
+    fn switchovers(&self) -> &dyn Switchovers {
+        &crate::switchovers::FakeSwitchovers
     }
 
     fn verifications(&self) -> &dyn Verifications {

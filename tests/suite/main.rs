@@ -22,6 +22,7 @@ mod rooms;
 mod rows;
 mod rules;
 mod shell;
+mod switchovers;
 mod transforms;
 mod verbs;
 mod waits;

@@ -222,24 +222,25 @@ fn apply(pair: &Pair, config: &Path, status: Option<i32>) -> String {
     out + &err
 }
 
-/// The database takes no writes during maintenance, and the node is restarted. Such a node ended at once, and so did
+/// The database has an unfit setting during maintenance, and the node is restarted. Such a node ended at once, and so did
 /// one that could not use what a colleague had applied, with no node left that a corrected file could be applied to.
 #[tokio::test]
 async fn a_configuration_that_cannot_be_used_is_refused_and_one_that_cannot_any_more_ends_no_node() {
     let mut pair = Pair::start("CREATE TABLE t (id INT PRIMARY KEY)", BOTH_WAYS).await;
     let config = pair.deployment.config();
-    pair.bj.execute("SET GLOBAL read_only = ON").await;
+    pair.bj.execute("SET GLOBAL slave_exec_mode = IDEMPOTENT").await;
     assert_eq!(pair.deployment.terminate(BJ), Some(0));
     pair.deployment.start(BJ);
     let url = format!("{}/readyz", pair.deployment.admin_url(BJ));
     wait_until(PATIENCE, "the node says what it cannot use", async || {
         let answer = pair.deployment.client.get(&url).send().await.map_err(|error| error.to_string())?;
         let text = answer.text().await.map_err(|error| error.to_string())?;
-        let says = text.contains("node bj-1 cannot use the configuration") && text.contains("read_only");
+        let says =
+            text.contains("node bj-1 cannot use the configuration") && text.contains("slave_exec_mode");
         if says { Ok(()) } else { Err(text) }
     })
     .await;
-    pair.bj.execute("SET GLOBAL read_only = OFF").await;
+    pair.bj.execute("SET GLOBAL slave_exec_mode = STRICT").await;
     pair.deployment.wait_ready(BJ).await;
 
     let wrong = with(&config, "//root@", "//root:wrong@");

@@ -8,7 +8,7 @@ const PACKET_BYTES_MIN: u64 = 4 << 20;
 
 pub(super) fn read_only(subject: &Subject<'_>) -> Vec<Finding> {
     let facts = subject.facts;
-    if !subject.is_target || facts.takes_writes() {
+    if !subject.is_target || facts.takes_weft_writes() {
         return Vec::new();
     }
     let what = "the server is read-only. Weft does not write to a read-only server, even if its account has the \

@@ -15,6 +15,7 @@
 //! | `rewind` | where a direction begins again |
 //! | `seats` | nodes that an operator has serve nothing |
 //! | `skip` | up to where statements are skipped |
+//! | `switchover` | moves all writes to another instance, and maintains the fence of the old one |
 //! | `verify` | comparisons that operators have the node make |
 //! | `waits` | positions and waits that callers request |
 //! | `watch` | those that a channel has it make all the time |
@@ -34,6 +35,7 @@ pub mod rewind;
 mod run_notes;
 pub mod seats;
 pub mod skip;
+pub mod switchover;
 pub mod verify;
 mod waits;
 pub mod watch;

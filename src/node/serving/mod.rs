@@ -17,5 +17,6 @@ pub mod direction;
 pub mod instance;
 pub mod referee;
 pub mod store;
+pub mod switchover;
 pub mod traces;
 pub mod webhook;

@@ -25,6 +25,7 @@ use crate::admin::insights::Insights;
 use crate::admin::instances::Instances;
 use crate::admin::migrations::Migrations;
 use crate::admin::repairs::Repairs;
+use crate::admin::switchovers::Switchovers;
 use crate::admin::verify::Verifications;
 use crate::admin::waits::Waits;
 use crate::admin::{
@@ -45,6 +46,7 @@ use crate::node::operators::migrations::NodeMigrations;
 use crate::node::operators::orders::Orders;
 use crate::node::operators::repair::NodeRepairs;
 use crate::node::operators::seats::Seats;
+use crate::node::operators::switchover::NodeSwitchovers;
 use crate::node::operators::verify::Comparisons;
 use crate::node::operators::{rewind, skip};
 use crate::node::runtime::{CurrentRuntime, Runtime};
@@ -70,6 +72,7 @@ pub struct NodeState {
     pub audit: AuditLog,
     pub insights: NodeInsights,
     pub migrations: NodeMigrations,
+    pub switchovers: NodeSwitchovers,
     pub seats: Seats,
     /// Who may use admin HTTP where the configuration that runs names nobody.
     pub begun_with: Vec<Account>,
@@ -149,6 +152,7 @@ impl NodeState {
             code: reason.map(|reason| reason.code),
             unlogged: runtime.unlogged[&post.instance].get(),
             auto_increment: runtime.auto_increment[&post.instance].get(),
+            switchover: runtime.switchovers.get(&post.instance).and_then(|slot| slot.describe()),
             last_heard_ms: None,
         })
     }
@@ -416,6 +420,10 @@ impl AdminState for NodeState {
 
     fn repairs(&self) -> &dyn Repairs {
         &self.repairs
+    }
+
+    fn switchovers(&self) -> &dyn Switchovers {
+        &self.switchovers
     }
 
     fn verifications(&self) -> &dyn Verifications {
