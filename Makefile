@@ -34,6 +34,7 @@ test-eighth: test-deps
 # Some hours.
 test-all: test-deps lint short-demo
 	./scripts/install-debezium
+	./scripts/install-applications
 	cargo nextest run --workspace --profile all
 	./scripts/test-versions
 	./scripts/differential 20m

@@ -56,6 +56,7 @@ mod savepoints;
 mod schema;
 mod secured;
 mod server_ids;
+mod slow_applications;
 mod stalls;
 mod start_beside_native;
 mod start_over_dump;
