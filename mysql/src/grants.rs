@@ -34,11 +34,10 @@ enum GrantScope {
 }
 
 /// What SUPER includes, of all that Weft needs (tried on MariaDB 10.11 and MySQL 9.7).
-const SUPER_INCLUDES: [&str; 6] = [
+const SUPER_INCLUDES: [&str; 5] = [
     "BINLOG ADMIN",
     "BINLOG REPLAY",
     "CONNECTION ADMIN",
-    "READ_ONLY ADMIN",
     // MySQL's.
     "BINLOG_ADMIN",
     "SESSION_VARIABLES_ADMIN",

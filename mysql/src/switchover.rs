@@ -44,7 +44,7 @@ const ER_LOCK_WAIT_TIMEOUT: u16 = 1205;
 const ORDER_LOCK: &str = "weft.switchover";
 /// `SET GLOBAL read_only` blocks all writers while it waits for a running statement, so it must not wait long. The
 /// locks of a node whose machine has died end with its session.
-const SETTINGS: &str = "SET SESSION lock_wait_timeout = 2, wait_timeout = 10";
+const SETTINGS: &str = "SET SESSION lock_wait_timeout = 1, wait_timeout = 10";
 const TAKE_FENCE_LOCK: &str = "DO IF(IS_FREE_LOCK('weft.fence'), GET_LOCK('weft.fence', 0), 0)";
 const RELEASE_FENCE_LOCK: &str = "DO RELEASE_LOCK('weft.fence')";
 
@@ -138,7 +138,7 @@ impl SwitchoverStore {
                 missing_grants: missing_grants(dialect.flavour(), &main, Some(&apply)),
                 tables: survey::tables(&mut conn).await?,
                 name_case: name_case(&mut conn).await?,
-                is_clustered: survey::is_clustered(&mut conn).await?,
+                is_clustered: conn.is_galera(),
             })
         };
         asking.await.map_err(|error| failed(&endpoint, dialect, "preparing a switchover", &error))

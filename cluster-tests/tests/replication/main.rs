@@ -66,6 +66,7 @@ mod status_figures;
 mod streams;
 mod support;
 mod switch;
+mod switchover;
 mod tracing;
 mod transforms;
 mod transitions;

@@ -35,12 +35,6 @@ pub(super) async fn tables(conn: &mut Conn) -> Result<Vec<TableName>, Error> {
     Ok(rows.into_iter().map(|(schema, table)| TableName::new(schema, table)).collect())
 }
 
-/// Whether the server is a node of a Galera cluster.
-pub(super) async fn is_clustered(conn: &mut Conn) -> Result<bool, Error> {
-    let on: Option<(String, String)> = conn.query_first("SHOW GLOBAL VARIABLES LIKE 'wsrep_on'").await?;
-    Ok(on.is_some_and(|(_, value)| value == "ON"))
-}
-
 /// The transactions that have changed rows and have not ended: something that identifies each, and its description.
 pub(super) async fn unfinished(conn: &mut Conn) -> Result<BTreeMap<String, String>, Error> {
     let select = "SELECT CAST(trx_id AS CHAR), trx_mysql_thread_id FROM information_schema.INNODB_TRX WHERE \
