@@ -13,7 +13,7 @@ pub const NOT_CHECKED: &str = "not-checked";
 /// Codes that are about a feed when the finding names no channel.
 const FEED_CODES: [&str; 3] = ["grant-feed", "feed-transform", "cascade"];
 /// Codes that are about the binlog server, which no channel uses.
-const ARCHIVE_CODES: [&str; 1] = ["archive-account"];
+const ARCHIVE_CODES: [&str; 2] = ["archive-account", "archive-galera"];
 /// A refusal quotes this many errors, and counts the rest.
 const QUOTED_MAX: usize = 5;
 

@@ -36,7 +36,13 @@ pub(super) fn settings(instance: &Instance, facts: &InstanceFacts) -> Vec<Findin
             "keep the replicas that must acknowledge commits connected directly to the database",
         )
     });
-    encrypted.into_iter().chain(waits).collect()
+    let of_cluster = (!facts.hosting.peer_variables.is_empty()).then(|| {
+        let what = "the instance has a binlog archive and lists several Galera nodes, but the archive and the binlog server \
+                    cannot follow a failover within a cluster";
+        let fix = "remove the instance's binlog section, or list only one node";
+        Finding::error("archive-galera", &instance.name, what, fix)
+    });
+    encrypted.into_iter().chain(waits).chain(of_cluster).collect()
 }
 
 /// Logs in as each account at each server, from this machine.

@@ -10,6 +10,7 @@ use weft_core::cascade::CascadeKey;
 use weft_core::tables::{NameCase, TableFilter, TableName};
 use weft_mysql::binlog_filter::BinlogFilters;
 
+use super::hosting::HostingFacts;
 use super::name_index::NameIndex;
 use weft_mysql::cascades::Cascade;
 use weft_mysql::dialect::Dialect;
@@ -60,6 +61,8 @@ pub struct InstanceFacts {
     /// Of `tables`, those that have rows and those that have none. One that was not looked into is in neither.
     pub filled: BTreeSet<TableName>,
     pub empty: BTreeSet<TableName>,
+    #[serde(default)]
+    pub hosting: HostingFacts,
 }
 
 /// A list of tables that knows their order by name.
@@ -175,6 +178,16 @@ impl InstanceFacts {
     /// The words of the server.
     pub fn dialect(&self) -> Dialect {
         Dialect::from(format!("{} {}", self.version, self.variable("version_comment")).as_str())
+    }
+
+    /// `host:port`, for messages.
+    pub fn address(&self) -> String {
+        format!("{}:{}", self.host, self.port)
+    }
+
+    /// Whether the server is a node of a Galera cluster, of either flavour.
+    pub fn is_galera(&self) -> bool {
+        self.is_on("wsrep_on")
     }
 
     /// A global variable; empty where the server has none of that name.

@@ -10,6 +10,7 @@ use weft_mysql::binlog_filter::BinlogFilters;
 
 use super::facts::{InstanceFacts, NativeSource};
 use super::finding::Finding;
+use super::hosting::HostingFacts;
 use super::tables;
 use crate::cause::root_cause;
 use crate::config::{Secret, ServerAccess};
@@ -187,6 +188,7 @@ async fn read(
         ..InstanceFacts::default()
     };
     facts.grants = Grants::read(conn).await?;
+    facts.hosting = HostingFacts::read(conn).await?;
     facts.binlog_filters = unless_denied(BinlogFilters::read(conn).await)?.flatten();
     facts.binlog_file = unless_denied(binlog_position(conn).await)?.flatten().map(|(file, _)| file);
     facts.native_sources = native_sources(conn).await?;

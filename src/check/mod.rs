@@ -9,6 +9,7 @@ mod copies;
 pub mod facts;
 mod finding;
 mod gather;
+pub mod hosting;
 mod name_index;
 pub mod probes;
 mod sites;
@@ -36,12 +37,15 @@ use probes::{CheckedDirection, Subject};
 
 /// Errors that a node can live with: rows go by SQL, the last write stays, or the one channel stops and
 /// says so.
-const TOLERABLE: [&str; 19] = [
+const TOLERABLE: [&str; 22] = [
     "grant-feed",
     "grant-objects",
     "untrusted-creator",
     "feed-transform",
     "grant-replay",
+    "galera-flavour",
+    "galera-gtid",
+    "galera-cascade",
     "key-differs",
     "prefix-key",
     "period-key",
@@ -113,8 +117,17 @@ pub async fn survey(deployment: &Deployment, instance: &Instance) -> Result<Inst
     let servers = instance.servers()?;
     let gathered = gather_all(deployment, instance, &servers).await?;
     let mut findings = gathered.unreachable;
-    findings.extend(gathered.standbys.iter().flat_map(probes::standby));
+    let cluster = gathered.primary.as_ref().and_then(|facts| facts.hosting.cluster.clone());
+    let is_peer = |other: &InstanceFacts| cluster.is_some() && other.hosting.cluster == cluster;
+    let (peers, standbys): (Vec<_>, Vec<_>) = gathered.standbys.into_iter().partition(is_peer);
+    findings.extend(standbys.iter().flat_map(probes::standby));
     let Some(mut facts) = gathered.primary else { return Ok(InstanceSurvey { findings, facts: None }) };
+    let mut nodes = vec![&facts];
+    for peer in &peers {
+        findings.extend(probes::cluster_peer(&subject(deployment, instance, peer), &nodes));
+        nodes.push(peer);
+    }
+    facts.hosting.peer_variables = peers.into_iter().map(|peer| peer.variables).collect();
     if let Some(primary) = servers.iter().find(|one| one.host == facts.host && one.port == facts.port) {
         gather::look_for_rows(primary, &mut facts).await;
     }
@@ -241,17 +254,21 @@ fn filters_of(deployment: &Deployment, instance: &str) -> Vec<TableFilter> {
 }
 
 fn of_instance(deployment: &Deployment, instance: &Instance, facts: &InstanceFacts) -> Vec<Finding> {
+    probes::instance(&subject(deployment, instance, facts))
+}
+
+fn subject<'a>(deployment: &'a Deployment, instance: &'a Instance, facts: &'a InstanceFacts) -> Subject<'a> {
     let touches = |channel: &&Channel| {
         channel.directions.iter().any(|way| way.from == instance.name || way.to == instance.name)
     };
-    probes::instance(&Subject {
+    Subject {
         facts,
         is_source: deployment.is_source(&instance.name),
         is_target: deployment.is_target(&instance.name),
         conflict_window: instance.conflict_window,
         channels: deployment.channels.values().filter(touches).collect(),
         feeds: deployment.feeds_from(&instance.name).collect(),
-    })
+    }
 }
 
 /// `ways`: from which instance to which any channel leads. None: an end was not looked at.

@@ -2,7 +2,7 @@
 
 use weft_core::tables::WEFT_SCHEMA;
 
-use super::{PERSIST, Subject};
+use super::{PERSIST, Subject, managed};
 use crate::check::finding::Finding;
 
 /// A source is read by its binlog; a target's own binlog tells where a lock stood.
@@ -114,7 +114,7 @@ pub(super) fn short_retention(subject: &Subject<'_>) -> Vec<Finding> {
     let days: f64 = facts.variable("expire_logs_days").parse().unwrap_or(0.0);
     let kept_s = facts.number("binlog_expire_logs_seconds").unwrap_or((days * 86_400.0) as u64);
     let window_s = subject.conflict_window.as_secs();
-    if !subject.is_source || kept_s == 0 || kept_s >= window_s {
+    if !subject.is_source || kept_s == 0 || kept_s >= window_s || managed::has_own_retention(facts) {
         return Vec::new();
     }
     let what = format!(

@@ -8,7 +8,7 @@ use weft_core::flavour::Flavour;
 use weft_core::tables::WEFT_SCHEMA;
 use weft_mysql::grants::Grants;
 
-use super::Subject;
+use super::{Subject, replay};
 use crate::check::facts::InstanceFacts;
 use crate::check::finding::Finding;
 
@@ -41,7 +41,7 @@ pub(super) fn missing(subject: &Subject<'_>) -> Vec<Finding> {
     if apply.is_some() || !subject.is_target {
         findings.extend(locking(facts, main));
     }
-    findings.extend(replaying(subject, writer));
+    findings.extend(replay::denied(subject));
     findings.extend(tables(subject, writer, subject.is_target));
     findings.extend(altering(subject, writer));
     findings.extend(seeing_triggers(subject, writer));
@@ -114,24 +114,6 @@ fn upgrading(facts: &InstanceFacts, grants: &Grants) -> Option<Finding> {
     );
     let fix = grant(&["ALTER"], "`weft`.*", grants) + "; then restart the node";
     Some(Finding::warning("grant-upgrade", &facts.instance, what, fix))
-}
-
-fn replaying(subject: &Subject<'_>, grants: &Grants) -> Option<Finding> {
-    let facts = subject.facts;
-    let lacking = lacking(&facts.dialect().replay_privileges(), |privilege| grants.everywhere(privilege));
-    if !subject.is_target || lacking.is_empty() {
-        return None;
-    }
-    let firing = facts.tables.iter().filter(|table| !table.triggers.is_empty()).count();
-    let what = format!(
-        "the account {} needs {} to apply row events. Otherwise all rows are applied as SQL statements, \
-         which is slower and fires triggers (tables with triggers: {} of {})",
-        grants.account,
-        lacking.join(" and "),
-        firing,
-        facts.tables.len()
-    );
-    Some(Finding::error("grant-replay", &facts.instance, what, grant(&lacking, "*.*", grants)))
 }
 
 /// Tables that the user may not read are not among the facts: a schema named in a filter shows them.

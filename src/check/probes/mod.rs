@@ -5,11 +5,14 @@ mod binlog;
 mod capture;
 mod cascades;
 mod feed;
+mod galera;
 mod grants;
 mod link;
+mod managed;
 mod merge;
 mod numbers;
 mod objects;
+mod replay;
 mod rows;
 mod server;
 mod tables;
@@ -68,7 +71,7 @@ impl CheckedDirection<'_> {
 type Probe = fn(&Subject<'_>) -> Vec<Finding>;
 type DirectionProbe = fn(&CheckedDirection<'_>) -> Vec<Finding>;
 
-const PROBES: [Probe; 26] = [
+const PROBES: [Probe; 29] = [
     binlog::off_or_not_rows,
     binlog::row_image_not_full,
     binlog::native_changes_not_logged,
@@ -95,13 +98,17 @@ const PROBES: [Probe; 26] = [
     merge::triggers,
     tables::more_than_stay_open,
     server::settings_to_know,
+    managed::service,
+    managed::sql_proxy,
+    galera::cluster,
 ];
 
-const LINK_PROBES: [DirectionProbe; 11] = [
+const LINK_PROBES: [DirectionProbe; 12] = [
     link::native_circle,
     link::clocks_apart,
     link::packets,
     link::flavours,
+    replay::replicated_triggers,
     link::schemas_that_differ,
     link::tables_that_differ,
     rows::left_behind,
@@ -123,6 +130,23 @@ pub fn instance(subject: &Subject<'_>) -> Vec<Finding> {
 /// What the facts of a server show that may take the place of its instance's primary.
 pub fn standby(facts: &InstanceFacts) -> Vec<Finding> {
     server::standby(facts)
+}
+
+/// What the facts of another node of the instance's Galera cluster show. `earlier` are the nodes that were checked before it.
+pub fn cluster_peer(subject: &Subject<'_>, earlier: &[&InstanceFacts]) -> Vec<Finding> {
+    let of_binlog: [Probe; 4] =
+        [binlog::off_or_not_rows, binlog::row_image_not_full, binlog::metadata_not_full, binlog::filters];
+    let node = subject.facts.address();
+    let named = |finding: Finding| Finding {
+        what: format!("on the Galera node {node}, {}", finding.what),
+        ..finding
+    };
+    of_binlog
+        .iter()
+        .flat_map(|probe| probe(subject))
+        .map(named)
+        .chain(galera::peer(subject, earlier))
+        .collect()
 }
 
 /// What shows only with both ends of a direction.

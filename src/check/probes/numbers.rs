@@ -19,8 +19,28 @@ struct Numbering {
 
 impl Numbering {
     fn of(facts: &InstanceFacts) -> Numbering {
-        let number = |name| facts.number(name).unwrap_or(1).max(1);
+        Numbering::by(&facts.variables)
+    }
+
+    fn by(variables: &BTreeMap<String, String>) -> Numbering {
+        let number =
+            |name: &str| variables.get(name).and_then(|value| value.parse::<u64>().ok()).unwrap_or(1).max(1);
         Numbering { step: number("auto_increment_increment"), offset: number("auto_increment_offset") }
+    }
+
+    /// Of each server that takes the instance's writes. Galera's own choice changes with every node that joins or leaves, so
+    /// it can be any number.
+    fn all_of(facts: &InstanceFacts) -> impl Iterator<Item = Numbering> {
+        let by_node = move |variables: &BTreeMap<String, String>| {
+            let is_controlled =
+                variables.get("wsrep_auto_increment_control").is_some_and(|value| value == "ON");
+            if is_controlled && facts.is_galera() {
+                Numbering { step: 1, offset: 1 }
+            } else {
+                Numbering::by(variables)
+            }
+        };
+        std::iter::once(&facts.variables).chain(&facts.hosting.peer_variables).map(by_node)
     }
 
     fn meets(self, other: Numbering) -> bool {
@@ -57,11 +77,19 @@ fn collision(
             "at {instance}: SET GLOBAL auto_increment_increment = {step}, GLOBAL auto_increment_offset = {offset}; "
         )
     };
+    let instances = joined(one, &two_way);
+    let clusters = instances.iter().filter(|name| facts.get(**name).is_some_and(InstanceFacts::is_galera));
+    let for_galera = String::from_iter(clusters.map(|name| {
+        format!(
+            "on every Galera node of {name}: SET GLOBAL wsrep_auto_increment_control = OFF; then give all of its nodes the \
+             same auto_increment_increment, and offsets that no other site uses; "
+        )
+    }));
     let fix = format!(
-        "{}add the same settings to the option files, so that they survive a restart. Then reconnect the \
+        "{for_galera}{}add the same settings to the option files, so that they survive a restart. Then reconnect the \
          applications, because open connections keep the old values. If only one site inserts into these \
          tables, suppress this error with --accept auto-increment",
-        String::from_iter(interleave(&joined(one, &two_way), facts).into_iter().map(set))
+        String::from_iter(interleave(&instances, facts).into_iter().map(set))
     );
     let has_it = |name: &&str| deployment.channels[*name].instances().any(|instance| instance == other);
     Some(Finding::error("auto-increment", one, what, fix).of_channel(channels.into_iter().find(has_it)?))
@@ -87,10 +115,12 @@ fn counting<'a>(
 
 /// Two instances with the same numbers, whose rows come together by these channels, also by way of a third.
 fn meeting<'a>(channels: &[&'a Channel], facts: &BTreeMap<String, InstanceFacts>) -> Option<[&'a str; 2]> {
-    let numbering = |instance: &str| facts.get(instance).map(Numbering::of);
     channels.iter().flat_map(|channel| channel.instances()).find_map(|one| {
-        let own = numbering(one)?;
-        let meets = |other: &&str| *other != one && numbering(other).is_some_and(|theirs| own.meets(theirs));
+        let own = Vec::from_iter(Numbering::all_of(facts.get(one)?));
+        let meets_own = |theirs: Numbering| own.iter().any(|own| own.meets(theirs));
+        let meets = |other: &&str| {
+            *other != one && facts.get(*other).is_some_and(|theirs| Numbering::all_of(theirs).any(meets_own))
+        };
         Some([one, joined(one, channels).into_iter().find(meets)?])
     })
 }

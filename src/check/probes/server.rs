@@ -57,7 +57,7 @@ pub(super) fn settings_to_know(subject: &Subject<'_>) -> Vec<Finding> {
 /// A server that may take the primary's place: what it replicates must be in its own binlog, or Weft
 /// finds no place there to go on from.
 pub(super) fn standby(facts: &InstanceFacts) -> Vec<Finding> {
-    let place = format!("{}:{}", facts.host, facts.port);
+    let place = facts.address();
     let mut findings = Vec::new();
     let logs_replicated = facts.is_on("log_slave_updates") || facts.is_on("log_replica_updates");
     if !facts.is_on("log_bin") || !logs_replicated {

@@ -2,6 +2,7 @@
 
 mod accounts;
 mod cascades;
+mod hosting;
 mod objects;
 mod sites;
 mod tables;

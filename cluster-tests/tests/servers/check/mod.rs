@@ -113,7 +113,7 @@ async fn a_user_without_rights_is_told_the_grants_that_make_it_ready() {
     assert_eq!(pair.codes("sh.main").await, ["access-denied"]);
     pair.login = "weft:p%20w".to_owned();
     let codes = pair.codes("sh.main").await;
-    assert_eq!(codes, ["grant-binlog", "grant-schema", "grant-replay", "grant-sql", "grant-slave-monitor"]);
+    assert_eq!(codes, ["grant-binlog", "grant-schema", "grant-sql", "grant-replay", "grant-slave-monitor"]);
     let fatal = check::fatal(&pair.deployment(), "sh.main").await.expect("nothing to resolve");
     assert_eq!(
         fatal.iter().map(|f| f.code).collect::<Vec<_>>(),
@@ -175,7 +175,7 @@ async fn a_new_servers_anonymous_user_is_dropped_and_the_account_made_as_advised
         let server = if finding.instance.as_deref() == Some("sh.main") { &pair.sh } else { &pair.bj };
         server.execute(&statements.replace('…', "p")).await;
     }
-    assert_eq!(pair.codes("sh.main").await, ["grant-replay", "grant-sql", "grant-slave-monitor"]);
+    assert_eq!(pair.codes("sh.main").await, ["grant-sql", "grant-replay", "grant-slave-monitor"]);
 }
 
 #[tokio::test]
