@@ -75,4 +75,5 @@ mod types;
 mod unique;
 mod upgrade;
 mod versions;
+mod waiting;
 mod xa;

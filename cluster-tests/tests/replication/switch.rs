@@ -3,6 +3,7 @@
 
 mod again;
 mod lost;
+mod waiting;
 
 use cluster_tests::nodes::{Deployment, PATIENCE, run_program, wait_equal};
 use cluster_tests::on_both_flavours;
