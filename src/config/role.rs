@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
-    /// Can only read the feeds that the token names.
+    /// Can read the feeds that the token names and home maps, and wait for changes.
     Reader,
     /// Can view the state of the deployment, but cannot change anything.
     Viewer,
