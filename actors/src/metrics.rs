@@ -280,6 +280,9 @@ declare! {
          status, bad-answer.";
     REFEREE_FALLBACKS = Counter "weft_referee_fallbacks_total" ["channel", "database"]
         "Conflicts resolved by the webhook's fallback rule.";
+    HOME_MISROUTED = Counter "weft_home_misrouted_rows_total" ["database", "map", "kind"]
+        "Row changes that applications made at a site that was not their home, by kind: misrouted, unmapped, \
+         late.";
     TRACE_SENT = Counter "weft_trace_sent_spans_total" []
         "Spans that the trace collector accepted.";
     TRACE_DROPPED = Counter "weft_trace_dropped_spans_total" ["reason"]

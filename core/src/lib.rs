@@ -23,6 +23,7 @@
 //! | `link`, `site`, `gossip` | what nodes say to each other, and agree on |
 //! | `verify`, `repair`, `copy`, `trace` | comparing sites, making them equal, filling one, and following one transaction |
 //! | `switchover` | moving all writes from one instance to another |
+//! | `home` | which site writes the rows of each key, and moves between sites |
 //! | `feed` | changes as lines of JSON, for programs and queues |
 //! | `archive`, `serve` | binlog files as their servers wrote them, and dumps of them for replicas |
 
@@ -44,6 +45,7 @@ pub mod flavour;
 pub mod gossip;
 pub mod gtid;
 pub mod hold;
+pub mod home;
 pub mod instance;
 pub mod key;
 pub mod key_hash;

@@ -20,6 +20,7 @@ pub mod foreign;
 pub mod galera;
 pub mod grants;
 mod heartbeat;
+pub mod homes;
 pub mod identify;
 pub mod install;
 pub mod key_match;

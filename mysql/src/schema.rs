@@ -3,6 +3,8 @@
 //! All names compare by bytes (`utf8mb4_bin`), so that two channels whose names differ only in case
 //! never share a row. The tables are InnoDB, so that what is written there commits with the data.
 
+pub mod homes;
+
 use weft_core::tables::TableName;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -337,6 +339,7 @@ pub fn statements() -> impl Iterator<Item = &'static str> {
     let tables = TABLES
         .into_iter()
         .chain([LINE, DDL, MIGRATION, SWITCHOVER, VERIFY, UNVERIFIED, CREDIT, FULLTEXT_GUARD])
+        .chain(homes::TABLES)
         .map(|table| table.create);
     [CREATE_SCHEMA].into_iter().chain(tables).chain([COPY])
 }

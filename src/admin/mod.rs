@@ -13,6 +13,7 @@
 //! | `held` | tables that wait for an operator |
 //! | `migrations` | approves the statements of a migration in advance |
 //! | `switchovers` | moves all writes to another instance |
+//! | `homes` | home maps, moves of buckets, and misrouted writes |
 //! | `feeds` | changes for programs, and commands for sinks |
 //! | `nodes` | commands for nodes |
 //! | `instances` | the database servers: positions, schema history, another primary |
@@ -37,6 +38,7 @@ mod denials;
 mod error;
 pub mod feeds;
 pub mod held;
+pub mod homes;
 mod input;
 pub mod insights;
 pub mod instances;
@@ -123,6 +125,8 @@ pub trait AdminState: Send + Sync {
     fn insights(&self) -> &dyn Insights;
     /// What the status does not say about held tables.
     fn held(&self) -> &dyn held::HeldDetails;
+    /// The home maps.
+    fn homes(&self) -> &dyn homes::Homes;
     /// The approvals of migrations.
     fn migrations(&self) -> &dyn migrations::Migrations;
     /// The database servers.

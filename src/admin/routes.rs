@@ -1,5 +1,6 @@
 //! The routes: who may use each, what answers, and how the OpenAPI document describes it.
 
+mod homes;
 mod insights;
 mod openapi;
 mod schema_changes;
@@ -131,6 +132,7 @@ pub fn routes() -> Vec<Served> {
         insights::routes(),
         of_channels(),
         schema_changes::routes(),
+        homes::routes(),
         switchovers::routes(),
         of_data(),
         of_copies(),

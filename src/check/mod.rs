@@ -9,6 +9,7 @@ mod copies;
 pub mod facts;
 mod finding;
 mod gather;
+mod homes;
 pub mod hosting;
 mod name_index;
 pub mod probes;
@@ -166,6 +167,7 @@ fn probe(deployment: &Deployment, facts: &BTreeMap<String, InstanceFacts>) -> Ve
     findings.extend(probes::equal_server_ids(facts));
     findings.extend(probes::auto_increment(deployment, facts));
     findings.extend(uncompared::look(deployment, facts));
+    findings.extend(homes::look(deployment, facts));
     let ways = BTreeSet::from_iter(deployment.directions().map(|(_, way)| (&way.from, &way.to)));
     for (channel, direction) in deployment.directions() {
         findings.extend(link(&ways, channel, direction, facts).iter().flat_map(probes::link));

@@ -6,6 +6,7 @@ mod conflicts;
 mod copy;
 mod feed;
 mod held;
+mod home;
 mod instance;
 #[cfg(test)]
 mod manual_tests;
@@ -31,6 +32,7 @@ pub use conflicts::{ConflictsArgs, ConflictsVerbArgs, ListConflictsArgs};
 pub use copy::{CopyArgs, CopyVerbArgs, StartCopyArgs};
 pub use feed::{FeedArgs, FeedVerbArgs, OneFeedArgs, ReadFeedArgs};
 pub use held::{HeldArgs, HeldVerbArgs, ListHeldArgs, PassHeldArgs, WayOutArgs};
+pub use home::{HomeArgs, HomeVerbArgs, MisroutedArgs, MoveHomeArgs, ShowHomeArgs};
 pub use instance::{BinlogArgs, InstanceArgs, InstanceVerbArgs, SchemaArgs, ShowInstanceArgs, SwitchArgs};
 pub use migrate::MigrateArgs;
 pub use node::{NodeArgs, NodeVerbArgs, RunNodeArgs};
@@ -83,6 +85,8 @@ pub enum Command {
     Held(HeldArgs),
     /// Run a migration tool, approve its statements, and wait until every site has applied them
     Migrate(MigrateArgs),
+    /// Show which site is the home of each key, move keys, or list writes at the wrong site
+    Home(HomeArgs),
     /// Show instances, their table definitions and archived binlogs, or switch to a new primary
     Instance(InstanceArgs),
     /// Wait until one instance has applied everything that another has committed

@@ -16,6 +16,7 @@ mod drain;
 mod export;
 mod feed;
 mod held;
+mod home;
 mod instance;
 mod log;
 mod man;
@@ -84,6 +85,7 @@ fn run(command: Command) -> Result<u8, Failure> {
             Command::Feed(args) => feed::run(&args).await,
             Command::Held(held) => held::run(&held).await,
             Command::Migrate(args) => migrate::run(&args).await,
+            Command::Home(args) => home::run(&args).await,
             Command::Instance(instance) => instance::run(&instance).await,
             Command::Wait(args) => wait::run(&args).await,
             Command::Switchover(args) => switchover::run(&args).await,

@@ -175,7 +175,7 @@ impl Channel {
     pub fn sums(&self) -> Option<&[String]> {
         match &self.ruling.as_ref()?.kind {
             RuleKind::Merge(sums) => Some(sums),
-            RuleKind::Plain(_) | RuleKind::Webhook(_) => None,
+            RuleKind::Plain(_) | RuleKind::Webhook(_) | RuleKind::Home => None,
         }
     }
 

@@ -3,6 +3,7 @@
 mod deciders;
 mod failover;
 mod feeds;
+mod homes;
 mod relay;
 mod start;
 mod transition;
@@ -24,6 +25,7 @@ use super::channel::{Channel, Direction};
 use super::collector::{Collector, Tracing};
 use super::error::{ConfigError, ConfigProblem, known};
 use super::feed::{Feed, Sink};
+use super::home::HomeOptions;
 use super::instance::Instance;
 use super::lines::line_of;
 use super::node::{Node, NodeDefaults};
@@ -52,6 +54,8 @@ pub struct Deployment {
     pub nodes: BTreeMap<String, Node>,
     /// By name.
     pub channels: BTreeMap<String, Channel>,
+    /// By name.
+    pub homes: BTreeMap<String, HomeOptions>,
     /// By name.
     pub feeds: BTreeMap<String, Feed>,
     sinks: BTreeMap<String, Sink>,
@@ -251,6 +255,7 @@ impl TryFrom<(&Path, &RawDeployment)> for Deployment {
             instances: BTreeMap::new(),
             nodes: BTreeMap::new(),
             channels: BTreeMap::new(),
+            homes: BTreeMap::new(),
             feeds: BTreeMap::new(),
             sinks: BTreeMap::new(),
             accounts: access::accounts(&raw.admin)?,
@@ -288,6 +293,7 @@ impl TryFrom<(&Path, &RawDeployment)> for Deployment {
         check_one_way_into_two_way(&deployment)?;
         relay::check(&deployment)?;
         deciders::check_groups(&mut deployment)?;
+        deployment.add_homes(raw)?;
         Ok(deployment)
     }
 }

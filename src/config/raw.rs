@@ -1,6 +1,7 @@
 //! The file as it is written.
 
 pub mod alerts;
+pub mod home;
 mod reader;
 pub(super) mod retired;
 pub mod verify;
@@ -33,6 +34,8 @@ pub struct RawDeployment {
     pub sites: BTreeMap<String, RawSite>,
     #[serde(default)]
     pub channels: BTreeMap<String, RawChannel>,
+    #[serde(default)]
+    pub homes: BTreeMap<String, home::RawHome>,
     #[serde(default)]
     pub feeds: BTreeMap<String, RawFeed>,
     #[serde(default)]
@@ -249,6 +252,7 @@ pub enum RawConflict {
     SitePriority,
     Webhook,
     Merge,
+    Home,
     None,
 }
 

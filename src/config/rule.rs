@@ -25,6 +25,8 @@ pub enum RuleKind {
     Webhook(Webhook),
     /// With globs over the columns that are sums.
     Merge(Vec<String>),
+    /// The write of the site that was the row's home most recently wins.
+    Home,
 }
 
 /// A rule that needs nothing from outside.
@@ -90,7 +92,7 @@ impl RuleKind {
         match self {
             RuleKind::Plain(rule) => rule,
             RuleKind::Webhook(webhook) => &webhook.fallback,
-            RuleKind::Merge(_) => &PlainRule::LastWriteWins,
+            RuleKind::Merge(_) | RuleKind::Home => &PlainRule::LastWriteWins,
         }
     }
 }
@@ -148,6 +150,7 @@ pub(super) fn check(key: &str, raw: &RawChannel) -> Result<Option<RuleOptions>, 
             RuleKind::Webhook(webhook_of(&of("webhook"), webhook, fallback)?)
         }
         Some(RawConflict::Merge) => RuleKind::Merge(sums(key, raw)?),
+        Some(RawConflict::Home) => RuleKind::Home,
         Some(RawConflict::LastWriteWins | RawConflict::None) | None => return Ok(None),
     };
     Ok(Some(RuleOptions { kind, decides: raw.decides.clone() }))
@@ -182,7 +185,13 @@ fn sums(key: &str, raw: &RawChannel) -> Result<Vec<String>, ConfigProblem> {
 fn needs_decider(conflict: Option<RawConflict>) -> bool {
     matches!(
         conflict,
-        Some(RawConflict::Column | RawConflict::SitePriority | RawConflict::Webhook | RawConflict::Merge)
+        Some(
+            RawConflict::Column
+                | RawConflict::SitePriority
+                | RawConflict::Webhook
+                | RawConflict::Merge
+                | RawConflict::Home
+        )
     )
 }
 

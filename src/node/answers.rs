@@ -10,6 +10,7 @@ use weft_actors::ports::Answers;
 use crate::barrier::request::BarrierRequest;
 use crate::copy::sites::CopyRequest;
 use crate::node::configuration::{editions, findings};
+use crate::node::homes::request::HomeRequest;
 use crate::node::operators::conflicts::ConflictRequest;
 use crate::node::operators::insights::TablesRequest;
 use crate::node::operators::instances::InstanceQuery;
@@ -96,6 +97,9 @@ impl Answers for NodeAnswers {
                 }
                 RequestKind::Switchovers => {
                     serve(own, payload, |asked| repairs.sites.router.route::<SwitchoverRequest>(asked)).await
+                }
+                RequestKind::Homes => {
+                    serve(own, payload, |asked| self.state.homes.router.route::<HomeRequest>(asked)).await
                 }
                 RequestKind::Seats => serve(own, payload, |asked| seats.agree(asked)).await,
                 RequestKind::Keys => match &self.keys {

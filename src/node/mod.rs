@@ -13,6 +13,7 @@
 //! | `vitals` | what the node measures when it is scraped, and what it is told to show |
 //! | `operators` | commands, questions and comparisons of operators |
 //! | `feeds` | answers to readers of feeds, and what goes into sinks |
+//! | `homes` | home maps, their moves, and misrouted writes |
 //! | `archive` | binlog files, and the server that replicas attach to |
 //! | `view` | what status, probes and metrics show |
 //! | `alerting` | messages of what is critical |
@@ -32,6 +33,7 @@ mod configuration;
 pub mod error;
 mod feeds;
 mod hazards;
+mod homes;
 mod neighbours;
 mod operators;
 mod peers;
@@ -77,6 +79,7 @@ use configuration::settings::{self, Beginning, ClusterSettings};
 use configuration::trial::Trial;
 use error::NodeError;
 use feeds::NodeFeeds;
+use homes::NodeHomes;
 use neighbours::clocks::Clocks;
 use neighbours::heard::{Heard, NewsBoards};
 use operators::audit::AuditLog;
@@ -145,6 +148,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         sources: Arc::default(),
         archives: Default::default(),
         start_checks: Arc::default(),
+        home_rules: Arc::default(),
     };
     let current = CurrentRuntime::new(Runtime::closed(&context, file.clone(), None));
 
@@ -190,6 +194,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         audit,
         insights: NodeInsights::new(router(), group.clone(), heard.clone(), data.path().to_owned()),
         migrations: NodeMigrations::new(router()),
+        homes: Arc::new(NodeHomes { site: node.site.clone(), router: router() }),
         switchovers: NodeSwitchovers(router()),
         seats: Seats {
             site: node.site.clone(),
@@ -205,6 +210,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
         clocks,
     });
     context.sources.0.get_or_init(|| Arc::downgrade(&state.instances) as _);
+    context.home_rules.get_or_init(|| Arc::downgrade(&state.homes) as _);
     state.comparisons.node.get_or_init(|| Arc::downgrade(&state) as _);
     let first_starts = Arc::new(FirstStarts::new(state.settings.clone()));
     context.start_checks.get_or_init(|| Arc::downgrade(&first_starts) as _);

@@ -63,6 +63,7 @@ pub fn look_out(state: Arc<NodeState>, runtime: Arc<Runtime>) -> Looking {
             stalls::keep_looking(&state, &runtime),
             state.copies.attend(&runtime),
             state.feeds.attend(&runtime),
+            state.homes.attend(&runtime),
             state.archives.attend(&runtime),
             watch::attend(&runtime, &*state.repairs.sites)
         );

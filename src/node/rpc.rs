@@ -60,6 +60,8 @@ pub enum RequestKind {
     Archives = b'b',
     /// Approvals of migrations, and the details of held tables.
     Migrations = b'M',
+    /// Home maps and their moves.
+    Homes = b'H',
     /// The orders and questions of a switchover.
     Switchovers = b'S',
     /// Positions and watermarks, for a barrier.
@@ -67,7 +69,7 @@ pub enum RequestKind {
 }
 
 impl RequestKind {
-    const ALL: [RequestKind; 25] = [
+    const ALL: [RequestKind; 26] = [
         RequestKind::Group,
         RequestKind::Orders,
         RequestKind::Conflicts,
@@ -91,6 +93,7 @@ impl RequestKind {
         RequestKind::FeedOrders,
         RequestKind::Archives,
         RequestKind::Migrations,
+        RequestKind::Homes,
         RequestKind::Switchovers,
         RequestKind::Barriers,
     ];

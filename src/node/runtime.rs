@@ -20,6 +20,7 @@ use crate::node::neighbours::Neighbours;
 use crate::node::preflight::refuse_what_cannot_work;
 use crate::node::serving::archive::{self, ArchivePlan};
 use crate::node::serving::context::NodeContext;
+use crate::node::serving::homes::{self, LocalMap};
 use crate::node::serving::instance::{self, LocalInstance};
 use crate::node::serving::switchover::SwitchoverSlot;
 use crate::node::serving::traces::Traces;
@@ -54,6 +55,8 @@ pub struct Runtime {
     pub marks: BTreeMap<String, InstanceMarks>,
     /// By instance: the approvals of its migrations.
     pub migrations: BTreeMap<String, MigrationStore>,
+    /// By name: the home maps that this site has.
+    pub homes: BTreeMap<String, LocalMap>,
     /// By instance: asks its primary where the binlog ends.
     pub binlog_ends: BTreeMap<String, BinlogEndReader>,
     /// By instance of a two-way channel: its fence, and the switchover to it.
@@ -90,6 +93,7 @@ impl Runtime {
             watched: BTreeMap::new(),
             marks: BTreeMap::new(),
             migrations: BTreeMap::new(),
+            homes: BTreeMap::new(),
             binlog_ends: BTreeMap::new(),
             switchovers: BTreeMap::new(),
             books: Vec::new(),
@@ -130,7 +134,8 @@ impl Runtime {
             let into = directions.iter().filter(|direction| direction.to == instance.name);
             Ok(Arc::new(Post {
                 instance: instance.name.clone(),
-                referee: here.map_or(Ok(None), |one| referee::plan_for(deployment, one))?,
+                referee: here
+                    .map_or(Ok(None), |one| referee::plan_for(deployment, one, &context.home_rules))?,
                 directions: into.cloned().collect(),
                 captured: here.map(|one| one.captured.clone()),
                 role: watch::Sender::new(Role::Rest),
@@ -159,6 +164,7 @@ impl Runtime {
             switchovers: switchovers.collect(),
             posts,
             marks: servers.iter().map(marks).collect(),
+            homes: homes::open_all(deployment, &node.site, &servers),
             migrations: servers
                 .iter()
                 .map(|(name, servers)| (name.clone(), MigrationStore::new(name, servers.clone())))

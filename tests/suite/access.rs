@@ -140,6 +140,7 @@ fn change_by(route: &Served) -> &'static str {
         "/v1/verify" | "/v1/repairs" | "/v1/unverified/dismiss" => "{\"channel\":\"orders\"}",
         "/v1/differences" => "{\"channel\":\"orders\",\"took_ms\":0,\"tables\":[]}",
         "/v1/copies" | "/v1/copies/approve" => "{\"channel\":\"orders\",\"to\":\"bj.main\"}",
+        "/v1/homes/{name}/moves" => r#"{"buckets": "1", "to": "bj"}"#,
         "/v1/held/pass" => "{}",
         "/v1/instances/{name}/migrations" => "{\"channel\":\"orders\"}",
         "/v1/instances/{name}/migrations/{id}/finish" => "",

@@ -9,6 +9,7 @@ use weft::admin::conflicts::Conflicts;
 use weft::admin::copies::Copies;
 use weft::admin::feeds::Feeds;
 use weft::admin::held::HeldDetails;
+use weft::admin::homes::Homes;
 use weft::admin::insights::Insights;
 use weft::admin::instances::Instances;
 use weft::admin::migrations::Migrations;
@@ -167,6 +168,10 @@ impl AdminState for FakeNode {
 
     fn held(&self) -> &dyn HeldDetails {
         &FakeMigrations
+    }
+
+    fn homes(&self) -> &dyn Homes {
+        &crate::homes::FakeHomes
     }
 
     fn migrations(&self) -> &dyn Migrations {

@@ -12,6 +12,7 @@ mod demo;
 mod deploy;
 mod feeds;
 mod guide;
+mod homes;
 mod input;
 mod insights;
 mod migrations;

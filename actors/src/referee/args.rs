@@ -1,13 +1,13 @@
 //! What a referee is started with.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 
 use tokio::sync::Semaphore;
 use weft_core::filter::referee::Rule;
 
 use super::metrics::RefereeMetrics;
-use super::ports::{Arbiter, Docket};
+use super::ports::{Arbiter, Docket, HomeRules};
 use crate::binlog::ledger::SharedLedger;
 
 /// What a referee is made with.
@@ -22,7 +22,11 @@ pub struct RefereeArgs {
     pub metrics: RefereeMetrics,
     /// As many rows are held at a time.
     pub sessions: Semaphore,
+    pub homes: LateHomeRules,
 }
+
+/// Set once the node can ask other nodes.
+pub type LateHomeRules = Arc<OnceLock<Weak<dyn HomeRules>>>;
 
 /// The rule of one channel.
 #[derive(Clone)]

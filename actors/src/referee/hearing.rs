@@ -1,5 +1,6 @@
 //! One hearing: from holding the row to the commit that closes its conflicts.
 
+use std::sync::Weak;
 use std::time::Duration;
 
 use weft_core::filter::referee::{
@@ -42,6 +43,8 @@ pub async fn hear_case(
     let last_write_wins = ChannelRule { rule: Rule::Pure(PureRule::LastWriteWins), asking: None };
     // A channel whose rule was taken away: what holds is what last-write-wins did.
     let channel = args.rules.get(&case.channel).unwrap_or(&last_write_wins);
+    // Under the rule `home`: the newest record for which the writers' maps were fetched, and the ranks that they gave.
+    let mut ranked: Option<(Option<u64>, Rule)> = None;
     for _ in 0..=QUESTIONS_MAX {
         let session = args.sessions.acquire().await;
         let mut held = args.docket.hold(case).await?;
@@ -50,8 +53,18 @@ pub async fn hear_case(
             return Ok(Heard::Later);
         }
         let (facts, newest) = facts_of(&args.ledger, case.key, &mut *held).await?;
+        let last_entry = facts.entries.last().map(|entry| entry.id);
+        let needs_ranks = held.fits() && matches!(channel.rule, Rule::Pure(PureRule::Home(_)));
+        if needs_ranks && ranked.as_ref().is_none_or(|(entry, _)| *entry != last_entry) {
+            held.release().await;
+            drop(session);
+            let Some(homes) = args.homes.get().and_then(Weak::upgrade) else { break };
+            let Some(rule) = homes.rule(&args.instance, &case.table, &facts).await else { break };
+            ranked = Some((last_entry, Rule::Pure(rule)));
+            continue;
+        }
         let hearing = if held.fits() {
-            hear(&facts, &channel.rule, answers)
+            hear(&facts, ranked.as_ref().map_or(&channel.rule, |(_, rule)| rule), answers)
         } else {
             Hearing::Ruled(Ruled::all(&facts.entries, Ruling::Abandoned, Why::DoesNotFit))
         };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use weft_core::filter::referee::{Contest, Entry, Row, Ruled, Why, Winner};
+use weft_core::filter::referee::{Case, Contest, Entry, PureRule, Row, Ruled, Why, Winner};
 use weft_core::key_hash::KeyHash;
 use weft_core::scn::LogPosition;
 use weft_core::tables::TableName;
@@ -61,6 +61,18 @@ pub trait RowHold: Send {
     fn commit(self: Box<Self>) -> BoxFuture<'static, Result<(), TargetError>>;
     /// Releases the row; nothing was changed.
     fn release(self: Box<Self>) -> BoxFuture<'static, ()>;
+}
+
+/// Ranks the sites for the rule `home`.
+pub trait HomeRules: Send + Sync {
+    /// Fetches the maps of the writers in the case, and returns the rule for its row. `instance` is the one that decides.
+    /// Returns `None` if a map cannot be fetched now, so that the case is heard again.
+    fn rule<'a>(
+        &'a self,
+        instance: &'a str,
+        table: &'a TableName,
+        case: &'a Case,
+    ) -> BoxFuture<'a, Option<PureRule>>;
 }
 
 /// Asks the user's program who wins.

@@ -64,6 +64,7 @@ async fn a_conflict_does_not_wait_at_a_referee_that_has_ended() {
         rules: BTreeMap::new(),
         metrics: RefereeMetrics::new("sh.main", iter::empty()),
         sessions: Semaphore::new(1),
+        homes: Arc::default(),
     };
     let (referee, ended) = Actor::spawn(None, Referee, Arc::new(args)).await.expect("it starts");
     tokio::time::sleep(Duration::from_secs(1)).await;
@@ -209,6 +210,7 @@ async fn hearings_and_questions(ledger: Arc<SharedLedger>, refusals: usize) -> (
         rules: BTreeMap::from([("orders".to_owned(), ChannelRule { rule, asking: Some(asking) })]),
         metrics: RefereeMetrics::new("sh.main", iter::once("orders")),
         sessions: Semaphore::new(1),
+        homes: Arc::default(),
     };
     let (referee, ended) = Actor::spawn(None, Referee, Arc::new(args)).await.expect("it starts");
     tokio::time::sleep(Duration::from_secs(10)).await;

@@ -43,6 +43,7 @@ impl Deployment {
     /// # Errors
     /// The channel that begins or ends where it may not, why, and what to do instead.
     pub fn check_transition(&self, new: &Deployment) -> Result<(), ConfigProblem> {
+        self.check_bucket_rules(new)?;
         check_merging(&self.channels, &new.channels)?;
         check(&self.channels, &new.channels)
     }

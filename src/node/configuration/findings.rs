@@ -74,12 +74,13 @@ pub struct Examination<'a> {
 }
 
 impl Examination<'_> {
-    /// Errors first. The databases are checked only if a channel or feed changes or `is_forced` is set, so that a switch
+    /// Errors first. The databases are checked only if a channel, feed or map changes or `is_forced` is set, so that a switch
     /// to another server does not wait for the one that has failed.
     pub async fn findings(&self, changes: &[String], is_forced: bool) -> Vec<Finding<String>> {
         let mut keys = changes.iter().filter_map(|change| change.split(' ').nth(1));
-        let is_needed =
-            is_forced || keys.any(|key| key.starts_with("channels.") || key.starts_with("feeds."));
+        let is_needed = is_forced
+            || keys
+                .any(|key| ["channels.", "feeds.", "homes."].iter().any(|section| key.starts_with(section)));
         let mut findings = if is_needed { self.of_instances().await } else { Vec::new() };
         if self.trial.current.get().neighbours.deployment.accounts.is_empty() && !self.new.accounts.is_empty()
         {

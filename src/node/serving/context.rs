@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use weft_actors::direction::args::{CheckStart, StartObstacle};
 use weft_actors::ports::holding::{SourceTables, TableLook};
 use weft_actors::ports::{Clock, Peers};
+use weft_actors::referee::args::LateHomeRules;
 use weft_core::ddl::objects::definition::{ObjectLook, ObjectQuestion};
 use weft_core::ddl::origin::StatementId;
 use weft_core::gossip::roll::Members;
@@ -38,6 +39,7 @@ pub struct NodeContext {
     pub archives: DiskArchives,
     /// Set once the node can ask other nodes.
     pub start_checks: Arc<OnceLock<Weak<dyn StartChecks>>>,
+    pub home_rules: LateHomeRules,
 }
 
 /// Runs `weft check` for a channel that starts for the first time.

@@ -14,6 +14,7 @@
 pub mod archive;
 pub mod context;
 pub mod direction;
+pub mod homes;
 pub mod instance;
 pub mod referee;
 pub mod store;

@@ -9,7 +9,7 @@ use rustls::RootCertStore;
 use tokio::sync::Semaphore;
 use weft_actors::node::supervisor::{Child, ChildKind};
 use weft_actors::referee::actor::{Referee, RefereeMetrics, SESSIONS_MAX};
-use weft_actors::referee::args::{Asking, ChannelRule, RefereeArgs};
+use weft_actors::referee::args::{Asking, ChannelRule, LateHomeRules, RefereeArgs};
 use weft_core::filter::referee::{PureRule, Rule};
 use weft_core::instance::InstanceId;
 
@@ -25,12 +25,20 @@ use weft_mysql::apply::history::TargetHistory;
 ///
 /// # Errors
 /// A password or an address cannot be read.
-pub fn plan_for(deployment: &Deployment, here: &LocalInstance) -> Result<Option<Child>, NodeError> {
+pub fn plan_for(
+    deployment: &Deployment,
+    here: &LocalInstance,
+    homes: &LateHomeRules,
+) -> Result<Option<Child>, NodeError> {
     let decides = deployment.decided_at(&here.captured.name).next().is_some();
-    decides.then(|| Ok(child(plan(deployment, here)?))).transpose()
+    decides.then(|| Ok(child(plan(deployment, here, homes)?))).transpose()
 }
 
-fn plan(deployment: &Deployment, here: &LocalInstance) -> Result<Arc<RefereeArgs>, NodeError> {
+fn plan(
+    deployment: &Deployment,
+    here: &LocalInstance,
+    homes: &LateHomeRules,
+) -> Result<Arc<RefereeArgs>, NodeError> {
     let instance = &deployment.instances[&here.captured.name];
     let rules = rules(deployment, &instance.name)?;
     let asking = rules.iter().filter(|(_, rule)| rule.asking.is_some()).map(|(name, _)| name.as_str());
@@ -43,6 +51,7 @@ fn plan(deployment: &Deployment, here: &LocalInstance) -> Result<Arc<RefereeArgs
         rules,
         metrics,
         sessions: Semaphore::new(SESSIONS_MAX),
+        homes: homes.clone(),
     }))
 }
 
@@ -62,6 +71,10 @@ fn rule(deployment: &Deployment, decider: &str, kind: &RuleKind) -> Result<Chann
     let webhook = match kind {
         RuleKind::Plain(plain) => {
             return Ok(ChannelRule { rule: Rule::Pure(pure(deployment, plain)), asking: None });
+        }
+        // The ranks are fetched for each conflict.
+        RuleKind::Home => {
+            return Ok(ChannelRule { rule: Rule::Pure(PureRule::Home(BTreeMap::new())), asking: None });
         }
         RuleKind::Webhook(webhook) => webhook,
         RuleKind::Merge(_) => unreachable!("rows are merged as they are applied"),

@@ -21,6 +21,7 @@ use crate::admin::conflicts::Conflicts;
 use crate::admin::copies::Copies;
 use crate::admin::feeds::Feeds;
 use crate::admin::held::HeldDetails;
+use crate::admin::homes::Homes;
 use crate::admin::insights::Insights;
 use crate::admin::instances::Instances;
 use crate::admin::migrations::Migrations;
@@ -35,6 +36,7 @@ use crate::config::{Account, Node};
 use crate::node::archive::NodeArchives;
 use crate::node::configuration::settings::ClusterSettings;
 use crate::node::feeds::NodeFeeds;
+use crate::node::homes::NodeHomes;
 use crate::node::neighbours::clocks::Clocks;
 use crate::node::neighbours::heard::{ALIVE_MAX, Heard, NewsBoards, NodeReport, config_text};
 use crate::node::operators::audit::AuditLog;
@@ -72,6 +74,7 @@ pub struct NodeState {
     pub audit: AuditLog,
     pub insights: NodeInsights,
     pub migrations: NodeMigrations,
+    pub homes: Arc<NodeHomes>,
     pub switchovers: NodeSwitchovers,
     pub seats: Seats,
     /// Who may use admin HTTP where the configuration that runs names nobody.
@@ -380,6 +383,10 @@ impl AdminState for NodeState {
 
     fn held(&self) -> &dyn HeldDetails {
         &self.migrations
+    }
+
+    fn homes(&self) -> &dyn Homes {
+        &*self.homes
     }
 
     fn migrations(&self) -> &dyn Migrations {

@@ -128,6 +128,7 @@ fn required(path: &str, keys: &[(String, Shape)]) -> Vec<String> {
         let value = match shape {
             Shape::Choice(texts) => Value::String(texts[0].clone()),
             Shape::List(_) => Value::Array(Vec::new()),
+            Shape::Named(_) => Value::Table(Table::new()),
             _ => Value::String(ODD.to_owned()),
         };
         given.insert(name, value);
@@ -144,6 +145,11 @@ pub fn with(path: &str, value: Value) -> Result<Deployment, ConfigProblem> {
         let rule = "conflict = 'webhook'\nwebhook = { url = 'http://127.0.0.1:9000/' }".parse::<Table>();
         let channel = file["channels"]["orders"].as_table_mut().expect("a table");
         channel.extend(rule.expect("TOML"));
+    }
+    if path.starts_with("homes.") {
+        let map = "homes.NAME = { channel = 'orders', tables = { 'shop.t' = 'id' }, by = 'modulo', buckets = 2, \
+                   initial = { sh = '0-1' } }";
+        file.extend(map.parse::<Table>().expect("TOML"));
     }
     if path.starts_with("tracing.") {
         let traced = "tracing = { url = 'http://127.0.0.1:4318' }".parse::<Table>();

@@ -253,7 +253,7 @@ pub const KEYS: &[(&str, &str, &str)] = &[
     (
         "channels.NAME.decides",
         "",
-        "The site that decides conflicts under the rules `merge`, `column`, `site-priority` and `webhook`. \
+        "The site that decides conflicts under the rules `merge`, `home`, `column`, `site-priority` and `webhook`. \
          The default is the site of the first instance in `between`. If several channels share the tables, \
          the channel whose name sorts first counts",
     ),
@@ -376,6 +376,26 @@ pub const KEYS: &[(&str, &str, &str)] = &[
         "",
         "The SCN of the newest DDL statement that this transform takes into account. Masks and filters of other \
          names no longer follow the data through statements up to it",
+    ),
+    (
+        "homes.NAME.channel",
+        "",
+        "A two-way channel that has the tables. The map also covers those that share them",
+    ),
+    ("homes.NAME.tables", "", "Maps each table, as `schema.table`, to the column that holds its key"),
+    ("homes.NAME.by", "", "How a key becomes a bucket. This and the next three keys cannot be changed later"),
+    ("homes.NAME.buckets", "", "For `modulo` and `crc32`: the number of buckets"),
+    ("homes.NAME.bounds", "", "For `range`: the first key of each bucket after bucket 0, in rising order"),
+    ("homes.NAME.values", "", "For `value`: the key of each bucket"),
+    (
+        "homes.NAME.initial",
+        "",
+        "Maps sites to their first buckets, such as `\"0-511\"`. It is used only once",
+    ),
+    (
+        "homes.NAME.drain",
+        "\"3s\"",
+        "How long routers have to react to a move before the old home closes a bucket",
     ),
     (
         "feeds.NAME.from",

@@ -115,6 +115,9 @@ fn value(path: &str, shape: &Shape) -> Option<String> {
         }
         Shape::Other(words) => Some(in_range(path, words)),
         Shape::Table => None,
+        Shape::List(of) if matches!(&**of, Shape::Other(words) if words.contains("number")) => {
+            Some("list, each a whole number".to_owned())
+        }
         Shape::List(of) => value(path, of).map(|of| format!("list, each a {of}")),
         Shape::Named(of) => value(path, of).map(|of| format!("table, each value a {of}")),
     }
@@ -151,6 +154,7 @@ fn a_default_that_is_written_out_changes_nothing() {
         // The same section without the key.
         let (beside, value) = match path {
             _ if path.contains(".webhook.") => ("channels.NAME.webhook.url", "\"http://127.0.0.1:9000/\""),
+            _ if path.starts_with("homes.") => ("homes.NAME.by", "\"modulo\""),
             _ if path.starts_with("tracing.") => ("tracing.url", "\"http://127.0.0.1:4318\""),
             _ if path.starts_with("sinks.") || path.starts_with("feeds.") => ("feeds.NAME.to", "\"NAME\""),
             _ if path.contains(".fuse.") => ("channels.NAME.fuse", "{}"),

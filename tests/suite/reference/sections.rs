@@ -95,6 +95,10 @@ pub const SECTIONS: &[(&str, &str)] = &[
         "Renames, filters or masks the rows of one table. See [Transforms](reference/transforms.md).",
     ),
     (
+        "homes.NAME",
+        "A home map gives each key one site where its rows are written. See [Home sites](reference/home-sites.md).",
+    ),
+    (
         "feeds.NAME",
         "A feed delivers the changes of an instance's tables to programs or to a sink. See \
          [Feeds](reference/feeds.md).",

@@ -29,6 +29,8 @@ pub enum PureRule {
     /// The row whose origin has the lower rank; of equals the greater version. An instance that is not
     /// named comes last.
     SitePriority(BTreeMap<InstanceId, u32>),
+    /// The same, with the ranks of the row's bucket in a home map.
+    Home(BTreeMap<InstanceId, u32>),
 }
 
 /// One side of a contest.
@@ -79,7 +81,7 @@ impl PureRule {
                     (standing, challenger) => Some(challenger.is_some().cmp(&standing.is_some())),
                 }
             }
-            PureRule::SitePriority(ranks) => {
+            PureRule::SitePriority(ranks) | PureRule::Home(ranks) => {
                 let rank = |claim: &Claim| ranks.get(&claim.stands_for.origin).copied().unwrap_or(u32::MAX);
                 Some(rank(standing).cmp(&rank(challenger)))
             }
@@ -97,6 +99,7 @@ impl PureRule {
             PureRule::LastWriteWins => Why::LastWriteWins,
             PureRule::Column(_) => Why::Column,
             PureRule::SitePriority(_) => Why::SitePriority,
+            PureRule::Home(_) => Why::Home,
         }
     }
 }

@@ -6,6 +6,7 @@ pub enum Why {
     LastWriteWins,
     Column,
     SitePriority,
+    Home,
     Webhook,
     /// The webhook gave no answer that could be used; by the fallback.
     Fallback,
@@ -36,6 +37,7 @@ impl Why {
             Why::LastWriteWins => "last-write-wins",
             Why::Column => "column",
             Why::SitePriority => "site-priority",
+            Why::Home => "home",
             Why::Webhook => "webhook",
             Why::Fallback => "webhook failed: fallback",
             Why::Equal => "equal: last-write-wins",
