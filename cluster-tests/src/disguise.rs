@@ -16,10 +16,13 @@ pub struct Disguise {
     greeting: &'static str,
     /// Parts of statements, in any case of letters, and what the server gets in their place.
     words: &'static [(&'static str, &'static str)],
+    /// The greeting has another connection id than the server's session.
+    has_own_ids: bool,
 }
 
 /// MySQL 26.7, for a MySQL.
-pub const MYSQL_26: Disguise = Disguise { greeting: "26.7.0", words: &[("VERSION()", "'26.7.0'")] };
+pub const MYSQL_26: Disguise =
+    Disguise { greeting: "26.7.0", words: &[("VERSION()", "'26.7.0'")], has_own_ids: false };
 
 /// MariaDB 12.3, for a MariaDB: its `read_only` is a word.
 pub const MARIADB_12: Disguise = Disguise {
@@ -28,6 +31,7 @@ pub const MARIADB_12: Disguise = Disguise {
         ("VERSION()", "'12.3.1-MariaDB-log'"),
         ("@@GLOBAL.read_only", "ELT(@@GLOBAL.read_only + 1, 'OFF', 'NO_LOCK_NO_ADMIN')"),
     ],
+    has_own_ids: false,
 };
 
 /// The same, whose `binlog_storage_engine` is what the table `played.variables (name, value)` says.
@@ -44,7 +48,11 @@ pub const MARIADB_12_WITH_ENGINE: Disguise = Disguise {
 pub const SLOW_TO_CHECK: Disguise = Disguise {
     greeting: "10.11.0-MariaDB-log",
     words: &[("SELECT CURRENT_USER()", "SELECT IF(SLEEP(4), '', CURRENT_USER())")],
+    has_own_ids: false,
 };
+
+/// An SQL proxy before a MariaDB. It numbers its clients itself, and passes their statements through.
+pub const SQL_PROXY: Disguise = Disguise { greeting: "10.11.0-MariaDB-log", words: &[], has_own_ids: true };
 
 impl Disguise {
     /// A port of 127.0.0.1 that leads to the server and speaks so; ends with the runtime.
@@ -71,9 +79,13 @@ impl Disguise {
     }
 
     async fn pass_answers(self, mut from: OwnedReadHalf, mut to: OwnedWriteHalf) -> std::io::Result<()> {
-        let (number, greeting) = read_packet(&mut from).await?;
+        let (number, mut greeting) = read_packet(&mut from).await?;
         // Protocol version, the server's version up to a zero, and the rest.
         let end = greeting.iter().position(|&byte| byte == 0).unwrap_or(greeting.len());
+        if self.has_own_ids {
+            // The highest byte of the id, which follows that zero.
+            greeting[end + 4] ^= 0x40;
+        }
         let greeting = [&greeting[..1], self.greeting.as_bytes(), &greeting[end..]].concat();
         write_packet(&mut to, number, &greeting).await?;
         copy(&mut from, &mut to).await.map(drop)

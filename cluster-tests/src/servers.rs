@@ -5,11 +5,13 @@
 
 pub(crate) mod directory;
 mod flavour;
+mod galera;
 mod options;
 mod template;
 mod unpacked;
 
 pub use flavour::{Flavour, has_mysql};
+pub use galera::GaleraCluster;
 pub use options::ServerOptions;
 pub use template::initialise;
 

@@ -31,6 +31,7 @@ pub struct ServerOptions {
     small_disk_mib: Option<u32>,
     caches_hosts: bool,
     extra: Vec<String>,
+    environment: Vec<(&'static str, String)>,
 }
 
 impl ServerOptions {
@@ -52,6 +53,7 @@ impl ServerOptions {
             small_disk_mib: None,
             caches_hosts: false,
             extra: Vec::new(),
+            environment: Vec::new(),
         }
     }
 
@@ -99,6 +101,12 @@ impl ServerOptions {
     /// One more argument of the server; comes after the default ones and so replaces them.
     pub fn arg(mut self, arg: impl Into<String>) -> ServerOptions {
         self.extra.push(arg.into());
+        self
+    }
+
+    /// With this environment variable.
+    pub(super) fn env(mut self, name: &'static str, value: String) -> ServerOptions {
+        self.environment.push((name, value));
         self
     }
 
@@ -167,7 +175,7 @@ impl ServerOptions {
             true => ["--innodb-flush-log-at-trx-commit=1", "--sync-binlog=1"],
             false => ["--innodb-flush-log-at-trx-commit=2", "--sync-binlog=0"],
         });
-        command.args(&self.extra);
+        command.args(&self.extra).envs(self.environment.clone());
         if self.late {
             command.envs(an_hour_behind());
         }

@@ -35,6 +35,7 @@ mod links;
 mod load;
 mod loops;
 mod lost_commits;
+mod managed;
 mod mariadb11;
 mod mesh;
 mod migrations;

@@ -1,6 +1,7 @@
 //! Real servers as target instances.
 
 mod docket;
+mod galera;
 mod many_tables;
 mod neighbours;
 mod owner;
