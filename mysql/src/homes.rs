@@ -162,6 +162,12 @@ async fn position(conn: &mut Conn, instance: &str) -> Result<Scn, Error> {
 }
 
 async fn create(conn: &mut Conn, key: MapKey, site: String, shared: SharedMap) -> Result<(), Error> {
+    if conn.is_galera() {
+        return Err(obstacle(format!(
+            "{} is a Galera cluster, where locks on weft.home hold on one node only. Remove the home map {}",
+            key.instance, key.map
+        )));
+    }
     conn.require_writable().await?;
     position(conn, &key.instance).await?;
     for table in TABLES {

@@ -18,10 +18,22 @@ pub(super) fn look(deployment: &Deployment, facts: &BTreeMap<String, InstanceFac
     for map in deployment.homes.values() {
         for facts in map.instances.values().filter_map(|instance| facts.get(instance)) {
             let found = map.tables.iter().filter_map(|(table, column)| of_table(map, facts, table, column));
-            findings.extend(found.map(|finding| finding.of_channel(&map.channel)));
+            findings
+                .extend(found.chain(on_galera(map, facts)).map(|finding| finding.of_channel(&map.channel)));
         }
     }
     findings
+}
+
+fn on_galera(map: &HomeOptions, facts: &InstanceFacts) -> Option<Finding> {
+    facts.is_galera().then(|| {
+        let what = format!(
+            "home map {} includes a Galera cluster. An application's lock on weft.home holds on one node only, so a move \
+             could not wait for the writes through other nodes",
+            map.name
+        );
+        Finding::error("galera-home", &facts.instance, what, format!("remove homes.{} from the configuration", map.name))
+    })
 }
 
 fn of_table(map: &HomeOptions, facts: &InstanceFacts, name: &TableName, column: &str) -> Option<Finding> {
