@@ -22,8 +22,8 @@
 //! | `hold` | tables that wait for an operator while the others go on |
 //! | `link`, `site`, `gossip` | what nodes say to each other, and agree on |
 //! | `verify`, `repair`, `copy`, `trace` | comparing sites, making them equal, filling one, and following one transaction |
-//! | `switchover` | moving all writes from one instance to another |
 //! | `home` | which site writes the rows of each key, and moves between sites |
+//! | `switchover` | moving all writes from one instance to another |
 //! | `feed` | changes as lines of JSON, for programs and queues |
 //! | `archive`, `serve` | binlog files as their servers wrote them, and dumps of them for replicas |
 

@@ -212,6 +212,30 @@ async fn a_read_only_source_is_delivered_by_a_node_that_starts_beside_it(flavour
 }
 
 #[tokio::test]
+async fn no_bucket_of_a_home_map_is_left_at_a_fenced_site_or_moved_to_one() {
+    let map = "[homes.users]\nchannel = \"orders\"\ntables = { \"shop.t\" = \"id\" }\nby = \"modulo\"\nbuckets = 4\n\
+               initial = { sh = \"0-1\", bj = \"2-3\" }\ndrain = \"0s\"\n";
+    let pair = Pair::start("CREATE TABLE t (id INT PRIMARY KEY)", &format!("{BOTH_WAYS}{map}")).await;
+    let deployment = &pair.deployment;
+    for server in [&pair.sh, &pair.bj] {
+        let is_stored = "SELECT COUNT(*) FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'weft' AND TABLE_NAME = 'home'";
+        wait_rows(server, is_stored, &["1"]).await;
+        wait_rows(server, "SELECT COUNT(*) FROM weft.home WHERE writable", &["2"]).await;
+    }
+    let advised = "home move users --buckets 0-1 --to bj";
+    let said = weft_at(deployment, SH, TO_BJ, 1).await;
+    assert!(said.contains(advised), "{said}");
+    weft_at(deployment, SH, &format!("{advised} --timeout 5m"), 0).await;
+    weft_at(deployment, SH, TO_BJ, 0).await;
+    let back = "home move users --buckets 0-1 --to sh --timeout 5m";
+    let said = weft_at(deployment, SH, back, 1).await;
+    assert!(said.contains("sh.main is fenced"), "{said}");
+    pair.sh.execute("SET GLOBAL read_only = OFF").await;
+    wait_writes(deployment, SH, "the fence is lifted", |now| now["fence"]["state"] == "lifted").await;
+    weft_at(deployment, SH, back, 0).await;
+}
+
+#[tokio::test]
 async fn a_third_site_is_waited_for_and_a_forced_switchover_fences_the_lost_site_when_it_returns() {
     const GZ: usize = 2;
     let start = |id| Server::start(ServerOptions::new(id));

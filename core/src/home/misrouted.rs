@@ -111,7 +111,7 @@ impl WriteJudge<'_> {
 }
 
 /// Leaves out replicated and copied rows, and those that Weft wrote as a verdict, a merge or a repair.
-fn written_by_applications(rows: &Rows, instance: InstanceId) -> Vec<&RowStamp> {
+pub fn written_by_applications(rows: &Rows, instance: InstanceId) -> Vec<&RowStamp> {
     let is_local = |row: &&RowStamp| {
         row.version.origin == instance
             && !row.version.removed

@@ -23,7 +23,9 @@ mod site_map;
 
 pub use buckets::{BUCKETS_MAX, BucketSet, NotBuckets};
 pub use claims::{AtRisk, BucketState, HomeClaim, SharedMap};
-pub use misrouted::{KeyColumns, MISROUTED_ROWS_MAX, MisroutedKind, MisroutedWrite, WriteJudge};
+pub use misrouted::{
+    KeyColumns, MISROUTED_ROWS_MAX, MisroutedKind, MisroutedWrite, WriteJudge, written_by_applications,
+};
 pub use moves::{BucketMove, MoveStep};
 pub use ranks::{bucket_of_case, is_overdue, rule_for, writers_of_case};
 pub use rule::BucketRule;

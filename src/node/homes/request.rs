@@ -118,6 +118,13 @@ async fn carry_out(
         }
         HomeQuestion::Exchange(theirs) => Some(local.merge(&theirs).await?),
         HomeQuestion::Claim { buckets, without } => {
+            let instance = &local.instance;
+            if let Some(to) = runtime.switchovers.get(instance).and_then(|slot| slot.moved_to()) {
+                return Err(format!(
+                    "{instance} is fenced, because a switchover has moved its writes to {to}. Switch back, or run SET \
+                     GLOBAL read_only = OFF on its primary, before you move buckets to it"
+                ));
+            }
             Some(local.change(&MapChange::Claim { buckets, without }).await?)
         }
         HomeQuestion::Inbound => return Ok(HomeAnswer::Inbound(inbound(runtime, local))),

@@ -99,6 +99,11 @@ impl SwitchoverSlot {
         self.last.get()?.writes.record.incoming
     }
 
+    /// The instance to which a switchover has moved this one's writes.
+    pub fn moved_to(&self) -> Option<String> {
+        Some(self.last.get()?.writes.record.wanted_fence()?.to.clone())
+    }
+
     /// For the status; None: there is nothing to say.
     pub fn describe(&self) -> Option<String> {
         let WritesReport { writes, bypassed_at, waits_for } = self.last.get()?;
@@ -115,8 +120,7 @@ impl SwitchoverSlot {
         });
         let bypass = bypassed_at.map(|scn| {
             format!(
-                "rows were written at {instance} despite the fence, last at SCN {scn}. Unless a conflict rule or a \
-                 replay wrote them, an application's account bypasses read_only"
+                "an account that bypasses read_only wrote to {instance} despite the fence, last at SCN {scn}"
             )
         });
         let incoming = writes.record.incoming.as_ref();

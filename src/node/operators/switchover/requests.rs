@@ -53,6 +53,8 @@ pub struct SwitchoverFitness {
     pub is_clustered: bool,
     /// How many tables `read_only` would close although their writes do not move, and the names of the first few.
     pub other_tables: (usize, Vec<String>),
+    /// The names of the home maps that have buckets at the instance, each with those buckets.
+    pub home_buckets: Vec<(String, String)>,
     /// The clock of the node that serves the instance.
     pub now_ms: u64,
 }
@@ -82,11 +84,13 @@ impl InstanceRequest for SwitchoverRequest {
             }
             SwitchoverRequest::Survey(channels) => {
                 let survey = slot.store.survey().await.map_err(failed)?;
+                let homes = home_buckets(runtime, instance).await.map_err(refused)?;
                 SwitchoverReply::Surveyed(fitness(
                     &runtime.neighbours.deployment,
                     instance,
                     &channels,
                     survey,
+                    homes,
                 ))
             }
             SwitchoverRequest::Received => {
@@ -95,6 +99,17 @@ impl InstanceRequest for SwitchoverRequest {
             }
         })
     }
+}
+
+async fn home_buckets(runtime: &Runtime, instance: &str) -> Result<Vec<(String, String)>, String> {
+    let mut found = Vec::new();
+    for (name, local) in &runtime.homes {
+        if local.instance == instance {
+            let buckets = local.reload().await?.shared.select(|bucket| bucket.claim.site == local.site);
+            found.extend((!buckets.is_empty()).then(|| (name.clone(), buckets.to_string())));
+        }
+    }
+    Ok(found)
 }
 
 fn received(direction: &RunningDirection) -> UnprovenSource {
@@ -114,6 +129,7 @@ fn fitness(
     instance: &str,
     moved: &[String],
     survey: ServerSurvey,
+    home_buckets: Vec<(String, String)>,
 ) -> SwitchoverFitness {
     let ServerSurvey { missing_grants, tables, name_case, is_clustered } = survey;
     // Only Weft writes to the target of a one-way channel, and it continues to do so.
@@ -124,7 +140,13 @@ fn fitness(
     let others = tables.into_iter().map(|table| name_case.name(table));
     let others: Vec<_> = others.filter(|table| !filters.iter().any(|filter| filter.chooses(table))).collect();
     let named = others.iter().take(NAMED_MAX).map(ToString::to_string).collect();
-    SwitchoverFitness { missing_grants, is_clustered, other_tables: (others.len(), named), now_ms: now_ms() }
+    SwitchoverFitness {
+        missing_grants,
+        is_clustered,
+        home_buckets,
+        other_tables: (others.len(), named),
+        now_ms: now_ms(),
+    }
 }
 
 pub fn now_ms() -> u64 {

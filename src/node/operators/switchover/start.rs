@@ -129,6 +129,13 @@ fn refuse_unfit(instance: &str, fitness: &SwitchoverFitness) -> Result<(), Comma
 
 fn refuse_to_close(wanted: &StartSwitchover, old: &SurveyedEnd) -> Result<(), CommandError> {
     let StartSwitchover { from, to, .. } = wanted;
+    if let Some((map, buckets)) = old.fitness.home_buckets.first() {
+        let site = to.split('.').next().unwrap_or_default();
+        return Err(refused(format!(
+            "home map {map} still sends the writes of some buckets to {from}. Move them first, with weft home move \
+             {map} --buckets {buckets} --to {site}"
+        )));
+    }
     let (record, (count, named)) = (&old.writes.record, &old.fitness.other_tables);
     let why = match (record.running(), record.wanted_fence()) {
         (Some(running), _) => SwitchoverRefusal::Busy { from: running.from.clone() }.at(from),
