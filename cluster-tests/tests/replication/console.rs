@@ -52,6 +52,12 @@ async fn a_site_of_three_nodes_loses_a_node_and_switches_its_primary_in_a_browse
     browse(&mut world, &chromium, "failover").await;
 }
 
+#[tokio::test]
+async fn slow_writes_are_switched_over_and_a_home_map_is_shown_in_a_browser() {
+    let Some(chromium) = chromium_or_skip() else { return };
+    browse(&mut World::start(1).await, &chromium, "traffic").await;
+}
+
 fn chromium_or_skip() -> Option<PathBuf> {
     let found = chromium();
     if found.is_none() {

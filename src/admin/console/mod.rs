@@ -42,6 +42,7 @@ const ASSETS: &[Asset] = &assets! {
     "parts.css": CSS,
     "pages.css": CSS,
     "insights.css": CSS,
+    "homes.css": CSS,
     "main.js": SCRIPT,
     "api.js": SCRIPT,
     "dom.js": SCRIPT,
@@ -75,6 +76,8 @@ const ASSETS: &[Asset] = &assets! {
     "machine.js": SCRIPT,
     "channel-form.js": SCRIPT,
     "patterns.js": SCRIPT,
+    "homes.js": SCRIPT,
+    "switchover.js": SCRIPT,
 };
 
 pub(super) async fn index(request: HttpRequest) -> HttpResponse {

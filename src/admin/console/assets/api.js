@@ -26,7 +26,11 @@ export const session = { name: null, role: "viewer", credentials: false, isKnown
 
 export const may = (role) => ROLES.indexOf(session.role) >= ROLES.indexOf(role);
 
-/** Sends a request and returns the JSON response, or its text if `accept` is set. A string body is sent as TOML. */
+/**
+ * Sends a request and returns the JSON response, or its text if `accept` is set. A string body is sent as TOML.
+ * @param {string} path
+ * @param {{ method?: string, body?: object | string, accept?: string, within?: number }} [options]
+ */
 export async function ask(path, { method = "GET", body, accept, within = method === "GET" ? ANSWER_MAX_MS : COMMAND_MAX_MS } = {}) {
   const isText = typeof body === "string";
   for (;;) {

@@ -3,8 +3,18 @@
 const AFTER_TROUBLE_MS = 10_000;
 
 /**
+ * @template T
+ * @typedef {{ answer: T | null, trouble: (Error & { status?: number }) | null, stop: () => void }} Asked
+ */
+
+/**
  * Calls `question` now, and again `againMs` after each response. The returned object holds the latest `answer`, the
  * error as `trouble` while requests fail, and a `stop` function.
+ * @template T
+ * @param {() => Promise<T>} question
+ * @param {number} againMs
+ * @param {() => void} redraw
+ * @returns {Asked<T>}
  */
 export function keepAsking(question, againMs, redraw) {
   let [timer, isStopped] = [null, false];

@@ -8,6 +8,7 @@ import { dataFindings, directionsOf, isHeard, lagOf, stateOf } from "./health.js
 import { held } from "./held.js";
 import { lags, live, rate, route } from "./live.js";
 import { badge, empty, figure, heading, notice, sparkline, takes, way } from "./parts.js";
+import { instancesOf } from "./switchover.js";
 import { rewinder, verbs } from "./verbs.js";
 import * as watched from "./watched.js";
 
@@ -21,7 +22,7 @@ export function view({ name }) {
   const known = encodeURIComponent(name);
   if (!directions.length) return empty(`There is no channel ${name}`, "The channel may have been removed from the configuration.");
   return [
-    heading(name, h("a", { href: `#/history?channel=${known}` }, "History"), h("a", { href: `#/tables/${known}` }, "Tables"), h("a", { href: `#/conflicts?channel=${known}` }, "Conflicts"), h("a", { href: `#/verify?channel=${known}` }, "Compare the sites"), h("a", { href: `#/settings/${known}` }, "Settings")),
+    heading(name, h("a", { href: `#/history?channel=${known}` }, "History"), h("a", { href: `#/tables/${known}` }, "Tables"), h("a", { href: `#/conflicts?channel=${known}` }, "Conflicts"), h("a", { href: `#/verify?channel=${known}` }, "Compare the sites"), instancesOf(report, name).length > 0 && h("a", { href: `#/switchover/${known}` }, "Switchover"), h("a", { href: `#/settings/${known}` }, "Settings")),
     takes("operator", "Actions"),
     dataFindings(report, name).map((one) => notice(one)),
     held(directions),

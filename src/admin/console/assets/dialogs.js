@@ -33,6 +33,7 @@ export const refusal = (error) => h("p", { class: "refusal" }, error.lead && h("
 /**
  * Describes an action, and calls `run` with the dialog's form when the operator confirms it. The optional `look` loads a
  * preview, as lines of text and elements. Errors are shown in the dialog, which stays open.
+ * @param {{ title: string, text: string | string[], verb: string, isGrave?: boolean, look?: () => Promise<unknown[]>, run: (form: HTMLFormElement) => Promise<unknown> }} action
  */
 export function confirm({ title, text, verb, isGrave = false, look, run }) {
   let [doing, objection, found] = [null, null, look ? null : []];

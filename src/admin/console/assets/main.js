@@ -9,16 +9,18 @@ import { draw, h } from "./dom.js";
 import * as feed from "./feed.js";
 import { duration } from "./format.js";
 import * as history from "./history.js";
+import * as homes from "./homes.js";
 import * as instance from "./instance.js";
 import { age, follow, isOld, live, lookNow } from "./live.js";
 import * as node from "./node.js";
 import * as overview from "./overview.js";
 import { sign } from "./parts.js";
 import * as settings from "./settings.js";
+import * as switchover from "./switchover.js";
 import * as tables from "./tables.js";
 import * as verify from "./verify.js";
 
-const PAGES = { "": overview, channel, feed, settings, configuration, node, instance, conflicts, verify, audit, history, tables };
+const PAGES = { "": overview, channel, feed, settings, configuration, node, instance, conflicts, verify, audit, history, tables, homes, switchover };
 /** The pages in the header. All others count as part of the overview. */
 const MAIN = ["", "history", "conflicts", "verify", "audit"];
 const parts = Object.fromEntries(["top", "alarm", "main"].map((id) => [id, document.getElementById(id)]));

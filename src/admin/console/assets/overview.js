@@ -2,24 +2,28 @@
 
 import { ask, may } from "./api.js";
 import { keepAsking } from "./asking.js";
+import { refusal } from "./dialogs.js";
 import { h } from "./dom.js";
 import { bytes, count, duration, many } from "./format.js";
 import { directionsOf, feedsOf, findings, lagOf, nodeState, roleOf, sites, stateOf, troubleOf } from "./health.js";
 import { held } from "./held.js";
+import { summary } from "./homes.js";
 import { lags, live, rate, route } from "./live.js";
 import { badge, empty, notice, sign, sparkline, tag, way } from "./parts.js";
 
-const COPIES_AGAIN_MS = 3_000;
+const AGAIN_MS = 3_000;
 
 let copies;
+let homes;
 
 export const title = () => "Overview";
 
 export function enter(_, redraw) {
-  copies = keepAsking(() => ask("/v1/copies"), COPIES_AGAIN_MS, redraw);
+  copies = keepAsking(() => ask("/v1/copies"), AGAIN_MS, redraw);
+  homes = keepAsking(() => ask("/v1/homes"), AGAIN_MS, redraw);
 }
 
-export const leave = () => copies.stop();
+export const leave = () => [copies, homes].forEach((one) => one.stop());
 
 export function view() {
   const { report } = live;
@@ -28,8 +32,17 @@ export function view() {
     held(report.channels),
     h("section", { "aria-labelledby": "channels" }, h("h2", { id: "channels" }, "Channels"), channels(report), may("admin") && h("p", { class: "links" }, h("a", { href: "#/settings" }, "Add a channel"), h("a", { href: "#/configuration" }, "Export the configuration"))),
     feedsOf(report).length > 0 && h("section", { "aria-labelledby": "feeds", key: "feeds" }, h("h2", { id: "feeds" }, "Feeds"), feedsOf(report).map((one) => feed(report, one))),
+    homeMaps(),
     h("section", { "aria-labelledby": "sites" }, h("h2", { id: "sites" }, "Sites"), h("div", { class: "sites" }, sites(report).map((site) => card(report, site)))),
   ];
+}
+
+/** Status 503 means that there is a map, and that it cannot be read. The page has its own warning for a node that does not respond. */
+function homeMaps() {
+  const { answer, trouble } = homes;
+  const isUnreadable = trouble?.status === 503;
+  if (!isUnreadable && !answer?.length) return null;
+  return h("section", { "aria-labelledby": "homes", key: "homes" }, h("h2", { id: "homes" }, "Home maps"), isUnreadable ? refusal(trouble) : answer.map(summary));
 }
 
 function headline(report) {

@@ -36,7 +36,11 @@ export const takes = (role, what) => session.isKnown && !may(role) && h("p", { c
 /** The code of a stop or a hold, and the page of the manual that explains it. */
 export const stopCode = (code) => code && h("p", { class: "quiet" }, "Code ", h("code", null, code), ". See docs/troubleshooting/stop-codes.md in the manual.");
 
-/** A box with a heading and an explanation, such as a finding of `health.js`. */
+/**
+ * A box with a heading and an explanation, such as a finding of `health.js`.
+ * @param {{ weight: string, text: string, more?: string, code?: string, link?: string }} finding
+ * @param {...unknown} rest
+ */
 export const notice = ({ weight, text, more, code, link }, ...rest) =>
   h(
     "div",
