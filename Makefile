@@ -39,6 +39,7 @@ test-all: test-deps lint short-demo
 	./scripts/test-versions
 	./scripts/differential 20m
 	$(MAKE) simulate COUNT=1000 FROM=1000
+	$(MAKE) simulate COUNT=200 FROM=1000 SCENE=foreign-keys
 	$(MAKE) fuzz FOR=5m
 	$(MAKE) test-release
 
@@ -85,9 +86,10 @@ faults: test-deps
 	./scripts/faults $(TIMES)
 
 # Built for speed, with all assertions. A failure says how to repeat its seed. FROM=1000 begins behind those that were
-# run before.
+# run before, and SCENE=foreign-keys chooses one scene.
 simulate:
-	cargo run --quiet --profile simulate -p cluster-tests --no-default-features --bin sim -- --seeds $(or $(FROM),0)..$$(($(or $(FROM),0) + $(or $(COUNT),1000)))
+	cargo run --quiet --profile simulate -p cluster-tests --no-default-features --bin sim -- --seeds $(or $(FROM),0)..$$(($(or $(FROM),0) + $(or $(COUNT),1000))) \
+		$(if $(SCENE),--scene $(SCENE))
 
 night: test-deps
 	$(IN_MEMORY) ./scripts/night $(FOR) $(FROM)
