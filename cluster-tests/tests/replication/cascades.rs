@@ -1,13 +1,21 @@
-//! Foreign keys that change rows by themselves, where the server logs those rows: they arrive as any others,
-//! and the target adds none of its own. Where it does not, the status of a two-way channel says so.
+//! Foreign keys with `CASCADE` or `SET NULL`. If the server logs the rows that they change, those arrive like any others,
+//! and the target adds none of its own. The child modules test servers that do not log them.
 
+mod concurrent;
+mod large;
+mod linked;
 mod one_way;
+mod random;
+mod refusals;
 
 use cluster_tests::nodes::{PATIENCE, run_program, wait_equal};
 use cluster_tests::servers::{Flavour, has_mysql};
 use cluster_tests::wait::wait_until;
 
 use crate::pair::{BJ, BOTH_WAYS, Pair, SH, wait_rows};
+
+/// Keeps MySQL 9.6 and later from logging cascades. Other servers ignore it.
+const SILENT: &str = "--loose-innodb-native-foreign-keys=ON";
 
 /// A parent, rows that go or change with it, and rows that go with those.
 const TABLES: &str = "\
@@ -81,28 +89,33 @@ async fn rows_that_cascades_change_arrive_by_sql() {
 }
 
 #[tokio::test]
-async fn two_ways_a_cascade_that_is_not_logged_is_named_for_as_long_as_it_is_there() {
-    let tables = "CREATE TABLE parent (id INT PRIMARY KEY); CREATE TABLE child (id INT PRIMARY KEY); CREATE DATABASE own; \
+async fn two_ways_a_key_that_a_statement_adds_cascades_and_one_that_is_refused_is_named_while_it_is_there() {
+    let tables = "CREATE TABLE parent (id INT PRIMARY KEY); CREATE TABLE child (id INT PRIMARY KEY, p INT); \
+                  INSERT INTO parent VALUES (1), (2), (3); INSERT INTO child SELECT id, id FROM parent; CREATE DATABASE own; \
                   CREATE TABLE own.t (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES shop.parent (id) ON DELETE CASCADE)";
-    let pair = Pair::start(tables, BOTH_WAYS).await;
+    let pair = Pair::start(tables, &format!("{BOTH_WAYS}ddl = 'replicate'\n")).await;
+    let add =
+        "ALTER TABLE shop.child ADD CONSTRAINT up FOREIGN KEY (p) REFERENCES parent (id) ON DELETE CASCADE";
+    let (drop, children) =
+        ("ALTER TABLE shop.child DROP FOREIGN KEY up", "SELECT id FROM shop.child ORDER BY id");
+    pair.sh.execute(&format!("{add}; DELETE FROM shop.parent WHERE id = 1")).await;
+    wait_rows(&pair.bj, children, &["2", "3"]).await;
+    // The direction into sh has not run that statement.
+    pair.bj.execute("DELETE FROM shop.parent WHERE id = 2").await;
+    wait_rows(&pair.sh, children, &["3"]).await;
+
     let reason = async |is_there: bool| {
         wait_until(PATIENCE, "the status follows", async || {
             let reason = pair.deployment.direction(BJ, "orders", "sh.main").await?.reason.unwrap_or_default();
-            let is_so = if is_there { reason.contains("foreign key") } else { reason.is_empty() };
-            if is_so { Ok(reason) } else { Err(reason) }
+            let names_key =
+                ["sh.main", "foreign key up", "shop.child"].iter().all(|name| reason.contains(name));
+            let is_so = if is_there { names_key } else { reason.is_empty() };
+            if is_so { Ok(()) } else { Err(reason) }
         })
         .await
     };
-    let cascade = "ADD CONSTRAINT up FOREIGN KEY (id) REFERENCES parent (id) ON DELETE CASCADE";
-    pair.sh.execute(&format!("ALTER TABLE shop.child {cascade}")).await;
-    let said = reason(true).await;
-    assert!(
-        ["sh.main", "foreign key up", "shop.child", "ON DELETE CASCADE"]
-            .iter()
-            .all(|name| said.contains(name)),
-        "{said}"
-    );
-    let advice = said.split("; ").find(|part| part.starts_with("ALTER TABLE"));
-    pair.sh.execute(advice.expect("the reason has a statement")).await;
+    pair.sh.execute(&format!("{drop}; {add} ON UPDATE SET NULL")).await;
+    reason(true).await;
+    pair.sh.execute(drop).await;
     reason(false).await;
 }

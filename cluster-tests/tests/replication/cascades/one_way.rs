@@ -3,27 +3,23 @@
 use cluster_tests::nodes::{Deployment, PATIENCE};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, has_mysql};
-use cluster_tests::thrift::is_thrifty;
 use cluster_tests::wait::wait_until;
 use serde_json::{Value, json};
 use weft_core::stop::StopCode;
 
+use super::SILENT;
 use crate::copy::{edit, ended, weft};
-use crate::ddl::support::{self, assert_goes_on, take, wait_alike, wait_hold};
+use crate::ddl::support::{self, wait_alike, wait_hold};
 use crate::feeds::site::read;
 use crate::mesh::SITES;
 use crate::pair::{BJ, ONE_WAY, Pair, SH, insert_many, wait_rows};
 use crate::relay;
-use crate::repair::assert_says;
 
 on_both_flavours! {
     replayed_cascades_fire_no_trigger_and_change_no_timestamp
     without_the_replay_privilege_cascades_are_written_by_sql
     a_copy_ends_equal_while_parents_are_deleted_and_rekeyed
 }
-
-/// Keeps MySQL 9.6 and later from logging cascades. Other servers ignore it.
-const SILENT: &str = "--loose-innodb-native-foreign-keys=ON";
 
 /// Three levels, a composite key, a text key, a generated column, a table without a key and a tree.
 const TABLES: &str = "CREATE DATABASE own; CREATE TABLE own.fired (v INT); CREATE DATABASE shop; USE shop; \
@@ -228,29 +224,4 @@ async fn keys_come_and_go_with_statements_a_renamed_parent_cascades_and_a_repair
     let (_, advice) = held.why.split_once("ALTER TABLE").expect("the reason has a statement");
     bj.execute(&format!("ALTER TABLE{}", advice.split(';').next().unwrap_or_default())).await;
     wait_rows(bj, "SELECT id, o FROM crm.pet", &["2|20"]).await;
-}
-
-#[tokio::test]
-async fn a_large_cascade_trips_the_mass_delete_guard_and_survives_a_killed_node() {
-    let rows: u64 = if is_thrifty() { 20_000 } else { 200_000 };
-    let tables = format!(
-        "{}; CREATE TABLE child (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES t (id) ON DELETE CASCADE); {}",
-        support::TABLES,
-        insert_many(Flavour::MariaDb, "child", "seq, IF(seq = 1, -2, -1)", rows)
-    );
-    let mut pair = Pair::start(&tables, &format!("{ONE_WAY}fuse = {{ share = '20%', rows = 100 }}\n")).await;
-    pair.sh.execute("DELETE FROM shop.t WHERE id = -2").await;
-    let count = "SELECT (SELECT COUNT(*) FROM shop.t), COUNT(*) FROM shop.child";
-    let before = format!("1|{}", rows - 1);
-    wait_rows(&pair.bj, count, &[&before]).await;
-
-    pair.sh.execute("DELETE FROM shop.t").await;
-    let held = wait_hold(&pair.deployment, "bj.main", StopCode::MassDelete, "shop.child").await;
-    assert_says(&held.why, &["shop.t"]);
-    assert_goes_on(&pair.sh, &pair.bj).await;
-    assert_eq!(pair.bj.text(count).await, [before]);
-    take(&pair.deployment, "pass", &held).await;
-    pair.deployment.kill9(BJ);
-    pair.deployment.start(BJ);
-    wait_rows(&pair.bj, count, &["0|0"]).await;
 }

@@ -156,7 +156,7 @@ async fn each_of_two_accounts_is_told_only_its_own_grants(mut pair: Pair) {
 
     // The information schema shows neither of these to the account that only reads.
     let hidden = "CREATE TABLE shop.child (id INT PRIMARY KEY, t INT, FOREIGN KEY (t) REFERENCES shop.t (id) ON DELETE \
-                  CASCADE); CREATE TRIGGER shop.audit BEFORE INSERT ON shop.t FOR EACH ROW SET @seen = 1";
+                  CASCADE ON UPDATE SET NULL); CREATE TRIGGER shop.audit BEFORE INSERT ON shop.t FOR EACH ROW SET @seen = 1";
     pair.sh.execute(hidden).await;
     let codes = Vec::from_iter(found().await.iter().map(|finding| finding.code));
     assert!(codes.contains(&"cascade") && codes.contains(&"triggers"), "{codes:?}");
@@ -253,7 +253,8 @@ async fn tables_that_cannot_go_both_ways_are_named_at_their_instance() {
             "not-transactional",
         ),
         (
-            "CREATE TABLE shop.x (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES shop.parent (id) ON DELETE CASCADE)",
+            "CREATE TABLE shop.x (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES shop.parent (id) \
+             ON DELETE CASCADE ON UPDATE SET NULL)",
             "shop.x",
             Level::Error,
             "cascade",

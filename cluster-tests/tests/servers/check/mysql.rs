@@ -131,8 +131,8 @@ async fn a_mysql_server_without_gtids_or_whose_cascades_are_not_logged_is_told_o
     let options = |id| ServerOptions::of(Flavour::MySql, id).durable();
     let without = options(1).arg("--gtid-mode=OFF").arg("--enforce-gtid-consistency=OFF");
     let pair = Pair::start(without, options(2).arg("--innodb-native-foreign-keys=ON")).await;
-    let child =
-        "CREATE TABLE shop.x (id INT PRIMARY KEY, FOREIGN KEY (id) REFERENCES shop.t (id) ON DELETE CASCADE)";
+    let child = "CREATE TABLE shop.x (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES shop.t (id) \
+                 ON DELETE CASCADE ON UPDATE SET NULL)";
     for server in [&pair.sh, &pair.bj] {
         server.execute(child).await;
     }
@@ -140,5 +140,5 @@ async fn a_mysql_server_without_gtids_or_whose_cascades_are_not_logged_is_told_o
     let found: Vec<_> = findings.iter().map(|f| (f.level, f.code, f.instance.as_deref())).collect();
     let cascade = (Level::Error, "cascade", Some("bj.main"));
     assert_eq!(found, [cascade, (Level::Warning, "no-gtid", Some("sh.main"))], "{findings:?}");
-    assert!(findings[0].fix.contains("innodb_native_foreign_keys = OFF"), "{findings:?}");
+    assert!(findings[0].what.contains("shop.x"), "{findings:?}");
 }
