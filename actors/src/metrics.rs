@@ -250,7 +250,7 @@ declare! {
     SHARD_VALUES_DROPPED = Counter "weft_shard_dropped_values_total" ["channel", "source", "target"]
         "Values skipped because the target has dropped their column.";
     SHARD_CONFLICTS = Counter "weft_shard_conflicts_total" ["channel", "source", "target", "verdict"]
-        "Conflicts by verdict: incoming-won, local-won, incoming-evicted, local-evicted, merged.";
+        "Conflicts by verdict: incoming-won, local-won, incoming-evicted, local-evicted, merged, parent-deleted, restricted.";
     SHARD_INSERTS_MET = Counter "weft_shard_inserts_met_total" ["channel", "source", "target"]
         "Conflicts in which two sites inserted a row with the same key, so that one of the rows was lost.";
     SHARD_LOSSES = Counter "weft_shard_losses_total" ["channel", "source", "target"]
@@ -307,6 +307,8 @@ declare! {
         "Row keys of the table that continuous verification has found to differ.";
     VERIFY_UNVERIFIED_TABLES = Gauge "weft_verify_unverified_tables" ["channel", "database"]
         "Tables that are marked as unverified at this instance and have not been found equal since.";
+    ORPHANS_UNRESOLVED = Gauge "weft_orphans_unresolved" ["channel", "database"]
+        "Rows at this instance that lack their parent, and that Weft may neither delete nor set to NULL.";
     VERIFY_DIFFERENT_TABLES = Gauge "weft_verify_different_tables" ["channel", "database"]
         "Tables in which any comparison found a difference, and that have not been found equal since.";
     VERIFY_ROUND = Gauge "weft_verify_round_seconds" ["channel"]

@@ -70,6 +70,11 @@ pub fn overwritten(row: KeyHash, of: InstanceId) -> KeyHash {
     KeyHash(about(row, 1 << 33 | u64::from(of.0)))
 }
 
+/// The key that has the version of the instance's last [removal](crate::cascade) of the row that was decided here.
+pub fn removal_decided(row: KeyHash, of: InstanceId) -> KeyHash {
+    KeyHash(about(row, 6 << 33 | u64::from(of.0)))
+}
+
 /// The upper half of the values that [`ended_at`] makes.
 const ENDED_AT: u128 = u64::from_be_bytes(*b"ended at") as u128;
 

@@ -4,6 +4,7 @@
 //! event as it stands (no checksum behind it), then the body; compressed rows are unpacked. Row
 //! images are found by the offsets in the stamps, so nobody downstream walks the events again.
 
+pub mod note;
 pub mod packed;
 
 use std::cell::LazyCell;
@@ -21,6 +22,7 @@ use crate::scn::Scn;
 use crate::tables::{TableFilter, TableName, may_be_chosen};
 use crate::time::Micros;
 use crate::version::Version;
+use note::{NoteStamp, RowNote};
 
 /// A transaction, or one part of a large one, with its stamps and its raw rows.
 #[derive(Debug, Clone, PartialEq)]
@@ -78,6 +80,9 @@ pub struct Rows {
     pub silent: ThinVec<SilentKey>,
     /// None: the transaction is whole.
     pub part: Option<Part>,
+    /// Sorted by row. A [frame](crate::buffer::frame) has them outside its archive, and only if there are any.
+    #[rkyv(with = rkyv::with::Skip)]
+    pub notes: ThinVec<NoteStamp>,
 }
 
 /// A key that got a version without a row event.
@@ -243,6 +248,15 @@ impl Transaction {
 }
 
 impl Rows {
+    pub fn note(&self, row: &RowStamp) -> Option<RowNote> {
+        self.notes.binary_search_by_key(&row.row, |stamp| stamp.row).ok().map(|at| self.notes[at].note)
+    }
+
+    /// Whether the row stands for something that an application did. Corrections and requests do not.
+    pub fn is_of_application(&self, row: &RowStamp) -> bool {
+        matches!(self.note(row), None | Some(RowNote::Checked | RowNote::Rekeyed { .. }))
+    }
+
     /// Tells whether a row stands among the silent keys too.
     pub fn also_silent(&self) -> impl Fn(&RowStamp) -> bool {
         let silent = LazyCell::new(|| self.silent.iter().collect::<HashSet<&SilentKey>>());
@@ -300,6 +314,7 @@ impl Rows {
                 kept.rows.push(RowStamp { table, ..row.clone() });
                 kept.silent.extend(is_silent(row).then(|| row.as_silent()));
                 kept.silent.extend(answered(row));
+                kept.notes.extend(self.note(row).map(|note| NoteStamp { row: row.row, note }));
                 kept.silent.extend(row.keys().filter_map(&upon));
             }
         }

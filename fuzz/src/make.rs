@@ -9,10 +9,11 @@ use weft_core::instance::InstanceId;
 use weft_core::key_hash::KeyHash;
 use weft_core::mark::codec::TIME_MAX;
 use weft_core::mark::gtids::{AppliedGtids, GtidSeries, PulledGtid};
-use weft_core::mark::{Carried, Eviction, Mark, Named, ScnRange};
+use weft_core::mark::{Carried, Eviction, Mark, Named, Noted, ScnRange};
 use weft_core::scn::Scn;
 use weft_core::tables::{TableFilter, TableName};
 use weft_core::time::Micros;
+use weft_core::transaction::note::{RemovalId, RowNote};
 use weft_core::transaction::{
     Body, Ddl, DdlKind, Moved, ParentSide, ParentStamp, Part, RowKind, RowStamp, Rows, SilentKey, Span,
     TableUse, Transaction, TransactionHeader, UniqueStamp,
@@ -96,7 +97,23 @@ pub fn mark(u: &mut Unstructured<'_>) -> Result<Mark> {
         })?,
         evictions: list(u, |u| Ok(Eviction { key: key(u)?, version: version(u)?, events: bytes(u)? }))?,
         carried: list(u, |u| Ok(Carried { key: key(u)?, version: version(u)?, events: bytes(u)? }))?,
+        notes: list(u, |u| Ok(Noted { version: version(u)?, note: note(u)?, keys: list(u, key)? }))?,
+        requests: list(u, |u| Ok(Carried { key: key(u)?, version: version(u)?, events: bytes(u)? }))?,
     })
+}
+
+fn note(u: &mut Unstructured<'_>) -> Result<RowNote> {
+    let cause = RemovalId { key: key(u)?, version: Version { removed: false, ..version(u)? } };
+    let vacated = u.arbitrary::<bool>()?.then_some(cause.version);
+    let cascaded = RowNote::Cascaded { cause, vacated };
+    u.choose(&[
+        RowNote::Checked,
+        RowNote::Rekeyed { to: cause.key },
+        cascaded,
+        RowNote::Restated,
+        RowNote::Request,
+    ])
+    .copied()
 }
 
 fn gtid(u: &mut Unstructured<'_>) -> Result<Gtid> {
@@ -166,7 +183,7 @@ fn rows(u: &mut Unstructured<'_>, raw_bytes: usize) -> Result<Rows> {
     let silent = list(u, |u| Ok(SilentKey { key: key(u)?, version: version(u)? }))?;
     let part = option(u, |u| Ok(Part { index: u.int_in_range(0..=3)?, last: u.arbitrary()? }))?;
     let (unique, parents, silent) = (unique.into(), parents.into(), silent.into());
-    Ok(Rows { tables: tables.into(), rows: rows.into(), unique, parents, silent, part })
+    Ok(Rows { tables: tables.into(), rows: rows.into(), unique, parents, silent, part, ..Rows::default() })
 }
 
 /// A transaction as a capture could make it, but for the content of its raw bytes.

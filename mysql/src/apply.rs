@@ -13,6 +13,7 @@
 //! | `ahead` | saves round trips |
 //! | `shape` | the tables as they are there now, checked in every transaction |
 //! | `cascade_keys` | the cascading foreign keys that the sessions carry out |
+//! | `orphan_log` | the rows that arrived without their parents, and what is done about them |
 //! | `dictionary` | where they are asked for, so that the answer is of the present |
 //! | `mapping` | which column of the source's goes into which of the target's, and whether it holds the value |
 //! | `absent` | a column that the target does not have |
@@ -52,6 +53,7 @@ mod mapping;
 mod marks;
 mod metadata_lock;
 mod notes;
+pub mod orphan_log;
 mod packed;
 mod present;
 mod recover;
@@ -134,8 +136,10 @@ pub struct TargetOptions {
     pub replicates_triggers: bool,
     /// If the account may not apply row events, the direction stops before a row that would fire a trigger.
     pub refuses_triggers: bool,
-    /// The tables whose cascades the sessions carry out, by their names at the target. None: the channel is two-way.
+    /// The tables whose cascades the sessions carry out, by their names at the target. None: there are none.
     pub cascades_in: Option<TableFilter>,
+    /// See [`CascadeGraph::in_mesh`].
+    pub mesh: Vec<InstanceId>,
     /// None: the direction's main line.
     pub line: Option<LineId>,
 }
@@ -161,6 +165,7 @@ impl TargetOptions {
             replicates_triggers: false,
             refuses_triggers: false,
             cascades_in: None,
+            mesh: Vec::new(),
             line: None,
         }
     }

@@ -11,13 +11,12 @@ use tokio::time::timeout;
 use weft_actors::ports::SourceError;
 use weft_core::cascade::CascadeKey;
 use weft_core::copy::definition::PrintedTable;
-use weft_core::tables::{NameCase, TableFilter, TableName, may_be_chosen, quote};
+use weft_core::tables::{NameCase, TableFilter, TableName, may_be_chosen};
 
 use super::ask::Ask;
 use super::conn::Conn;
 use super::connect::{SessionRole, connect};
 use super::definition::{Aspect, Definitions, Scope, create_table};
-use super::dialect::Dialect;
 use super::lane::Lane;
 use super::names::{SCHEMAS, name_case};
 use super::servers::Servers;
@@ -44,26 +43,6 @@ impl Cascade {
         }
         cascades
     }
-
-    /// What is wrong with it in a two-way channel, where it is not logged.
-    pub fn what(&self, table: &TableName) -> String {
-        let Cascade { constraint, rule } = self;
-        format!(
-            "foreign key {constraint} of table {table} has {rule}, but the server does not log the rows that this \
-             changes. Only a one-way channel can replicate them, so the sites of a two-way channel would differ"
-        )
-    }
-
-    /// What to do then.
-    pub fn fix(&self, table: &TableName, dialect: Dialect) -> String {
-        if dialect.can_log_cascades() {
-            return "restart the server with innodb_native_foreign_keys = OFF".to_owned();
-        }
-        let (table, constraint) = (table.quoted(), quote(&self.constraint));
-        format!(
-            "ALTER TABLE {table} DROP FOREIGN KEY {constraint}; then add the foreign key again with RESTRICT"
-        )
-    }
 }
 
 /// Whether the binlog has the rows that foreign keys change.
@@ -79,14 +58,23 @@ pub(crate) async fn are_logged(conn: &mut Conn) -> Result<bool, Error> {
 /// # Errors
 /// The server does not answer.
 pub async fn of_table(conn: &mut Conn, table: &TableName, case: NameCase) -> Result<Vec<CascadeKey>, Error> {
+    Ok(all_of_table(conn, table, case).await?.into_iter().filter(CascadeKey::acts).collect())
+}
+
+/// The same with the keys that change no rows.
+pub(crate) async fn all_of_table(
+    conn: &mut Conn,
+    table: &TableName,
+    case: NameCase,
+) -> Result<Vec<CascadeKey>, Error> {
     let text = create_table::text(conn, table).await?.unwrap_or_default();
-    let keys = PrintedTable::read(&text).map(|printed| printed.cascade_keys(table)).unwrap_or_default();
+    let keys = PrintedTable::read(&text).map(|printed| printed.all_foreign_keys(table)).unwrap_or_default();
     let as_compared =
         |key: CascadeKey| CascadeKey { child: case.name(key.child), parent: case.name(key.parent), ..key };
     Ok(keys.into_iter().map(as_compared).collect())
 }
 
-/// The keys of all tables that one of the filters chooses, sorted. No other table is opened.
+/// The foreign keys of all tables that one of the filters chooses, sorted. No other table is opened.
 pub(crate) async fn of_tables(conn: &mut Conn, filters: &[TableFilter]) -> Result<Vec<CascadeKey>, Error> {
     const TABLES: &str =
         "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = ?";
@@ -108,7 +96,7 @@ pub(crate) async fn of_tables(conn: &mut Conn, filters: &[TableFilter]) -> Resul
             let children: Vec<TableName> = found.tables().map(|(name, _)| name.clone()).collect();
             for child in children {
                 if is_chosen(&child.schema, &child.table) {
-                    keys.extend(of_table(conn, &child, case).await?);
+                    keys.extend(all_of_table(conn, &child, case).await?);
                 }
             }
         }
@@ -119,9 +107,12 @@ pub(crate) async fn of_tables(conn: &mut Conn, filters: &[TableFilter]) -> Resul
     Ok(keys)
 }
 
-/// The same, but none where the server logs cascades.
+/// The cascading ones among them, but none where the server logs cascades.
 async fn unlogged(conn: &mut Conn, filters: Vec<TableFilter>) -> Result<Vec<CascadeKey>, Error> {
-    if are_logged(conn).await? { Ok(Vec::new()) } else { of_tables(conn, &filters).await }
+    if are_logged(conn).await? {
+        return Ok(Vec::new());
+    }
+    Ok(of_tables(conn, &filters).await?.into_iter().filter(CascadeKey::acts).collect())
 }
 
 /// See [`weft_actors::ports::Source::unlogged_cascades`].
@@ -132,7 +123,6 @@ pub(super) async fn at(lane: &Lane, filters: &[TableFilter]) -> Result<Vec<Casca
 /// The cascades that a server does not log.
 #[derive(Debug)]
 pub struct UnloggedCascades {
-    pub dialect: Dialect,
     pub case: NameCase,
     pub keys: Vec<CascadeKey>,
 }
@@ -143,7 +133,7 @@ pub async fn look(servers: &Servers) -> Option<UnloggedCascades> {
         let mut conn = connect(&servers.reached().await?, SessionRole::Control).await.ok()?;
         let case = name_case(&mut conn).await.ok()?;
         let keys = unlogged(&mut conn, vec![TableFilter::new(["*.*"])]).await.ok()?;
-        Some(UnloggedCascades { dialect: conn.dialect(), case, keys })
+        Some(UnloggedCascades { case, keys })
     };
     timeout(ANSWER_MAX, looking).await.ok()?
 }

@@ -7,6 +7,7 @@ use weft_core::stamp::ClockQuestion;
 use weft_core::time::Micros;
 
 use super::ask::Ask;
+use super::conn::Conn;
 use super::dialect::TAKES_WRITES;
 use super::lane::Lane;
 
@@ -49,21 +50,19 @@ const OWN_MARK_CHANNEL: &str = "/own";
 
 /// Puts the mark into the binlog, and leaves no row behind.
 pub(super) async fn log_mark(lane: &Lane, mark: Mark) -> Result<(), SourceError> {
-    let body = mark.encode();
-    lane.run("writing a mark", |conn| {
-        let body = body.clone();
-        async move {
-            conn.require_writable().await?;
-            conn.query_drop("START TRANSACTION").await?;
-            let insert = "REPLACE INTO `weft`.`mark` (`channel`, `source`, `shard`, `epoch`, `body`) VALUES (?, '', 0, 0, ?)";
-            conn.exec_drop(insert, (OWN_MARK_CHANNEL, body)).await?;
-            let delete = "DELETE FROM `weft`.`mark` WHERE `channel` = ? AND `source` = '' AND `shard` = 0";
-            conn.exec_drop(delete, (OWN_MARK_CHANNEL,)).await?;
-            conn.query_drop("COMMIT").await
-        }
-        .boxed()
-    })
-    .await
+    lane.run("writing a mark", |conn| log_mark_on(conn, mark.encode()).boxed()).await
+}
+
+/// The same for the body of a mark, on a session that has no transaction open.
+pub(crate) async fn log_mark_on(conn: &mut Conn, body: Vec<u8>) -> Result<(), mysql_async::Error> {
+    conn.require_writable().await?;
+    conn.query_drop("START TRANSACTION").await?;
+    let insert =
+        "REPLACE INTO `weft`.`mark` (`channel`, `source`, `shard`, `epoch`, `body`) VALUES (?, '', 0, 0, ?)";
+    conn.exec_drop(insert, (OWN_MARK_CHANNEL, body)).await?;
+    let delete = "DELETE FROM `weft`.`mark` WHERE `channel` = ? AND `source` = '' AND `shard` = 0";
+    conn.exec_drop(delete, (OWN_MARK_CHANNEL,)).await?;
+    conn.query_drop("COMMIT").await
 }
 
 /// Answers outlive the binlogs that they are about: MySQL keeps those for 30 days.

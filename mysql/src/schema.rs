@@ -322,6 +322,26 @@ CREATE TABLE IF NOT EXISTS `weft`.`credit` (
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
 };
 
+/// Rows that arrived without their parents: see `weft_core::cascade`. Created once a two-way channel has a cascading key.
+pub const ORPHAN: WeftTable = WeftTable {
+    name: "orphan",
+    create: "\
+CREATE TABLE IF NOT EXISTS `weft`.`orphan` (
+  `id` BIGINT UNSIGNED NOT NULL AUTO_INCREMENT,
+  `at` TIMESTAMP(6) NOT NULL DEFAULT CURRENT_TIMESTAMP(6),
+  `channel` VARCHAR(64) NOT NULL,
+  `table_schema` VARCHAR(64) NOT NULL,
+  `table_name` VARCHAR(64) NOT NULL,
+  `key_hash` CHAR(32) NOT NULL COMMENT 'hash of the row key, in hexadecimal',
+  `foreign_key` VARCHAR(64) NOT NULL,
+  `row_json` LONGTEXT NOT NULL COMMENT 'the columns of the primary key and of the foreign key',
+  `noted` BIGINT UNSIGNED NOT NULL DEFAULT 1 COMMENT 'number of times that the row was found without its parent',
+  `problem` VARCHAR(16) NULL COMMENT 'why the row stays without its parent; NULL until that is decided',
+  PRIMARY KEY (`id`),
+  UNIQUE KEY `orphan` (`key_hash`, `foreign_key`)
+) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
+};
+
 /// Always empty: see `apply::ahead`, which has a row refused by it before each savepoint. Made at a MariaDB that is a target.
 pub const FULLTEXT_GUARD: WeftTable = WeftTable {
     name: "fulltext_guard",
@@ -338,7 +358,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`fulltext_guard` (
 pub fn statements() -> impl Iterator<Item = &'static str> {
     let tables = TABLES
         .into_iter()
-        .chain([LINE, DDL, MIGRATION, SWITCHOVER, VERIFY, UNVERIFIED, CREDIT, FULLTEXT_GUARD])
+        .chain([LINE, DDL, MIGRATION, SWITCHOVER, VERIFY, UNVERIFIED, CREDIT, ORPHAN, FULLTEXT_GUARD])
         .chain(homes::TABLES)
         .map(|table| table.create);
     [CREATE_SCHEMA].into_iter().chain(tables).chain([COPY])

@@ -56,7 +56,7 @@ const fn series(rule: &'static str, metric: &'static str, test: SeriesTest) -> S
     SeriesRule { rule, metric, only: None, test, of_node: false }
 }
 
-const SERIES_RULES: [SeriesRule; 12] = {
+const SERIES_RULES: [SeriesRule; 13] = {
     use SeriesTest::{AboveZero, Rose};
     let stopped: Option<(&str, &[&str])> = Some(("state", &["stopped"]));
     let minute = Duration::from_secs(60);
@@ -70,6 +70,7 @@ const SERIES_RULES: [SeriesRule; 12] = {
         series("WeftInsertsMeet", "weft_shard_inserts_met_total", Rose(QUARTER_HOUR)),
         series("WeftWriteLost", "weft_shard_losses_total", Rose(QUARTER_HOUR)),
         series("WeftRowsOrphaned", "weft_shard_orphaning_evictions_total", Rose(QUARTER_HOUR)),
+        series("WeftOrphanRows", "weft_orphans_unresolved", AboveZero),
         series("WeftMergeLeftOut", "weft_shard_merges_unfit_total", Rose(QUARTER_HOUR)),
         series(SITES_DIFFER, "weft_verify_different_keys", AboveZero),
         series("WeftTableDiffers", "weft_verify_table_different_keys", AboveZero),
@@ -254,6 +255,7 @@ mod tests {
              weft_verify_table_different_keys{{channel=\"orders\",table=\"shop.a, \\\"b\\\"\\nc\"}} 4\n\
              weft_verify_table_different_keys{{channel=\"orders\",table=\"shop.gone\"}} NaN\n\
              weft_verify_unverified_tables{{channel=\"orders\",database=\"bj.main\"}} 1\n\
+             weft_orphans_unresolved{{channel=\"orders\",database=\"bj.main\"}} 1\n\
              weft_feed_state{{feed=\"f\",state=\"stopped\"}} 1\nweft_feed_refusals_total{{feed=\"f\",code=\"410\"}} 1\n\
              weft_feed_refusals_total{{feed=\"f\",code=\"503\"}} 1\n"
         );

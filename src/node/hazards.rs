@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 use weft_actors::node::post::Post;
+use weft_core::cascade::CascadeKey;
 use weft_core::filter::transform::Transforms;
 use weft_core::tables::TableFilter;
-use weft_mysql::cascades::{self, Cascade, UnloggedCascades};
+use weft_mysql::cascades::{self, UnloggedCascades};
 
 use super::runtime::Runtime;
 use crate::config::Deployment;
@@ -46,10 +47,8 @@ fn by_channel(deployment: &Deployment, instance: &str, found: &UnloggedCascades)
     let reading = deployment.directions().filter(|(_, direction)| direction.from == instance);
     let lines = reading.filter_map(|(channel, direction)| {
         let tables = found.keys.first().map(|_| found.case.filter(channel.tables_at(instance)))?;
-        let line = match channel.is_two_way() {
-            true => in_two_way(found, &tables),
-            false => obstacle(found, &tables, &channel.transforms(direction)),
-        };
+        let line = obstacle(found, &tables, &channel.transforms(direction));
+        let line = line.or_else(|| in_two_way(found, &tables).filter(|_| channel.is_two_way()));
         Some((channel.name.clone(), line?))
     });
     let of_feeds = deployment.feeds_from(instance).filter_map(|feed| {
@@ -60,9 +59,9 @@ fn by_channel(deployment: &Deployment, instance: &str, found: &UnloggedCascades)
 }
 
 fn in_two_way(found: &UnloggedCascades, tables: &TableFilter) -> Option<String> {
-    let key = found.keys.iter().find(|key| tables.chooses(&key.child))?;
-    let cascade = Cascade::all_of(std::slice::from_ref(key)).into_iter().next()?;
-    Some(format!("{}; {}", cascade.what(&key.child), cascade.fix(&key.child, found.dialect)))
+    let (what, fix) =
+        found.keys.iter().filter(|key| tables.chooses(&key.child)).find_map(CascadeKey::two_way_obstacle)?;
+    Some(format!("{what}; {fix}"))
 }
 
 fn obstacle(found: &UnloggedCascades, tables: &TableFilter, transforms: &Transforms) -> Option<String> {

@@ -107,6 +107,15 @@ impl CompareSession {
     }
 }
 
+/// Whether a query finds any row.
+///
+/// # Errors
+/// Why there is no answer.
+pub async fn finds_row(place: &SideServer, sql: String) -> Result<bool, String> {
+    let (mut session, _) = CompareSession::open(place).await.map_err(|error| error.to_string())?;
+    Ok(!session.rows::<u64>(sql, &[]).await?.is_empty())
+}
+
 fn from_texts<T: RowAnswer>(texts: Vec<Option<String>>) -> Result<T, String> {
     let columns: Vec<Column> = texts.iter().map(|_| Column::new(ColumnType::MYSQL_TYPE_VAR_STRING)).collect();
     let values =

@@ -15,10 +15,12 @@
 //! | `watcher` | the rounds of continuous comparison |
 //! | `report` | what is shown of those rounds |
 //! | `marks` | the marks of one instance, and what is shown of them |
+//! | `orphans` | settles the rows that arrived without their parents |
 //! | `resolver` | compares marked tables and clears their marks |
 
 pub mod comparer;
 pub mod marks;
+pub mod orphans;
 pub mod report;
 pub mod resolver;
 pub mod watcher;

@@ -69,9 +69,13 @@ impl DirectionMetrics {
 
     /// A counter that is there only once it counted hides its first step from whoever watches it rise.
     fn begin_at_zero(&self) {
-        for cause in
-            [RetryCause::Raced, RetryCause::FenceTimedOut, RetryCause::Deadlock, RetryCause::Contested]
-        {
+        for cause in [
+            RetryCause::Raced,
+            RetryCause::FenceTimedOut,
+            RetryCause::Deadlock,
+            RetryCause::Contested,
+            RetryCause::AheadOfRemoval,
+        ] {
             metrics::SHARD_RETRIES.counter(&self.with("cause", cause_label(cause))).increment(0);
         }
         for losses in [
@@ -174,12 +178,14 @@ const STOPS: [StopKind; 9] = [
     StopKind::InDoubt,
 ];
 
-const VERDICTS: [Verdict; 5] = [
+const VERDICTS: [Verdict; 7] = [
     Verdict::IncomingWon,
     Verdict::LocalWon,
     Verdict::IncomingEvicted,
     Verdict::LocalEvicted,
     Verdict::Merged,
+    Verdict::ParentDeleted,
+    Verdict::Restricted,
 ];
 
 fn stop_label(kind: StopKind) -> &'static str {
@@ -203,5 +209,6 @@ fn cause_label(cause: RetryCause) -> &'static str {
         RetryCause::FenceTimedOut => "fence-timed-out",
         RetryCause::Deadlock => "deadlock",
         RetryCause::Contested => "contested",
+        RetryCause::AheadOfRemoval => "ahead-of-removal",
     }
 }

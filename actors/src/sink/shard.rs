@@ -473,6 +473,7 @@ fn large_again(units: &[Unit], cause: RetryCause) -> Stop {
     let met = match cause {
         RetryCause::Deadlock => "another session's locks or an ALTER",
         RetryCause::Raced | RetryCause::Contested => "other writes to its rows",
+        RetryCause::AheadOfRemoval => "a wait for a third site's change of a parent row",
         RetryCause::FenceTimedOut => "commits that Weft has not yet read from the binlog",
     };
     let reason = StopCode::TransactionRestarted.because(format!(

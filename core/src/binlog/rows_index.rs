@@ -54,10 +54,21 @@ impl<'a> RowsEventIndex<'a> {
     /// Whether the server carried out referential actions for this row without logging them. It did not if the session had
     /// `foreign_key_checks = 0`, as all of Weft's own sessions have.
     pub fn cascades_silently(&self, image: Span) -> bool {
-        self.head_of(image).is_some_and(|head| {
-            let flags = u16::from_le_bytes([head[HEAD_BYTES - 2], head[HEAD_BYTES - 1]]);
-            flags & (NO_FOREIGN_KEY_CHECKS | CASCADES_ARE_LOGGED) == 0
-        })
+        self.flags(image).is_some_and(|flags| flags & (NO_FOREIGN_KEY_CHECKS | CASCADES_ARE_LOGGED) == 0)
+    }
+
+    /// Whether the session had `foreign_key_checks = 1`.
+    pub fn is_checked(&self, image: Span) -> bool {
+        self.flags(image).is_some_and(|flags| flags & NO_FOREIGN_KEY_CHECKS == 0)
+    }
+
+    /// Whether the server logs the rows that foreign keys change. It flags those as unchecked.
+    pub fn logs_cascades(&self, image: Span) -> bool {
+        self.flags(image).is_some_and(|flags| flags & CASCADES_ARE_LOGGED != 0)
+    }
+
+    fn flags(&self, image: Span) -> Option<u16> {
+        self.head_of(image).map(|head| u16::from_le_bytes([head[HEAD_BYTES - 2], head[HEAD_BYTES - 1]]))
     }
 }
 

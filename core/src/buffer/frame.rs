@@ -19,6 +19,9 @@
 //! Numbers are little-endian where not said otherwise. The prefix is 48 bytes long and frames are
 //! a multiple of 16, so that an archive in a mapped file that begins aligned is aligned too.
 //!
+//! Format 5 is written only for rows with [notes](crate::transaction::note). It differs in the end of the `r` bytes, which
+//! has each note after the number of its row, and then in 4 bytes the length of all that.
+//!
 //! The raw bytes of a captured frame are whole events. In a frame that was cut down to some rows
 //! ([`select`](super::select)) they are the table map events still in use, then the row images.
 //! Those stand behind the [heads](crate::binlog::rows_index) of their rows events, but without the rest of
@@ -30,10 +33,13 @@ use rkyv::util::AlignedVec;
 
 use crate::gtid::Gtid;
 use crate::scn::{SCN_BYTES, Scn};
-use crate::transaction::{ArchivedTransactionHeader, Part, Rows, Span, Transaction, TransactionHeader};
+use crate::transaction::note::NoteStamp;
+use crate::transaction::{ArchivedTransactionHeader, Body, Part, Rows, Span, Transaction, TransactionHeader};
 
 /// Version of the layout above.
 pub const FRAME_FORMAT: u16 = 4;
+/// The same with notes.
+pub const FRAME_FORMAT_NOTED: u16 = 5;
 /// Length of the fixed prefix in bytes: what [`peek`] needs.
 pub const PREFIX_BYTES: usize = 48;
 /// Frames are a multiple of this long; so is the alignment of their archive.
@@ -56,8 +62,8 @@ pub enum FrameError {
     #[error("the data is not the start of a stored transaction")]
     NoMagic,
     #[error(
-        "the stored transaction has frame format {0}, but this release of Weft reads only format \
-         {FRAME_FORMAT}"
+        "the stored transaction has frame format {0}, but this release of Weft reads only formats \
+         {FRAME_FORMAT} and {FRAME_FORMAT_NOTED}"
     )]
     Version(u16),
     /// The prefix contradicts itself or its checksum.
@@ -114,24 +120,54 @@ pub fn encode(transaction: &Transaction) -> Result<Vec<u8>, FrameError> {
 /// an error it holds nothing of use.
 pub fn encode_into(transaction: &Transaction, out: &mut Vec<u8>) -> Result<(), FrameError> {
     check(transaction)?;
-    let raw = &transaction.raw;
+    let (raw, notes) = (&transaction.raw, notes_of(transaction));
+    let raw_bytes = raw.len() + notes.len();
     out.clear();
     out.resize(PREFIX_BYTES, 0);
     rkyv::api::high::to_bytes_in::<_, Failure>(&transaction.header, &mut *out)
         .map_err(|_| FrameError::TooLong(usize::MAX))?; // beyond its 32-bit pointers
     let header_bytes = out.len() - PREFIX_BYTES;
-    let frame_bytes = frame_length(header_bytes, raw.len())
+    let frame_bytes = frame_length(header_bytes, raw_bytes)
         .filter(|length| *length <= FRAME_BYTES_MAX)
-        .ok_or(FrameError::TooLong(out.len().saturating_add(raw.len())))?;
+        .ok_or(FrameError::TooLong(out.len().saturating_add(raw_bytes)))?;
     out.extend_from_slice(raw);
+    out.extend_from_slice(&notes);
     out.resize(frame_bytes - CRC_BYTES, 0);
     let part = transaction.rows().and_then(|rows| rows.part);
-    let prefix =
-        FramePrefix { scn: transaction.header.scn, frame_bytes, header_bytes, raw_bytes: raw.len(), part };
-    write_prefix(&prefix, &mut out[..PREFIX_BYTES]);
+    let prefix = FramePrefix { scn: transaction.header.scn, frame_bytes, header_bytes, raw_bytes, part };
+    let format = if notes.is_empty() { FRAME_FORMAT } else { FRAME_FORMAT_NOTED };
+    write_prefix(&prefix, format, &mut out[..PREFIX_BYTES]);
     let crc = crc32fast::hash(out);
     out.extend_from_slice(&crc.to_le_bytes());
     Ok(())
+}
+
+/// What follows the events in format 5. Empty: there are no notes.
+fn notes_of(transaction: &Transaction) -> Vec<u8> {
+    let mut out = Vec::new();
+    transaction.rows().into_iter().flat_map(|rows| &rows.notes).for_each(|stamp| stamp.write(&mut out));
+    if !out.is_empty() {
+        out.extend((out.len() as u32).to_le_bytes());
+    }
+    out
+}
+
+/// Moves the notes from the end of the raw bytes to their rows. None: they are damaged.
+fn take_notes(transaction: &mut Transaction) -> Option<()> {
+    let Body::Rows(rows) = &mut transaction.header.body else { return None };
+    let (rest, length) = transaction.raw.split_last_chunk::<4>()?;
+    let start = rest.len().checked_sub(u32::from_le_bytes(*length) as usize)?;
+    let mut notes = &rest[start..];
+    while !notes.is_empty() {
+        rows.notes.push(NoteStamp::read(&mut notes)?);
+    }
+    transaction.raw.truncate(start);
+    Some(())
+}
+
+/// Whether this frame has format 5.
+pub fn has_notes(frame: &[u8]) -> bool {
+    frame.get(4..6) == Some(&FRAME_FORMAT_NOTED.to_le_bytes()[..])
 }
 
 /// Reads the prefix alone: whose frame it is and how long. `bytes` may hold more or less than the
@@ -147,7 +183,7 @@ pub fn peek(bytes: &[u8]) -> Result<FramePrefix, FrameError> {
         return Err(FrameError::NoMagic);
     }
     let u16_at = |at: usize| u16::from_le_bytes([prefix[at], prefix[at + 1]]);
-    if u16_at(4) != FRAME_FORMAT {
+    if u16_at(4) != FRAME_FORMAT && !has_notes(prefix) {
         return Err(FrameError::Version(u16_at(4)));
     }
     if crc32fast::hash(&prefix[..44]) != u32_le(prefix, 44) {
@@ -234,7 +270,10 @@ pub fn decode(bytes: &Bytes) -> Result<Transaction, FrameError> {
     let raw_at = PREFIX_BYTES + prefix.header_bytes;
     let header = read_header(&bytes[PREFIX_BYTES..raw_at])?;
     let raw = bytes.slice(raw_at..raw_at + prefix.raw_bytes);
-    let transaction = Transaction { header, raw };
+    let mut transaction = Transaction { header, raw };
+    if has_notes(bytes) {
+        take_notes(&mut transaction).ok_or(FrameError::Inconsistent("the notes of its rows are damaged"))?;
+    }
     if transaction.header.scn != prefix.scn || transaction.rows().and_then(|rows| rows.part) != prefix.part {
         return Err(FrameError::Inconsistent("its prefix and its header disagree"));
     }
@@ -264,13 +303,13 @@ fn frame_length(header_bytes: usize, raw_bytes: usize) -> Option<usize> {
 }
 
 /// Lengths fit their fields: the caller has held them against [`FRAME_BYTES_MAX`].
-fn write_prefix(prefix: &FramePrefix, out: &mut [u8]) {
+fn write_prefix(prefix: &FramePrefix, format: u16, out: &mut [u8]) {
     let (flags, index) = match prefix.part {
         None => (0, 0),
         Some(part) => (if part.last { FLAG_PART | FLAG_LAST } else { FLAG_PART }, part.index),
     };
     out[0..4].copy_from_slice(&MAGIC);
-    out[4..6].copy_from_slice(&FRAME_FORMAT.to_le_bytes());
+    out[4..6].copy_from_slice(&format.to_le_bytes());
     out[6..8].copy_from_slice(&flags.to_le_bytes());
     out[8..12].copy_from_slice(&(prefix.frame_bytes as u32).to_le_bytes());
     out[12..16].copy_from_slice(&(prefix.header_bytes as u32).to_le_bytes());
@@ -329,6 +368,9 @@ fn check_rows(rows: &Rows, raw_bytes: usize) -> Result<(), FrameError> {
         return Err(FrameError::Inconsistent(
             "the version of a parent row refers to a row that it does not contain",
         ));
+    }
+    if !rows.notes.is_sorted_by_key(|stamp| stamp.row) {
+        return Err(FrameError::Inconsistent("the notes of its rows are not sorted by row"));
     }
     if !rows.parents.is_sorted_by_key(|stamp| stamp.row) {
         return Err(FrameError::Inconsistent("the versions of parent rows are not sorted by row"));

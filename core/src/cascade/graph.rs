@@ -10,14 +10,17 @@ use std::sync::Arc;
 use hashbrown::HashMap;
 use smallvec::SmallVec;
 
+use super::checked;
 use super::key::{CascadeKey, ReferentialAction, digest, may_change_keys};
 use crate::binlog::rows_index::RowsEventIndex;
 use crate::binlog::sql::SqlTokens;
 use crate::catalog::{TableVersion, is_same_column};
 use crate::delivery::Delivery;
+use crate::instance::InstanceId;
 use crate::key::KeyHasher;
 use crate::key_hash::KeyHash;
 use crate::tables::{NameCase, TableName};
+use crate::transaction::note::RowNote;
 use crate::transaction::{Body, Ddl, ParentSide, ParentStamp, RowKind, RowStamp, Rows, Transaction};
 
 /// Names the scheduling key of a family. No index has this name.
@@ -32,6 +35,8 @@ type TableLinks = [Vec<Arc<CascadeKey>>; 2];
 #[derive(Debug, Default)]
 pub struct CascadeGraph {
     case: NameCase,
+    is_two_way: bool,
+    mesh: Vec<InstanceId>,
     tables: HashMap<TableName, LinkedTable>,
 }
 
@@ -95,7 +100,28 @@ impl CascadeGraph {
             };
             tables.insert(name.clone(), table);
         }
-        CascadeGraph { case, tables }
+        CascadeGraph { case, is_two_way: false, mesh: Vec::new(), tables }
+    }
+
+    /// The graph of a two-way channel, from all foreign keys among its tables. It is empty unless one of them cascades.
+    pub fn two_way(keys: Vec<CascadeKey>, case: NameCase) -> CascadeGraph {
+        let keys = if keys.iter().any(CascadeKey::acts) { keys } else { Vec::new() };
+        CascadeGraph { is_two_way: true, ..CascadeGraph::new(keys, case) }
+    }
+
+    /// Names the instances whose changes may overtake each other on the way to the target: those that replicate both ways
+    /// with both ends of the direction, and if there are any, its source.
+    #[must_use]
+    pub fn in_mesh(self, mesh: Vec<InstanceId>) -> CascadeGraph {
+        CascadeGraph { mesh, ..self }
+    }
+
+    pub fn mesh(&self) -> &[InstanceId] {
+        &self.mesh
+    }
+
+    pub fn is_two_way(&self) -> bool {
+        self.is_two_way
     }
 
     pub fn is_empty(&self) -> bool {
@@ -124,10 +150,11 @@ impl CascadeGraph {
     pub fn may_be_changed_by(&self, ddl: &Ddl) -> bool {
         let is_linked = |name: &TableName| self.table(name).is_some() || name.is_schema() && !self.is_empty();
         let mut words = SqlTokens::new(&ddl.statement);
+        let may_restrict = self.is_two_way && !self.is_empty();
         !words.accept("TRUNCATE")
             && (ddl.tables.iter().any(is_linked)
                 || may_change_keys(&ddl.statement)
-                || words.any(|word| word.is("RENAME")))
+                || words.any(|word| word.is("RENAME") || may_restrict && word.is("REFERENCES")))
     }
 
     /// The numbers of the delivery's removals, rising. Its raw bytes must be as they were captured.
@@ -182,8 +209,8 @@ impl CascadeGraph {
         if self.is_empty() {
             return transform(delivery);
         }
-        let silent = silent_rows(&delivery.transaction);
-        let mut delivery = transform(delivery);
+        let silent = if self.is_two_way { SilentRows::new() } else { silent_rows(&delivery.transaction) };
+        let mut delivery = transform(if self.is_two_way { self.noted(delivery) } else { delivery });
         let stamps = self.stamps(&delivery, &silent);
         if !stamps.is_empty()
             && let Body::Rows(rows) = &mut Arc::make_mut(&mut delivery).transaction.header.body
@@ -194,14 +221,30 @@ impl CascadeGraph {
         delivery
     }
 
+    /// Notes which of the rows of linked tables were checked.
+    fn noted(&self, mut delivery: Arc<Delivery>) -> Arc<Delivery> {
+        let is_linked: SmallVec<[bool; 4]> =
+            delivery.tables.iter().map(|table| self.table(&table.name).is_some()).collect();
+        if delivery.is_logged() && is_linked.contains(&true) {
+            let Transaction { header, raw } = &mut Arc::make_mut(&mut delivery).transaction;
+            if let Body::Rows(rows) = &mut header.body {
+                rows.notes = checked::notes(rows, raw, |row| is_linked[usize::from(row.table)]);
+            }
+        }
+        delivery
+    }
+
     fn stamps(&self, delivery: &Delivery, silent: &[(u32, RowKind)]) -> SmallVec<[ParentStamp; 4]> {
         let tables: SmallVec<[Option<&LinkedTable>; 4]> =
             delivery.tables.iter().map(|table| self.table(&table.name)).collect();
         let stamp = |(row, index): (&RowStamp, u32)| {
             let at = usize::from(row.table);
             let table = tables[at]?;
-            let is_removal =
-                is_among(row, silent) && table.acts_on(&delivery.transaction, &delivery.tables[at], row);
+            let (transaction, version) = (&delivery.transaction, &*delivery.tables[at]);
+            let is_removal = match self.is_two_way {
+                true => table.reaches_descendants(transaction, version, row),
+                false => is_among(row, silent) && table.acts_on(transaction, version, row),
+            };
             let side = if is_removal { ParentSide::Parent } else { ParentSide::Child };
             (is_removal || !table.own.is_empty()).then_some(ParentStamp {
                 row: index,
@@ -226,6 +269,20 @@ impl LinkedTable {
         let first = rows.parents.partition_point(|stamp| stamp.row < index);
         let mut stamps = rows.parents[first..].iter().take_while(|stamp| stamp.row == index);
         stamps.any(|stamp| stamp.side == ParentSide::Parent && stamp.hash == self.family)
+    }
+
+    /// Two ways: whether the row is a request, or a checked change that takes away what a key refers to.
+    fn reaches_descendants(&self, transaction: &Transaction, version: &TableVersion, row: &RowStamp) -> bool {
+        let after = (row.kind == RowKind::Update).then(|| transaction.bytes(row.after));
+        match transaction.rows().and_then(|rows| rows.note(row)) {
+            None | Some(RowNote::Restated) => false,
+            Some(RowNote::Request) => true,
+            Some(_) if row.kind == RowKind::Insert => false,
+            Some(_) => self
+                .referring
+                .iter()
+                .any(|key| key.is_removed_by(version, transaction.bytes(row.before), after)),
+        }
     }
 
     /// Whether any key has an action for this delete or update.

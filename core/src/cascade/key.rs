@@ -22,7 +22,7 @@ pub enum ReferentialAction {
     SetNull,
 }
 
-/// A foreign key with at least one such action.
+/// A foreign key. It has at least one such action, except in a [two-way graph](super::CascadeGraph::two_way).
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct CascadeKey {
     pub name: String,
@@ -39,6 +39,26 @@ pub struct CascadeKey {
 type Referenced<'a> = SmallVec<[(&'a Column, Value<'a>); 2]>;
 
 impl CascadeKey {
+    /// A key by which each row of the table refers to itself, so that a query for children finds the rows themselves.
+    pub fn of_itself(table: &TableVersion) -> CascadeKey {
+        let columns = table.primary_key.iter().map(|at| table.columns[usize::from(*at)].name.clone());
+        let (columns, name) = (Vec::from_iter(columns), table.name.clone());
+        CascadeKey {
+            name: "PRIMARY".to_owned(),
+            child: name.clone(),
+            columns: columns.clone(),
+            parent: name,
+            parent_columns: columns,
+            on_delete: None,
+            on_update: None,
+        }
+    }
+
+    /// Whether it ever changes a row.
+    pub fn acts(&self) -> bool {
+        self.on_delete.or(self.on_update).is_some()
+    }
+
     /// Its actions as SQL, such as `ON DELETE CASCADE`.
     pub fn rules(&self) -> Vec<String> {
         let rule = |(event, action): (&str, Option<ReferentialAction>)| match action? {
@@ -46,6 +66,19 @@ impl CascadeKey {
             ReferentialAction::SetNull => Some(format!("ON {event} SET NULL")),
         };
         [("DELETE", self.on_delete), ("UPDATE", self.on_update)].into_iter().filter_map(rule).collect()
+    }
+
+    /// Why a two-way channel cannot replicate it from a server that does not log cascades, and what to do.
+    pub fn two_way_obstacle(&self) -> Option<(String, &'static str)> {
+        let actions = (self.on_delete, self.on_update);
+        (actions == (Some(ReferentialAction::Cascade), Some(ReferentialAction::SetNull))).then(|| {
+            let what = format!(
+                "foreign key {} of table {} has ON DELETE CASCADE with ON UPDATE SET NULL. In a two-way channel, a child that \
+                 arrives after its parent's key has changed could be deleted instead of being set to NULL",
+                self.name, self.child
+            );
+            (what, "replicate these tables one way, or use ON UPDATE RESTRICT if the application never changes that key")
+        })
     }
 
     /// The clause that defines it, without its name.
@@ -79,13 +112,25 @@ impl CascadeKey {
         after: Option<&[u8]>,
     ) -> Option<ReferentialAction> {
         let action = if after.is_some() { self.on_update? } else { self.on_delete? };
-        let Some(old) = self.referenced(parent, before) else { return Some(action) };
+        self.is_removed_by(parent, before, after).then_some(action)
+    }
+
+    /// Whether such a change takes away what the row's children refer to, whatever the key's actions are.
+    pub fn is_removed_by(&self, parent: &TableVersion, before: &[u8], after: Option<&[u8]>) -> bool {
+        let Some(old) = self.referenced(parent, before) else { return true };
         // InnoDB compares bytes here, so a change of case cascades too.
         let is_unchanged = after
             .and_then(|after| self.referenced(parent, after))
             .is_some_and(|new| old.iter().zip(&new).all(|((_, old), (_, new))| old == new));
         let has_null = old.iter().any(|(_, value)| *value == Value::Null);
-        (!is_unchanged && !has_null).then_some(action)
+        !is_unchanged && !has_null
+    }
+
+    /// Whether a row of `child` that is written as `after` refers to a parent, and to another one than `before`.
+    pub fn refers_anew(&self, child: &TableVersion, before: Option<&[u8]>, after: &[u8]) -> bool {
+        let Some(new) = values_in(child, &self.columns, after) else { return true };
+        let old = before.and_then(|before| values_in(child, &self.columns, before));
+        new.iter().all(|(_, value)| *value != Value::Null) && old != Some(new)
     }
 
     /// A hash for each referenced column of a row of `parent`, which is equal for values that the server takes for equal.
@@ -104,12 +149,16 @@ impl CascadeKey {
     }
 
     fn referenced<'a>(&self, parent: &'a TableVersion, image: &'a [u8]) -> Option<Referenced<'a>> {
-        let read = |name: &String| {
-            let at = parent.column(name)?;
-            Some((&parent.columns[at], Values::new(&parent.columns, image).nth(at)?.ok()?))
-        };
-        self.parent_columns.iter().map(read).collect()
+        values_in(parent, &self.parent_columns, image)
     }
+}
+
+fn values_in<'a>(table: &'a TableVersion, names: &[String], image: &'a [u8]) -> Option<Referenced<'a>> {
+    let read = |name: &String| {
+        let at = table.column(name)?;
+        Some((&table.columns[at], Values::new(&table.columns, image).nth(at)?.ok()?))
+    };
+    names.iter().map(read).collect()
 }
 
 /// A key that only one of two sites has.
@@ -157,7 +206,7 @@ impl KeyMismatch<'_> {
     }
 }
 
-/// A number that changes with the keys of one table, and is 0 if it has none. It does not depend on their order, on the
+/// A number that changes with the cascading keys of one table, and is 0 if it has none. It does not depend on their order, on the
 /// table's name or schema, or on the case of names.
 pub fn digest<'a>(keys: impl IntoIterator<Item = &'a CascadeKey>) -> u64 {
     let of = |key: &CascadeKey| {
@@ -169,7 +218,7 @@ pub fn digest<'a>(keys: impl IntoIterator<Item = &'a CascadeKey>) -> u64 {
         ];
         xxh3_64(parts.join("\0").to_lowercase().as_bytes())
     };
-    keys.into_iter().map(of).fold(0, u64::wrapping_add)
+    keys.into_iter().filter(|key| key.acts()).map(of).fold(0, u64::wrapping_add)
 }
 
 /// Whether a DDL statement may add or drop a cascading foreign key.

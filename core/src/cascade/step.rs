@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::key::CascadeKey;
 use crate::catalog::TableVersion;
+use crate::flavour::Flavour;
 use crate::scn::Scn;
 use crate::tables::TableName;
 use crate::time::Micros;
@@ -16,6 +17,11 @@ pub enum CascadeStep {
     Lock(ChildQuery),
     /// Write rows that `Lock` has returned, without triggers and automatic values where that is possible.
     Write(ChildWrite),
+    /// Store an orphan record for each of these rows that is there and lacks its parent by this key. The rows are found by
+    /// their primary keys, and the parents are read under a shared lock.
+    NoteOrphans { key: Arc<CascadeKey>, rows: Arc<CascadeRows> },
+    /// Put these locked rows into the conflict log as [`ParentDeleted`](crate::filter::verdict::Verdict::ParentDeleted).
+    RecordLost(ChildWrite),
     /// Ask the mass-delete guard. This step is not for the session.
     Admit(CascadeLoss),
 }
@@ -31,6 +37,8 @@ pub enum ChildChange {
     /// The query finds the rows that refer to the parent's new values instead, and they are deleted. These are orphans that
     /// an unfinished copy has left in the way of `Follow`.
     MakeRoom,
+    /// The rows stay as they are. They are returned whole and all at once, [with their table map](CascadeRows::with_map).
+    Keep,
 }
 
 #[derive(Debug, Clone)]
@@ -89,6 +97,8 @@ pub struct CascadeRows {
     pub time: Micros,
     /// The images are from the source's binlog, and were not read at the target.
     pub is_logged: bool,
+    /// The table map event that describes the images, if they are whole, and whose format it has.
+    pub map: Option<(Vec<u8>, Flavour)>,
     bytes_max: usize,
     images: Vec<u8>,
     rows: Vec<PackedChange>,
@@ -120,12 +130,33 @@ impl CascadeRows {
     /// Removals as the source has logged them.
     pub fn logged(table: Arc<TableVersion>, time: Micros) -> CascadeRows {
         let (images, rows) = (Vec::new(), Vec::new());
-        CascadeRows { table, time, is_logged: true, bytes_max: CascadeRows::BYTES_MAX, images, rows }
+        CascadeRows {
+            table,
+            time,
+            is_logged: true,
+            map: None,
+            bytes_max: CascadeRows::BYTES_MAX,
+            images,
+            rows,
+        }
     }
 
     /// Children of these rows. They are [full](CascadeRows::is_full) at `bytes_max`.
     pub fn children(&self, table: Arc<TableVersion>, bytes_max: usize) -> CascadeRows {
         CascadeRows { is_logged: false, bytes_max, ..CascadeRows::logged(table, self.time) }
+    }
+
+    #[must_use]
+    pub fn with_map(self, map: Vec<u8>, flavour: Flavour) -> CascadeRows {
+        CascadeRows { map: Some((map, flavour)), ..self }
+    }
+
+    /// Those of the rows whose index is `wanted`. The result is never full.
+    pub fn keeping(&self, mut wanted: impl FnMut(usize) -> bool) -> CascadeRows {
+        let mut kept =
+            CascadeRows { map: self.map.clone(), ..self.children(Arc::clone(&self.table), usize::MAX) };
+        (0..self.len()).filter(|index| wanted(*index)).for_each(|index| kept.push(self.get(index)));
+        kept
     }
 
     /// Adds a row, which the caller may do only while these are not full.

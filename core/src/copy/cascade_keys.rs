@@ -10,6 +10,11 @@ use crate::tables::TableName;
 impl PrintedTable<'_> {
     /// `child` is the name of this table.
     pub fn cascade_keys(&self, child: &TableName) -> Vec<CascadeKey> {
+        self.all_foreign_keys(child).into_iter().filter(CascadeKey::acts).collect()
+    }
+
+    /// The same with the keys that change no rows.
+    pub fn all_foreign_keys(&self, child: &TableName) -> Vec<CascadeKey> {
         let key = |element: Element<'_>| {
             let (first, place) = element.tokens.first()?;
             first.is("CONSTRAINT").then(|| read(&self.text[place.start..element.end], child))?
@@ -18,7 +23,7 @@ impl PrintedTable<'_> {
     }
 }
 
-/// None: the constraint is not a foreign key, or has no action that changes rows.
+/// None: the constraint is not a foreign key.
 fn read(constraint: &str, child: &TableName) -> Option<CascadeKey> {
     let mut tokens = SqlTokens::new(constraint);
     tokens.accept("CONSTRAINT");
@@ -34,7 +39,6 @@ fn read(constraint: &str, child: &TableName) -> Option<CascadeKey> {
         _ => None,
     };
     let (on_delete, on_update) = (action("DELETE"), action("UPDATE"));
-    on_delete.or(on_update)?;
     Some(CascadeKey { name, child: child.clone(), columns, parent, parent_columns, on_delete, on_update })
 }
 

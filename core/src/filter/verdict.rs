@@ -13,6 +13,10 @@ pub enum Verdict {
     LocalEvicted,
     /// Both count: the row is made of the two.
     Merged,
+    /// Another site wrote the row while this one deleted its parent, and the delete has cascaded to it.
+    ParentDeleted,
+    /// The incoming delete or key change was undone, because a row here that it cannot cascade to refers to its row.
+    Restricted,
 }
 
 impl Verdict {
@@ -24,6 +28,8 @@ impl Verdict {
             Verdict::IncomingEvicted => "incoming-evicted",
             Verdict::LocalEvicted => "local-evicted",
             Verdict::Merged => "merged",
+            Verdict::ParentDeleted => "parent-deleted",
+            Verdict::Restricted => "restricted",
         }
     }
 }

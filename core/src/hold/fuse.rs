@@ -157,7 +157,8 @@ impl Fuse {
 /// For each of the tables, how many more rows go than come.
 fn net_losses(rows: &Rows) -> impl Iterator<Item = i64> {
     let mut net: smallvec::SmallVec<[i64; 4]> = smallvec::smallvec![0; rows.tables.len()];
-    for row in &rows.rows {
+    // The site that makes a correction has counted it.
+    for row in rows.rows.iter().filter(|row| rows.is_of_application(row)) {
         net[usize::from(row.table)] +=
             i64::from(row.kind == RowKind::Delete) - i64::from(row.kind == RowKind::Insert);
     }
@@ -167,5 +168,8 @@ fn net_losses(rows: &Rows) -> impl Iterator<Item = i64> {
 /// How many rows of the table these delete.
 pub fn deletes(rows: &Rows, table: &TableName) -> u64 {
     let is_of = |at: u16| rows.tables[usize::from(at)].name == *table;
-    rows.rows.iter().filter(|row| row.kind == RowKind::Delete && is_of(row.table)).count() as u64
+    rows.rows
+        .iter()
+        .filter(|row| row.kind == RowKind::Delete && is_of(row.table) && rows.is_of_application(row))
+        .count() as u64
 }

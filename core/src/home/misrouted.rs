@@ -117,6 +117,7 @@ pub fn written_by_applications(rows: &Rows, instance: InstanceId) -> Vec<&RowSta
             && !row.version.removed
             && row.kind != RowKind::Evict
             && !row.is_for_feeds_only()
+            && rows.is_of_application(row)
     };
     let mut local: Vec<&RowStamp> = rows.rows.iter().filter(is_local).collect();
     if local.is_empty() {

@@ -31,6 +31,10 @@ pub trait LedgerView {
     fn horizon(&self) -> Micros;
     /// A time that no site's horizon has reached, for evictions.
     fn eviction_floor(&self) -> Micros;
+    /// The time of the instance's last heartbeat.
+    fn now(&self) -> Option<Micros> {
+        None
+    }
     /// The version of which an earlier part of the large transaction that is being applied found that the key has it already.
     fn came_again(&self, _key: &KeyHash) -> Option<Version> {
         None
@@ -259,6 +263,10 @@ impl LedgerView for Ledger {
 
     fn horizon(&self) -> Micros {
         self.horizon
+    }
+
+    fn now(&self) -> Option<Micros> {
+        self.heartbeat
     }
 
     /// Half a conflict window before the last heartbeat.

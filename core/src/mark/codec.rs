@@ -4,13 +4,15 @@
 //!
 //! | part | content |
 //! |---|---|
-//! | byte 0 | format version: 4 if anything is carried, else 3; 2 and 1 of earlier builds, without short runs |
+//! | byte 0 | format version: 5 with notes or requests, else 4 if anything is carried, else 3; 2 and 1 of earlier builds, without short runs |
 //! | bytes 1..5 | source instance, `u32` little-endian |
 //! | from 5 | watermark (*SCN* after [`Scn::ZERO`]), then its time (varint, microseconds) |
 //! | runs | varint count; each: `first` (*SCN* after the bound before it), `last` (*SCN* after `first`); or short |
 //! | named | varint count of groups; each: *version*, varint count, keys of 16 bytes big-endian. Groups without keys hold the GTIDs: see `annex` |
 //! | evictions | varint count; each: key (16 bytes), *version*, varint length of events, the events |
-//! | carried | formats 4 and 2 only; varint count; each as an eviction |
+//! | carried | formats 5, 4 and 2 only; varint count; each as an eviction |
+//! | notes | format 5 only; varint count of groups; each: *version*, the [note](crate::transaction::note), varint count, keys |
+//! | requests | format 5 only; as the carried rows |
 //!
 //! *SCN*: one byte that says which is the first field to differ from the SCN before it, then from
 //! that field on: the field's growth, and the fields after it as they are; all varints.
@@ -31,15 +33,18 @@
 
 pub(crate) mod annex;
 
-use super::{Carried, Eviction, Mark, Named, ScnRange};
+use super::{Carried, Eviction, Mark, Named, Noted, ScnRange};
 use crate::instance::InstanceId;
 use crate::key_hash::KeyHash;
 use crate::scn::Scn;
 use crate::time::Micros;
+use crate::transaction::note::RowNote;
 use crate::version::Version;
 
 /// First byte of the newest marks that this release writes and reads.
-pub const FORMAT: u8 = 4;
+pub const FORMAT: u8 = 5;
+/// First byte of marks that carry rows, but have no notes or requests.
+const FORMAT_CARRYING: u8 = 4;
 /// First byte of marks that carry nothing.
 const FORMAT_BARE: u8 = 3;
 /// What earlier builds wrote in place of these two.
@@ -81,7 +86,12 @@ impl Mark {
         let events: usize = events.map(|events| events.len() + 40).sum();
         let mut out =
             Vec::with_capacity(128 + self.runs.len() * 8 + self.named.len() * 16 + keys * 16 + events);
-        out.push(if self.carried.is_empty() { FORMAT_BARE } else { FORMAT });
+        let format = match (self.notes.is_empty() && self.requests.is_empty(), self.carried.is_empty()) {
+            (false, _) => FORMAT,
+            (true, false) => FORMAT_CARRYING,
+            (true, true) => FORMAT_BARE,
+        };
+        out.push(format);
         out.extend_from_slice(&self.source.0.to_le_bytes());
         put_scn(&mut out, Scn::ZERO, self.watermark);
         put_varint(&mut out, self.watermark_time.0);
@@ -106,20 +116,23 @@ impl Mark {
         }
         for named in named {
             put_version(&mut out, named.version);
-            put_varint(&mut out, named.keys.len() as u64);
-            for key in &named.keys {
-                out.extend_from_slice(&key.0.to_be_bytes());
-            }
+            put_keys(&mut out, &named.keys);
         }
         put_varint(&mut out, self.evictions.len() as u64);
         for eviction in &self.evictions {
             put_events(&mut out, eviction.key, eviction.version, &eviction.events);
         }
-        if !self.carried.is_empty() {
-            put_varint(&mut out, self.carried.len() as u64);
-            for carried in &self.carried {
-                put_events(&mut out, carried.key, carried.version, &carried.events);
+        if format != FORMAT_BARE {
+            put_carried(&mut out, &self.carried);
+        }
+        if format == FORMAT {
+            put_varint(&mut out, self.notes.len() as u64);
+            for noted in &self.notes {
+                put_version(&mut out, noted.version);
+                noted.note.write(&mut out);
+                put_keys(&mut out, &noted.keys);
             }
+            put_carried(&mut out, &self.requests);
         }
         out
     }
@@ -130,8 +143,9 @@ impl Mark {
     /// Every damage that can be seen; see [`MarkError`].
     pub fn decode(bytes: &[u8]) -> Result<Mark, MarkError> {
         let mut input = Input { bytes };
-        let carries = match input.byte("format")? {
-            format if format == FORMAT || format == BEFORE[0] => true,
+        let format = input.byte("format")?;
+        let carries = match format {
+            format if [FORMAT, FORMAT_CARRYING, BEFORE[0]].contains(&format) => true,
             format if format == FORMAT_BARE || format == BEFORE[1] => false,
             format => return Err(MarkError::UnknownFormat(format)),
         };
@@ -149,10 +163,26 @@ impl Mark {
         } else {
             Vec::new()
         };
+        let (mut notes, mut requests) = (Vec::new(), Vec::new());
+        if format == FORMAT {
+            notes = input.notes()?;
+            requests = input.events("requests", |key, version, events| Carried { key, version, events })?;
+        }
         if !input.bytes.is_empty() {
             return Err(MarkError::TrailingBytes(input.bytes.len()));
         }
-        Ok(Mark { source, watermark, watermark_time, runs, gtids, named, evictions, carried })
+        Ok(Mark {
+            source,
+            watermark,
+            watermark_time,
+            runs,
+            gtids,
+            named,
+            evictions,
+            carried,
+            notes,
+            requests,
+        })
     }
 }
 
@@ -168,6 +198,20 @@ fn put_version(out: &mut Vec<u8>, version: Version) {
     put_varint(out, version.time.0);
     out.extend_from_slice(&version.origin.0.to_le_bytes());
     out.push(u8::from(version.removed));
+}
+
+fn put_keys(out: &mut Vec<u8>, keys: &[KeyHash]) {
+    put_varint(out, keys.len() as u64);
+    for key in keys {
+        out.extend_from_slice(&key.0.to_be_bytes());
+    }
+}
+
+fn put_carried(out: &mut Vec<u8>, all: &[Carried]) {
+    put_varint(out, all.len() as u64);
+    for carried in all {
+        put_events(out, carried.key, carried.version, &carried.events);
+    }
 }
 
 fn put_events(out: &mut Vec<u8>, key: KeyHash, version: Version, events: &[u8]) {
@@ -336,11 +380,24 @@ impl<'a> Input<'a> {
         let mut named = Vec::with_capacity(groups);
         for _ in 0..groups {
             let version = self.version("named keys")?;
-            let count = self.count(KEY_BYTES, "named keys")?;
-            let keys = (0..count).map(|_| self.key("named keys")).collect::<Result<_, _>>()?;
-            named.push(Named { version, keys });
+            named.push(Named { version, keys: self.keys("named keys")? });
         }
         Ok(named)
+    }
+
+    fn notes(&mut self) -> Result<Vec<Noted>, MarkError> {
+        let groups = self.count(VERSION_BYTES_MIN + 2, "notes")?;
+        let noted = |_| {
+            let version = self.version("notes")?;
+            let note = RowNote::read(&mut self.bytes).ok_or(MarkError::OutOfRange("notes"))?;
+            Ok(Noted { version, note, keys: self.keys("notes")? })
+        };
+        (0..groups).map(noted).collect()
+    }
+
+    fn keys(&mut self, what: &'static str) -> Result<Vec<KeyHash>, MarkError> {
+        let count = self.count(KEY_BYTES, what)?;
+        (0..count).map(|_| self.key(what)).collect()
     }
 
     /// Keys with their versions and events.

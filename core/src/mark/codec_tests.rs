@@ -63,7 +63,7 @@ prop_compose! {
         let (source, watermark_time) = (InstanceId(source), Micros(time));
         let carried = carried.into_iter().map(|Eviction { key, version, events }| Carried { key, version, events });
         let carried = carried.collect();
-        Mark { source, watermark, watermark_time, runs, gtids, named, evictions, carried }
+        Mark { runs, gtids, named, evictions, carried, ..Mark::at(source, watermark, watermark_time) }
     }
 }
 

@@ -11,10 +11,13 @@ pub mod receipts;
 pub mod runs;
 mod series;
 
+use std::collections::BTreeMap;
+
 use crate::instance::InstanceId;
 use crate::key_hash::KeyHash;
 use crate::scn::Scn;
 use crate::time::Micros;
+use crate::transaction::note::RowNote;
 use crate::version::Version;
 use gtids::AppliedGtids;
 
@@ -54,13 +57,17 @@ pub struct Mark {
     /// version, at an instance that passes rows on: whoever gets them by way of it needs them. A mark of
     /// its own, behind the rows and what they are named by.
     pub carried: Vec<Carried>,
+    /// The notes of rows that this mark names or carries.
+    pub notes: Vec<Noted>,
+    /// Rows whose descendants the other sites are [asked](RowNote::Request) to restate. Their keys get no version.
+    pub requests: Vec<Carried>,
 }
 
 impl Mark {
     /// A mark that claims all up to the watermark, and no more.
     pub fn at(source: InstanceId, watermark: Scn, watermark_time: Micros) -> Mark {
-        let (runs, gtids, named, evictions, carried) = Default::default();
-        Mark { source, watermark, watermark_time, runs, gtids, named, evictions, carried }
+        let (runs, gtids, named, evictions, carried, notes, requests) = Default::default();
+        Mark { source, watermark, watermark_time, runs, gtids, named, evictions, carried, notes, requests }
     }
 
     /// A mark that claims as much and names nothing: the rows behind it are local changes.
@@ -90,6 +97,28 @@ pub struct ScnRange {
 pub struct Named {
     pub version: Version,
     pub keys: Vec<KeyHash>,
+}
+
+/// Keys whose changes with this version get the same note.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Noted {
+    pub version: Version,
+    pub note: RowNote,
+    pub keys: Vec<KeyHash>,
+}
+
+impl Noted {
+    /// Groups the keys.
+    pub fn of(all: impl IntoIterator<Item = (KeyHash, Version, RowNote)>) -> Vec<Noted> {
+        let mut groups: BTreeMap<(Version, RowNote), Vec<KeyHash>> = BTreeMap::new();
+        all.into_iter().for_each(|(key, version, note)| groups.entry((version, note)).or_default().push(key));
+        groups.into_iter().map(|((version, note), keys)| Noted { version, note, keys }).collect()
+    }
+
+    /// The note by each key and version.
+    pub fn entries(&self) -> impl Iterator<Item = ((KeyHash, Version), RowNote)> {
+        self.keys.iter().map(|key| ((*key, self.version), self.note))
+    }
 }
 
 /// A change that the mark carries in case that it leaves no row event of its own.

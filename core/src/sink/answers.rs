@@ -45,7 +45,10 @@ impl AnswerVersions {
 pub(crate) fn answers_among(rows: &Rows) -> impl Fn(&RowStamp) -> bool {
     let is_silent = rows.also_silent();
     move |row| {
-        !row.version.removed && (row.goes_on() || may_answer(Some(row.version), row.base)) && is_silent(row)
+        !row.version.removed
+            && (row.goes_on() || may_answer(Some(row.version), row.base))
+            && is_silent(row)
+            && rows.note(row).is_none()
     }
 }
 

@@ -48,7 +48,7 @@ impl Doing {
             | Step::Savepoint
             | Step::Write(_)
             | Step::DeleteSome(_)
-            | Step::Cascade(CascadeStep::Write(_))
+            | Step::Cascade(CascadeStep::Write(_) | CascadeStep::RecordLost(_))
             | Step::WriteCredits(..)
             | Step::RecordConflicts(_) => Some(Doing::Writing),
             Step::Commit => Some(Doing::Committing),
@@ -56,7 +56,7 @@ impl Doing {
             Step::ReadPosition
             | Step::ReadRows(_)
             | Step::ReadCredits(_)
-            | Step::Cascade(CascadeStep::Admit(_)) => Some(Doing::Reading),
+            | Step::Cascade(CascadeStep::Admit(_) | CascadeStep::NoteOrphans { .. }) => Some(Doing::Reading),
             Step::NeedPart | Step::Done(_) | Step::Retry(_) | Step::Stop(_) => None,
         }
     }
@@ -104,6 +104,9 @@ pub fn held_up(target: &str, in_hand: &InHand) -> Option<HeldUp> {
         RetryCause::FenceTimedOut => "its binlog is written faster than this node can read it",
         RetryCause::Raced => "other sessions insert or delete the same rows at the same time",
         RetryCause::Contested => "other rows have the unique values that they need",
+        RetryCause::AheadOfRemoval => {
+            "they follow from a third site's change of a parent row, which has not arrived yet. They wait for up to a minute"
+        }
     };
     let reason = StopCode::TargetBusy.because(format!(
         "{target} has not accepted the next changes for {seconds} s, because {met}. Weft retries \

@@ -79,6 +79,8 @@ pub struct ReadRow {
     pub row: LockRow,
     /// An image that the row is compared with: what the incoming change was made upon, where no version tells.
     pub before: Option<Span>,
+    /// Only the columns are compared in which that image differs from the row's own.
+    pub only_changed: bool,
 }
 
 /// How a row was found that the conflict log asked for.
@@ -353,4 +355,6 @@ pub enum RetryCause {
     /// A row would have to go, as another one has its unique value. A change that is on its way may give the value
     /// up: begin again once more has come, with the units behind these.
     Contested,
+    /// The rows are what a third site's removal has cascaded to, and that removal has not arrived yet.
+    AheadOfRemoval,
 }

@@ -83,6 +83,12 @@ pub fn standing<'a>(marks: &'a [PlacedMark], rows: &[RowStamp]) -> Vec<CarriedCh
         .collect()
 }
 
+/// The requests of the marks. They change nothing, so nothing makes them void.
+pub(super) fn requests(marks: &[PlacedMark]) -> impl Iterator<Item = CarriedChange<'_>> {
+    let all = marks.iter().flat_map(|placed| &placed.mark.requests);
+    all.map(|one| CarriedChange { key: one.key, version: one.version, events: &one.events })
+}
+
 /// What the marks carry; and, where a mark says so only in case, how many rows came before the mark that
 /// names those it may have left. That one may be in the chunk before: then all rows came behind it.
 fn carried(marks: &[PlacedMark]) -> Vec<(Option<usize>, CarriedChange<'_>)> {

@@ -8,6 +8,7 @@
 //!   named there.
 //! - A row that a mark carries with a version of this instance is restated by a repair. It is its own base: what it
 //!   replaces was seen, and is no conflict that a rule might decide the other way.
+//! - A row to which a mark gives a [note](crate::transaction::note) has it in the frame too. It keeps its true base.
 //! - A row that a mark names as [copied](Version::copied) is no change, and is [taken out](drop_copied).
 //! - A row that a mark names with a version of this instance was [merged](crate::sink::merge) or [answered](crate::sink::answers)
 //!   here. Its key stands among the silent ones too, by which it is told from a local change.
@@ -61,6 +62,7 @@ use crate::ledger::answers::{first_of_today, may_be_an_answer, stands_for};
 use crate::ledger::columns::INSERTS_ARE_WHOLE;
 use crate::mark::Mark;
 use crate::time::Micros;
+use crate::transaction::note::NoteStamp;
 use crate::transaction::{Body, RowKind, RowStamp, Rows, SilentKey, Transaction};
 use crate::version::Version;
 
@@ -108,7 +110,9 @@ pub fn stamp_merging(
     (merged, raw): (&MergedTables, &[u8]),
 ) {
     let carried = carried_keys(rows);
-    let Rows { rows: stamps, silent, .. } = rows;
+    let Rows { rows: stamps, silent, notes, .. } = rows;
+    // The scan has noted the rows that marks carry. Those come last.
+    let of_carried = std::mem::take(notes);
     let mut ahead = marks.iter().peekable();
     for (index, row) in stamps.iter_mut().enumerate() {
         while let Some(placed) = ahead.next_if(|placed| placed.rows_before <= index) {
@@ -117,7 +121,14 @@ pub fn stamp_merging(
         if row.is_for_feeds_only() && row.version != UNSTAMPED {
             continue;
         }
-        let is_local = stamp_row(row, silent, naming, ledger, local);
+        let has_event = row.version == UNSTAMPED;
+        let is_noted = of_carried.binary_search_by_key(&row.row, |stamp| stamp.row).is_ok();
+        let is_restated =
+            !has_event && !is_noted && row.version.origin == local.origin && !row.version.removed;
+        let is_local = stamp_row(row, is_restated, silent, naming, ledger, local);
+        if has_event && let Some(note) = naming.note(row.key, row.version) {
+            notes.push(NoteStamp { row: row.row, note });
+        }
         if !merged.is_empty() && (is_local || row.kind == RowKind::Insert && naming.names(INSERTS_ARE_WHOLE))
         {
             merged.written(row, raw, |key| {
@@ -127,6 +138,7 @@ pub fn stamp_merging(
             });
         }
     }
+    notes.extend(of_carried);
     for placed in ahead {
         take_mark(&placed.mark, &carried, silent, naming, ledger, local);
     }
@@ -178,13 +190,13 @@ fn note_silent(
 /// Says whether it is a local change.
 fn stamp_row(
     row: &mut RowStamp,
+    is_restated: bool,
     silent: &mut ThinVec<SilentKey>,
     naming: &mut Naming,
     ledger: &mut Ledger,
     local: Version,
 ) -> bool {
     let (mut named_old, mut is_local) = (None, false);
-    let is_restated = row.version != UNSTAMPED && row.version.origin == local.origin && !row.version.removed;
     if row.version == UNSTAMPED {
         let named = naming.row(row.key);
         named_old = row.old_key().and_then(|old_key| naming.row(old_key));
@@ -266,7 +278,7 @@ pub fn raised_time(transaction: &Transaction, origin: InstanceId) -> Option<Micr
     // An eviction comes back to where the row is from; what is restated or merged has its version from a mark.
     let is_local = |row: &&RowStamp| {
         let is_own = row.version.origin == origin && !row.version.removed && !row.is_for_feeds_only();
-        is_own && row.base != Some(row.version) && !is_silent(row)
+        is_own && row.base != Some(row.version) && !is_silent(row) && rows.note(row).is_none()
     };
     let local = rows.rows.iter().find(is_local)?;
     Some(local.version.time).filter(|time| *time != transaction.header.commit_time)

@@ -1,12 +1,13 @@
 //! What the marks of one transaction say about its rows.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::{Ledger, LedgerView};
-use crate::mark::Mark;
+use crate::mark::{Mark, Noted};
 use crate::time::Micros;
 use crate::transaction::SilentKey;
+use crate::transaction::note::RowNote;
 use crate::version::Version;
 
 /// A mark, and where in the transaction it came by.
@@ -28,6 +29,8 @@ pub struct PlacedMark {
 #[derive(Debug, Clone, Default)]
 pub struct Naming {
     window: KeyMap<Name>,
+    /// Of the window, by key and version.
+    notes: HashMap<(KeyHash, Version), RowNote>,
     /// Rows of the window came by: the next mark opens another one.
     has_rows: bool,
     /// The greatest time that the windows before named.
@@ -54,6 +57,7 @@ impl Naming {
         for named in &mark.named {
             named.keys.iter().for_each(|key| self.name(*key, named.version, carried));
         }
+        self.notes.extend(mark.notes.iter().flat_map(Noted::entries));
         for eviction in &mark.evictions {
             self.name(eviction.key, eviction.version.evicted(), carried);
         }
@@ -70,6 +74,7 @@ impl Naming {
     /// their order: whoever reads the transaction again gets the same frame.
     pub fn close(&mut self) -> Vec<SilentKey> {
         self.has_rows = false;
+        self.notes.clear();
         let greatest = self.window.values().map(|name| name.version.time).max();
         self.closed = self.closed.max(greatest);
         let window = std::mem::take(&mut self.window).into_iter();
@@ -121,6 +126,11 @@ impl Naming {
     /// [`LedgerView::newest`], also below the horizon.
     pub(super) fn newest(&self, key: KeyHash, ledger: &Ledger) -> Option<Version> {
         ledger.newest(&key).or_else(|| self.unkept.get(&key).copied())
+    }
+
+    /// The note that the window has for this change.
+    pub(super) fn note(&self, key: KeyHash, version: Version) -> Option<RowNote> {
+        self.notes.get(&(key, version)).copied()
     }
 
     /// Whether the key is named for the rows that come next.

@@ -30,10 +30,12 @@ use crate::cursor::Malformed;
 use crate::instance::InstanceId;
 use crate::key::TableKeys;
 use crate::key_hash::{KeyHash, ended_at};
+use crate::mark::Noted;
 use crate::stamp::passing::Passing;
 use crate::stamp::passing::ScanError;
 use crate::tables::TableFilter;
 use crate::time::Micros;
+use crate::transaction::note::{NoteStamp, RowNote};
 use crate::transaction::{
     Moved, ParentSide, ParentStamp, RowKind, RowStamp, Rows, Span, TableUse, UniqueStamp,
 };
@@ -378,10 +380,24 @@ impl Scan<'_, '_> {
     fn append_carried(&mut self, events: &Bytes) -> Result<Bytes, ScanError> {
         let marks = std::mem::take(&mut self.marks);
         let mut raw: Option<BytesMut> = None;
-        for carried in carried::standing(&marks, &self.rows.rows) {
+        let noted = marks.iter().filter(|placed| !placed.mark.carried.is_empty());
+        let notes: HashMap<(KeyHash, Version), RowNote> =
+            noted.flat_map(|placed| &placed.mark.notes).flat_map(Noted::entries).collect();
+        let standing = carried::standing(&marks, &self.rows.rows).into_iter();
+        let standing = standing.map(|one| (one, notes.get(&(one.key, one.version)).copied()));
+        for (carried, note) in
+            standing.chain(carried::requests(&marks).map(|one| (one, Some(RowNote::Request))))
+        {
             let raw =
                 raw.get_or_insert_with(|| BytesMut::from(&[&events[..], &carried::divider()].concat()[..]));
             self.carried(&carried, raw.len())?;
+            if let Some((note, row)) = note.zip(self.rows.rows.last_mut()) {
+                self.rows.notes.push(NoteStamp { row: row.row, note });
+                // No ledger is to learn of a request.
+                if note == RowNote::Request {
+                    row.key = KeyHash::NONE;
+                }
+            }
             raw.extend_from_slice(carried.events);
             if u32::try_from(raw.len()).is_err() {
                 return Err(ScanError::TooLarge(raw.len()));

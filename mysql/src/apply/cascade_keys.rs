@@ -6,8 +6,10 @@ use tokio::time::Instant;
 use weft_actors::board::Board;
 use weft_actors::ports::TargetError;
 use weft_core::cascade::{CascadeGraph, CascadeKey};
+use weft_core::instance::InstanceId;
+use weft_core::ledger::answers::room_mark;
 use weft_core::stop::{StopCode, StopKind};
-use weft_core::tables::NameCase;
+use weft_core::tables::{NameCase, TableName};
 use weft_core::unverified::{Doubt, DoubtCause};
 
 use super::TargetOptions;
@@ -16,7 +18,10 @@ use super::shape::Shape;
 use super::working::watched;
 use crate::cascades;
 use crate::connect::{SessionRole, connect};
+use crate::heartbeat::log_mark_on;
+use crate::install::create_if_missing;
 use crate::names::name_case;
+use crate::schema::ORPHAN;
 
 /// A stopped line recovers every few seconds. Its keys are used again for so many times as long as they took to read.
 const KEPT_TIMES: u32 = 50;
@@ -75,6 +80,12 @@ impl KnownCascades {
         Err(StepFailure::Refused { kind: StopKind::Unordered, reason: StopCode::TableDiffers.because(why) })
     }
 
+    /// Whether the channel has the table.
+    pub(super) fn covers(&self, options: &TargetOptions, table: &TableName) -> bool {
+        let case = self.0.update(|scan| scan.case);
+        options.cascades_in.as_ref().is_some_and(|tables| case.filter(tables.clone()).chooses(table))
+    }
+
     /// A removal that was left out or repeated casts doubt on the descendants of its table too.
     pub(super) fn widen(&self, doubt: &Doubt) -> Doubt {
         let graph = self.graph();
@@ -93,10 +104,26 @@ async fn scan(options: &TargetOptions) -> Result<KeyScan, TargetError> {
     watched(options, conn, |mut conn| async move {
         let failed = |error| TargetError::from(options.failure(&error, "reading foreign keys"));
         let (began, case) = (Instant::now(), name_case(&mut conn).await.map_err(failed)?);
-        let keys = cascades::of_tables(&mut conn, std::slice::from_ref(tables)).await.map_err(failed)?;
+        let mut keys = cascades::of_tables(&mut conn, std::slice::from_ref(tables)).await.map_err(failed)?;
         let kept_until = Some(began + began.elapsed() * KEPT_TIMES);
+        let chosen = case.filter(tables.clone());
+        let restricts = options.by_version && keys.iter().any(CascadeKey::acts);
+        keys.retain(|key| key.acts() || restricts && chosen.chooses(&key.parent));
+        let graph = match options.by_version {
+            true => CascadeGraph::two_way(keys.clone(), case).in_mesh(options.mesh.clone()),
+            false => CascadeGraph::new(keys.clone(), case),
+        };
+        let unready =
+            |error| TargetError::from(options.failure(&error, "preparing for cascading foreign keys"));
+        // Corrections need room between the versions of applications. Keys are read often enough to renew that.
+        if restricts && conn.takes_writes().await.map_err(unready)? {
+            create_if_missing(&mut conn, ORPHAN).await.map_err(unready)?;
+            log_mark_on(&mut conn, room_mark(InstanceId::of(&options.target)).encode())
+                .await
+                .map_err(unready)?;
+        }
         conn.disconnect().await.map_err(failed)?;
-        Ok(KeyScan { graph: Arc::new(CascadeGraph::new(keys.clone(), case)), keys, case, kept_until })
+        Ok(KeyScan { graph: Arc::new(graph), keys, case, kept_until })
     })
     .await
 }

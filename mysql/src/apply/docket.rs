@@ -249,7 +249,8 @@ async fn find(
     })?;
     let values: Vec<String> = case.row_key.iter().map(|(_, literal)| literal.clone()).collect();
     // One that no packet holds is none of those on record, and its beginning shows as much.
-    let row = format!("IFNULL({},{})", json::expression(&shape), json::beginnings(&shape, BEGINNING_CHARS));
+    let row =
+        format!("IFNULL({},{})", json::expression(&shape), json::beginnings(&shape.table, BEGINNING_CHARS));
     let statement = select(conn.dialect(), &row, &case.table, &key, std::slice::from_ref(&values));
     let text: Option<String> = conn
         .query_first(statement)

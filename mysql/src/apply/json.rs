@@ -5,25 +5,62 @@ use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion};
 use weft_core::filter::referee::Row;
 use weft_core::sink::fit::ColumnFit;
+use weft_core::sink::merge::is_exact_number;
 use weft_core::sink::printed::text;
 use weft_core::tables::quote;
+use weft_core::verify::from_hex;
 
 use super::shape::Shape;
-use super::sql::text_literal;
+use super::sql::{bytes_literal, text_literal};
 
+/// Of a row that is longer as JSON, the conflict log gets the beginning of each value.
+const JSON_BYTES_MAX: usize = 64 << 10;
 /// Collation id of binary strings.
 pub(super) const BINARY: u16 = 63;
 
 /// The row of table `t` as a JSON object: text as text, everything else as the server prints it,
 /// bytes in hexadecimal. NULL where that is [too long](object_of).
 pub(super) fn expression(shape: &Shape) -> String {
-    object_of(shown(shape), |column| printed(column, &name_of(column)))
+    of_columns(shown(&shape.table))
 }
 
-/// The same with at most so many characters of each value.
-pub(super) fn beginnings(shape: &Shape, characters: usize) -> String {
+/// The same for only these columns.
+pub(super) fn of_columns<'a>(columns: impl Iterator<Item = &'a Column>) -> String {
+    object_of(columns, |column| printed(column, &name_of(column)))
+}
+
+/// A value of such an object as SQL. None: it is no value of this column.
+pub(super) fn literal_of(column: &Column, text: &str) -> Option<String> {
+    if column.collation == BINARY {
+        Some(bytes_literal(&from_hex(text.strip_prefix("0x")?)?))
+    } else if is_bit(column) {
+        text.parse::<u64>().ok().map(|number| number.to_string())
+    } else if column.column_type.as_deref().is_some_and(is_exact_number)
+        && text.bytes().all(|byte| byte.is_ascii_digit() || b"-.".contains(&byte))
+    {
+        // A text would be compared with it as a floating-point number.
+        Some(text.to_owned())
+    } else {
+        Some(text_literal(text))
+    }
+}
+
+/// [`expression`], or for a long row the beginning of each value.
+pub(super) fn bounded(shape: &Shape) -> String {
+    bounded_of(&shape.table)
+}
+
+/// The same for a table of which no shape is at hand.
+pub(super) fn bounded_of(table: &TableVersion) -> String {
+    let whole = of_columns(shown(table));
+    let short = beginnings(table, JSON_BYTES_MAX / 4 / shown(table).count());
+    format!("IF(LENGTH({whole}) <= {JSON_BYTES_MAX}, {whole}, {short})")
+}
+
+/// [`expression`] with at most so many characters of each value.
+pub(super) fn beginnings(table: &TableVersion, characters: usize) -> String {
     let left = |value: String| format!("LEFT({value},{characters})");
-    object_of(shown(shape), |column| {
+    object_of(shown(table), |column| {
         let value = if may_be_long(column) { left(name_of(column)) } else { name_of(column) };
         left(printed(column, &value))
     })
@@ -47,8 +84,8 @@ pub(super) fn object_of<'a>(
     if lost.is_empty() { object } else { format!("IF({},NULL,{object})", lost.join(" OR ")) }
 }
 
-fn shown(shape: &Shape) -> impl Iterator<Item = &Column> {
-    shape.table.columns.iter().filter(|column| !column.is_system())
+fn shown(table: &TableVersion) -> impl Iterator<Item = &Column> {
+    table.columns.iter().filter(|column| !column.is_system())
 }
 
 fn name_of(column: &Column) -> String {

@@ -27,9 +27,6 @@ use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::dialect::Dialect;
 
-/// Of a row that is longer as JSON, the conflict log gets the beginning of each value.
-const JSON_BYTES_MAX: usize = 64 << 10;
-
 pub(super) struct PackedTable {
     pub shape: Arc<Shape>,
     pub map: Vec<u8>,
@@ -127,9 +124,7 @@ impl PackedTable {
 
     /// Reads of each row its number among `keys` and its JSON; where it `holds` them, also what [`Self::row_image`] takes.
     pub fn select(&self, dialect: Dialect, keys: LiteralRows<'_>, holds: bool) -> String {
-        let whole = json::expression(&self.shape);
-        let short = json::beginnings(&self.shape, JSON_BYTES_MAX / 4 / self.table.columns.len());
-        let what = format!("k.i, IF(LENGTH({whole}) <= {JSON_BYTES_MAX}, {whole}, {short})");
+        let what = format!("k.i, {}", json::bounded(&self.shape));
         if !holds {
             return sql::read(dialect, &what, &self.table.name, &self.key, keys);
         }

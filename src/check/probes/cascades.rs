@@ -1,11 +1,13 @@
 //! Foreign keys with `CASCADE` or `SET NULL` on servers that do not log the rows which they change.
 
 use weft_core::cascade::{CascadeKey, mismatches};
+use weft_core::catalog::is_same_column;
 use weft_core::filter::transform::Transforms;
+use weft_core::paste::add_invisible_key;
 use weft_core::tables::TableFilter;
 
 use super::{CheckedDirection, Subject};
-use crate::check::facts::{InstanceFacts, TableFacts};
+use crate::check::facts::{InstanceFacts, KeyColumnFacts, TableFacts};
 use crate::check::finding::Finding;
 use crate::config::Feed;
 
@@ -22,31 +24,56 @@ pub(super) fn two_way(subject: &Subject<'_>) -> Vec<Finding> {
 /// The cascades that a direction's target cannot carry out as its source does.
 pub(super) fn unrepeatable(link: &CheckedDirection<'_>) -> Vec<Finding> {
     let tables = link.from.name_case().filter(link.channel.tables_at(&link.from.instance));
-    let found: Vec<Finding> = if link.channel.is_two_way() {
-        let others = link.upstream.iter().filter(|facts| facts.instance != link.from.instance);
-        others.flat_map(|facts| into_two_way(facts, &tables)).collect()
-    } else if link.from.logs_cascades() {
+    // The other direction has compared the keys already.
+    let is_compared = link.channel.is_two_way() && !link.first && !link.to.logs_cascades();
+    let found: Vec<Finding> = if link.from.logs_cascades() || is_compared {
         Vec::new()
     } else {
         let transforms = link.transforms();
-        link.from.chosen(&tables).flat_map(|table| one_way(link, (&tables, &transforms), table)).collect()
+        link.from.chosen(&tables).flat_map(|table| of_table(link, (&tables, &transforms), table)).collect()
     };
     found.into_iter().map(|finding| finding.of_channel(&link.channel.name)).collect()
 }
 
-/// Cascades that are not logged may not reach a two-way channel, whether at one of its ends or through other channels.
+/// The unlogged cascades that a two-way channel cannot correct.
 fn into_two_way(facts: &InstanceFacts, tables: &TableFilter) -> Vec<Finding> {
     let mut findings = Vec::new();
     for table in facts.chosen(tables).filter(|_| !facts.logs_cascades()) {
-        for cascade in &table.cascades {
-            let (what, fix) = (cascade.what(&table.name), cascade.fix(&table.name, facts.dialect()));
-            findings.push(Finding::error("cascade", &facts.instance, what, fix));
+        for key in &table.cascade_keys {
+            let of_key =
+                format!("foreign key {} of table {} has {}", key.name, key.child, key.rules().join(" "));
+            let mut refuse = |what: String, fix: String| {
+                findings.push(Finding::error("cascade", &facts.instance, what, fix))
+            };
+            if let Some((what, fix)) = key.two_way_obstacle() {
+                refuse(what, fix.to_owned());
+            }
+            if facts.table(&key.parent).is_some_and(|parent| !is_unique(parent, &key.parent_columns)) {
+                let what = format!(
+                    "{of_key}, and refers to columns of {} that are not unique. The sites of a two-way channel cannot agree on \
+                     which parent a child belongs to",
+                    key.parent
+                );
+                refuse(what, "add a unique key on those columns if their values are unique, or replicate these tables one way".to_owned());
+            }
+            if table.keys.is_empty() {
+                let what = format!(
+                    "{of_key}, but that table has no primary key. The sites of a two-way channel cannot agree on which rows a cascade changes"
+                );
+                refuse(what, add_invisible_key(&table.name));
+            }
         }
     }
     findings
 }
 
-fn one_way(
+/// Whether all columns of some unique key of the table are among these.
+fn is_unique(table: &TableFacts, columns: &[String]) -> bool {
+    let is_among = |part: &KeyColumnFacts| columns.iter().any(|name| is_same_column(name, &part.column));
+    table.keys.iter().any(|one| table.keys.iter().filter(|part| part.key == one.key).all(is_among))
+}
+
+fn of_table(
     link: &CheckedDirection<'_>,
     (tables, transforms): (&TableFilter, &Transforms),
     table: &TableFacts,

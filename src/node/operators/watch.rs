@@ -13,6 +13,7 @@ use crate::node::runtime::Runtime;
 use crate::node::wall_clock::WallClock;
 use crate::repair::sites::RepairSites;
 use crate::watch::comparer::Comparer;
+use crate::watch::orphans::OrphanSettler;
 use crate::watch::resolver::Resolver;
 use crate::watch::watcher::Watcher;
 
@@ -35,6 +36,9 @@ async fn attend_to(runtime: &Runtime, sites: &dyn RepairSites, post: &Post) -> O
                 keep_running(comparer.channel, move || Resolver::new(comparer, marks).run().boxed()).boxed(),
             );
             work.push(keep_running(comparer.channel, move || watch(runtime, post, comparer).boxed()).boxed());
+            work.push(
+                keep_running(comparer.channel, move || settle(runtime, post, comparer).boxed()).boxed(),
+            );
         }
         tokio::select! {
             _ = join_all(work) => {}
@@ -62,6 +66,16 @@ async fn watch(runtime: &Runtime, post: &Post, comparer: Comparer<'_>) -> Infall
         shown: &runtime.watched[&channel.name],
     };
     watcher.run().await
+}
+
+/// Settles the orphans of a two-way channel.
+async fn settle(runtime: &Runtime, post: &Post, comparer: Comparer<'_>) -> Infallible {
+    let direction = post.directions.iter().find(|direction| direction.channel == comparer.channel.name);
+    let Some(direction) = direction.filter(|_| comparer.channel.is_two_way()) else {
+        return std::future::pending().await;
+    };
+    let (instance, servers) = (&*post.instance, &*runtime.servers[&post.instance]);
+    OrphanSettler { comparer, instance, servers, target: direction.target() }.run().await
 }
 
 /// A row that makes a comparison panic would do so again after a restart, and must not end replication.

@@ -15,11 +15,12 @@ use weft_actors::trace::direction::DirectionTrace;
 use weft_core::channel::schedule::ScheduleConfig;
 use weft_core::ddl::DdlPolicy;
 use weft_core::filter::decide::ConflictRule;
+use weft_core::instance::InstanceId;
 use weft_core::sink::apply::ApplyConfig;
 use weft_core::sink::merge::{Merging, Sums};
 use weft_core::sink::queue::{MANY_TABLES, ROWS_ENOUGH};
 
-use crate::config::{Channel as ChannelOptions, Direction, Instance};
+use crate::config::{Channel as ChannelOptions, Deployment, Direction, Instance};
 use crate::node::neighbours::Neighbours;
 use crate::node::serving::context::NodeContext;
 use crate::node::serving::instance::LocalInstance;
@@ -69,6 +70,22 @@ pub fn plan_all(
         .collect()
 }
 
+/// See [`weft_core::cascade::CascadeGraph::in_mesh`].
+fn mesh_of(deployment: &Deployment, direction: &Direction) -> Vec<InstanceId> {
+    let are_joined = |from: &str, to: &str| {
+        deployment.directions().any(|(channel, one)| channel.is_two_way() && one.from == from && one.to == to)
+    };
+    let names = deployment
+        .instances
+        .keys()
+        .filter(|name| are_joined(name, &direction.from) && are_joined(name, &direction.to));
+    let mut mesh = Vec::from_iter(names.map(|name| deployment.instances[name].id));
+    if !mesh.is_empty() {
+        mesh.push(deployment.instances[&direction.from].id);
+    }
+    mesh
+}
+
 fn plan(
     context: &NodeContext,
     neighbours: &Neighbours,
@@ -93,7 +110,8 @@ fn plan(
     options.replicates = channel.ddl == DdlPolicy::Replicate;
     options.replicates_triggers = channel.stored_objects;
     options.refuses_triggers = !channel.accept.contains("grant-replay");
-    options.cascades_in = (!channel.is_two_way()).then(|| channel.tables_at(&direction.to));
+    options.cascades_in = Some(channel.tables_at(&direction.to));
+    options.mesh = mesh_of(deployment, direction);
     let server = Arc::new(ServerTarget::among(options, servers, target.is_some()));
     let holding = Holding {
         policy: channel.ddl,

@@ -308,7 +308,7 @@ async fn record_600(decides: bool) -> Vec<Recorded> {
     ok(&mut session, Step::Begin(Isolation::RepeatableRead)).await;
     let request = requests(&delivery, LockBy::PrimaryKey);
     assert!(matches!(session.run(Step::Lock(request.clone())).await, Outcome::Locked(_)));
-    let request = request.into_iter().map(|row| ReadRow { row, before: None }).collect();
+    let request = request.into_iter().map(|row| ReadRow { row, before: None, only_changed: false }).collect();
     let Outcome::RowsRead(rows) = session.run(Step::ReadRows(request)).await else { panic!("rows are read") };
     assert_eq!(rows, [RowSeen::There]);
     let version = |time, origin| Version::new(Micros(time), InstanceId::of(origin));
@@ -370,6 +370,7 @@ async fn a_row_is_told_from_the_one_that_a_change_was_made_upon() {
             let mut session = pair.session(Way::Sql).await;
             let stamps = &delivery.transaction.rows().expect("rows were captured").rows;
             let request = stamps.iter().map(|row| ReadRow {
+                only_changed: false,
                 row: LockRow {
                     delivery: delivery.clone(),
                     table: 0,

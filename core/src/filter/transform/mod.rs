@@ -116,6 +116,12 @@ impl TableTransform {
         renamed.map_or(name, |(_, to)| to.as_str())
     }
 
+    /// The reverse of [`TableTransform::target_column`].
+    pub fn source_column<'a>(&'a self, name: &'a str) -> &'a str {
+        let renamed = self.rename_columns.iter().find(|(_, to)| is_same_column(to, name));
+        renamed.map_or(name, |(from, _)| from.as_str())
+    }
+
     /// The way back: the target's names become the source's.
     fn inverted(&self) -> TableTransform {
         TableTransform {

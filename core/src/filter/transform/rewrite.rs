@@ -136,7 +136,12 @@ impl Transformer {
     fn make_over(&mut self, delivery: &Delivery, rows: &Rows) -> Result<Delivery, CannotTransform> {
         let mut out = MadeOver {
             raw: BytesMut::from(&delivery.transaction.raw[..]),
-            rows: Rows { part: rows.part, tables: rows.tables.clone(), ..Rows::default() },
+            rows: Rows {
+                part: rows.part,
+                tables: rows.tables.clone(),
+                notes: rows.notes.clone(),
+                ..Rows::default()
+            },
         };
         let mut tables = delivery.tables.clone();
         for (table, version) in out.rows.tables.iter_mut().zip(&mut tables) {

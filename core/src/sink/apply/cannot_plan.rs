@@ -64,6 +64,11 @@ pub(super) enum CannotPlan {
     /// The same, so that the row is in the table when it is beaten.
     #[error("a row of {0} loses a conflict to another row in the same batch. Weft continues automatically")]
     LoserInBatch(TableName),
+    /// The same, so that the changes before these rows do not wait with them.
+    #[error(
+        "rows of {0} have arrived before the change of their parent that caused them. Weft continues automatically"
+    )]
+    AheadOfRemoval(TableName),
     #[error("the change at SCN {0} cannot be applied: {1}")]
     Refused(Scn, Box<Reason>),
 }
@@ -82,9 +87,9 @@ impl CannotPlan {
     /// As the shard reports it.
     pub fn stop(&self) -> Stop {
         let (scn, code, tables) = match self {
-            CannotPlan::AlteredMeanwhile(table) | CannotPlan::LoserInBatch(table) => {
-                (None, StopCode::TargetBusy, from_ref(table))
-            }
+            CannotPlan::AlteredMeanwhile(table)
+            | CannotPlan::LoserInBatch(table)
+            | CannotPlan::AheadOfRemoval(table) => (None, StopCode::TargetBusy, from_ref(table)),
             CannotPlan::KeylessChange(table) => (None, StopCode::NoPrimaryKey, from_ref(table)),
             CannotPlan::TooOld(scn, table) => (Some(*scn), StopCode::ConflictWindow, from_ref(table)),
             CannotPlan::NoKey(scn, table)

@@ -21,7 +21,7 @@ use crate::cursor::Malformed;
 use crate::delivery::Delivery;
 use crate::flavour::Flavour;
 use crate::key_hash::KeyHash;
-use crate::mark::{Carried, Mark};
+use crate::mark::{Carried, Mark, Noted};
 use crate::sink::apply::cannot_plan::CannotPlan;
 use crate::sink::apply::change::Change;
 use crate::sink::merge::HeldRow;
@@ -55,7 +55,7 @@ pub fn flavour_of(format: &[u8]) -> Flavour {
 
 /// Bytes of carried events in one mark, about: more go into further marks, as a server takes no
 /// statement of any size.
-const MARK_EVENTS_BYTES: usize = 1 << 20;
+pub(super) const MARK_EVENTS_BYTES: usize = 1 << 20;
 
 /// How events are carried.
 #[derive(Debug, Clone, Copy)]
@@ -126,16 +126,12 @@ impl Apply {
             self.awaits = Awaits::CarriedRows;
             return Step::Lock(self.plan.to_carry.iter().map(|one| one.row.clone()).collect());
         }
-        let carried = &mut self.plan.carried;
-        let mut bytes = 0;
-        let fits = |one: &&Carried| {
-            bytes += one.events.len();
-            bytes <= MARK_EVENTS_BYTES
-        };
-        let count = carried.iter().take_while(fits).count().max(1);
-        let carried = carried.drain(..count).collect();
+        let carried = for_one_mark(&mut self.plan.carried);
+        let noted =
+            |one: &Carried| Some((one.key, one.version, *self.plan.notes.get(&(one.key, one.version))?));
+        let notes = Noted::of(carried.iter().filter_map(noted));
         self.awaits = Awaits::Carried;
-        Step::WriteMark(Box::new(Mark { carried, ..self.bare_mark() }))
+        Step::WriteMark(Box::new(Mark { carried, notes, ..self.bare_mark() }))
     }
 
     pub(super) fn carry_as_found(&mut self, found: Vec<Found>) -> Step {
@@ -152,6 +148,17 @@ impl Apply {
         }
         self.written()
     }
+}
+
+/// Takes as many from the start as one mark has room for. There must be some.
+pub(super) fn for_one_mark(carried: &mut Vec<Carried>) -> Vec<Carried> {
+    let mut bytes = 0;
+    let fits = |one: &&Carried| {
+        bytes += one.events.len();
+        bytes <= MARK_EVENTS_BYTES
+    };
+    let count = carried.iter().take_while(fits).count().max(1);
+    carried.drain(..count).collect()
 }
 
 /// An insert leaves an event, and so does a delete of what is there. An update does where the target's

@@ -1,4 +1,4 @@
-//! Carries out the [cascades](crate::cascade) that the source did not log. Only one-way channels do this.
+//! Carries out the [cascades](crate::cascade) that the source did not log.
 //!
 //! A batch with removals is cut into *stages*. Each stage is planned and written like a batch, and then its removals
 //! cascade. All stages are in one transaction, and start again from the first if a row is not as expected.
@@ -7,26 +7,33 @@
 //! |---|---|
 //! | `stages` | which changes may be written before the cascades of earlier removals |
 //! | `walk` | goes from the removed rows to their descendants |
+//! | `two_way` | the further steps of a two-way channel |
+//! | `sift` | the changes of a stage that it does not write |
+//! | `review` | what the planned changes of a stage mean for other rows |
+//! | `correct` | goes to the descendants, and makes corrections of them |
 
+mod correct;
+mod review;
+mod sift;
 mod stages;
+mod two_way;
 mod walk;
 
 use std::sync::Arc;
 
-use super::change::Changes;
-use super::{Apply, Awaits, Care};
-use crate::binlog::image::Values;
-use crate::binlog::value::Value;
-use crate::cascade::{CascadeGraph, CascadeLoss, CascadeRows, CascadeStep, ChildChange, ChildWrite};
+use super::change::{Change, Changes};
+use super::{Apply, Awaits, Care, is_chunk};
+use crate::cascade::{
+    CascadeGraph, CascadeLoss, CascadeRows, CascadeStep, ChildChange, ChildQuery, ChildWrite,
+};
 use crate::filter::decide::ConflictRule;
-use crate::key::TableKeys;
-use crate::key_hash::KeyHash;
 use crate::mark::{Mark, Named};
 use crate::sink::step::{Report, Step};
 use crate::tables::TableName;
 use crate::transaction::RowKind;
 use stages::{BatchStage, RemovedRow};
-use walk::{CascadeWalk, WalkStep};
+use two_way::Correcting;
+use walk::{CascadeWalk, WalkStep, key_hasher};
 
 /// The cascades of one batch.
 #[derive(Debug)]
@@ -34,7 +41,7 @@ pub(super) struct Cascading {
     graph: Arc<CascadeGraph>,
     /// The channel has a mass-delete guard.
     is_guarded: bool,
-    /// Of the batch, or of this part of a large transaction. Empty: it has no removals.
+    /// Of the batch, or of this part of a large transaction. Empty: it has no removals, or two ways no rows of linked tables.
     stages: Vec<BatchStage>,
     /// Index of the stage that is being applied.
     at: usize,
@@ -42,15 +49,22 @@ pub(super) struct Cascading {
     walk: Option<CascadeWalk>,
     /// What was counted before the first stage.
     report_before: Report,
+    /// Changes that earlier parts have postponed. They belong to the first stage.
+    due: Vec<Change>,
+    /// Stays empty one way.
+    two_way: Correcting,
 }
 
 impl Apply {
     /// Has the engine carry out the actions of these keys, with which its units were [stamped](CascadeGraph::stamped). If
     /// the channel `is_guarded`, the engine asks before a cascade deletes rows, and reports what its tables have lost.
     pub fn cascading(mut self, graph: &Arc<CascadeGraph>, is_guarded: bool) -> Apply {
-        if self.config.rule == ConflictRule::None && !graph.is_empty() {
+        let is_two_way = self.config.rule != ConflictRule::None;
+        if is_two_way == graph.is_two_way() && !graph.is_empty() && !(is_two_way && is_chunk(&self.units)) {
             let (graph, stages, report_before) = (Arc::clone(graph), Vec::new(), Report::default());
-            self.cascading = Some(Cascading { graph, is_guarded, stages, at: 0, walk: None, report_before });
+            let (due, two_way) = Default::default();
+            self.cascading =
+                Some(Cascading { graph, is_guarded, stages, at: 0, walk: None, report_before, due, two_way });
             self.cut_stages();
         }
         self
@@ -61,7 +75,8 @@ impl Apply {
         let Some(cascading) = &mut self.cascading else { return };
         for unit in self.units.iter().filter(|_| cascading.is_guarded) {
             self.report.net_deletes.time = unit.delivery.transaction.header.commit_time;
-            for (_, row) in unit.stamps() {
+            let Some(rows) = unit.delivery.transaction.rows() else { continue };
+            for (_, row) in unit.stamps().filter(|(_, row)| rows.is_of_application(row)) {
                 let net = i64::from(row.kind == RowKind::Delete) - i64::from(row.kind == RowKind::Insert);
                 let table = cascading.graph.table(&unit.delivery.tables[usize::from(row.table)].name);
                 if let Some(child) = table.filter(|table| net != 0 && !table.own.is_empty()) {
@@ -69,8 +84,15 @@ impl Apply {
                 }
             }
         }
-        (cascading.stages, cascading.walk) = (stages::cut(&self.units, &cascading.graph), None);
+        (cascading.stages, cascading.walk) = (stages::cut(&self.units, &cascading.graph, false), None);
+        cascading.two_way = Correcting::of_part(&self.merge.facts.taken);
         cascading.report_before = self.report.clone();
+    }
+
+    pub(super) fn begin_stages_with(&mut self, due: Vec<Change>) {
+        if let Some(cascading) = &mut self.cascading {
+            cascading.due = due;
+        }
     }
 
     /// The index of the stage that is being applied. None: there are no removals.
@@ -84,6 +106,7 @@ impl Apply {
             return;
         };
         self.report = cascading.report_before.clone();
+        self.forget_stages();
         self.enter_stage(0);
     }
 
@@ -91,11 +114,18 @@ impl Apply {
         let cascading = self.cascading.as_mut().expect("only batches that cascade have stages");
         (cascading.at, cascading.walk) = (at, None);
         self.changes = Changes::of(&cascading.stages[at].units);
-        self.ahead = None;
+        if at == 0 && !cascading.due.is_empty() {
+            self.changes.follow(cascading.due.clone());
+        }
+        cascading.two_way.enter_stage();
+        (self.ahead, self.merge.came) = (None, None);
     }
 
     /// The next step once the rows of a stage are written: of its cascades, of the next stage, or of the batch's end.
     pub(super) fn cascade(&mut self) -> Step {
+        if self.is_correcting() {
+            return self.correct();
+        }
         let Some(Cascading { graph, stages, at, walk, .. }) =
             self.cascading.as_mut().filter(|cascading| !cascading.stages.is_empty())
         else {
@@ -127,11 +157,17 @@ impl Apply {
 
     /// Takes the answer to a query for children.
     pub(super) fn children_locked(&mut self, rows: &Arc<CascadeRows>) -> Step {
-        let Some(Cascading { graph, is_guarded, stages, at, walk: Some(walk), .. }) = &mut self.cascading
-        else {
+        let Some(Cascading { graph, walk: Some(walk), .. }) = &mut self.cascading else {
             unreachable!("only a walk asks for children")
         };
         let query = walk.found(rows, graph, self.config.names());
+        self.admit(&query, rows)
+    }
+
+    /// Counts the children that are about to be written, and asks the mass-delete guard first if they are deleted.
+    fn admit(&mut self, query: &ChildQuery, rows: &CascadeRows) -> Step {
+        let Cascading { is_guarded, stages, at, .. } =
+            self.cascading.as_ref().expect("only cascades find children");
         self.report.rows_applied += rows.len() as u64;
         if !*is_guarded || query.change != ChildChange::Delete || rows.is_empty() {
             return self.cascade();
@@ -160,12 +196,7 @@ impl Apply {
 
 /// Gives each row the version of its removal, so that it counts as the source's change wherever the target's binlog is read.
 fn named(write: &ChildWrite, removals: &[RemovedRow]) -> Vec<Named> {
-    let table = &write.rows.table;
-    let mut keys = TableKeys::new(table);
-    let mut key_of = |image: &[u8]| -> KeyHash {
-        let values: Vec<Value<'_>> = Values::new(&table.columns, image).map_while(Result::ok).collect();
-        keys.primary(&table.columns, &values)
-    };
+    let mut key_of = key_hasher(&write.rows.table);
     let mut named: Vec<Named> = Vec::new();
     for row in write.rows() {
         let version = removals[row.cause as usize].stamp().version;

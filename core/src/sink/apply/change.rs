@@ -20,6 +20,7 @@ use crate::sink::answers::answers_among;
 use crate::sink::literal::write_literal;
 use crate::sink::step::{LockBy, LockRow};
 use crate::tables::TableName;
+use crate::transaction::note::RowNote;
 use crate::transaction::{RowKind, RowStamp, Span, UniqueStamp};
 use crate::version::Version;
 
@@ -58,7 +59,21 @@ impl Change {
     }
 
     pub fn version(&self) -> Version {
+        if self.half
+            && let Some(RowNote::Cascaded { vacated: Some(version), .. }) = self.note()
+        {
+            return version;
+        }
         self.stamp().version
+    }
+
+    pub fn note(&self) -> Option<RowNote> {
+        self.delivery.transaction.rows()?.note(self.stamp())
+    }
+
+    /// Whether another site has made it as a [correction](crate::cascade).
+    pub fn is_correction(&self) -> bool {
+        self.note().is_some_and(RowNote::is_correction)
     }
 
     /// The version of its key that it overwrote; None: none was known.
@@ -268,7 +283,8 @@ impl Changes {
                 numbers.push(number);
             }
             let is_answer = answers_among(rows);
-            for (index, stamp) in units.iter().flat_map(Unit::stamps) {
+            let is_change = |(_, stamp): &(u32, &RowStamp)| rows.note(stamp) != Some(RowNote::Request);
+            for (index, stamp) in units.iter().flat_map(Unit::stamps).filter(is_change) {
                 changes.push(
                     delivery,
                     (index, stamp),

@@ -19,7 +19,7 @@ pub(super) struct MergeStage {
     /// None: it is yet to be done.
     merged: Option<Merged>,
     /// The changes as they came, while merged ones stand in their place.
-    came: Option<Changes>,
+    pub came: Option<Changes>,
     /// Of the ledger that it was planned by.
     pub horizon: Micros,
     /// Rows with unique values that earlier parts wrote. No row of their own site wants these values, but a merged one may.
@@ -170,11 +170,12 @@ impl Apply {
         }
     }
 
-    /// The batch, or this part of it, is written.
+    /// The batch, or this part or stage of it, is written.
     pub(super) fn part_is_merged(&mut self) {
         self.merge.came = None;
         self.merge.facts.restraints.clear();
-        if let Some(merged) = self.merge.merged.take().filter(|_| self.is_partial()) {
+        if let Some(merged) = self.merge.merged.take().filter(|_| self.is_partial() || self.stage().is_some())
+        {
             self.merge.facts.taken.extend(merged.taken);
             let postponed: KeyMap<()> = self.postponed.iter().map(|change| (change.key, ())).collect();
             let holds = |change: &&Change| change.has_unique_value() && !postponed.contains_key(&change.key);
@@ -182,8 +183,7 @@ impl Apply {
                 .written
                 .extend(self.changes.all.iter().filter(holds).map(|change| (change.key, change.version())));
             for (key, version) in merged.versions {
-                let known = self.uncommitted.entry(key).or_insert(version);
-                *known = version.max(*known);
+                self.remember(key, version);
             }
         }
     }

@@ -194,7 +194,13 @@ impl MergeFacts {
         (row.credit, row.restraint) = (credit.clone(), self.restraints.get(&key).copied());
         row.progress = self.taken.get(&key).copied().unwrap_or_default();
         for &change in changes {
-            let taken = row.take(&incoming(change)).map_err(|error| match error {
+            let mut came = incoming(change);
+            // A restated row adds nothing to a sum. It replaces only the version that it was made upon.
+            if change.present && !change.expected && change.is_correction() {
+                (came.before, came.answers) = (came.after, true);
+                came.base = if came.base == local { Some(came.version) } else { came.base };
+            }
+            let taken = row.take(&came).map_err(|error| match error {
                 MergeError::TooOld => CannotPlan::TooOld(change.scn(), change.table().name.clone()),
                 MergeError::Unreadable(cause) => CannotPlan::Unreadable(change.scn(), cause),
             })?;

@@ -25,7 +25,7 @@
 //!   back to the savepoint behind its mark. What holds others up for a while holds them up too, and no more: they
 //!   would cost as much again, and meet the same again. See [`Apply::waits_on`]. Rows that meet others in a unique
 //!   value are postponed, as a later part may give the value up: to the next one that changes them, or else the last.
-//! - Without a rule, a batch that has removals is written in stages, each followed by its cascades: see `cascade`.
+//! - A batch that has removals is written in stages, each followed by its cascades: see `cascade`.
 //! - A chunk of a copy inserts what is missing: see `fill`.
 //! - The changes of tables without a key join the plan when it is complete: see `keyless`.
 //! - A row that may have been written without the ledger's knowledge is read before it is replaced: see `unseen`.
@@ -203,6 +203,10 @@ enum Awaits {
     Conflicts,
     Children,
     Cascade,
+    /// Two ways: the fence for the children that were locked, and the rows that returning updates are compared with.
+    ChildrenPosition,
+    ChildrenLedger,
+    OwnUpdates,
     Part,
     Commit,
     RollBack(Then),
@@ -296,10 +300,11 @@ impl Apply {
         };
         if !due.is_empty() {
             // They were counted in their parts, and are decided again.
-            self.report.rows_applied -= self.changes.follow(due);
+            self.report.rows_applied -= self.changes.follow(due.clone());
             self.care = Care::Careful;
         }
         self.cut_stages();
+        self.begin_stages_with(due);
         self.rewind_stages();
         (self.goes_on, self.lock_waits) = (true, 0);
         self.look()
@@ -331,7 +336,11 @@ impl Apply {
                     matches!(awaited, Awaits::Write | Awaits::Rehearsal | Awaits::Cascade),
                     "only a write meets rows"
                 );
-                self.write_failed(matches!(outcome, Outcome::DuplicateKey))
+                let is_duplicate = matches!(outcome, Outcome::DuplicateKey);
+                match is_duplicate && awaited == Awaits::Cascade && self.is_correcting() {
+                    true => self.cascade_met_a_row(),
+                    false => self.write_failed(is_duplicate),
+                }
             }
             Outcome::Ok
             | Outcome::Locked(_)

@@ -19,6 +19,7 @@ use crate::sink::apply::carry::{Before, Carrier, RowToCarry};
 use crate::sink::apply::change::{Change, Changes};
 use crate::sink::merge::Credit;
 use crate::sink::step::{ConflictRecord, LockRow, Overwritten, ReadRow, RowWrite, WriteOp};
+use crate::transaction::note::RowNote;
 use crate::version::Version;
 
 /// Every row of a table with a key must have its values: rows without them are all alike to what folds, locks and decides.
@@ -48,6 +49,8 @@ pub(super) struct Plan {
     pub carried: Vec<Carried>,
     /// These join them once they are read.
     pub to_carry: Vec<RowToCarry>,
+    /// The notes of changes that are named, by key and version.
+    pub notes: HashMap<(KeyHash, Version), RowNote>,
     pub credits: Vec<(KeyHash, Option<Credit>)>,
     /// Their `local` is the index into `to_read` until the rows are read.
     pub conflicts: Vec<ConflictRecord>,
@@ -83,7 +86,7 @@ impl Plan {
             verdict,
             merged: None,
         });
-        self.to_read.push(ReadRow { row: local_row, before: None });
+        self.to_read.push(ReadRow { row: local_row, before: None, only_changed: false });
     }
 
     /// Leaves on record only the rows that were evicted.

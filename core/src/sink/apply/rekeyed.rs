@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::change::Changes;
 use super::{Apply, Awaits};
 use crate::delivery::Unit;
+use crate::sink::step::Report;
 
 impl Apply {
     /// In the order of pulling.
@@ -17,5 +18,7 @@ impl Apply {
         assert_eq!(self.awaits, Awaits::Start, "units are replaced before the batch starts");
         (self.changes, self.ahead) = (Changes::of(&units), None);
         self.units = Arc::new(units);
+        self.report = Report::default();
+        self.cut_stages();
     }
 }

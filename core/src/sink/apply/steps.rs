@@ -12,7 +12,7 @@ use crate::filter::decide::ConflictRule;
 use crate::filter::verdict::Verdict;
 use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;
-use crate::mark::Mark;
+use crate::mark::{Mark, Noted};
 use crate::sink::step::{Found, Isolation, LockRow, Outcome, RetryCause, RowSeen, Step};
 use crate::stop::{Stop, StopCode, StopKind};
 use crate::time::Micros;
@@ -26,12 +26,12 @@ impl Apply {
         self.awaits = Awaits::Begin;
         (self.marked, self.goes_on) = (false, false);
         self.fence = None;
+        self.rewind_stages();
         self.uncommitted.clear();
         self.came_again.clear();
         self.merge.facts.taken.clear();
         self.merge.written.clear();
         self.postponed.clear();
-        self.rewind_stages();
         Step::Begin(self.isolation)
     }
 
@@ -155,6 +155,15 @@ impl Apply {
             (Awaits::CarriedRows, Outcome::Locked(found)) => self.carry_as_found(found),
             (Awaits::Carried | Awaits::CreditsWritten, Outcome::Ok) => self.written(),
             (Awaits::Conflicts, Outcome::Ok) => self.recorded(),
+            (Awaits::OwnUpdates, Outcome::RowsRead(rows)) => self.own_updates_read(rows, ledger),
+            (Awaits::Children, Outcome::Children(rows)) if self.is_correcting() => {
+                self.fence_children(rows, ledger)
+            }
+            (Awaits::ChildrenPosition, Outcome::Position(position)) => {
+                self.awaits = Awaits::ChildrenLedger;
+                Step::AwaitLedger(position)
+            }
+            (Awaits::ChildrenLedger, Outcome::Ok) => self.correct_children(ledger),
             (Awaits::Children, Outcome::Children(rows)) => self.children_locked(&rows),
             (Awaits::Cascade, Outcome::Ok) => self.cascade(),
             (Awaits::Commit, Outcome::Ok) => self.done(),
@@ -193,13 +202,14 @@ impl Apply {
         if is_chunk(&self.units) && !fill::has_seen_enough(&self.changes, &self.there, ledger) {
             return self.look();
         }
-        if let Some(step) = self.merge_first(ledger) {
+        if let Some(step) = self.sift(ledger).or_else(|| self.merge_first(ledger)) {
             return step;
         }
         let binlog = ledger;
         let ledger =
             &WithUncommitted { ledger, uncommitted: &self.uncommitted, came_again: &self.came_again };
         let there = std::mem::take(&mut self.there);
+        let to_review = self.is_correcting().then(|| there.clone());
         let overwrites = match is_chunk(&self.units) {
             true => Vec::new(),
             false => unseen::overwrites(&self.config, &self.changes, &there, ledger),
@@ -216,7 +226,10 @@ impl Apply {
                     written: &self.merge.written,
                     carrier: self.carrier,
                     // What a later part merges into is read from the table.
-                    more_comes: self.is_partial() && self.may_postpone() && !self.merge.has_contested(),
+                    more_comes: self.is_partial()
+                        && self.stage().is_none()
+                        && self.may_postpone()
+                        && !self.merge.has_contested(),
                 };
                 careful::plan(&self.changes, given, ledger)
             }
@@ -237,6 +250,9 @@ impl Apply {
             return self.roll_back(Then::Stop(cause.stop()));
         }
         unseen::record(&mut self.plan, &overwrites);
+        if let Some(Err(cause)) = to_review.map(|there| self.review(&there, binlog)) {
+            return self.roll_back(Then::Stop(cause.stop()));
+        }
         if self.asks_for_more && !self.plan.evictions.is_empty() && !self.is_in_parts() {
             return self.roll_back(Then::Retry(RetryCause::Contested));
         }
@@ -269,12 +285,17 @@ impl Apply {
         if is_idle && (!claims || self.is_partial()) {
             return self.recorded();
         }
-        let evictions = self.plan.evictions.iter();
-        self.uncommitted.extend(evictions.map(|eviction| (eviction.key, eviction.version)));
         let (named, evictions) =
             (std::mem::take(&mut self.plan.named), std::mem::take(&mut self.plan.evictions));
+        for eviction in &evictions {
+            self.remember(eviction.key, eviction.version);
+        }
+        if self.is_correcting() {
+            self.remember_named(&named);
+        }
+        let notes = Noted::of(self.plan.notes.iter().map(|((key, version), note)| (*key, *version, *note)));
         self.awaits = Awaits::Mark;
-        Step::WriteMark(Box::new(Mark { named, evictions, ..self.bare_mark() }))
+        Step::WriteMark(Box::new(Mark { named, evictions, notes, ..self.bare_mark() }))
     }
 
     pub(super) fn bare_mark(&self) -> Mark {
@@ -346,7 +367,8 @@ impl Apply {
     /// twice: the first mark of it stays, and names evictions.
     pub(super) fn may_wait_for_locks(&self, awaited: &Awaits) -> bool {
         let can = match awaited {
-            Awaits::Lock | Awaits::Children | Awaits::Cascade => true,
+            Awaits::Lock => true,
+            Awaits::Children | Awaits::Cascade => !self.restates_early(),
             Awaits::Write => self.care != Care::Careful,
             _ => false,
         };
@@ -469,6 +491,10 @@ pub(super) struct WithUncommitted<'a> {
 impl LedgerView for WithUncommitted<'_> {
     fn newest(&self, key: &KeyHash) -> Option<Version> {
         self.uncommitted.get(key).copied().max(self.ledger.newest(key))
+    }
+
+    fn now(&self) -> Option<Micros> {
+        self.ledger.now()
     }
 
     fn came_again(&self, key: &KeyHash) -> Option<Version> {

@@ -68,6 +68,10 @@ impl LedgerView for InheritingLedger<'_> {
         self.ledger.horizon()
     }
 
+    fn now(&self) -> Option<Micros> {
+        self.ledger.now()
+    }
+
     fn eviction_floor(&self) -> Micros {
         self.ledger.eviction_floor()
     }

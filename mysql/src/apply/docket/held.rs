@@ -21,7 +21,7 @@ use crate::apply::errors::StepFailure;
 use crate::apply::exact;
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KeyColumn};
-use crate::apply::{TargetOptions, lenient, recover};
+use crate::apply::{TargetOptions, lenient, orphan_log, recover};
 use crate::ask::Ask;
 use crate::dialect::TAKES_WRITES;
 
@@ -96,6 +96,10 @@ impl HeldRow {
                         .because(format!("{doing} failed at {}: {advice}", self.options.place())),
                 )
             })?;
+            // The verdict then cascades like an application's change, and leaves no orphan.
+            if orphan_log::is_kept(&mut self.seat.conn).await.map_err(|error| self.failed(&error))? {
+                self.simple("SET SESSION foreign_key_checks = 1").await?;
+            }
             self.simple("SAVEPOINT weft").await?;
             let written = match is_lenient {
                 true => lenient::write(&mut self.seat.conn, &statement).await.map(drop),
@@ -104,7 +108,9 @@ impl HeldRow {
             match written {
                 Ok(()) => {}
                 Err(error) => {
+                    let breaks_key = matches!(&error, mysql_async::Error::Server(error) if orphan_log::BREAKS_FOREIGN_KEY.contains(&error.code));
                     let why = match self.options.failure(&error, doing) {
+                        _ if breaks_key => Why::DoesNotFit,
                         StepFailure::DuplicateKey => Why::DuplicateKey,
                         StepFailure::Refused { kind: StopKind::DoesNotFit, .. }
                         | StepFailure::BreaksCheck { .. } => Why::DoesNotFit,

@@ -2,7 +2,7 @@
 //! first, where they are known; else the server compares the values.
 
 use weft_core::binlog::value::Value;
-use weft_core::catalog::{Column, TableVersion};
+use weft_core::catalog::Column;
 use weft_core::sink::fit::ColumnFit;
 use weft_core::sink::step::ReadRow;
 use weft_core::tables::quote;
@@ -48,12 +48,22 @@ fn expressions(
     let bytes_max = session.packet_bytes / 2;
     let mut cases: Vec<String> = Vec::new();
     for (number, requests) in requests.iter().enumerate() {
-        let compared =
-            requests.iter().find_map(|request| Some((&rows[*request].row, image(&rows[*request])?)));
-        let Some((row, before)) = compared else { continue };
+        let compared = requests.iter().find_map(|request| Some((&rows[*request], image(&rows[*request])?)));
+        let Some((ReadRow { row, only_changed, .. }, before)) = compared else { continue };
         let table = &row.delivery.tables[usize::from(row.table)];
         let values = values::decode(&session.options, table, row.delivery.transaction.bytes(before))?;
-        let Some(condition) = is_alike(shape, table, &values, bytes_max) else { continue };
+        let own = only_changed
+            .then(|| values::decode(&session.options, table, row.delivery.transaction.bytes(row.image)));
+        let own = own.transpose()?.unwrap_or_default();
+        let compared = table
+            .columns
+            .iter()
+            .zip(&values)
+            .enumerate()
+            .filter(|(at, (_, value))| own.get(*at) != Some(*value));
+        let Some(condition) = is_alike(shape, compared.map(|(_, compared)| compared), bytes_max) else {
+            continue;
+        };
         let case = format!(" WHEN {number} THEN {condition}");
         match cases.last_mut().filter(|last| last.len() + case.len() <= bytes_max) {
             Some(last) => last.push_str(&case),
@@ -64,9 +74,13 @@ fn expressions(
 }
 
 /// None: the table would not hold a value, or they are too long.
-fn is_alike(shape: &Shape, table: &TableVersion, values: &[Value<'_>], bytes_max: usize) -> Option<String> {
+fn is_alike<'a>(
+    shape: &Shape,
+    values: impl Iterator<Item = (&'a Column, &'a Value<'a>)>,
+    bytes_max: usize,
+) -> Option<String> {
     let mut condition = String::from("1");
-    for (column, value) in table.columns.iter().zip(values) {
+    for (column, value) in values {
         let here = shape.table.column(&column.name).map(|at| &shape.table.columns[at]);
         // What the server computes follows from the rest, and may be missing in images.
         let Some(here) = here.filter(|here| !here.generated && !here.is_system()) else { continue };

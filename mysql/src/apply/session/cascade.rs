@@ -6,9 +6,11 @@
 //! | file | what |
 //! |---|---|
 //! | `lock` | finds and locks the children of some rows |
+//! | `record` | records orphans, and children that are lost |
 //! | `write` | deletes or updates them |
 
 mod lock;
+mod record;
 mod write;
 
 use std::collections::HashMap;
@@ -46,6 +48,10 @@ pub(super) async fn carry_out(
     let (key, outcome) = match &step {
         CascadeStep::Lock(query) => (&query.key, lock::children(session, query).await.map(Outcome::Children)),
         CascadeStep::Write(rows) => (&rows.key, write::children(session, rows).await.map(|()| Outcome::Ok)),
+        CascadeStep::NoteOrphans { key, rows } => {
+            (key, record::orphans(session, key, rows).await.map(|()| Outcome::Ok))
+        }
+        CascadeStep::RecordLost(rows) => (&rows.key, record::lost(session, rows).await.map(|()| Outcome::Ok)),
         CascadeStep::Admit(_) => unreachable!("the caller carries this out itself"),
     };
     outcome.map_err(|failure| failure.about([&key.parent, &key.child]))

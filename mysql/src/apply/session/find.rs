@@ -78,13 +78,13 @@ pub(super) async fn lock(session: &mut TargetSession, rows: &[LockRow]) -> Resul
 }
 
 /// A table, its key, and as many values of that key as one statement can have.
-pub(super) type KeyList = (TableName, Vec<KeyColumn>, Vec<Vec<String>>);
+pub(super) type KeyLiterals = (TableName, Vec<KeyColumn>, Vec<Vec<String>>);
 
 /// The keys by which these rows are locked.
 pub(super) async fn listed_keys(
     session: &mut TargetSession,
     rows: &[LockRow],
-) -> Result<Vec<KeyList>, StepFailure> {
+) -> Result<Vec<KeyLiterals>, StepFailure> {
     let mut lists = Vec::new();
     for (asked, keys) in group(session, rows)? {
         let shape = session.shape(&asked.table).await?;

@@ -8,12 +8,10 @@ use std::time::{Duration, Instant};
 
 use mysql_async::Error;
 use weft_actors::metrics;
-use weft_core::catalog::{Column, TableVersion, is_same_column};
+use weft_core::catalog::{TableVersion, is_same_column};
 use weft_core::filter::referee::Row;
 use weft_core::tables::{TableName, quote};
-use weft_core::verify::from_hex;
 
-use crate::apply::sql::{bytes_literal, text_literal};
 use crate::apply::{TargetOptions, json};
 use crate::ask::Ask;
 use crate::conn::Conn;
@@ -40,7 +38,7 @@ impl EvictedRow {
         let keyed = table.unique_keys.iter().flat_map(|key| &key.columns).chain(&table.primary_key);
         let literals = keyed.map(|at| &table.columns[usize::from(*at)]).filter_map(|column| {
             let (_, text) = row.iter().find(|(name, _)| is_same_column(name, &column.name))?;
-            Some((column.name.clone(), literal_of(column, text.as_deref()?)?))
+            Some((column.name.clone(), json::literal_of(column, text.as_deref()?)?))
         });
         Some(EvictedRow { literals: literals.collect(), key: json::key_in(table, shown).unwrap_or_default() })
     }
@@ -61,16 +59,6 @@ impl EvictedRow {
             reference.parent.quoted(),
             of_parent.join(" AND ")
         ))
-    }
-}
-
-fn literal_of(column: &Column, text: &str) -> Option<String> {
-    if column.collation == json::BINARY {
-        Some(bytes_literal(&from_hex(text.strip_prefix("0x")?)?))
-    } else if json::is_bit(column) {
-        text.parse::<u64>().ok().map(|number| number.to_string())
-    } else {
-        Some(text_literal(text))
     }
 }
 

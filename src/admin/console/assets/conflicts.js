@@ -129,11 +129,16 @@ const noted = ({ id, verdict, scn, source, channel, note, time_ms }) =>
     h("p", { class: "quiet" }, `SCN ${scn}`),
   );
 
+/** Whether the row was lost because its parent was gone. */
+const isOfParent = (verdict) => verdict === "parent-deleted" || verdict.startsWith("orphan-");
+
 /** What happened, where that is not plain from the two rows. */
 function explanation({ verdict, kind, source }) {
   const here = shown.about.instance;
   if (verdict === "repaired") return `A repair replaced the row at ${source} with the row from ${here}.`;
   if (verdict === "discarded") return `This change from ${source} was not applied at ${here}.`;
+  if (isOfParent(verdict)) return `The parent of this row was deleted, so ${verdict === "orphan-nulled" ? "its reference was set to NULL" : "the row was deleted too"}.`;
+  if (verdict === "restricted") return `This change from ${source} was undone, because a row at ${here} still refers to this one.`;
   if (verdict.endsWith("evicted")) return `Two rows had the same value in a unique key, so the older one was deleted.${kind === "inserts" ? " To keep both, insert it again with another value in that key." : ""}`;
   return kind === "inserts" && "Both sites inserted a row with this primary key. To keep both, insert the row that lost again with a new key.";
 }
@@ -149,7 +154,7 @@ function headings({ verdict, ruling, restored, changed_since: isChanged }) {
 function card(conflict) {
   if (conflict.note !== undefined) return noted(conflict);
   const { verdict, ruling, ruled_by: by, restored } = conflict;
-  const [won, lost] = ["incoming-won", "local-evicted"].includes(verdict) ? [conflict.incoming, conflict.local] : [conflict.local, conflict.incoming];
+  const [won, lost] = ["incoming-won", "local-evicted"].includes(verdict) || (isOfParent(verdict) && conflict.local.row) ? [conflict.incoming, conflict.local] : [conflict.local, conflict.incoming];
   const key = keyText(conflict.key);
   const lead = { repaired: "Repair of ", discarded: "Discarded change of " }[verdict];
   return h(

@@ -72,3 +72,21 @@ fn a_parent_must_arrive_whole_in_a_channel_and_in_a_feed() {
     assert_eq!(findings(&feed("shop.items"), both()), ["Error sh.main"]);
     assert_eq!(findings(&feed("shop.orders"), both()), [""; 0]);
 }
+
+#[test]
+fn two_ways_only_keys_that_cannot_be_corrected_are_refused() {
+    let two_way = "[channels.orders]\nbetween = ['sh.main', 'bj.main']\ntables = ['shop.*']\n";
+    let deletes = key("orders", ReferentialAction::Cascade);
+    let at_both = |key: &CascadeKey| [(); 2].map(|()| items(std::slice::from_ref(key)));
+    assert_eq!(findings(two_way, at_both(&deletes)), [""; 0]);
+    assert_eq!(findings(two_way, [items(std::slice::from_ref(&deletes)), items(&[])]), ["Error bj.main"]);
+
+    let nulls_on_update = CascadeKey { on_update: Some(ReferentialAction::SetNull), ..deletes.clone() };
+    let not_unique = CascadeKey { parent_columns: vec!["other".to_owned()], ..deletes.clone() };
+    let keyless = at_both(&deletes).map(|table| TableFacts { keys: Vec::new(), ..table });
+    for children in [at_both(&nulls_on_update), at_both(&not_unique), keyless] {
+        let mut found = findings(two_way, children);
+        found.sort();
+        assert_eq!(found, ["Error bj.main", "Error sh.main"]);
+    }
+}

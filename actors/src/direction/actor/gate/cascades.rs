@@ -1,4 +1,4 @@
-//! What a statement means for the [cascades](weft_core::cascade) that a one-way line carries out.
+//! What a statement means for the [cascades](weft_core::cascade) that a line carries out.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ pub async fn settle(case: StatementCase<'_>) -> Result<Finding, TargetError> {
     let StatementCase { args, holding, statement, .. } = case;
     let (found, ddl) = (case.settle().await?, &statement.change.ddl);
     let is_of_tables = matches!(found, Finding::Settled) && statement.object.is_none();
-    if holding.two_way || !is_of_tables || !args.target.cascades().may_be_changed_by(ddl) {
+    if !is_of_tables || !args.target.cascades().may_be_changed_by(ddl) {
         return Ok(found);
     }
     if args.target.has_other_cascades().await? {
@@ -54,7 +54,11 @@ async fn await_same_keys(case: &StatementCase<'_>, table: &TableName) -> Result<
     let Some(keys) = look.unlogged_cascades else { return Ok(None) };
     let at_source: Vec<CascadeKey> = keys.iter().map(|key| args.transforms.key_at_target(key)).collect();
     let own = args.target.cascades().table(&into).map(|table| table.own.clone()).unwrap_or_default();
-    let at_target: Vec<CascadeKey> = own.into_iter().map(Arc::unwrap_or_clone).collect();
+    let at_target: Vec<CascadeKey> =
+        own.into_iter().map(Arc::unwrap_or_clone).filter(CascadeKey::acts).collect();
+    if holding.two_way && at_source.is_empty() && at_target.is_empty() {
+        return Ok(None);
+    }
     if let Some(mismatch) = mismatches(&at_source, &at_target).first() {
         let fix = format!("Run this at {target}: {}; Weft then continues automatically", mismatch.fix());
         return Ok(Some(StopCode::TableDiffers.because(mismatch.what(source, target)).and(fix)));

@@ -2,6 +2,9 @@
 //!
 //! A cascade must see the rows as they were at its removal. Each cascade costs several round trips, however, so that those of
 //! many removals are carried out together, after every later change that cannot affect them or be affected by them.
+//!
+//! Two ways, what becomes of a removal or a correction depends on the row that it finds. So no other change of that row is in
+//! its stage. The results of another site's cascades have stages of their own.
 
 use std::collections::HashSet;
 use std::ops::Range;
@@ -10,14 +13,17 @@ use std::sync::Arc;
 use crate::cascade::{CascadeGraph, LinkedTable};
 use crate::catalog::TableVersion;
 use crate::delivery::{Delivery, Unit};
-use crate::key_hash::KeyHash;
-use crate::transaction::{RowKind, RowStamp};
+use crate::key_hash::{KeyHash, KeyMap};
+use crate::transaction::note::{RemovalId, RowNote};
+use crate::transaction::{RowKind, RowStamp, Rows};
 
 /// Changes that are written together, and the removals among them, which cascade afterwards.
 #[derive(Debug, Default)]
 pub(super) struct BatchStage {
     pub units: Vec<Unit>,
     pub removals: Vec<RemovedRow>,
+    /// The rows whose descendants another site asks for.
+    pub requests: Vec<RemovedRow>,
 }
 
 #[derive(Debug)]
@@ -25,11 +31,40 @@ pub(super) struct RemovedRow {
     pub delivery: Arc<Delivery>,
     /// Index into the transaction's rows.
     row: u32,
+    /// The same for the insert with which a relay has written the new key of this delete.
+    successor: Option<u32>,
 }
 
 impl RemovedRow {
     pub fn stamp(&self) -> &RowStamp {
-        &self.delivery.transaction.rows().expect("a removal is a change of rows").rows[self.row as usize]
+        &self.rows().rows[self.row as usize]
+    }
+
+    fn rows(&self) -> &Rows {
+        self.delivery.transaction.rows().expect("a removal is a change of rows")
+    }
+
+    /// The change that leaves the row with other values. None: it is deleted.
+    pub fn update(&self) -> Option<&RowStamp> {
+        let own = Some(self.stamp()).filter(|stamp| stamp.kind == RowKind::Update);
+        own.or_else(|| Some(&self.rows().rows[self.successor? as usize]))
+    }
+
+    pub fn id(&self) -> RemovalId {
+        let stamp = self.stamp();
+        let version = match self.rows().note(stamp) {
+            Some(RowNote::Cascaded { vacated: Some(version), .. }) => version,
+            _ => stamp.version,
+        };
+        RemovalId { key: stamp.old_key().unwrap_or(stamp.key), version }
+    }
+
+    /// The application's removal of which this is a result. None: it is one itself.
+    pub fn cause(&self) -> Option<RemovalId> {
+        match self.rows().note(self.stamp()) {
+            Some(RowNote::Cascaded { cause, .. }) => Some(cause),
+            _ => None,
+        }
     }
 
     pub fn table(&self) -> &Arc<TableVersion> {
@@ -39,10 +74,7 @@ impl RemovedRow {
     /// The row before the change, and after it unless it was deleted.
     pub fn images(&self) -> (&[u8], Option<&[u8]>) {
         let (stamp, transaction) = (self.stamp(), &self.delivery.transaction);
-        (
-            transaction.bytes(stamp.before),
-            (stamp.kind == RowKind::Update).then(|| transaction.bytes(stamp.after)),
-        )
+        (transaction.bytes(stamp.before), self.update().map(|update| transaction.bytes(update.after)))
     }
 
     fn group(&self, table: &LinkedTable) -> RemovalGroup {
@@ -78,6 +110,10 @@ struct OpenStage<'a> {
     group: Option<RemovalGroup>,
     /// The tables of its removals.
     parents: Vec<&'a LinkedTable>,
+    /// Two ways: the keys of its rows in linked tables, and whether each must stay the only change of its key.
+    keys: KeyMap<bool>,
+    /// Two ways: whether those rows are the results of cascades. None: there are none yet.
+    has_results: Option<bool>,
 }
 
 impl<'a> OpenStage<'a> {
@@ -99,6 +135,12 @@ impl<'a> OpenStage<'a> {
         }
     }
 
+    /// Two ways: whether the row may join the stage. If `stands_alone`, no other change of it may be there.
+    fn has_room_for(&self, row: &RowStamp, stands_alone: bool, is_result: bool) -> bool {
+        let is_free = |key: KeyHash| self.keys.get(&key).is_none_or(|other| !other && !stands_alone);
+        self.has_results.is_none_or(|own| own == is_result) && row.keys().all(is_free)
+    }
+
     fn add_removal(&mut self, removal: RemovedRow, table: &'a LinkedTable, group: RemovalGroup) {
         self.stage.removals.push(removal);
         if !self.parents.iter().any(|parent| std::ptr::eq(*parent, table)) {
@@ -117,22 +159,51 @@ impl<'a> OpenStage<'a> {
     }
 }
 
-/// The stages of these units, in order. There are none if the units have no removal.
-pub(super) fn cut(units: &[Unit], graph: &CascadeGraph) -> Vec<BatchStage> {
-    if !units.iter().any(|unit| linked_rows(unit, graph).any(|(.., is_removal)| is_removal)) {
+/// The stages of these units, in order. There are none if the units have no removal, or two ways no row of a linked table.
+/// If they are cut `singly`, no two updates cascade together.
+pub(super) fn cut(units: &[Unit], graph: &CascadeGraph, singly: bool) -> Vec<BatchStage> {
+    let is_two_way = graph.is_two_way();
+    if !units.iter().any(|unit| linked_rows(unit, graph).any(|(.., is_removal)| is_removal || is_two_way)) {
         return Vec::new();
     }
     let (mut stages, mut open) = (Vec::new(), OpenStage::default());
     for unit in units {
-        let mut from = unit.rows.start;
+        let Some(rows) = unit.delivery.transaction.rows() else { continue };
+        let (mut from, mut written) = (unit.rows.start, None);
         for (row, stamp, table, is_removal) in linked_rows(unit, graph) {
-            let removal = is_removal.then(|| RemovedRow { delivery: Arc::clone(&unit.delivery), row });
-            let group = removal.as_ref().map(|removal| removal.group(table));
-            if !open.admits(table, stamp, group.as_ref()) {
+            let note = rows.note(stamp);
+            let successor = match note {
+                Some(RowNote::Rekeyed { to }) => {
+                    written.get_or_insert_with(|| written_rows(rows)).get(&to).copied()
+                }
+                _ => None,
+            };
+            // Without its new key, a key change must not be taken for a delete.
+            let is_known = successor.is_some() || !matches!(note, Some(RowNote::Rekeyed { .. }));
+            let mut removal = (is_removal && is_known).then(|| RemovedRow {
+                delivery: Arc::clone(&unit.delivery),
+                row,
+                successor,
+            });
+            let request = removal.take_if(|_| note == Some(RowNote::Request));
+            let group = removal.as_ref().map(|removal| match removal.group(table) {
+                RemovalGroup::Updates(_) if singly => RemovalGroup::Single,
+                group => group,
+            });
+            let is_result = matches!(note, Some(RowNote::Cascaded { .. }));
+            let stands_alone = removal.is_some() || note.is_some_and(RowNote::is_correction);
+            if !open.admits(table, stamp, group.as_ref())
+                || is_two_way && !open.has_room_for(stamp, stands_alone, is_result)
+            {
                 open.add_rows(unit, from..row);
                 from = row;
                 stages.push(std::mem::take(&mut open).stage);
             }
+            if is_two_way {
+                open.keys.extend(stamp.keys().map(|key| (key, stands_alone)));
+                open.has_results = Some(is_result);
+            }
+            open.stage.requests.extend(request);
             if let Some((removal, group)) = removal.zip(group) {
                 open.add_removal(removal, table, group);
             }
@@ -141,6 +212,17 @@ pub(super) fn cut(units: &[Unit], graph: &CascadeGraph) -> Vec<BatchStage> {
     }
     stages.push(open.stage);
     stages
+}
+
+/// By key, the index of the first change that leaves a row there.
+fn written_rows(rows: &Rows) -> KeyMap<u32> {
+    let written = rows
+        .rows
+        .iter()
+        .enumerate()
+        .rev()
+        .filter(|(_, row)| matches!(row.kind, RowKind::Insert | RowKind::Update));
+    written.map(|(index, row)| (row.key, index as u32)).collect()
 }
 
 /// The unit's rows in tables with cascading keys: the index, stamp and table of each, and whether it is a removal.

@@ -7,15 +7,21 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use super::stages::RemovedRow;
+use crate::binlog::image::Values;
+use crate::binlog::value::Value;
 use crate::cascade::{
     CascadeGraph, CascadeKey, CascadeRow, CascadeRows, ChildChange, ChildQuery, ChildWrite, ReferentialAction,
 };
+use crate::catalog::TableVersion;
+use crate::delivery::Delivery;
+use crate::key::TableKeys;
+use crate::key_hash::KeyHash;
 use crate::tables::TableName;
 
 /// The parents of one query, at most.
-const PARENTS_MAX: usize = 1_000;
+pub(super) const PARENTS_MAX: usize = 1_000;
 /// The rows of one write, at most. The mark that names their keys takes up to 64 bytes of a statement for each.
-const WRITE_ROWS_MAX: usize = 5_000;
+pub(super) const WRITE_ROWS_MAX: usize = 5_000;
 
 #[derive(Debug)]
 pub(super) enum WalkStep {
@@ -40,22 +46,37 @@ pub(super) struct CascadeWalk {
     asked: Option<ChildQuery>,
 }
 
+/// Rows from the source's binlog, by table and by whether they are updated.
+#[derive(Debug, Default)]
+pub(super) struct LoggedRows(pub Vec<CascadeRows>);
+
+impl LoggedRows {
+    /// `table` is an index into the delivery's tables.
+    pub fn push(&mut self, delivery: &Delivery, table: u16, row: CascadeRow<'_>) {
+        let table = &delivery.tables[usize::from(table)];
+        let has_room = |rows: &CascadeRows| {
+            Arc::ptr_eq(&rows.table, table)
+                && rows.get(0).after.is_some() == row.after.is_some()
+                && !rows.is_full()
+        };
+        let at = self.0.iter().position(has_room).unwrap_or(self.0.len());
+        if at == self.0.len() {
+            self.0.push(CascadeRows::logged(Arc::clone(table), delivery.transaction.header.commit_time));
+        }
+        self.0[at].push(row);
+    }
+}
+
 impl CascadeWalk {
     /// Starts at the removals of one stage, whose order does not matter.
     pub fn of(removals: &[RemovedRow], graph: &CascadeGraph) -> CascadeWalk {
-        let mut tables: Vec<CascadeRows> = Vec::new();
+        let mut tables = LoggedRows::default();
         for (removal, cause) in removals.iter().zip(0..) {
-            let has_room = |rows: &CascadeRows| Arc::ptr_eq(&rows.table, removal.table()) && !rows.is_full();
-            let at = tables.iter().position(has_room).unwrap_or(tables.len());
-            if at == tables.len() {
-                let time = removal.delivery.transaction.header.commit_time;
-                tables.push(CascadeRows::logged(Arc::clone(removal.table()), time));
-            }
             let (before, after) = removal.images();
-            tables[at].push(CascadeRow { before, after, cause });
+            tables.push(&removal.delivery, removal.stamp().table, CascadeRow { before, after, cause });
         }
         let mut walk = CascadeWalk { tasks: Vec::new(), asked: None };
-        tables.into_iter().rev().for_each(|rows| walk.descend_from(&Arc::new(rows), graph));
+        tables.0.into_iter().rev().for_each(|rows| walk.descend_from(&Arc::new(rows), graph));
         walk
     }
 
@@ -85,18 +106,15 @@ impl CascadeWalk {
                     return Some(step);
                 }
             };
-            let (among, next) = next_parents(&parents, &key, from);
+            let acts = |row: CascadeRow<'_>| key.action_on(&parents.table, row.before, row.after).is_some();
+            let (among, next) = next_parents(&parents, &key, from, acts);
             if next < parents.len() {
                 self.tasks.push(WalkTask::Descend(Arc::clone(&parents), Arc::clone(&key), next));
             }
             let Some(first) = among.first().map(|index| parents.get(*index)) else { continue };
-            let change = match (key.action_on(&parents.table, first.before, first.after), first.after) {
-                (Some(ReferentialAction::SetNull), _) => ChildChange::SetNull,
-                (_, Some(_)) => ChildChange::Follow,
-                (_, None) => ChildChange::Delete,
-            };
-            let referenced = referring(graph, &key.child).iter().flat_map(|below| &below.parent_columns);
-            let referenced = referenced.cloned().collect();
+            let change =
+                change_by(&key, first.after.is_some()).expect("the key has an action for these rows");
+            let referenced = referenced_in(graph, &key.child);
             let query = ChildQuery { key, change, parents, among, referenced };
             let in_the_way =
                 (change == ChildChange::Follow && makes_room(&query.key.child)).then(|| orphans_of(&query));
@@ -124,20 +142,48 @@ impl CascadeWalk {
     }
 }
 
-fn referring<'a>(graph: &'a CascadeGraph, table: &TableName) -> &'a [Arc<CascadeKey>] {
+/// What the key does to the children of rows that are deleted or updated. None: it restricts that.
+pub(super) fn change_by(key: &CascadeKey, is_update: bool) -> Option<ChildChange> {
+    Some(match if is_update { key.on_update? } else { key.on_delete? } {
+        ReferentialAction::SetNull => ChildChange::SetNull,
+        ReferentialAction::Cascade if is_update => ChildChange::Follow,
+        ReferentialAction::Cascade => ChildChange::Delete,
+    })
+}
+
+/// The columns of the table that keys refer to.
+pub(super) fn referenced_in(graph: &CascadeGraph, table: &TableName) -> Vec<String> {
+    referring(graph, table).iter().flat_map(|below| &below.parent_columns).cloned().collect()
+}
+
+/// Gives the hash of the primary key in an image of this table.
+pub(super) fn key_hasher(table: &TableVersion) -> impl FnMut(&[u8]) -> KeyHash {
+    let mut keys = TableKeys::new(table);
+    move |image| {
+        let values: Vec<Value<'_>> = Values::new(&table.columns, image).map_while(Result::ok).collect();
+        keys.primary(&table.columns, &values)
+    }
+}
+
+pub(super) fn referring<'a>(graph: &'a CascadeGraph, table: &TableName) -> &'a [Arc<CascadeKey>] {
     match graph.table(table) {
         Some(table) => &table.referring,
         None => &[],
     }
 }
 
-/// The rows from index `from` on for which the key has an action, as many as one query takes, and the index to continue at.
+/// The rows from index `from` on that are `wanted`, as many as one query takes, and the index to continue at.
 /// Of rows with equal values only the first counts. A row whose values cannot be compared gets a query of its own.
-fn next_parents(parents: &CascadeRows, key: &CascadeKey, from: usize) -> (Vec<usize>, usize) {
+pub(super) fn next_parents(
+    parents: &CascadeRows,
+    key: &CascadeKey,
+    from: usize,
+    wanted: impl Fn(CascadeRow<'_>) -> bool,
+) -> (Vec<usize>, usize) {
     let (mut among, mut seen) = (Vec::new(), HashSet::new());
     for index in from..parents.len() {
         let row = parents.get(index);
-        if key.action_on(&parents.table, row.before, row.after).is_none() {
+        if !wanted(row) {
             continue;
         }
         match key.hashes(&parents.table, row.before) {

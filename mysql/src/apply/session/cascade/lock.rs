@@ -12,11 +12,12 @@ use weft_core::catalog::system::is_shown;
 use weft_core::catalog::{ADDRESSES, Column, TableVersion};
 use weft_core::flavour::Flavour;
 use weft_core::sink::fit::ColumnFit;
+use weft_core::unverified::DoubtCause;
 
 use super::{ChildLayout, layout, places_of};
 use crate::apply::TargetOptions;
 use crate::apply::errors::StepFailure;
-use crate::apply::session::{TargetSession, names};
+use crate::apply::session::{TargetSession, doubts, names};
 use crate::apply::shape::Shape;
 use crate::apply::sql::{self, KeyColumn, text_literal};
 use crate::apply::values::{decode, key_literal, printed_values, row_number};
@@ -54,9 +55,13 @@ pub(super) async fn children(
     let needed = needed_columns(session, query, &shape)?;
     let layout = layout(session, &shape, needed).await?;
     // Without a primary key, a write changes all children of a parent, so all must be known before any is descended from.
-    let is_whole = shape.table.is_keyless() && !query.referenced.is_empty();
+    let is_kept = query.change == ChildChange::Keep;
+    let is_whole = is_kept || shape.table.is_keyless() && !query.referenced.is_empty();
     let bytes_max = if is_whole { i32::MAX as usize } else { CascadeRows::BYTES_MAX };
     let mut found = parents.children(Arc::clone(&layout.version), bytes_max);
+    if is_kept {
+        found = found.with_map(layout.packed.map.clone(), session.dialect.flavour());
+    }
     if list.literals.is_empty() {
         return Ok(Arc::new(found));
     }
@@ -87,6 +92,10 @@ pub(super) async fn children(
         }
     }
     answer.drop_result().await.map_err(failed)?;
+    // Rows without a key cannot be corrected, and too many cannot be restated.
+    if options.by_version && (shape.table.is_keyless() && !found.is_empty() || is_kept && found.is_full()) {
+        doubts::mark(session, DoubtCause::CascadesUncertain, &key.child).await?;
+    }
     Ok(Arc::new(found))
 }
 
@@ -112,7 +121,7 @@ impl ParentList {
         };
         let mut list = ParentList::default();
         for row in among.iter().map(|index| parents.get(*index)) {
-            if key.action_on(parent, row.before, row.after).is_none() {
+            if !key.is_removed_by(parent, row.before, row.after) {
                 continue;
             }
             let before = decode(options, parent, row.before)?;
@@ -124,7 +133,7 @@ impl ParentList {
                 _ => NewValue::OfParent,
             };
             let (listed, effects) = match change {
-                ChildChange::Delete => (literals(&before)?, Vec::new()),
+                ChildChange::Delete | ChildChange::Keep => (literals(&before)?, Vec::new()),
                 ChildChange::MakeRoom => (literals(&after)?, Vec::new()),
                 ChildChange::SetNull => (literals(&before)?, vec![NewValue::Null; places.len()]),
                 ChildChange::Follow => {
@@ -145,6 +154,9 @@ fn needed_columns(
     shape: &Shape,
 ) -> Result<Vec<usize>, StepFailure> {
     let (table, key) = (&shape.table, &query.key);
+    if query.change == ChildChange::Keep {
+        return Ok((0..table.columns.len()).collect());
+    }
     let mut places = places_of(&session.options, key, table, &query.referenced)?;
     places.extend(table.primary_key.iter().map(|at| usize::from(*at)));
     if table.is_keyless() || matches!(query.change, ChildChange::SetNull | ChildChange::Follow) {

@@ -1,0 +1,304 @@
+//! What the planned changes of a stage mean two ways: which removals cascade, whose descendants are restated or asked for, which
+//! rows may be orphans, and what the conflict log and further sites are told.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+
+use super::correct::{WalkCause, WalkRoots};
+use super::sift::{StageFacts, cause_of};
+use super::stages::{BatchStage, RemovedRow};
+use super::walk::LoggedRows;
+use crate::binlog::rows::RowsKind;
+use crate::cascade::{CascadeKey, CascadeRow, CorrectionKind, LinkedTable};
+use crate::delivery::Delivery;
+use crate::filter::decide::Action;
+use crate::filter::verdict::Verdict;
+use crate::key_hash::{KeyHash, KeyMap, removal_decided};
+use crate::mark::Carried;
+use crate::sink::answers::by_version;
+use crate::sink::apply::StaleTables;
+use crate::sink::apply::cannot_plan::CannotPlan;
+use crate::sink::apply::carry::Carrier;
+use crate::sink::apply::change::Change;
+use crate::sink::apply::plan::Plan;
+use crate::sink::step::{ConflictRecord, WriteOp};
+use crate::transaction::note::{RemovalId, RowNote};
+use crate::transaction::{RowKind, Span};
+use crate::version::Version;
+
+/// The written rows that may lack their parents, by foreign key.
+pub(super) type Suspects = BTreeMap<Arc<CascadeKey>, LoggedRows>;
+
+/// The changes that were taken out of a stage before it was planned.
+#[derive(Debug, Default)]
+pub(super) struct SetAside {
+    /// Updates of which only the version is taken.
+    pub passed: Vec<Change>,
+    /// Removals that a key forbids.
+    pub refused: Vec<Change>,
+}
+
+pub(super) struct StageReview<'a> {
+    pub facts: StageFacts<'a>,
+    /// As they came, without those that are set aside.
+    pub changes: &'a [Change],
+    pub aside: &'a SetAside,
+    /// The removals whose cascades were blocked at an earlier try.
+    pub blocked: &'a HashSet<RemovalId>,
+    pub stale: &'a StaleTables,
+    pub carrier: Carrier,
+}
+
+impl StageReview<'_> {
+    /// Completes the plan, and returns where the walk starts that follows its writes.
+    pub fn of(
+        &self,
+        stage: &BatchStage,
+        plan: &mut Plan,
+        suspects: &mut Suspects,
+    ) -> Result<WalkRoots, CannotPlan> {
+        let mut roots = WalkRoots::default();
+        let deletes = plan.writes.iter().map(|write| (write.key, matches!(write.op, WriteOp::Delete { .. })));
+        let deletes: KeyMap<bool> = deletes.collect();
+        self.removals(&stage.removals, &deletes, &mut roots)?;
+        for request in &stage.requests {
+            let image = request.delivery.transaction.bytes(request.stamp().after);
+            roots.surviving.push(&request.delivery, request.stamp().table, whole(image));
+        }
+        self.drop_false_conflicts(plan);
+        let mut seen = HashSet::new();
+        for change in self.changes {
+            let Some(table) = self.facts.graph.table(&change.table().name) else { continue };
+            if seen.insert(change.key) {
+                self.surprises(change, table, &mut roots)?;
+                self.record_unseen(change, &deletes, plan);
+            }
+            if change.present && deletes.contains_key(&change.key) {
+                self.suspect(change, table, suspects);
+            }
+        }
+        for change in &self.aside.refused {
+            plan.record(change, Verdict::Restricted, None, change.row_by_primary_key());
+            plan.skipped += change.counted();
+            roots.refused.push(
+                &change.delivery,
+                change.table,
+                whole(change.delivery.transaction.bytes(change.stamp().before)),
+            );
+        }
+        self.name(stage, plan)?;
+        Ok(roots)
+    }
+
+    /// `deletes` tells for each key that is written whether its last write is a delete.
+    fn removals(
+        &self,
+        removals: &[RemovedRow],
+        deletes: &KeyMap<bool>,
+        roots: &mut WalkRoots,
+    ) -> Result<(), CannotPlan> {
+        let StageFacts { config, ledger, .. } = self.facts;
+        let changes: KeyMap<&Change> = self.changes.iter().map(|change| (change.key, change)).collect();
+        for (removal, cause) in removals.iter().zip(0..) {
+            let (id, table, (before, after)) = (removal.id(), removal.stamp().table, removal.images());
+            let is_own = removal.cause().is_none();
+            let is_relayed = is_own && id.version.origin != config.source;
+            roots.causes.push(WalkCause { removal: removal.cause().unwrap_or(id), is_relayed });
+            if let Some(update) = removal.update().filter(|_| is_own) {
+                self.ask(&removal.delivery, (table, update.after), (update.key, update.version), roots)?;
+            }
+            let Some(change) = changes.get(&id.key) else { continue };
+            let has_row = self.facts.has(id.key);
+            // The plan tells, because a site that merges does not go by versions alone.
+            let has_won = match has_row {
+                true => deletes.get(&id.key) == Some(&!change.present),
+                false => self.facts.decision(change).action == Action::Apply,
+            };
+            if has_won && !self.blocked.contains(&id) {
+                let is_deleted = |key: KeyHash| {
+                    changes.contains_key(&key) && !self.facts.has(key) && !deletes.contains_key(&key)
+                };
+                let after = after.filter(|_| !removal.update().is_some_and(|update| is_deleted(update.key)));
+                roots.removed.push(&removal.delivery, table, CascadeRow { before, after, cause });
+            } else if is_own && has_row && ledger.newest(&id.key) != Some(id.version) {
+                roots.surviving.push(&removal.delivery, table, whole(before));
+            }
+        }
+        Ok(())
+    }
+
+    /// Where the first change of a row does not find it as its writer had it, the row's descendants may differ too.
+    fn surprises(
+        &self,
+        change: &Change,
+        table: &LinkedTable,
+        roots: &mut WalkRoots,
+    ) -> Result<(), CannotPlan> {
+        if table.referring.is_empty()
+            || change.evicts()
+            || self.facts.ledger.newest(&change.key) == Some(change.version())
+        {
+            return Ok(());
+        }
+        let (has_row, is_correction) = (self.facts.has(change.key), change.is_correction());
+        if has_row && !change.expected && !is_correction {
+            roots.surviving.push(
+                &change.delivery,
+                change.table,
+                whole(change.delivery.transaction.bytes(change.image)),
+            );
+        }
+        let misses = !has_row && (change.expected || is_repair(change)) && (change.present || !is_correction);
+        let conflicts = !change.present && !is_correction && self.facts.decision(change).conflict.is_some();
+        if misses || conflicts {
+            self.ask(&change.delivery, (change.table, change.image), (change.key, change.version()), roots)?;
+        }
+        Ok(())
+    }
+
+    /// Asks for the descendants of the row with this image, unless a copy will compare its table anyway.
+    fn ask(
+        &self,
+        delivery: &Delivery,
+        (table, image): (u16, Span),
+        (key, version): (KeyHash, Version),
+        roots: &mut WalkRoots,
+    ) -> Result<(), CannotPlan> {
+        if !self.stale.contains(&delivery.tables[usize::from(table)].name) {
+            let events = (self.carrier.row_events)(delivery, table, image, RowsKind::Write);
+            let events =
+                events.map_err(|cause| CannotPlan::Unreadable(delivery.transaction.header.scn, cause))?;
+            roots.requests.push(Carried {
+                key,
+                version: Version::new(version.time, self.facts.config.target),
+                events,
+            });
+        }
+        Ok(())
+    }
+
+    fn suspect(&self, change: &Change, table: &LinkedTable, suspects: &mut Suspects) {
+        if change.note().is_none() && !is_repair(change) {
+            return;
+        }
+        let bytes = |image: Span| change.delivery.transaction.bytes(image);
+        // The server checks only the references that a write changes. That is enough if the row here was the same.
+        let is_same = change.expected
+            && self.facts.has(change.key)
+            && self.facts.ledger.newest(&change.key) == change.base();
+        let before = is_same.then(|| bytes(change.stamp().before));
+        for key in table.own.iter().filter(|key| key.refers_anew(change.table(), before, bytes(change.image)))
+        {
+            suspects.entry(Arc::clone(key)).or_default().push(
+                &change.delivery,
+                change.table,
+                whole(bytes(change.image)),
+            );
+        }
+    }
+
+    /// The target's own cascade took every row that it had seen. So a row is lost if the results of other sites still find it,
+    /// or if the target has only just deleted it for another site's removal.
+    fn record_unseen(&self, change: &Change, deletes: &KeyMap<bool>, plan: &mut Plan) {
+        let target = self.facts.config.target;
+        if change.present
+            || change.half
+            || cause_of(change).is_none_or(|cause| cause.version.origin != target)
+        {
+            return;
+        }
+        let local = self.facts.ledger.newest(&change.key);
+        let is_near = |local: Version| {
+            local.time.0.abs_diff(change.version().time.0) < 2 * CorrectionKind::Restatement as u64
+        };
+        let was_corrected = !self.facts.has(change.key)
+            && local != change.base()
+            && local.is_some_and(|local| local.origin == target && is_near(local));
+        if was_corrected || deletes.contains_key(&change.key) {
+            plan.record(change, Verdict::ParentDeleted, local, change.row_by_primary_key());
+            plan.conflicts.last_mut().expect("just recorded").incoming =
+                was_corrected.then_some(change.image);
+        }
+    }
+
+    /// A correction loses no write. Nor does a write that meets a correction which has left the row as its writer had it.
+    fn drop_false_conflicts(&self, plan: &mut Plan) {
+        let is_over_child = |conflict: &ConflictRecord| {
+            let table = self.facts.graph.table(&conflict.delivery.tables[usize::from(conflict.table)].name);
+            conflict.verdict == Verdict::IncomingWon && table.is_some_and(|table| !table.own.is_empty())
+        };
+        let is_new_key = |conflict: &ConflictRecord| {
+            conflict.stamp().is_some_and(|row| {
+                row.kind == RowKind::Insert || row.moved.is_some() && row.key == conflict.key
+            })
+        };
+        plan.keep_on_record(|conflict| {
+            let note = conflict
+                .delivery
+                .transaction
+                .rows()
+                .zip(conflict.stamp())
+                .and_then(|(rows, row)| rows.note(row));
+            let is_eviction = matches!(conflict.verdict, Verdict::IncomingEvicted | Verdict::LocalEvicted);
+            let fills_gap = is_over_child(conflict) && is_new_key(conflict) && !self.facts.has(conflict.key);
+            is_eviction || !fills_gap && !note.is_some_and(RowNote::is_correction)
+        });
+        for conflict in
+            plan.conflicts.iter().filter(|conflict| is_over_child(conflict) && !is_new_key(conflict))
+        {
+            if let Some((at, row)) = conflict.local.zip(conflict.stamp()) {
+                plan.to_read[at as usize].before = Some(row.before);
+            }
+        }
+    }
+
+    /// Adds what the ledger and the sites behind a relay must learn.
+    fn name(&self, stage: &BatchStage, plan: &mut Plan) -> Result<(), CannotPlan> {
+        let passed = &self.aside.passed;
+        plan.named.extend(by_version(passed.iter().map(|change| (change.key, change.version()))));
+        plan.skipped += passed.len() as u64;
+        if self.carrier.passes_on {
+            for change in passed {
+                let events = self.carrier.events(change, RowsKind::Write)?;
+                plan.carried.push(Carried { key: change.key, version: change.version(), events });
+            }
+            let named =
+                plan.named.iter().flat_map(|named| named.keys.iter().map(|key| (*key, named.version)));
+            let named: HashSet<(KeyHash, Version)> = named.collect();
+            let noted = self
+                .changes
+                .iter()
+                .chain(passed)
+                .filter_map(|change| Some(((change.key, change.version()), passed_on(change)?)));
+            plan.notes.extend(noted.filter(|(change, _)| named.contains(change)));
+        }
+        if !self.facts.graph.mesh().is_empty() {
+            let decided =
+                stage.removals.iter().filter(|removal| removal.cause().is_none()).map(RemovedRow::id);
+            plan.named.extend(by_version(
+                decided.map(|id| (removal_decided(id.key, id.version.origin), id.version)),
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// A row that is neither deleted nor updated.
+fn whole(image: &[u8]) -> CascadeRow<'_> {
+    CascadeRow { before: image, after: None, cause: 0 }
+}
+
+/// Whether a repair has restated the row.
+fn is_repair(change: &Change) -> bool {
+    !change.expected && change.note().is_none() && change.base() == Some(change.version())
+}
+
+/// The note that the change has in a relay's binlog, where a change of the primary key is a delete and an insert.
+fn passed_on(change: &Change) -> Option<RowNote> {
+    Some(match change.note()? {
+        RowNote::Checked if change.half => RowNote::Rekeyed { to: change.stamp().key },
+        RowNote::Cascaded { .. } if change.half => RowNote::Restated,
+        RowNote::Cascaded { cause, .. } => RowNote::Cascaded { cause, vacated: None },
+        note => note,
+    })
+}

@@ -1,0 +1,86 @@
+//! Finds the changes of a stage that a two-way target must not write, or not yet.
+
+use super::correct::WalkRoots;
+use super::stages::RemovedRow;
+use crate::cascade::{CascadeGraph, CascadeRow};
+use crate::filter::decide::{Action, ConflictRule, Decision, decide};
+use crate::key_hash::{KeyHash, KeyMap, removal_decided};
+use crate::ledger::LedgerView;
+use crate::sink::apply::ApplyConfig;
+use crate::sink::apply::change::Change;
+use crate::transaction::note::{RemovalId, RowNote};
+
+/// For so long after their commit, the results of a cascade wait for the removal that caused them.
+const CAUSE_AWAITED_US: u64 = 60_000_000;
+
+/// The target as a stage finds it, with its rows locked.
+#[derive(Clone, Copy)]
+pub(super) struct StageFacts<'a> {
+    pub config: &'a ApplyConfig,
+    pub graph: &'a CascadeGraph,
+    pub there: &'a KeyMap<bool>,
+    pub ledger: &'a dyn LedgerView,
+}
+
+/// The removal of which the change is a result.
+pub(super) fn cause_of(change: &Change) -> Option<RemovalId> {
+    match change.note() {
+        Some(RowNote::Cascaded { cause, .. }) => Some(cause),
+        _ => None,
+    }
+}
+
+impl StageFacts<'_> {
+    pub fn has(&self, key: KeyHash) -> bool {
+        self.there.get(&key) == Some(&true)
+    }
+
+    pub fn decision(&self, change: &Change) -> Decision {
+        let local = self.ledger.newest(&change.key);
+        decide(ConflictRule::LastWriteWins, change.version(), change.base(), local, self.ledger.horizon())
+    }
+
+    /// Whether the change is the result of a third site's removal that is still on its way. If the target refuses that, or
+    /// has a later change, it must still have the descendants to restate them.
+    pub fn is_ahead_of_its_cause(&self, change: &Change) -> bool {
+        let Some(RemovalId { key, version }) = cause_of(change) else { return false };
+        let committed = change.delivery.transaction.header.commit_time;
+        version.origin != self.config.source
+            && self.graph.mesh().contains(&version.origin)
+            && self.ledger.newest(&removal_decided(key, version.origin)) < Some(version)
+            && self.ledger.now().is_some_and(|now| now.since(committed) < CAUSE_AWAITED_US)
+    }
+
+    /// Whether the change is an update that a removal of the target has caused, made upon the version that the target has.
+    /// The target's server has made it too, unless the row has arrived since. It may have gone further.
+    pub fn is_own_update(&self, change: &Change) -> bool {
+        let local = self.ledger.newest(&change.key);
+        // Another site of a mesh has sent the same correction.
+        let is_twin = local
+            .is_some_and(|local| local.time == change.version().time && local.origin != self.config.target);
+        change.present
+            && (change.expected || change.stamp().moved.is_some())
+            && cause_of(change).is_some_and(|cause| cause.version.origin == self.config.target)
+            && (local == change.base() || is_twin)
+            && self.decision(change).action == Action::Apply
+    }
+
+    /// The key under which such an update expects its row.
+    pub fn old_key(change: &Change) -> KeyHash {
+        change.stamp().old_key().unwrap_or(change.key)
+    }
+
+    /// The results of cascades that lose to a row which is here. Its descendants are restated before their own results are
+    /// decided, which follow in the same stage.
+    pub fn outlived_results(&self, removals: &[RemovedRow]) -> WalkRoots {
+        let mut roots = WalkRoots::default();
+        for removal in removals.iter().filter(|removal| removal.cause().is_some()) {
+            let RemovalId { key, version } = removal.id();
+            if self.has(key) && self.ledger.newest(&key) > Some(version) {
+                let row = CascadeRow { before: removal.images().0, after: None, cause: 0 };
+                roots.surviving.push(&removal.delivery, removal.stamp().table, row);
+            }
+        }
+        roots
+    }
+}

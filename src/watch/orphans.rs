@@ -1,0 +1,224 @@
+//! Settles the [orphans](weft_core::cascade::settle) that one two-way channel has recorded at one instance.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, timeout};
+use weft_actors::metrics;
+use weft_actors::ports::Target;
+use weft_core::cascade::{CascadeGraph, OrphanFate, OrphanProblem, OrphanState, SETTLING_ROUNDS, settle};
+use weft_core::repair::Authority;
+use weft_core::tables::{TableName, quote};
+use weft_mysql::apply::orphan_log::{OrphanLog, OrphanRecord, RecordedRow, ReferencedValue};
+use weft_mysql::connect::ConnectError;
+use weft_mysql::servers::Servers;
+
+use super::comparer::Comparer;
+use crate::repair::mend::{MendTerms, TableMender};
+use crate::repair::report::RepairKey;
+use crate::repair::scope::TableScope;
+use crate::repair::sites::RepairError;
+use crate::repair::{barrier, findings};
+use crate::verify::session::finds_row;
+
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+const REST_MAX: Duration = Duration::from_secs(10);
+/// For one page of records. A connection can die without a word.
+const PAGE_MAX: Duration = Duration::from_secs(600);
+
+#[derive(Debug, thiserror::Error)]
+enum SettlingError {
+    #[error(transparent)]
+    Connect(#[from] ConnectError),
+    #[error(transparent)]
+    Server(#[from] mysql_async::Error),
+    #[error(transparent)]
+    Sites(#[from] RepairError),
+    #[error("it took more than {} seconds", PAGE_MAX.as_secs())]
+    TimedOut,
+}
+
+pub struct OrphanSettler<'a> {
+    pub comparer: Comparer<'a>,
+    pub instance: &'a str,
+    pub servers: &'a Servers,
+    /// Of the channel's direction into the instance.
+    pub target: &'a dyn Target,
+}
+
+impl OrphanSettler<'_> {
+    /// Runs while this node serves the instance.
+    pub async fn run(self) -> Infallible {
+        let (mut log, mut after, mut reported) = (None, 0, String::new());
+        let mut began = Instant::now();
+        loop {
+            let graph = self.target.cascades();
+            if graph.is_empty() {
+                // Its foreign keys were dropped.
+                if log.take().is_some() {
+                    self.measure(0);
+                }
+                sleep(LOOK_EVERY).await;
+                began = Instant::now();
+                continue;
+            }
+            let page = timeout(PAGE_MAX, self.page(&mut log, after, &graph)).await;
+            after = page.unwrap_or(Err(SettlingError::TimedOut)).unwrap_or_else(|error| {
+                // The status shows a site or a server that is away.
+                let is_shown =
+                    matches!(error, SettlingError::Connect(_) | SettlingError::Sites(RepairError::Away(_)));
+                if !is_shown && std::mem::replace(&mut reported, error.to_string()) != reported {
+                    tracing::warn!(channel = self.comparer.channel.name, instance = self.instance, %error,
+                        "cannot settle the rows in weft.orphan; trying again");
+                }
+                log = log.take().filter(|_| matches!(error, SettlingError::Sites(_)));
+                0
+            });
+            if after == 0 {
+                // Many records that stay must not keep the server busy.
+                sleep(began.elapsed().clamp(LOOK_EVERY, REST_MAX)).await;
+                began = Instant::now();
+            }
+        }
+    }
+
+    fn measure(&self, rows: u64) {
+        let labels = [("channel", self.comparer.channel.name.as_str()), ("database", self.instance)];
+        metrics::ORPHANS_UNRESOLVED.gauge(&labels).set(rows as f64);
+    }
+
+    /// Settles the records after this id, and returns the last of them, or 0 if there was none.
+    async fn page(
+        &self,
+        kept: &mut Option<OrphanLog>,
+        after: u64,
+        graph: &CascadeGraph,
+    ) -> Result<u64, SettlingError> {
+        let log = match kept {
+            Some(log) => log,
+            None => {
+                kept.insert(OrphanLog::open(self.servers, self.instance, &self.comparer.channel.name).await?)
+            }
+        };
+        self.measure(log.unresolved().await?);
+        let records = log.read(after).await?;
+        let (last, mut waiting) = (records.last().map_or(0, |record| record.id), Vec::new());
+        for record in records {
+            let is_final = record.has(OrphanProblem::Restricted) || record.has(OrphanProblem::Evicted);
+            match log.find(&record, graph).await? {
+                None => _ = log.forget(&record).await?,
+                Some(row) if is_final && row.missing_parent.is_some() => {}
+                Some(row) => waiting.push((record, row.key)),
+            }
+        }
+        let tables: BTreeSet<&TableName> =
+            waiting.iter().flat_map(|(_, key)| [&key.parent, &key.child]).collect();
+        for _ in 0..SETTLING_ROUNDS {
+            for table in &tables {
+                barrier::pass(self.comparer.sites, &self.scope(table)?).await?;
+            }
+        }
+        let mut adopted: BTreeMap<TableName, Vec<OrphanRecord>> = BTreeMap::new();
+        for (record, _) in waiting {
+            let row = log.find(&record, graph).await?;
+            match (settle(self.state(log, row.as_ref()).await?), row) {
+                (OrphanFate::Compare, _) => adopted.entry(record.table.clone()).or_default().push(record),
+                (OrphanFate::Alert(problem), _) => self.alert(log, &record, problem).await?,
+                (OrphanFate::Act(action), Some(row)) => {
+                    if log.is_open().await? && !log.act(&record, &row, action, graph).await? {
+                        self.alert(log, &record, OrphanProblem::Restricted).await?;
+                    }
+                }
+                (OrphanFate::Forget | OrphanFate::Act(_), _) => _ = log.forget(&record).await?,
+            }
+        }
+        for (table, records) in adopted {
+            self.restate_if_different(&table, &records).await?;
+            for record in &records {
+                log.forget(record).await?;
+            }
+        }
+        Ok(last)
+    }
+
+    fn scope(&self, table: &TableName) -> Result<TableScope, RepairError> {
+        self.comparer.scope(&findings::name_at_first(self.comparer.channel, self.instance, table))
+    }
+
+    async fn state(
+        &self,
+        log: &mut OrphanLog,
+        row: Option<&RecordedRow>,
+    ) -> Result<OrphanState, SettlingError> {
+        let Some(RecordedRow { key, missing_parent, .. }) = row else { return Ok(OrphanState::Gone) };
+        let Some(parent) = missing_parent else { return Ok(OrphanState::Adopted) };
+        let is_elsewhere = self.is_elsewhere(&key.parent, parent).await?;
+        let was_evicted = log.was_evicted(&key.parent, parent).await?;
+        Ok(OrphanState::Orphaned { on_delete: key.on_delete, was_evicted, is_elsewhere })
+    }
+
+    /// Whether another site that takes writes has a row of the table with these values.
+    async fn is_elsewhere(&self, table: &TableName, values: &[ReferencedValue]) -> Result<bool, RepairError> {
+        let scope = self.scope(table)?;
+        let own = &scope.copies[scope.writer(self.instance)?];
+        for copy in &scope.copies[..scope.writers] {
+            if copy.instance == own.instance {
+                continue;
+            }
+            let equal = Vec::from_iter(values.iter().map(|ReferencedValue { column, literal, .. }| {
+                let first = own
+                    .transform
+                    .as_ref()
+                    .map_or(column.as_str(), |transform| transform.source_column(column));
+                let name = copy.transform.as_ref().map_or(first, |transform| transform.target_column(first));
+                format!("{}={literal}", quote(name))
+            }));
+            let select =
+                format!("SELECT 1 FROM {} WHERE {} LIMIT 1", copy.table.quoted(), equal.join(" AND "));
+            let place = self.comparer.sites.server(&copy.instance);
+            if finds_row(&place, select).await.map_err(RepairError::Refused)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Where versions do not tell, this instance is right: it has the row and its parent.
+    async fn restate_if_different(
+        &self,
+        table: &TableName,
+        records: &[OrphanRecord],
+    ) -> Result<(), RepairError> {
+        let (scope, report) = (self.scope(table)?, |_: RepairKey| ());
+        let authority = Authority::Ranked(vec![scope.writer(self.instance)?]);
+        let terms = MendTerms { channel: &self.comparer.channel.name, who: "weft", authority, applies: true };
+        let rows = Vec::from_iter(records.iter().map(|record| record.row.clone()));
+        TableMender::open(self.comparer.sites, scope, terms, &report).await?.mend_rows(&rows).await
+    }
+
+    async fn alert(
+        &self,
+        log: &mut OrphanLog,
+        record: &OrphanRecord,
+        problem: OrphanProblem,
+    ) -> Result<(), SettlingError> {
+        if record.has(problem) {
+            return Ok(());
+        }
+        log.alert(record, problem).await?;
+        tracing::warn!(channel = self.comparer.channel.name, instance = self.instance, table = %record.table,
+            row = record.row, foreign_key = record.foreign_key, problem = problem.as_str(),
+            "this row lacks its parent; insert the parent again, or delete the row");
+        Ok(())
+    }
+}
+
+/// Shows nothing more once another node serves the instance.
+impl Drop for OrphanSettler<'_> {
+    fn drop(&mut self) {
+        if !self.target.cascades().is_empty() {
+            self.measure(0);
+        }
+    }
+}
