@@ -176,6 +176,44 @@ fn a_site_is_filled_while_others_write_and_anything_fails() {
 }
 
 #[test]
+fn one_way_a_target_repeats_the_cascades_of_foreign_keys_whatever_fails() {
+    holds(Scene::ForeignKeys, &[Shape::OneWay], 3, &[Cascaded]);
+}
+
+/// Every rule of two-way cascades has acted.
+const CORRECTIONS: [Situation; 5] = [Cascaded, RemovalRefused, Restated, Requested, OrphanNoted];
+
+#[test]
+fn foreign_keys_hold_in_a_pair_whatever_fails() {
+    holds(Scene::ForeignKeys, &[Shape::Pair], 6, &CORRECTIONS);
+}
+
+#[test]
+fn foreign_keys_hold_in_a_chain_whatever_fails() {
+    holds(Scene::ForeignKeys, &[Shape::Chain], 3, &CORRECTIONS);
+}
+
+#[test]
+fn foreign_keys_hold_in_a_mesh_whatever_fails() {
+    holds(Scene::ForeignKeys, &[Shape::Mesh], 3, &CORRECTIONS);
+}
+
+#[test]
+fn without_the_foreign_keys_that_restrict_a_child_loses_its_parent_without_a_word() {
+    is_seen(
+        Mutation::NoRestrictKeys,
+        Scene::ForeignKeys,
+        Shape::Pair,
+        &[Broken::Orphan, Broken::SitesDiffer],
+    );
+}
+
+#[test]
+fn without_restatements_what_foreign_keys_have_changed_stays_different() {
+    is_seen(Mutation::NoRestatements, Scene::ForeignKeys, Shape::Pair, &[Broken::SitesDiffer]);
+}
+
+#[test]
 fn a_chunk_that_is_not_of_its_place_in_the_stream_brings_wrong_rows() {
     for mutation in [Mutation::StaleChunks, Mutation::EarlyChunks] {
         let oracles = [Broken::Repeated, Broken::SitesDiffer, Broken::StoppedForNothing, Broken::Split];

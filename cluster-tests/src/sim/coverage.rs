@@ -112,6 +112,18 @@ pub enum Situation {
     GapWriteReplaced,
     /// One way, a change took the unique value of a row that a gap had left at the target.
     StaleRowEvicted,
+    /// A target carried out a cascade that its source had not logged.
+    Cascaded,
+    /// It undid a removal that a foreign key restricts.
+    RemovalRefused,
+    /// It logged rows as they were.
+    Restated,
+    /// It asked the other sites for the descendants of a row.
+    Requested,
+    /// A row arrived without its parent.
+    OrphanNoted,
+    /// No correction came for such a row, so that its site had to write.
+    OrphanSettled,
 }
 
 thread_local! {

@@ -13,6 +13,7 @@
 //! | `node` | the process of a node, wired as `weft node` wires it, and its disk |
 //! | `ports` | an instance as source and target of the actors |
 //! | `instance`, [`database`], [`row`] | who answers at an instance's address; a server's rows, locks and binlog |
+//! | `schema` | the foreign keys of a run |
 //! | `net`, `time`, `chance` | the network, the clocks, and all randomness |
 //! | [`seeds`] | many runs, a process each |
 
@@ -26,6 +27,7 @@ mod node;
 pub mod oracle;
 mod ports;
 pub mod row;
+mod schema;
 pub mod seeds;
 pub mod setup;
 mod time;

@@ -41,4 +41,8 @@ pub enum Mutation {
     StaleChunks,
     /// A chunk is written at once, before the changes that it has seen.
     EarlyChunks,
+    /// A target does not tell of its foreign keys that restrict deletes.
+    NoRestrictKeys,
+    /// Marks lose the rows that are restated because their parent has survived a removal.
+    NoRestatements,
 }

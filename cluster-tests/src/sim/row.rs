@@ -1,16 +1,21 @@
 //! Rows of the simulation, their images and their keys.
 
+use std::ops::Range;
+
 use weft_core::binlog::value::Value;
 use weft_core::catalog::Column;
 use weft_core::key::{KeyHasher, PRIMARY};
 use weft_core::key_hash::KeyHash;
 use weft_core::tables::TableName;
 
-/// Index of a table: 0 has a primary key only, 1 has a secondary unique key too.
+/// Index of a table: 0 has a primary key only, 1 has a secondary unique key too, and the others are [`LINKED`].
 pub type TableId = u16;
 
-/// Number of tables.
+/// Number of tables without foreign keys.
 pub const TABLES: TableId = 2;
+
+/// The tables that may have a foreign key. Its column is [`Row::unique`], which has an ordinary index in these.
+pub const LINKED: Range<TableId> = TABLES..TABLES + 4;
 
 /// The table with the secondary unique key.
 pub const WITH_UNIQUE: TableId = 1;
@@ -25,7 +30,7 @@ pub const AGAIN: u64 = 1 << 60;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Row {
     pub id: u16,
-    /// Value of the unique key; 0: NULL.
+    /// Value of the unique key, or the id of the parent; 0: NULL.
     pub unique: u16,
     /// Below [`AGAIN`] never the same twice in a run, so that a change is known again wherever it turns up.
     pub value: u64,
@@ -75,5 +80,10 @@ pub fn key(table: TableId, id: u16) -> KeyHash {
 
 /// Name of a table.
 pub fn name(table: TableId) -> TableName {
-    TableName::new("shop", if table == WITH_UNIQUE { "named" } else { "plain" })
+    TableName::new("shop", ["plain", "named", "linked2", "linked3", "linked4", "linked5"][usize::from(table)])
+}
+
+/// The inverse of [`name`].
+pub fn table_of(wanted: &TableName) -> Option<TableId> {
+    (0..LINKED.end).find(|table| name(*table) == *wanted)
 }

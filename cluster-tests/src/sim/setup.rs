@@ -8,6 +8,7 @@ use rand::rngs::StdRng;
 use weft_core::delivery::Consistency;
 
 use super::mutation::Mutation;
+use super::schema::ModelKey;
 use super::topology::Shape;
 
 /// What a run is about. Each makes some situations likely; the seed mixes in others.
@@ -39,6 +40,8 @@ pub enum Scene {
     Copy,
     /// The first site merges, in one of the other scenes. The values of the plain table are sums.
     Merge,
+    /// The tables have foreign keys whose cascades are not logged, in one of the other scenes. It runs only if it is asked for.
+    ForeignKeys,
 }
 
 impl Scene {
@@ -56,7 +59,7 @@ impl Scene {
             Scene::Clocks => &[Pair, Pair, Mesh, Chain, LongChain, Star, Tail],
             Scene::Conflicts | Scene::Window => &[Pair, Mesh, Chain, LongChain, Star, Tail, Changing],
             Scene::Merge => &[Pair, Mesh],
-            Scene::Gap => &[OneWay, Pair, Pair, Mesh, Chain],
+            Scene::Gap | Scene::ForeignKeys => &[OneWay, Pair, Pair, Mesh, Chain],
             Scene::Copy => &[OneWay, OneWay, Pair, Chain],
             Scene::Crashes | Scene::Failover | Scene::Refill => {
                 &[OneWay, Pair, Pair, Mesh, Chain, LongChain, Star, Tail, Changing]
@@ -90,8 +93,8 @@ impl RunOptions {
     }
 }
 
-/// The scenes in which rows may be merged.
-const MERGING: [Scene; 8] = [
+/// The scenes in which rows may be merged, or may have foreign keys.
+const MIXED_IN: [Scene; 8] = [
     Scene::Conflicts,
     Scene::Conflicts,
     Scene::Crashes,
@@ -112,6 +115,10 @@ pub(super) struct Setup {
     pub shape: Shape,
     pub mutation: Option<Mutation>,
     pub merges: bool,
+    /// If there are any, applications write only the linked tables.
+    pub foreign_keys: Vec<ModelKey>,
+    /// Now and then they delete a row with `foreign_key_checks = 0`.
+    pub skips_checks: bool,
     /// Of each site.
     pub nodes: usize,
     /// Instances of each site. Those of one number replicate to each other.
@@ -173,19 +180,23 @@ pub(super) fn one_of<T: Copy>(rng: &mut StdRng, values: &[T]) -> T {
 
 impl Setup {
     pub fn draw(rng: &mut StdRng, options: RunOptions) -> Setup {
-        let fits = |scene: &Scene| options.shape.is_none_or(|shape| scene.shapes().contains(&shape));
+        let fits = |scene: &Scene| {
+            *scene != Scene::ForeignKeys && options.shape.is_none_or(|shape| scene.shapes().contains(&shape))
+        };
         let scenes: Vec<Scene> = Scene::value_variants().iter().copied().filter(fits).collect();
         let scene = options.scene.unwrap_or_else(|| one_of(rng, &scenes));
         let shape = options.shape.unwrap_or_else(|| one_of(rng, scene.shapes()));
-        let merges = scene == Scene::Merge;
-        let scene = if merges { one_of(rng, &MERGING) } else { scene };
-        let apart = shape != Shape::OneWay && !merges && rng.random_bool(0.15);
+        let (merges, is_linked) = (scene == Scene::Merge, scene == Scene::ForeignKeys);
+        let scene = if merges || is_linked { one_of(rng, &MIXED_IN) } else { scene };
+        let apart = shape != Shape::OneWay && !merges && !is_linked && rng.random_bool(0.15);
         let is_storm = rng.random_bool(0.33);
         let mut setup = Setup {
             scene,
             shape,
             mutation: options.mutation,
             merges,
+            foreign_keys: if is_linked { ModelKey::draw_all(rng) } else { Vec::new() },
+            skips_checks: is_linked && rng.random_bool(0.3),
             nodes: 1,
             groups: 1,
             tick_ms: 5,
@@ -255,7 +266,7 @@ impl Setup {
                     self.consistency = Consistency::Transaction;
                 }
             }
-            Scene::Crashes | Scene::Merge => {}
+            Scene::Crashes | Scene::Merge | Scene::ForeignKeys => {}
             Scene::Copy => (self.eras, self.apart) = (10, false),
             Scene::Clocks => {
                 // A node that starts takes its clock for right until it has stored a horizon, which waits for the floor of each relay.
@@ -302,6 +313,10 @@ impl Setup {
     /// Whether a copy is to fill the site.
     pub fn is_filled(&self, site: usize) -> bool {
         self.scene == Scene::Copy && site + 1 == self.shape.sites()
+    }
+
+    pub fn is_linked(&self) -> bool {
+        !self.foreign_keys.is_empty()
     }
 
     pub fn is_one_way(&self) -> bool {

@@ -1,5 +1,7 @@
 //! The binlog: transactions in the order of their commits.
 
+use std::collections::BTreeSet;
+
 use weft_core::filter::verdict::Verdict;
 use weft_core::gtid::MariaDbGtid;
 use weft_core::key_hash::KeyHash;
@@ -16,11 +18,36 @@ use crate::sim::row::{Row, RowPlace, TableId};
 /// What a transaction left in the binlog, in order.
 #[derive(Debug, Clone, PartialEq)]
 pub enum BinlogEvent {
-    Mark { of: MarkId, epoch: Epoch, mark: Mark },
-    Row { table: TableId, before: Option<Row>, after: Option<Row> },
+    Mark {
+        of: MarkId,
+        epoch: Epoch,
+        mark: Box<Mark>,
+    },
+    Row {
+        table: TableId,
+        before: Option<Row>,
+        after: Option<Row>,
+    },
+    /// The row before this was changed with `foreign_key_checks = 0`.
+    Unchecked,
+    /// A change that a cascade made. No reader of the binlog sees it, but a replica and a crash recovery make it again.
+    Unlogged {
+        table: TableId,
+        before: Row,
+        after: Option<Row>,
+    },
+    /// The row got a record in `weft.orphan`.
+    Orphan(RowPlace),
+    /// The row was put into the conflict log, because its parent is gone.
+    LostWithParent(RowPlace),
     Heartbeat(Micros),
     Credit(KeyHash, Option<Credit>),
-    Conflict { key: KeyHash, incoming: Version, local: Option<Version>, verdict: Verdict },
+    Conflict {
+        key: KeyHash,
+        incoming: Version,
+        local: Option<Version>,
+        verdict: Verdict,
+    },
 }
 
 /// A transaction of the binlog.
@@ -83,6 +110,26 @@ impl Database {
         let ConflictRecord { key, incoming_version: incoming, local_version: local, verdict, .. } = *record;
         self.session(session)?.events.push(BinlogEvent::Conflict { key, incoming, local, verdict });
         Ok(())
+    }
+
+    /// The same for a record of another kind.
+    ///
+    /// # Errors
+    /// Gone.
+    pub fn record(&mut self, session: SessionId, event: BinlogEvent) -> Result<(), Denied> {
+        self.session(session)?.events.push(event);
+        Ok(())
+    }
+
+    /// The open orphan records, with all that have been committed by now.
+    pub fn orphan_records(&mut self) -> &mut BTreeSet<RowPlace> {
+        let from = std::mem::replace(&mut self.orphans_read, self.binlog.len());
+        for event in self.binlog[from..].iter().flat_map(|logged| &logged.events) {
+            if let BinlogEvent::Orphan(place) = event {
+                self.orphans.insert(*place);
+            }
+        }
+        &mut self.orphans
     }
 
     /// Begins a new binlog file.

@@ -4,7 +4,12 @@
 use weft_core::sink::step::Isolation;
 
 use super::{BinlogEvent, Database, Denied, IndexId, Mode, SessionId, Undo};
-use crate::sim::row::{Row, TableId, WITH_UNIQUE};
+use crate::sim::row::{LINKED, Row, TableId, WITH_UNIQUE};
+
+/// Whether it has a secondary index, unique or not.
+fn has_index(table: TableId) -> bool {
+    table >= WITH_UNIQUE
+}
 
 impl Database {
     /// Looks a row up by primary key and locks it, and its gap if it is not there (REPEATABLE READ).
@@ -132,7 +137,7 @@ impl Database {
     }
 
     fn give_up_unique(&mut self, session: SessionId, table: TableId, row: Row) -> Result<(), Denied> {
-        if table != WITH_UNIQUE {
+        if !has_index(table) {
             return Ok(());
         }
         self.lock_record(session, IndexId::Unique(table), (row.unique, row.id), Mode::Exclusive)
@@ -141,11 +146,11 @@ impl Database {
     /// A place in the secondary index. The look for duplicates locks the equal entries and what is
     /// before and behind them, under READ COMMITTED too.
     fn take_unique(&mut self, session: SessionId, table: TableId, row: Row) -> Result<(), Denied> {
-        if table != WITH_UNIQUE {
+        if !has_index(table) {
             return Ok(());
         }
         let (index, entry) = (IndexId::Unique(table), (row.unique, row.id));
-        if row.unique != 0 {
+        if row.unique != 0 && table == WITH_UNIQUE {
             let equal: Vec<_> = self.secondary[usize::from(table)]
                 .range((row.unique, 0)..=(row.unique, u16::MAX))
                 .map(|(entry, live)| (*entry, *live))
@@ -206,7 +211,7 @@ impl Database {
                 old
             }
         };
-        if table == WITH_UNIQUE {
+        if has_index(table) {
             if let Some(old) = old {
                 self.secondary[at].insert((old.unique, id), false);
             }
@@ -224,7 +229,10 @@ impl Database {
                 self.marked.remove(&(table, id));
             }
         }
-        let table = WITH_UNIQUE;
+        (WITH_UNIQUE..LINKED.end).for_each(|table| self.purge_index(table));
+    }
+
+    fn purge_index(&mut self, table: TableId) {
         let marked: Vec<_> = self.secondary[usize::from(table)]
             .iter()
             .filter(|(_, live)| !**live)

@@ -49,7 +49,7 @@ impl Database {
         let mark = stored.mark();
         let open = self.session(session)?;
         open.undo.push(Undo::Mark(of));
-        open.events.push(BinlogEvent::Mark { of, epoch, mark });
+        open.events.push(BinlogEvent::Mark { of, epoch, mark: Box::new(mark) });
         open.foreign = true;
         Ok(true)
     }

@@ -8,13 +8,14 @@
 mod binlog;
 mod change;
 mod credits;
+mod foreign_keys;
 mod locks;
 mod marks;
 mod server;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::row::{Row, TABLES, TableId};
+use super::row::{LINKED, Row, RowPlace, TableId};
 
 pub use binlog::{BinlogEvent, Logged};
 pub use locks::{Entry, IndexId, Mode, What};
@@ -45,7 +46,7 @@ pub enum Denied {
     Waits(SessionId),
     /// 1062.
     Duplicate,
-    /// 1032, or a statement that matched no row.
+    /// 1032, a statement that matched no row, or one that a foreign key forbids.
     Missing,
     /// The connection is gone.
     Gone,
@@ -72,6 +73,10 @@ pub struct Database {
     /// What a dump brought that was loaded: in the server and its replicas, and in no binlog of theirs.
     pub(super) loaded: Vec<Logged>,
     pub binlog: Vec<Logged>,
+    /// The orphan records of the first `orphans_read` transactions that are still open. A server that has lost commits, or
+    /// a promoted one, opens all records again.
+    pub(super) orphans: BTreeSet<RowPlace>,
+    orphans_read: usize,
     position: LogPosition,
     /// Of the last transaction's GTID.
     sequence: u64,
@@ -103,9 +108,9 @@ impl Default for Database {
         Database {
             server_id: 1,
             life: 0,
-            tables: vec![BTreeMap::new(); usize::from(TABLES)],
+            tables: vec![BTreeMap::new(); usize::from(LINKED.end)],
             marked: BTreeSet::new(),
-            secondary: vec![BTreeMap::new(); usize::from(TABLES)],
+            secondary: vec![BTreeMap::new(); usize::from(LINKED.end)],
             locks: Vec::new(),
             sessions: BTreeMap::new(),
             next_session: 1,
@@ -114,6 +119,8 @@ impl Default for Database {
             credits: BTreeMap::new(),
             loaded: Vec::new(),
             binlog: Vec::new(),
+            orphans: BTreeSet::new(),
+            orphans_read: 0,
             position: LogPosition { log_index: 1, log_pos: 4 },
             sequence: 0,
             transaction_bytes: 100,

@@ -150,8 +150,13 @@ impl Database {
                     }
                     self.put(*table, id, *after);
                 }
+                BinlogEvent::Unlogged { table, before, after } => self.put(*table, before.id, *after),
                 BinlogEvent::Credit(key, credit) => self.put_credit(*key, credit.clone()),
-                BinlogEvent::Heartbeat(_) | BinlogEvent::Conflict { .. } => {}
+                BinlogEvent::Unchecked
+                | BinlogEvent::Orphan(_)
+                | BinlogEvent::LostWithParent(_)
+                | BinlogEvent::Heartbeat(_)
+                | BinlogEvent::Conflict { .. } => {}
             }
         }
     }

@@ -20,6 +20,7 @@ use weft_actors::ports::{Clock, EventBuffer, Peers};
 use weft_actors::report::metrics::DirectionMetrics;
 use weft_actors::trace::direction::DirectionTrace;
 use weft_actors::trace::source::SourceTrace;
+use weft_core::cascade::{CascadeGraph, CascadeKey};
 use weft_core::channel::schedule::ScheduleConfig;
 use weft_core::channel::throttle::RateLimit;
 use weft_core::filter::decide::ConflictRule;
@@ -29,6 +30,7 @@ use weft_core::ledger::Ledger;
 use weft_core::scn::Scn;
 use weft_core::sink::apply::{ApplyConfig, row_events};
 use weft_core::sink::merge::{Merging, Sums};
+use weft_core::tables::NameCase;
 
 use super::gossip::peer_address;
 use super::{CLUSTER, NodeSetup};
@@ -120,7 +122,7 @@ impl NodeSetup {
             merges: Vec::from_iter((self.setup.merges && place.site == 0).then(tables)),
             outgoing: self.topology.targets(place.site).map(outgoing).collect(),
             heartbeat: Some(Duration::from_secs(1)),
-            leaves_room: false,
+            leaves_room: self.setup.is_linked(),
             conflict_window: self.setup.conflict_window,
             inbound_time: inbound_time(inbound.clone()),
             checkpoint_interval: Duration::from_secs(1),
@@ -214,7 +216,13 @@ impl NodeSetup {
             },
             batch_rows_max: setup.batch_rows,
             fence_timeout: Duration::from_secs(2),
-            target: Arc::new(ModelTarget::new(self.way(target), source, store.clone(), ledger.clone())),
+            target: Arc::new(ModelTarget::new(
+                self.way(target),
+                source,
+                self.cascades(source.site, place),
+                store.clone(),
+                ledger.clone(),
+            )),
             ledger,
             pulls: Arc::new(move |PullFrom { after, renews_to, receipts }| {
                 puller::spawn(peers.clone(), PullerConfig { after, renews_to, receipts, ..puller.clone() })
@@ -226,6 +234,23 @@ impl NodeSetup {
             board: Board::default(),
         };
         RunningDirection::new(args, paused)
+    }
+
+    /// The foreign keys that the direction from a site into an instance goes by.
+    fn cascades(&self, from: usize, to: InstancePlace) -> CascadeGraph {
+        let keys = self.setup.foreign_keys.iter().map(|key| key.described());
+        if !self.setup.is_linked() || self.setup.is_one_way() {
+            return CascadeGraph::new(keys.filter(CascadeKey::acts), NameCase::Matters);
+        }
+        let is_shown =
+            |key: &CascadeKey| key.on_delete.is_some() || !self.setup.has(Mutation::NoRestrictKeys);
+        let is_third = |site: &usize| self.topology.sources(from).any(|other| other == *site);
+        let mut mesh = Vec::from_iter(self.topology.sources(to.site).filter(is_third));
+        if !mesh.is_empty() {
+            mesh.push(from);
+        }
+        let mesh = mesh.into_iter().map(|site| to.at(site).id()).collect();
+        CascadeGraph::two_way(keys.filter(is_shown).collect(), NameCase::Matters).in_mesh(mesh)
     }
 
     /// The nodes that may serve a source, the best first.

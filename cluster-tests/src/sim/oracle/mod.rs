@@ -7,10 +7,12 @@
 //! | `versions` | the versions in those frames, and the rows that they stand for |
 //! | `records` | the writes that lost, and what the sites have of them in `weft.conflict` |
 //! | `gaps` | the same for writes that nobody captured |
+//! | `families` | orphans, and the writes that were lost in tables with foreign keys |
 //! | `binlogs` | what the databases commit |
 //! | `stops` | why a capture or a direction says that it stands still |
 
 pub(super) mod binlogs;
+pub(super) mod families;
 pub(super) mod frames;
 pub(super) mod gaps;
 mod records;
@@ -47,6 +49,8 @@ pub enum Broken {
     NotOnRecord,
     /// Sites hold different rows.
     SitesDiffer,
+    /// A row lacks its parent, and no site has an open record of that.
+    Orphan,
     /// A merged sum is not what applications added to it.
     WrongSum,
     /// A transaction was split.

@@ -80,7 +80,7 @@ fn loser(event: &BinlogEvent) -> Option<(Option<KeyHash>, Version)> {
         Verdict::LocalWon | Verdict::IncomingEvicted => Some((Some(key), incoming)),
         Verdict::IncomingWon => Some((Some(key), local?)),
         Verdict::LocalEvicted => Some((None, local?)),
-        Verdict::Merged => None,
+        Verdict::Merged | Verdict::ParentDeleted | Verdict::Restricted => None,
     }
 }
 

@@ -13,7 +13,7 @@ use super::{Broken, Failure};
 use crate::sim::coverage::{Situation, saw, saw_if};
 use crate::sim::database::{Database, Logged};
 use crate::sim::ports::copy::first_rows;
-use crate::sim::row::{self, Row, RowPlace, TABLES, TableId};
+use crate::sim::row::{self, LINKED, Row, RowPlace, TableId};
 use crate::sim::setup::{Scene, Setup};
 use crate::sim::time::{BEGINNING, is_ahead};
 use crate::sim::topology::InstancePlace;
@@ -26,6 +26,8 @@ const BATCH_HEARTBEATS: u32 = 10;
 pub struct VersionOracle {
     /// The first site merges.
     merges: bool,
+    /// Servers change rows without logging that, so the versions do not say what a row is.
+    is_linked: bool,
     /// Capture may go on where the server, or the ledger, has lost what was captured.
     begins_anew: bool,
     /// What each key stands for.
@@ -49,7 +51,7 @@ impl VersionOracle {
     pub fn new(setup: &Setup) -> VersionOracle {
         let ids = setup.ids * setup.eras * setup.shape.sites() as u16;
         let places =
-            (0..TABLES).flat_map(|table| (1..=ids).map(move |id| (row::key(table, id), (table, id))));
+            (0..LINKED.end).flat_map(|table| (1..=ids).map(move |id| (row::key(table, id), (table, id))));
         let first = (setup.scene == Scene::Copy).then(|| first_rows(setup).changes()).into_iter().flatten();
         let expected = first.map(|(place, row)| (place, (Version::copied(InstanceId(0)), row))).collect();
         let begins_anew = setup.scene == Scene::Gap;
@@ -57,6 +59,7 @@ impl VersionOracle {
             expected,
             begins_anew,
             merges: setup.merges,
+            is_linked: setup.is_linked(),
             places: places.collect(),
             ..VersionOracle::default()
         }
@@ -65,7 +68,8 @@ impl VersionOracle {
     /// For the journal: `kind table.id time@origin` of each row.
     pub fn brief(&self, frames: &[Transaction]) -> String {
         let row = |row: &RowStamp| {
-            let ((table, id), version) = (self.places[&row.key], row.version);
+            let Some((table, id)) = self.places.get(&row.key) else { return "request".to_owned() };
+            let version = row.version;
             format!("{:?} {table}.{id} {}@{}", row.kind, version.time.since(BEGINNING), version.origin.0)
         };
         let rows = frames.iter().filter_map(Transaction::rows).flat_map(|rows| &rows.rows);
@@ -90,6 +94,9 @@ impl VersionOracle {
             }
         }
         saw_if(frames.len() > 1, Situation::LargeTransaction);
+        if self.is_linked {
+            return self.check_rise(at.site, logged, frames);
+        }
         self.check_bases(at, frames)?;
         let changes = logged.changes();
         let rows = frames.iter().filter_map(Transaction::rows).flat_map(|rows| &rows.rows);
@@ -128,6 +135,26 @@ impl VersionOracle {
                 saw_if(row.kind != RowKind::Evict && !has_event, Situation::Carried);
                 self.row(at, logged, frame, row, has_event)?;
             }
+        }
+        Ok(())
+    }
+
+    /// Of linked tables: no transaction leaves a row with a lower version than it had.
+    fn check_rise(&mut self, site: usize, logged: &Logged, frames: &[Transaction]) -> Result<(), Failure> {
+        let rows = frames.iter().filter_map(Transaction::rows).flat_map(|rows| &rows.rows);
+        let mut last: BTreeMap<RowPlace, Version> = BTreeMap::new();
+        for (place, version) in rows.filter_map(|row| Some((*self.places.get(&row.key)?, row.version))) {
+            last.entry(place).and_modify(|last| *last = version.max(*last)).or_insert(version);
+        }
+        let changes = logged.changes();
+        for (place, version) in last {
+            let known = self.known.entry((site, place)).or_insert(version);
+            if version < *known && changes.iter().any(|(changed, _)| *changed == place) {
+                let what =
+                    format!("site {site}: {place:?} fell from {known:?} to {version:?} at {:?}", logged.end);
+                return Err(Failure::new(Broken::VersionFell, what));
+            }
+            *known = version.max(*known);
         }
         Ok(())
     }
@@ -310,7 +337,7 @@ impl VersionOracle {
         let rows = self.expected.iter();
         let expected: Vec<_> =
             rows.filter_map(|((table, _), (_, row))| row.map(|row| (*table, row))).collect();
-        if first != expected {
+        if first != expected && !self.is_linked {
             let what = differences("every site", &first, "the greatest versions", &expected);
             return Err(Failure::new(Broken::Lost, what));
         }

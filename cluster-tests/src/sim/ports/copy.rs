@@ -131,9 +131,9 @@ fn select(database: &Database, query: &ChunkQuery, unseen: usize) -> ChunkRows {
     }
 }
 
-fn version(table: TableId) -> TableVersion {
+pub(super) fn version(table: TableId) -> TableVersion {
     let ([map, _], facts) =
-        (events::insert(table, Row { id: 0, unique: 0, value: 0 }), source::facts(&row::name(table)));
+        (events::insert(table, Row { id: 0, unique: 0, value: 0 }), source::facts(&row::name(table), &[]));
     let columns = facts
         .columns
         .into_iter()

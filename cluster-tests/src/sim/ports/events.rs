@@ -2,12 +2,13 @@
 
 use weft_core::binlog::event::{CHECKSUM_BYTES, EventHeader, EventType, FLAG_ARTIFICIAL, HEADER_BYTES};
 use weft_core::binlog::resume::log_name;
+use weft_core::binlog::rows::NO_FOREIGN_KEY_CHECKS;
 use weft_core::mark::{Epoch, Mark};
 use weft_core::scn::LogPosition;
 use weft_core::time::Micros;
 
 use crate::sim::database::{BinlogEvent, LOG_BASE, Logged, MarkId};
-use crate::sim::row::{self, Row, TableId, UNIQUE_BIT};
+use crate::sim::row::{self, LINKED, Row, TableId, UNIQUE_BIT};
 use crate::sim::topology::InstancePlace;
 
 const SHORT: u8 = 2;
@@ -17,6 +18,8 @@ const BLOB: u8 = 252;
 /// Event types that the format description event tells of.
 const TYPES: usize = 171;
 const ENDS_STATEMENT: u8 = 1;
+/// The flags of a rows event follow its table id.
+const FLAGS_AT: usize = HEADER_BYTES + 6;
 
 /// Head of an event: who wrote it, when in seconds, and the position after it.
 #[derive(Debug, Clone, Copy)]
@@ -88,13 +91,26 @@ pub fn transaction(place: InstancePlace, server_id: u32, logged: &Logged) -> Vec
     gtid.extend(logged.gtid.domain.to_le_bytes());
     gtid.extend([4, 0, 0, 0, 0, 0, 0]);
     let mut events = vec![commit.event(EventType::Gtid, 0, &gtid)];
-    for event in &logged.events {
+    for (at, event) in logged.events.iter().enumerate() {
         events.extend(match event {
-            BinlogEvent::Row { table, before, after } => row(within, *table, *before, *after),
+            BinlogEvent::Row { table, before, after } => {
+                let [map, mut rows] = row(within, *table, *before, *after);
+                let is_unchecked =
+                    logged.foreign || logged.events.get(at + 1) == Some(&BinlogEvent::Unchecked);
+                if is_unchecked && LINKED.contains(table) {
+                    rows[FLAGS_AT] |= NO_FOREIGN_KEY_CHECKS as u8;
+                }
+                [map, rows]
+            }
             BinlogEvent::Mark { epoch, mark, of } => self::mark(within, place, *of, *epoch, mark),
             BinlogEvent::Heartbeat(written) => heartbeat(within, &place.name(), *written),
             // They say nothing to a reader.
-            BinlogEvent::Credit(..) | BinlogEvent::Conflict { .. } => continue,
+            BinlogEvent::Credit(..)
+            | BinlogEvent::Conflict { .. }
+            | BinlogEvent::Unchecked
+            | BinlogEvent::Orphan(_)
+            | BinlogEvent::LostWithParent(_)
+            | BinlogEvent::Unlogged { .. } => continue,
         });
     }
     events.push(Head { log_pos: end, ..commit }.event(

@@ -1,5 +1,6 @@
 //! An instance as the actors see it: what `weft-mysql` is for a real server.
 
+mod cascade;
 pub mod copy;
 mod dump;
 mod events;

@@ -9,9 +9,10 @@ use weft_actors::ports::Session;
 use weft_core::mark::{Epoch, Mark};
 use weft_core::scn::LogPosition;
 use weft_core::sink::step::{Outcome, Step};
+use weft_core::transaction::note::RowNote;
 
 use super::{ServerRoute, statement};
-use crate::sim::coverage::{Situation, saw};
+use crate::sim::coverage::{Situation, saw, saw_if};
 use crate::sim::database::{Denied, MarkId, SessionId};
 use crate::sim::instance::ModelServer;
 use crate::sim::mutation::Mutation;
@@ -79,9 +80,13 @@ impl ModelSession {
     }
 
     fn write_mark(&self, server: &mut ModelServer, mut mark: Mark) -> Result<Outcome, Denied> {
+        let is_restating = mark.notes.iter().any(|noted| noted.note == RowNote::Restated);
+        saw_if(is_restating, Situation::Restated);
+        saw_if(!mark.requests.is_empty(), Situation::Requested);
         match self.way.setup.mutation {
             Some(Mutation::NoNames) => mark.named.clear(),
             Some(Mutation::NoCarriedRows) => mark.carried.clear(),
+            Some(Mutation::NoRestatements) if is_restating => mark.carried.clear(),
             _ => {}
         }
         let fences = !self.way.setup.has(Mutation::NoFence);

@@ -14,8 +14,9 @@ use weft_core::binlog::begin::{BinlogPlace, StartAt};
 use weft_core::binlog::epochs::EarlierEpochs;
 use weft_core::binlog::primary::LastCaptured;
 use weft_core::binlog::resume::{Resume, log_name, split_log_name};
-use weft_core::catalog::UniqueKey;
+use weft_core::catalog::{ForeignKey, UniqueKey};
 use weft_core::gtid::Gtid;
+use weft_core::key::PRIMARY;
 use weft_core::scn::{LogPosition, Scn};
 use weft_core::stamp::ClockQuestion;
 use weft_core::stop::StopCode;
@@ -28,6 +29,7 @@ use crate::sim::coverage::{Situation, saw, saw_if};
 use crate::sim::instance::{GapEnd, ModelServer};
 use crate::sim::mutation::Mutation;
 use crate::sim::row::{self, WITH_UNIQUE};
+use crate::sim::schema::ModelKey;
 
 /// How often it is asked who the primary is, as a real source does.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -47,7 +49,7 @@ fn lost(why: &str) -> SourceError {
     SourceError::Purged(StopCode::BinlogPurged.because(why))
 }
 
-pub(super) fn facts(table: &TableName) -> TableFacts {
+pub(super) fn facts(table: &TableName, keys: &[ModelKey]) -> TableFacts {
     let column = |(name, column_type): (&str, &str)| ColumnFacts {
         name: name.into(),
         column_type: column_type.into(),
@@ -61,7 +63,13 @@ pub(super) fn facts(table: &TableName) -> TableFacts {
     let columns = columns.into_iter().map(column).collect();
     let unique = UniqueKey { name: "u".into(), columns: vec![2] };
     let unique_keys = if *table == row::name(WITH_UNIQUE) { vec![unique] } else { vec![] };
-    TableFacts { columns, primary_key: vec![1], unique_keys, foreign_keys: vec![] }
+    let described = |key: &ModelKey| ForeignKey {
+        parent: row::name(key.parent),
+        parent_key: PRIMARY.into(),
+        columns: vec![2],
+    };
+    let foreign_keys = keys.iter().filter(|key| row::name(key.child) == *table).map(described).collect();
+    TableFacts { columns, primary_key: vec![1], unique_keys, foreign_keys }
 }
 
 impl ModelSource {
@@ -152,7 +160,7 @@ impl Source for ModelSource {
         &'a self,
         table: &'a TableName,
     ) -> BoxFuture<'a, Result<Option<TableFacts>, SourceError>> {
-        self.ask(|_| Some(facts(table))).boxed()
+        self.ask(|_| Some(facts(table, &self.way.setup.foreign_keys))).boxed()
     }
 
     fn history(&self) -> BoxFuture<'_, Result<Option<CaptureStart>, SourceError>> {

@@ -4,15 +4,17 @@ use std::sync::Arc;
 
 use weft_core::binlog::rows::RowsKind;
 use weft_core::binlog::write::row_event;
+use weft_core::filter::verdict::Verdict;
 use weft_core::flavour::Flavour;
 use weft_core::sink::merge::{Derivations, HeldRow, HeldTable};
-use weft_core::sink::step::{Found, LockBy, LockRow, Outcome, RowSeen, RowWrite, Step, WriteOp};
+use weft_core::sink::step::{Found, LockBy, LockRow, Outcome, ReadRow, RowSeen, RowWrite, Step, WriteOp};
 use weft_core::time::Micros;
 use weft_core::transaction::Span;
 
+use super::cascade;
 use crate::sim::coverage::{Situation, saw_if};
 use crate::sim::database::{Database, Denied, SessionId};
-use crate::sim::row::{self, Row};
+use crate::sim::row::{self, LINKED, Row};
 
 /// Carries out a step that is neither a mark nor a commit. `written` counts the rows of a `Write` that are
 /// written: one that had to wait is run again with it.
@@ -35,7 +37,9 @@ pub fn run(
         // These tables check and compute nothing.
         Step::Rehearse(rows) => return Ok(Outcome::Locked(vec![Found::Yes; rows.len()])),
         Step::ReadPosition => return Ok(Outcome::Position(database.position())),
-        Step::ReadRows(rows) => return Ok(Outcome::RowsRead(vec![RowSeen::There; rows.len()])),
+        Step::ReadRows(rows) => {
+            return Ok(Outcome::RowsRead(rows.iter().map(|read| seen(database, read)).collect()));
+        }
         Step::Savepoint => database.savepoint(session)?,
         Step::RollBackToSavepoint => database.roll_back_to_savepoint(session)?,
         Step::Write(writes) => {
@@ -55,11 +59,15 @@ pub fn run(
                 .try_for_each(|(key, credit)| database.write_credit(session, *key, credit.clone()))?;
         }
         Step::RecordConflicts(records) => {
+            saw_if(
+                records.iter().any(|record| record.verdict == Verdict::Restricted),
+                Situation::RemovalRefused,
+            );
             records.iter().try_for_each(|record| database.record_conflict(session, record))?;
         }
         Step::RollBack => database.roll_back(session),
         Step::DeleteSome(_) => unreachable!("the simulated tables have keys"),
-        Step::Cascade(_) => unreachable!("the simulated foreign keys do not cascade"),
+        Step::Cascade(step) => return cascade::run(database, session, step, written),
         Step::AwaitLedger(_)
         | Step::WriteMark(_)
         | Step::Commit
@@ -97,6 +105,26 @@ fn lock(database: &mut Database, session: SessionId, rows: &[LockRow]) -> Result
         })
     };
     rows.iter().map(lock_one).collect()
+}
+
+/// Only rows of linked tables are looked at. The oracles of the others need a record of every conflict.
+fn seen(database: &Database, read: &ReadRow) -> RowSeen {
+    let image = |span: Span| Row::read(read.row.delivery.transaction.bytes(span));
+    let (table, own) = image(read.row.image);
+    let is_as_before = |row: &Row, before: Row| {
+        let is_alike = |column: fn(&Row) -> u64| {
+            column(row) == column(&before) || read.only_changed && column(&before) == column(&own)
+        };
+        is_alike(|row| row.unique.into()) && is_alike(|row| row.value)
+    };
+    match database.tables[usize::from(table)].get(&own.id) {
+        _ if !LINKED.contains(&table) => RowSeen::There,
+        None => RowSeen::Gone,
+        Some(row) if read.before.is_some_and(|before| is_as_before(row, image(before).1)) => {
+            RowSeen::AsBefore
+        }
+        Some(_) => RowSeen::There,
+    }
 }
 
 /// All sites have the same tables.

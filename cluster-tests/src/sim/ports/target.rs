@@ -7,6 +7,7 @@ use futures::future::BoxFuture;
 use weft_actors::binlog::ledger::SharedLedger;
 use weft_actors::ports::{Recovered, Session, Target, TargetError, WatermarkStore};
 use weft_actors::testing::store::ModelStore;
+use weft_core::cascade::CascadeGraph;
 use weft_core::channel::recovery::{StoredWatermark, start_after};
 use weft_core::mark::{Epoch, Mark};
 use weft_core::scn::Scn;
@@ -25,6 +26,7 @@ use crate::sim::topology::InstancePlace;
 pub struct ModelTarget {
     way: ServerRoute,
     source: InstancePlace,
+    cascades: Arc<CascadeGraph>,
     /// These two are the node's. No server sees them; oracles, coverage and mutations do.
     store: ModelStore,
     ledger: Option<Arc<SharedLedger>>,
@@ -39,10 +41,11 @@ impl ModelTarget {
     pub fn new(
         way: ServerRoute,
         source: InstancePlace,
+        cascades: CascadeGraph,
         store: ModelStore,
         ledger: Option<Arc<SharedLedger>>,
     ) -> ModelTarget {
-        ModelTarget { way, source, store, ledger, raised: Mutex::default() }
+        ModelTarget { way, source, cascades: Arc::new(cascades), store, ledger, raised: Mutex::default() }
     }
 
     fn mark_id(&self, shard: u16) -> MarkId {
@@ -210,6 +213,10 @@ impl Target for ModelTarget {
             }
         }
         .boxed()
+    }
+
+    fn cascades(&self) -> Arc<CascadeGraph> {
+        Arc::clone(&self.cascades)
     }
 
     fn record_skip<'a>(&'a self, _: Scn, _: &'a str) -> BoxFuture<'a, Result<(), TargetError>> {

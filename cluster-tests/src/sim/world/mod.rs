@@ -4,6 +4,7 @@ mod configuration;
 mod faults;
 mod journal;
 mod operator;
+mod orphans;
 mod quiet;
 mod site;
 mod strike;
@@ -187,6 +188,9 @@ impl World {
     fn play(&mut self, faults: &mut Faults) -> Result<(RunEnd, u64), Failure> {
         self.load_until(self.setup.load_ms, faults)?;
         let settled_ms = self.settle()?;
+        if self.setup.is_linked() {
+            self.settle_orphans()?;
+        }
         let end = match self.compare()? {
             true if self.setup.scene == Scene::Gap => self.begin_anew(faults).map(|()| RunEnd::Equal)?,
             true => RunEnd::Stopped,

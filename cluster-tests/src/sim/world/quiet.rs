@@ -7,13 +7,15 @@ use super::{LOOK_EVERY_MS, World};
 use crate::sim::database::{Database, MarkId};
 use crate::sim::mutation::Mutation;
 use crate::sim::oracle::stops::{lacks_history, waits_for_server};
-use crate::sim::oracle::{Broken, Failure, binlogs};
+use crate::sim::oracle::{Broken, Failure, binlogs, families};
 use crate::sim::setup::Scene;
 use crate::sim::time::now_ms;
 use crate::sim::topology::InstancePlace;
 
 /// Once nothing fails any more, the sites may go for so long without getting on or being at rest.
 const STALLED_MAX_MS: u64 = 60_000;
+/// In a mesh, the results of a cascade wait so long for a removal that a halted site never sends.
+const CAUSE_AWAITED_MS: u64 = 60_000;
 /// However they get on, they are at rest within so many ticks more.
 const BACKLOG_TICKS: u64 = 60_000;
 /// And within so many times the way between two sites: with little credit a backlog takes it for every few changes.
@@ -26,6 +28,7 @@ impl World {
     pub(super) fn settle(&mut self) -> Result<u64, Failure> {
         let began = now_ms();
         let backlog_ms = BACKLOG_TICKS * self.setup.tick_ms + BACKLOG_WAYS * self.setup.distance_ms;
+        let stalled_max_ms = STALLED_MAX_MS + if self.setup.is_linked() { CAUSE_AWAITED_MS } else { 0 };
         let (mut rests_since, mut applied, mut may_write) = (None, (0, began), false);
         loop {
             self.tick()?;
@@ -52,7 +55,7 @@ impl World {
             if let Some(count) = Some(self.transactions_applied()).filter(|count| *count != applied.0) {
                 applied = (count, now);
             }
-            if now - changed.max(applied.1) > STALLED_MAX_MS || now - began > STALLED_MAX_MS + backlog_ms {
+            if now - changed.max(applied.1) > stalled_max_ms || now - began > stalled_max_ms + backlog_ms {
                 return Err(match unsettled {
                     Some(what) => {
                         Failure::new(Broken::NoEnd, format!("{} ms after the last fault {what}", now - began))
@@ -183,7 +186,9 @@ impl World {
     pub(super) fn compare(&self) -> Result<bool, Failure> {
         let (halted, running): (Vec<_>, Vec<_>) =
             self.places().partition(|place| self.sites[place.site].is_halted());
+        // A halted site may have made, or may owe, a correction that only some of the others have.
         if self.is_cut_off()
+            || self.setup.is_linked() && !halted.is_empty()
             || running.iter().any(|place| self.is_unfilled(*place))
             || halted.iter().any(|place| self.sites[place.site].topology.passes_on(place.site))
         {
@@ -232,6 +237,10 @@ impl World {
             let servers: Vec<_> =
                 self.sites.iter().map(|site| site.instances[group].instance.server()).collect();
             let databases: Vec<_> = servers.iter().map(|server| &server.database).collect();
+            if self.setup.is_linked() {
+                families::orphans_are_reported(&self.setup.foreign_keys, &databases)?;
+                return families::losses_are_on_record(&databases);
+            }
             // A dump brings no versions: once ledgers forget, nothing tells which write a writer saw in it.
             let has_dump = databases.iter().any(|database| !database.loaded.is_empty());
             if has_dump && self.setup.scene == Scene::Window {

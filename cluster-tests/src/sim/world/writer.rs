@@ -7,7 +7,8 @@ use weft_core::time::Micros;
 
 use crate::sim::database::{Database, Denied, SessionId};
 use crate::sim::instance::Instance;
-use crate::sim::row::{AGAIN, Row, TableId, WITH_UNIQUE};
+use crate::sim::row::{AGAIN, LINKED, Row, TableId, WITH_UNIQUE};
+use crate::sim::schema::ModelKey;
 use crate::sim::setup::Setup;
 use crate::sim::time::now_ms;
 
@@ -29,6 +30,10 @@ enum SimStatement {
     Delete(TableId, u16),
     /// Adds to the value; inserts a row that is not there.
     Add(TableId, u16, u64),
+    /// Deletes the row if it is there, and inserts this one.
+    Replace(TableId, Row),
+    /// With `foreign_key_checks = 0`.
+    DeleteUnchecked(TableId, u16),
 }
 
 /// A client with one connection.
@@ -49,14 +54,21 @@ impl SimWriter {
         let database = &mut server.database;
         match self.session.filter(|session| database.is_connected(*session)) {
             _ if server.is_down => {}
-            Some(session) => self.go_on(database, session, now, rng),
+            Some(session) => self.go_on(database, session, &setup.foreign_keys, now, rng),
             None => self.begin(database, instance.place.site, setup, now, values, rng),
         }
         let ticks_max = if self.session.is_some() { STATEMENT_TICKS } else { setup.pause_ticks };
         self.due_ms = now_ms() + setup.tick_ms * rng.random_range(1..=ticks_max);
     }
 
-    fn go_on(&mut self, database: &mut Database, session: SessionId, now: Micros, rng: &mut StdRng) {
+    fn go_on(
+        &mut self,
+        database: &mut Database,
+        session: SessionId,
+        keys: &[ModelKey],
+        now: Micros,
+        rng: &mut StdRng,
+    ) {
         let Some(statement) = self.plan.first().copied() else {
             // The server stamps a transaction with the start of a statement, at times long before.
             let began = database.began(session).unwrap_or(now);
@@ -64,7 +76,7 @@ impl SimWriter {
             database.commit(session, time).expect("it is connected");
             return self.end(database);
         };
-        match run(database, session, statement) {
+        match database.atomically(session, |database| run(database, session, keys, statement)) {
             Err(Denied::Waits(_)) if self.waited < WAITS_MAX => self.waited += 1,
             Err(Denied::Waits(_) | Denied::Gone) => self.end(database),
             Ok(()) | Err(Denied::Duplicate | Denied::Missing) => {
@@ -109,6 +121,11 @@ impl SimWriter {
             let number = (first + rng.random_range(0..count)) % (count * setup.eras);
             if setup.apart { number * setup.shape.sites() as u16 + site as u16 + 1 } else { number + 1 }
         };
+        if setup.is_linked() {
+            *values += 1;
+            let ids = [(); 2].map(|()| choose(rng, setup.ids));
+            return self.plan.push(linked_statement(setup, ids, *values, rng));
+        }
         let table = if rng.random_bool(0.65) { WITH_UNIQUE } else { 0 };
         let mut id = || choose(rng, setup.ids);
         let (one, other) = (id(), id());
@@ -151,20 +168,51 @@ impl SimWriter {
     }
 }
 
-fn run(database: &mut Database, session: SessionId, statement: SimStatement) -> Result<(), Denied> {
-    match statement {
-        SimStatement::Insert(table, row) => database.insert(session, table, row),
-        SimStatement::Update(table, id, value, unique, to) => {
-            let Some(row) = database.lock_by_id(session, table, id)? else {
-                return database.insert(session, table, Row { id, unique: unique.unwrap_or(0), value });
-            };
-            let after = Row { id: to.unwrap_or(id), unique: unique.unwrap_or(row.unique), value };
-            database.update(session, table, id, after)
-        }
-        SimStatement::Add(table, id, value) => match database.lock_by_id(session, table, id)? {
-            Some(row) => database.update(session, table, id, Row { value: row.value + value, ..row }),
-            None => database.insert(session, table, Row { id, unique: 0, value }),
-        },
-        SimStatement::Delete(table, id) => database.delete(session, table, id),
+/// `other` is the row's parent, or its new id.
+fn linked_statement(setup: &Setup, [id, other]: [u16; 2], value: u64, rng: &mut StdRng) -> SimStatement {
+    let table = if rng.random_bool(0.2) { LINKED.start } else { rng.random_range(LINKED) };
+    let parent = if table != LINKED.start && rng.random_bool(0.85) { other } else { 0 };
+    let row = Row { id, unique: parent, value };
+    match rng.random_range(0..24) {
+        0..11 => SimStatement::Insert(table, row),
+        11..14 => SimStatement::Update(table, id, value, None, None),
+        14..17 => SimStatement::Update(table, id, value, Some(parent), None),
+        17 | 18 => SimStatement::Update(table, id, value, None, Some(other)),
+        19 => SimStatement::Replace(table, row),
+        20 if setup.skips_checks => SimStatement::DeleteUnchecked(table, id),
+        _ => SimStatement::Delete(table, id),
     }
+}
+
+fn run(
+    database: &mut Database,
+    session: SessionId,
+    keys: &[ModelKey],
+    statement: SimStatement,
+) -> Result<(), Denied> {
+    let (table, change) = match statement {
+        SimStatement::Insert(table, row) => (table, (None, Some(row))),
+        SimStatement::Update(table, id, value, unique, to) => {
+            let before = database.lock_by_id(session, table, id)?;
+            let after = match before {
+                Some(row) => Row { id: to.unwrap_or(id), unique: unique.unwrap_or(row.unique), value },
+                None => Row { id, unique: unique.unwrap_or(0), value },
+            };
+            (table, (before, Some(after)))
+        }
+        SimStatement::Add(table, id, value) => {
+            let before = database.lock_by_id(session, table, id)?;
+            let row = before.unwrap_or(Row { id, unique: 0, value: 0 });
+            (table, (before, Some(Row { value: row.value + value, ..row })))
+        }
+        SimStatement::Delete(table, id) => (table, (database.lock_by_id(session, table, id)?, None)),
+        SimStatement::Replace(table, row) => {
+            if let Some(old) = database.lock_by_id(session, table, row.id)? {
+                database.write_checked(session, keys, table, (Some(old), None))?;
+            }
+            (table, (None, Some(row)))
+        }
+        SimStatement::DeleteUnchecked(table, id) => return database.delete_unchecked(session, table, id),
+    };
+    database.write_checked(session, keys, table, change)
 }
