@@ -45,7 +45,7 @@ pub async fn measure(source: &Server, target: &Server, first: u64) -> Latency {
     Latency { p50: took[took.len() / 2], p99: took[took.len() * 99 / 100] }
 }
 
-fn insert(id: u64) -> String {
+pub(super) fn insert(id: u64) -> String {
     format!("INSERT INTO bench.orders VALUES ({id}, 7, 'what order {id} is about')")
 }
 

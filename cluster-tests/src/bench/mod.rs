@@ -3,8 +3,8 @@
 //!
 //! [`backlog`] says what is written, [`prepared`] keeps the data directories from before and after, so that each
 //! run begins at the same state. [`native`] and [`weft`] catch up with it; [`lines`] holds them against each
-//! other. [`binlog`], [`capture`], [`copy`], [`feed`], [`two_ways`], [`foreign_keys`], [`delay`], [`scale`] and
-//! [`distance`] measure what else is asked of Weft, and [`report`] and [`plot`] print what came out.
+//! other. [`binlog`], [`capture`], [`copy`], [`feed`], [`two_ways`], [`foreign_keys`], [`delay`], [`scale`],
+//! [`traffic`] and [`distance`] measure what else is asked of Weft, and [`report`] and [`plot`] print what came out.
 
 pub mod backlog;
 pub mod binlog;
@@ -23,6 +23,7 @@ pub mod prepared;
 pub mod readers;
 pub mod report;
 pub mod scale;
+pub mod traffic;
 pub mod two_ways;
 pub mod weft;
 

@@ -12,7 +12,7 @@ use cluster_tests::bench::lines::Race;
 use cluster_tests::bench::prepared::Prepared;
 use cluster_tests::bench::report::Report;
 use cluster_tests::bench::{
-    binlog, capture, copy, delay, distance, feed, foreign_keys, readers, scale, two_ways,
+    binlog, capture, copy, delay, distance, feed, foreign_keys, readers, scale, traffic, two_ways,
 };
 use cluster_tests::servers::Flavour;
 
@@ -48,6 +48,12 @@ enum BenchPart {
     Merge,
     /// From the commit at the source until the row is seen at the target.
     Latency,
+    /// `weft wait` at 200 transactions a second.
+    Wait,
+    /// How long a switchover closes writes at that load.
+    Switchover,
+    /// A move of 512 buckets at that load, and what a home map costs while A is caught up with.
+    Homes,
     /// A channel of 1,000 tables.
     Tables,
     /// Ten million keys.
@@ -176,6 +182,9 @@ async fn measure(args: &BenchArgs, part: BenchPart, flavour: Flavour, report: &m
             .await
         }
         BenchPart::Latency => delay::measure(flavour, rounds).await,
+        BenchPart::Wait => traffic::waits(flavour, rounds).await,
+        BenchPart::Switchover => traffic::switchovers(flavour, rounds).await,
+        BenchPart::Homes => traffic::homes(flavour, percent, rounds).await,
         BenchPart::Tables => scale::tables(flavour, percent, rounds).await,
         // What these show does not depend on the flavour, and MariaDB is quick to fill and to network.
         BenchPart::Ledger if flavour == Flavour::MariaDb => scale::ledger(percent).await,
