@@ -7,6 +7,7 @@ use std::process::Stdio;
 use weft_core::instance::InstanceId;
 
 use super::error::DemoError;
+use super::plan::FIRST_LINES;
 use super::servers::DemoServer;
 use super::sites::{SITES, instance, program};
 use weft_mysql::ask::Ask;
@@ -62,6 +63,30 @@ pub async fn checksums(servers: &[DemoServer]) -> Result<Vec<Checksum>, DemoErro
     Ok(tables.into_iter().map(|(table, values)| Checksum { table, values }).collect())
 }
 
+/// What the foreign key of the order lines has done at one site.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct OrderLines {
+    /// Of the [`FIRST_LINES`]. No statement deletes a line, so only a cascade can have.
+    pub cascaded: u64,
+    /// Lines whose order is not there.
+    pub orphans: u64,
+}
+
+pub async fn order_lines(site: usize, server: &DemoServer) -> Result<OrderLines, DemoError> {
+    let failed = |cause| DemoError::Query { site: SITES[site], doing: "counting the order lines", cause };
+    let mut conn = server.conn().await?;
+    let counts: Option<(u64, u64)> = conn
+        .query_first(
+            "SELECT COUNT(IF(l.line = 1, 1, NULL)), COUNT(*) - COUNT(o.id) \
+             FROM shop.order_lines l LEFT JOIN shop.orders o ON o.id = l.order_id",
+        )
+        .await
+        .map_err(failed)?;
+    conn.disconnect().await.map_err(failed)?;
+    let (first_lines, orphans) = counts.unwrap_or_default();
+    Ok(OrderLines { cascaded: FIRST_LINES.saturating_sub(first_lines), orphans })
+}
+
 /// Conflicts that one site decided, from its conflict log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Decided {
@@ -78,19 +103,21 @@ pub async fn conflicts(site: usize, server: &DemoServer) -> Result<Decided, Demo
     let rows: Vec<(String, u32, Option<u32>, u64)> = conn
         .query(
             "SELECT verdict, incoming_origin, local_origin, COUNT(*) FROM weft.conflict \
-             GROUP BY verdict, incoming_origin, local_origin",
+             WHERE incoming_origin IS NOT NULL GROUP BY verdict, incoming_origin, local_origin",
         )
         .await
         .map_err(failed)?;
     conn.disconnect().await.map_err(failed)?;
-    Ok(tally(&rows))
+    Ok(tally(InstanceId::of(&instance(site)).0, &rows))
 }
 
-fn tally(rows: &[(String, u32, Option<u32>, u64)]) -> Decided {
+fn tally(here: u32, rows: &[(String, u32, Option<u32>, u64)]) -> Decided {
     let mut decided = Decided::default();
     for (verdict, incoming, local, count) in rows {
         let winner = match verdict.as_str() {
             "incoming-won" | "local-evicted" => Some(*incoming),
+            // The site that records it has deleted the parent.
+            "parent-deleted" => Some(here),
             _ => *local,
         };
         let site = (0..SITES.len()).find(|site| winner == Some(InstanceId::of(&instance(*site)).0));
@@ -112,13 +139,17 @@ mod tests {
     fn the_winner_is_the_site_whose_change_stays() {
         let [sh, bj] = [0, 1].map(|site| InstanceId::of(&instance(site)).0);
         let row = |verdict: &str, incoming, local, count| (verdict.to_owned(), incoming, Some(local), count);
-        let decided = tally(&[
-            row("incoming-won", sh, bj, 1),
-            row("local-won", sh, bj, 10),
-            row("incoming-evicted", sh, bj, 100),
-            row("local-evicted", sh, bj, 1_000),
-        ]);
-        assert_eq!(decided, Decided { won_by: [1_001, 110], evicted: 1_100 });
+        let decided = tally(
+            sh,
+            &[
+                row("incoming-won", sh, bj, 1),
+                row("local-won", sh, bj, 10),
+                row("incoming-evicted", sh, bj, 100),
+                row("local-evicted", sh, bj, 1_000),
+                row("parent-deleted", bj, bj, 10_000),
+            ],
+        );
+        assert_eq!(decided, Decided { won_by: [11_001, 110], evicted: 1_100 });
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //!
 //! Most transactions of a site touch rows that the other site touches too, sooner or later. Every
 //! [`DUEL_EVERY`]th is a *duel*: both sites, which keep to the same timetable, want the same row or
-//! the same unique value in the same moment.
+//! the same unique value in the same moment, or one deletes an order to which the other adds a line.
 
 /// Transactions from one duel to the next.
 pub const DUEL_EVERY: u64 = 10;
@@ -12,6 +12,8 @@ pub const DUEL_EVERY: u64 = 10;
 const USERS: u64 = 300;
 const GOODS: u64 = 100;
 const ORDERS: u64 = 2_000;
+/// Each of those orders has the line 1. Lines that are added have greater numbers.
+pub const FIRST_LINES: u64 = ORDERS;
 /// Ids of orders and users that are added: above those of the start.
 const NEW_IDS_FROM: u64 = 10_000;
 /// How many of its transactions back a site looks for an order to change.
@@ -40,6 +42,11 @@ pub fn schema() -> Vec<String> {
             "id BIGINT PRIMARY KEY, user_id BIGINT NOT NULL, cents INT NOT NULL, state VARCHAR(10) NOT NULL, \
              placed DATETIME(6) NOT NULL",
         ),
+        table(
+            "order_lines",
+            "order_id BIGINT NOT NULL, line BIGINT NOT NULL, sku INT NOT NULL, PRIMARY KEY (order_id, line), \
+             FOREIGN KEY (order_id) REFERENCES shop.orders (id) ON DELETE CASCADE",
+        ),
         table("probe", "id BIGINT PRIMARY KEY, sent DATETIME(6) NOT NULL"),
         format!("INSERT INTO shop.users VALUES {}", rows(USERS, &|id| format!("({id},'user{id}@shop',100)"))),
         format!("INSERT INTO shop.stock VALUES {}", rows(GOODS, &|sku| format!("({sku},1000,NULL)"))),
@@ -47,6 +54,7 @@ pub fn schema() -> Vec<String> {
             "INSERT INTO shop.orders VALUES {}",
             rows(ORDERS, &|id| format!("({id},{},{},'paid','{placed}')", 1 + id % USERS, 100 + id))
         ),
+        format!("INSERT INTO shop.order_lines SELECT id, 1, 1 + id % {GOODS} FROM shop.orders"),
     ]
 }
 
@@ -77,6 +85,7 @@ fn ordinary(dice: &mut Dice, site: usize, number: u64) -> Vec<DemoStatement> {
     match dice.below(100) {
         0..40 => vec![
             insert_order(own_id(site, number), dice),
+            insert_line(own_id(site, number), own_id(site, number), dice),
             update(format!(
                 "UPDATE shop.stock SET quantity = quantity - 1 WHERE sku = {}",
                 1 + dice.below(GOODS)
@@ -111,7 +120,7 @@ fn ordinary(dice: &mut Dice, site: usize, number: u64) -> Vec<DemoStatement> {
 fn duel(dice: &mut Dice, site: usize, number: u64) -> Vec<DemoStatement> {
     let first_deletes = dice.below(2) as usize;
     let subject = dice.below(GOODS);
-    match dice.below(4) {
+    match dice.below(5) {
         0 => vec![update(format!(
             "UPDATE shop.stock SET quantity = {}, note = 'counted at site {site}' WHERE sku = {}",
             900 + number % 100,
@@ -122,6 +131,7 @@ fn duel(dice: &mut Dice, site: usize, number: u64) -> Vec<DemoStatement> {
         // Different rows, the same unique value.
         2 => vec![insert_user(own_id(site, number), &format!("duel{number}"))],
         _ if site == first_deletes => vec![delete_order(1 + dice.below(ORDERS))],
+        3 => vec![insert_line(1 + dice.below(ORDERS), own_id(site, number), dice)],
         _ => {
             let id = 1 + dice.below(ORDERS);
             vec![update(format!("UPDATE shop.orders SET state = 'disputed' WHERE id = {id}"))]
@@ -132,6 +142,14 @@ fn duel(dice: &mut Dice, site: usize, number: u64) -> Vec<DemoStatement> {
 fn insert_order(id: u64, dice: &mut Dice) -> DemoStatement {
     let (user, cents) = (1 + dice.below(USERS), 100 + dice.below(100_000));
     let sql = format!("INSERT INTO shop.orders VALUES ({id},{user},{cents},'new',NOW(6))");
+    DemoStatement { kind: ChangeKind::Insert, sql }
+}
+
+/// Inserts nothing if the order is gone.
+fn insert_line(order: u64, line: u64, dice: &mut Dice) -> DemoStatement {
+    let sku = 1 + dice.below(GOODS);
+    let sql =
+        format!("INSERT INTO shop.order_lines SELECT id, {line}, {sku} FROM shop.orders WHERE id = {order}");
     DemoStatement { kind: ChangeKind::Insert, sql }
 }
 

@@ -3,7 +3,8 @@
 use std::fmt::Write;
 use std::time::Duration;
 
-use super::compare::{Checksum, Decided, Verified};
+use super::compare::{Checksum, Decided, OrderLines, Verified};
+use super::plan::FIRST_LINES;
 use super::sites::{DIRECTIONS, SITES};
 use super::writer::WrittenCounts;
 
@@ -21,6 +22,8 @@ pub struct DemoReport {
     pub lag: [Option<Lag>; 2],
     /// By the site that decided.
     pub decided: [Decided; 2],
+    /// By site.
+    pub order_lines: [OrderLines; 2],
     /// From the end of writing until everything was applied; Err: what was missing.
     pub settled: Result<Duration, String>,
     pub verified: Verified,
@@ -66,9 +69,10 @@ fn percentile(rising: &[Duration], percent: usize) -> Duration {
 }
 
 impl DemoReport {
-    /// Nothing is missing and nothing differs, whoever is asked.
+    /// Nothing is missing and nothing differs, whoever is asked, and the foreign key holds.
     pub fn is_identical(&self) -> bool {
         self.settled.is_ok()
+            && self.order_lines.iter().all(|lines| lines.orphans == 0)
             && self.verified.identical
             && !self.checksums.is_empty()
             && self.checksums.iter().all(Checksum::is_equal)
@@ -80,6 +84,7 @@ impl DemoReport {
         self.render_writes(&mut out);
         self.render_directions(&mut out);
         self.render_conflicts(&mut out);
+        self.render_cascades(&mut out);
         self.render_comparison(&mut out);
         out
     }
@@ -129,10 +134,9 @@ impl DemoReport {
             out,
             &format!(
                 "The sites apply more than they write, because the counts include the {samples} rows that\n\
-                 measure the lag and the rows that conflicts deleted. Lag is the time from a commit until\n\
-                 it is visible at the other site. The servers, nodes and writers share this machine, so \
-                 if\n\
-                 it is busy, most of the lag is time spent waiting for a processor.\n"
+                 measure the lag and the rows that conflicts and cascades changed. Lag is the time from a commit\n\
+                 until it is visible at the other site. The servers, nodes and writers share this machine, so\n\
+                 if it is busy, most of the lag is time spent waiting for a processor.\n"
             ),
         );
     }
@@ -159,6 +163,20 @@ impl DemoReport {
             "An evicted row was deleted because a newer row needed its value in a unique key.\n\
              MariaDB records commit times in whole seconds. If two changes fall in the same second, the\n\
              same one wins at both sites.\n",
+        );
+    }
+
+    fn render_cascades(&self, out: &mut String) {
+        out.push('\n');
+        line(out, &["ORDER LINES AT", "COPIED", "CASCADED", "ORPHANS"]);
+        for (site, lines) in SITES.iter().zip(&self.order_lines) {
+            line(out, &[site, &grouped(FIRST_LINES), &grouped(lines.cascaded), &grouped(lines.orphans)]);
+        }
+        text(
+            out,
+            "Deleting an order deletes its lines, through ON DELETE CASCADE. MariaDB does not log those\n\
+             rows, so Weft repeats the cascade at the other site. It also deletes the lines that were\n\
+             added there at the same moment, which would otherwise be orphans.\n",
         );
     }
 
@@ -248,6 +266,7 @@ mod tests {
             applied: [DirectionCounts { transactions: 3_000, rows: 1, rows_skipped: 2 }; 2],
             lag: [Lag::of(vec![ms(3)]), None],
             decided: [Decided { won_by: [4, 5], evicted: 1 }, Decided::default()],
+            order_lines: [OrderLines { cascaded: 17, orphans: 0 }; 2],
             settled: Ok(ms(250)),
             verified: Verified { identical: true, lines: vec![String::from("identical: 4 tables")] },
             checksums: vec![Checksum { table: String::from("shop.users"), values: [Some(1), Some(1)] }],
@@ -266,6 +285,7 @@ mod tests {
             text.contains("sh                        9            4            5            1\n"),
             "{text}"
         );
+        assert!(text.contains("bj                    2,000           17            0\n"), "{text}");
         assert!(text.ends_with("shop.users: 1 = 1\n\nidentical\n"), "{text}");
     }
 
@@ -280,8 +300,10 @@ mod tests {
         unequal.checksums[0].values[1] = Some(2);
         let mut unchecked = report();
         unchecked.checksums.clear();
+        let mut orphaned = report();
+        orphaned.order_lines[1].orphans = 1;
         assert!(unverified.render().contains("and 10 more lines"));
-        for report in [unsettled, unverified, unequal, unchecked] {
+        for report in [unsettled, unverified, unequal, unchecked, orphaned] {
             assert!(!report.is_identical());
             assert!(report.render().ends_with("NOT identical\n"));
         }

@@ -66,6 +66,10 @@ pub async fn show(
             compare::conflicts(0, &stage.servers[0]).await?,
             compare::conflicts(1, &stage.servers[1]).await?,
         ],
+        order_lines: [
+            compare::order_lines(0, &stage.servers[0]).await?,
+            compare::order_lines(1, &stage.servers[1]).await?,
+        ],
         settled,
         verified: compare::verify(&config).await?,
         checksums: compare::checksums(&stage.servers).await?,

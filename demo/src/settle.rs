@@ -4,15 +4,15 @@ use std::time::{Duration, Instant};
 
 use weft_actors::status::ChannelState;
 
-use super::Stage;
 use super::error::DemoError;
 use super::servers::DemoServer;
 use super::sites::{DIRECTIONS, SITES, channel_of, source_of};
+use super::{Stage, compare};
 use weft_mysql::ask::Ask;
 
-/// An apply may answer with changes of its own (evictions), which the other side must then apply;
-/// they answer nothing but what they were answered. So the last of these rounds finds nothing new.
-const ROUNDS: usize = 3;
+/// Applying a change may lead to further ones, such as evictions, cascades and rows that the other site asks for. The other
+/// site must then apply those. The last of so many rounds finds nothing new, unless an orphan is still waiting for its order.
+const ROUNDS: usize = 6;
 const PAUSE: Duration = Duration::from_millis(25);
 
 /// A place in a binlog: file name and position, which sort as the history does (the numbers of the
@@ -24,7 +24,7 @@ type FilePosition = (String, u64);
 /// `Ok(Err(…))` says what was still missing at the end.
 pub async fn settle(stage: &mut Stage, patience: Duration) -> Result<Result<(), String>, DemoError> {
     let began = Instant::now();
-    for _ in 0..ROUNDS {
+    for round in 1.. {
         let mut places = Vec::new();
         for (site, server) in stage.servers.iter().enumerate() {
             places.push(place(site, server).await?);
@@ -39,8 +39,27 @@ pub async fn settle(stage: &mut Stage, patience: Duration) -> Result<Result<(), 
                 tokio::time::sleep(PAUSE).await;
             }
         }
+        if round < ROUNDS {
+            continue;
+        }
+        match orphans(stage).await? {
+            0 => break,
+            left if began.elapsed() > patience => {
+                return Ok(Err(format!("{left} order lines have no order")));
+            }
+            _ => tokio::time::sleep(PAUSE).await,
+        }
     }
     Ok(Ok(()))
+}
+
+/// At both sites together.
+async fn orphans(stage: &Stage) -> Result<u64, DemoError> {
+    let mut count = 0;
+    for (site, server) in stage.servers.iter().enumerate() {
+        count += compare::order_lines(site, server).await?.orphans;
+    }
+    Ok(count)
 }
 
 /// Where the server's binlog is now.
