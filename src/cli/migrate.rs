@@ -178,7 +178,7 @@ async fn wait_until_applied(nodes: &AdminNodes, path: &str, args: &MigrateArgs) 
         if Instant::now() >= report_at {
             let text = progress.as_ref().map_or_else(
                 |failure| Lines::of(format!("weft: {failure}")),
-                |progress| render(progress, &args.except),
+                |progress| render_waiting(lacking(progress, &args.except)),
             );
             if text != reported {
                 out::aside(text.as_str());
@@ -217,6 +217,17 @@ fn conclude(progress: &MigrationProgress, except: &[String]) -> Result<(), Failu
     )))
 }
 
+/// One line for each target. A migration can have hundreds of statements, so only the last report lists them.
+fn render_waiting<'a>(targets: impl Iterator<Item = &'a MigrationTarget>) -> Lines {
+    let mut text = Lines::default();
+    for target in targets.filter(|target| target.state == MigrationTargetState::Waiting) {
+        let left = counted(target.missing.len(), "statement");
+        let why = target.why.as_deref().unwrap_or_default();
+        text.add(format!("weft: still waiting for {}, with {left} left: {why}", target.to));
+    }
+    text
+}
+
 fn render(progress: &MigrationProgress, except: &[String]) -> Lines {
     let mut text = Lines::default();
     for MigrationTarget { to, state, why, missing, .. } in &progress.targets {
@@ -238,4 +249,24 @@ fn render(progress: &MigrationProgress, except: &[String]) -> Lines {
         }
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_while_waiting_counts_the_statements_instead_of_listing_them() {
+        let target = MigrationTarget {
+            channel: "orders".to_owned(),
+            to: "bj.main".to_owned(),
+            state: MigrationTargetState::Waiting,
+            why: Some("the channel is paused".to_owned()),
+            missing: vec!["DROP TABLE t".to_owned(); 300],
+        };
+        let report = render_waiting(std::iter::once(&target));
+        let report = report.as_str();
+        assert_eq!(report.lines().count(), 1, "{report}");
+        assert!(["bj.main", "300", "paused"].iter().all(|word| report.contains(word)), "{report}");
+    }
 }
