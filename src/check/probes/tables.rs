@@ -253,11 +253,11 @@ pub(super) fn triggers(subject: &Subject<'_>) -> Vec<Finding> {
             table.name,
             table.triggers.join(", ")
         );
-        let fix = format!(
-            "make sure that the channel includes the tables that the triggers write to, or drop the \
-             triggers at {}",
-            subject.facts.instance
-        );
+        let mut fix = "make sure that the channel includes the tables that the triggers write to".to_owned();
+        // Two ways, the application writes at this instance too, and needs its triggers there.
+        if !channel.is_two_way() {
+            fix += &format!(", or drop the triggers at {}", subject.facts.instance);
+        }
         Finding::warning("triggers", &subject.facts.instance, what, fix).of_channel(&channel.name)
     });
     found.collect()

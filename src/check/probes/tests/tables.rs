@@ -215,3 +215,25 @@ fn a_table_that_is_system_versioned_at_either_site_is_noted_two_ways() {
     assert_eq!(found_between(|from, _| from.tables[0].is_versioned = true), [(Level::Note, "own-history")]);
     assert_eq!(found_between(|_, to| to.tables[0].is_versioned = true), [(Level::Note, "own-history")]);
 }
+
+#[test]
+fn triggers_are_to_be_dropped_only_where_the_application_does_not_write() {
+    let mut facts = good("bj.main", 2);
+    facts.tables[0].triggers.push("audit".to_owned());
+    let two_ways = deployment().channels["orders"].clone();
+    let mut one_way = two_ways.clone();
+    one_way.directions.truncate(1);
+    for (channel, may_drop) in [(&two_ways, false), (&one_way, true)] {
+        let subject = Subject {
+            facts: &facts,
+            is_source: !may_drop,
+            is_target: true,
+            conflict_window: Duration::from_secs(604_800),
+            channels: vec![channel],
+            feeds: Vec::new(),
+        };
+        let findings = instance(&subject);
+        let finding = findings.iter().find(|finding| finding.code == "triggers").expect("a warning");
+        assert_eq!(finding.fix.contains("drop"), may_drop, "{}", finding.fix);
+    }
+}
