@@ -266,6 +266,16 @@ groups:
             `weft conflicts list {{ $labels.target }}`. Then insert it again with another value in the unique key, or delete
             its child rows.
 
+      - alert: WeftOrphanRows
+        expr: max by (channel, database) (weft_orphans_unresolved) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Channel {{ $labels.channel }} has rows without a parent at {{ $labels.database }}: {{ $value }}"
+          runbook: >-
+            These rows arrived after their parent was gone, and Weft may not delete them. The table `weft.orphan` at
+            {{ $labels.database }} lists each row with its foreign key and the reason. At one site, insert the parent again or
+            delete the row. If the reason is `parent-elsewhere`, repair the table of the parent instead.
+
       - alert: WeftMergeLeftOut
         expr: sum by (channel, source, target) (increase(weft_shard_merges_unfit_total[15m])) > 0
         labels: { severity: critical }
@@ -276,6 +286,17 @@ groups:
             a summed column. Typically, the last item in stock was sold at both sites.
             `weft conflicts list {{ $labels.target }}` shows these conflicts as `merged, loss`, and the console shows what
             was left out. All sites have the same data. Ask the application's owners what to do about the lost write.
+
+      - alert: WeftMisroutedWrites
+        expr: sum by (database, map, kind) (increase(weft_home_misrouted_rows_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Applications made {{ $labels.kind }} writes at {{ $labels.database }} to the tables of home map {{ $labels.map }}"
+          runbook: >-
+            Rows were written at a site that is not their home. They still replicate, but they can conflict with the home's
+            writes. To see them, run `weft home misrouted {{ $labels.map }}`. Fix the program that ignores the map, or that
+            writes keys without a bucket. Late writes were made at a site that a forced move had left out, so review those
+            rows.
 
       - alert: WeftConflictsUndecided
         expr: weft_referee_oldest_open_age_seconds > 600

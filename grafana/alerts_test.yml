@@ -363,6 +363,21 @@ tests:
           - labels: 'ALERTS{alertname="WeftRowsOrphaned", alertstate="firing", severity="critical", channel="orders", source="sh.main", target="bj.main"}'
             value: 1
 
+  - name: a row that stays without its parent fires an alert until it is resolved
+    interval: 15s
+    input_series:
+      - series: 'weft_orphans_unresolved{channel="orders", database="bj.main", instance="bj-1"}'
+        values: "1x20 0x20"
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 3m
+        exp_samples:
+          - labels: 'ALERTS{alertname="WeftOrphanRows", alertstate="firing", severity="critical", channel="orders", database="bj.main"}'
+            value: 1
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 8m
+        exp_samples: []
+
   - name: merges fire nothing, and the first lost or omitted write fires an alert
     interval: 15s
     input_series:
@@ -584,4 +599,21 @@ tests:
           - labels: 'ALERTS{alertname="WeftReplicaRefused", alertstate="firing", severity="warning", database="sh.main"}'
             value: 1
           - labels: 'ALERTS{alertname="WeftReplicaLagging", alertstate="firing", severity="warning", database="sh.main"}'
+            value: 1
+
+  - name: misrouted writes fire an alert for their kind
+    interval: 15s
+    input_series:
+      - series: 'weft_home_misrouted_rows_total{database="sh.main", map="users", kind="misrouted", instance="sh-1"}'
+        values: "0x10 3x34"
+      - series: 'weft_home_misrouted_rows_total{database="sh.main", map="users", kind="late", instance="sh-1"}'
+        values: "0x44"
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 2m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 5m
+        exp_samples:
+          - labels: 'ALERTS{alertname="WeftMisroutedWrites", alertstate="firing", severity="warning", database="sh.main", map="users", kind="misrouted"}'
             value: 1

@@ -24,6 +24,7 @@ mod differential;
 mod feeds;
 mod flavours;
 mod hidden;
+mod homes;
 mod hostile;
 mod inexact_keys;
 mod inserts;

@@ -20,19 +20,52 @@ pub enum CorrectionKind {
     Restatement = 4,
 }
 
+/// Stands for half a conflict window until a ledger has had a heartbeat.
+const FIRST_REACH_US: u64 = 30_000_000;
+
 impl CorrectionKind {
-    /// The version with which `author` corrects a row that has the version `known`.
+    /// The version with which `author` corrects a row that has the version `known`, because of a change that was committed
+    /// at the time `caused`.
     ///
-    /// A row that is older than every ledger remembers counts as written half a conflict window ago. For a cascade that is
-    /// somewhat earlier, so that a restatement wins whichever site acts first.
-    pub fn version(self, known: Option<Version>, author: InstanceId, ledger: &dyn LedgerView) -> Version {
-        let floor = ledger.eviction_floor();
-        let step_us = ledger.now().map_or(0, |now| now.since(floor) / 8).max(1);
+    /// A row that is older than every ledger remembers counts as written half a conflict window ago. After a long lag that is
+    /// earlier, so that the writes which are still queued win, as far as the other sites' horizons allow. For a cascade it
+    /// is somewhat earlier again, so that a restatement wins whichever site acts first.
+    pub fn version(
+        self,
+        known: Option<Version>,
+        (author, caused): (InstanceId, Micros),
+        ledger: &dyn LedgerView,
+    ) -> Version {
+        let (now, floor) =
+            ledger.now().map_or((caused, caused.minus(FIRST_REACH_US)), |now| (now, ledger.eviction_floor()));
+        // A sixteenth of the window.
+        let step_us = (now.since(floor) / 8).max(1);
+        let least = floor.min(caused.minus(4 * step_us)).max(now.minus(13 * step_us));
         let least = match self {
-            CorrectionKind::Restatement => floor,
+            CorrectionKind::Restatement => least,
             // Rounded, so that sites which act at about the same time agree on it.
-            _ => floor.minus(floor.0 % step_us + step_us).max(ledger.horizon()),
+            _ => least.minus(least.0 % step_us + step_us),
         };
-        Version::new(known.map_or(Micros::ZERO, |known| known.time).max(least).plus(self as u64), author)
+        let base = known.map_or(Micros::ZERO, |known| known.time).max(least).max(ledger.horizon());
+        Version::new(base.plus(self as u64), author)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ledger::Ledger;
+
+    #[test]
+    fn a_correction_of_a_forgotten_row_stays_between_the_horizons_and_the_change_that_caused_it() {
+        let day = |days: u64| Micros::from_secs(days * 86_400);
+        let mut ledger = Ledger::default();
+        ledger.set_window(day(7).0);
+        ledger.note_heartbeat(day(100));
+        for caused in [day(100), day(98), day(95)] {
+            let [delete, restatement] = [CorrectionKind::Delete, CorrectionKind::Restatement]
+                .map(|kind| kind.version(None, (InstanceId(1), caused), &ledger));
+            assert!(day(93) < delete.time && delete < restatement && restatement.time < caused, "{caused:?}");
+        }
     }
 }

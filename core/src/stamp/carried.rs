@@ -6,6 +6,8 @@ use std::collections::HashMap;
 use super::PlacedMark;
 use crate::binlog::event::{EventHeader, EventType, HEADER_BYTES};
 use crate::key_hash::KeyHash;
+use crate::mark::Noted;
+use crate::transaction::note::RowNote;
 use crate::transaction::{RowKind, RowStamp};
 use crate::version::Version;
 
@@ -83,10 +85,20 @@ pub fn standing<'a>(marks: &'a [PlacedMark], rows: &[RowStamp]) -> Vec<CarriedCh
         .collect()
 }
 
-/// The requests of the marks. They change nothing, so nothing makes them void.
-pub(super) fn requests(marks: &[PlacedMark]) -> impl Iterator<Item = CarriedChange<'_>> {
-    let all = marks.iter().flat_map(|placed| &placed.mark.requests);
-    all.map(|one| CarriedChange { key: one.key, version: one.version, events: &one.events })
+/// The [`standing`] changes with their notes, and then the marks' requests, which nothing makes void.
+pub(super) fn with_notes<'a>(
+    marks: &'a [PlacedMark],
+    rows: &[RowStamp],
+) -> Vec<(CarriedChange<'a>, Option<RowNote>)> {
+    let noted = marks.iter().filter(|placed| !placed.mark.carried.is_empty());
+    let notes: HashMap<(KeyHash, Version), RowNote> =
+        noted.flat_map(|placed| &placed.mark.notes).flat_map(Noted::entries).collect();
+    let standing =
+        standing(marks, rows).into_iter().map(|one| (one, notes.get(&(one.key, one.version)).copied()));
+    let requests = marks.iter().flat_map(|placed| &placed.mark.requests);
+    let requests =
+        requests.map(|one| CarriedChange { key: one.key, version: one.version, events: &one.events });
+    standing.chain(requests.map(|one| (one, Some(RowNote::Request)))).collect()
 }
 
 /// What the marks carry; and, where a mark says so only in case, how many rows came before the mark that

@@ -30,7 +30,6 @@ use crate::cursor::Malformed;
 use crate::instance::InstanceId;
 use crate::key::TableKeys;
 use crate::key_hash::{KeyHash, ended_at};
-use crate::mark::Noted;
 use crate::stamp::passing::Passing;
 use crate::stamp::passing::ScanError;
 use crate::tables::TableFilter;
@@ -380,14 +379,7 @@ impl Scan<'_, '_> {
     fn append_carried(&mut self, events: &Bytes) -> Result<Bytes, ScanError> {
         let marks = std::mem::take(&mut self.marks);
         let mut raw: Option<BytesMut> = None;
-        let noted = marks.iter().filter(|placed| !placed.mark.carried.is_empty());
-        let notes: HashMap<(KeyHash, Version), RowNote> =
-            noted.flat_map(|placed| &placed.mark.notes).flat_map(Noted::entries).collect();
-        let standing = carried::standing(&marks, &self.rows.rows).into_iter();
-        let standing = standing.map(|one| (one, notes.get(&(one.key, one.version)).copied()));
-        for (carried, note) in
-            standing.chain(carried::requests(&marks).map(|one| (one, Some(RowNote::Request))))
-        {
+        for (carried, note) in carried::with_notes(&marks, &self.rows.rows) {
             let raw =
                 raw.get_or_insert_with(|| BytesMut::from(&[&events[..], &carried::divider()].concat()[..]));
             self.carried(&carried, raw.len())?;

@@ -105,12 +105,13 @@ impl OrphanLog {
 
     /// The next records after this id.
     pub async fn read(&mut self, after: u64) -> Result<Vec<OrphanRecord>, Error> {
-        type Fields = (u64, String, String, String, String, Option<String>, String, u64);
+        type RecordFields = (u64, String, String, String, String, Option<String>, String, u64);
         self.tables.clear();
         let select = "SELECT id, table_schema, table_name, foreign_key, row_json, problem, key_hash, noted \
                       FROM weft.orphan WHERE channel = ? AND id > ? ORDER BY id LIMIT ?";
-        let rows: Vec<Fields> = self.conn.exec(select, (self.channel.as_str(), after, RECORDS_MAX)).await?;
-        let record = |(id, schema, table, foreign_key, row, problem, key_hash, noted): Fields| {
+        let rows: Vec<RecordFields> =
+            self.conn.exec(select, (self.channel.as_str(), after, RECORDS_MAX)).await?;
+        let record = |(id, schema, table, foreign_key, row, problem, key_hash, noted): RecordFields| {
             let table = TableName::new(schema, table);
             OrphanRecord { id, table, foreign_key, row, problem, key_hash, noted }
         };

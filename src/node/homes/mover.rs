@@ -8,6 +8,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt, StreamExt};
 use tokio::time::sleep;
 use weft_core::home::{BucketMove, HomeClaim, MapChange, MoveStep, SiteMap};
+use weft_core::site::DirectionName;
 
 use super::request::{HomeQuestion, MapSites};
 use crate::barrier::Barrier;
@@ -43,9 +44,25 @@ pub async fn keep_moving(local: &LocalMap, sites: MapSites<'_>) {
 /// Returns once each of the sites has applied everything that the others have committed until now.
 pub async fn pass_barrier(barrier: &Barrier<'_>, options: &HomeOptions, sites: &BTreeSet<String>) {
     let directions = options.directions_among(sites);
-    for _ in 0..options.hops_among(sites).unwrap_or(sites.len()) {
-        barrier.pass(&directions).await;
+    let hops = options.hops_among(sites).unwrap_or(sites.len());
+    if hops == 1 {
+        return barrier.pass(&directions).await;
     }
+    // A replica that is promoted at a relay may lack changes that had already arrived there.
+    loop {
+        let before = source_epochs(barrier, &directions).await;
+        for _ in 0..hops {
+            barrier.pass(&directions).await;
+        }
+        if source_epochs(barrier, &directions).await == before {
+            return;
+        }
+    }
+}
+
+async fn source_epochs(barrier: &Barrier<'_>, directions: &[DirectionName]) -> Vec<u32> {
+    let positions: Vec<_> = directions.iter().map(|direction| barrier.position(&direction.from)).collect();
+    join_all(positions).await.iter().map(|position| position.epoch).collect()
 }
 
 struct Mover<'a> {

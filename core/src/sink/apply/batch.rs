@@ -10,7 +10,7 @@ use crate::sink::apply::cannot_plan::CannotPlan;
 use crate::sink::apply::carry::Carrier;
 use crate::sink::apply::change::Changes;
 use crate::sink::apply::plan::{self, Plan};
-use crate::sink::apply::steps::NoLedger;
+use crate::sink::apply::views::NoLedger;
 use crate::sink::apply::{ApplyConfig, is_chunk, is_in_parts};
 use crate::time::Micros;
 

@@ -2,7 +2,7 @@
 
 use super::change::{Change, Changes};
 use super::merging::{MergeFacts, Merged, as_computed, has_computed_key, may_be_contested};
-use super::steps::WithUncommitted;
+use super::views::WithUncommitted;
 use super::{Apply, Awaits, Care, Then, is_chunk};
 use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;

@@ -49,6 +49,7 @@ mod rekeyed;
 mod stale;
 mod steps;
 mod unseen;
+mod views;
 
 pub use batch::{Batch, Batcher};
 pub use carry::{RowEvents, flavour_of, row_events};

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::comparable::require_comparable;
+use super::views::{NoLedger, WithUncommitted};
 use super::{
     Apply, Asked, Awaits, Care, LOCK_WAITS_MAX, Then, answered, careful, fill, is_chunk, keyless, plan,
     stale, unseen,
@@ -15,8 +16,6 @@ use crate::ledger::LedgerView;
 use crate::mark::{Mark, Noted};
 use crate::sink::step::{Found, Isolation, LockRow, Outcome, RetryCause, RowSeen, Step};
 use crate::stop::{Stop, StopCode, StopKind};
-use crate::time::Micros;
-use crate::version::Version;
 
 /// After so many races in a row it is no race.
 const RACED_MAX: u32 = 10;
@@ -461,52 +460,6 @@ fn count(counts: &mut Vec<(Verdict, u64)>, verdict: Verdict) {
     match counts.iter_mut().find(|(counted, _)| *counted == verdict) {
         Some((_, count)) => *count += 1,
         None => counts.push((verdict, 1)),
-    }
-}
-
-/// What the plan is given where there is no rule, and so no question to a ledger.
-pub(super) struct NoLedger;
-
-impl LedgerView for NoLedger {
-    fn newest(&self, _: &KeyHash) -> Option<Version> {
-        None
-    }
-
-    fn horizon(&self) -> Micros {
-        Micros::ZERO
-    }
-
-    fn eviction_floor(&self) -> Micros {
-        Micros::ZERO
-    }
-}
-
-/// The ledger as it will be with what the open transaction has evicted and merged.
-pub(super) struct WithUncommitted<'a> {
-    pub ledger: &'a dyn LedgerView,
-    pub uncommitted: &'a KeyMap<Version>,
-    pub came_again: &'a KeyMap<Version>,
-}
-
-impl LedgerView for WithUncommitted<'_> {
-    fn newest(&self, key: &KeyHash) -> Option<Version> {
-        self.uncommitted.get(key).copied().max(self.ledger.newest(key))
-    }
-
-    fn now(&self) -> Option<Micros> {
-        self.ledger.now()
-    }
-
-    fn came_again(&self, key: &KeyHash) -> Option<Version> {
-        self.came_again.get(key).copied()
-    }
-
-    fn horizon(&self) -> Micros {
-        self.ledger.horizon()
-    }
-
-    fn eviction_floor(&self) -> Micros {
-        self.ledger.eviction_floor()
     }
 }
 

@@ -19,6 +19,7 @@ const RULES = [
   ["merge", "Merge", "Each column keeps its latest value, and increments of counters are added up."],
   ["column", "Greater value wins", "The row with the greater value in a column wins, such as a version number."],
   ["site-priority", "Site priority", "The change of the preferred site wins."],
+  ["home", "Home site wins", "The change of the row's home site wins. The channel needs a home map."],
   ["webhook", "Webhook", "Weft asks your program over HTTP which row wins."],
 ];
 const STATEMENTS = [

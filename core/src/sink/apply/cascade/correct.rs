@@ -280,8 +280,8 @@ impl CorrectingWalk {
             // sites move the row too, they may not have seen the target's own last write of it.
             let own =
                 known.filter(|known| known.origin == target && (is_relayed || !graph.mesh().is_empty()));
-            let version = kind.version(known_new.max(own), target, ledger);
-            let vacated = (new != old).then(|| kind.version(known, target, ledger));
+            let version = kind.version(known_new.max(own), (target, write.rows.time), ledger);
+            let vacated = (new != old).then(|| kind.version(known, (target, write.rows.time), ledger));
             named.extend([(new, version)].into_iter().chain(vacated.map(|vacated| (old, vacated))));
             notes.push((new, version, RowNote::Cascaded { cause, vacated }));
         }
@@ -307,8 +307,11 @@ impl CorrectingWalk {
             let (map, flavour) = rows.map.as_ref().expect("rows that are kept come with their table map");
             let events = row_event(RowsKind::Write, map, rows.get(index).before, *flavour)
                 .expect("the map was read when it was made");
-            let version =
-                CorrectionKind::Restatement.version(site.ledger.newest(&key), site.target, site.ledger);
+            let version = CorrectionKind::Restatement.version(
+                site.ledger.newest(&key),
+                (site.target, rows.time),
+                site.ledger,
+            );
             bytes += events.len();
             carried.push(Carried { key, version, events });
             if bytes >= MARK_EVENTS_BYTES || index + 1 == rows.len() {

@@ -27,7 +27,7 @@ use crate::transaction::{RowKind, Span};
 use crate::version::Version;
 
 /// The written rows that may lack their parents, by foreign key.
-pub(super) type Suspects = BTreeMap<Arc<CascadeKey>, LoggedRows>;
+pub(super) type OrphanSuspects = BTreeMap<Arc<CascadeKey>, LoggedRows>;
 
 /// The changes that were taken out of a stage before it was planned.
 #[derive(Debug, Default)]
@@ -55,7 +55,7 @@ impl StageReview<'_> {
         &self,
         stage: &BatchStage,
         plan: &mut Plan,
-        suspects: &mut Suspects,
+        suspects: &mut OrphanSuspects,
     ) -> Result<WalkRoots, CannotPlan> {
         let mut roots = WalkRoots::default();
         let deletes = plan.writes.iter().map(|write| (write.key, matches!(write.op, WriteOp::Delete { .. })));
@@ -69,11 +69,15 @@ impl StageReview<'_> {
         let mut seen = HashSet::new();
         for change in self.changes {
             let Some(table) = self.facts.graph.table(&change.table().name) else { continue };
-            if seen.insert(change.key) {
+            let is_first = seen.insert(change.key);
+            if is_first {
+                self.record_eviction(change, table, plan);
                 self.surprises(change, table, &mut roots)?;
                 self.record_unseen(change, &deletes, plan);
             }
-            if change.present && deletes.contains_key(&change.key) {
+            // A row that was written without checks may wait for its parent for as long as it likes.
+            let is_checked = change.note().is_some() || is_first && self.is_repair(change);
+            if is_checked && change.present && deletes.contains_key(&change.key) {
                 self.suspect(change, table, suspects);
             }
         }
@@ -148,7 +152,8 @@ impl StageReview<'_> {
                 whole(change.delivery.transaction.bytes(change.image)),
             );
         }
-        let misses = !has_row && (change.expected || is_repair(change)) && (change.present || !is_correction);
+        let misses =
+            !has_row && (change.expected || self.is_repair(change)) && (change.present || !is_correction);
         let conflicts = !change.present && !is_correction && self.facts.decision(change).conflict.is_some();
         if misses || conflicts {
             self.ask(&change.delivery, (change.table, change.image), (change.key, change.version()), roots)?;
@@ -177,10 +182,7 @@ impl StageReview<'_> {
         Ok(())
     }
 
-    fn suspect(&self, change: &Change, table: &LinkedTable, suspects: &mut Suspects) {
-        if change.note().is_none() && !is_repair(change) {
-            return;
-        }
+    fn suspect(&self, change: &Change, table: &LinkedTable, suspects: &mut OrphanSuspects) {
         let bytes = |image: Span| change.delivery.transaction.bytes(image);
         // The server checks only the references that a write changes. That is enough if the row here was the same.
         let is_same = change.expected
@@ -194,6 +196,28 @@ impl StageReview<'_> {
                 change.table,
                 whole(bytes(change.image)),
             );
+        }
+    }
+
+    /// Whether a repair has restated the row. This must be the stage's first change of it.
+    fn is_repair(&self, change: &Change) -> bool {
+        let version = Some(change.version());
+        !change.expected
+            && change.note().is_none()
+            && change.base() == version
+            && self.facts.ledger.newest(&change.key) != version
+    }
+
+    /// The children of an evicted row must stay. The conflict log tells that, also where the row itself has never been.
+    fn record_eviction(&self, change: &Change, table: &LinkedTable, plan: &mut Plan) {
+        let local = self.facts.ledger.newest(&change.key);
+        if change.evicts()
+            && !table.referring.is_empty()
+            && !self.facts.has(change.key)
+            && local < Some(change.version())
+        {
+            plan.record(change, Verdict::IncomingEvicted, local, change.row_by_primary_key());
+            plan.conflicts.last_mut().expect("just recorded").incoming = Some(change.image);
         }
     }
 
@@ -286,11 +310,6 @@ impl StageReview<'_> {
 /// A row that is neither deleted nor updated.
 fn whole(image: &[u8]) -> CascadeRow<'_> {
     CascadeRow { before: image, after: None, cause: 0 }
-}
-
-/// Whether a repair has restated the row.
-fn is_repair(change: &Change) -> bool {
-    !change.expected && change.note().is_none() && change.base() == Some(change.version())
 }
 
 /// The note that the change has in a relay's binlog, where a change of the primary key is a delete and an insert.

@@ -8,7 +8,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use super::correct::{CorrectingStep, CorrectingWalk, MarkContent, WalkSite};
-use super::review::{SetAside, StageReview, Suspects};
+use super::review::{OrphanSuspects, SetAside, StageReview};
 use super::sift::StageFacts;
 use super::{Cascading, stages};
 use crate::cascade::{CascadeRows, CascadeStep};
@@ -17,7 +17,7 @@ use crate::ledger::LedgerView;
 use crate::mark::{Mark, Named};
 use crate::sink::apply::cannot_plan::CannotPlan;
 use crate::sink::apply::change::Change;
-use crate::sink::apply::steps::WithUncommitted;
+use crate::sink::apply::views::WithUncommitted;
 use crate::sink::apply::{Apply, Awaits, Then};
 use crate::sink::merge::RowProgress;
 use crate::sink::step::{ReadRow, RetryCause, RowSeen, Step};
@@ -32,7 +32,7 @@ pub(super) struct Correcting {
     /// What the stages have overwritten in the transaction's own versions, and what it had merged before them.
     overwritten: Vec<(KeyHash, Option<Version>)>,
     taken_before: KeyMap<RowProgress>,
-    suspects: Suspects,
+    suspects: OrphanSuspects,
     stage: CorrectingStage,
 }
 

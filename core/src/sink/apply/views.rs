@@ -1,0 +1,52 @@
+//! The ledger as a batch sees it.
+
+use crate::key_hash::{KeyHash, KeyMap};
+use crate::ledger::LedgerView;
+use crate::time::Micros;
+use crate::version::Version;
+
+/// What the plan is given where there is no rule, and so no question to a ledger.
+pub(super) struct NoLedger;
+
+impl LedgerView for NoLedger {
+    fn newest(&self, _: &KeyHash) -> Option<Version> {
+        None
+    }
+
+    fn horizon(&self) -> Micros {
+        Micros::ZERO
+    }
+
+    fn eviction_floor(&self) -> Micros {
+        Micros::ZERO
+    }
+}
+
+/// The ledger as it will be with what the open transaction has evicted, merged and written in earlier stages.
+pub(super) struct WithUncommitted<'a> {
+    pub ledger: &'a dyn LedgerView,
+    pub uncommitted: &'a KeyMap<Version>,
+    pub came_again: &'a KeyMap<Version>,
+}
+
+impl LedgerView for WithUncommitted<'_> {
+    fn newest(&self, key: &KeyHash) -> Option<Version> {
+        self.uncommitted.get(key).copied().max(self.ledger.newest(key))
+    }
+
+    fn now(&self) -> Option<Micros> {
+        self.ledger.now()
+    }
+
+    fn came_again(&self, key: &KeyHash) -> Option<Version> {
+        self.came_again.get(key).copied()
+    }
+
+    fn horizon(&self) -> Micros {
+        self.ledger.horizon()
+    }
+
+    fn eviction_floor(&self) -> Micros {
+        self.ledger.eviction_floor()
+    }
+}
