@@ -6,6 +6,7 @@
 mod database;
 mod source;
 mod target;
+mod two_way;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -184,11 +185,14 @@ impl CascadeWorld {
     }
 }
 
-/// Returns how many rows the targets' cascades have changed.
-fn run_all(usual: u64, logs_cascades: bool) -> u64 {
+fn seeds(usual: u64) -> std::ops::Range<u64> {
     let number =
         |name: &str| std::env::var(name).ok().map(|text| text.parse::<u64>().expect("it is a number"));
-    let seeds = number("WEFT_SEED").map_or(0..number("WEFT_SEEDS").unwrap_or(usual), |seed| seed..seed + 1);
+    number("WEFT_SEED").map_or(0..number("WEFT_SEEDS").unwrap_or(usual), |seed| seed..seed + 1)
+}
+
+/// Returns how many rows the targets' cascades have changed.
+fn run_all(usual: u64, logs_cascades: bool) -> u64 {
     let run = |seed: u64| {
         let ran = std::panic::catch_unwind(|| {
             let mut world = CascadeWorld::new(seed, logs_cascades);
@@ -198,7 +202,7 @@ fn run_all(usual: u64, logs_cascades: bool) -> u64 {
         });
         ran.unwrap_or_else(|_| panic!("WEFT_SEED={seed}"))
     };
-    seeds.map(run).sum()
+    seeds(usual).map(run).sum()
 }
 
 #[test]

@@ -187,7 +187,21 @@ impl ModelDatabase {
     }
 
     pub fn has(&self, table: usize, row: &ModelRow) -> bool {
-        self.0[table].iter().any(|own| TABLES[table].is_same_row(own, row))
+        self.find(table, row).is_some()
+    }
+
+    /// The row that has the same key.
+    pub fn find(&self, table: usize, row: &ModelRow) -> Option<ModelRow> {
+        self.0[table].iter().find(|own| TABLES[table].is_same_row(own, row)).copied()
+    }
+
+    /// Whether the row refers to a parent that is missing.
+    pub fn lacks_parent(&self, key: &CascadeKey, row: &ModelRow) -> bool {
+        let wanted = values_of(row, &key.columns);
+        !wanted.contains(&None)
+            && !self.0[place_of(&key.parent)]
+                .iter()
+                .any(|parent| values_of(parent, &key.parent_columns) == wanted)
     }
 
     /// The rows that refer to this parent.

@@ -27,11 +27,11 @@ use super::database::{
 use crate::support::{SOURCE, TARGET, scn};
 
 /// The flag of the rows events of a server that logs cascades.
-const LOGS_CASCADES: u16 = 0x10;
+pub const LOGS_CASCADES: u16 = 0x10;
 const PART_ROWS: usize = 4;
 
 /// A change and the flags of its event.
-type LoggedChange = (ModelChange, u16);
+pub type LoggedChange = (ModelChange, u16);
 
 pub struct CascadingSource {
     pub database: ModelDatabase,
@@ -169,15 +169,19 @@ impl CascadingSource {
             Selection::Some(cut) => *cut,
             Selection::None => return,
         };
-        let used = &transaction.rows().expect("it has rows").tables;
-        let tables = used.iter().map(|table| Arc::clone(&TABLES[place_of(&table.name)].version)).collect();
-        let format = format.canonical().into();
-        self.log.push(Arc::new(Delivery { transaction, tables, format, refused: None, merged: false }));
+        self.log.push(Arc::new(delivery_of(transaction)));
     }
 }
 
+pub fn delivery_of(transaction: Transaction) -> Delivery {
+    let used = &transaction.rows().expect("it has rows").tables;
+    let tables = used.iter().map(|table| Arc::clone(&TABLES[place_of(&table.name)].version)).collect();
+    let format = Format::parse(&mysql_format()).expect("our own").canonical().into();
+    Delivery { transaction, tables, format, refused: None, merged: false }
+}
+
 /// A table map and a rows event.
-fn events_of((ModelChange { table, before, after }, flags): &LoggedChange) -> Vec<u8> {
+pub fn events_of((ModelChange { table, before, after }, flags): &LoggedChange) -> Vec<u8> {
     let (kind, bitmaps): (_, &[u8]) = match (before, after) {
         (None, _) => (EventType::WriteRowsV2, &[15]),
         (Some(_), Some(_)) => (EventType::UpdateRowsV2, &[15, 15]),

@@ -66,7 +66,9 @@ impl CascadeTarget {
             }
             Step::Cascade(CascadeStep::Lock(_)) if fault.is_some() => return Outcome::LockTimedOut,
             Step::Cascade(CascadeStep::Lock(query)) => {
-                return Outcome::Children(Arc::new(self.children(&open.now, &query)));
+                let found = children(&open.now.database, &query, self.page_bytes);
+                self.cascaded += found.len() as u64;
+                return Outcome::Children(Arc::new(found));
             }
             Step::Cascade(CascadeStep::Admit(_)) => {}
             Step::Commit => {
@@ -102,28 +104,28 @@ impl CascadeTarget {
             Some(_) => Outcome::Deadlock,
         }
     }
+}
 
-    fn children(&mut self, open: &TransactionState, query: &ChildQuery) -> CascadeRows {
-        let ChildQuery { key, change, parents, among, .. } = query;
-        let (parent, child) = (&TABLES[place_of(&key.parent)], &TABLES[place_of(&key.child)]);
-        let mut found = parents.children(Arc::clone(&child.version), self.page_bytes);
-        for CascadeRow { before, after, cause } in among.iter().map(|index| parents.get(*index)) {
-            let values = match change {
-                ChildChange::Delete => None,
-                ChildChange::SetNull => Some(vec![None; key.columns.len()]),
-                ChildChange::Follow => after.map(|after| values_of(&parent.read(after), &key.parent_columns)),
-                ChildChange::MakeRoom => panic!("no table is being copied"),
-            };
-            for row in open.database.children(key, &parent.read(before)) {
-                let after = values.as_ref().map(|values| child.image(with_values(row, &key.columns, values)));
-                if !found.is_full() {
-                    found.push(CascadeRow { before: &child.image(row), after: after.as_deref(), cause });
-                }
+/// The answer to a query, in at most so much memory.
+pub fn children(database: &ModelDatabase, query: &ChildQuery, page_bytes: usize) -> CascadeRows {
+    let ChildQuery { key, change, parents, among, .. } = query;
+    let (parent, child) = (&TABLES[place_of(&key.parent)], &TABLES[place_of(&key.child)]);
+    let mut found = parents.children(Arc::clone(&child.version), page_bytes);
+    for CascadeRow { before, after, cause } in among.iter().map(|index| parents.get(*index)) {
+        let values = match change {
+            ChildChange::Delete | ChildChange::Keep => None,
+            ChildChange::SetNull => Some(vec![None; key.columns.len()]),
+            ChildChange::Follow => after.map(|after| values_of(&parent.read(after), &key.parent_columns)),
+            ChildChange::MakeRoom => panic!("no table is being copied"),
+        };
+        for row in database.children(key, &parent.read(before)) {
+            let after = values.as_ref().map(|values| child.image(with_values(row, &key.columns, values)));
+            if !found.is_full() {
+                found.push(CascadeRow { before: &child.image(row), after: after.as_deref(), cause });
             }
         }
-        self.cascaded += found.len() as u64;
-        found
     }
+    found
 }
 
 impl TransactionState {
@@ -134,7 +136,7 @@ impl TransactionState {
     }
 }
 
-fn change_of(write: &RowWrite) -> ModelChange {
+pub fn change_of(write: &RowWrite) -> ModelChange {
     let table = place_of(&write.delivery.tables[usize::from(write.table)].name);
     let read = |image: Span| Some(TABLES[table].read(write.delivery.transaction.bytes(image)));
     let (before, after) = match write.op {
@@ -146,7 +148,7 @@ fn change_of(write: &RowWrite) -> ModelChange {
     ModelChange { table, before, after }
 }
 
-fn changes_of(write: &ChildWrite) -> Vec<ModelChange> {
+pub fn changes_of(write: &ChildWrite) -> Vec<ModelChange> {
     let table = place_of(&write.key.child);
     let read = |image: &[u8]| TABLES[table].read(image);
     write

@@ -25,7 +25,7 @@ use crate::transaction::note::{RemovalId, RowNote};
 use crate::version::Version;
 
 /// A third site's row that is at most this much older than a removal may have been written after it, as clocks differ.
-const OVERTAKING_US: u64 = 10_000_000;
+const OVERTAKING_US: u64 = 3_000_000;
 
 /// What a mark of the walk has, besides the position.
 #[derive(Debug, Default)]

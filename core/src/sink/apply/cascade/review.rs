@@ -225,9 +225,9 @@ impl StageReview<'_> {
     /// or if the target has only just deleted it for another site's removal.
     fn record_unseen(&self, change: &Change, deletes: &KeyMap<bool>, plan: &mut Plan) {
         let target = self.facts.config.target;
-        if change.present
-            || change.half
-            || cause_of(change).is_none_or(|cause| cause.version.origin != target)
+        // A row that follows its parent's key is lost only if it loses under the new one.
+        let has_moved = change.half && deletes.contains_key(&change.stamp().key);
+        if change.present || has_moved || cause_of(change).is_none_or(|cause| cause.version.origin != target)
         {
             return;
         }
@@ -235,7 +235,8 @@ impl StageReview<'_> {
         let is_near = |local: Version| {
             local.time.0.abs_diff(change.version().time.0) < 2 * CorrectionKind::Restatement as u64
         };
-        let was_corrected = !self.facts.has(change.key)
+        let was_corrected = !change.half
+            && !self.facts.has(change.key)
             && local != change.base()
             && local.is_some_and(|local| local.origin == target && is_near(local));
         if was_corrected || deletes.contains_key(&change.key) {
@@ -247,10 +248,11 @@ impl StageReview<'_> {
 
     /// A correction loses no write. Nor does a write that meets a correction which has left the row as its writer had it.
     fn drop_false_conflicts(&self, plan: &mut Plan) {
-        let is_over_child = |conflict: &ConflictRecord| {
+        let is_of_child = |conflict: &ConflictRecord| {
             let table = self.facts.graph.table(&conflict.delivery.tables[usize::from(conflict.table)].name);
-            conflict.verdict == Verdict::IncomingWon && table.is_some_and(|table| !table.own.is_empty())
+            table.is_some_and(|table| !table.own.is_empty())
         };
+        let has_won = |conflict: &ConflictRecord| conflict.verdict == Verdict::IncomingWon;
         let is_new_key = |conflict: &ConflictRecord| {
             conflict.stamp().is_some_and(|row| {
                 row.kind == RowKind::Insert || row.moved.is_some() && row.key == conflict.key
@@ -264,14 +266,19 @@ impl StageReview<'_> {
                 .zip(conflict.stamp())
                 .and_then(|(rows, row)| rows.note(row));
             let is_eviction = matches!(conflict.verdict, Verdict::IncomingEvicted | Verdict::LocalEvicted);
-            let fills_gap = is_over_child(conflict) && is_new_key(conflict) && !self.facts.has(conflict.key);
+            let fills_gap = is_of_child(conflict)
+                && has_won(conflict)
+                && is_new_key(conflict)
+                && !self.facts.has(conflict.key);
             is_eviction || !fills_gap && !note.is_some_and(RowNote::is_correction)
         });
-        for conflict in
-            plan.conflicts.iter().filter(|conflict| is_over_child(conflict) && !is_new_key(conflict))
-        {
-            if let Some((at, row)) = conflict.local.zip(conflict.stamp()) {
+        for conflict in plan.conflicts.iter().filter(|conflict| is_of_child(conflict)) {
+            let Some((at, row)) = conflict.local.zip(conflict.stamp()) else { continue };
+            if has_won(conflict) && !is_new_key(conflict) {
                 plan.to_read[at as usize].before = Some(row.before);
+            } else if conflict.verdict == Verdict::LocalWon && !self.facts.graph.mesh().is_empty() {
+                // A third site's restatement of this very write may have overtaken it.
+                plan.to_read[at as usize].before = conflict.incoming;
             }
         }
     }

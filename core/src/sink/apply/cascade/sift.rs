@@ -76,7 +76,12 @@ impl StageFacts<'_> {
         let mut roots = WalkRoots::default();
         for removal in removals.iter().filter(|removal| removal.cause().is_some()) {
             let RemovalId { key, version } = removal.id();
-            if self.has(key) && self.ledger.newest(&key) > Some(version) {
+            let local = self.ledger.newest(&key);
+            // The site of the removal has created the row anew, without the descendants that it had.
+            let is_new = local
+                .zip(removal.cause())
+                .is_some_and(|(local, cause)| local.origin == cause.version.origin && local >= cause.version);
+            if self.has(key) && local > Some(version) && !is_new {
                 let row = CascadeRow { before: removal.images().0, after: None, cause: 0 };
                 roots.surviving.push(&removal.delivery, removal.stamp().table, row);
             }

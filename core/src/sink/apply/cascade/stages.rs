@@ -10,7 +10,7 @@ use std::collections::HashSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::cascade::{CascadeGraph, LinkedTable};
+use crate::cascade::{CascadeGraph, LinkedTable, ReferentialAction};
 use crate::catalog::TableVersion;
 use crate::delivery::{Delivery, Unit};
 use crate::key_hash::{KeyHash, KeyMap};
@@ -136,9 +136,14 @@ impl<'a> OpenStage<'a> {
     }
 
     /// Two ways: whether the row may join the stage. If `stands_alone`, no other change of it may be there.
-    fn has_room_for(&self, row: &RowStamp, stands_alone: bool, is_result: bool) -> bool {
+    fn has_room_for(&self, table: &LinkedTable, row: &RowStamp, stands_alone: bool, is_result: bool) -> bool {
         let is_free = |key: KeyHash| self.keys.get(&key).is_none_or(|other| !other && !stands_alone);
-        self.has_results.is_none_or(|own| own == is_result) && row.keys().all(is_free)
+        // A site that merges compares the row with the one that was deleted, in which a key may have been set to NULL.
+        let may_be_nulled = table.own.iter().any(|key| key.on_delete == Some(ReferentialAction::SetNull));
+        let is_early = may_be_nulled
+            && !is_result
+            && self.parents.iter().any(|parent| parent.descendants.contains(&table.name));
+        !is_early && self.has_results.is_none_or(|own| own == is_result) && row.keys().all(is_free)
     }
 
     fn add_removal(&mut self, removal: RemovedRow, table: &'a LinkedTable, group: RemovalGroup) {
@@ -193,7 +198,7 @@ pub(super) fn cut(units: &[Unit], graph: &CascadeGraph, singly: bool) -> Vec<Bat
             let is_result = matches!(note, Some(RowNote::Cascaded { .. }));
             let stands_alone = removal.is_some() || note.is_some_and(RowNote::is_correction);
             if !open.admits(table, stamp, group.as_ref())
-                || is_two_way && !open.has_room_for(stamp, stands_alone, is_result)
+                || is_two_way && !open.has_room_for(table, stamp, stands_alone, is_result)
             {
                 open.add_rows(unit, from..row);
                 from = row;

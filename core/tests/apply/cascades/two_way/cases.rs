@@ -1,0 +1,72 @@
+//! The concurrent cases of the manual, between the two ends of each topology, in many orders of delivery.
+
+use weft_core::cascade::ReferentialAction::{Cascade, SetNull};
+use weft_core::filter::verdict::Verdict;
+
+use super::server::ModelServer;
+use super::{TOPOLOGIES, TwoWayWorld, keys_with};
+use crate::cascades::database::{ModelChange, ModelDatabase, ModelRow};
+
+/// `b` refers to `a`, and `c` has `b` in its primary key, both with CASCADE. `d` refers to `c` with RESTRICT, and `t` to `a` with
+/// SET NULL. A row is written as its table and its four columns, with `_` for NULL.
+const START: &str = "a1001 a2002 b1103 c1104";
+
+/// What the first site does, what the last one does a second later, the rows at the end, and a verdict that is recorded.
+const CASES: [(&str, &str, &str, Option<Verdict>); 11] = [
+    ("a1001>", ">b2105", "a2002", Some(Verdict::ParentDeleted)),
+    ("a1001>", "b1103>b1105", "a2002", Some(Verdict::ParentDeleted)),
+    ("a1001>", ">t1_15", "a2002 t1__5", None),
+    ("a1001>", ">d1115", "a1001 a2002 b1103 c1104 d1115", Some(Verdict::Restricted)),
+    ("a1001>", "a1001>a1005", "a1005 a2002 b1103 c1104", None),
+    ("a1001>", "b1103>b1205", "a2002 b1205 c1104", None),
+    ("a1001> >a1005", ">b2106", "a1005 a2002", Some(Verdict::ParentDeleted)),
+    ("a1001>a3005", ">b2106", "a2002 a3005 b1303 b2306 c1104", None),
+    ("b1103>b3105", "c1104>c1106", "a1001 a2002 b3105 c3106", None),
+    ("a1001>a3005", "a1001>a4006", "a2002 a3005 a4006 b1303 c1104|a2002 a3005 a4006 b1403 c1104", None),
+    ("a1001>a3005", "a1001>", "a2002 a3005|a2002 a3005 b1303 c1104", None),
+];
+
+fn row(text: &str) -> Option<(usize, ModelRow)> {
+    let table = "abcd  t".find(text.chars().next()?)?;
+    Some((table, std::array::from_fn(|at| text[at + 1..at + 2].parse().ok())))
+}
+
+fn changes(text: &str) -> Vec<ModelChange> {
+    let change = |text: &str| {
+        let (before, after) =
+            text.split_once('>').map_or((None, row(text)), |(before, after)| (row(before), row(after)));
+        let (table, _) = before.or(after).expect("a change has a row");
+        ModelChange { table, before: before.map(|(_, row)| row), after: after.map(|(_, row)| row) }
+    };
+    text.split(' ').map(change).collect()
+}
+
+#[test]
+fn each_concurrent_case_ends_as_the_manual_says() {
+    let keys =
+        keys_with(|link| [[Some(Cascade), Some(Cascade), None, None, Some(SetNull)][link], Some(Cascade)]);
+    let mut server = ModelServer { keys, database: ModelDatabase::default(), logs_cascades: false };
+    server.execute(&changes(START)).expect("parents come first");
+    for (first, last, ends, verdict) in CASES {
+        for (seed, topology) in (0..8).flat_map(|seed| TOPOLOGIES.map(|topology| (seed, topology))) {
+            let case = format!("{first} against {last}, {topology:?}, seed {seed}");
+            let mut world = TwoWayWorld::new(seed, topology, &server);
+            assert!(world.sites[0].execute(&changes(first), 1));
+            assert!(world.sites.last_mut().expect("there are sites").execute(&changes(last), 2));
+            world.come_to_rest();
+            let rows = world.rows();
+            assert!(
+                ends.split('|').any(|end| Vec::from_iter(end.split(' ').filter_map(row)) == rows),
+                "{case}: {rows:?}"
+            );
+            assert!(
+                verdict.is_none_or(|verdict| world
+                    .sites
+                    .iter()
+                    .any(|site| site.verdicts.contains_key(&verdict))),
+                "{case}"
+            );
+            assert!(world.sites.iter().all(|site| site.alerted.is_empty()), "{case}");
+        }
+    }
+}
