@@ -369,6 +369,10 @@ pub trait Target: Send + Sync {
     fn has_other_cascades(&self) -> BoxFuture<'_, Result<bool, TargetError>> {
         Box::pin(std::future::ready(Ok(false)))
     }
+    /// Whether all nodes can read corrections by now, so that a [dormant](CascadeGraph::dormant) graph is out of date.
+    fn may_correct(&self) -> bool {
+        true
+    }
     /// Puts on record, in `weft.conflict`, that the operator skipped the change at this SCN.
     fn record_skip<'a>(&'a self, scn: Scn, what: &'a str) -> BoxFuture<'a, Result<(), TargetError>>;
     /// Durably marks tables of the channel as unverified. Call it before the doubtful change commits.

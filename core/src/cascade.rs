@@ -10,7 +10,8 @@
 //! One way, nothing is stored for this. The flags of a rows event say whether the source cascaded silently, and the keys are read
 //! from the target, as a native replica uses its own.
 //!
-//! A two-way target follows them too, for every checked removal that wins. What it changes are *corrections*, which go to all
+//! A two-way target follows them too, for every checked removal that wins and for all foreign keys of its channel.
+//! What it changes are *corrections*, which go to all
 //! other sites like its own changes. It *restates* a row by logging it unchanged, as a correction. Further:
 //!
 //! 3. If a key without an action blocks the removal at any depth, it restates the row and its descendants instead.

@@ -96,6 +96,7 @@ use super::conn::Conn;
 use super::connect::{ConnectError, Endpoint, SessionRole, connect};
 use super::replicas::ReplicaWatch;
 use super::servers::{Primary, Servers};
+pub use cascade_keys::CorrectionReaders;
 use cascade_keys::KnownCascades;
 use errors::{StepFailure, classify};
 use history::TargetHistory;
@@ -140,6 +141,8 @@ pub struct TargetOptions {
     pub cascades_in: Option<TableFilter>,
     /// See [`CascadeGraph::in_mesh`].
     pub mesh: Vec<InstanceId>,
+    /// None: all nodes can read corrections.
+    pub readers: Option<CorrectionReaders>,
     /// None: the direction's main line.
     pub line: Option<LineId>,
 }
@@ -166,6 +169,7 @@ impl TargetOptions {
             refuses_triggers: false,
             cascades_in: None,
             mesh: Vec::new(),
+            readers: None,
             line: None,
         }
     }
@@ -333,6 +337,10 @@ impl Target for ServerTarget {
 
     fn cascades(&self) -> Arc<CascadeGraph> {
         self.cascades.graph()
+    }
+
+    fn may_correct(&self) -> bool {
+        self.options().readers.as_ref().is_none_or(CorrectionReaders::are_ready)
     }
 
     fn has_other_cascades(&self) -> BoxFuture<'_, Result<bool, TargetError>> {

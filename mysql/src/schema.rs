@@ -322,7 +322,7 @@ CREATE TABLE IF NOT EXISTS `weft`.`credit` (
 ) ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin",
 };
 
-/// Rows that arrived without their parents: see `weft_core::cascade`. Created once a two-way channel has a cascading key.
+/// Rows that arrived without their parents: see `weft_core::cascade`. Created once a two-way channel has a foreign key.
 pub const ORPHAN: WeftTable = WeftTable {
     name: "orphan",
     create: "\

@@ -54,8 +54,8 @@ impl OrphanSettler<'_> {
         let mut began = Instant::now();
         loop {
             let graph = self.target.cascades();
-            if graph.is_empty() {
-                // Its foreign keys were dropped.
+            if graph.is_empty() || graph.is_dormant() {
+                // Its foreign keys may have been dropped.
                 if log.take().is_some() {
                     self.measure(0);
                 }

@@ -1,4 +1,4 @@
-//! Foreign keys: a child is never seen without its parent, however many shards apply them, unless two sites part them.
+//! Foreign keys: a child is never seen without its parent, however many shards apply them.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -100,33 +100,32 @@ async fn children_are_never_seen_without_their_parents(flavour: Flavour) {
     assert!(transaction.1 > 20 && row.1 > 20, "{transaction:?} {row:?} looks");
 }
 
-/// A limit: the two changes are of different rows, so neither loses.
-async fn a_child_stays_at_all_sites_whose_parent_another_site_deleted_meanwhile(flavour: Flavour) {
+/// The two changes are of different rows, and no key of the channel cascades.
+async fn a_parent_returns_that_was_deleted_while_another_site_gave_it_a_child(flavour: Flavour) {
     let mut pair = Pair::of([flavour; 2], &TABLES.replace("{s}", "shop"), BOTH_WAYS).await;
     pair.sh.execute("INSERT INTO shop.parent VALUES (1, 'a', 1, 0)").await;
     wait_rows(&pair.bj, "SELECT id FROM shop.parent", &["1"]).await;
+    for server in [&pair.sh, &pair.bj] {
+        wait_rows(server, "SELECT COUNT(*) FROM weft.heartbeat WHERE instance = '/corrections'", &["1"])
+            .await;
+    }
     pair.deployment.kill9(SH);
     pair.deployment.kill9(BJ);
     pair.sh.execute("INSERT INTO shop.child VALUES (7, 1)").await;
     pair.bj.execute("DELETE FROM shop.parent").await;
     pair.deployment.start_all().await;
 
-    let alter = "ALTER TABLE shop.child MODIFY id BIGINT";
     for server in [&pair.sh, &pair.bj] {
-        wait_rows(server, &ORPHANS.replace("{s}", "shop"), &["1|0|0"]).await;
-        assert_eq!(server.text("SELECT COUNT(*) FROM weft.conflict").await, ["0"]);
-        if !flavour.is_mariadb() {
-            let refused = server.conn().await.query_drop(alter).await.expect_err("the copy meets the orphan");
-            assert!(refused.to_string().contains("1452"), "{refused}");
-        }
-        server.execute(&format!("SET foreign_key_checks = 0; {alter}; SET foreign_key_checks = 1")).await;
+        wait_rows(server, "SELECT c.id, p.id FROM shop.child c JOIN shop.parent p ON p.id = c.p", &["7|1"])
+            .await;
+        wait_rows(server, "SELECT COUNT(*) FROM weft.orphan", &["0"]).await;
     }
-    pair.bj.execute("DELETE FROM shop.child").await;
-    wait_rows(&pair.sh, "SELECT id FROM shop.child", &[]).await;
-    pair.sh.execute("ALTER TABLE shop.child MODIFY id INT").await;
+    assert_eq!(pair.sh.text("SELECT verdict FROM weft.conflict").await, ["restricted"]);
+    pair.bj.execute("DELETE FROM shop.child; DELETE FROM shop.parent").await;
+    wait_rows(&pair.sh, "SELECT id FROM shop.parent", &[]).await;
 }
 
 on_both_flavours! {
-    a_child_stays_at_all_sites_whose_parent_another_site_deleted_meanwhile
+    a_parent_returns_that_was_deleted_while_another_site_gave_it_a_child
     children_are_never_seen_without_their_parents
 }

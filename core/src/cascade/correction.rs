@@ -13,11 +13,13 @@ use crate::version::Version;
 /// What a correction does. Of two that are made upon the same version, the later kind wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CorrectionKind {
+    /// A restatement of a row that was asked for, although the target lacks its ancestor. A cascade may be on its way to it.
+    Orphaned = 1,
     /// A cascade of a removal that came through a relay. It yields to the relay's own, which is already on its way.
-    Relayed = 1,
-    Update = 2,
-    Delete = 3,
-    Restatement = 4,
+    Relayed = 2,
+    Update = 3,
+    Delete = 4,
+    Restatement = 5,
 }
 
 /// Stands for half a conflict window until a ledger has had a heartbeat.

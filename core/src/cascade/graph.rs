@@ -36,6 +36,8 @@ type TableLinks = [Vec<Arc<CascadeKey>>; 2];
 pub struct CascadeGraph {
     case: NameCase,
     is_two_way: bool,
+    is_dormant: bool,
+    has_actions: bool,
     mesh: Vec<InstanceId>,
     tables: HashMap<TableName, LinkedTable>,
 }
@@ -48,7 +50,7 @@ pub struct LinkedTable {
     pub own: Vec<Arc<CascadeKey>>,
     /// The keys of which it is the parent, in the order in which InnoDB carries them out.
     pub referring: Vec<Arc<CascadeKey>>,
-    /// The tables that a removal in it may change. They include the table itself if it is part of a cycle.
+    /// The tables that its keys lead to, in one step or more. They include the table itself if it is part of a cycle.
     pub descendants: BTreeSet<TableName>,
     /// Whether the cascades of deletes in it have the same result in any order. They may not if one key sets a column to
     /// NULL that another key uses.
@@ -100,13 +102,29 @@ impl CascadeGraph {
             };
             tables.insert(name.clone(), table);
         }
-        CascadeGraph { case, is_two_way: false, mesh: Vec::new(), tables }
+        let has_actions = keys.iter().any(|key| key.acts());
+        CascadeGraph { case, is_two_way: false, is_dormant: false, has_actions, mesh: Vec::new(), tables }
     }
 
-    /// The graph of a two-way channel, from all foreign keys among its tables. It is empty unless one of them cascades.
+    /// The graph of a two-way channel, from all foreign keys among its tables.
     pub fn two_way(keys: Vec<CascadeKey>, case: NameCase) -> CascadeGraph {
-        let keys = if keys.iter().any(CascadeKey::acts) { keys } else { Vec::new() };
         CascadeGraph { is_two_way: true, ..CascadeGraph::new(keys, case) }
+    }
+
+    /// The same while some node could not read corrections yet. Changes are then applied as the earlier release does, except
+    /// for cascades that are not logged, which that release refused.
+    #[must_use]
+    pub fn dormant(self) -> CascadeGraph {
+        CascadeGraph { is_dormant: true, ..self }
+    }
+
+    pub fn is_dormant(&self) -> bool {
+        self.is_dormant
+    }
+
+    /// Whether any of its keys changes rows. Otherwise every change is logged, and no descendant needs a correction.
+    pub fn has_actions(&self) -> bool {
+        self.has_actions
     }
 
     /// Names the instances whose changes may overtake each other on the way to the target: those that replicate both ways
@@ -138,23 +156,26 @@ impl CascadeGraph {
 
     /// The tables that cascades may change.
     pub fn children(&self) -> impl Iterator<Item = &TableName> {
-        self.tables.values().filter(|table| !table.own.is_empty()).map(|table| &table.name)
+        self.tables.values().filter(|table| table.is_cascaded_into()).map(|table| &table.name)
     }
 
     /// The tables that a removal in this one may change.
     pub fn descendants(&self, name: &TableName) -> BTreeSet<TableName> {
-        self.table(name).map(|table| table.descendants.clone()).unwrap_or_default()
+        let acting = |table: &TableName| {
+            let referring = self.table(table).into_iter().flat_map(|table| &table.referring);
+            Vec::from_iter(referring.filter(|key| key.acts()).map(|key| key.child.clone()))
+        };
+        reached(name, acting)
     }
 
     /// Whether the keys must be read again after this statement.
     pub fn may_be_changed_by(&self, ddl: &Ddl) -> bool {
         let is_linked = |name: &TableName| self.table(name).is_some() || name.is_schema() && !self.is_empty();
         let mut words = SqlTokens::new(&ddl.statement);
-        let may_restrict = self.is_two_way && !self.is_empty();
         !words.accept("TRUNCATE")
             && (ddl.tables.iter().any(is_linked)
                 || may_change_keys(&ddl.statement)
-                || words.any(|word| word.is("RENAME") || may_restrict && word.is("REFERENCES")))
+                || words.any(|word| word.is("RENAME") || self.is_two_way && word.is("REFERENCES")))
     }
 
     /// The numbers of the delivery's removals, rising. Its raw bytes must be as they were captured.
@@ -193,7 +214,7 @@ impl CascadeGraph {
                     && table.acts_on(transaction, version, row)
             };
             if !table.referring.is_empty() && rows.rows.iter().any(is_unknown) {
-                found.extend(table.descendants.iter().cloned());
+                found.extend(self.descendants(&table.name));
             }
         }
         found
@@ -264,6 +285,11 @@ impl CascadeGraph {
 }
 
 impl LinkedTable {
+    /// Whether one of its own keys changes its rows.
+    pub fn is_cascaded_into(&self) -> bool {
+        self.own.iter().any(|key| key.acts())
+    }
+
     /// Whether the row of this table at `index` was [stamped](CascadeGraph::stamped) as a removal.
     pub fn is_removal(&self, rows: &Rows, index: u32) -> bool {
         let first = rows.parents.partition_point(|stamp| stamp.row < index);

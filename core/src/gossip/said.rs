@@ -7,6 +7,7 @@ use crate::site::Reach;
 
 const LOAD: &str = "load";
 const CONFIG: &str = "config";
+const NOTES: &str = "notes";
 const SOURCE: &str = "source:";
 const UNKNOWN: &str = "-";
 
@@ -39,6 +40,8 @@ pub struct NodeAnnouncement {
     pub load_percent: u32,
     /// Digest of the configuration that it runs; 0: none yet.
     pub config: u64,
+    /// It reads marks and frames with [notes](crate::transaction::note). Release e7a59f37 does not.
+    pub reads_notes: bool,
 }
 
 impl NodeAnnouncement {
@@ -53,6 +56,7 @@ impl NodeAnnouncement {
             (format!("{SOURCE}{name}"), format!("{role} {newest} {oldest} {reach}"))
         });
         let own = [(LOAD, self.load_percent.to_string()), (CONFIG, self.config.to_string())];
+        let own = own.into_iter().chain(self.reads_notes.then(|| (NOTES, "1".to_owned())));
         sources.chain(own.map(|(key, value)| (key.to_owned(), value))).collect()
     }
 
@@ -65,6 +69,8 @@ impl NodeAnnouncement {
                 said.sources.extend(holding(value).map(|holding| (name.to_owned(), holding)));
             } else if key == LOAD {
                 said.load_percent = value.parse().unwrap_or_default();
+            } else if key == NOTES {
+                said.reads_notes = true;
             } else if key == CONFIG {
                 said.config = value.parse().unwrap_or_default();
             }

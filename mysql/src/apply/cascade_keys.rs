@@ -1,30 +1,54 @@
 //! The target's [cascading keys](weft_core::cascade), as the present life of a line knows them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
-use tokio::time::Instant;
+use mysql_async::Error;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
 use weft_actors::board::Board;
 use weft_actors::ports::TargetError;
 use weft_core::cascade::{CascadeGraph, CascadeKey};
+use weft_core::gossip::roll::{Members, all_read_notes};
 use weft_core::instance::InstanceId;
 use weft_core::ledger::answers::room_mark;
 use weft_core::stop::{StopCode, StopKind};
 use weft_core::tables::{NameCase, TableName};
 use weft_core::unverified::{Doubt, DoubtCause};
 
-use super::TargetOptions;
 use super::errors::StepFailure;
 use super::shape::Shape;
 use super::working::watched;
+use super::{TargetOptions, orphan_log};
 use crate::cascades;
+use crate::conn::Conn;
 use crate::connect::{SessionRole, connect};
 use crate::heartbeat::log_mark_on;
-use crate::install::create_if_missing;
 use crate::names::name_case;
-use crate::schema::ORPHAN;
 
 /// A stopped line recovers every few seconds. Its keys are used again for so many times as long as they took to read.
 const KEPT_TIMES: u32 = 50;
+
+/// How long the first recovery waits to hear from the other sites.
+const HEARD_WITHIN: Duration = Duration::from_secs(5);
+
+/// The nodes that corrections would reach.
+#[derive(Debug, Clone)]
+pub struct CorrectionReaders {
+    pub members: watch::Receiver<Arc<Members>>,
+    pub sites: BTreeSet<String>,
+}
+
+impl CorrectionReaders {
+    pub(super) fn are_ready(&self) -> bool {
+        all_read_notes(&self.members.borrow(), &self.sites)
+    }
+
+    async fn ready(&self) -> bool {
+        self.members.clone().wait_for(|members| all_read_notes(members, &self.sites)).await.is_ok()
+    }
+}
 
 /// Shared by a target and its sessions.
 #[derive(Debug, Clone, Default)]
@@ -52,7 +76,14 @@ impl KnownCascades {
     /// Reads them for a new life, unless those of the last one are recent enough.
     pub(super) async fn refresh(&self, options: &TargetOptions) -> Result<(), TargetError> {
         if self.0.update(|scan| scan.kept_until).is_none_or(|until| until <= Instant::now()) {
-            self.0.set(scan(options).await?);
+            let (is_first, mut found) = (!self.graph().is_two_way(), scan(options).await?);
+            // A node that has just started knows no others yet.
+            if let Some(readers) = options.readers.as_ref().filter(|_| is_first && found.graph.is_dormant())
+                && timeout(HEARD_WITHIN, readers.ready()).await == Ok(true)
+            {
+                found = scan(options).await?;
+            }
+            self.0.set(found);
         }
         Ok(())
     }
@@ -60,7 +91,9 @@ impl KnownCascades {
     /// Whether the server has other keys by now.
     pub(super) async fn have_changed(&self, options: &TargetOptions) -> Result<bool, TargetError> {
         let now = scan(options).await?;
-        let have_changed = self.0.update(|known| known.keys != now.keys);
+        let have_changed = self
+            .0
+            .update(|known| known.keys != now.keys || known.graph.is_dormant() != now.graph.is_dormant());
         if have_changed {
             self.expire();
         }
@@ -107,23 +140,44 @@ async fn scan(options: &TargetOptions) -> Result<KeyScan, TargetError> {
         let mut keys = cascades::of_tables(&mut conn, std::slice::from_ref(tables)).await.map_err(failed)?;
         let kept_until = Some(began + began.elapsed() * KEPT_TIMES);
         let chosen = case.filter(tables.clone());
-        let restricts = options.by_version && keys.iter().any(CascadeKey::acts);
-        keys.retain(|key| key.acts() || restricts && chosen.chooses(&key.parent));
-        let graph = match options.by_version {
+        keys.retain(|key| key.acts() || options.by_version && chosen.chooses(&key.parent));
+        let mut graph = match options.by_version {
             true => CascadeGraph::two_way(keys.clone(), case).in_mesh(options.mesh.clone()),
             false => CascadeGraph::new(keys.clone(), case),
         };
-        let unready =
-            |error| TargetError::from(options.failure(&error, "preparing for cascading foreign keys"));
-        // Corrections need room between the versions of applications. Keys are read often enough to renew that.
-        if restricts && conn.takes_writes().await.map_err(unready)? {
-            create_if_missing(&mut conn, ORPHAN).await.map_err(unready)?;
-            log_mark_on(&mut conn, room_mark(InstanceId::of(&options.target)).encode())
-                .await
-                .map_err(unready)?;
+        if options.by_version && !graph.is_empty() {
+            let unready =
+                |error| TargetError::from(options.failure(&error, "preparing to keep foreign keys intact"));
+            if !prepare(&mut conn, options, &graph).await.map_err(unready)? {
+                graph = graph.dormant();
+            }
         }
         conn.disconnect().await.map_err(failed)?;
         Ok(KeyScan { graph: Arc::new(graph), keys, case, kept_until })
     })
     .await
+}
+
+/// Readies a two-way target for corrections. False: they must wait.
+async fn prepare(conn: &mut Conn, options: &TargetOptions, graph: &CascadeGraph) -> Result<bool, Error> {
+    // The earlier release refused these, so no channel of it is stopped.
+    let are_needed = graph.has_actions() && !cascades::are_logged(conn).await?;
+    let may_begin = are_needed || options.readers.as_ref().is_none_or(CorrectionReaders::are_ready);
+    let has_begun = orphan_log::is_kept(conn).await?;
+    if !(has_begun || may_begin) || !conn.takes_writes().await? {
+        return Ok(has_begun || are_needed);
+    }
+    if !has_begun {
+        match orphan_log::begin(conn).await {
+            Err(Error::Server(error)) if !are_needed => {
+                tracing::warn!(channel = options.channel, instance = options.target, %error,
+                    "cannot create weft.orphan, so rows may lose their parents unnoticed; create it as weft check --print-schema shows");
+                return Ok(false);
+            }
+            begun => begun?,
+        }
+    }
+    // Corrections need room between the versions of applications. Keys are read often enough to renew that.
+    log_mark_on(conn, room_mark(InstanceId::of(&options.target)).encode()).await?;
+    Ok(true)
 }

@@ -16,8 +16,12 @@ use super::sql::text_literal;
 use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::connect::{ConnectError, SessionRole, connect};
+use crate::install::create_if_missing;
+use crate::schema::ORPHAN;
 use crate::servers::Servers;
 
+/// The row of `weft.heartbeat` that says that corrections have begun. No instance can have this name.
+const BEGUN: &str = "/corrections";
 /// Records that are read at once.
 const RECORDS_MAX: u64 = 500;
 /// InnoDB cascades through no more levels.
@@ -79,9 +83,15 @@ pub(super) fn lacks_parent(key: &CascadeKey) -> String {
 
 /// Whether a two-way channel keeps the foreign keys of this instance intact, or has done so.
 pub(super) async fn is_kept(conn: &mut Conn) -> Result<bool, Error> {
-    let exists =
-        "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'weft' AND TABLE_NAME = 'orphan'";
-    Ok(conn.query_first::<u8, _>(exists).await?.is_some())
+    let select = "SELECT 1 FROM weft.heartbeat WHERE instance = ?";
+    Ok(conn.exec_first::<u8, _, _>(select, (BEGUN,)).await?.is_some())
+}
+
+/// Creates the table, and stores that corrections have begun.
+pub(super) async fn begin(conn: &mut Conn) -> Result<(), Error> {
+    create_if_missing(conn, ORPHAN).await?;
+    conn.exec_drop("INSERT IGNORE INTO weft.heartbeat (instance, written, node) VALUES (?, 0, '')", (BEGUN,))
+        .await
 }
 
 impl OrphanRecord {

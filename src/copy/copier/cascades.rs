@@ -4,7 +4,7 @@
 //! bring a row that a cascade has changed since it was read. So these tables are always compared, from the top down.
 
 use weft_actors::node::fill::CopyError;
-use weft_core::cascade::CascadeGraph;
+use weft_core::cascade::{CascadeGraph, LinkedTable};
 use weft_core::tables::TableName;
 use weft_core::unverified::{Doubt, DoubtCause};
 use weft_mysql::apply::table_session::jobs::StoredJob;
@@ -55,5 +55,5 @@ impl CopyPass<'_> {
 }
 
 fn is_child(graph: &CascadeGraph, table: &TableName) -> bool {
-    graph.table(table).is_some_and(|table| !table.own.is_empty())
+    graph.table(table).is_some_and(LinkedTable::is_cascaded_into)
 }

@@ -77,7 +77,12 @@ async fn until_all_see(nodes: &[Gossip], ids: &[&str]) {
 fn holding(log_pos: u64) -> NodeAnnouncement {
     let (newest, oldest) = (Scn::of_transaction(1, 2, log_pos), Scn::of_transaction(1, 1, 4));
     let holding = Holding { role: Role::Master, newest, oldest, reach: None };
-    NodeAnnouncement { sources: [("sh.main".to_owned(), holding)].into(), load_percent: 12, config: 3 }
+    NodeAnnouncement {
+        sources: [("sh.main".to_owned(), holding)].into(),
+        load_percent: 12,
+        config: 3,
+        reads_notes: true,
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -38,6 +38,7 @@ pub fn tell(
                 sources: holdings(&runtime.posts),
                 load_percent,
                 config: runtime.config(),
+                reads_notes: true,
             });
             tokio::time::sleep(SAY_EVERY).await;
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ractor::ActorRef;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use weft_core::hold::fuse::CascadeFuse;
 use weft_core::hold::line::{LineOrder, SideLines, Stretch};
 
@@ -17,6 +17,7 @@ use crate::sink::cascades::{CascadeGuard, LineCascades};
 use crate::task;
 
 const LOOK_EVERY: Duration = Duration::from_secs(60);
+const UPGRADE_LOOK_EVERY: Duration = Duration::from_millis(200);
 /// MariaDB opens every table to tell its keys. It is asked for at most one part in so many of the time.
 const REST_TIMES: u32 = 200;
 
@@ -52,8 +53,14 @@ pub(super) fn watching(
 
 async fn watch(target: Arc<dyn Target>, line: ActorRef<DirectionMessage>, life: Incarnation) {
     let mut rest = LOOK_EVERY;
+    let mut awaits_upgrade = target.cascades().is_dormant();
     loop {
-        sleep(rest).await;
+        if awaits_upgrade {
+            let _ = timeout(rest, upgraded(&*target)).await;
+            awaits_upgrade = !target.may_correct();
+        } else {
+            sleep(rest).await;
+        }
         let began = Instant::now();
         // The shards report a target that does not answer.
         if target.has_other_cascades().await == Ok(true) {
@@ -61,5 +68,11 @@ async fn watch(target: Arc<dyn Target>, line: ActorRef<DirectionMessage>, life: 
             return;
         }
         rest = LOOK_EVERY.max(began.elapsed().min(LOOK_EVERY) * REST_TIMES);
+    }
+}
+
+async fn upgraded(target: &dyn Target) {
+    while !target.may_correct() {
+        sleep(UPGRADE_LOOK_EVERY).await;
     }
 }

@@ -49,7 +49,8 @@ pub async fn speak(
                 known.insert(heard.run.clone(), heard);
             }
         }
-        let said = NodeAnnouncement { sources: holdings(&posts), load_percent: 0, config: 0 };
+        let said =
+            NodeAnnouncement { sources: holdings(&posts), load_percent: 0, config: 0, reads_notes: true };
         let (run, place) = (own.clone(), place.clone());
         known.insert(own.clone(), Sighting { run, beat: look + 1, leaving: false, place, said });
         let seen = roll.look(began.elapsed(), known.values().cloned().collect());

@@ -40,7 +40,8 @@ async fn a_child_is_altered_whose_parent_another_site_deleted_meanwhile() {
     let Pair { sh, bj, deployment } = &pair;
     both(&pair, "pause").await;
     sh.execute("INSERT INTO shop.tree VALUES (2, 2, 1)").await;
-    bj.execute("DELETE FROM shop.tree").await;
+    // With checks, the parent would return.
+    bj.execute("SET foreign_key_checks = 0; DELETE FROM shop.tree; SET foreign_key_checks = 1").await;
     both(&pair, "resume").await;
     for server in [sh, bj] {
         wait_rows(server, "SELECT id, up FROM shop.tree", &["2|1"]).await;

@@ -21,7 +21,7 @@ proptest! {
         sources in proptest::collection::btree_map("[a-z.]{1,9}", any_holding(), 0..5),
         load_percent in any::<u32>(),
     ) {
-        let said = NodeAnnouncement { sources, load_percent, config: u64::from(load_percent) << 40 };
+        let said = NodeAnnouncement { sources, load_percent, config: u64::from(load_percent) << 40, reads_notes: load_percent % 2 == 0 };
         let pairs = said.to_pairs();
         prop_assert_eq!(NodeAnnouncement::from_pairs(pairs.iter().map(|(key, value)| (&key[..], &value[..]))), said);
     }
@@ -49,6 +49,10 @@ fn what_a_newer_release_says_beside_is_skipped() {
     };
     assert_eq!(
         said,
-        NodeAnnouncement { sources: [("sh.main".to_owned(), holding)].into(), load_percent: 7, config: 0 }
+        NodeAnnouncement {
+            sources: [("sh.main".to_owned(), holding)].into(),
+            load_percent: 7,
+            ..NodeAnnouncement::default()
+        }
     );
 }

@@ -84,7 +84,11 @@ impl Apply {
                 }
             }
         }
-        (cascading.stages, cascading.walk) = (stages::cut(&self.units, &cascading.graph, false), None);
+        let graph = &cascading.graph;
+        let is_needed =
+            !graph.is_dormant() || self.units.iter().any(|unit| !graph.removals(&unit.delivery).is_empty());
+        let stages = if is_needed { stages::cut(&self.units, graph, false) } else { Vec::new() };
+        (cascading.stages, cascading.walk) = (stages, None);
         cascading.two_way = Correcting::of_part(&self.merge.facts.taken);
         cascading.report_before = self.report.clone();
     }

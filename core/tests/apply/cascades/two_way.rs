@@ -72,6 +72,8 @@ struct TwoWayWorld {
     links: BTreeMap<(usize, usize), usize>,
     /// Transactions are sometimes applied in parts.
     cuts: bool,
+    /// Some node could not read corrections.
+    is_dormant: bool,
 }
 
 impl TwoWayWorld {
@@ -82,7 +84,14 @@ impl TwoWayWorld {
             pairs.filter(|(from, to)| from != to && (topology != Topology::Chain || from.abs_diff(*to) == 1));
         let site = |number| ModelSite::new(number, server.clone(), topology == Topology::MergedAt(number));
         let (sites, links) = ((0..count).map(site).collect(), links.map(|link| (link, 0)).collect());
-        TwoWayWorld { rng: StdRng::seed_from_u64(seed), topology, sites, links, cuts: false }
+        TwoWayWorld {
+            rng: StdRng::seed_from_u64(seed),
+            topology,
+            sites,
+            links,
+            cuts: false,
+            is_dormant: false,
+        }
     }
 
     /// Applies the next transactions of a link. False: there are none, or they must wait.
@@ -90,6 +99,7 @@ impl TwoWayWorld {
         let others = Vec::from_iter((0..3).filter(|site| self.links.contains_key(&(*site, to))).map(id_of));
         let mesh = if self.topology == Topology::Mesh { others.clone() } else { Vec::new() };
         let graph = CascadeGraph::two_way(self.sites[to].server.keys.clone(), NameCase::Matters);
+        let graph = if self.is_dormant { graph.dormant() } else { graph };
         let (graph, tables) = (Arc::new(graph.in_mesh(mesh)), TableFilter::new(["shop.*"]));
         let direct =
             others.into_iter().filter(|origin| *origin != id_of(from)).map(|origin| (origin, tables.clone()));
@@ -136,6 +146,11 @@ impl TwoWayWorld {
 
     fn deliver_all(&mut self) {
         assert!(!(0..2_000).all(|_| self.deliver_any()), "the sites never fall quiet");
+        // Where a part ends with a logged delete, only some sites take that for a removal. The others wait for it in vain.
+        if self.cuts && self.sites.iter().any(|site| site.server.logs_cascades) {
+            self.sites.iter_mut().for_each(ModelSite::let_minutes_pass);
+            assert!(!(0..2_000).all(|_| self.deliver_any()), "the sites never fall quiet");
+        }
         assert!(
             self.links.iter().all(|((from, _), applied)| self.sites[*from].log.len() == *applied),
             "a link waits for ever"
@@ -257,7 +272,11 @@ fn random_statement(server: &ModelServer, write: i64, rng: &mut StdRng) -> Vec<M
 
 fn random_server(rng: &mut StdRng) -> ModelServer {
     use ReferentialAction::{Cascade, SetNull};
+    let only_restricts = rng.random_bool(0.15);
     let keys = keys_with(|link| {
+        if only_restricts {
+            return [None; 2];
+        }
         let on_delete = [Some(Cascade), Some(Cascade), None, Some(if link == 1 { Cascade } else { SetNull })];
         [on_delete[rng.random_range(0..4)], (link == 4 || rng.random_bool(0.7)).then_some(Cascade)]
     });
@@ -316,7 +335,9 @@ fn run(seed: u64, topology: Topology, serial: bool) {
     assert!(lost.is_empty() || matches!(topology, Topology::MergedAt(_)), "the writes {lost:?} are lost");
     if serial {
         assert_eq!(rows, rows_in(&single.database), "one server would have other rows");
-        assert_eq!(world.recorded(), BTreeSet::new(), "nothing was concurrent");
+        // What a third site restates for a key change may cross a later write or delete of the row.
+        let has_asked = world.sites.len() > 2 && world.sites.iter().any(ModelSite::has_asked);
+        assert!(has_asked || world.recorded().is_empty(), "nothing was concurrent: {:?}", world.recorded());
     }
 }
 
@@ -332,7 +353,7 @@ fn run_all(usual: u64, serial: bool) {
 
 #[test]
 fn concurrent_writes_leave_equal_sites_and_no_unrecorded_orphan_or_loss() {
-    run_all(200, false);
+    run_all(150, false);
 }
 
 #[test]

@@ -27,6 +27,9 @@ use crate::version::Version;
 /// A third site's row that is at most this much older than a removal may have been written after it, as clocks differ.
 const OVERTAKING_US: u64 = 3_000_000;
 
+/// The cause of restated rows whose ancestor is missing. All others have 0.
+const ORPHANED: u32 = 1;
+
 /// What a mark of the walk has, besides the position.
 #[derive(Debug, Default)]
 pub(super) struct MarkContent {
@@ -50,10 +53,12 @@ enum CorrectingTask {
 }
 
 /// In the order in which they are served.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum WalkPurpose {
     Cascade,
     Probe,
+    /// Finds out which of the rows that another site asks about are here.
+    Answer,
     Restate,
 }
 
@@ -74,6 +79,8 @@ pub(super) struct WalkRoots {
     pub surviving: LoggedRows,
     /// Rows that are restated themselves too.
     pub refused: LoggedRows,
+    /// Rows whose descendants another site asks for. Each has a cause of its own.
+    pub asked: LoggedRows,
     pub requests: Vec<Carried>,
 }
 
@@ -89,7 +96,7 @@ pub(super) struct WalkSite<'a> {
 #[derive(Debug, Default)]
 pub(super) struct CorrectingWalk {
     /// By purpose. The last one comes next.
-    tasks: [Vec<CorrectingTask>; 3],
+    tasks: [Vec<CorrectingTask>; 4],
     causes: Vec<WalkCause>,
     /// The last query.
     asked: Option<(WalkPurpose, ChildQuery)>,
@@ -102,7 +109,7 @@ pub(super) struct CorrectingWalk {
 
 impl CorrectingWalk {
     pub fn of(roots: WalkRoots, graph: &CascadeGraph) -> CorrectingWalk {
-        let WalkRoots { removed, causes, surviving, refused, mut requests } = roots;
+        let WalkRoots { removed, causes, surviving, refused, asked, mut requests } = roots;
         let mut walk = CorrectingWalk { causes, ..CorrectingWalk::default() };
         while !requests.is_empty() {
             let content = MarkContent { requests: for_one_mark(&mut requests), ..MarkContent::default() };
@@ -111,9 +118,11 @@ impl CorrectingWalk {
         for rows in surviving.0 {
             walk.descend_from(WalkPurpose::Restate, &Arc::new(rows), graph);
         }
-        for rows in refused.0 {
-            let key = Arc::new(CascadeKey::of_itself(&rows.table));
-            walk.tasks[WalkPurpose::Restate as usize].push(CorrectingTask::Descend(Arc::new(rows), key, 0));
+        for (purpose, tables) in [(WalkPurpose::Restate, refused), (WalkPurpose::Answer, asked)] {
+            for rows in tables.0 {
+                let key = Arc::new(CascadeKey::of_itself(&rows.table));
+                walk.tasks[purpose as usize].push(CorrectingTask::Descend(Arc::new(rows), key, 0));
+            }
         }
         for rows in removed.0.into_iter().rev() {
             walk.descend_from(WalkPurpose::Cascade, &Arc::new(rows), graph);
@@ -128,7 +137,7 @@ impl CorrectingWalk {
     }
 
     fn descend_from(&mut self, purpose: WalkPurpose, rows: &Arc<CascadeRows>, graph: &CascadeGraph) {
-        if rows.is_empty() {
+        if rows.is_empty() || purpose == WalkPurpose::Restate && !graph.has_actions() {
             return;
         }
         for key in referring(graph, &rows.table.name).iter().rev() {
@@ -142,10 +151,11 @@ impl CorrectingWalk {
     /// None: the walk is complete, or has found all that is `blocked`.
     pub fn next(&mut self, graph: &CascadeGraph) -> Option<CorrectingStep> {
         loop {
-            let purpose = [WalkPurpose::Cascade, WalkPurpose::Probe, WalkPurpose::Restate]
-                .into_iter()
-                .find(|purpose| !self.tasks[*purpose as usize].is_empty())
-                .filter(|purpose| *purpose != WalkPurpose::Restate || self.blocked.is_empty())?;
+            let purpose =
+                [WalkPurpose::Cascade, WalkPurpose::Probe, WalkPurpose::Answer, WalkPurpose::Restate]
+                    .into_iter()
+                    .find(|purpose| !self.tasks[*purpose as usize].is_empty())
+                    .filter(|purpose| *purpose <= WalkPurpose::Probe || self.blocked.is_empty())?;
             let step = match self.tasks[purpose as usize].pop()? {
                 CorrectingTask::Take(step) => step,
                 CorrectingTask::Descend(parents, key, from) => {
@@ -183,7 +193,7 @@ impl CorrectingWalk {
         let change = match purpose {
             WalkPurpose::Cascade => change_by(&key, is_update)?,
             // These rows are only counted.
-            WalkPurpose::Probe => ChildChange::Delete,
+            WalkPurpose::Probe | WalkPurpose::Answer => ChildChange::Delete,
             WalkPurpose::Restate => ChildChange::Keep,
         };
         let referenced = referenced_in(graph, &key.child);
@@ -197,8 +207,11 @@ impl CorrectingWalk {
         site: WalkSite<'_>,
     ) -> Option<(ChildQuery, Arc<CascadeRows>)> {
         let (purpose, query) = self.asked.take().expect("rows are the answer to a query");
-        if purpose == WalkPurpose::Restate {
-            self.restate(rows, site);
+        if purpose > WalkPurpose::Probe {
+            match purpose {
+                WalkPurpose::Answer => self.answer(&query, rows, site.graph),
+                _ => self.restate(rows, site),
+            }
             return None;
         }
         let mut key_of = key_hasher(&rows.table);
@@ -293,6 +306,16 @@ impl CorrectingWalk {
         }
     }
 
+    /// Restates the descendants of the rows that were asked about, of which those `found` are here.
+    fn answer(&mut self, query: &ChildQuery, found: &CascadeRows, graph: &CascadeGraph) {
+        let here: HashSet<u32> = (0..found.len()).map(|index| found.get(index).cause).collect();
+        let mut asked = CascadeRows::logged(Arc::clone(&query.parents.table), query.parents.time);
+        for row in query.among.iter().map(|index| query.parents.get(*index)) {
+            asked.push(CascadeRow { cause: if here.contains(&row.cause) { 0 } else { ORPHANED }, ..row });
+        }
+        self.descend_from(WalkPurpose::Restate, &Arc::new(asked), graph);
+    }
+
     fn restate(&mut self, rows: &CascadeRows, site: WalkSite<'_>) {
         let (mut key_of, mut keys) = (key_hasher(&rows.table), Vec::new());
         let rows = Arc::new(rows.keeping(|index| {
@@ -307,11 +330,12 @@ impl CorrectingWalk {
             let (map, flavour) = rows.map.as_ref().expect("rows that are kept come with their table map");
             let events = row_event(RowsKind::Write, map, rows.get(index).before, *flavour)
                 .expect("the map was read when it was made");
-            let version = CorrectionKind::Restatement.version(
-                site.ledger.newest(&key),
-                (site.target, rows.time),
-                site.ledger,
-            );
+            let kind = if rows.get(index).cause == ORPHANED {
+                CorrectionKind::Orphaned
+            } else {
+                CorrectionKind::Restatement
+            };
+            let version = kind.version(site.ledger.newest(&key), (site.target, rows.time), site.ledger);
             bytes += events.len();
             carried.push(Carried { key, version, events });
             if bytes >= MARK_EVENTS_BYTES || index + 1 == rows.len() {

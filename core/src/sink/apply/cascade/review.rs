@@ -61,9 +61,9 @@ impl StageReview<'_> {
         let deletes = plan.writes.iter().map(|write| (write.key, matches!(write.op, WriteOp::Delete { .. })));
         let deletes: KeyMap<bool> = deletes.collect();
         self.removals(&stage.removals, &deletes, &mut roots)?;
-        for request in &stage.requests {
+        for (request, cause) in stage.requests.iter().zip(0..) {
             let image = request.delivery.transaction.bytes(request.stamp().after);
-            roots.surviving.push(&request.delivery, request.stamp().table, whole(image));
+            roots.asked.push(&request.delivery, request.stamp().table, CascadeRow { cause, ..whole(image) });
         }
         self.drop_false_conflicts(plan);
         let mut seen = HashSet::new();
@@ -169,7 +169,7 @@ impl StageReview<'_> {
         (key, version): (KeyHash, Version),
         roots: &mut WalkRoots,
     ) -> Result<(), CannotPlan> {
-        if !self.stale.contains(&delivery.tables[usize::from(table)].name) {
+        if self.facts.graph.has_actions() && !self.stale.contains(&delivery.tables[usize::from(table)].name) {
             let events = (self.carrier.row_events)(delivery, table, image, RowsKind::Write);
             let events =
                 events.map_err(|cause| CannotPlan::Unreadable(delivery.transaction.header.scn, cause))?;
@@ -250,7 +250,7 @@ impl StageReview<'_> {
     fn drop_false_conflicts(&self, plan: &mut Plan) {
         let is_of_child = |conflict: &ConflictRecord| {
             let table = self.facts.graph.table(&conflict.delivery.tables[usize::from(conflict.table)].name);
-            table.is_some_and(|table| !table.own.is_empty())
+            self.facts.graph.has_actions() && table.is_some_and(|table| !table.own.is_empty())
         };
         let has_won = |conflict: &ConflictRecord| conflict.verdict == Verdict::IncomingWon;
         let is_new_key = |conflict: &ConflictRecord| {
@@ -303,7 +303,7 @@ impl StageReview<'_> {
                 .filter_map(|change| Some(((change.key, change.version()), passed_on(change)?)));
             plan.notes.extend(noted.filter(|(change, _)| named.contains(change)));
         }
-        if !self.facts.graph.mesh().is_empty() {
+        if self.facts.graph.has_actions() && !self.facts.graph.mesh().is_empty() {
             let decided =
                 stage.removals.iter().filter(|removal| removal.cause().is_none()).map(RemovedRow::id);
             plan.named.extend(by_version(

@@ -70,3 +70,24 @@ fn each_concurrent_case_ends_as_the_manual_says() {
         }
     }
 }
+
+#[test]
+fn keys_that_only_restrict_are_kept_intact_once_all_nodes_can_read_corrections() {
+    let mut server = ModelServer {
+        keys: keys_with(|_| [None; 2]),
+        database: ModelDatabase::default(),
+        logs_cascades: false,
+    };
+    server.execute(&changes(START)).expect("parents come first");
+    for (topology, is_dormant) in
+        TOPOLOGIES.into_iter().flat_map(|topology| [(topology, false), (topology, true)])
+    {
+        let mut world = TwoWayWorld { is_dormant, ..TwoWayWorld::new(0, topology, &server) };
+        assert!(world.sites[0].execute(&changes("c1104> b1103> a1001>"), 1));
+        assert!(world.sites.last_mut().expect("there are sites").execute(&changes(">c1205"), 2));
+        world.come_to_rest();
+        let end = if is_dormant { "a2002 c1205" } else { "a1001 a2002 b1103 c1205" };
+        assert_eq!(world.rows(), Vec::from_iter(end.split(' ').filter_map(row)), "{topology:?}");
+        assert_eq!(world.sites.iter().all(|site| site.notes().next().is_none()), is_dormant, "{topology:?}");
+    }
+}

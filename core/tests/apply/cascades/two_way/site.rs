@@ -28,6 +28,7 @@ use weft_core::sink::step::{Found, LockBy, LockRow, Outcome, ReadRow, RowSeen, S
 use weft_core::stamp::{Naming, Resolved, Scanner, finish, max_known, stamp_merging, stamp_time};
 use weft_core::tables::{TableFilter, TableName};
 use weft_core::time::Micros;
+use weft_core::transaction::note::RowNote;
 use weft_core::transaction::{Body, Transaction, TransactionHeader};
 use weft_core::version::Version;
 
@@ -37,7 +38,7 @@ use crate::cascades::source::events_of;
 use crate::cascades::target::{change_of, changes_of, children};
 use crate::support::scn;
 
-/// The time of the only heartbeat, in seconds. Commits follow within a minute.
+/// The time of the first heartbeat, in seconds. Commits follow within a minute.
 const BEGIN_S: u64 = 1_000_000;
 const WINDOW_US: u64 = 86_400_000_000;
 
@@ -124,6 +125,19 @@ impl ModelSite {
         let Some(logged) = self.server.execute(changes) else { return false };
         self.capture(logged.iter().flat_map(events_of).collect(), second);
         true
+    }
+
+    pub fn let_minutes_pass(&mut self) {
+        self.ledger.note_heartbeat(Micros::from_secs(BEGIN_S + 120));
+    }
+
+    /// The notes in its binlog.
+    pub fn notes(&self) -> impl Iterator<Item = RowNote> {
+        self.log.iter().filter_map(Transaction::rows).flat_map(|rows| &rows.notes).map(|stamp| stamp.note)
+    }
+
+    pub fn has_asked(&self) -> bool {
+        self.notes().any(|note| note == RowNote::Request)
     }
 
     pub fn version_of(&self, table: usize, row: ModelRow) -> Option<Version> {

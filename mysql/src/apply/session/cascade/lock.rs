@@ -93,7 +93,9 @@ pub(super) async fn children(
     }
     answer.drop_result().await.map_err(failed)?;
     // Rows without a key cannot be corrected, and too many cannot be restated.
-    if options.by_version && (shape.table.is_keyless() && !found.is_empty() || is_kept && found.is_full()) {
+    if options.by_version
+        && (shape.table.is_keyless() && key.acts() && !found.is_empty() || is_kept && found.is_full())
+    {
         doubts::mark(session, DoubtCause::CascadesUncertain, &key.child).await?;
     }
     Ok(Arc::new(found))
