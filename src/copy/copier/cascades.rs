@@ -5,11 +5,13 @@
 
 use weft_actors::node::fill::CopyError;
 use weft_core::cascade::{CascadeGraph, LinkedTable};
+use weft_core::copy::job::TableJob;
 use weft_core::tables::TableName;
 use weft_core::unverified::{Doubt, DoubtCause};
 use weft_mysql::apply::table_session::jobs::StoredJob;
 
 use super::{CopyPass, in_time};
+use crate::repair::scope::TableScope;
 
 /// A cascade can move a wrong row into the part of a table that was compared, for as long as there are wrong rows.
 const ROUNDS_MAX: u32 = 3;
@@ -51,6 +53,14 @@ impl CopyPass<'_> {
             in_time(book.direction.target().mark_unverified(&doubt)).await?;
         }
         Ok(stored)
+    }
+
+    /// Whether a row without a version that only the target has must be one that a cascade has missed. The source then is
+    /// right about it, also two ways.
+    pub(super) fn has_only_rows_of_source(&self, job: &TableJob, scope: &TableScope) -> bool {
+        let (route, graph) = (self.copier.route, self.copier.book.direction.target().cascades());
+        let began_empty = job.may_replace && !route.terms(&job.table).is_shared;
+        route.channel.is_two_way() && scope.writers == 2 && began_empty && is_child(&graph, &job.into)
     }
 }
 

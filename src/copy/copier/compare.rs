@@ -49,6 +49,9 @@ impl CopyPass<'_> {
         }
         let ranks = match &stored.job.right {
             Some(right) => vec![scope.writer(right)?],
+            None if self.has_only_rows_of_source(&stored.job, &scope) => {
+                vec![scope.writer(&route.direction.from)?]
+            }
             None => route.ranks(&scope),
         };
         if scope.copies.len() > 2 {

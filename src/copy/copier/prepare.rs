@@ -46,7 +46,7 @@ impl CopyPass<'_> {
         let is_replica =
             !terms.is_shared && !route.channel.is_two_way() && !route.filters_rows_of(&job.table);
         job.may_replace |= is_empty || is_replica || job.right.as_ref() == Some(&route.direction.from);
-        let cascades = pair.source.has_unlogged_cascades && !route.channel.is_two_way() && !terms.is_fan_in;
+        let cascades = pair.source.has_unlogged_cascades && !terms.is_fan_in;
         (job.compares, job.may_clash) = (job.compares || cascades, cascades);
         // A reload would disturb the target's other writers. But a source that relays the table may yet get rows by a copy,
         // and the channel does not bring those.
