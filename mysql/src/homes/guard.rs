@@ -14,6 +14,8 @@ use crate::conn::Conn;
 /// How long the rows stay locked while prepared transactions are awaited. The close is then tried again.
 const PREPARED_WAIT_MAX: Duration = Duration::from_secs(5);
 const LOOK_EVERY: Duration = Duration::from_millis(20);
+/// What MySQL returns to an account without the privilege `XA_RECOVER_ADMIN`.
+const RECOVER_DENIED: [u16; 2] = [1227, 1401];
 /// A transaction gives up its shared locks a moment before `XA RECOVER` lists it.
 const PREPARING: &str =
     "SELECT ID, QUERY_ID, 0, '' FROM information_schema.PROCESSLIST WHERE INFO LIKE 'XA PREPARE%'";
@@ -46,14 +48,22 @@ pub(super) async fn set(
     let update =
         format!("UPDATE weft.home SET writable = ? WHERE map = ? AND bucket IN ({})", list.join(","));
     conn.exec_drop(update, (u8::from(is_writable), map)).await?;
-    // MariaDB releases the shared locks of a transaction when it is prepared. MySQL keeps them.
-    if !is_writable && conn.dialect().flavour() == Flavour::MariaDb {
+    if is_writable { Ok(()) } else { wait_for_prepared(conn).await }
+}
+
+/// MariaDB releases the shared locks of a transaction when it is prepared. MySQL keeps them, but not through a restart or
+/// the promotion of a replica.
+async fn wait_for_prepared(conn: &mut Conn) -> Result<(), Error> {
+    let is_mariadb = conn.dialect().flavour() == Flavour::MariaDb;
+    if is_mariadb {
         // Without the privilege PROCESS, other accounts' sessions are not listed, and only this pause covers them.
         sleep(LOOK_EVERY).await;
         wait_until_gone(conn, PREPARING).await?;
-        wait_until_gone(conn, "XA RECOVER").await?;
     }
-    Ok(())
+    match wait_until_gone(conn, "XA RECOVER").await {
+        Err(Error::Server(error)) if !is_mariadb && RECOVER_DENIED.contains(&error.code) => Ok(()),
+        waited => waited,
+    }
 }
 
 type ListedTransaction = (i64, i64, i64, Vec<u8>);
