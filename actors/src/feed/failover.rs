@@ -59,7 +59,8 @@ pub async fn translate(
         }
         sleep(LOOK_EVERY).await;
     };
-    let mut position = FeedPosition { copy: read.copy.clone(), ..history.frames.at(start) };
+    let mut position =
+        FeedPosition { copy: read.copy.clone(), has_failed_over: true, ..history.frames.at(start) };
     position.allow_repeats();
     Ok((position, FailoverNotice { from, to: view.instance.clone(), repeats: true, unreceived }))
 }

@@ -75,7 +75,7 @@ impl FeedFrames {
     }
 
     pub fn at(&self, scn: Scn) -> FeedPosition {
-        FeedPosition { instance: self.args.id, scn, gtid: None, copy: None }
+        FeedPosition::new(self.args.id, scn, None)
     }
 
     pub fn not_captured(&self) -> FeedError {

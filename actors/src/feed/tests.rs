@@ -85,7 +85,7 @@ fn node() -> SiteNode {
 
 async fn open(node: &SiteNode, scn: Scn, gtid: &str) -> Result<FeedReader, FeedErrorKind> {
     let gtid = Some(Gtid::MariaDb(gtid.parse().expect("a GTID")));
-    let after = FeedStart::After(FeedPosition { instance: node.args.id, scn, gtid, copy: None });
+    let after = FeedStart::After(FeedPosition::new(node.args.id, scn, gtid));
     let (name, instance, transforms, narrowed, origins) = Default::default();
     let view = FeedView { name, instance, tables: TableFilter::new(["d.*"]), transforms, narrowed, origins };
     FeedReader::open(node.args.clone(), view, after, Box::new(NoRows)).await.map_err(|error| error.kind)

@@ -26,6 +26,7 @@ use crate::scn::Scn;
 use crate::stamp::carried::own_events_end;
 use crate::tables::TableName;
 use crate::time::Micros;
+use crate::transaction::note::RowNote;
 use crate::transaction::{Body, Ddl, DdlKind, RowStamp, Span, Transaction};
 use crate::unverified::DoubtCause;
 
@@ -132,8 +133,9 @@ impl FeedEngine {
     pub fn take(&mut self, mut frame: Transaction, catalog: &Catalog) -> Result<(), FeedError> {
         debug_assert!(self.pending.is_empty());
         let (header, completes) = (&frame.header, frame.completes().is_some());
-        let (instance, scn) = (self.position.instance, header.scn.transaction());
-        let mut behind = FeedPosition { instance, scn, gtid: header.gtid.clone(), copy: self.cursor() };
+        let FeedPosition { instance, has_failed_over, .. } = self.position;
+        let (scn, gtid) = (header.scn.transaction(), header.gtid.clone());
+        let mut behind = FeedPosition { instance, scn, gtid, copy: self.cursor(), has_failed_over };
         self.copy.iter_mut().for_each(|copy| copy.epoch_is(scn.epoch));
         if !std::mem::replace(&mut self.is_in_parts, !completes) {
             self.envelopes.begin(header, false);
@@ -233,10 +235,13 @@ impl FeedEngine {
         }
         let own_end = own_events_end(&frame.raw);
         let is_wanted = |row: &RowStamp| {
-            is_read[usize::from(row.table)] && (row.before.at.max(row.after.at) as usize) < own_end
+            let is_carried = row.before.at.max(row.after.at) as usize >= own_end;
+            is_read[usize::from(row.table)]
+                && (!is_carried || self.position.has_failed_over && shows_present_row(row, rows.note(row)))
         };
         if is_read.contains(&false) || !rows.rows.iter().all(is_wanted) {
-            *rows = rows.keeping(is_wanted);
+            let kept = rows.keeping(is_wanted);
+            *rows = kept;
         }
         if self.format.is_none_or(|(known, _)| known != frame.header.format) {
             self.format = Some((frame.header.format, omits_generated(frame.header.format, catalog)));
@@ -367,6 +372,12 @@ impl FeedEngine {
         }
         Ok(true)
     }
+}
+
+/// Whether a change that a mark carried leaves the row as the instance has it. Of a cascade's update, the instance may have
+/// taken only the version.
+fn shows_present_row(carried: &RowStamp, note: Option<RowNote>) -> bool {
+    note.is_none_or(|note| note != RowNote::Request && (!note.is_correction() || carried.after.len == 0))
 }
 
 /// That of `CREATE TABLE … SELECT` stands before its rows.

@@ -5,6 +5,9 @@
 //! greatest version of each row. So a row that does not change after that SCN is already right at the reader, unless the
 //! reader has a change that the new instance never received. The same translation, backwards, finds those changes.
 //!
+//! A change can leave a row as it was, and then has no row event. The reader may still have another state of that row. So
+//! the marks [carry](crate::mark::Mark::carried) such changes, as at a relay, and a reader that has failed over gets them.
+//!
 //! | file | what |
 //! |---|---|
 //! | `report` | what each instance says in its heartbeats about how far it has applied the others |

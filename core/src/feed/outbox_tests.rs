@@ -29,7 +29,7 @@ fn table(name: &str, columns: Vec<Column>) -> TableVersion {
 }
 
 fn position() -> FeedPosition {
-    FeedPosition { instance: InstanceId(42), scn: Scn::ZERO, gtid: None, copy: None }
+    FeedPosition::new(InstanceId(42), Scn::ZERO, None)
 }
 
 /// Two chunks of one existing row; then a transaction with a changed key in `a`, a delete in `b`, and two statements.

@@ -2,7 +2,7 @@
 //!
 //! | part, with dots between | example |
 //! |---|---|
-//! | format | `1` |
+//! | format; `2` once the reader has [failed over](FeedPosition::has_failed_over), with the same parts | `1` |
 //! | the instance's id, hexadecimal | `5d0c11aa` |
 //! | SCN of a transaction, without its row | `00001-0000000002-000000000001234` |
 //! | its GTID; `none` where there is none | `0-11-500` |
@@ -23,6 +23,7 @@ use crate::scn::Scn;
 use crate::tables::TableName;
 
 const FORMAT: &str = "1";
+const FORMAT_FAILED_OVER: &str = "2";
 const NO_GTID: &str = "none";
 
 /// Everything up to here (inclusive) was read.
@@ -34,6 +35,9 @@ pub struct FeedPosition {
     pub gtid: Option<Gtid>,
     /// None: no existing rows are to come.
     pub copy: Option<CopyCursor>,
+    /// The reader may have a state of a row that only another site went through. So it also gets the changes that left a row
+    /// of this instance as it was, such as an insert and a delete that were applied together.
+    pub has_failed_over: bool,
 }
 
 /// Existing rows are read table by table in the order of their names, each in the order of its primary key.
@@ -150,6 +154,11 @@ pub(super) fn transaction_text(out: &mut Vec<u8>, scn: Scn) {
 }
 
 impl FeedPosition {
+    /// After the transaction with this SCN and GTID, for a reader that copies nothing and has not failed over.
+    pub fn new(instance: InstanceId, scn: Scn, gtid: Option<Gtid>) -> FeedPosition {
+        FeedPosition { instance, scn, gtid, copy: None, has_failed_over: false }
+    }
+
     /// For a consumer that may have received lines beyond this position. If a copy resumes here, it sends all changes, so
     /// that no row stays at the consumer whose delete was left out.
     pub fn allow_repeats(&mut self) {
@@ -157,7 +166,8 @@ impl FeedPosition {
     }
 
     pub(super) fn write(&self, out: &mut Vec<u8>) -> io::Result<()> {
-        write!(out, "{FORMAT}.{:08x}.", self.instance.0)?;
+        let format = if self.has_failed_over { FORMAT_FAILED_OVER } else { FORMAT };
+        write!(out, "{format}.{:08x}.", self.instance.0)?;
         transaction_text(out, self.scn);
         match &self.gtid {
             Some(gtid) => write!(out, ".{gtid}")?,
@@ -188,7 +198,7 @@ impl FromStr for FeedPosition {
 
 fn parse(text: &str) -> Option<FeedPosition> {
     let mut parts = text.splitn(5, '.');
-    parts.next().filter(|format| *format == FORMAT)?;
+    let format = parts.next().filter(|format| [FORMAT, FORMAT_FAILED_OVER].contains(format))?;
     let instance = InstanceId(u32::from_str_radix(parts.next()?, 16).ok()?);
     let scn = parts.next()?.parse().ok()?;
     let gtid = match parts.next()? {
@@ -199,7 +209,7 @@ fn parse(text: &str) -> Option<FeedPosition> {
         Some(cursor) => Some(serde_json::from_slice(&URL_SAFE_NO_PAD.decode(cursor).ok()?).ok()?),
         None => None,
     };
-    Some(FeedPosition { instance, scn, gtid, copy })
+    Some(FeedPosition { instance, scn, gtid, copy, has_failed_over: format == FORMAT_FAILED_OVER })
 }
 
 fn one_gtid(text: &str) -> Option<Gtid> {
@@ -277,9 +287,17 @@ mod tests {
     }
 
     #[test]
+    fn only_a_position_of_format_2_has_failed_over() {
+        for (format, has_failed_over) in [("1", false), ("2", true)] {
+            let position: FeedPosition = format!("{format}{}none", &AT[1..]).parse().expect("a position");
+            assert_eq!(position.has_failed_over, has_failed_over);
+        }
+    }
+
+    #[test]
     fn what_is_not_quite_a_position_is_refused() {
         let range = format!("{AT}{UUID}:1-7");
-        for text in ["", "1", AT, &format!("2{}none", &AT[1..]), "1.2a.1-2-1234.none", &range] {
+        for text in ["", "1", AT, &format!("3{}none", &AT[1..]), "1.2a.1-2-1234.none", &range] {
             assert!(text.parse::<FeedPosition>().is_err(), "{text}");
         }
     }

@@ -108,7 +108,7 @@ fn transform(condition: &str) -> TableTransform {
 }
 
 fn start(copy: Option<CopyCursor>) -> FeedPosition {
-    FeedPosition { instance: InstanceId(42), scn: scn(0), gtid: None, copy }
+    FeedPosition { copy, ..FeedPosition::new(InstanceId(42), scn(0), None) }
 }
 
 fn output(view: FeedView, frames: impl IntoIterator<Item = Transaction>) -> FeedOutput {
@@ -191,7 +191,7 @@ fn rows_of_feeds_alone_are_in_no_ledger_and_reach_no_channel_that_comes_later() 
 }
 
 #[test]
-fn rows_that_a_mark_carried_never_changed_here_and_are_left_out() {
+fn rows_that_a_mark_carried_never_changed_here_and_are_sent_only_after_a_failover() {
     let inserts = [(None, row(1, "own")), (None, row(2, "carried"))];
     let own_end = changes(1, &inserts[..1], &mut Ledger::default()).raw.len();
     let (mut frame, divider) =
@@ -199,8 +199,16 @@ fn rows_that_a_mark_carried_never_changed_here_and_are_left_out() {
     frame.raw = [&frame.raw[..own_end], &divider, &frame.raw[own_end..]].concat().into();
     let Body::Rows(rows) = &mut frame.header.body else { panic!("it has rows") };
     rows.rows[1].after.at += divider.len() as u32;
-    let lines = lines(&output(view(vec![]), [frame]));
-    assert_eq!(json!([lines[0]["after"]["v"], lines[1]["event_count"]]), json!(["own", 1]));
+    let usual = lines(&output(view(vec![]), [frame.clone()]));
+    assert_eq!(json!([usual[0]["after"]["v"], usual[1]["event_count"]]), json!(["own", 1]));
+
+    let moved = FeedPosition { has_failed_over: true, ..start(None) };
+    let (mut engine, mut out) = (FeedEngine::new(view(vec![]), moved), FeedOutput::default());
+    engine.take(frame, &catalog()).expect("readable");
+    assert_eq!(engine.write(Micros(9_000), &mut out), Ok(true));
+    let all = lines(&out);
+    assert_eq!(json!([all[1]["after"]["v"], all[2]["event_count"]]), json!(["carried", 2]));
+    assert!(engine.position().has_failed_over);
 }
 
 #[test]

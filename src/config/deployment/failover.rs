@@ -8,7 +8,7 @@ use weft_core::instance::InstanceId;
 use weft_core::tables::TableFilter;
 
 use super::Deployment;
-use crate::config::channel::Channel;
+use crate::config::channel::{Channel, Direction};
 use crate::config::feed::Feed;
 use crate::config::overlap::may_share;
 
@@ -38,6 +38,14 @@ impl Deployment {
         (!scope.directions.is_empty()).then_some(scope)
     }
 
+    /// Whether a reader may fail over to the direction's target. It then needs the changes that leave no row event there.
+    pub fn takes_readers_over(&self, channel: &Channel, direction: &Direction) -> bool {
+        let name = (channel.name.clone(), direction.from.clone());
+        self.feeds_from(&direction.to).next().is_some()
+            && channel.transforms(direction).is_empty()
+            && self.report_scope(&direction.to).is_some_and(|scope| scope.directions.contains(&name))
+    }
+
     /// The routes along which a position of the instance `old` is translated for this feed.
     ///
     /// # Errors
@@ -55,6 +63,13 @@ impl Deployment {
         if !self.feeds_from(old).any(is_same) {
             return Err(format!(
                 "the position belongs to {old}, which has no feed with the same tables and transforms"
+            ));
+        }
+        // The reader may have a row that the filter has always hidden at the new site, and a delete would reveal its key.
+        if let Some(filtered) = feed.transforms.list.iter().find(|transform| transform.condition.is_some()) {
+            return Err(format!(
+                "the feed filters {} with where, so the reader could keep rows that {new} hides",
+                filtered.table
             ));
         }
         for instance in [old, new] {

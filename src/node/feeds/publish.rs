@@ -277,7 +277,7 @@ impl Sending {
         let scn =
             sent_since(&args.buffer.catalog(), &self.feed.name).ok_or_else(|| Interruption::Feed(waits()))?;
         let copy = self.feed.copies.then(CopyCursor::before_all);
-        let position = FeedPosition { instance: args.id, scn, gtid: None, copy };
+        let position = FeedPosition { copy, ..FeedPosition::new(args.id, scn, None) };
         let first = (SinkProgress { moves: self.agreed.moves, position, partly: None }, false);
         self.progress.set(Some(first.clone()));
         self.store().await.map(|()| first)

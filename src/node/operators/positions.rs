@@ -62,7 +62,7 @@ async fn reply(request: BarrierRequest, runtime: &Runtime, post: &Post) -> Resul
         BarrierRequest::Describe(scn) => {
             let capture = capture()?;
             let gtid = gtid_at(capture, scn);
-            Ok(BarrierReply::Described(FeedPosition { instance: capture.id, scn, gtid, copy: None }))
+            Ok(BarrierReply::Described(FeedPosition::new(capture.id, scn, gtid)))
         }
         BarrierRequest::Watermark { channel, from, wanted, within } => {
             let direction = post.directions.iter().find(|one| one.channel == channel && one.from == from);

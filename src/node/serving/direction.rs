@@ -173,7 +173,8 @@ fn plan(
             target: deployment.instances[&direction.to].id,
             began_apart: channel.is_two_way() && deployment.group(channel).iter().any(|one| one.copies),
             decides,
-            passes_on: deployment.passes_on(channel, &direction.to),
+            passes_on: deployment.passes_on(channel, &direction.to)
+                || deployment.takes_readers_over(channel, direction),
             merging: merging(channel, &deployment.instances[&direction.to]),
             row_events: weft_core::sink::apply::row_events,
         },

@@ -261,6 +261,30 @@ async fn a_copy_continues_at_the_other_site_and_a_held_table_misses_nothing() {
     assert!(reader.copied <= 5_000, "{} rows were copied", reader.copied);
 }
 
+/// bj applies each pair of changes together, so its binlog has no row event for them.
+#[tokio::test]
+async fn a_reader_leaves_a_state_that_the_surviving_site_never_went_through() {
+    let mut pair = Pair::start(TABLE, &two_sites()).await;
+    let mut reader = Upserted::after(&accepted(&pair.deployment, SH, BJ).await);
+    pair.sh.execute("INSERT INTO shop.t VALUES (1, 0)").await;
+    wait_rows(&pair.bj, ROWS, &["1|0"]).await;
+    reader.catch_up(&pair.deployment, SH, &pair.sh).await;
+    direct(&pair.deployment, "pause", "orders", (SH, BJ)).await;
+    pair.sh.execute("BEGIN; UPDATE shop.t SET v = 1; INSERT INTO shop.t VALUES (2, 1); COMMIT").await;
+    reader.catch_up(&pair.deployment, SH, &pair.sh).await;
+    let undo = "UPDATE shop.t SET v = 0; DELETE FROM shop.t WHERE id = 2; INSERT INTO shop.t VALUES (3, 0)";
+    pair.sh.execute(&format!("BEGIN; {undo}; COMMIT")).await;
+    // Both transactions are captured before the direction fetches them.
+    Upserted { rows: reader.rows.clone(), ..Upserted::after(&reader.position) }
+        .catch_up(&pair.deployment, SH, &pair.sh)
+        .await;
+    direct(&pair.deployment, "resume", "orders", (SH, BJ)).await;
+    wait_rows(&pair.bj, ROWS, &["1|0", "3|0"]).await;
+    pair.deployment.kill9(SH);
+    assert_eq!(reader.text(), ["1|1", "2|1"]);
+    reader.catch_up(&pair.deployment, BJ, &pair.bj).await;
+}
+
 /// `paused` is the direction that keeps a write of gz from sh, with its channel.
 async fn third_site(channels: String, new: usize, paused: (&str, (usize, usize))) {
     let servers = servers([Flavour::MariaDb; 3], &format!("CREATE DATABASE shop; USE shop; {TABLE}")).await;
@@ -292,6 +316,13 @@ async fn unsuitable_positions_are_refused_with_the_cause() {
     let more = "[feeds.narrow]\nfrom = 'bj.main'\ntables = ['shop.t']\n\
                 [feeds.wide-sh]\nfrom = 'sh.main'\ntables = ['shop.*', 'crm.*']\n\
                 [feeds.wide]\nfrom = 'bj.main'\ntables = ['shop.*', 'crm.*']\n";
+    let filtered = |site: &str| {
+        format!(
+            "[feeds.some-{site}]\nfrom = '{site}.main'\ntables = ['shop.t']\n\
+             [[feeds.some-{site}.transform]]\ntable = 'shop.t'\nwhere = 'v > 0'\n"
+        )
+    };
+    let more = [more.to_owned(), filtered("sh"), filtered("bj")].concat();
     let create = format!("{TABLE}; CREATE DATABASE crm; CREATE TABLE crm.c (id INT PRIMARY KEY)");
     let pair = Pair::start(&create, &format!("{}{more}", two_sites())).await;
     let nodes = &pair.deployment;
@@ -307,6 +338,7 @@ async fn unsuitable_positions_are_refused_with_the_cause() {
         (format!("bj/changes?after={good}"), 400, "failover=true"),
         (format!("bj/changes?failover=true&after={unknown}"), 400, "configuration"),
         (format!("narrow/changes?failover=true&after={good}"), 400, "sh.main"),
+        (format!("some-bj/changes?failover=true&after={good}"), 400, "with where"),
         (format!("wide/changes?failover=true&after={good}"), 400, "crm.*"),
         (format!("bj/changes?failover=true&after={oldest}"), 410, "after=copy"),
         (format!("bj/changes?failover=true&after={good}"), 400, "shop.keyless"),
