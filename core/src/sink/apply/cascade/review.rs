@@ -145,7 +145,8 @@ impl StageReview<'_> {
             return Ok(());
         }
         let (has_row, is_correction) = (self.facts.has(change.key), change.is_correction());
-        if has_row && !change.expected && !is_correction {
+        // Not for a repair, which has no note: the descendants here may be as wrong as the row was.
+        if has_row && !change.expected && change.note() == Some(RowNote::Checked) {
             roots.surviving.push(
                 &change.delivery,
                 change.table,
