@@ -66,10 +66,11 @@ impl StageReview<'_> {
             roots.asked.push(&request.delivery, request.stamp().table, CascadeRow { cause, ..whole(image) });
         }
         self.drop_false_conflicts(plan);
-        let mut seen = HashSet::new();
+        let mut seen: KeyMap<Version> = KeyMap::default();
         for change in self.changes {
             let Some(table) = self.facts.graph.table(&change.table().name) else { continue };
-            let is_first = seen.insert(change.key);
+            let earlier = seen.insert(change.key, change.version());
+            let is_first = earlier.is_none();
             if is_first {
                 self.record_eviction(change, table, plan);
                 self.surprises(change, table, &mut roots)?;
@@ -78,7 +79,7 @@ impl StageReview<'_> {
             // A row that was written without checks may wait for its parent for as long as it likes.
             let is_checked = change.note().is_some() || is_first && self.is_repair(change);
             if is_checked && change.present && deletes.contains_key(&change.key) {
-                self.suspect(change, table, suspects);
+                self.suspect(change, earlier, table, suspects);
             }
         }
         for change in &self.aside.refused {
@@ -183,12 +184,19 @@ impl StageReview<'_> {
         Ok(())
     }
 
-    fn suspect(&self, change: &Change, table: &LinkedTable, suspects: &mut OrphanSuspects) {
+    /// `earlier` is the version of the stage's previous change of the row, which the ledger does not have yet.
+    fn suspect(
+        &self,
+        change: &Change,
+        earlier: Option<Version>,
+        table: &LinkedTable,
+        suspects: &mut OrphanSuspects,
+    ) {
         let bytes = |image: Span| change.delivery.transaction.bytes(image);
         // The server checks only the references that a write changes. That is enough if the row here was the same.
         let is_same = change.expected
-            && self.facts.has(change.key)
-            && self.facts.ledger.newest(&change.key) == change.base();
+            && (earlier.is_some() || self.facts.has(change.key))
+            && self.facts.ledger.newest(&change.key).max(earlier) == change.base();
         let before = is_same.then(|| bytes(change.stamp().before));
         for key in table.own.iter().filter(|key| key.refers_anew(change.table(), before, bytes(change.image)))
         {

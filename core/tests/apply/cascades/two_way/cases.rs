@@ -91,3 +91,15 @@ fn keys_that_only_restrict_are_kept_intact_once_all_nodes_can_read_corrections()
         assert_eq!(world.sites.iter().all(|site| site.notes().next().is_none()), is_dormant, "{topology:?}");
     }
 }
+
+#[test]
+fn an_old_orphan_that_is_updated_twice_in_one_batch_stays() {
+    let keys = keys_with(|_| [Some(Cascade); 2]);
+    let mut server = ModelServer { keys, database: ModelDatabase::default(), logs_cascades: false };
+    server.execute(&changes(START)).expect("parents come first");
+    server.database.write(changes(">b2905")[0]).expect("its key is free");
+    let mut world = TwoWayWorld::new(0, TOPOLOGIES[0], &server);
+    assert!(world.sites[0].execute(&changes("b2905>b2906 b2906>b2907"), 1));
+    world.come_to_rest();
+    assert_eq!(world.rows(), Vec::from_iter("a1001 a2002 b1103 b2907 c1104".split(' ').filter_map(row)));
+}
