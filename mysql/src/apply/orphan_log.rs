@@ -28,6 +28,8 @@ const RECORDS_MAX: u64 = 500;
 const DEPTH_MAX: usize = 15;
 /// `ER_ROW_IS_REFERENCED` and `ER_NO_REFERENCED_ROW`, in both of their forms.
 pub(super) const BREAKS_FOREIGN_KEY: [u16; 4] = [1216, 1217, 1451, 1452];
+/// The SQLSTATE with which a trigger refuses a change.
+const SIGNALLED: &str = "45000";
 
 #[derive(Debug, Clone)]
 pub struct OrphanRecord {
@@ -225,7 +227,7 @@ impl OrphanLog {
     }
 
     /// Carries out the action if the row is still an orphan, and puts what that changes into the conflict log. False: a foreign
-    /// key forbids it.
+    /// key or a trigger forbids it.
     pub async fn act(
         &mut self,
         record: &OrphanRecord,
@@ -238,7 +240,11 @@ impl OrphanLog {
         let acted = self.act_in_transaction(record, row, action, graph).await;
         self.conn.query_drop(if acted.is_ok() { "COMMIT" } else { "ROLLBACK" }).await?;
         match acted {
-            Err(Error::Server(error)) if BREAKS_FOREIGN_KEY.contains(&error.code) => Ok(false),
+            Err(Error::Server(error))
+                if BREAKS_FOREIGN_KEY.contains(&error.code) || error.state == SIGNALLED =>
+            {
+                Ok(false)
+            }
             acted => acted.map(|()| true),
         }
     }
