@@ -12,10 +12,13 @@ use super::request::{HomeQuestion, HomeReport, InboundState, MapSites};
 use crate::admin::CommandError;
 use crate::admin::homes::{MoveOrder, MoveResult, SiteAtRisk};
 use crate::barrier::Barrier;
+use crate::config::Span;
 use crate::node::peers::forward::refused;
 
 /// A planned move is refused if the sites do not catch up within this time, because its buckets would stay closed for long.
 const CATCH_UP_MAX: Duration = Duration::from_secs(20);
+/// Even an order that does not wait for its move allows this time, or the move could never start.
+const CATCH_UP_MIN: Duration = Duration::from_secs(2);
 /// How often what the move waits for is read again.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
@@ -104,7 +107,7 @@ async fn start(
     }
     let inbound = running_directions(sites, taking_part).await.map_err(not_started)?;
     if order.without.is_empty() {
-        catch_up(sites, taking_part).await.map_err(not_started)?;
+        catch_up(sites, taking_part, catch_up_limit(order.timeout)).await.map_err(not_started)?;
     }
     let received = |site: &String| {
         let from = &sites.options.instances[site];
@@ -139,13 +142,22 @@ async fn running_directions(
     Ok(inbound)
 }
 
-async fn catch_up(sites: MapSites<'_>, taking_part: &BTreeSet<String>) -> Result<(), String> {
+fn catch_up_limit(order_timeout: Duration) -> Duration {
+    order_timeout.clamp(CATCH_UP_MIN, CATCH_UP_MAX)
+}
+
+async fn catch_up(
+    sites: MapSites<'_>,
+    taking_part: &BTreeSet<String>,
+    limit: Duration,
+) -> Result<(), String> {
     let barrier = Barrier::new(sites.router);
-    let passed = timeout(CATCH_UP_MAX, pass_barrier(&barrier, sites.options, taking_part)).await;
+    let passed = timeout(limit, pass_barrier(&barrier, sites.options, taking_part)).await;
+    let or_longer = if limit < CATCH_UP_MAX { ", or with a longer timeout" } else { "" };
     passed.map_err(|_| {
         format!(
-            "replication did not catch up within {} seconds ({}). Repeat the move when the lag is smaller",
-            CATCH_UP_MAX.as_secs(),
+            "replication did not catch up within {} ({}). Repeat the move when the lag is smaller{or_longer}",
+            Span(limit),
             barrier.waits_for().join("; ")
         )
     })
@@ -175,4 +187,15 @@ fn result_of(report: &HomeReport, order: &MoveOrder) -> Result<MoveResult, Comma
         at_risk: left_out.into_iter().map(|(site, risk)| SiteAtRisk::new(site, &risk)).collect(),
         waits_for: (!moving.is_empty()).then_some(waits_for),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_move_catches_up_for_its_timeout_within_limits() {
+        let limits = [0, 5, 3_600].map(|seconds| catch_up_limit(Duration::from_secs(seconds)).as_secs());
+        assert_eq!(limits, [2, 5, 20]);
+    }
 }
