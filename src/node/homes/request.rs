@@ -121,8 +121,8 @@ async fn carry_out(
             let instance = &local.instance;
             if let Some(to) = runtime.switchovers.get(instance).and_then(|slot| slot.moved_to()) {
                 return Err(format!(
-                    "{instance} is fenced, because a switchover has moved its writes to {to}. Switch back, or run SET \
-                     GLOBAL read_only = OFF on its primary, before you move buckets to it"
+                    "{instance} is fenced, because a switchover has moved its writes to {to}. To lift the fence, run SET \
+                     GLOBAL read_only = OFF on its primary. Repeat the move a few seconds later"
                 ));
             }
             Some(local.change(&MapChange::Claim { buckets, without }).await?)

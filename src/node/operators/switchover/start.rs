@@ -57,6 +57,11 @@ pub async fn start(router: &InstanceRouter, wanted: &StartSwitchover) -> Result<
     if let Some(old) = &old {
         refuse_unfit(from, &old.fitness)?;
         if !force {
+            refuse_home_buckets(
+                wanted,
+                &old.fitness.home_buckets,
+                new.writes.record.wanted_fence().is_some(),
+            )?;
             refuse_to_close(wanted, old)?;
         }
     }
@@ -127,15 +132,32 @@ fn refuse_unfit(instance: &str, fitness: &SwitchoverFitness) -> Result<(), Comma
     Ok(())
 }
 
+/// `left` has each home map with the buckets that are still at the old instance.
+fn refuse_home_buckets(
+    wanted: &StartSwitchover,
+    left: &[(String, String)],
+    is_new_fenced: bool,
+) -> Result<(), CommandError> {
+    if left.is_empty() {
+        return Ok(());
+    }
+    let StartSwitchover { from, to, .. } = wanted;
+    let site = to.split('.').next().unwrap_or_default();
+    let moves: Vec<String> = left
+        .iter()
+        .map(|(map, buckets)| format!("weft home move {map} --buckets {buckets} --to {site}"))
+        .collect();
+    // Buckets cannot be moved to a fenced instance.
+    let advice = if is_new_fenced {
+        format!("First lift the fence of {to} with SET GLOBAL read_only = OFF on its primary. Then move them")
+    } else {
+        "Move them first".to_owned()
+    };
+    Err(refused(format!("{from} is still the home of some buckets. {advice}, with {}", moves.join(" and "))))
+}
+
 fn refuse_to_close(wanted: &StartSwitchover, old: &SurveyedEnd) -> Result<(), CommandError> {
     let StartSwitchover { from, to, .. } = wanted;
-    if let Some((map, buckets)) = old.fitness.home_buckets.first() {
-        let site = to.split('.').next().unwrap_or_default();
-        return Err(refused(format!(
-            "home map {map} still sends the writes of some buckets to {from}. Move them first, with weft home move \
-             {map} --buckets {buckets} --to {site}"
-        )));
-    }
     let (record, (count, named)) = (&old.writes.record, &old.fitness.other_tables);
     let why = match (record.running(), record.wanted_fence()) {
         (Some(running), _) => SwitchoverRefusal::Busy { from: running.from.clone() }.at(from),
@@ -150,4 +172,23 @@ fn refuse_to_close(wanted: &StartSwitchover, old: &SurveyedEnd) -> Result<(), Co
         _ => return Ok(()),
     };
     Err(refused(why))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_refusal_for_home_buckets_has_every_command_that_is_needed() {
+        let wanted =
+            StartSwitchover { from: "bj.main".to_owned(), to: "sh.main".to_owned(), ..Default::default() };
+        assert!(refuse_home_buckets(&wanted, &[], true).is_ok());
+        let left = [("users".to_owned(), "0-3".to_owned()), ("tags".to_owned(), "7".to_owned())];
+        for is_fenced in [false, true] {
+            let said = refuse_home_buckets(&wanted, &left, is_fenced).expect_err("it is refused").to_string();
+            assert!(said.contains("weft home move users --buckets 0-3 --to sh"), "{said}");
+            assert!(said.contains("weft home move tags --buckets 7 --to sh"), "{said}");
+            assert_eq!(said.contains("SET GLOBAL read_only = OFF"), is_fenced, "{said}");
+        }
+    }
 }
