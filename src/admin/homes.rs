@@ -383,7 +383,9 @@ pub(super) async fn misrouted(
 ) -> Result<HttpResponse, Refusal> {
     let MisroutedQuery { limit } = input::query(&request)?;
     let limit = limit.unwrap_or(LIMIT_DEFAULT);
-    if limit > LIMIT_MAX {
+    if limit == 0 {
+        return Err(Refusal::bad(format!("limit is 0, but it must be from 1 to {LIMIT_MAX}")));
+    } else if limit > LIMIT_MAX {
         return Err(Refusal::bad(format!(
             "limit is {limit}, but the maximum is {LIMIT_MAX}; to see more, read weft.misrouted at each instance"
         )));

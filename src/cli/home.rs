@@ -82,12 +82,15 @@ async fn move_buckets(args: &MoveHomeArgs) -> Result<u8, Failure> {
 }
 
 fn render_move(MoveBody { buckets, to, .. }: &MoveBody, result: &MoveResult) -> Lines {
+    let (subject, their) = if buckets.contains(['-', ',']) {
+        (format!("Buckets {buckets} are"), "their")
+    } else {
+        (format!("Bucket {buckets} is"), "its")
+    };
     let mut lines = Lines::of(match &result.waits_for {
-        Some(what) => format!("Buckets {buckets} are still moving to {to}, because {what}."),
-        None if result.proven => {
-            format!("Buckets {buckets} are open at {to}, which has all their earlier writes.")
-        }
-        None => format!("Buckets {buckets} are open at {to}. The move was forced."),
+        Some(what) => format!("{subject} still moving to {to}, because {what}."),
+        None if result.proven => format!("{subject} open at {to}, which has all {their} earlier writes."),
+        None => format!("{subject} open at {to}. The move was forced."),
     });
     for risk in &result.at_risk {
         let after = risk.scn.as_ref().map(|scn| format!(" after SCN {scn}")).unwrap_or_default();

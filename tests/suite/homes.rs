@@ -183,6 +183,7 @@ async fn the_commands_show_the_map_and_fail_unless_their_result_is_complete() {
     assert_eq!(home("show orders --key -1").await.stdout, "key -1: bucket 7, home bj, open\n");
     assert_eq!(get(&address, "/v1/homes/orders/lookup?key=x").await.0, 404);
     assert_eq!(get(&address, "/v1/homes/orders/lookup").await.0, 400);
+    assert_eq!(get(&address, "/v1/homes/orders/misrouted?limit=0").await.0, 400);
     for (line, status) in [
         ("move orders --buckets 1-2 --to bj", 0),
         ("move orders --buckets 0-2 --to bj --timeout 0s", 1),

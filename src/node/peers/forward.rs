@@ -4,6 +4,7 @@ use std::future::Future;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use weft_actors::ports::CallError;
 
 use crate::admin::CommandError;
 use crate::node::rpc::{NodeRequest, RequestKind, Rpc, RpcError};
@@ -84,7 +85,11 @@ impl InstanceRouter {
         match self.rpc.ask(&next, &forwarded).await {
             Ok(answer) => answer,
             Err(error @ RpcError::Unreadable { .. }) => Err(refused(error.to_string())),
-            Err(RpcError::Call(error)) => Err(refused(format!(
+            Err(RpcError::Call(CallError::Unheard(cause))) => Err(refused(format!(
+                "node {} did not respond ({cause}). Check it with weft status",
+                next.name
+            ))),
+            Err(RpcError::Call(CallError::Unanswered(error))) => Err(refused(format!(
                 "node {} did not respond ({error}). If the request changes something, check whether it took \
                  effect before you repeat it",
                 next.name
