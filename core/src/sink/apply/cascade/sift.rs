@@ -65,6 +65,24 @@ impl StageFacts<'_> {
             && self.decision(change).action == Action::Apply
     }
 
+    /// Whether the row of such an update may have arrived after the removal, because another site wrote it last. A later
+    /// removal of the same parent key may then have changed it here, and does not reach it where it has followed the first one.
+    pub fn may_have_come_late(&self, change: &Change) -> bool {
+        let stamp = change.stamp();
+        let base = stamp.moved.as_ref().map_or(stamp.base, |moved| moved.base);
+        base.is_some_and(|base| base.origin != self.config.target)
+    }
+
+    /// Whether such an update is written although its row is gone, because that row follows a key and may have come late.
+    pub fn must_return(&self, change: &Change) -> bool {
+        let bytes = |image| change.delivery.transaction.bytes(image);
+        let (before, after) = (bytes(change.stamp().before), bytes(change.image));
+        let follows = self.graph.table(&change.table().name).is_some_and(|table| {
+            table.own.iter().any(|key| key.refers_anew(change.table(), Some(before), after))
+        });
+        follows && !self.has(change.key) && self.may_have_come_late(change)
+    }
+
     /// The key under which such an update expects its row.
     pub fn old_key(change: &Change) -> KeyHash {
         change.stamp().old_key().unwrap_or(change.key)

@@ -11,7 +11,7 @@ use super::correct::{CorrectingStep, CorrectingWalk, MarkContent, WalkSite};
 use super::review::{OrphanSuspects, SetAside, StageReview};
 use super::sift::StageFacts;
 use super::{Cascading, stages};
-use crate::cascade::{CascadeRows, CascadeStep};
+use crate::cascade::{CascadeRow, CascadeRows, CascadeStep};
 use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;
 use crate::mark::{Mark, Named};
@@ -20,7 +20,7 @@ use crate::sink::apply::change::Change;
 use crate::sink::apply::views::WithUncommitted;
 use crate::sink::apply::{Apply, Awaits, Then};
 use crate::sink::merge::RowProgress;
-use crate::sink::step::{ReadRow, RetryCause, RowSeen, Step};
+use crate::sink::step::{LockRow, ReadRow, RetryCause, RowSeen, Step};
 use crate::transaction::note::RemovalId;
 use crate::version::Version;
 
@@ -38,8 +38,11 @@ pub(super) struct Correcting {
 
 #[derive(Debug, Default)]
 struct CorrectingStage {
-    /// How the rows of the target's own updates were found. None: they were not read.
-    own_updates: Option<Vec<RowSeen>>,
+    /// How the rows of the target's own updates were found: first compared with the images before those, then with the ones
+    /// after.
+    own_updates: Vec<Vec<RowSeen>>,
+    /// Such updates whose rows are like neither image. The target restates these rows.
+    gone_further: Vec<Change>,
     is_sifted: bool,
     aside: SetAside,
     walk: CorrectingWalk,
@@ -57,6 +60,12 @@ impl Correcting {
     pub fn enter_stage(&mut self) {
         self.stage = CorrectingStage::default();
     }
+}
+
+/// Those of the changes whose rows were not like the images that they were compared with. None: they were not read.
+fn unlike<'a>(changes: impl Iterator<Item = &'a Change>, seen: Option<&Vec<RowSeen>>) -> Vec<&'a Change> {
+    let compared = changes.zip(seen.into_iter().flatten());
+    compared.filter(|(_, seen)| **seen != RowSeen::AsBefore).map(|(change, _)| change).collect()
 }
 
 impl Apply {
@@ -120,8 +129,8 @@ impl Apply {
         }
         let own_updates = || self.changes.all.iter().filter(|change| facts.is_own_update(change));
         let to_compare = || own_updates().filter(|change| change.expected && facts.has(change.key));
-        let seen = two_way.stage.own_updates.take();
-        if seen.is_none() && to_compare().next().is_some() {
+        let seen = &two_way.stage.own_updates;
+        if seen.is_empty() && to_compare().next().is_some() {
             let read = |change: &Change| ReadRow {
                 row: change.row_by_primary_key(),
                 before: Some(change.stamp().before),
@@ -131,11 +140,22 @@ impl Apply {
             self.awaits = Awaits::OwnUpdates;
             return Some(Step::ReadRows(rows));
         }
-        let changed =
-            to_compare().zip(seen.unwrap_or_default()).filter(|(_, seen)| *seen != RowSeen::AsBefore);
-        let gone = own_updates().filter(|change| !facts.has(StageFacts::old_key(change)));
-        let passed: HashSet<KeyHash> =
-            changed.map(|(change, _)| change).chain(gone).map(|change| change.key).collect();
+        let changed = unlike(to_compare(), seen.first());
+        let in_doubt = || changed.iter().copied().filter(|change| facts.may_have_come_late(change));
+        if seen.len() == 1 && in_doubt().next().is_some() {
+            let read = |change: &Change| ReadRow {
+                row: LockRow { image: change.stamp().before, ..change.row_by_primary_key() },
+                before: Some(change.image),
+                only_changed: true,
+            };
+            let rows = in_doubt().map(read).collect();
+            self.awaits = Awaits::OwnUpdates;
+            return Some(Step::ReadRows(rows));
+        }
+        let gone_further = Vec::from_iter(unlike(in_doubt(), seen.get(1)).into_iter().cloned());
+        let gone = own_updates()
+            .filter(|change| !facts.has(StageFacts::old_key(change)) && !facts.must_return(change));
+        let passed: HashSet<KeyHash> = changed.iter().copied().chain(gone).map(|change| change.key).collect();
         let removals = &stages[*at].removals;
         let refused = removals
             .iter()
@@ -144,6 +164,7 @@ impl Apply {
         let refused: KeyMap<Version> = refused.map(|id| (id.key, id.version)).collect();
         let roots = facts.outlived_results(removals);
         let stage = &mut two_way.stage;
+        stage.gone_further = gone_further;
         (stage.is_sifted, stage.is_early) = (true, !roots.surviving.0.is_empty());
         if passed.is_empty() && refused.is_empty() && !stage.is_early {
             return None;
@@ -163,7 +184,7 @@ impl Apply {
         rows: Vec<RowSeen>,
         ledger: &dyn LedgerView,
     ) -> Step {
-        self.correcting().two_way.stage.own_updates = Some(rows);
+        self.correcting().two_way.stage.own_updates.push(rows);
         self.decide(ledger)
     }
 
@@ -188,7 +209,12 @@ impl Apply {
             stale: &self.stale,
             carrier: self.carrier,
         };
-        let roots = review.of(&stages[*at], &mut self.plan, &mut two_way.suspects)?;
+        let mut roots = review.of(&stages[*at], &mut self.plan, &mut two_way.suspects)?;
+        for change in &two_way.stage.gone_further {
+            let row =
+                CascadeRow { before: change.delivery.transaction.bytes(change.image), after: None, cause: 0 };
+            roots.refused.push(&change.delivery, change.table, row);
+        }
         two_way.stage.walk = CorrectingWalk::of(roots, graph);
         Ok(())
     }
