@@ -333,7 +333,7 @@ mod tests {
     fn names_follow_the_convention_and_are_unique() {
         let stages = [
             "node", "binlog", "stamp", "ledger", "buffer", "link", "gossip", "site", "channel", "shard",
-            "referee", "trace", "verify", "repair", "copy", "feed", "archive", "admin",
+            "referee", "trace", "verify", "repair", "copy", "feed", "archive", "admin", "home", "orphans",
         ];
         let mut seen = HashSet::new();
         for metric in ALL {

@@ -62,7 +62,10 @@ pub async fn of_table(conn: &mut Conn, table: &TableName, case: NameCase) -> Res
 }
 
 /// The same with the keys that change no rows.
-pub(crate) async fn all_of_table(
+///
+/// # Errors
+/// The server does not answer.
+pub async fn all_of_table(
     conn: &mut Conn,
     table: &TableName,
     case: NameCase,

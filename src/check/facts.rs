@@ -134,6 +134,9 @@ pub struct TableFacts {
     /// The same in full. A node of an earlier release does not send them.
     #[serde(default)]
     pub cascade_keys: Vec<CascadeKey>,
+    /// Its other foreign keys. None: the node runs an earlier release.
+    #[serde(default)]
+    pub restricting_keys: Option<Vec<CascadeKey>>,
     /// Foreign keys of this table to others that are chosen, by which rows are not kept in order.
     pub unordered: Vec<Unordered>,
 }

@@ -39,11 +39,12 @@ pub(super) async fn read(conn: &mut Conn, filters: &[TableFilter]) -> Result<Vec
     for (name, TableStorage { engine, is_versioned }) in &chosen {
         let table = all.get(name).unwrap_or(&unseen);
         let forbids_overlaps = forbids_overlaps(conn, name, key_types(table).into_iter()).await?;
-        let cascade_keys = if table.references.is_empty() {
+        let keys = if table.references.is_empty() {
             Vec::new()
         } else {
-            cascades::of_table(conn, name, case).await?
+            cascades::all_of_table(conn, name, case).await?
         };
+        let (cascade_keys, restricting): (Vec<_>, Vec<_>) = keys.into_iter().partition(|key| key.acts());
         let mut period = table.columns.iter().filter(|column| column.period.is_some());
         let among_chosen = table.references.iter().filter(|key| chosen.contains_key(&key.parent));
         tables.push(TableFacts {
@@ -58,6 +59,7 @@ pub(super) async fn read(conn: &mut Conn, filters: &[TableFilter]) -> Result<Vec
             triggers: table.triggers.clone(),
             cascades: Cascade::all_of(&cascade_keys),
             cascade_keys,
+            restricting_keys: Some(restricting),
             unordered: among_chosen.filter_map(|key| unordered(table, key, all.get(&key.parent)?)).collect(),
         });
     }

@@ -1,6 +1,6 @@
 //! Settles the [orphans](weft_core::cascade::settle) that one two-way channel has recorded at one instance.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -8,13 +8,14 @@ use tokio::time::{Instant, sleep, timeout};
 use weft_actors::metrics;
 use weft_actors::ports::Target;
 use weft_core::cascade::{CascadeGraph, OrphanFate, OrphanProblem, OrphanState, SETTLING_ROUNDS, settle};
+use weft_core::ledger::answers::room_renewal_us;
 use weft_core::repair::Authority;
 use weft_core::tables::{TableName, quote};
 use weft_mysql::apply::orphan_log::{OrphanLog, OrphanRecord, RecordedRow, ReferencedValue};
 use weft_mysql::connect::ConnectError;
 use weft_mysql::servers::Servers;
 
-use super::comparer::Comparer;
+use super::comparer::{Comparer, is_of_table};
 use crate::repair::mend::{MendTerms, TableMender};
 use crate::repair::report::RepairKey;
 use crate::repair::scope::TableScope;
@@ -51,7 +52,7 @@ impl OrphanSettler<'_> {
     /// Runs while this node serves the instance.
     pub async fn run(self) -> Infallible {
         let (mut log, mut after, mut reported) = (None, 0, String::new());
-        let mut began = Instant::now();
+        let (mut began, mut room_left) = (Instant::now(), Instant::now());
         loop {
             let graph = self.target.cascades();
             if graph.is_empty() || graph.is_dormant() {
@@ -63,7 +64,7 @@ impl OrphanSettler<'_> {
                 began = Instant::now();
                 continue;
             }
-            let page = timeout(PAGE_MAX, self.page(&mut log, after, &graph)).await;
+            let page = timeout(PAGE_MAX, self.page(&mut log, (after, &mut room_left), &graph)).await;
             after = page.unwrap_or(Err(SettlingError::TimedOut)).unwrap_or_else(|error| {
                 // The status shows a site or a server that is away.
                 let is_shown =
@@ -92,7 +93,7 @@ impl OrphanSettler<'_> {
     async fn page(
         &self,
         kept: &mut Option<OrphanLog>,
-        after: u64,
+        (after, room_left): (u64, &mut Instant),
         graph: &CascadeGraph,
     ) -> Result<u64, SettlingError> {
         let log = match kept {
@@ -101,45 +102,116 @@ impl OrphanSettler<'_> {
                 kept.insert(OrphanLog::open(self.servers, self.instance, &self.comparer.channel.name).await?)
             }
         };
+        if room_left.elapsed() > self.room_renewal() {
+            log.leave_room().await?;
+            *room_left = Instant::now();
+        }
         self.measure(log.unresolved().await?);
         let records = log.read(after).await?;
         let (last, mut waiting) = (records.last().map_or(0, |record| record.id), Vec::new());
+        let mut scopes = BTreeMap::new();
         for record in records {
-            let is_final = record.has(OrphanProblem::Restricted) || record.has(OrphanProblem::Evicted);
-            match log.find(&record, graph).await? {
-                None => _ = log.forget(&record).await?,
-                Some(row) if is_final && row.missing_parent.is_some() => {}
-                Some(row) => waiting.push((record, row.key)),
+            match self.sort_out(log, &record, graph, &mut scopes).await {
+                Ok(waits) => waiting.extend(waits.then_some(record)),
+                Err(error) => self.give_up(log, std::slice::from_ref(&record), error).await?,
             }
         }
-        let tables: BTreeSet<&TableName> =
-            waiting.iter().flat_map(|(_, key)| [&key.parent, &key.child]).collect();
         for _ in 0..SETTLING_ROUNDS {
-            for table in &tables {
-                barrier::pass(self.comparer.sites, &self.scope(table)?).await?;
+            for scope in scopes.values() {
+                barrier::pass(self.comparer.sites, scope).await?;
             }
         }
         let mut adopted: BTreeMap<TableName, Vec<OrphanRecord>> = BTreeMap::new();
-        for (record, _) in waiting {
-            let row = log.find(&record, graph).await?;
-            match (settle(self.state(log, row.as_ref()).await?), row) {
-                (OrphanFate::Compare, _) => adopted.entry(record.table.clone()).or_default().push(record),
-                (OrphanFate::Alert(problem), _) => self.alert(log, &record, problem).await?,
-                (OrphanFate::Act(action), Some(row)) => {
-                    if log.is_open().await? && !log.act(&record, &row, action, graph).await? {
-                        self.alert(log, &record, OrphanProblem::Restricted).await?;
-                    }
-                }
-                (OrphanFate::Forget | OrphanFate::Act(_), _) => _ = log.forget(&record).await?,
+        for record in waiting {
+            match self.settle_one(log, &record, graph).await {
+                Ok(true) => adopted.entry(record.table.clone()).or_default().push(record),
+                Ok(false) => {}
+                Err(error) => self.give_up(log, std::slice::from_ref(&record), error).await?,
             }
         }
         for (table, records) in adopted {
-            self.restate_if_different(&table, &records).await?;
+            if let Err(error) = self.restate_if_different(&table, &records).await {
+                self.give_up(log, &records, error.into()).await?;
+                continue;
+            }
             for record in &records {
                 log.forget(record).await?;
             }
         }
         Ok(last)
+    }
+
+    fn room_renewal(&self) -> Duration {
+        let window = self.comparer.deployment.instances[self.instance].conflict_window;
+        Duration::from_micros(room_renewal_us(window.as_micros() as u64))
+    }
+
+    /// Whether the record waits for the barriers. If so, `scopes` has those of its tables.
+    async fn sort_out(
+        &self,
+        log: &mut OrphanLog,
+        record: &OrphanRecord,
+        graph: &CascadeGraph,
+        scopes: &mut BTreeMap<TableName, TableScope>,
+    ) -> Result<bool, SettlingError> {
+        let Some(RecordedRow { key, missing_parent, .. }) = log.find(record, graph).await? else {
+            log.forget(record).await?;
+            return Ok(false);
+        };
+        let is_final = record.has(OrphanProblem::Restricted) || record.has(OrphanProblem::Evicted);
+        if is_final && missing_parent.is_some() {
+            return Ok(false);
+        }
+        for table in [&key.parent, &key.child] {
+            scopes.insert(table.clone(), self.scope(table)?);
+        }
+        Ok(true)
+    }
+
+    /// Returns whether the row has a parent by now, and is still to be compared.
+    async fn settle_one(
+        &self,
+        log: &mut OrphanLog,
+        record: &OrphanRecord,
+        graph: &CascadeGraph,
+    ) -> Result<bool, SettlingError> {
+        let row = log.find(record, graph).await?;
+        match (settle(self.state(log, row.as_ref()).await?), row) {
+            (OrphanFate::Compare, _) => return Ok(true),
+            (OrphanFate::Alert(problem), _) => self.alert(log, record, problem).await?,
+            (OrphanFate::Act(action), Some(row)) => {
+                if log.is_open().await? && !log.act(record, &row, action, graph).await? {
+                    self.alert(log, record, OrphanProblem::Restricted).await?;
+                }
+            }
+            (OrphanFate::Forget | OrphanFate::Act(_), _) => _ = log.forget(record).await?,
+        }
+        Ok(false)
+    }
+
+    /// Raises the alert for records whose error may last, so that the others go on. All are tried again in the next round.
+    async fn give_up(
+        &self,
+        log: &mut OrphanLog,
+        records: &[OrphanRecord],
+        error: SettlingError,
+    ) -> Result<(), SettlingError> {
+        /// `ER_LOCK_WAIT_TIMEOUT` and `ER_LOCK_DEADLOCK`.
+        const BUSY: [u16; 2] = [1205, 1213];
+        match &error {
+            SettlingError::Server(mysql_async::Error::Server(refusal)) if BUSY.contains(&refusal.code) => {
+                return Ok(());
+            }
+            SettlingError::Server(mysql_async::Error::Server(_)) => {}
+            SettlingError::Sites(cause) if is_of_table(cause) => {}
+            _ => return Err(error),
+        }
+        for record in records.iter().filter(|record| !record.has(OrphanProblem::Failed)) {
+            log.alert(record, OrphanProblem::Failed).await?;
+            tracing::warn!(channel = self.comparer.channel.name, instance = self.instance, table = %record.table,
+                row = record.row, %error, "cannot settle this row, which arrived without its parent");
+        }
+        Ok(())
     }
 
     fn scope(&self, table: &TableName) -> Result<TableScope, RepairError> {

@@ -244,12 +244,18 @@ impl CascadeGraph {
 
     /// Notes which of the rows of linked tables were checked.
     fn noted(&self, mut delivery: Arc<Delivery>) -> Arc<Delivery> {
-        let is_linked: SmallVec<[bool; 4]> =
-            delivery.tables.iter().map(|table| self.table(&table.name).is_some()).collect();
-        if delivery.is_logged() && is_linked.contains(&true) {
+        let tables: SmallVec<[Option<&LinkedTable>; 4]> =
+            delivery.tables.iter().map(|table| self.table(&table.name)).collect();
+        let table = |at: u16| tables[usize::from(at)];
+        let cascades = |from: u16, into: u16| {
+            table(from)
+                .zip(table(into))
+                .is_some_and(|(from, into)| into.is_cascaded_into() && from.descendants.contains(&into.name))
+        };
+        if delivery.is_logged() && tables.iter().any(Option::is_some) {
             let Transaction { header, raw } = &mut Arc::make_mut(&mut delivery).transaction;
             if let Body::Rows(rows) = &mut header.body {
-                rows.notes = checked::notes(rows, raw, |row| is_linked[usize::from(row.table)]);
+                rows.notes = checked::notes(rows, raw, |at| table(at).is_some(), cascades);
             }
         }
         delivery

@@ -28,6 +28,8 @@ pub enum OrphanProblem {
     Evicted,
     /// Another site has the parent, so the parent's table differs.
     ParentElsewhere,
+    /// Settling it ends with an error.
+    Failed,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,6 +49,7 @@ impl OrphanProblem {
             OrphanProblem::Restricted => "restricted",
             OrphanProblem::Evicted => "evicted",
             OrphanProblem::ParentElsewhere => "parent-elsewhere",
+            OrphanProblem::Failed => "failed",
         }
     }
 }

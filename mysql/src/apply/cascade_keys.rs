@@ -83,6 +83,13 @@ impl KnownCascades {
             {
                 found = scan(options).await?;
             }
+            if found.graph.is_dormant() {
+                tracing::warn!(
+                    channel = options.channel,
+                    instance = options.target,
+                    "foreign keys are not kept intact between the sites yet; that begins when a node of each site has been heard from, and all are upgraded"
+                );
+            }
             self.0.set(found);
         }
         Ok(())
@@ -177,7 +184,7 @@ async fn prepare(conn: &mut Conn, options: &TargetOptions, graph: &CascadeGraph)
             begun => begun?,
         }
     }
-    // Corrections need room between the versions of applications. Keys are read often enough to renew that.
+    // Corrections need room between the versions of applications. Whoever settles orphans renews it.
     log_mark_on(conn, room_mark(InstanceId::of(&options.target)).encode()).await?;
     Ok(true)
 }

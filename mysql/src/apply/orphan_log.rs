@@ -8,6 +8,8 @@ use weft_core::cascade::{CascadeGraph, CascadeKey, OrphanProblem, ReferentialAct
 use weft_core::catalog::{TableVersion, is_same_column};
 use weft_core::filter::referee::Row;
 use weft_core::filter::verdict::Verdict;
+use weft_core::instance::InstanceId;
+use weft_core::ledger::answers::room_mark;
 use weft_core::tables::{TableName, quote};
 
 use super::json;
@@ -16,6 +18,7 @@ use super::sql::text_literal;
 use crate::ask::Ask;
 use crate::conn::Conn;
 use crate::connect::{ConnectError, SessionRole, connect};
+use crate::heartbeat::log_mark_on;
 use crate::install::create_if_missing;
 use crate::schema::ORPHAN;
 use crate::servers::Servers;
@@ -128,6 +131,14 @@ impl OrphanLog {
             OrphanRecord { id, table, foreign_key, row, problem, key_hash, noted }
         };
         Ok(rows.into_iter().map(record).collect())
+    }
+
+    /// Has the instance [leave room](room_mark) for corrections for another while.
+    pub async fn leave_room(&mut self) -> Result<(), Error> {
+        if self.conn.takes_writes().await? {
+            log_mark_on(&mut self.conn, room_mark(InstanceId::of(&self.instance)).encode()).await?;
+        }
+        Ok(())
     }
 
     /// How many records have a problem.

@@ -1,6 +1,6 @@
 //! Foreign keys with `CASCADE` or `SET NULL` on servers that do not log the rows which they change.
 
-use weft_core::cascade::{CascadeKey, mismatches};
+use weft_core::cascade::{CascadeKey, KeyMismatch, mismatches};
 use weft_core::catalog::is_same_column;
 use weft_core::filter::transform::Transforms;
 use weft_core::paste::add_invisible_key;
@@ -32,7 +32,30 @@ pub(super) fn unrepeatable(link: &CheckedDirection<'_>) -> Vec<Finding> {
         let transforms = link.transforms();
         link.from.chosen(&tables).flat_map(|table| of_table(link, (&tables, &transforms), table)).collect()
     };
-    found.into_iter().map(|finding| finding.of_channel(&link.channel.name)).collect()
+    let one_sided = if link.channel.is_two_way() { one_sided_keys(link, &tables) } else { Vec::new() };
+    found.into_iter().chain(one_sided).map(|finding| finding.of_channel(&link.channel.name)).collect()
+}
+
+/// The keys without an action that the source of a direction has, and its target lacks.
+fn one_sided_keys(link: &CheckedDirection<'_>, tables: &TableFilter) -> Vec<Finding> {
+    let (source, target, transforms) = (&link.from.instance, &link.to.instance, link.transforms());
+    let mut findings = Vec::new();
+    for key in link.from.chosen(tables).flat_map(|table| table.restricting_keys.iter().flatten()) {
+        let wanted = [transforms.key_at_target(key)];
+        let at_target = link.to.table(&link.to.name_case().name(wanted[0].child.clone()));
+        let Some(own) = at_target.and_then(|table| table.restricting_keys.as_ref()) else { continue };
+        let lacking =
+            mismatches(&wanted, own).into_iter().find(|one| matches!(one, KeyMismatch::OnlyAtSource(_)));
+        if let Some(mismatch) = lacking.filter(|_| tables.chooses(&key.parent)) {
+            let what = format!(
+                "{source} has foreign key {} of table {}, but {target} has no such key. If an application at {target} deletes \
+                 a parent that has children, Weft undoes that delete",
+                key.name, key.child
+            );
+            findings.push(Finding::warning("cascade", target, what, mismatch.fix()));
+        }
+    }
+    findings
 }
 
 /// The unlogged cascades that a two-way channel cannot correct.

@@ -90,6 +90,7 @@ fn table(name: &str) -> TableFacts {
         triggers: Vec::new(),
         cascades: Vec::new(),
         cascade_keys: Vec::new(),
+        restricting_keys: Some(Vec::new()),
         unordered: Vec::new(),
     }
 }

@@ -127,8 +127,9 @@ impl Apply {
             return Step::Lock(self.plan.to_carry.iter().map(|one| one.row.clone()).collect());
         }
         let carried = for_one_mark(&mut self.plan.carried);
-        let noted =
-            |one: &Carried| Some((one.key, one.version, *self.plan.notes.get(&(one.key, one.version))?));
+        let noted = |one: &Carried| {
+            Some((one.key, one.version, *self.plan.carried_notes.get(&(one.key, one.version))?))
+        };
         let notes = Noted::of(carried.iter().filter_map(noted));
         self.awaits = Awaits::Carried;
         Step::WriteMark(Box::new(Mark { carried, notes, ..self.bare_mark() }))

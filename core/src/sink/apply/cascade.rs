@@ -104,6 +104,12 @@ impl Apply {
         self.cascading.as_ref().filter(|cascading| !cascading.stages.is_empty()).map(|cascading| cascading.at)
     }
 
+    /// Whether a cascade or a later stage needs to find these units' changes written.
+    pub(super) fn depends_on_order(&self) -> bool {
+        let stages = self.cascading.as_ref().map_or(&[][..], |cascading| &cascading.stages);
+        stages.len() > 1 || stages.iter().any(|stage| !stage.removals.is_empty())
+    }
+
     /// Goes to the first stage, when nothing of these units is written.
     pub(super) fn rewind_stages(&mut self) {
         let Some(cascading) = self.cascading.as_ref().filter(|cascading| !cascading.stages.is_empty()) else {

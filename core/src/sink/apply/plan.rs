@@ -51,6 +51,8 @@ pub(super) struct Plan {
     pub to_carry: Vec<RowToCarry>,
     /// The notes of changes that are named, by key and version.
     pub notes: HashMap<(KeyHash, Version), RowNote>,
+    /// The same for those that are carried.
+    pub carried_notes: HashMap<(KeyHash, Version), RowNote>,
     pub credits: Vec<(KeyHash, Option<Credit>)>,
     /// Their `local` is the index into `to_read` until the rows are read.
     pub conflicts: Vec<ConflictRecord>,

@@ -226,7 +226,7 @@ impl Apply {
                     carrier: self.carrier,
                     // What a later part merges into is read from the table.
                     more_comes: self.is_partial()
-                        && self.stage().is_none()
+                        && !self.depends_on_order()
                         && self.may_postpone()
                         && !self.merge.has_contested(),
                 };

@@ -81,22 +81,6 @@ fn a_column_that_decides_is_in_every_table_and_has_an_order() {
 }
 
 #[test]
-fn cascades_are_errors_where_the_server_does_not_log_them() {
-    let cascading = |version: &'static str, native: &'static str| {
-        found(move |facts| {
-            let cascade = Cascade { constraint: "fk".to_owned(), rule: "ON DELETE CASCADE".to_owned() };
-            facts.tables[0].cascades.push(cascade);
-            facts.version = version.to_owned();
-            set("innodb_native_foreign_keys", native)(facts);
-        })
-    };
-    assert_eq!(cascading("9.6.0", "OFF"), []);
-    for (version, native) in [("9.6.0", "ON"), ("9.5.1", "OFF"), ("8.4.3", ""), ("11.8.2-MariaDB", "")] {
-        assert_eq!(cascading(version, native), [(Level::Error, "cascade")], "{version} {native}");
-    }
-}
-
-#[test]
 fn between_the_flavours_triggers_fire_and_only_missing_columns_count() {
     let mysql = |_: &mut InstanceFacts, to: &mut InstanceFacts| {
         to.version = "9.7.4".to_owned();
@@ -142,12 +126,6 @@ fn tables_that_cannot_be_replicated_are_errors_of_their_channel() {
     };
     assert_eq!(change(|table| table.keys.clear()), ["no-primary-key"]);
     assert_eq!(change(|table| table.transactional = false), ["not-transactional"]);
-    assert_eq!(
-        change(|table| table
-            .cascades
-            .push(Cascade { constraint: "fk".to_owned(), rule: "ON DELETE CASCADE".to_owned() })),
-        ["cascade"]
-    );
     let unordered = |table: &mut TableFacts| {
         let parent = TableName::new("shop", "parent");
         table.unordered.push(Unordered { constraint: "fk".to_owned(), parent, why: NoCommonKey::NotUnique });

@@ -194,9 +194,12 @@ impl StageReview<'_> {
     ) {
         let bytes = |image: Span| change.delivery.transaction.bytes(image);
         // The server checks only the references that a write changes. That is enough if the row here was the same.
-        let is_same = change.expected
-            && (earlier.is_some() || self.facts.has(change.key))
-            && self.facts.ledger.newest(&change.key).max(earlier) == change.base();
+        // Ledgers forget at different times, so a version that only one site still has is no other write.
+        let (local, floor) =
+            (self.facts.ledger.newest(&change.key).max(earlier), self.facts.ledger.eviction_floor());
+        let is_upon_local =
+            local.is_none_or(|local| change.base().map_or(local.time < floor, |base| base == local));
+        let is_same = change.expected && (earlier.is_some() || self.facts.has(change.key)) && is_upon_local;
         let before = is_same.then(|| bytes(change.stamp().before));
         for key in table.own.iter().filter(|key| key.refers_anew(change.table(), before, bytes(change.image)))
         {
@@ -311,6 +314,11 @@ impl StageReview<'_> {
                 .chain(passed)
                 .filter_map(|change| Some(((change.key, change.version()), passed_on(change)?)));
             plan.notes.extend(noted.filter(|(change, _)| named.contains(change)));
+            // A carried row looks like an insert, all of whose references would be checked. The relay had it already.
+            plan.carried_notes.clone_from(&plan.notes);
+            for change in self.changes.iter().filter(|change| change.present && !change.is_correction()) {
+                plan.carried_notes.remove(&(change.key, change.version()));
+            }
         }
         if self.facts.graph.has_actions() && !self.facts.graph.mesh().is_empty() {
             let decided =
