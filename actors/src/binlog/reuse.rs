@@ -3,19 +3,23 @@
 use std::time::Duration;
 
 use weft_core::binlog::primary::Candidate;
-use weft_core::binlog::reuse::{ReuseCheck, ReuseFinding, reuse_reason};
+use weft_core::binlog::reuse::{ReuseCheck, ReuseFinding, is_blank, reuse_reason};
 use weft_core::catalog::CatalogItem;
 use weft_core::gtid::GtidPosition;
+use weft_core::scn::Scn;
 use weft_core::tables::TableName;
+use weft_core::transaction::Transaction;
 use weft_core::unverified::{Doubt, DoubtCause};
 
 use super::args::ReplicatorArgs;
 use super::error::CaptureError;
-use super::when::first_from;
-use crate::ports::{SourceError, StreamFrom};
+use super::when::{first_from, last_before};
+use crate::ports::{EventBuffer, SourceError, StreamFrom};
 
 /// The server has the transactions, and needs only to scan one binlog file for them.
 const READ_MAX: Duration = Duration::from_secs(60);
+/// So many blank frames are passed at most. Heartbeats come between them, so there are far fewer in a row.
+const BLANK_FRAMES_MAX: usize = 256;
 
 /// `captured` are the GTIDs after which capture would continue, in this `epoch`. If a promoted server cannot be checked,
 /// all tables of the instance are marked as unverified.
@@ -29,7 +33,7 @@ pub(super) async fn refuse_reused_gtids(
     epoch: u32,
 ) -> Result<(), CaptureError> {
     let newest = args.buffer.newest().filter(|newest| newest.epoch < epoch);
-    let last = newest.and_then(|newest| first_from(args.buffer.as_ref(), newest));
+    let last = newest.and_then(|newest| frame_to_compare(args.buffer.as_ref(), newest));
     let is_promoted = last.as_ref().is_some_and(|last| last.header.server_id != server.server_id);
     let Some(check) = last.and_then(|last| ReuseCheck::new(&last, captured, captured_tables(args))) else {
         return Ok(());
@@ -53,6 +57,16 @@ pub(super) async fn refuse_reused_gtids(
         args.source.mark_unverified(&Doubt::of_all(DoubtCause::HistoryUncertain)).await?;
     }
     Ok(())
+}
+
+/// The last frame that is not blank, or else the earliest one that was looked at.
+fn frame_to_compare(buffer: &dyn EventBuffer, newest: Scn) -> Option<Transaction> {
+    let previous = |frame: &Transaction| {
+        let scn = Some(frame).filter(|frame| is_blank(frame))?.header.scn.transaction();
+        let previous = last_before(buffer, |other| other.header.scn >= scn).ok()??;
+        first_from(buffer, previous).filter(|_| previous.epoch == scn.epoch)
+    };
+    std::iter::successors(first_from(buffer, newest), previous).take(BLANK_FRAMES_MAX).last()
 }
 
 async fn read(

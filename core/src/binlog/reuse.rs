@@ -36,6 +36,12 @@ pub fn reuse_reason(address: &str, gtid: &Gtid) -> Reason {
     ))
 }
 
+/// Whether the frame has nothing to compare. A large transaction leaves such a frame if it has only marks and copied rows.
+/// The check must then start at an earlier frame, because the transactions between the two may have been lost too.
+pub fn is_blank(frame: &Transaction) -> bool {
+    frame.rows().is_some_and(|rows| rows.rows.is_empty() && rows.silent.is_empty())
+}
+
 /// Reads the beginning of a dump from [`ReuseCheck::start`].
 pub struct ReuseCheck {
     gtid: Gtid,
@@ -43,7 +49,10 @@ pub struct ReuseCheck {
     /// The last captured transaction has one of these byte strings in the binlog of any server; empty if none is known.
     content: Vec<Vec<u8>>,
     is_heartbeat: bool,
+    is_blank: bool,
     has_found_content: bool,
+    /// The tables of the pieces that were read of the current transaction.
+    changed: Vec<TableName>,
     /// Tables whose every change leaves a frame.
     tables: Vec<TableName>,
     captured: GtidPosition,
@@ -53,8 +62,8 @@ pub struct ReuseCheck {
 }
 
 impl ReuseCheck {
-    /// `last` is the last frame, or the first part of it, and `captured` the GTIDs after which capture would continue. None if
-    /// no dump can start just before that frame.
+    /// `last` is the last frame that is not [blank](is_blank), if there is one, or the first part of it. `captured` are the GTIDs
+    /// after which capture would continue. None if no dump can start just before that frame.
     pub fn new(last: &Transaction, captured: &GtidPosition, tables: Vec<TableName>) -> Option<ReuseCheck> {
         let gtid = last.header.gtid.clone()?;
         let start = captured.rewound_to_before(&gtid)?;
@@ -63,7 +72,9 @@ impl ReuseCheck {
             commit_time: last.header.commit_time,
             content: content_of(last),
             is_heartbeat: matches!(last.header.body, Body::Heartbeat { .. }),
+            is_blank: is_blank(last),
             has_found_content: false,
+            changed: Vec::new(),
             tables,
             captured: captured.clone(),
             read: start.clone(),
@@ -96,13 +107,15 @@ impl ReuseCheck {
             Assembled::Chunk(chunk) => {
                 self.has_found_content |=
                     chunk.gtid.as_ref() == Some(&self.gtid) && self.has_content(&chunk.events);
+                self.note_tables(&chunk.events);
                 return None;
             }
             Assembled::Transaction(raw) => {
+                self.note_tables(&raw.events);
                 let gtid = raw.gtid?;
-                let is_other = match gtid == self.gtid {
+                let is_other = match gtid == self.gtid && !self.is_blank {
                     true => self.is_other_than_last(raw.commit_time, &raw.events),
-                    false => self.was_not_passed(&gtid, raw.commit_time, &raw.events),
+                    false => self.was_not_passed(&gtid, raw.commit_time),
                 };
                 (gtid, is_other)
             }
@@ -121,6 +134,7 @@ impl ReuseCheck {
         if is_other {
             return Some(ReuseFinding::Reused(gtid));
         }
+        self.changed.clear();
         self.read.advance(&gtid);
         self.read.contains(&self.captured).then_some(ReuseFinding::NotReused)
     }
@@ -137,27 +151,26 @@ impl ReuseCheck {
         self.content.is_empty() || self.content.iter().any(has)
     }
 
-    /// Whether the transaction would have left a frame, although capture passed its GTID without one. Rows that Weft copied,
-    /// which follow a mark, leave none.
-    fn was_not_passed(&self, gtid: &Gtid, commit_time: Micros, events: &[u8]) -> bool {
-        let tables = self.tables_in(events);
+    /// Whether the transaction would have left rows in a frame, although capture passed its GTID without any. Rows that Weft
+    /// copied, which follow a mark, leave none.
+    fn was_not_passed(&self, gtid: &Gtid, commit_time: Micros) -> bool {
         self.captured.has(gtid)
             && commit_time > self.commit_time
-            && tables.iter().any(|table| self.tables.contains(table))
-            && !tables.iter().any(|table| table.schema == WEFT_SCHEMA)
+            && self.changed.iter().any(|table| self.tables.contains(table))
+            && !self.changed.iter().any(|table| table.schema == WEFT_SCHEMA)
     }
 
-    fn tables_in(&self, mut events: &[u8]) -> Vec<TableName> {
-        let mut tables = Vec::new();
+    fn note_tables(&mut self, mut events: &[u8]) {
         while let Ok(header) = EventHeader::parse(events)
             && let Some((event, rest)) = events.split_at_checked((header.event_size as usize).max(1))
         {
             let format = self.assembler.format().filter(|_| header.kind == EventType::TableMap);
-            tables
-                .extend(format.and_then(|format| TableMap::parse(event, format).ok()).map(|map| map.name()));
+            let table = format.and_then(|format| TableMap::parse(event, format).ok()).map(|map| map.name());
+            if let Some(table) = table.filter(|table| !self.changed.contains(table)) {
+                self.changed.push(table);
+            }
             events = rest;
         }
-        tables
     }
 }
 
@@ -265,6 +278,14 @@ mod tests {
         assert_eq!(finding(&last, "0-7-7", "t", &[1, 2, 3]), reused(6));
         assert_eq!(finding(&last, "0-7-7", "other", &[1, 2]), None);
         assert_eq!(finding(&last, "0-7-7", "other", &[1, 2, 3]), Some(ReuseFinding::NotReused));
+    }
+
+    #[test]
+    fn a_replicated_change_under_the_gtid_of_a_blank_frame_is_found() {
+        let blank = frame(LOGGED - 5, Body::Rows(Rows::default()), Vec::new());
+        assert!(is_blank(&blank) && !is_blank(&captured_insert(LOGGED, 1)));
+        assert_eq!(finding(&blank, "0-7-5", "t", &[2]), reused(5));
+        assert_eq!(finding(&blank, "0-7-5", "other", &[2]), Some(ReuseFinding::NotReused));
     }
 
     #[test]
