@@ -4,18 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use serde::{Deserialize, Serialize};
 use weft_core::binlog::settings::SessionSettings;
-use weft_core::cascade::CascadeKey;
 use weft_core::catalog::TableVersion;
 use weft_core::ddl::objects::definition::{ObjectLook, ObjectQuestion};
 use weft_core::ddl::origin::StatementId;
 use weft_core::ddl::settlement::{SettledStatement, Settlement, StatementRecord};
-use weft_core::ddl::zone::ServerZones;
 use weft_core::delivery::Delivery;
 use weft_core::hold::approval::Coverage;
 use weft_core::hold::line::{LineId, LineOrder};
 use weft_core::hold::regroup::Regroup;
+pub use weft_core::hold::settle::{StatementRefusal, TableLook};
 use weft_core::hold::ties::ForeignKeyGraph;
 use weft_core::instance::InstanceId;
 use weft_core::mark::Epoch;
@@ -88,31 +86,6 @@ pub struct StatementEntry<'a> {
     pub text: &'a str,
 }
 
-/// Why the server did not run a statement, with what it says.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum StatementRefusal {
-    /// Rows have the same value of a new unique key.
-    Duplicates(String),
-    /// What it adds is there, or what it changes or drops is not.
-    OtherShape(String),
-    /// Another session has a lock on one of its tables.
-    InUse(String),
-    /// It cannot run with `LOCK=NONE`.
-    WouldLock(String),
-    Other(String),
-}
-
-impl StatementRefusal {
-    pub fn into_text(self) -> String {
-        let (StatementRefusal::Duplicates(text)
-        | StatementRefusal::OtherShape(text)
-        | StatementRefusal::InUse(text)
-        | StatementRefusal::WouldLock(text)
-        | StatementRefusal::Other(text)) = self;
-        text
-    }
-}
-
 /// Dropping it frees the table for the next one.
 pub trait StatementSession: Send {
     fn record(&mut self, scn: Scn) -> BoxFuture<'_, Result<Option<StatementRecord>, TargetError>>;
@@ -162,21 +135,6 @@ pub trait StatementSession: Send {
         entry: StatementEntry<'a>,
         how: Settlement,
     ) -> BoxFuture<'a, Result<(), TargetError>>;
-}
-
-/// A table at a server, now.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TableLook {
-    /// Digest of its definition, but for its name and its counter; None: it is not there.
-    pub definition: Option<String>,
-    /// The columns of its primary key, and whether each has a collation.
-    pub key: Vec<(String, bool)>,
-    /// Its TIMESTAMP columns.
-    pub timestamps: Vec<String>,
-    pub zones: ServerZones,
-    /// Its cascading foreign keys. None: the server logs cascades, or a node of an earlier release has answered.
-    #[serde(default)]
-    pub unlogged_cascades: Option<Vec<CascadeKey>>,
 }
 
 /// Asks the node that serves another instance.

@@ -11,6 +11,7 @@
 //! | `regroup` | parting and joining |
 //! | `fuse` | how many rows each table has lost within a minute |
 //! | `intake` | what a line lets in of what it pulls, and when |
+//! | `settle` | whether a DDL statement runs at the target or is held |
 //! | `waiting` | what a side line waits at, and the ways out |
 //! | `ties` | which tables foreign keys keep together |
 //! | `bookkeeping` | the tables in which frameworks record their migrations |
@@ -28,6 +29,7 @@ pub mod limit;
 pub mod line;
 pub mod place;
 pub mod regroup;
+pub mod settle;
 #[cfg(test)]
 mod tests;
 pub mod ties;

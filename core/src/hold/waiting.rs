@@ -79,6 +79,11 @@ impl WayOut {
 }
 
 impl Hold {
+    /// A hold that names no statement and has no count of rows.
+    pub fn new(scn: Scn, kind: HoldKind, why: Reason) -> Hold {
+        Hold { scn, kind, why, statement: None, rows: None }
+    }
+
     /// Six digits that an operator names it by. They follow from what waits, so every node gives the same, and a command
     /// that is repeated means nothing else that waits by then.
     pub fn number(&self, direction: &str, line: LineId) -> u32 {

@@ -5,7 +5,6 @@
 //! |---|---|
 //! | `statement` | has a statement run at the target, once, or says why it waits |
 //! | `history` | the target's recent statements on some tables |
-//! | `sizes` | counts the rows that decide whether a statement runs |
 //! | `idle_drop` | recognizes a `DROP TABLE IF EXISTS` that dropped nothing |
 //! | `aftermath` | orders the copies that a statement calls for, and marks tables as unverified |
 //! | `approval` | asks whether a migration has approved a statement |
@@ -20,7 +19,6 @@ mod history;
 pub(super) mod idle_drop;
 mod new_tables;
 mod rows;
-mod sizes;
 mod statement;
 
 use std::time::Duration;
@@ -30,15 +28,17 @@ use tokio::time::Instant;
 use weft_core::ddl::DdlPolicy;
 use weft_core::hold::intake::Gate;
 use weft_core::hold::line::{BlownFuse, LineOrder};
+use weft_core::hold::settle::DdlRules;
 use weft_core::hold::waiting::{Hold, HoldKind};
 use weft_core::scn::Scn;
 use weft_core::stop::{Reason, Stop, StopCode, StopKind};
 use weft_core::tables::TableName;
 
-use self::statement::{StatementCase, waits};
+use self::statement::{StatementRunner, waits};
 use super::{DirectionState, Life, RETRY};
 use crate::caught::caught;
-use crate::direction::holding::Finding;
+use crate::direction::args::DirectionArgs;
+use crate::direction::holding::{Finding, Holding};
 use crate::direction::message::DirectionMessage;
 use crate::ports::TargetError;
 use crate::task;
@@ -49,6 +49,21 @@ const STATEMENT_MAX: Duration = Duration::from_millis(700);
 const REST_TIMES: u32 = 10;
 /// And ever more rarely, up to this.
 const RETRY_MAX: Duration = Duration::from_secs(20);
+
+fn ddl_rules<'a>(args: &'a DirectionArgs, holding: &'a Holding) -> DdlRules<'a> {
+    DdlRules {
+        source: &args.source,
+        target: &args.target_name,
+        policy: holding.policy,
+        two_way: holding.two_way,
+        tables: &args.schedule.tables,
+        filter: &holding.filter,
+        fuse: holding.fuse,
+        ddl_rows_max: holding.ddl_rows_max,
+        is_compared: holding.is_compared,
+        has_history: holding.history.is_some(),
+    }
+}
 
 impl DirectionState {
     /// Begins to find out what the intake asks, once all before it is applied.
@@ -67,7 +82,7 @@ impl DirectionState {
                     });
                 }
                 self.find(myself, async move {
-                    cascades::settle(StatementCase {
+                    cascades::settle(StatementRunner {
                         args: &args,
                         holding: args.holding(),
                         statement: &statement,

@@ -9,25 +9,25 @@ use weft_core::stop::{Reason, StopCode};
 use weft_core::tables::TableName;
 use weft_core::unverified::{Doubt, DoubtCause};
 
-use super::statement::{StatementCase, waits};
+use super::statement::{StatementRunner, waits};
 use crate::direction::holding::Finding;
 use crate::ports::TargetError;
 
 /// Settles a statement, and then makes sure that the changes after it cascade by the right keys.
-pub async fn settle(case: StatementCase<'_>) -> Result<Finding, TargetError> {
-    let StatementCase { args, holding, statement, .. } = case;
-    let (found, ddl) = (case.settle().await?, &statement.change.ddl);
+pub async fn settle(runner: StatementRunner<'_>) -> Result<Finding, TargetError> {
+    let StatementRunner { args, holding, statement, .. } = runner;
+    let (found, ddl) = (runner.settle().await?, &statement.change.ddl);
     let is_of_tables = matches!(found, Finding::Settled) && statement.object.is_none();
     if !is_of_tables || !args.target.cascades().may_be_changed_by(ddl) {
         return Ok(found);
     }
     if args.target.has_other_cascades().await? {
-        // The next life meets the statement again, and finds it settled.
+        // The line restarts, reaches the statement again and finds it settled.
         return Ok(Finding::Ordered);
     }
     if holding.policy != DdlPolicy::Replicate && !statement.is_skipped && may_change_keys(&ddl.statement) {
         for table in statement.tables.iter().filter(|table| !table.is_schema()) {
-            if let Some(why) = await_same_keys(&case, table).await? {
+            if let Some(why) = await_same_keys(&runner, table).await? {
                 return Ok(waits(statement, HoldKind::Unrunnable, why));
             }
         }
@@ -36,8 +36,11 @@ pub async fn settle(case: StatementCase<'_>) -> Result<Finding, TargetError> {
 }
 
 /// Somebody has to change the target's keys by hand. Returns why the table still waits for that.
-async fn await_same_keys(case: &StatementCase<'_>, table: &TableName) -> Result<Option<Reason>, TargetError> {
-    let StatementCase { args, holding, statement, .. } = *case;
+async fn await_same_keys(
+    runner: &StatementRunner<'_>,
+    table: &TableName,
+) -> Result<Option<Reason>, TargetError> {
+    let StatementRunner { args, holding, statement, .. } = *runner;
     let (source, target, into) = (&args.source, &args.target_name, args.at_target(table));
     if holding.target.count(&into, 0).await?.is_none() {
         return Ok(None);
