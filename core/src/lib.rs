@@ -8,7 +8,7 @@
 //!
 //! | rooms | what |
 //! |---|---|
-//! | `time`, `instance`, `scn`, `version`, `moment`, `flavour`, `tables`, `charset`, `cursor`, `gtid`, `lines` | words that all others use |
+//! | `time`, `instance`, `scn`, `version`, `moment`, `flavour`, `formats`, `tables`, `charset`, `cursor`, `gtid`, `lines` | words that all others use |
 //! | `catalog`, `key_hash`, `transaction`, `stop`, `unverified` | tables, and what changed them |
 //! | `binlog` | what servers write, read and written |
 //! | `paste` | names and statements in advice that people paste into a shell or an SQL client |
@@ -42,6 +42,7 @@ pub mod delivery;
 pub mod feed;
 pub mod filter;
 pub mod flavour;
+pub mod formats;
 pub mod gossip;
 pub mod gtid;
 pub mod hold;

@@ -78,6 +78,7 @@ use futures::future::BoxFuture;
 use mysql_async::Row;
 use weft_actors::board::Board;
 use weft_actors::ports::{Recovered, Session, SourceError, Target, TargetError};
+use weft_actors::upgrade::UpgradeGate;
 use weft_core::cascade::CascadeGraph;
 use weft_core::channel::order::OrderedTables;
 use weft_core::channel::statement::Taken;
@@ -96,7 +97,6 @@ use super::conn::Conn;
 use super::connect::{ConnectError, Endpoint, SessionRole, connect};
 use super::replicas::ReplicaWatch;
 use super::servers::{Primary, Servers};
-pub use cascade_keys::CorrectionReaders;
 use cascade_keys::KnownCascades;
 use errors::{StepFailure, classify};
 use history::TargetHistory;
@@ -141,8 +141,8 @@ pub struct TargetOptions {
     pub cascades_in: Option<TableFilter>,
     /// See [`CascadeGraph::in_mesh`].
     pub mesh: Vec<InstanceId>,
-    /// None: all nodes can read corrections.
-    pub readers: Option<CorrectionReaders>,
+    /// Decides the formats of marks and conflict records, and when corrections may begin.
+    pub upgrade: UpgradeGate,
     /// None: the direction's main line.
     pub line: Option<LineId>,
 }
@@ -169,7 +169,7 @@ impl TargetOptions {
             refuses_triggers: false,
             cascades_in: None,
             mesh: Vec::new(),
-            readers: None,
+            upgrade: UpgradeGate::default(),
             line: None,
         }
     }
@@ -340,7 +340,7 @@ impl Target for ServerTarget {
     }
 
     fn may_correct(&self) -> bool {
-        self.options().readers.as_ref().is_none_or(CorrectionReaders::are_ready)
+        self.options().upgrade.all_read_notes()
     }
 
     fn has_other_cascades(&self) -> BoxFuture<'_, Result<bool, TargetError>> {

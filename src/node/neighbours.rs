@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 use weft_actors::node::facts::service_order;
+use weft_actors::upgrade::UpgradeGate;
 use weft_core::gossip::roll::Members;
 use weft_core::gossip::said::Role;
 use weft_core::site::{Member, Reach};
@@ -29,6 +30,12 @@ pub struct Neighbours {
 }
 
 impl Neighbours {
+    /// Reports which formats these nodes can read.
+    pub fn upgrade_gate(&self) -> UpgradeGate {
+        let configured = self.deployment.nodes.values().map(|node| (node.id.clone(), node.site.clone()));
+        UpgradeGate::new(self.members.clone(), configured.collect())
+    }
+
     /// Ids and peer addresses of all other nodes.
     pub fn all(&self) -> BTreeMap<String, String> {
         let mut all = self.everyone();

@@ -24,6 +24,7 @@ use super::status::SourceHealth;
 use crate::board::Board;
 use crate::ports::{CaptureStore, Clock, EventBuffer, Source, StoreError};
 use crate::trace::source::SourceTrace;
+use crate::upgrade::UpgradeGate;
 
 /// How far capture came.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -94,6 +95,8 @@ pub struct ReplicatorArgs {
     pub heartbeat: Option<Duration>,
     /// Three or more instances replicate both ways, so its stamps must [leave room](weft_core::ledger::answers::room_mark).
     pub leaves_room: bool,
+    /// Decides the formats of what followers are sent.
+    pub upgrade: UpgradeGate,
     pub conflict_window: Duration,
     /// Source time up to which every inbound channel has applied: younger entries stay.
     pub inbound_time: Arc<dyn Fn() -> Micros + Send + Sync>,

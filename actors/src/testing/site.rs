@@ -30,6 +30,7 @@ use crate::link::server::LinkServer;
 use crate::link::{MasterHandle, SourceHandle, Sources};
 use crate::ports::*;
 use crate::trace::source::SourceTrace;
+use crate::upgrade::UpgradeGate;
 
 /// Name of the instance that the site's nodes capture.
 pub const INSTANCE: &str = "sh.main";
@@ -68,6 +69,7 @@ impl SiteNode {
             merges: Vec::new(),
             outgoing: Vec::new(),
             heartbeat: None,
+            upgrade: UpgradeGate::default(),
             leaves_room: false,
             conflict_window: Duration::from_secs(7 * 86_400),
             inbound_time: Arc::new(|| Micros(u64::MAX)),

@@ -25,6 +25,7 @@ use weft_actors::board::Board;
 use weft_actors::link::server::LinkServer;
 use weft_actors::link::{MasterHandle, SourceHandle, Sources};
 use weft_actors::trace::source::SourceTrace;
+use weft_actors::upgrade::UpgradeGate;
 use weft_core::instance::InstanceId;
 use weft_core::ledger::Ledger;
 use weft_core::link::handshake::Own;
@@ -82,6 +83,7 @@ impl Node {
             wanted: vec![TableFilter::new(["shop.*"])],
             outgoing: Vec::new(),
             heartbeat,
+            upgrade: UpgradeGate::default(),
             leaves_room: false,
             conflict_window: Duration::from_secs(60),
             inbound_time: Arc::new(|| Micros(u64::MAX)),

@@ -3,6 +3,7 @@
 //!
 //! [`packet`] seals datagrams, [`exchange`] cuts messages into them and refuses what was said to someone
 //! else or before, [`said`] is what a node tells of itself, and [`roll`] decides who lives.
+//! [`upgrade`] decides which formats all nodes can read.
 
 pub mod exchange;
 pub mod key;
@@ -11,3 +12,4 @@ pub mod roll;
 pub mod said;
 #[cfg(test)]
 mod tests;
+pub mod upgrade;

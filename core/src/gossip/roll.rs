@@ -65,14 +65,6 @@ pub struct GossipMember {
 /// All nodes that were heard of within a day, this one included, by id.
 pub type Members = BTreeMap<String, GossipMember>;
 
-/// Whether a node of each of these sites was heard, and all that were heard [read notes](NodeAnnouncement::reads_notes). A dead
-/// node counts, because it may return.
-pub fn all_read_notes(members: &Members, sites: &BTreeSet<String>) -> bool {
-    let is_heard = |site: &String| members.values().any(|member| member.place.site == *site);
-    sites.iter().all(is_heard)
-        && members.values().all(|member| member.said.reads_notes || !sites.contains(&member.place.site))
-}
-
 /// Two nodes live under one id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Conflict {

@@ -1,13 +1,16 @@
-//! What a node says of itself, as the pairs of texts that gossip carries.
+//! The state that a node announces to all others, and its encoding as gossip's pairs of keys and values.
 
 use std::collections::BTreeMap;
 
+use crate::formats::Formats;
 use crate::scn::Scn;
 use crate::site::Reach;
 
 const LOAD: &str = "load";
 const CONFIG: &str = "config";
-const NOTES: &str = "notes";
+const FORMATS: &str = "formats";
+/// The value of [`FORMATS`] in this release. Release e7a59f37 does not send the key.
+const FORMATS_VERSION: &str = "2";
 const SOURCE: &str = "source:";
 const UNKNOWN: &str = "-";
 
@@ -40,8 +43,8 @@ pub struct NodeAnnouncement {
     pub load_percent: u32,
     /// Digest of the configuration that it runs; 0: none yet.
     pub config: u64,
-    /// It reads marks and frames with [notes](crate::transaction::note). Release e7a59f37 does not.
-    pub reads_notes: bool,
+    /// The newest formats that it can read.
+    pub formats: Formats,
 }
 
 impl NodeAnnouncement {
@@ -56,7 +59,8 @@ impl NodeAnnouncement {
             (format!("{SOURCE}{name}"), format!("{role} {newest} {oldest} {reach}"))
         });
         let own = [(LOAD, self.load_percent.to_string()), (CONFIG, self.config.to_string())];
-        let own = own.into_iter().chain(self.reads_notes.then(|| (NOTES, "1".to_owned())));
+        let formats = (self.formats == Formats::Current).then(|| (FORMATS, FORMATS_VERSION.to_owned()));
+        let own = own.into_iter().chain(formats);
         sources.chain(own.map(|(key, value)| (key.to_owned(), value))).collect()
     }
 
@@ -69,8 +73,8 @@ impl NodeAnnouncement {
                 said.sources.extend(holding(value).map(|holding| (name.to_owned(), holding)));
             } else if key == LOAD {
                 said.load_percent = value.parse().unwrap_or_default();
-            } else if key == NOTES {
-                said.reads_notes = true;
+            } else if key == FORMATS {
+                said.formats = Formats::Current;
             } else if key == CONFIG {
                 said.config = value.parse().unwrap_or_default();
             }

@@ -1,16 +1,13 @@
 //! The target's [cascading keys](weft_core::cascade), as the present life of a line knows them.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use mysql_async::Error;
-use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use weft_actors::board::Board;
 use weft_actors::ports::TargetError;
 use weft_core::cascade::{CascadeGraph, CascadeKey};
-use weft_core::gossip::roll::{Members, all_read_notes};
 use weft_core::instance::InstanceId;
 use weft_core::ledger::answers::room_mark;
 use weft_core::stop::{StopCode, StopKind};
@@ -32,23 +29,6 @@ const KEPT_TIMES: u32 = 50;
 
 /// How long the first recovery waits to hear from the other sites.
 const HEARD_WITHIN: Duration = Duration::from_secs(5);
-
-/// The nodes that corrections would reach.
-#[derive(Debug, Clone)]
-pub struct CorrectionReaders {
-    pub members: watch::Receiver<Arc<Members>>,
-    pub sites: BTreeSet<String>,
-}
-
-impl CorrectionReaders {
-    pub(super) fn are_ready(&self) -> bool {
-        all_read_notes(&self.members.borrow(), &self.sites)
-    }
-
-    async fn ready(&self) -> bool {
-        self.members.clone().wait_for(|members| all_read_notes(members, &self.sites)).await.is_ok()
-    }
-}
 
 /// Shared by a target and its sessions.
 #[derive(Debug, Clone, Default)]
@@ -78,8 +58,9 @@ impl KnownCascades {
         if self.0.update(|scan| scan.kept_until).is_none_or(|until| until <= Instant::now()) {
             let (is_first, mut found) = (!self.graph().is_two_way(), scan(options).await?);
             // A node that has just started knows no others yet.
-            if let Some(readers) = options.readers.as_ref().filter(|_| is_first && found.graph.is_dormant())
-                && timeout(HEARD_WITHIN, readers.ready()).await == Ok(true)
+            if is_first
+                && found.graph.is_dormant()
+                && timeout(HEARD_WITHIN, options.upgrade.wait_until_all_read_notes()).await == Ok(true)
             {
                 found = scan(options).await?;
             }
@@ -169,7 +150,7 @@ async fn scan(options: &TargetOptions) -> Result<KeyScan, TargetError> {
 async fn prepare(conn: &mut Conn, options: &TargetOptions, graph: &CascadeGraph) -> Result<bool, Error> {
     // The earlier release refused these, so no channel of it is stopped.
     let are_needed = graph.has_actions() && !cascades::are_logged(conn).await?;
-    let may_begin = are_needed || options.readers.as_ref().is_none_or(CorrectionReaders::are_ready);
+    let may_begin = are_needed || options.upgrade.all_read_notes();
     let has_begun = orphan_log::is_kept(conn).await?;
     if !(has_begun || may_begin) || !conn.takes_writes().await? {
         return Ok(has_begun || are_needed);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
+use weft_core::formats::Formats;
 use weft_core::gossip::key::GossipKey;
 use weft_core::gossip::roll::{Members, Place};
 use weft_core::gossip::said::{Holding, NodeAnnouncement, Role};
@@ -81,7 +82,7 @@ fn holding(log_pos: u64) -> NodeAnnouncement {
         sources: [("sh.main".to_owned(), holding)].into(),
         load_percent: 12,
         config: 3,
-        reads_notes: true,
+        formats: Formats::Current,
     }
 }
 

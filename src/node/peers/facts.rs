@@ -8,6 +8,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use weft_actors::node::facts::holdings;
 use weft_actors::task;
+use weft_core::formats::Formats;
 use weft_core::gossip::said::NodeAnnouncement;
 use weft_core::site::SiteState;
 
@@ -38,7 +39,7 @@ pub fn tell(
                 sources: holdings(&runtime.posts),
                 load_percent,
                 config: runtime.config(),
-                reads_notes: true,
+                formats: Formats::Current,
             });
             tokio::time::sleep(SAY_EVERY).await;
         }

@@ -26,7 +26,7 @@ use crate::node::serving::context::NodeContext;
 use crate::node::serving::instance::LocalInstance;
 use crate::node::serving::traces::Traces;
 use weft_mysql::apply::history::TargetHistory;
-use weft_mysql::apply::{CorrectionReaders, ServerTarget, TargetOptions};
+use weft_mysql::apply::{ServerTarget, TargetOptions};
 use weft_mysql::servers::Servers;
 
 /// Bounds of a window of units that are joined at a time. More would only wait longer for the
@@ -111,8 +111,7 @@ fn plan(
     options.replicates_triggers = channel.stored_objects;
     options.refuses_triggers = !channel.accept.contains("grant-replay");
     options.cascades_in = Some(channel.tables_at(&direction.to));
-    let sites = deployment.nodes.values().map(|node| node.site.clone()).collect();
-    options.readers = Some(CorrectionReaders { members: neighbours.members.clone(), sites });
+    options.upgrade = neighbours.upgrade_gate();
     options.mesh = mesh_of(deployment, direction);
     let server = Arc::new(ServerTarget::among(options, servers, target.is_some()));
     let holding = Holding {

@@ -53,7 +53,7 @@ pub fn open_all(
     let site = &context.node.site;
     let here = deployment.instances.values().filter(|instance| instance.site == *site);
     here.filter(|instance| deployment.is_source(&instance.name))
-        .map(|instance| LocalInstance::open(context, deployment, instance, traces))
+        .map(|instance| LocalInstance::open(context, neighbours, instance, traces))
         .collect()
 }
 
@@ -71,11 +71,12 @@ pub fn servers(deployment: &Deployment, instance: &Instance) -> Result<Arc<Serve
 impl LocalInstance {
     fn open(
         context: &NodeContext,
-        deployment: &Deployment,
+        neighbours: &Neighbours,
         instance: &Instance,
         traces: Option<&Traces>,
     ) -> Result<LocalInstance, NodeError> {
         let NodeContext { node, data, watermarks, clock, peers, .. } = context;
+        let deployment: &Deployment = &neighbours.deployment;
         let servers = servers(deployment, instance)?;
         let archive = context.archives.of(data, instance).map(|archive| archive as _);
         let options = BufferOptions {
@@ -124,6 +125,7 @@ impl LocalInstance {
             merges: merged.map(|channel| channel.tables_at(&instance.name)).collect(),
             outgoing,
             heartbeat: instance.heartbeat,
+            upgrade: neighbours.upgrade_gate(),
             leaves_room: leaves_room(deployment, &instance.name),
             conflict_window: instance.conflict_window,
             inbound_time: inbound_time(inbound.clone()),

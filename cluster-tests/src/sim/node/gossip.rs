@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use weft_actors::node::facts::holdings;
 use weft_actors::node::post::Post;
+use weft_core::formats::Formats;
 use weft_core::gossip::roll::{Members, NodeRun, Place, Roll, Sighting};
 use weft_core::gossip::said::NodeAnnouncement;
 
@@ -49,8 +50,12 @@ pub async fn speak(
                 known.insert(heard.run.clone(), heard);
             }
         }
-        let said =
-            NodeAnnouncement { sources: holdings(&posts), load_percent: 0, config: 0, reads_notes: true };
+        let said = NodeAnnouncement {
+            sources: holdings(&posts),
+            load_percent: 0,
+            config: 0,
+            formats: Formats::Current,
+        };
         let (run, place) = (own.clone(), place.clone());
         known.insert(own.clone(), Sighting { run, beat: look + 1, leaving: false, place, said });
         let seen = roll.look(began.elapsed(), known.values().cloned().collect());

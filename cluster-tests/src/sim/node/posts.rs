@@ -20,6 +20,7 @@ use weft_actors::ports::{Clock, EventBuffer, Peers};
 use weft_actors::report::metrics::DirectionMetrics;
 use weft_actors::trace::direction::DirectionTrace;
 use weft_actors::trace::source::SourceTrace;
+use weft_actors::upgrade::UpgradeGate;
 use weft_core::cascade::{CascadeGraph, CascadeKey};
 use weft_core::channel::schedule::ScheduleConfig;
 use weft_core::channel::throttle::RateLimit;
@@ -122,6 +123,7 @@ impl NodeSetup {
             merges: Vec::from_iter((self.setup.merges && place.site == 0).then(tables)),
             outgoing: self.topology.targets(place.site).map(outgoing).collect(),
             heartbeat: Some(Duration::from_secs(1)),
+            upgrade: UpgradeGate::default(),
             leaves_room: self.setup.is_linked(),
             conflict_window: self.setup.conflict_window,
             inbound_time: inbound_time(inbound.clone()),

@@ -1,5 +1,6 @@
 use proptest::prelude::*;
 
+use crate::formats::Formats;
 use crate::gossip::said::{Holding, NodeAnnouncement, Role};
 use crate::scn::Scn;
 use crate::site::Reach;
@@ -21,7 +22,8 @@ proptest! {
         sources in proptest::collection::btree_map("[a-z.]{1,9}", any_holding(), 0..5),
         load_percent in any::<u32>(),
     ) {
-        let said = NodeAnnouncement { sources, load_percent, config: u64::from(load_percent) << 40, reads_notes: load_percent % 2 == 0 };
+        let formats = if load_percent % 2 == 0 { Formats::Current } else { Formats::Previous };
+        let said = NodeAnnouncement { sources, load_percent, config: u64::from(load_percent) << 40, formats };
         let pairs = said.to_pairs();
         prop_assert_eq!(NodeAnnouncement::from_pairs(pairs.iter().map(|(key, value)| (&key[..], &value[..]))), said);
     }
