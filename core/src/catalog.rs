@@ -5,6 +5,8 @@
 //! does not know an id yet is sent the entry first.
 
 pub mod index;
+mod legacy;
+pub mod note;
 pub mod sql_type;
 pub mod system;
 
@@ -13,6 +15,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 use crate::charset::BINARY;
 use crate::scn::Scn;
 use crate::tables::TableName;
+use note::NoteSubject;
 
 /// Place of an entry in an instance's catalog, counted from 0, never used twice.
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -31,8 +34,8 @@ pub struct CatalogEntry {
     pub what: CatalogItem,
 }
 
-/// Version of the catalog's layout. Format 2: foreign keys.
-pub const CATALOG_FORMAT: u16 = 2;
+/// The version of the catalog's layout. Format 3 adds [`CatalogItem::Note`], and is otherwise the same as format 2.
+pub const CATALOG_FORMAT: u16 = 3;
 
 #[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq, Eq)]
 pub enum CatalogItem {
@@ -49,6 +52,11 @@ pub enum CatalogItem {
     Server {
         server_id: u32,
         log_base: String,
+    },
+    /// A [note](mod@note) about how the following transactions were captured.
+    Note {
+        subject: NoteSubject,
+        json: String,
     },
 }
 

@@ -62,7 +62,7 @@ pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureErro
     let newest = args.buffer.newest();
     let scn = newest.unwrap_or(captured.scn);
     if let Some(note) = args.feeds.note(&args.buffer.catalog()) {
-        add_to_catalog(args.buffer.as_ref(), scn, note)?;
+        add_to_catalog(args.buffer.as_ref(), scn, note.for_formats(args.upgrade.formats()))?;
     }
     args.reached.update(|reached| *reached = Reached { scn, gtids: place.gtids.clone() });
     if newest.is_none() {

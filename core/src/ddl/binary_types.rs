@@ -50,7 +50,7 @@ impl BinaryTypes {
                     self.run(schema, statement);
                 }
             }
-            CatalogItem::Format(_) | CatalogItem::Server { .. } => {}
+            CatalogItem::Format(_) | CatalogItem::Server { .. } | CatalogItem::Note { .. } => {}
         }
     }
 

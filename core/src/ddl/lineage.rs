@@ -222,7 +222,7 @@ impl Lineages {
                 }
                 _ => {}
             },
-            CatalogItem::Format(_) | CatalogItem::Server { .. } => {}
+            CatalogItem::Format(_) | CatalogItem::Server { .. } | CatalogItem::Note { .. } => {}
         }
         let mut take = |name: TableName| self.0.remove(&NameCase::Ignored.name(name)).unwrap_or_default();
         let moved: Vec<_> =

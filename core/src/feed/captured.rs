@@ -1,19 +1,16 @@
-//! Since when the event buffer has the tables of a feed.
+//! Records since when the event buffer contains the tables of each feed.
 //!
-//! Whoever begins to capture for other feeds than before says so in the catalog, which goes to followers with the frames.
-//! The note is a comment in the place of a statement, so that earlier releases read such a catalog too.
+//! A node that starts to capture for a different set of feeds adds a [note](crate::catalog::note) to the catalog.
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::catalog::note::NoteSubject;
 use crate::catalog::{CatalogEntry, CatalogItem};
 use crate::scn::Scn;
-use crate::tables::{TableFilter, WEFT_SCHEMA};
-
-/// Then JSON, to the end.
-const NOTE: &str = "-- feeds 1 ";
+use crate::tables::TableFilter;
 
 /// The feeds of an instance, by name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,7 +19,7 @@ pub struct CapturedFeeds(pub BTreeMap<String, CapturedFeed>);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CapturedFeed {
     pub tables: TableFilter,
-    /// It goes into a sink.
+    /// The feed has a sink.
     pub is_sent: bool,
 }
 
@@ -31,34 +28,31 @@ impl CapturedFeeds {
         self.0.values().map(|feed| feed.tables.clone()).collect()
     }
 
-    /// What to add to the catalog before capturing for these; None: it says so already.
+    /// The note to add to the catalog before capturing for these feeds, unless it already lists them.
     pub fn note(&self, catalog: &[impl Borrow<CatalogEntry>]) -> Option<CatalogItem> {
         let noted = notes(catalog).next().map(|(_, feeds)| feeds).unwrap_or_default();
-        let statement = format!("{NOTE}{}", serde_json::to_string(self).expect("plain data is always JSON"));
-        (noted != *self).then(|| CatalogItem::Ddl { schema: WEFT_SCHEMA.to_owned(), statement })
+        (noted != *self).then(|| NoteSubject::Feeds.note(self))
     }
 }
 
 /// The newest first.
 fn notes(catalog: &[impl Borrow<CatalogEntry>]) -> impl Iterator<Item = (Scn, CapturedFeeds)> {
-    catalog.iter().rev().map(Borrow::borrow).filter_map(|entry| match &entry.what {
-        CatalogItem::Ddl { schema, statement } if schema == WEFT_SCHEMA => {
-            Some((entry.began, serde_json::from_str(statement.strip_prefix(NOTE)?).ok()?))
-        }
-        _ => None,
-    })
+    let read = |entry: &CatalogEntry| {
+        Some((entry.began, NoteSubject::Feeds.content_of::<CapturedFeeds>(&entry.what)?))
+    };
+    catalog.iter().rev().filter_map(move |entry| read(entry.borrow()))
 }
 
 fn since(catalog: &[impl Borrow<CatalogEntry>], holds: impl Fn(&CapturedFeeds) -> bool) -> Option<Scn> {
     notes(catalog).take_while(|(_, feeds)| holds(feeds)).map(|(began, _)| began).min()
 }
 
-/// All frames behind this SCN have what a feed of these tables needs; None: not even the next ones will.
+/// The SCN after which all frames have what a feed of these tables needs. None: the tables are not being captured.
 pub fn captured_since(catalog: &[impl Borrow<CatalogEntry>], tables: &TableFilter) -> Option<Scn> {
     since(catalog, |feeds| feeds.0.values().any(|feed| feed.tables.covers(tables)))
 }
 
-/// Where the feed was given a sink; None: it is not captured so yet.
+/// The SCN at which the feed was given a sink. None: capture does not know of the sink yet.
 pub fn sent_since(catalog: &[impl Borrow<CatalogEntry>], feed: &str) -> Option<Scn> {
     since(catalog, |feeds| feeds.0.get(feed).is_some_and(|feed| feed.is_sent))
 }
@@ -66,7 +60,6 @@ pub fn sent_since(catalog: &[impl Borrow<CatalogEntry>], feed: &str) -> Option<S
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::binlog::classify::{Statement, classify};
     use crate::catalog::CatalogId;
 
     /// With each of these as the only feed's tables in turn, from positions 0, 1 and so on.
@@ -99,11 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn an_instance_without_feeds_has_no_note_and_a_note_is_about_no_table() {
+    fn an_instance_without_feeds_has_no_note() {
         assert_eq!(catalog(&[&[], &[]]), []);
-        let CatalogItem::Ddl { schema, statement } = &catalog(&[&["d.*/\nDROP TABLE t"]])[0].what else {
-            panic!()
-        };
-        assert!(matches!(classify(schema, statement), Statement::Ddl(ddl) if ddl.tables.is_empty()));
     }
 }

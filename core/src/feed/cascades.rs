@@ -1,33 +1,25 @@
 //! Which changes made the server change other rows without logging them.
 //!
-//! Capture notes the cascading keys of the feeds' tables in the catalog, so that every node marks the same lines at any later
-//! time. The note is a comment in the place of a statement, which earlier releases pass over.
+//! Capture adds a [note](crate::catalog::note) with the cascading keys of the feeds' tables to the catalog, so that every
+//! node marks the same lines at any later time.
 
 use std::borrow::Borrow;
 
 use crate::cascade::{CascadeGraph, CascadeKey};
+use crate::catalog::note::NoteSubject;
 use crate::catalog::{CatalogEntry, CatalogItem};
 use crate::delivery::Delivery;
 use crate::scn::Scn;
-use crate::tables::{NameCase, WEFT_SCHEMA};
-
-/// The keys follow as JSON.
-const NOTE: &str = "-- cascades 1 ";
+use crate::tables::NameCase;
 
 /// What to add to the catalog if these are the keys now. None: the catalog has them already.
 pub fn note(keys: &[CascadeKey], catalog: &[impl Borrow<CatalogEntry>]) -> Option<CatalogItem> {
     let noted = catalog.iter().rev().find_map(|entry| keys_in(entry.borrow())).unwrap_or_default();
-    let statement = format!("{NOTE}{}", serde_json::to_string(keys).expect("plain data is always JSON"));
-    (noted != keys).then(|| CatalogItem::Ddl { schema: WEFT_SCHEMA.to_owned(), statement })
+    (noted != keys).then(|| NoteSubject::Cascades.note(&keys))
 }
 
 fn keys_in(entry: &CatalogEntry) -> Option<Vec<CascadeKey>> {
-    match &entry.what {
-        CatalogItem::Ddl { schema, statement } if schema == WEFT_SCHEMA => {
-            serde_json::from_str(statement.strip_prefix(NOTE)?).ok()
-        }
-        _ => None,
-    }
+    NoteSubject::Cascades.content_of(&entry.what)
 }
 
 /// The keys that hold where a reader is.

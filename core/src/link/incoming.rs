@@ -108,7 +108,7 @@ impl Incoming {
                 CatalogItem::Format(event) => {
                     self.formats.insert(entry.id, event.into());
                 }
-                CatalogItem::Ddl { .. } | CatalogItem::Server { .. } => {}
+                CatalogItem::Ddl { .. } | CatalogItem::Server { .. } | CatalogItem::Note { .. } => {}
             }
             if self.tables.len() + self.formats.len() > CATALOG_ENTRIES_MAX {
                 return Err(IncomingError::TooManyEntries);

@@ -113,7 +113,10 @@ fn table_at<'a, I: Iterator<Item = &'a CatalogEntry>>(
 fn version(entry: &CatalogEntry) -> Option<(Scn, &TableVersion)> {
     match &entry.what {
         CatalogItem::Table(table) => Some((entry.began, table)),
-        CatalogItem::Format(_) | CatalogItem::Ddl { .. } | CatalogItem::Server { .. } => None,
+        CatalogItem::Format(_)
+        | CatalogItem::Ddl { .. }
+        | CatalogItem::Server { .. }
+        | CatalogItem::Note { .. } => None,
     }
 }
 

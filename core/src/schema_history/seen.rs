@@ -30,7 +30,7 @@ pub fn was_seen<E: Borrow<CatalogEntry>>(catalog: &[E], table: &TableName, scn: 
                 |name: TableName| name == table || drops && name.is_schema() && name.schema == table.schema;
             ddl.tables.iter().map(lower).any(is_it).then_some(!drops)
         }
-        CatalogItem::Format(_) | CatalogItem::Server { .. } => None,
+        CatalogItem::Format(_) | CatalogItem::Server { .. } | CatalogItem::Note { .. } => None,
     };
     let earlier = catalog.iter().map(Borrow::borrow).filter(|entry| entry.began < scn);
     earlier.filter_map(|entry| Some((entry.began, sign(entry)?))).max().is_some_and(|(_, exists)| exists)

@@ -2,6 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufReader, Seek, SeekFrom, Write};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard};
 
@@ -9,7 +10,7 @@ use weft_actors::ports::BufferError;
 use weft_core::catalog::{CatalogEntry, CatalogId};
 
 use super::layout::{CATALOG_KIND, read_archive};
-use crate::data::records::{self, HEAD_BYTES, RecordReader};
+use crate::data::records::{self, FileKind, HEAD_BYTES, RecordReader};
 use crate::data::trouble::{REBUILD_DATA, Trouble};
 
 /// The catalog of one instance.
@@ -42,6 +43,7 @@ impl Catalog {
             file.write_all(&CATALOG_KIND.head())?;
             HEAD_BYTES as u64
         } else {
+            upgrade_legacy_head(&file)?;
             read_entries(&file, &mut entries)?
         };
         file.set_len(bytes)?;
@@ -129,6 +131,13 @@ impl CatalogFile {
         self.dirty = true;
         Ok(())
     }
+}
+
+/// Releases 43a3a41 and e7a59f37 wrote format 2. Its entries are valid in format 3, so only the head must change.
+fn upgrade_legacy_head(file: &File) -> io::Result<()> {
+    let (mut head, legacy) = ([0; HEAD_BYTES], FileKind { version: 2, ..CATALOG_KIND });
+    file.read_exact_at(&mut head, 0)?;
+    if head == legacy.head() { file.write_all_at(&CATALOG_KIND.head(), 0) } else { Ok(()) }
 }
 
 /// Reads entries up to the first that is not whole or not the next; the bytes up to there.

@@ -42,6 +42,6 @@ impl FedCascades {
         };
         let item = note(&keys, &args.buffer.catalog());
         self.graph = CascadeGraph::new(keys, NameCase::Ignored);
-        Some((args.tip(), item?))
+        Some((args.tip(), item?.for_formats(args.upgrade.formats())))
     }
 }

@@ -67,7 +67,7 @@ impl Provenance {
                     statements.push(Logged { scn: *began, schema, text: statement });
                 }
                 CatalogItem::Table(_) => with_rows.extend([*began]),
-                CatalogItem::Format(_) | CatalogItem::Server { .. } => {}
+                CatalogItem::Format(_) | CatalogItem::Server { .. } | CatalogItem::Note { .. } => {}
             }
         }
         // Old binlog that is read again adds its entries at the end.

@@ -97,7 +97,7 @@ impl Transforms {
                     Statement::Ddl(ddl) => ddl.tables,
                     _ => continue,
                 },
-                CatalogItem::Format(_) | CatalogItem::Server { .. } => continue,
+                CatalogItem::Format(_) | CatalogItem::Server { .. } | CatalogItem::Note { .. } => continue,
             };
             untraced.retain(|table| named.iter().all(|name| fold(name) != fold(table)));
         }

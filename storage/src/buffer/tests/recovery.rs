@@ -181,6 +181,21 @@ fn frames_that_name_lost_catalog_entries_are_cut() {
 }
 
 #[test]
+fn a_catalog_of_format_2_opens_with_its_frames_and_gets_the_new_format() {
+    let directory = tempfile::tempdir().unwrap();
+    let (buffer, _) = open(directory.path(), roomy());
+    buffer.append(&sized(1, 40)).unwrap();
+    drop(buffer);
+    let path = directory.path().join("catalog");
+    let current = fs::read(&path).unwrap();
+    let head = crate::data::records::FileKind { magic: *b"WEFTCTLG", version: 2 }.head();
+    fs::write(&path, [&head[..], &current[head.len()..]].concat()).unwrap();
+    let (buffer, report) = MmapBuffer::open(directory.path(), roomy()).unwrap();
+    assert_eq!((buffer.newest().is_some(), report.cut_bytes), (true, 0));
+    assert_eq!(fs::read(&path).unwrap(), current);
+}
+
+#[test]
 fn a_buffer_of_an_older_release_is_refused_by_what_to_do() {
     let directory = tempfile::tempdir().unwrap();
     drop(open(directory.path(), roomy()));
