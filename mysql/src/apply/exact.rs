@@ -1,21 +1,33 @@
-//! Rows as SQL literals by column name, so that a row can be written again exactly as it was, long
-//! after its image is gone. Kept in the conflict log.
+//! Turns rows into SQL literals by column name, and stores them in the column `weft.conflict.loser`.
 //!
-//! They are taken as they are: whoever may write the schema `weft` may do so as Weft.
+//! A row can then be written again exactly as it was, long after its image is gone. Stored literals are trusted, because
+//! whoever may write to the schema `weft` may act as Weft.
 
+mod legacy;
+
+use serde::Deserialize;
 use weft_core::binlog::value::Value;
 use weft_core::catalog::{Column, TableVersion};
 use weft_core::filter::referee::{KeptColumns, Literals};
+use weft_core::formats::Formats;
 use weft_core::sink::fit::{ColumnFit, Unfit};
 use weft_core::sink::literal::{ERROR_VALUE, LiteralError, write_literal};
 use weft_core::tables::quote;
 
 use super::json::{BINARY, has_no_text, is_bit, object_of};
 use super::shape::Shape;
-use super::sql::text_literal;
+pub(super) use legacy::from_log;
 
-/// Under this name a kept row has its [`KeptColumns`]. No column has it, so that the released build passes it over.
-const COLUMNS: &str = "";
+/// The version of [`StoredRow`]. Its predecessor, which has no number, is in [`legacy`].
+const FORMAT: u8 = 2;
+
+/// The JSON object in `weft.conflict.loser`.
+#[derive(Deserialize)]
+struct StoredRow {
+    format: u8,
+    literals: Literals,
+    columns: KeptColumns,
+}
 
 /// The literals of table `t`'s row, as a JSON object made by the server; NULL where that is [too long](object_of).
 pub(super) fn expression(shape: &Shape) -> String {
@@ -57,31 +69,24 @@ fn literal_of(column: &Column) -> String {
     format!("IF(ISNULL({name}),NULL,QUOTE(CAST({name} AS CHAR)))")
 }
 
-/// A literal from the conflict log, as it may go into a statement. The released build put MySQL's JSON between quotes as
-/// it was.
-pub(super) fn from_log(literal: Option<String>) -> String {
-    let Some(literal) = literal else { return "NULL".to_owned() };
-    match literal.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')) {
-        Some(text) if text.contains(['\'', '\\']) => text_literal(text),
-        _ => literal,
+/// The text that the conflict log stores for a row. `literals` is a JSON object.
+pub(super) fn kept(literals: &str, columns: &KeptColumns, formats: Formats) -> String {
+    let columns = serde_json::to_string(columns).expect("texts are JSON");
+    match formats {
+        Formats::Current => format!(r#"{{"format":{FORMAT},"literals":{literals},"columns":{columns}}}"#),
+        Formats::Previous => legacy::write(literals, columns),
     }
 }
 
-/// A row as the conflict log keeps it, from the JSON object of its literals.
-pub(super) fn kept(literals: &str, columns: &KeptColumns) -> String {
-    let columns = serde_json::Value::String(serde_json::to_string(columns).expect("texts are JSON"));
-    literals.replacen('{', &format!("{{\"{COLUMNS}\":{columns},"), 1)
-}
-
-/// The reverse; the released build kept the literals alone.
+/// Reads a stored row of any format. Rows from release 43a3a41 have no columns.
 ///
 /// # Errors
-/// The text is no kept row.
+/// The text is not a stored row, or has a newer format.
 pub(super) fn read_kept(text: &str) -> serde_json::Result<(Literals, Option<KeptColumns>)> {
-    let mut literals: Literals = serde_json::from_str(text)?;
-    let columns =
-        literals.remove(COLUMNS).flatten().map(|columns| serde_json::from_str(&columns)).transpose()?;
-    Ok((literals, columns))
+    match serde_json::from_str(text) {
+        Ok(StoredRow { format: FORMAT, literals, columns }) => Ok((literals, Some(columns))),
+        _ => legacy::read(text),
+    }
 }
 
 /// A decoded row of the source's table, as the conflict log keeps it: each value as it would have been written to the
@@ -95,6 +100,7 @@ pub(super) fn kept_of_values(
     values: &[Value<'_>],
     target: &TableVersion,
     mut columns: KeptColumns,
+    formats: Formats,
 ) -> Result<String, LiteralError> {
     let mut literals = Literals::new();
     for (column, value) in source.columns.iter().zip(values).filter(|(column, _)| !column.generated) {
@@ -111,7 +117,7 @@ pub(super) fn kept_of_values(
         }
         literals.insert(name.clone(), (*value != Value::Null).then_some(text));
     }
-    Ok(kept(&serde_json::to_string(&literals).expect("texts are JSON"), &columns))
+    Ok(kept(&serde_json::to_string(&literals).expect("texts are JSON"), &columns, formats))
 }
 
 /// The primary key: names, and the literals that the target finds the row by, in the key's order.
@@ -143,25 +149,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_that_the_released_build_recorded_stays_a_value() {
+    fn json_that_release_43a3a41_recorded_stays_a_value() {
         assert_eq!(from_log(Some(r#"'"a'"'"#.into())), "_utf8mb4 X'22612722'");
         assert_eq!(from_log(Some("'2026-01-01'".into())), "'2026-01-01'");
     }
 
-    /// The released build reads a kept row as its literals alone, and writes those that its table has a column for.
     #[test]
-    fn rows_are_kept_so_that_this_build_and_the_released_one_read_those_of_both() {
-        let released = r#"{"id": "1", "v": null}"#;
+    fn stored_rows_of_all_formats_are_read() {
+        // A table may have a column with the name of a field.
+        let bare = r#"{"format": "2", "v": null}"#;
+        let literals = Literals::from([("format".to_owned(), Some("2".to_owned())), ("v".to_owned(), None)]);
         let columns =
-            r#"{"types": {"id": "int"}, "named_at": "00001-0000000001-000000000000004-0000000000"}"#;
-        let columns = serde_json::from_str(columns).expect("records have them so");
-        let literals = Literals::from([("id".to_owned(), Some("1".to_owned())), ("v".to_owned(), None)]);
-        assert_eq!(read_kept(released).expect("it is a row"), (literals.clone(), None));
-        let text = kept(released, &columns);
-        assert_eq!(read_kept(&text).expect("it is a row"), (literals, Some(columns)));
-        assert_eq!(
-            serde_json::from_str::<Literals>(&text).expect("it is a row").keys().collect::<Vec<_>>(),
-            ["", "id", "v"]
-        );
+            r#"{"types": {"format": "int"}, "named_at": "00001-0000000001-000000000000004-0000000000"}"#;
+        let columns: KeptColumns = serde_json::from_str(columns).expect("records have them so");
+        assert_eq!(read_kept(bare).expect("it is a row"), (literals.clone(), None));
+        let [previous, current] =
+            [Formats::Previous, Formats::Current].map(|formats| kept(bare, &columns, formats));
+        for text in [&previous, &current] {
+            assert_eq!(read_kept(text).expect("it is a row"), (literals.clone(), Some(columns.clone())));
+        }
+        let as_released: Literals = serde_json::from_str(&previous).expect("release e7a59f37 reads it");
+        assert_eq!(as_released.keys().collect::<Vec<_>>(), ["", "format", "v"]);
+        assert!(read_kept(&current.replacen(r#""format":2"#, r#""format":3"#, 1)).is_err());
     }
 }

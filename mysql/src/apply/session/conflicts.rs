@@ -248,13 +248,14 @@ impl LosingRow {
     ) -> Option<LosingRow> {
         let target = &session.shapes.proved(&table.name).table;
         let columns = KeptColumns::of(target, &session.options.history.lineage(&table.name));
+        let formats = session.options.upgrade.formats();
         let loser = match verdict {
             Verdict::LocalWon => incoming
-                .map(|values| exact::kept_of_values(table, values, target, columns))
+                .map(|values| exact::kept_of_values(table, values, target, columns, formats))
                 .transpose()
                 .ok()?,
             _ if local.json.is_some() && local.exact.is_none() => return None,
-            _ => local.exact.as_deref().map(|literals| exact::kept(literals, &columns)),
+            _ => local.exact.as_deref().map(|literals| exact::kept(literals, &columns, formats)),
         };
         let is_long = loser.as_ref().is_some_and(|text| text.len() > 2 * find::KEPT_BYTES_MAX);
         let key = LosingRow::key_only(session, table, key_row)?;
