@@ -1,4 +1,4 @@
-//! What a direction [holds tables](weft_core::hold) with, and what its lines tell each other.
+//! What a direction needs to [hold tables](weft_core::hold), and what its lines share with each other.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,8 +8,9 @@ use weft_core::channel::recovery::StoredWatermark;
 use weft_core::ddl::DdlPolicy;
 use weft_core::hold::bookkeeping::MigrationTables;
 use weft_core::hold::fuse::{FuseLimit, Losses};
-use weft_core::hold::limit::{LineLimit, LineProgress};
+use weft_core::hold::limit::LineLimit;
 use weft_core::hold::line::LineId;
+use weft_core::hold::report::SideReport;
 use weft_core::hold::waiting::Hold;
 use weft_core::scn::Scn;
 use weft_core::tables::TableName;
@@ -53,21 +54,7 @@ pub struct SideLink {
     pub(super) main: Board<DirectionStatus>,
 }
 
-#[derive(Debug, Clone, Default)]
-pub(super) struct SideReport {
-    /// What it waits at.
-    pub hold: Option<Hold>,
-    /// Where it came to stand at a statement that is another line's too.
-    pub stood: Option<StoredWatermark>,
-    /// While it runs, and nothing stands against its end: where it is, and the newest that it has anything of.
-    pub place: Option<(StoredWatermark, Scn)>,
-    /// None: it has not run yet.
-    pub progress: Option<LineProgress>,
-    /// While it runs, is tied to another line and has nothing in progress: where it is.
-    pub at_limit: Option<StoredWatermark>,
-}
-
-/// A side line stands at its hold or catches up, so that after a restart there is little to read again.
+/// A side line is either at its hold or catching up, so it has little to read again after a restart.
 #[derive(Default)]
 pub(super) struct WatermarkInMemory(Board<Option<StoredWatermark>>);
 
@@ -81,7 +68,7 @@ impl WatermarkStore for WatermarkInMemory {
     }
 }
 
-/// What was found out.
+/// The result of examining a change at which a line's intake has stopped.
 #[derive(Debug)]
 pub enum Finding {
     /// The statement is dealt with.
@@ -90,7 +77,7 @@ pub enum Finding {
     Counted(Losses, u64),
     /// These tables wait, by the source's names.
     Waits(Hold, Vec<TableName>),
-    /// The statement does, and rows may pass it.
+    /// The statement waits, but rows may overtake it.
     Defers(Hold, Vec<TableName>),
     /// The line has a new order.
     Ordered,

@@ -1,3 +1,4 @@
+mod lifecycle;
 mod order;
 
 use std::collections::BTreeSet;

@@ -1,15 +1,23 @@
-//! What a side line waits at, and the ways out.
+//! The hold at which a side line waits, how often it is retried, and how an operator releases it.
+
+use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::fuse::MINUTE_US;
 use super::line::{BlownFuse, LineId, LineOrder, Stretch};
+use crate::channel::repeat_doubt::RepeatDecision;
 use crate::delivery::Consistency;
 use crate::paste::shell_word;
 use crate::scn::Scn;
 use crate::stop::Reason;
 use crate::tables::TableName;
 use crate::time::Micros;
+
+/// Retries of a hold take at most one part in so many of the time, because each may lock or read a whole table.
+const REST_TIMES: u32 = 10;
+/// The pause between retries grows with the age of the hold, up to this.
+const RETRY_MAX: Duration = Duration::from_secs(20);
 
 /// The change or statement that some tables wait at.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,31 +26,53 @@ pub struct Hold {
     pub kind: HoldKind,
     pub why: Reason,
     pub statement: Option<String>,
-    /// How many rows it takes away at the target, where that was counted.
+    /// How many rows it deletes at the target, where that was counted.
     pub rows: Option<u64>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HoldKind {
-    /// A statement that an operator may have run. `destroys`: it takes rows or tables away.
+    /// A statement that an operator may pass. `destroys` says that it deletes rows or drops tables.
     Passable {
         destroys: bool,
     },
-    /// One that nobody can have run, or that was passed already and is refused by the target.
+    /// A statement that Weft cannot run, or that was passed already and is refused by the target.
     Unrunnable,
-    /// One that is about another line's tables too: it is judged once both lines stand at it.
+    /// A change that also affects another line's tables. It is decided once both lines have reached it.
     Shared,
-    /// One that runs at the target now.
+    /// A statement that is running at the target now.
     Running,
     Fuse(BlownFuse),
-    /// Rows that the target does not take; `missing`: as it does not have this table.
+    /// Rows that the target refuses. `missing` is Some if that is because it does not have this table.
     Misfit {
         missing: Option<TableName>,
     },
-    /// The source has lost the changes behind the line's watermark.
+    /// The source has lost the changes after the line's watermark.
     Gap,
     /// Changes that may have been merged before a failover: see [`crate::channel::repeat_doubt`].
     InDoubt,
+}
+
+impl HoldKind {
+    /// The pause before the next try. `usual` is the pause after other stops, `waited` is the age of the hold, and `took` is
+    /// the duration of the last try.
+    pub fn retry_after(&self, usual: Duration, waited: Duration, took: Duration) -> Duration {
+        match self {
+            HoldKind::Running => usual / 3,
+            _ => (waited / REST_TIMES).clamp(usual, RETRY_MAX).max(took * REST_TIMES),
+        }
+    }
+}
+
+/// How an operator's command about a hold is carried out.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum HoldRelease {
+    /// The line is given this decision about the changes that are in doubt.
+    Decide(RepeatDecision),
+    /// The line's tables are marked as unverified, and it continues from the main line's watermark.
+    SkipGap,
+    /// The order is stored with the line. For a skip, `record` is the text for the conflict log.
+    Order { order: LineOrder, record: Option<String> },
 }
 
 /// The direction in which tables are held.
@@ -61,7 +91,7 @@ pub fn skipped_with(scn: Scn, consistency: Consistency) -> Scn {
     if consistency == Consistency::Row { scn } else { scn.transaction() }
 }
 
-/// What an operator says.
+/// An operator's command about a hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum WayOut {
@@ -149,7 +179,24 @@ impl Hold {
         })
     }
 
-    /// What the line is to do for this way out, which is one. `waiting_to`: everything up to here waits for it now.
+    /// How to carry out a command for which the hold has an [outcome](Hold::outcome). All changes up to `waiting_to`
+    /// (inclusive) are waiting now.
+    pub fn release(&self, way: WayOut, waiting_to: Scn, consistency: Consistency) -> HoldRelease {
+        match (&self.kind, way) {
+            (HoldKind::InDoubt, WayOut::Pass) => HoldRelease::Decide(RepeatDecision::Apply),
+            (HoldKind::InDoubt, WayOut::Skip) => HoldRelease::Decide(RepeatDecision::Skip),
+            (HoldKind::Gap, _) => HoldRelease::SkipGap,
+            _ => {
+                let record = (way == WayOut::Skip).then(|| match &self.statement {
+                    Some(statement) => format!("skipped: {statement}: {}", self.why.text),
+                    None => format!("skipped: {}", self.why.text),
+                });
+                HoldRelease::Order { order: self.order(way, waiting_to, consistency), record }
+            }
+        }
+    }
+
+    /// The order with which the line carries out the command. See [`Hold::release`].
     pub fn order(&self, way: WayOut, waiting_to: Scn, consistency: Consistency) -> LineOrder {
         let first = self.scn.transaction();
         let stretch = |table: &TableName, until| Stretch {

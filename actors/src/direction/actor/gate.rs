@@ -1,16 +1,16 @@
-//! What a line's intake asks, what is found out, and what the line does then: the main line gives the tables that must
-//! wait to a side line, and a side line waits with them.
+//! Examines the change at which a line's intake has stopped, and acts on the result. The main line moves tables that must
+//! wait to a side line, and a side line waits with them. The decisions are made in [`weft_core::hold`].
 //!
-//! | file | what |
+//! | File | Contents |
 //! |---|---|
-//! | `statement` | has a statement run at the target, once, or says why it waits |
-//! | `history` | the target's recent statements on some tables |
-//! | `idle_drop` | recognizes a `DROP TABLE IF EXISTS` that dropped nothing |
-//! | `aftermath` | orders the copies that a statement calls for, and marks tables as unverified |
-//! | `approval` | asks whether a migration has approved a statement |
-//! | `cascades` | sees to it that the changes after a statement cascade by the right foreign keys |
-//! | `new_tables` | has tables copied that the target lacks |
-//! | `rows` | rows that blow the fuse, do not fit, or are skipped |
+//! | `statement` | Runs a statement at the target, exactly once, or holds it. |
+//! | `history` | Reads the target's recent statements on some tables. |
+//! | `idle_drop` | Recognizes a `DROP TABLE IF EXISTS` that dropped nothing. |
+//! | `aftermath` | Orders the copies that a statement calls for, and marks tables as unverified. |
+//! | `approval` | Asks whether a migration has approved a statement. |
+//! | `cascades` | Ensures that the changes after a statement cascade by the right foreign keys. |
+//! | `new_tables` | Orders copies of tables that the target lacks. |
+//! | `rows` | Handles rows that trip the mass-delete guard, do not fit, or are skipped. |
 
 pub(super) mod aftermath;
 mod approval;
@@ -28,10 +28,12 @@ use tokio::time::Instant;
 use weft_core::ddl::DdlPolicy;
 use weft_core::hold::intake::Gate;
 use weft_core::hold::line::{BlownFuse, LineOrder};
+use weft_core::hold::parting::StopResponse;
+use weft_core::hold::report::{SideLineState, SideReport};
 use weft_core::hold::settle::DdlRules;
 use weft_core::hold::waiting::{Hold, HoldKind};
 use weft_core::scn::Scn;
-use weft_core::stop::{Reason, Stop, StopCode, StopKind};
+use weft_core::stop::{Reason, Stop, StopCode};
 use weft_core::tables::TableName;
 
 use self::statement::{StatementRunner, waits};
@@ -43,12 +45,8 @@ use crate::direction::message::DirectionMessage;
 use crate::ports::TargetError;
 use crate::task;
 
-/// The main line waits so long for a statement. Then its tables wait for it alone; it runs on.
+/// The main line waits this long for a statement. After that the statement keeps running, and only its tables wait.
 const STATEMENT_MAX: Duration = Duration::from_millis(700);
-/// What a side line waits at is tried for one part in so many of the time at most: it may lock, or read a whole table.
-const REST_TIMES: u32 = 10;
-/// And ever more rarely, up to this.
-const RETRY_MAX: Duration = Duration::from_secs(20);
 
 fn ddl_rules<'a>(args: &'a DirectionArgs, holding: &'a Holding) -> DdlRules<'a> {
     DdlRules {
@@ -66,7 +64,7 @@ fn ddl_rules<'a>(args: &'a DirectionArgs, holding: &'a Holding) -> DdlRules<'a> 
 }
 
 impl DirectionState {
-    /// Begins to find out what the intake asks, once all before it is applied.
+    /// Starts to examine the change at which the intake has stopped, once everything before it is applied.
     pub(super) fn look_at_gate(&mut self, myself: &ActorRef<DirectionMessage>) {
         let Life::Running(run) = &mut self.life else { return };
         let Some(gate) = run.take_gate() else { return };
@@ -97,7 +95,8 @@ impl DirectionState {
                 self.found(myself, waits(&statement, HoldKind::Shared, why), Duration::ZERO);
             }
             Gate::Depends(change) => {
-                self.found(myself, rows::dependent(change, &args.target_name), Duration::ZERO)
+                let hold = change.hold(&args.target_name);
+                self.found(myself, Finding::Waits(hold, change.tables), Duration::ZERO);
             }
             Gate::Losses(losses) => {
                 self.find(myself, async move { rows::count(&args, args.holding(), losses).await })
@@ -107,7 +106,7 @@ impl DirectionState {
             }
             Gate::Blown(at) => {
                 let side = args.side().expect("only a side line has orders").clone();
-                side.report.update(|report| report.hold = Some(rows::blown(at.clone(), args.holding().fuse)));
+                side.report.update(|report| report.hold = Some(at.clone().hold(args.holding().fuse)));
                 // The binlog does not tell how many rows a cascade deletes.
                 if at.cascades_into.is_none() {
                     run.beside(rows::tally(args.pulls.clone(), run.watermark(), at, side));
@@ -116,7 +115,7 @@ impl DirectionState {
         }
     }
 
-    /// Stops the whole line, unless the change's tables can wait alone, or need only be kept in order.
+    /// Responds to a change that a shard could not apply. `tables` are those of the change, by the target's names.
     pub(super) fn does_not_go(
         &mut self,
         myself: &ActorRef<DirectionMessage>,
@@ -124,36 +123,33 @@ impl DirectionState {
         tables: Vec<TableName>,
     ) {
         new_tables::after_refusal(&self.args, &stop.reason, &tables);
-        if stop.kind == StopKind::Unordered {
-            let direction = self.args.direction();
-            tracing::info!(
-                direction,
-                why = stop.reason.text,
-                "restarting the direction to apply its changes in another order"
-            );
-            return self.begin_anew(myself);
-        }
-        if let Life::Running(run) = &mut self.life
-            && let Some(at) = stop.scn.and_then(|scn| run.cascades.blown_at(scn))
-        {
-            if run.give_up() {
-                let at = BlownFuse { table: self.args.at_source(&at.table), ..at };
-                self.hold_deletes(myself, at);
+        let Life::Running(run) = &mut self.life else { return self.stop(myself, stop) };
+        let args = self.args.clone();
+        let blown = stop.scn.and_then(|scn| run.cascades.blown_at(scn));
+        let policy = args.holding.as_ref().map(|holding| holding.policy);
+        let response = StopResponse::of((&stop, tables.as_slice()), blown, policy, args.side().is_some());
+        match response {
+            StopResponse::Restart => {
+                tracing::info!(
+                    direction = args.direction(),
+                    why = stop.reason.text,
+                    "restarting the direction to apply its changes in another order"
+                );
+                self.begin_anew(myself);
             }
-            return;
-        }
-        let holds =
-            self.args.holding.as_ref().is_some_and(|one| one.policy != DdlPolicy::Stop || one.side.is_some());
-        let is_of_rows = stop.kind.is_of_rows() && !tables.is_empty();
-        let (Some(scn), Life::Running(run)) = (stop.scn.filter(|_| holds && is_of_rows), &mut self.life)
-        else {
-            return self.stop(myself, stop);
-        };
-        if run.give_up() {
-            let args = self.args.clone();
-            self.find(myself, async move {
-                rows::misfit((&args, args.holding()), (scn, stop.reason), tables).await
-            });
+            StopResponse::HoldDeletes(at) => {
+                if run.give_up() {
+                    self.hold_deletes(myself, BlownFuse { table: args.at_source(&at.table), ..at });
+                }
+            }
+            StopResponse::HoldRows(scn) => {
+                if run.give_up() {
+                    self.find(myself, async move {
+                        rows::misfit((&args, args.holding()), (scn, stop.reason), tables).await
+                    });
+                }
+            }
+            StopResponse::StopLine => self.stop(myself, stop),
         }
     }
 
@@ -161,7 +157,7 @@ impl DirectionState {
     fn hold_deletes(&mut self, myself: &ActorRef<DirectionMessage>, at: BlownFuse) {
         let (args, table) = (self.args.clone(), at.table.clone());
         match args.side().map(|side| side.id) {
-            None => self.part(myself, rows::blown(at, args.holding().fuse), vec![table]),
+            None => self.part(myself, at.hold(args.holding().fuse), vec![table]),
             Some(line) => self.find(myself, async move {
                 args.holding().target.add_order(line, &LineOrder::Blown(at), None).await?;
                 Ok(Finding::Ordered)
@@ -169,7 +165,7 @@ impl DirectionState {
         }
     }
 
-    /// Not ended with the life that asked: a statement that is begun is seen to its end.
+    /// The task outlives a restart of the line, so that a statement that has been started is also completed.
     fn find(
         &self,
         myself: &ActorRef<DirectionMessage>,
@@ -184,7 +180,7 @@ impl DirectionState {
         });
     }
 
-    /// `runs` says so, if the line still stands at the statement.
+    /// Holds the tables of a statement that is still running, as `runs` describes it.
     pub(super) fn takes_long(&mut self, myself: &ActorRef<DirectionMessage>, scn: Scn, runs: Finding) {
         let Life::Running(run) = &self.life else { return };
         let is_there = matches!(run.intake.gate(), Some(Gate::Statement(statement)) if statement.scn == scn);
@@ -212,8 +208,8 @@ impl DirectionState {
                 self.part(myself, hold, tables)
             }
             (Finding::Waits(hold, _), Some(side)) => {
-                let stood = (hold.kind == HoldKind::Shared).then(|| run.stored_watermark());
-                side.report.update(|report| report.stood = stood);
+                let stored = (hold.kind == HoldKind::Shared).then(|| run.stored_watermark());
+                side.report.update(|report| report.at_shared_statement = stored);
                 self.rest();
                 self.wait_at(myself, hold, took);
             }
@@ -227,17 +223,14 @@ impl DirectionState {
         self.drive(myself);
     }
 
-    /// Of a side line: says what it waits at, and has that tried again.
+    /// Reports the hold of a side line, and schedules the next try.
     fn wait_at(&mut self, myself: &ActorRef<DirectionMessage>, hold: Hold, took: Duration) {
         let waited = self.waits_since.filter(|(scn, _)| *scn == hold.scn).map(|(_, since)| since.elapsed());
         if waited.is_none() {
             self.waits_since = Some((hold.scn, Instant::now()));
         }
         (self.shards, self.stopped_at) = (1, None);
-        let wait = match hold.kind {
-            HoldKind::Running => RETRY / 3,
-            _ => (waited.unwrap_or_default() / REST_TIMES).clamp(RETRY, RETRY_MAX).max(took * REST_TIMES),
-        };
+        let wait = hold.kind.retry_after(RETRY, waited.unwrap_or_default(), took);
         let side = self.args.side().expect("the main line waits at nothing");
         side.report.update(|report| {
             if report.hold.as_ref().is_none_or(|told| (told.scn, &told.kind) != (hold.scn, &hold.kind)) {
@@ -252,39 +245,25 @@ impl DirectionState {
         myself.send_after(wait, move || DirectionMessage::Retry(Some(incarnation)));
     }
 
-    /// Ends this life, and begins the next at once.
+    /// Restarts the line at once.
     pub(super) fn begin_anew(&mut self, myself: &ActorRef<DirectionMessage>) {
         self.rest();
         self.begin(myself);
     }
 
-    /// Of a side line: tells the main line where it is, and that it waits no more once it is past its hold.
+    /// Updates a side line's report to its main line.
     pub(super) fn report(&self) {
         let Some(side) = self.args.side() else { return };
-        let Life::Running(run) = &self.life else {
-            return side.report.update(|report| (report.place, report.at_limit) = (None, None));
+        let Life::Running(run) = &self.life else { return side.report.update(SideReport::resting) };
+        let state = SideLineState {
+            progress: run.progress(),
+            stored: run.stored_watermark(),
+            is_drained: run.is_drained(),
+            is_at_gate: run.intake.gate().is_some(),
+            is_tied: side.limit.get().until.is_some(),
+            lasts_to: self.lines.get(side.id).map(|line| line.lasts_to()),
+            refusal: run.trouble().filter(|trouble| trouble.refused).map(|trouble| trouble.reason.code),
         };
-        let watermark = run.watermark();
-        let gap = run.trouble().filter(|trouble| trouble.refused && trouble.reason.is_gap());
-        let gap = gap.map(|trouble| Hold {
-            scn: watermark,
-            kind: HoldKind::Gap,
-            why: trouble
-                .reason
-                .code
-                .because(format!("{} no longer has the changes that were held", self.args.source)),
-            statement: None,
-            rows: None,
-        });
-        let progress = run.progress();
-        let may_meet = side.limit.get().until.is_some() && progress.reached == watermark && run.is_drained();
-        let lasts_to = self.lines.get(side.id).map(|line| line.lasts_to());
-        side.report.update(|report| {
-            report.hold.take_if(|hold| hold.scn.transaction() <= watermark);
-            report.hold = gap.or(report.hold.take());
-            let may_end = report.hold.is_none() && run.intake.gate().is_none() && Some(watermark) >= lasts_to;
-            report.place = may_end.then(|| (run.stored_watermark(), run.reached()));
-            (report.progress, report.at_limit) = (Some(progress), may_meet.then(|| run.stored_watermark()));
-        });
+        side.report.update(|report| report.running(state, &self.args.source));
     }
 }

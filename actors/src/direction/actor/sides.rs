@@ -1,5 +1,5 @@
-//! The main line's care of its side lines: it parts them, has each run by a direction actor of its own, shows what they
-//! wait at, and joins them.
+//! How the main line manages its side lines. It creates them, runs a direction actor for each, shows their holds, and joins
+//! them again. The decisions are made in [`weft_core::hold`].
 
 mod order;
 
@@ -13,17 +13,17 @@ use ractor::{Actor, ActorRef, ActorStatus, RpcReplyPort, SpawnErr};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use weft_core::channel::recovery::StoredWatermark;
-use weft_core::channel::repeat_doubt::RepeatDecision;
-use weft_core::delivery::Consistency;
 use weft_core::hold::limit::LineLimit;
 use weft_core::hold::line::{LineId, LineOrder, SideLine, everything};
-use weft_core::hold::regroup::{LineAt, Regroup};
+use weft_core::hold::parting::tables_to_part;
+use weft_core::hold::regroup::Regroup;
+use weft_core::hold::rejoin::{LineJoin, MainLineState, RejoinStep, Rejoiner};
+use weft_core::hold::report::{SideReport, SideReports};
 use weft_core::hold::ties::LineTies;
-use weft_core::hold::waiting::{HeldIn, Hold, HoldKind, WayOut};
+use weft_core::hold::waiting::{HeldIn, Hold, HoldRelease, WayOut};
 use weft_core::scn::Scn;
-use weft_core::stop::{Reason, StopCode};
-use weft_core::tables::{TableName, may_be_chosen};
+use weft_core::stop::Reason;
+use weft_core::tables::TableName;
 use weft_core::unverified::{Doubt, DoubtCause};
 
 use super::{Direction, DirectionState, Life};
@@ -31,7 +31,7 @@ use crate::board::Board;
 use crate::caught::caught;
 use crate::direction::args::DirectionArgs;
 use crate::direction::chunks::CopySignals;
-use crate::direction::holding::{Holding, SideLink, SideReport, WatermarkInMemory};
+use crate::direction::holding::{Holding, SideLink, WatermarkInMemory};
 use crate::direction::message::{Command, DirectionMessage};
 use crate::ports::TargetError;
 use crate::report::held::{HeldLine, shown};
@@ -39,10 +39,7 @@ use crate::report::status::{DirectionStatus, Phase};
 use crate::task;
 pub(super) use order::with_foreign_keys;
 
-/// The main line stands still for so long at most while a side line comes up to it.
-const JOIN_WITHIN: Duration = Duration::from_secs(1);
-/// Where that was in vain.
-const JOIN_AGAIN_AFTER: Duration = Duration::from_secs(5);
+/// How often the lines are checked while the main line waits to be joined.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
 #[derive(Default)]
@@ -52,11 +49,10 @@ pub(super) struct Sides {
     pub ties: LineTies,
     /// See [`SideLink::bound`].
     bound: Board<Scn>,
-    /// The same a tick ago: a line that has got there is close enough to be joined.
-    bound_before: Scn,
     paused: watch::Sender<bool>,
-    joining: Option<Joining>,
-    join_after: Option<Instant>,
+    rejoiner: Rejoiner,
+    /// The rejoiner's times are measured from this moment.
+    clock_start: Option<Instant>,
 }
 
 struct RunningSide {
@@ -66,24 +62,21 @@ struct RunningSide {
     limit: Board<LineLimit>,
 }
 
-struct Joining {
-    line: LineId,
-    at: Scn,
-    /// Since when the main line is there.
-    stands_since: Option<Instant>,
+fn reports_of(running: &BTreeMap<LineId, RunningSide>) -> BTreeMap<LineId, SideReport> {
+    running.iter().map(|(id, side)| (*id, side.report.get())).collect()
 }
 
 impl Sides {
     /// Where the main line stops to be joined.
     pub fn joins_at(&self) -> Option<Scn> {
-        self.joining.as_ref().map(|joining| joining.at)
+        self.rejoiner.joins_at()
     }
 
     pub fn call_off_join(&mut self) {
-        self.joining = None;
+        self.rejoiner.cancel();
     }
 
-    /// The main line has come so far.
+    /// Lets the side lines advance to the main line's watermark.
     pub fn let_up_to(&self, watermark: Scn) {
         if !self.running.is_empty() && self.bound.get() != watermark {
             self.bound.set(watermark);
@@ -96,7 +89,7 @@ impl Sides {
     }
 }
 
-/// Boxed, as a direction's own future cannot hold that of another.
+/// The future is boxed, because a direction's own future cannot contain that of another direction.
 fn spawn_side(
     args: DirectionArgs,
     main: ActorRef<DirectionMessage>,
@@ -105,7 +98,7 @@ fn spawn_side(
 }
 
 impl DirectionState {
-    /// Has an actor run each side line that the last recovery found, and no other.
+    /// Starts an actor for each side line that the last recovery found, and stops all others.
     pub(super) async fn keep_sides(&mut self, myself: &ActorRef<DirectionMessage>) -> Result<(), SpawnErr> {
         if self.args.side().is_some() || self.is_regrouping {
             return Ok(());
@@ -166,15 +159,10 @@ impl DirectionState {
         let held = |line: &SideLine| {
             let side = self.sides.running.get(&line.id)?;
             let DirectionStatus { phase, reason, watermark, passed_time, lag_us, .. } = side.board.get();
-            let hold = side.report.get().hold;
-            let is_kept = phase == Phase::Stopped || hold.is_none();
-            let trouble =
-                reason.filter(|_| is_kept && hold.as_ref().is_none_or(|hold| hold.kind != HoldKind::Gap));
-            let trouble = trouble.or_else(|| self.awaiting(&positions, line.id).filter(|_| hold.is_none()));
-            // Until it has got to where it parted, what was said then is all that is known.
-            let watermark = watermark.unwrap_or(line.begins);
-            let trouble = trouble.or((hold.is_none() && watermark < line.held_at).then(|| line.why.clone()));
-            let shown = shown(self.held_in(&direction), line, hold.as_ref(), trouble);
+            let (report, watermark) = (side.report.get(), watermark.unwrap_or(line.begins));
+            let awaiting = self.awaiting(&positions, line.id);
+            let trouble = report.trouble((line, watermark), (phase == Phase::Stopped, reason), awaiting);
+            let shown = shown(self.held_in(&direction), line, report.hold.as_ref(), trouble);
             Some(HeldLine { line: line.clone(), watermark, passed_time, lag_us, shown })
         };
         let held = self.lines.0.iter().filter_map(held).collect();
@@ -188,24 +176,16 @@ impl DirectionState {
         self.regroup(myself, async move {
             let holding = args.holding();
             let graph = order::foreign_keys(&args, &tables).await?;
-            let tied = graph.with_descendants(tables.clone()).into_iter();
-            let tied = tied.filter(|table| may_be_chosen(&holding.filter.tables, table));
-            // Commits in the source's order leave no table that could go on.
-            let tables = lines.to_part(tied.chain(tables), args.schedule.consistency == Consistency::Ordered);
-            let Hold { scn, kind, why, .. } = hold;
-            let orders =
-                if let HoldKind::Fuse(blown) = kind { vec![LineOrder::Blown(blown)] } else { Vec::new() };
+            let tables =
+                tables_to_part(&lines, tables, (&graph, &holding.filter.tables), args.schedule.consistency);
             let names = tables.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-            let (direction, code) = (args.direction(), why.code.as_str());
-            tracing::info!(direction, %scn, tables = names, code, why = why.text, "moved tables to a held-table queue");
-            holding
-                .target
-                .regroup(Regroup::Part { main, tables, held_at: scn.transaction(), why, orders })
-                .await
+            let (direction, scn, code) = (args.direction(), hold.scn, hold.why.code.as_str());
+            tracing::info!(direction, %scn, tables = names, code, why = hold.why.text, "moved tables to a held-table queue");
+            holding.target.regroup(Regroup::part(main, tables, hold)).await
         });
     }
 
-    /// Ends this life, does it, and recovers from what the target says then.
+    /// Stops the main line, does the `work`, and then recovers from the marks at the target.
     fn regroup(
         &mut self,
         myself: &ActorRef<DirectionMessage>,
@@ -231,7 +211,7 @@ impl DirectionState {
         }
     }
 
-    fn join(&mut self, myself: &ActorRef<DirectionMessage>, from: (LineId, StoredWatermark), into: LineAt) {
+    fn join(&mut self, myself: &ActorRef<DirectionMessage>, LineJoin { from, into }: LineJoin) {
         let (direction, line) = (self.args.direction(), from.0);
         into.line.into_iter().chain([line]).for_each(|line| self.sides.end(line));
         let target = self.args.holding().target.clone();
@@ -245,64 +225,41 @@ impl DirectionState {
         });
     }
 
-    /// Twice a second: begins to join a line that has caught up, or joins two that stand at one statement.
+    /// Looks for lines to join. It is called twice a second.
     pub(super) fn look_at_sides(&mut self, myself: &ActorRef<DirectionMessage>) {
-        let Life::Running(run) = &self.life else { return };
-        let sides = &mut self.sides;
-        let close = std::mem::replace(&mut sides.bound_before, run.watermark());
-        let reached = run.reached();
-        if sides.joining.is_some()
-            || !run.may_regroup()
-            || sides.join_after.is_some_and(|after| after > Instant::now())
-        {
-            return;
-        }
-        if self.join_tied(myself) {
-            return;
-        }
-        let sides = &mut self.sides;
-        let reports: Vec<(LineId, SideReport)> =
-            sides.running.iter().map(|(id, side)| (*id, side.report.get())).collect();
-        let mut standing = BTreeMap::new();
-        for (line, SideReport { hold, stood, place, .. }) in reports {
-            if let Some((hold, stored)) = hold.filter(|hold| hold.kind == HoldKind::Shared).zip(stood) {
-                if let Some(into) =
-                    standing.insert(hold.scn, LineAt { line: Some(line), stored: stored.clone() })
-                {
-                    return self.join(myself, (line, stored), into);
-                }
-            } else if let Some((_, has)) = place.filter(|(stored, _)| stored.watermark >= close)
-                && self.lines.may_join(line)
-                && !sides.ties.has(line)
-            {
-                sides.joining = Some(Joining { line, at: reached.max(has), stands_since: None });
-                return self.look_at_join(myself);
-            }
-        }
+        self.rejoin(myself, Rejoiner::tick);
     }
 
-    /// Joins the line once both are at one place.
+    /// Continues an attempt to join a side line to the main line.
     pub(super) fn look_at_join(&mut self, myself: &ActorRef<DirectionMessage>) {
-        let (Some(joining), Life::Running(run)) = (&mut self.sides.joining, &self.life) else { return };
-        let place = self.sides.running.get(&joining.line).and_then(|side| side.report.get().place);
-        let is_there = run.watermark() == joining.at && run.is_drained();
-        let stood = is_there.then(|| joining.stands_since.get_or_insert_with(Instant::now).elapsed());
-        // After a failover, a change may come again that only the main line has applied. It must have come before the join.
-        let epoch = joining.at.epoch;
-        let is_early = |side: &StoredWatermark| run.stored_watermark().gtids.is_ahead_of(&side.gtids, epoch);
-        match place.filter(|(side, _)| run.may_regroup() && !is_early(side)) {
-            Some((stored, _)) if is_there && stored.watermark == joining.at => {
-                let (line, main) = (joining.line, LineAt { line: None, stored: run.stored_watermark() });
-                self.join(myself, (line, stored), main);
-            }
-            Some(_) if stood.is_none_or(|stood| stood < JOIN_WITHIN) => {
+        self.rejoin(myself, Rejoiner::check);
+    }
+
+    /// Tells the rejoiner where all lines are, and carries out its decision.
+    fn rejoin(
+        &mut self,
+        myself: &ActorRef<DirectionMessage>,
+        decide: fn(&mut Rejoiner, &MainLineState, &SideReports<'_>, Duration) -> RejoinStep,
+    ) {
+        let Life::Running(run) = &self.life else { return };
+        let main = MainLineState {
+            stored: run.stored_watermark(),
+            reached: run.reached(),
+            may_regroup: run.may_regroup(),
+            is_drained: run.is_drained(),
+        };
+        let Sides { running, ties, rejoiner, clock_start, .. } = &mut self.sides;
+        let now = clock_start.get_or_insert_with(Instant::now).elapsed();
+        let reports = SideReports { lines: &self.lines, ties, reports: reports_of(running) };
+        let step = decide(rejoiner, &main, &reports, now);
+        match step {
+            RejoinStep::Nothing => {}
+            RejoinStep::Join(join) => self.join(myself, *join),
+            RejoinStep::CheckAgain => {
                 let incarnation = self.incarnation;
                 myself.send_after(LOOK_EVERY, move || DirectionMessage::Joining(incarnation));
             }
-            _ => {
-                (self.sides.joining, self.sides.join_after) = (None, Some(Instant::now() + JOIN_AGAIN_AFTER));
-                self.drive(myself);
-            }
+            RejoinStep::Resume => self.drive(myself),
         }
     }
 
@@ -334,7 +291,7 @@ impl DirectionState {
         });
     }
 
-    /// Has the line that waits under this number go on by this way.
+    /// Passes or skips the hold with this number.
     pub(super) fn take_way_out(&self, (number, way): (u32, WayOut), reply: RpcReplyPort<Result<(), String>>) {
         let (args, direction) = (self.args.clone(), self.args.direction());
         let found = self.sides.running.iter().find_map(|(line, side)| {
@@ -348,51 +305,37 @@ impl DirectionState {
             )));
             return;
         };
-        if hold.kind == HoldKind::InDoubt {
-            let decision = if way == WayOut::Pass { RepeatDecision::Apply } else { RepeatDecision::Skip };
-            let _ = actor.cast(DirectionMessage::Command(Command::Decide(hold.scn, decision), reply));
-            return;
-        }
         let waiting_to = self.sides.bound.get();
-        if hold.kind == HoldKind::Gap {
-            let tables =
-                self.lines.get(line).map(|line| &line.tables).filter(|all| !all.contains(&everything()));
-            let tables = tables.into_iter().flatten().map(|table| args.at_target(table));
-            let doubt = Doubt::of(DoubtCause::SkippedChange, tables);
-            task::spawn(async move {
-                match args.target.mark_unverified(&doubt).await {
-                    Ok(()) => drop(actor.cast(DirectionMessage::Command(Command::SkipTo(waiting_to), reply))),
-                    Err(error) => drop(reply.send(Err(error.to_string()))),
-                }
-            });
-            return;
-        }
-        task::spawn(async move {
-            let what = format!(
-                "skipped: {}",
-                hold.statement.iter().chain([&hold.why.text]).cloned().collect::<Vec<_>>().join(": ")
-            );
-            let skips = (way == WayOut::Skip).then_some((hold.scn, what.as_str()));
-            let order = hold.order(way, waiting_to, args.schedule.consistency);
-            let stored = args.holding().target.add_order(line, &order, skips).await;
-            if stored.is_ok() {
-                // A passed statement stays in the status until it has run, because the target may still refuse it.
-                let passed = matches!(order, LineOrder::PassStatement(_)).then(|| Hold {
-                    kind: HoldKind::Running,
-                    why: StopCode::DdlInProgress.because(format!(
-                        "the statement was passed, and is running at {} or about to start",
-                        args.target_name
-                    )),
-                    ..hold.clone()
-                });
-                report.update(|report| {
-                    if report.hold.as_ref().is_some_and(|told| told.scn == hold.scn) {
-                        report.hold = passed;
+        let release = hold.release(way, waiting_to, args.schedule.consistency);
+        match release {
+            HoldRelease::Decide(decision) => {
+                let _ = actor.cast(DirectionMessage::Command(Command::Decide(hold.scn, decision), reply));
+            }
+            HoldRelease::SkipGap => {
+                let tables =
+                    self.lines.get(line).map(|line| &line.tables).filter(|all| !all.contains(&everything()));
+                let tables = tables.into_iter().flatten().map(|table| args.at_target(table));
+                let doubt = Doubt::of(DoubtCause::SkippedChange, tables);
+                task::spawn(async move {
+                    match args.target.mark_unverified(&doubt).await {
+                        Ok(()) => {
+                            drop(actor.cast(DirectionMessage::Command(Command::SkipTo(waiting_to), reply)))
+                        }
+                        Err(error) => drop(reply.send(Err(error.to_string()))),
                     }
                 });
-                let _ = actor.cast(DirectionMessage::Retry(None));
             }
-            let _ = reply.send(stored.map_err(|error| error.to_string()));
-        });
+            HoldRelease::Order { order, record } => {
+                task::spawn(async move {
+                    let skips = record.as_deref().map(|text| (hold.scn, text));
+                    let stored = args.holding().target.add_order(line, &order, skips).await;
+                    if stored.is_ok() {
+                        report.update(|report| report.released(&hold, &order, &args.target_name));
+                        let _ = actor.cast(DirectionMessage::Retry(None));
+                    }
+                    let _ = reply.send(stored.map_err(|error| error.to_string()));
+                });
+            }
+        }
     }
 }

@@ -1,10 +1,9 @@
-//! Rows that blow the fuse, do not fit, or are skipped.
+//! Examines and records rows that trip the mass-delete guard, do not fit the target, or are skipped.
 
 use std::sync::Arc;
 
 use weft_core::delivery::Delivery;
-use weft_core::hold::fuse::{FuseLimit, Losses, MINUTE_US, deletes};
-use weft_core::hold::intake::{Dependence, DependentChange};
+use weft_core::hold::fuse::{Losses, MINUTE_US, deletes};
 use weft_core::hold::line::BlownFuse;
 use weft_core::hold::waiting::{Hold, HoldKind, WayOut};
 use weft_core::scn::Scn;
@@ -23,19 +22,6 @@ pub async fn count(args: &DirectionArgs, holding: &Holding, losses: Losses) -> R
     let rows = holding.target.count(&args.at_target(&losses.at.table), losses.count_to).await?;
     // A table that is not there loses nothing: its rows will say so.
     Ok(Finding::Counted(losses.clone(), rows.unwrap_or(losses.count_to)))
-}
-
-pub fn blown(at: BlownFuse, limit: Option<FuseLimit>) -> Hold {
-    let over =
-        limit.map(|limit| format!(" ({}% and {} rows)", limit.percent, limit.rows)).unwrap_or_default();
-    let table = at.cascades_into.as_ref().unwrap_or(&at.table);
-    let cause =
-        at.cascades_into.as_ref().map(|_| format!(", because deletes in {} cascade into it", at.table));
-    let why = StopCode::MassDelete.because(format!(
-        "more rows of {table} would be deleted within a minute than the mass-delete guard allows{over}{}",
-        cause.unwrap_or_default()
-    ));
-    Hold { scn: at.scn, kind: HoldKind::Fuse(at), why, statement: None, rows: None }
 }
 
 /// Shows how many deletes wait for one word of the operator: those within a minute of the first. A pull of its own,
@@ -92,7 +78,7 @@ pub async fn misfit(
         tables.retain(|table| why.tables.contains(table));
     }
     let at_source = tables.iter().map(|table| args.at_source(table)).collect();
-    let mut hold = Hold { scn, kind: HoldKind::Misfit { missing: None }, why, statement: None, rows: None };
+    let mut hold = Hold::new(scn, HoldKind::Misfit { missing: None }, why);
     let Some(side) = &holding.side else { return Ok(Finding::Waits(hold, at_source)) };
     for table in &tables {
         if holding.target.count(table, 0).await?.is_some() {
@@ -122,13 +108,4 @@ pub async fn misfit(
         break;
     }
     Ok(Finding::Waits(hold, at_source))
-}
-
-/// The tables of a change that must not overtake held tables wait too.
-pub fn dependent(DependentChange { scn, tables, cause }: DependentChange, target: &str) -> Finding {
-    let why = StopCode::DdlInProgress.because(match cause {
-        Dependence::Removal => format!("a change may remove something that tables held at {target} refer to"),
-        Dependence::Bookkeeping => format!("a migration is recorded only after the changes held at {target}"),
-    });
-    Finding::Waits(Hold { scn, kind: HoldKind::Shared, why, statement: None, rows: None }, tables)
 }

@@ -1,16 +1,15 @@
-//! Keeps the side lines in order with each other: gives each its [limit](weft_core::hold::limit), and joins tied lines.
+//! Keeps the side lines in order with each other, by giving each its [limit](weft_core::hold::limit).
 
 use std::collections::BTreeSet;
 
-use ractor::ActorRef;
 use weft_core::hold::limit::LinePositions;
 use weft_core::hold::line::LineId;
-use weft_core::hold::regroup::LineAt;
+use weft_core::hold::report::SideReports;
 use weft_core::hold::ties::ForeignKeyGraph;
 use weft_core::stop::{Reason, StopCode};
 use weft_core::tables::TableName;
 
-use super::DirectionState;
+use super::{DirectionState, reports_of};
 use crate::direction::args::DirectionArgs;
 use crate::direction::message::DirectionMessage;
 use crate::direction::recovery::{Ready, RecoveryError};
@@ -44,9 +43,8 @@ pub(in crate::direction::actor) async fn with_foreign_keys(
 
 impl DirectionState {
     pub(super) fn positions(&self) -> LinePositions<'_> {
-        let running = self.sides.running.iter();
-        let progress = running.filter_map(|(id, side)| Some((*id, side.report.get().progress?))).collect();
-        LinePositions { lines: &self.lines, ties: &self.sides.ties, progress }
+        let reports = reports_of(&self.sides.running);
+        SideReports { lines: &self.lines, ties: &self.sides.ties, reports }.positions()
     }
 
     /// The reason of a line that cannot continue before another one does.
@@ -68,15 +66,5 @@ impl DirectionState {
                 let _ = side.actor.cast(DirectionMessage::Wake);
             }
         }
-    }
-
-    /// Starts to join two tied lines if they are at one place, and returns whether it did.
-    pub(super) fn join_tied(&mut self, myself: &ActorRef<DirectionMessage>) -> bool {
-        let Some((older, newer)) = self.positions().meeting() else { return false };
-        let stored = |line: LineId| self.sides.running.get(&line)?.report.get().at_limit;
-        let both = stored(older).zip(stored(newer)).filter(|(into, from)| into.watermark == from.watermark);
-        let Some((into, from)) = both else { return false };
-        self.join(myself, (newer, from), LineAt { line: Some(older), stored: into });
-        true
     }
 }

@@ -1,0 +1,103 @@
+//! Decides whether a change that cannot be applied holds tables or stops the direction, and which tables it holds.
+
+use super::fuse::FuseLimit;
+use super::intake::{Dependence, DependentChange};
+use super::line::{BlownFuse, LineOrder, SideLines};
+use super::regroup::Regroup;
+use super::ties::ForeignKeyGraph;
+use super::waiting::{Hold, HoldKind};
+use crate::channel::recovery::StoredWatermark;
+use crate::ddl::DdlPolicy;
+use crate::delivery::Consistency;
+use crate::scn::Scn;
+use crate::stop::{Stop, StopCode, StopKind};
+use crate::tables::{TableFilter, TableName, may_be_chosen};
+
+/// What a line does after one of its shards has stopped.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StopResponse {
+    /// Restart at once, and apply the changes in another order.
+    Restart,
+    /// A cascade has tripped the mass-delete guard.
+    HoldDeletes(BlownFuse),
+    /// Hold the tables of the change at this SCN.
+    HoldRows(Scn),
+    StopLine,
+}
+
+impl StopResponse {
+    /// `tables` are those of the refused change, and `blown` is Some if its cascade has tripped the mass-delete guard.
+    /// `policy` is None if the target cannot hold tables.
+    pub fn of(
+        (stop, tables): (&Stop, &[TableName]),
+        blown: Option<BlownFuse>,
+        policy: Option<DdlPolicy>,
+        is_side_line: bool,
+    ) -> StopResponse {
+        let may_hold = policy.is_some_and(|policy| policy != DdlPolicy::Stop || is_side_line);
+        match (blown, stop.scn) {
+            _ if stop.kind == StopKind::Unordered => StopResponse::Restart,
+            (Some(at), _) => StopResponse::HoldDeletes(at),
+            (None, Some(scn)) if may_hold && stop.kind.is_of_rows() && !tables.is_empty() => {
+                StopResponse::HoldRows(scn)
+            }
+            (None, _) => StopResponse::StopLine,
+        }
+    }
+}
+
+impl BlownFuse {
+    /// The hold at the transaction that has tripped the mass-delete guard.
+    pub fn hold(self, limit: Option<FuseLimit>) -> Hold {
+        let over =
+            limit.map(|limit| format!(" ({}% and {} rows)", limit.percent, limit.rows)).unwrap_or_default();
+        let table = self.cascades_into.as_ref().unwrap_or(&self.table);
+        let cause = self
+            .cascades_into
+            .as_ref()
+            .map(|_| format!(", because deletes in {} cascade into it", self.table));
+        let why = StopCode::MassDelete.because(format!(
+            "more rows of {table} would be deleted within a minute than the mass-delete guard allows{over}{}",
+            cause.unwrap_or_default()
+        ));
+        Hold::new(self.scn, HoldKind::Fuse(self), why)
+    }
+}
+
+impl DependentChange {
+    /// The hold that keeps this change from overtaking the tables that are held at `target`.
+    pub fn hold(&self, target: &str) -> Hold {
+        let why = match self.cause {
+            Dependence::Removal => {
+                format!("a change may remove something that tables held at {target} refer to")
+            }
+            Dependence::Bookkeeping => {
+                format!("a migration is recorded only after the changes held at {target}")
+            }
+        };
+        Hold::new(self.scn, HoldKind::Shared, StopCode::DdlInProgress.because(why))
+    }
+}
+
+/// The tables that a new side line takes so that `held` can wait: those, and their descendants among the `chosen` tables.
+pub fn tables_to_part(
+    lines: &SideLines,
+    held: Vec<TableName>,
+    (graph, chosen): (&ForeignKeyGraph, &TableFilter),
+    consistency: Consistency,
+) -> Vec<TableName> {
+    let descendants = graph.with_descendants(held.clone()).into_iter();
+    let descendants = descendants.filter(|table| may_be_chosen(chosen, table));
+    // If commits must keep the source's order, no table can continue.
+    lines.to_part(descendants.chain(held), consistency == Consistency::Ordered)
+}
+
+impl Regroup {
+    /// Gives these tables to a new side line that waits at `hold`. `main` is where the main line is.
+    pub fn part(main: StoredWatermark, tables: Vec<TableName>, hold: Hold) -> Regroup {
+        let Hold { scn, kind, why, .. } = hold;
+        let orders =
+            if let HoldKind::Fuse(blown) = kind { vec![LineOrder::Blown(blown)] } else { Vec::new() };
+        Regroup::Part { main, tables, held_at: scn.transaction(), why, orders }
+    }
+}

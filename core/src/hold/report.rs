@@ -1,0 +1,108 @@
+//! What each side line reports to its main line: the hold at which it waits, and whether it is ready to be joined.
+
+use std::collections::BTreeMap;
+
+use super::limit::{LinePositions, LineProgress};
+use super::line::{LineId, LineOrder, SideLine, SideLines};
+use super::ties::LineTies;
+use super::waiting::{Hold, HoldKind};
+use crate::channel::recovery::StoredWatermark;
+use crate::scn::Scn;
+use crate::stop::{Reason, StopCode};
+
+#[derive(Debug, Clone, Default)]
+pub struct SideReport {
+    pub hold: Option<Hold>,
+    /// Where the line stopped at a statement that also affects another line.
+    pub at_shared_statement: Option<StoredWatermark>,
+    /// While the line runs and may end: where it is, and the newest transaction of which it has started anything.
+    pub place: Option<(StoredWatermark, Scn)>,
+    /// None until the line has run.
+    pub progress: Option<LineProgress>,
+    /// Where the line is, while it runs, is tied to another line and has nothing in progress.
+    pub at_limit: Option<StoredWatermark>,
+}
+
+/// The state of a side line that is running.
+#[derive(Debug, Clone)]
+pub struct SideLineState {
+    pub progress: LineProgress,
+    pub stored: StoredWatermark,
+    /// None of its changes is being applied.
+    pub is_drained: bool,
+    /// Its intake waits for a decision.
+    pub is_at_gate: bool,
+    /// Another line limits how far it may go.
+    pub is_tied: bool,
+    /// See [`SideLine::lasts_to`].
+    pub lasts_to: Option<Scn>,
+    /// The code with which the source has refused to send changes, if it has.
+    pub refusal: Option<StopCode>,
+}
+
+impl SideReport {
+    /// Reports a running line. Its hold ends once it has moved past it. `source` is the name of the source instance.
+    pub fn running(&mut self, state: SideLineState, source: &str) {
+        let SideLineState { progress, stored, .. } = &state;
+        let watermark = progress.watermark;
+        self.hold.take_if(|hold| hold.scn.transaction() <= watermark);
+        if let Some(code) = state.refusal.filter(|code| code.is_gap()) {
+            let why = code.because(format!("{source} no longer has the changes that were held"));
+            self.hold = Some(Hold::new(watermark, HoldKind::Gap, why));
+        }
+        let may_end = self.hold.is_none() && !state.is_at_gate && Some(watermark) >= state.lasts_to;
+        let may_meet = state.is_tied && progress.reached == watermark && state.is_drained;
+        self.place = may_end.then(|| (stored.clone(), progress.reached));
+        self.at_limit = may_meet.then(|| stored.clone());
+        self.progress = Some(*progress);
+    }
+
+    /// Reports a line that is not running, and therefore cannot be joined.
+    pub fn resting(&mut self) {
+        (self.place, self.at_limit) = (None, None);
+    }
+
+    /// Reports that an operator's order for this hold has been stored. A passed statement stays in the status until it
+    /// has run, because the target may still refuse it.
+    pub fn released(&mut self, hold: &Hold, order: &LineOrder, target: &str) {
+        if self.hold.as_ref().is_some_and(|reported| reported.scn == hold.scn) {
+            self.hold = matches!(order, LineOrder::PassStatement(_)).then(|| Hold {
+                kind: HoldKind::Running,
+                why: StopCode::DdlInProgress.because(format!(
+                    "the statement was passed, and is running at {target} or about to start"
+                )),
+                ..hold.clone()
+            });
+        }
+    }
+
+    /// The reason to show instead of that of the hold. `reason` is from the status of the line's own actor, and `awaiting`
+    /// says which other line it waits for.
+    pub fn trouble(
+        &self,
+        (line, watermark): (&SideLine, Scn),
+        (is_stopped, reason): (bool, Option<Reason>),
+        awaiting: Option<Reason>,
+    ) -> Option<Reason> {
+        match &self.hold {
+            Some(hold) => reason.filter(|_| is_stopped && hold.kind != HoldKind::Gap),
+            // Until the line reaches the change for which it was created, only the reason stored with it is known.
+            None => reason.or(awaiting).or_else(|| (watermark < line.held_at).then(|| line.why.clone())),
+        }
+    }
+}
+
+/// All side lines of a direction, with the latest reports of those that have an actor.
+#[derive(Debug)]
+pub struct SideReports<'a> {
+    pub lines: &'a SideLines,
+    pub ties: &'a LineTies,
+    pub reports: BTreeMap<LineId, SideReport>,
+}
+
+impl<'a> SideReports<'a> {
+    pub fn positions(&self) -> LinePositions<'a> {
+        let progress = self.reports.iter().filter_map(|(id, report)| Some((*id, report.progress?))).collect();
+        LinePositions { lines: self.lines, ties: self.ties, progress }
+    }
+}
