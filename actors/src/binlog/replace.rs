@@ -191,7 +191,10 @@ fn put(args: &ReplicatorArgs, mut parts: SpilledChunks<'_>) -> Result<(), Captur
                     Some(loader) => loader.load(&chunk).map_err(unreadable)?,
                     None => ledger = Some(Loader::new(&chunk).map_err(unreadable)?),
                 },
-                ToFollower::NotYet | ToFollower::GoesOn | ToFollower::Standing(_) => {}
+                ToFollower::NotYet
+                | ToFollower::GoesOn
+                | ToFollower::Standing(_)
+                | ToFollower::Watermarks(_) => {}
             },
             _ => return Err(unreadable("one of its parts is invalid")),
         }

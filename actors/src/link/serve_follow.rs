@@ -13,12 +13,12 @@ use weft_core::binlog::log_file::LogFiles;
 use weft_core::buffer::frame;
 use weft_core::buffer::history::HistoryDigest;
 use weft_core::catalog::{CatalogEntry, CatalogId};
-use weft_core::channel::recovery::StoredWatermark;
+use weft_core::channel::recovery::legacy::PackedWatermark;
+use weft_core::channel::recovery::{StoredWatermark, WatermarkRecord};
+use weft_core::formats::Formats;
 use weft_core::ledger::LedgerView;
 use weft_core::ledger::checkpoint::Checkpoint;
-use weft_core::link::follow::{
-    Follow, FollowedPosition, FollowerHistory, NamedWatermark, Relation, ToFollower, relation,
-};
+use weft_core::link::follow::{Follow, FollowedPosition, FollowerHistory, Relation, ToFollower, relation};
 use weft_core::link::message::FromServer;
 use weft_core::scn::Scn;
 use weft_core::stop::{Reason, StopCode};
@@ -332,6 +332,12 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
         let gtids = (reached.scn == self.sent).then(|| reached.gtids.to_string());
         self.aim = (reached.scn > self.sent).then_some(reached);
         self.send_files().await?;
+        let (moved, mut legacy_watermarks) = (self.moved_watermarks(), Vec::new());
+        if args.upgrade.formats() == Formats::Previous {
+            legacy_watermarks.extend(moved.into_iter().map(PackedWatermark::from));
+        } else if !moved.is_empty() {
+            self.queue(ToFollower::Watermarks(moved)).await?;
+        }
         let horizon = args.ledger.read().horizon();
         let status = args.board.get();
         let standing = FollowedPosition {
@@ -342,18 +348,18 @@ impl<W: AsyncWrite + Unpin> FollowServer<'_, W> {
             horizon,
             reading_since: Micros::ZERO,
             standstill: status.standstill.as_ref().map(Reason::to_tagged),
-            watermarks: self.moved_watermarks(),
+            legacy_watermarks,
         };
         self.standing_due = Instant::now() + PROGRESS_EVERY;
         self.say(ToFollower::Standing(standing)).await
     }
 
-    fn moved_watermarks(&mut self) -> Vec<NamedWatermark> {
+    fn moved_watermarks(&mut self) -> Vec<WatermarkRecord> {
         let mut moved = Vec::new();
         for direction in &self.master.inbound {
             let Some(stored) = self.master.watermarks.load(direction) else { continue };
             if self.watermarks.get(direction) != Some(&stored) {
-                moved.push(NamedWatermark::new(direction, &stored));
+                moved.push(WatermarkRecord::new(direction, &stored));
                 self.watermarks.insert(direction.clone(), stored);
             }
         }

@@ -1,55 +1,70 @@
-//! Where a direction goes on after a recovery: a pure decision over what its marks at the target say
-//! and what its node remembers.
+//! Decides where a direction resumes after a recovery, from its marks at the target and the watermark that its node has
+//! stored.
+
+pub mod legacy;
+
+use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::channel::track::Watermark;
-use crate::mark::codec::annex;
 use crate::mark::gtids::AppliedGtids;
 use crate::mark::runs::AppliedSet;
 use crate::mark::{Epoch, Mark, ScnRange};
 use crate::scn::Scn;
 use crate::time::Micros;
 
-/// What a node keeps on disk for a direction, beside the marks: skipped and foreign transactions move
-/// the watermark too, but only here.
+/// A direction's position as its node stores it. It can be ahead of the marks, because skipped and foreign transactions
+/// advance it without a write to the target.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StoredWatermark {
     pub watermark: Scn,
     pub time: Micros,
-    /// The epoch under which this was stored, and what each shard committed last under it. Marks of
-    /// another epoch, or that do not hold one of these, show a target that lost commits, or another one, or
-    /// another owner since: then this is void.
+    /// The epoch under which this was stored, and each shard's last commit in it. If the marks have another epoch or lack
+    /// one of these commits, the target has lost commits or has had another owner, and this watermark is invalid.
     pub epoch: Epoch,
     pub committed: Vec<Scn>,
-    /// Up to the watermark. What lies below that is not pulled again, so the marks would never learn of it.
+    /// The GTIDs up to the watermark. Those transactions are not pulled again, so the marks would never learn of them.
     pub gtids: AppliedGtids,
 }
 
-/// The row of an SCN that is none, but twelve bytes of GTIDs.
-const HOLDS_GTIDS: u32 = u32::MAX;
-
 impl StoredWatermark {
-    /// `committed` and `gtids` for the node's file and its followers. Neither has a field for GTIDs, so their bytes go in
-    /// SCNs of epoch 0: a node of an earlier release finds those below the watermark of any mark.
-    pub fn listed(&self) -> Vec<Scn> {
-        let holding = |bytes: &[u8]| {
-            let mut all = Scn::ZERO.with_row(HOLDS_GTIDS).to_bytes();
-            all[4..4 + bytes.len()].copy_from_slice(bytes);
-            Scn::from_bytes(&all)
-        };
-        self.committed.iter().copied().chain(annex::to_bytes(&self.gtids).chunks(12).map(holding)).collect()
+    /// A watermark without GTIDs.
+    pub fn new(watermark: Scn, time: Micros, epoch: Epoch, committed: Vec<Scn>) -> StoredWatermark {
+        StoredWatermark { watermark, time, epoch, committed, gtids: AppliedGtids::default() }
+    }
+}
+
+/// A [`StoredWatermark`] with the name of its direction, as it is saved in a file and sent to followers.
+#[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq)]
+pub struct WatermarkRecord {
+    direction: String,
+    watermark: Scn,
+    time: Micros,
+    epoch: u64,
+    committed: Vec<Scn>,
+    /// Encoded as in a mark.
+    gtids: Vec<u8>,
+}
+
+impl WatermarkRecord {
+    pub fn new(direction: &str, stored: &StoredWatermark) -> WatermarkRecord {
+        WatermarkRecord {
+            direction: direction.to_owned(),
+            watermark: stored.watermark,
+            time: stored.time,
+            epoch: stored.epoch.0,
+            committed: stored.committed.clone(),
+            gtids: stored.gtids.encode(),
+        }
     }
 
-    /// The inverse of [`StoredWatermark::listed`]. GTIDs that cannot be read are none.
-    pub fn of_listed(watermark: Scn, time: Micros, epoch: Epoch, mut committed: Vec<Scn>) -> StoredWatermark {
-        let holding = committed.extract_if(.., |scn| scn.epoch == 0 && scn.row == HOLDS_GTIDS);
-        let bytes: Vec<u8> = holding.flat_map(|scn| scn.to_bytes().into_iter().skip(4).take(12)).collect();
-        StoredWatermark {
-            watermark,
-            time,
-            epoch,
-            committed,
-            gtids: annex::from_bytes(&bytes).unwrap_or_default(),
-        }
+    /// The direction and its watermark. GTIDs that cannot be read are left out.
+    pub fn into_stored(self) -> (String, StoredWatermark) {
+        let WatermarkRecord { direction, watermark, time, epoch, committed, gtids } = self;
+        let gtids = AppliedGtids::decode(&gtids).unwrap_or_default();
+        (
+            direction,
+            StoredWatermark { gtids, ..StoredWatermark::new(watermark, time, Epoch(epoch), committed) },
+        )
     }
 }
 
@@ -122,7 +137,7 @@ mod tests {
 
     fn stored(watermark: u64, epoch: u64, committed: &[u64]) -> StoredWatermark {
         let committed = committed.iter().map(|n| scn(*n)).collect();
-        StoredWatermark::of_listed(scn(watermark), Micros(watermark), Epoch(epoch), committed)
+        StoredWatermark::new(scn(watermark), Micros(watermark), Epoch(epoch), committed)
     }
 
     fn with_gtids(mut stored: StoredWatermark, count: u64) -> StoredWatermark {
@@ -146,15 +161,14 @@ mod tests {
     }
 
     #[test]
-    fn listed_gtids_come_back_and_void_nothing_for_who_takes_them_for_commits() {
+    fn a_watermark_keeps_its_gtids_in_both_kinds_of_record() {
         for count in 0..12 {
-            let kept = with_gtids(stored(900, 7, &[99, 105]), count);
-            assert_eq!(
-                StoredWatermark::of_listed(kept.watermark, kept.time, kept.epoch, kept.listed()),
-                kept
-            );
-            let as_released = StoredWatermark { committed: kept.listed(), ..stored(900, 7, &[]) };
-            assert_eq!(watermark([mark(100, &[105]), mark(90, &[])], &as_released), scn(900));
+            let stored = with_gtids(stored(900, 7, &[99, 105]), count);
+            let record = WatermarkRecord::new("orders", &stored);
+            let unpacked = WatermarkRecord::from(legacy::PackedWatermark::from(record.clone()));
+            let expected = ("orders".to_owned(), stored);
+            assert_eq!(record.into_stored(), expected);
+            assert_eq!(unpacked.into_stored(), expected);
         }
     }
 

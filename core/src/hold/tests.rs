@@ -319,7 +319,7 @@ fn marks(epoch: u64, watermark: u64, runs: &[u64]) -> LineMarks {
 
 #[test]
 fn lines_are_joined_only_where_the_target_still_has_all_that_their_node_saw_committed() {
-    let seen = |epoch| StoredWatermark::of_listed(scn(50), NOW, Epoch(epoch), vec![scn(40)]);
+    let seen = |epoch| StoredWatermark::new(scn(50), NOW, Epoch(epoch), vec![scn(40)]);
     let with = |side| joined((side, &seen(7)), (marks(9, 45, &[]), &seen(9)));
     assert_eq!(with(marks(7, 30, &[40])), Some(marks(9, 50, &[])));
     assert_eq!(with(marks(7, 30, &[])), None, "it has lost a commit");
@@ -331,7 +331,7 @@ fn lines_are_joined_only_where_the_target_still_has_all_that_their_node_saw_comm
 fn marks_that_take_the_watermark_of_their_node_take_its_gtids() {
     let gtid =
         |epoch| PulledGtid { epoch, series: GtidSeries(1), number: 9, commit_time: NOW, last_change: 9 };
-    let mut seen = StoredWatermark::of_listed(scn(50), NOW, Epoch(7), vec![scn(40)]);
+    let mut seen = StoredWatermark::new(scn(50), NOW, Epoch(7), vec![scn(40)]);
     seen.gtids.add_up_to(&gtid(1));
     assert!(marks(7, 30, &[40]).with(&seen).marks[0].1.gtids.had_before(&gtid(2)));
 }
@@ -346,7 +346,7 @@ fn joined_lines_have_the_gtids_of_both_in_their_epoch_and_none_that_only_one_had
         last_change: 9,
     };
     let watermark = Scn::of_transaction(2, 1, 50);
-    let seen = StoredWatermark::of_listed(watermark, NOW, Epoch(7), Vec::new());
+    let seen = StoredWatermark::new(watermark, NOW, Epoch(7), Vec::new());
     let [mut side, mut main] = [(); 2].map(|()| marks(7, 30, &[]));
     side.marks[0].1.gtids.add_up_to(&gtid(2, 1));
     main.marks[0].1.gtids.add_up_to(&gtid(2, 2));

@@ -1,16 +1,15 @@
-//! Followers: at each site one node captures an instance, its master, and the others copy from that all
-//! that makes a capture: frames, schema history, ledger, raised stamps, and how far everything is.
+//! The messages between a follower and the node that captures its instance, which is called its master.
 //!
-//! What a follower holds may be another history than the master's: it captured the instance itself and was
-//! cut off, or copied from one that was. Nobody can tell by SCNs, so both compare digests first, and a copy
-//! that differs is void.
+//! A follower copies the frames, the catalog, the ledger, the raised stamps and the watermarks. It may hold another history
+//! than its master, if it has captured the instance while it was cut off, or has copied from a node that did. SCNs do not
+//! show that, so the two first compare digests, and a follower discards a history that differs.
 
 use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::binlog::log_file::LogFiles;
 use crate::buffer::history::HistoryDigest;
-use crate::channel::recovery::StoredWatermark;
-use crate::mark::Epoch;
+use crate::channel::recovery::WatermarkRecord;
+use crate::channel::recovery::legacy::PackedWatermark;
 use crate::scn::Scn;
 use crate::time::Micros;
 
@@ -61,6 +60,8 @@ pub enum ToFollower {
     Files(LogFiles),
     /// How far everything is; at least every half second, once frames flow.
     Standing(FollowedPosition),
+    /// The watermarks of the directions into the instance that have changed. Release e7a59f37 cannot read this message.
+    Watermarks(Vec<WatermarkRecord>),
 }
 
 /// What moves without frames.
@@ -80,32 +81,8 @@ pub struct FollowedPosition {
     pub reading_since: Micros,
     /// Why capture stands still until a person sees to it.
     pub standstill: Option<String>,
-    /// Of the directions into the instance, those that moved.
-    pub watermarks: Vec<NamedWatermark>,
-}
-
-/// How far a direction into the instance is: see [`StoredWatermark`].
-#[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq)]
-pub struct NamedWatermark {
-    pub direction: String,
-    pub watermark: Scn,
-    pub time: Micros,
-    pub epoch: u64,
-    /// See [`StoredWatermark::listed`].
-    pub committed: Vec<Scn>,
-}
-
-impl NamedWatermark {
-    pub fn new(direction: &str, stored: &StoredWatermark) -> NamedWatermark {
-        let StoredWatermark { watermark, time, epoch: Epoch(epoch), .. } = *stored;
-        NamedWatermark { direction: direction.to_owned(), watermark, time, epoch, committed: stored.listed() }
-    }
-
-    /// The direction, and what is stored for it.
-    pub fn stored(self) -> (String, StoredWatermark) {
-        let NamedWatermark { direction, watermark, time, epoch, committed } = self;
-        (direction, StoredWatermark::of_listed(watermark, time, Epoch(epoch), committed))
-    }
+    /// Takes the place of [`ToFollower::Watermarks`] until all nodes are upgraded.
+    pub legacy_watermarks: Vec<PackedWatermark>,
 }
 
 /// How a follower's history and its master's are related.

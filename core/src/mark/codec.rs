@@ -1,18 +1,20 @@
-//! The bytes of a mark's body.
+//! The encoding of a mark's body.
 //!
-//! Varints are unsigned LEB128 of at most ten bytes. The offset table:
+//! A mark is written in the lowest format that has a part for all its contents. Varints are unsigned LEB128 of at most
+//! ten bytes.
 //!
-//! | part | content |
-//! |---|---|
-//! | byte 0 | format version: 5 with notes or requests, else 4 if anything is carried, else 3; 2 and 1 of earlier builds, without short runs |
-//! | bytes 1..5 | source instance, `u32` little-endian |
-//! | from 5 | watermark (*SCN* after [`Scn::ZERO`]), then its time (varint, microseconds) |
-//! | runs | varint count; each: `first` (*SCN* after the bound before it), `last` (*SCN* after `first`); or short |
-//! | named | varint count of groups; each: *version*, varint count, keys of 16 bytes big-endian. Groups without keys hold the GTIDs: see `annex` |
-//! | evictions | varint count; each: key (16 bytes), *version*, varint length of events, the events |
-//! | carried | formats 5, 4 and 2 only; varint count; each as an eviction |
-//! | notes | format 5 only; varint count of groups; each: *version*, the [note](crate::transaction::note), varint count, keys |
-//! | requests | format 5 only; as the carried rows |
+//! | part | formats | content |
+//! |---|---|---|
+//! | byte 0 | all | the format version: 3, 4 or 5 |
+//! | bytes 1..5 | all | source instance, `u32` little-endian |
+//! | from 5 | all | watermark (*SCN* after [`Scn::ZERO`]), then its time (varint, microseconds) |
+//! | runs | all | varint count; each: `first` (*SCN* after the bound before it), `last` (*SCN* after `first`); or short |
+//! | named | all | varint count of groups; each: *version*, varint count, keys of 16 bytes big-endian. For groups without keys, see `legacy` |
+//! | evictions | all | varint count; each: key (16 bytes), *version*, varint length of events, the events |
+//! | carried | 4 and 5 | varint count; each as an eviction |
+//! | notes | 5 | varint count of groups; each: *version*, the [note](crate::transaction::note), varint count, keys |
+//! | requests | 5 | as the carried rows |
+//! | GTIDs | 5 | varint length, then the bytes that `applied_gtids` describes |
 //!
 //! *SCN*: one byte that says which is the first field to differ from the SCN before it, then from
 //! that field on: the field's growth, and the fields after it as they are; all varints.
@@ -25,14 +27,16 @@
 //! | 3 | growth of row |
 //! | 4 | nothing: equal |
 //!
-//! A *short* run is one whole transaction, a little behind the bound before it in the same file: two bytes, big-endian,
+//! A *short* run is one whole transaction, shortly after the bound before it in the same file: two bytes, big-endian,
 //! the growth of log_pos and [`SHORT`]. Where shards share a backlog of many tables, nearly all are.
 //!
 //! *Version*: varint time in microseconds, below [`TIME_MAX`]; origin `u32` little-endian; one byte,
 //! 1 if removed, else 0.
 
-pub(crate) mod annex;
+mod applied_gtids;
+mod legacy;
 
+use super::gtids::AppliedGtids;
 use super::{Carried, Eviction, Mark, Named, Noted, ScnRange};
 use crate::instance::InstanceId;
 use crate::key_hash::KeyHash;
@@ -43,12 +47,10 @@ use crate::version::Version;
 
 /// First byte of the newest marks that this release writes and reads.
 pub const FORMAT: u8 = 5;
-/// First byte of marks that carry rows, but have no notes or requests.
+/// First byte of marks that carry rows, but have no GTIDs, notes or requests.
 const FORMAT_CARRYING: u8 = 4;
 /// First byte of marks that carry nothing.
 const FORMAT_BARE: u8 = 3;
-/// What earlier builds wrote in place of these two.
-const BEFORE: [u8; 2] = [2, 1];
 /// The first byte of a short run is this or greater, and that of an SCN less.
 const SHORT: u16 = 8 << 8;
 /// Times at or above this (in the year 148,108) are refused, so that a damaged mark cannot push the
@@ -78,15 +80,24 @@ pub enum MarkError {
 }
 
 impl Mark {
-    /// The bytes of the body.
+    /// The bytes of the body. A node that may run beside older ones calls [`Mark::encode_for`] if the mark can have GTIDs.
     pub fn encode(&self) -> Vec<u8> {
+        self.encode_with(&self.gtids.encode(), &[])
+    }
+
+    fn has_notes(&self) -> bool {
+        !self.notes.is_empty() || !self.requests.is_empty()
+    }
+
+    /// `gtids` go into their own part, and `empty_groups` before the groups of named keys.
+    fn encode_with(&self, gtids: &[u8], empty_groups: &[Version]) -> Vec<u8> {
         let keys: usize = self.named.iter().map(|named| named.keys.len()).sum();
         let evicted = self.evictions.iter().map(|eviction| &eviction.events);
         let events = evicted.chain(self.carried.iter().map(|carried| &carried.events));
         let events: usize = events.map(|events| events.len() + 40).sum();
         let mut out =
             Vec::with_capacity(128 + self.runs.len() * 8 + self.named.len() * 16 + keys * 16 + events);
-        let format = match (self.notes.is_empty() && self.requests.is_empty(), self.carried.is_empty()) {
+        let format = match (gtids.is_empty() && !self.has_notes(), self.carried.is_empty()) {
             (false, _) => FORMAT,
             (true, false) => FORMAT_CARRYING,
             (true, true) => FORMAT_BARE,
@@ -107,11 +118,10 @@ impl Mark {
             }
             before = run.last;
         }
-        let (named, annex) =
-            (self.named.iter().filter(|named| !named.keys.is_empty()), annex::encode(&self.gtids));
-        put_varint(&mut out, (annex.len() + named.clone().count()) as u64);
-        for version in annex {
-            put_version(&mut out, version);
+        let named = self.named.iter().filter(|named| !named.keys.is_empty());
+        put_varint(&mut out, (empty_groups.len() + named.clone().count()) as u64);
+        for version in empty_groups {
+            put_version(&mut out, *version);
             put_varint(&mut out, 0);
         }
         for named in named {
@@ -133,6 +143,8 @@ impl Mark {
                 put_keys(&mut out, &noted.keys);
             }
             put_carried(&mut out, &self.requests);
+            put_varint(&mut out, gtids.len() as u64);
+            out.extend_from_slice(gtids);
         }
         out
     }
@@ -144,21 +156,18 @@ impl Mark {
     pub fn decode(bytes: &[u8]) -> Result<Mark, MarkError> {
         let mut input = Input { bytes };
         let format = input.byte("format")?;
-        let carries = match format {
-            format if [FORMAT, FORMAT_CARRYING, BEFORE[0]].contains(&format) => true,
-            format if format == FORMAT_BARE || format == BEFORE[1] => false,
-            format => return Err(MarkError::UnknownFormat(format)),
-        };
+        if !(FORMAT_BARE..=FORMAT).contains(&format) {
+            return Err(MarkError::UnknownFormat(format));
+        }
         let source = InstanceId(input.u32("source")?);
         let watermark = input.scn(Scn::ZERO, "watermark")?;
         let watermark_time = input.time("watermark")?;
         let runs = input.runs(watermark)?;
         let mut named = input.named()?;
-        let gtids =
-            annex::decode(named.extract_if(.., |named| named.keys.is_empty()).map(|named| named.version))?;
+        let mut gtids = legacy::take_gtids(&mut named)?;
         let evictions =
             input.events("evictions", |key, version, events| Eviction { key, version, events })?;
-        let carried = if carries {
+        let carried = if format >= FORMAT_CARRYING {
             input.events("carried rows", |key, version, events| Carried { key, version, events })?
         } else {
             Vec::new()
@@ -167,6 +176,8 @@ impl Mark {
         if format == FORMAT {
             notes = input.notes()?;
             requests = input.events("requests", |key, version, events| Carried { key, version, events })?;
+            let len = input.count(1, "GTIDs")?;
+            gtids = AppliedGtids::decode(input.take(len, "GTIDs")?)?;
         }
         if !input.bytes.is_empty() {
             return Err(MarkError::TrailingBytes(input.bytes.len()));

@@ -2,6 +2,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
+use crate::formats::Formats;
 use crate::gtid::NUMBER_MAX;
 use crate::mark::gtids::{AppliedGtids, GtidSeries, PulledGtid};
 use crate::mark::receipts::{Receipt, Receipts};
@@ -74,6 +75,13 @@ proptest! {
     }
 
     #[test]
+    fn a_mark_for_the_previous_release_has_one_of_its_formats_and_loses_nothing(mark in mark()) {
+        let bytes = mark.encode_for(Formats::Previous);
+        prop_assert!([FORMAT_BARE, FORMAT_CARRYING].contains(&bytes[0]));
+        prop_assert_eq!(Mark::decode(&bytes), Ok(mark));
+    }
+
+    #[test]
     fn no_bytes_make_the_decoder_panic(mut bytes in vec(any::<u8>(), 0..200)) {
         let _ = Mark::decode(&bytes);
         if let Some(first) = bytes.first_mut() {
@@ -118,31 +126,25 @@ fn the_bytes_of_all_formats_stay_as_they_are() {
     expected.extend([0, 1, 2, 0xc8, 1, 0]);
     // Growth of the epoch from the zero SCN could be tag 0 only: fields as they are.
     expected.extend([0xac, 2]);
-    let run_at = expected.len() + 1;
     expected.extend([1, 8, 1]);
     expected.extend([1, 1, 9, 0, 0, 0, 0, 1]);
     expected.extend(1_u128.to_be_bytes());
     expected.push(0);
     assert_eq!(mark.encode(), expected);
-    // What earlier builds wrote: without short runs.
-    let mut earlier = expected.clone();
-    earlier[0] = 1;
-    earlier.splice(run_at..run_at + 2, [2, 1, 0, 4]);
-    assert_eq!(Mark::decode(&earlier).as_ref(), Ok(&mark));
-    // The same, and what is carried behind it.
+    assert_eq!(Mark::decode(&expected).as_ref(), Ok(&mark));
+    // The same mark with a carried row.
     let version = Version::new(Micros(1), InstanceId(9));
     let carried = vec![Carried { key: KeyHash(2), version, events: vec![7, 8] }];
     let carries = [vec![1], 2_u128.to_be_bytes().to_vec(), vec![1, 9, 0, 0, 0, 0, 2, 7, 8]].concat();
-    (expected[0], earlier[0]) = (4, 2);
+    expected[0] = 4;
     expected.extend(&carries);
-    earlier.extend(&carries);
     let mark = Mark { carried, ..mark };
     assert_eq!(mark.encode(), expected);
-    assert_eq!(Mark::decode(&earlier), Ok(mark));
+    assert_eq!(Mark::decode(&expected), Ok(mark));
 }
 
 #[test]
-fn gtids_go_in_groups_that_name_no_key() {
+fn gtids_have_their_own_part_or_go_in_groups_without_keys_for_the_previous_release() {
     let gtid = |number| PulledGtid {
         epoch: 1,
         series: GtidSeries(5),
@@ -153,7 +155,12 @@ fn gtids_go_in_groups_that_name_no_key() {
     let mut mark = Mark::at(InstanceId(7), Scn::ZERO, Micros::ZERO);
     mark.gtids.add_up_to(&gtid(40));
     mark.gtids.add(&gtid(42));
-    let bytes = mark.encode();
+    let mut current = vec![FORMAT, 7, 0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0];
+    current.extend([17, 1, 0, 1, 5, 0, 0, 0, 0, 0, 0, 0, 1, 6, 2, 3, 0x27, 4]);
+    assert_eq!(mark.encode_for(Formats::Current), current);
+    assert_eq!(Mark::decode(&current).as_ref(), Ok(&mark));
+
+    let bytes = mark.encode_for(Formats::Previous);
     assert_eq!(bytes[..8], [FORMAT_BARE, 7, 0, 0, 0, 4, 0, 0]);
     let group = |time, origin| Named {
         version: Version::new(Micros(time), InstanceId(origin)).evicted(),
@@ -164,7 +171,7 @@ fn gtids_go_in_groups_that_name_no_key() {
     assert_eq!(Mark::decode(&bytes), Ok(mark));
 }
 
-/// Earlier releases read the series and pass over whatever follows them.
+/// Release e7a59f37 reads the series, and ignores whatever follows them.
 #[test]
 fn doubts_and_receipts_follow_the_series_and_are_read_back() {
     let gtid = |number| PulledGtid {
@@ -176,7 +183,7 @@ fn doubts_and_receipts_follow_the_series_and_are_read_back() {
     };
     let mut mark = Mark::at(InstanceId(7), Scn::ZERO, Micros::ZERO);
     mark.gtids.add_up_to(&gtid(40));
-    let as_before = annex::to_bytes(&mark.gtids);
+    let as_before = mark.gtids.encode();
     mark.gtids.doubt_up_to(&gtid(42));
     for (number, is_change) in [(40, true), (41, false)] {
         let (scn, series) = (Scn::of_transaction(1, 2, 100 * number), GtidSeries(5));
@@ -189,7 +196,7 @@ fn doubts_and_receipts_follow_the_series_and_are_read_back() {
             is_change,
         });
     }
-    assert!(annex::to_bytes(&mark.gtids).starts_with(&as_before));
+    assert!(mark.gtids.encode().starts_with(&as_before));
     assert_eq!(Receipts::decode(&mark.gtids.receipts.encode()).as_ref(), Some(&mark.gtids.receipts));
     assert_eq!(Mark::decode(&mark.encode()), Ok(mark));
 }

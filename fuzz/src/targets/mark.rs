@@ -1,6 +1,7 @@
 //! The body of a mark row: what a row of `weft.mark`, whoever wrote it, makes of a capture.
 
 use arbitrary::Unstructured;
+use weft_core::formats::Formats;
 use weft_core::mark::Mark;
 
 use crate::make;
@@ -10,6 +11,7 @@ pub fn run(data: &[u8]) {
         assert_eq!(Mark::decode(&mark.encode()), Ok(mark));
     }
     if let Ok(mark) = make::mark(&mut Unstructured::new(data)) {
+        assert_eq!(Mark::decode(&mark.encode_for(Formats::Previous)).as_ref(), Ok(&mark));
         assert_eq!(Mark::decode(&mark.encode()), Ok(mark));
     }
 }

@@ -82,7 +82,7 @@ pub(super) async fn write(
         conn.exec_drop(
             "INSERT INTO weft.mark (channel, source, shard, epoch, body) VALUES (?, ?, ?, ?, ?) \
              ON DUPLICATE KEY UPDATE epoch = VALUES(epoch), body = VALUES(body)",
-            (options.marks(), &options.source, shard, epoch.0, mark.encode()),
+            (options.marks(), &options.source, shard, epoch.0, mark.encode_for(options.upgrade.formats())),
         )
         .await
         .map_err(|error| failed(options, &error))?;

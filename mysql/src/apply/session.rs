@@ -325,7 +325,7 @@ impl TargetSession {
     /// session that replays, also only while no `SET GLOBAL` has changed what that does. Behind an SQL proxy, also only in the
     /// session that was opened: another one has neither its settings nor its lock.
     fn update_of(&self, mark: &Mark) -> String {
-        let body = bytes_literal(&mark.encode());
+        let body = bytes_literal(&mark.encode_for(self.options.upgrade.formats()));
         let [channel, source] = [&self.options.marks(), &self.options.source].map(|name| text_literal(name));
         let (epoch, shard) = (self.epoch.0, self.shard);
         let as_opened =

@@ -7,7 +7,6 @@ use weft_actors::binlog::checkpoint;
 use weft_actors::ports::{CaptureStore, Clock, Spill, SpilledChunks, StoreError, WatermarkStore};
 use weft_core::binlog::log_file::LogFiles;
 use weft_core::channel::recovery::StoredWatermark;
-use weft_core::mark::Epoch;
 use weft_core::scn::Scn;
 use weft_core::time::Micros;
 
@@ -19,7 +18,7 @@ use weft_storage::data::records::RecordError;
 use weft_storage::data::spill::SpillFile;
 use weft_storage::data::stamps::{RaisedStamp, StampError, StampLog};
 use weft_storage::data::trouble::Trouble;
-use weft_storage::data::watermarks::{self, Watermark};
+use weft_storage::data::watermarks;
 use weft_storage::data::{DataDir, chunk_file, log_files};
 
 fn store_error(path: impl Into<PathBuf>, cause: impl Trouble) -> StoreError {
@@ -210,16 +209,14 @@ impl WatermarkFile {
 impl WatermarkStore for WatermarkFile {
     fn load(&self, direction: &str) -> Option<StoredWatermark> {
         let file = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let Watermark { scn, time, epoch, committed } = file.get(direction)?.clone();
-        Some(StoredWatermark::of_listed(scn, time, Epoch(epoch), committed))
+        file.get(direction).cloned()
     }
 
     fn save(&self, direction: &str, stored: StoredWatermark) {
-        let StoredWatermark { watermark: scn, time, epoch: Epoch(epoch), .. } = stored;
         self.write(|file| {
-            // A recovery makes what was stored before it void.
-            let recovered = file.get(direction).is_none_or(|known| known.epoch != epoch);
-            file.set(direction, Watermark { scn, time, epoch, committed: stored.listed() });
+            // A recovery invalidates what was stored before it.
+            let recovered = file.get(direction).is_none_or(|known| known.epoch != stored.epoch);
+            file.set(direction, stored);
             if recovered { file.save().map(|()| true) } else { file.save_if_due(WallClock.now()) }
         });
     }

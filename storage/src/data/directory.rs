@@ -1,4 +1,4 @@
-//! The directory itself.
+//! Opens and locks a node's data directory, and names the files in it.
 
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions, Permissions, TryLockError};
@@ -10,8 +10,9 @@ use super::files::{remove_unfinished, write_atomically};
 use super::spill::SpillFile;
 use super::trouble::Trouble;
 
-/// Version of the directory's layout.
-const DIRECTORY_FORMAT: u16 = 1;
+/// It rises whenever a file in the directory gets a new format, so that older releases refuse the directory. They would
+/// treat such a file as damaged.
+const DIRECTORY_FORMAT: u16 = 2;
 
 /// Why a data directory cannot be used. Each is for a person to mend.
 #[derive(Debug, thiserror::Error)]
@@ -99,10 +100,11 @@ impl DataDir {
         let own = Identity { format: DIRECTORY_FORMAT, cluster: cluster.to_owned(), node: node.to_owned() };
         match read_identity(path)? {
             Some(found) if found == own => {}
-            Some(Identity { cluster, node, .. }) => {
+            Some(Identity { cluster, node, .. }) if cluster != own.cluster || node != own.node => {
                 return Err(DataError::OtherNode { path: shown(), cluster, node });
             }
-            None => {
+            // The directory is new, or has an older format.
+            _ => {
                 let text = serde_json::to_vec(&own).expect("plain strings become JSON");
                 write_atomically(&path.join("identity"), &text).map_err(not_writable)?;
             }
@@ -205,7 +207,7 @@ fn read_identity(path: &Path) -> Result<Option<Identity>, DataError> {
     let damaged = |cause| DataError::Damaged { path: shown(), cause };
     // First, as another release may say more.
     let Format { format } = serde_json::from_slice(&text).map_err(damaged)?;
-    if format != DIRECTORY_FORMAT {
+    if !(1..=DIRECTORY_FORMAT).contains(&format) {
         return Err(DataError::OtherRelease { path: shown(), format });
     }
     serde_json::from_slice(&text).map(Some).map_err(damaged)
@@ -268,8 +270,8 @@ mod tests {
             ("", "delete that file"),
             ("{\"format\":1", "delete that file"),
             ("{\"format\":1,\"cluster\":\"shop\"}", "delete that file"),
-            ("{\"format\":2,\"cluster\":\"shop\",\"node\":\"sh-1\"}", "run that release"),
-            ("{\"format\":2,\"more\":true}", "run that release"),
+            ("{\"format\":3,\"cluster\":\"shop\",\"node\":\"sh-1\"}", "run that release"),
+            ("{\"format\":3,\"more\":true}", "run that release"),
         ] {
             fs::write(&identity, text).expect("writable");
             let refused = DataDir::open(parent.path(), "sh-1", "shop").expect_err("not readable").to_string();
@@ -278,6 +280,18 @@ mod tests {
         fs::remove_file(&identity).expect("it is there");
         drop(DataDir::open(parent.path(), "sh-1", "shop").expect("as the first message advises"));
         assert!(identity.exists(), "it is there again");
+    }
+
+    #[test]
+    fn a_directory_of_an_older_release_gets_the_new_format_unless_it_is_another_nodes() {
+        let parent = tempfile::tempdir().expect("a temporary directory");
+        let old = r#"{"format":1,"cluster":"shop","node":"sh-1"}"#;
+        fs::write(parent.path().join("identity"), old).expect("writable");
+        let format = || read_identity(parent.path()).expect("readable").map(|identity| identity.format);
+        assert!(matches!(DataDir::open(parent.path(), "sh-2", "shop"), Err(DataError::OtherNode { .. })));
+        assert_eq!(format(), Some(1));
+        drop(DataDir::open(parent.path(), "sh-1", "shop").expect("its own"));
+        assert_eq!(format(), Some(DIRECTORY_FORMAT));
     }
 
     #[test]

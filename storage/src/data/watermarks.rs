@@ -1,5 +1,7 @@
-//! How far each channel is, between its marks: transactions that were filtered or skipped move
-//! a watermark without a write to the target. Losing this file costs reading them again.
+//! The file in which a node saves the watermark of each direction.
+//!
+//! Filtered and skipped transactions advance a watermark without a write to the target. If this file is lost, they are
+//! read again.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,42 +10,24 @@ use std::path::{Path, PathBuf};
 
 use rkyv::rancor::Error;
 use rkyv::util::AlignedVec;
-use rkyv::{Archive, Deserialize, Serialize};
-use weft_core::scn::Scn;
+use weft_core::channel::recovery::legacy::PackedWatermark;
+use weft_core::channel::recovery::{StoredWatermark, WatermarkRecord};
 use weft_core::time::Micros;
 
 use super::files::write_atomically;
 use super::records::{self, FileKind, RecordReader};
 
-const KIND: FileKind = FileKind { magic: *b"WEFTWTRM", version: 2 };
+const KIND: FileKind = FileKind { magic: *b"WEFTWTRM", version: 3 };
+/// What releases 43a3a41 and e7a59f37 wrote.
+const LEGACY_KIND: FileKind = FileKind { version: 2, ..KIND };
 /// The file is written at most this often.
 const SAVE_EVERY_US: u64 = 1_000_000;
-
-/// How far a channel is.
-#[derive(Archive, Serialize, Deserialize, Debug, Clone, PartialEq, Eq)]
-pub struct Watermark {
-    /// Everything up to here (inclusive) is applied or skipped.
-    pub scn: Scn,
-    /// Source time there.
-    pub time: Micros,
-    /// The channel's epoch at that time.
-    pub epoch: u64,
-    /// What each shard had committed last under it: if the target's marks do not hold all of it, the
-    /// target is not the same. Behind them, the GTIDs: see `StoredWatermark::listed`.
-    pub committed: Vec<Scn>,
-}
-
-#[derive(Archive, Serialize, Deserialize)]
-struct Line {
-    channel: String,
-    watermark: Watermark,
-}
 
 /// The watermarks of this node's channels, by a name that says channel and direction.
 #[derive(Debug)]
 pub struct Watermarks {
     path: PathBuf,
-    of: BTreeMap<String, Watermark>,
+    of: BTreeMap<String, StoredWatermark>,
     changed: bool,
     saved_at: Option<Micros>,
 }
@@ -66,12 +50,12 @@ impl Watermarks {
         Ok(Watermarks { path: path.to_owned(), of, changed: false, saved_at: None })
     }
 
-    pub fn get(&self, channel: &str) -> Option<&Watermark> {
+    pub fn get(&self, channel: &str) -> Option<&StoredWatermark> {
         self.of.get(channel)
     }
 
     /// Sets a watermark in memory.
-    pub fn set(&mut self, channel: &str, watermark: Watermark) {
+    pub fn set(&mut self, channel: &str, watermark: StoredWatermark) {
         if self.get(channel) != Some(&watermark) {
             self.of.insert(channel.to_owned(), watermark);
             self.changed = true;
@@ -97,12 +81,8 @@ impl Watermarks {
     /// # Errors
     /// Those of the file system.
     pub fn save(&mut self) -> io::Result<()> {
-        let line = |(channel, watermark): (&String, &Watermark)| Line {
-            channel: channel.clone(),
-            watermark: watermark.clone(),
-        };
-        let lines: Vec<Line> = self.of.iter().map(line).collect();
-        let archive = rkyv::to_bytes::<Error>(&lines).map_err(io::Error::other)?;
+        let all = Vec::from_iter(self.of.iter().map(|(name, stored)| WatermarkRecord::new(name, stored)));
+        let archive = rkyv::to_bytes::<Error>(&all).map_err(io::Error::other)?;
         let mut file = KIND.head().to_vec();
         records::put(&mut file, &archive)?;
         write_atomically(&self.path, &file)?;
@@ -111,25 +91,74 @@ impl Watermarks {
     }
 }
 
-fn decode(file: &[u8]) -> Option<BTreeMap<String, Watermark>> {
-    let payload = RecordReader::new(file, KIND).ok()?.next()?.ok()?;
+fn decode(file: &[u8]) -> Option<BTreeMap<String, StoredWatermark>> {
+    let all = match archive_in(file, KIND) {
+        Some(archive) => rkyv::from_bytes::<Vec<WatermarkRecord>, Error>(&archive).ok()?,
+        None => {
+            let archive = archive_in(file, LEGACY_KIND)?;
+            let packed = rkyv::from_bytes::<Vec<PackedWatermark>, Error>(&archive).ok()?;
+            packed.into_iter().map(WatermarkRecord::from).collect()
+        }
+    };
+    Some(all.into_iter().map(WatermarkRecord::into_stored).collect())
+}
+
+fn archive_in(file: &[u8], kind: FileKind) -> Option<AlignedVec<16>> {
+    let payload = RecordReader::new(file, kind).ok()?.next()?.ok()?;
     let mut aligned = AlignedVec::<16>::with_capacity(payload.len());
     aligned.extend_from_slice(&payload);
-    let lines = rkyv::from_bytes::<Vec<Line>, Error>(&aligned).ok()?;
-    Some(lines.into_iter().map(|line| (line.channel, line.watermark)).collect())
+    Some(aligned)
 }
 
 #[cfg(test)]
 mod tests {
+    use weft_core::mark::Epoch;
+    use weft_core::mark::gtids::{GtidSeries, PulledGtid};
+    use weft_core::scn::Scn;
+
     use super::*;
 
-    fn at(pos: u64) -> Watermark {
-        Watermark {
-            scn: Scn::of_transaction(1, 1, pos),
-            time: Micros(pos),
-            epoch: 3,
-            committed: vec![Scn::of_transaction(1, 1, pos)],
-        }
+    fn at(pos: u64) -> StoredWatermark {
+        let (scn, time) = (Scn::of_transaction(1, 1, pos), Micros(pos));
+        let mut stored = StoredWatermark::new(scn, time, Epoch(3), vec![scn]);
+        let gtid =
+            PulledGtid { epoch: 1, series: GtidSeries(5), number: pos, commit_time: time, last_change: pos };
+        stored.gtids.add_up_to(&gtid);
+        stored
+    }
+
+    /// The types with which the releases wrote version 2.
+    #[derive(rkyv::Archive, rkyv::Serialize)]
+    struct ReleasedLine {
+        channel: String,
+        watermark: ReleasedWatermark,
+    }
+
+    #[derive(rkyv::Archive, rkyv::Serialize)]
+    struct ReleasedWatermark {
+        scn: Scn,
+        time: Micros,
+        epoch: u64,
+        committed: Vec<Scn>,
+    }
+
+    #[test]
+    fn a_file_of_release_e7a59f37_opens_with_its_gtids() {
+        let holding = |bytes: [u8; 12]| {
+            let mut all = Scn::ZERO.with_row(u32::MAX).to_bytes();
+            all[4..16].copy_from_slice(&bytes);
+            Scn::from_bytes(&all)
+        };
+        // The numbers 1 to 40 of series 5.
+        let gtids =
+            [[1, 0, 1, 5, 0, 0, 0, 0, 0, 0, 0, 1], [40, 1, 3, 39, 0, 0, 0, 0, 0, 0, 0, 0]].map(holding);
+        let scn = Scn::of_transaction(1, 1, 40);
+        let committed = vec![scn, gtids[0], gtids[1]];
+        let watermark = ReleasedWatermark { scn, time: Micros(40), epoch: 3, committed };
+        let lines = vec![ReleasedLine { channel: "orders/sh.main/bj.main".to_owned(), watermark }];
+        let mut file = FileKind { magic: *b"WEFTWTRM", version: 2 }.head().to_vec();
+        records::put(&mut file, &rkyv::to_bytes::<Error>(&lines).expect("serializable")).expect("short");
+        assert_eq!(decode(&file), Some(BTreeMap::from([("orders/sh.main/bj.main".to_owned(), at(40))])));
     }
 
     #[test]

@@ -6,7 +6,8 @@ use weft_core::binlog::log_file::LogFiles;
 use weft_core::buffer::frame;
 use weft_core::buffer::history::HistoryDigest;
 use weft_core::catalog::CatalogEntry;
-use weft_core::link::follow::{FollowedPosition, FollowerHistory, NamedWatermark};
+use weft_core::channel::recovery::WatermarkRecord;
+use weft_core::link::follow::{FollowedPosition, FollowerHistory};
 use weft_core::scn::Scn;
 use weft_core::stamp;
 use weft_core::stop::{Reason, StopCode};
@@ -95,23 +96,35 @@ impl History {
         Ok(self.args.ledger.blocking(move || store.save_log_files(&files)).await??)
     }
 
+    /// Saves the watermarks of directions into the instance, which the master has sent.
+    pub async fn save_watermarks(
+        &mut self,
+        records: Vec<WatermarkRecord>,
+        store: &Arc<dyn WatermarkStore>,
+    ) -> Result<(), CaptureError> {
+        if !records.is_empty() {
+            let store = store.clone();
+            let save = move || {
+                for (direction, stored) in records.into_iter().map(WatermarkRecord::into_stored) {
+                    store.save(&direction, stored);
+                }
+            };
+            self.args.ledger.blocking(save).await?;
+        }
+        Ok(())
+    }
+
     /// The master says how far everything is.
     pub async fn stand(
         &mut self,
         standing: FollowedPosition,
         watermarks: &Arc<dyn WatermarkStore>,
     ) -> Result<(), CaptureError> {
+        let FollowedPosition { scn, gtids, server_id, file, horizon, standstill, legacy_watermarks, .. } =
+            standing;
+        self.save_watermarks(legacy_watermarks.into_iter().map(WatermarkRecord::from).collect(), watermarks)
+            .await?;
         let args = &self.args;
-        let FollowedPosition {
-            scn,
-            gtids,
-            server_id,
-            file,
-            horizon,
-            reading_since: _,
-            standstill,
-            watermarks: moved,
-        } = standing;
         if let Some(gtids) = gtids
             && args.buffer.newest() == Some(scn)
         {
@@ -126,16 +139,6 @@ impl History {
                 ledger.sweep();
             }
         });
-        if !moved.is_empty() {
-            let watermarks = watermarks.clone();
-            let save = move || {
-                moved
-                    .into_iter()
-                    .map(NamedWatermark::stored)
-                    .for_each(|(name, one)| watermarks.save(&name, one));
-            };
-            args.ledger.blocking(save).await?;
-        }
         let gtid = args.reached.get().gtids.to_string();
         let standstill = standstill.map(|line| Reason::from_tagged(&line, StopCode::Other));
         args.board.update(|status| {

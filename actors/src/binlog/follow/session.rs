@@ -177,6 +177,9 @@ impl FollowSession<'_> {
             (ToFollower::Files(files), FollowStage::Following) => {
                 self.line.meanwhile(self.history.files(files)).await??;
             }
+            (ToFollower::Watermarks(records), FollowStage::Following) => {
+                self.line.meanwhile(self.history.save_watermarks(records, &self.args.watermarks)).await??;
+            }
             (ToFollower::Standing(standing), FollowStage::Following) => {
                 self.line.meanwhile(self.history.stand(standing, &self.args.watermarks)).await??;
             }

@@ -5,6 +5,7 @@ mod in_turn;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::watch;
 use weft_core::buffer::frame;
 use weft_core::buffer::history::HistoryDigest;
 use weft_core::channel::recovery::StoredWatermark;
@@ -24,6 +25,7 @@ use crate::testing::captured::{Logged, capture, capture_one};
 use crate::testing::site::{SiteNode, SitePipes};
 use crate::testing::store::ModelStore;
 use crate::testing::transactions::{scn, table_entry};
+use crate::upgrade::UpgradeGate;
 
 /// Transactions `from..=to`, of which some are heartbeats, some have parts, and most follow another change
 /// of the same key within the same second.
@@ -77,13 +79,24 @@ fn check(node: &SiteNode, alone: &SiteNode) {
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_begins_behind_the_masters_buffer_and_can_take_over_at_once() {
+    assert_follower_takes_over(UpgradeGate::default()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_gets_whole_watermarks_while_a_node_may_run_the_previous_release() {
+    let unheard = [("c".to_owned(), "sh".to_owned())].into();
+    assert_follower_takes_over(UpgradeGate::new(watch::channel(Arc::default()).1, unheard)).await;
+}
+
+async fn assert_follower_takes_over(upgrade: UpgradeGate) {
     let (log, site) = (log(1..=90), Arc::new(SitePipes::default()));
     let buffer = ModelBuffer::default();
     let mut a = SiteNode::start("a", Arc::new(buffer.clone()), ModelStore::default());
+    Arc::get_mut(&mut a.args).expect("nothing runs yet").upgrade = upgrade;
     a.capture().await;
     capture(&a.args, &log[..60]);
     buffer.forget_up_to(scn(50));
-    let mut watermark = StoredWatermark::of_listed(scn(7), Micros(7), Epoch(3), vec![scn(6)]);
+    let mut watermark = StoredWatermark::new(scn(7), Micros(7), Epoch(3), vec![scn(6)]);
     watermark.gtids.add_up_to(&PulledGtid {
         epoch: 1,
         series: GtidSeries(1),

@@ -34,7 +34,7 @@ fn target(server: &Server, channel: &str) -> ServerTarget {
 /// Takes the direction over, gives a table a side line, and joins that again.
 async fn part_and_join(target: &ServerTarget) -> Result<(), TargetError> {
     let start = Scn::of_transaction(1, 2, 3);
-    let stored = |at: &Recovered| StoredWatermark::of_listed(start, Micros::ZERO, at.epoch, Vec::new());
+    let stored = |at: &Recovered| StoredWatermark::new(start, Micros::ZERO, at.epoch, Vec::new());
     let (main, tables) =
         (stored(&target.recover(SHARDS, Some(start)).await?), vec![TableName::new("shop", "t")]);
     target

@@ -252,7 +252,7 @@ async fn nothing_that_moves_marks_waits_for_ever_for_a_server_that_freezes() {
     let server = installed(2, TARGET).await;
     let target = ServerTarget::new(TargetOptions { silence_max: Duration::from_secs(5), ..options(&server) });
     let epoch = target.recover(1, Some(Scn::ZERO)).await.expect("the target is free").epoch;
-    let main = StoredWatermark::of_listed(Scn::ZERO, Micros::ZERO, epoch, Vec::new());
+    let main = StoredWatermark::new(Scn::ZERO, Micros::ZERO, epoch, Vec::new());
     let tables = vec![TableName::new("shop", "t")];
     let part = Regroup::Part {
         main,
