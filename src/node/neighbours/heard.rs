@@ -22,11 +22,9 @@ pub type Heard = Arc<Mutex<HashMap<String, (StatusReport, Instant)>>>;
 pub struct NodeReport {
     #[serde(flatten)]
     pub report: StatusReport,
-    /// The node's clock, in microseconds since 1970; None: an older release does not say.
-    #[serde(default)]
-    pub clock_us: Option<u64>,
+    /// The node's clock, in microseconds since 1970.
+    pub clock_us: u64,
     /// [`NodeNews`], read apart: a node whose news are of a later release is still heard.
-    #[serde(default)]
     pub news: serde_json::Value,
 }
 

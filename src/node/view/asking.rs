@@ -72,9 +72,7 @@ async fn ask(state: &NodeState, peers: &dyn Peers, id: &str, address: &str) -> R
         stream.send(FromClient::StatusRequest).await?;
         let answered = timeout(ANSWER_MAX, answer(stream.as_mut())).await;
         let NodeReport { report, clock_us, news } = answered.map_err(late)??;
-        if let Some(theirs) = clock_us {
-            state.clocks.measured(id, asked, WallClock.now(), Micros(theirs));
-        }
+        state.clocks.measured(id, asked, WallClock.now(), Micros(clock_us));
         state.news.heard(id, news);
         state.heard(id, report);
         tokio::time::sleep(INTERVAL).await;

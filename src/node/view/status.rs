@@ -95,7 +95,7 @@ impl NodeState {
     /// The node's own part, as the other nodes are told.
     pub fn own_json(&self) -> String {
         let news = self.news.own_json();
-        let told = NodeReport { report: self.own(), clock_us: Some(WallClock.now().0), news };
+        let told = NodeReport { report: self.own(), clock_us: WallClock.now().0, news };
         serde_json::to_string(&told).expect("plain data is always JSON")
     }
 

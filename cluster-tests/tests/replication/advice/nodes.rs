@@ -11,7 +11,7 @@ use weft_core::stop::StopCode;
 
 use super::tables::copy_again;
 use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, wait_rows};
-use crate::refill::purge;
+use crate::refill::{purge, wait_captured};
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20))";
 const ROWS: &str = "SELECT * FROM shop.t ORDER BY id";
@@ -82,26 +82,22 @@ async fn what_is_purged_is_not_missed_once_a_node_runs_that_had_come_further() {
 }
 
 #[tokio::test]
-async fn keys_that_the_released_build_could_not_weigh_go_both_ways_once_its_site_is_upgraded() {
-    let test = "keys_that_the_released_build_could_not_weigh";
+async fn a_change_that_the_first_release_buffered_with_another_key_hash_is_skipped_and_copied() {
+    let test = "a_change_that_the_first_release_buffered";
     let Some(released) = first_release(test).filter(|_| Flavour::MariaDb11.is_there(test)) else { return };
     let table = "CREATE TABLE t (id VARCHAR(9) PRIMARY KEY) COLLATE utf8mb4_uca1400_ai_ci";
     let mut pair = Pair::servers_of([Flavour::MariaDb11; 2], table, "", BOTH_WAYS).await;
-    // A channel starts for the first time only if its source's node can check it, which that release cannot.
     pair.deployment.sites.iter_mut().for_each(|site| site.program.clone_from(&released));
     pair.deployment.start_all().await;
     assert_eq!(pair.deployment.terminate(BJ), Some(0));
-    pair.deployment.sites[BJ].program = program();
-    pair.deployment.start(BJ);
-    pair.deployment.wait_ready(BJ).await;
     pair.sh.execute("INSERT INTO shop.t VALUES ('a')").await;
-    let advised = "Upgrade the nodes of the source's site";
-    pair.stop(StopCode::UnusableKey, &["shop.t", advised]).await;
+    wait_captured(&pair.deployment, &pair.sh).await;
     assert_eq!(pair.deployment.terminate(SH), Some(0));
-    pair.deployment.sites[SH].program = program();
-    pair.deployment.start(SH);
-    pair.deployment.wait_ready(SH).await;
-    pair.stop(StopCode::UnusableKey, &["shop.t", advised]).await;
+    for site in [SH, BJ] {
+        pair.deployment.sites[site].program = program();
+        pair.deployment.start(site);
+    }
+    pair.stop(StopCode::UnusableKey, &["shop.t", "earlier release"]).await;
     pair.channel("skip");
     copy_again(&pair, "shop.t").await;
     pair.sh.execute("INSERT INTO shop.t VALUES ('b')").await;
