@@ -44,6 +44,11 @@ async fn two_sites_go_over_one_by_one_while_both_write_the_same_rows() {
         pair.go_over(site, &program()).await;
         pair.bj.execute(&large(number + 2)).await;
         wait_equal(&[&pair.sh, &pair.bj], &["shop.large"]).await;
+        // Marks get the new format when the last node is upgraded, and not before.
+        let is_upgraded = if site == SH { "1" } else { "0" };
+        for server in [&pair.sh, &pair.bj] {
+            wait_rows(server, "SELECT MAX(ASCII(body)) >= 5 FROM weft.mark", &[is_upgraded]).await;
+        }
     }
     let journals = finish(writers).await;
     pair.assert_equal(&journals).await;

@@ -1,8 +1,12 @@
-//! What a ledger knows of [answers](crate::sink::answers).
+//! What the ledger records about [compensating writes](crate::sink::answers), and when versions leave room for them.
 //!
-//! It has each site's last answer to a row, which tells of the row's newest version. Where that answers another answer, the steps in
-//! between may never have come here: so it has a key of its own. Those are few, as they need three kinds of tables, or two that each
-//! have a column more.
+//! The ledger has each site's last compensating write to a row. If that write compensates for another one, the steps in
+//! between may never have arrived, so it gets a key of its own. This is rare, because it takes three different definitions
+//! of a table, or two that each have an extra column.
+//!
+//! Versions leave room on the day on which a mark asks for it, and on the next. The switch is in the binlog, and not at a
+//! stored SCN, because a transaction gets another SCN when it is read again from a promoted replica. It must still get the
+//! same version. For the same reason, binlog from older releases keeps its versions.
 
 use super::{Ledger, LedgerView};
 use crate::instance::InstanceId;
@@ -26,11 +30,10 @@ fn day_us(window_us: u64) -> u64 {
     (window_us / 2).clamp(1, DAY_US)
 }
 
-/// A mark that makes changes leave [room](ANSWERS_ROOM_US) today and tomorrow, before any answer has arrived.
+/// A mark that makes changes leave [room](ANSWERS_ROOM_US) today and tomorrow, before any compensating write has arrived.
 ///
-/// An instance among three or more writes it into its own binlog. Stamps thus stay a function of the binlog: older binlog gets the
-/// stamps that it had, and every release that knows answers reads the mark alike. It tells of an answer at the beginning of time, so
-/// that no version is taken for one.
+/// An instance that needs the room writes this mark into its own binlog. It names [`LAST_ANSWERED`] with the earliest
+/// possible time, so that no real version is taken for a compensating write. Release e7a59f37 reads it in the same way.
 pub fn room_mark(instance: InstanceId) -> Mark {
     let named = vec![Named { version: Version::new(Micros(1), instance), keys: vec![LAST_ANSWERED] }];
     Mark { named, ..Mark::at(instance, Scn::ZERO, Micros::ZERO) }

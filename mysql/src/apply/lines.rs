@@ -1,7 +1,7 @@
-//! `weft.line`: the side lines of the directions into an instance. The table is made with the first of them.
+//! Stores the held-table queues (side lines) of the directions into an instance, in `weft.line`. That table is created
+//! with the first queue.
 //!
-//! While a direction has any, one more row stands among its marks, without a body. A release that knows no side lines
-//! cannot read it, and so does not take the direction over: it would go on behind what the held tables lack.
+//! While a direction has any queue, `weft.mark` also has the row [`LINES_GUARD`] for it.
 
 use weft_actors::ports::TargetError;
 use weft_core::channel::recovery::StoredWatermark;

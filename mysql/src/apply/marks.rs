@@ -1,4 +1,4 @@
-//! The rows of `weft.mark` of one line of a direction, and the side lines that stand beside them.
+//! Reads and writes the rows of `weft.mark` for one line of a direction, and reads the direction's held-table queues.
 
 use weft_actors::ports::TargetError;
 use weft_core::hold::line::{LineId, SideLine, SideLines};
@@ -11,7 +11,10 @@ use super::TargetOptions;
 use crate::ask::Ask;
 use crate::conn::Conn;
 
-/// The shard of the row that says that the direction has side lines.
+/// The shard number of a row without a body, which exists while the direction has held-table queues.
+///
+/// `weft.line` is read only if this row exists. If the queues are then missing from that table, the direction stops instead
+/// of continuing without the held changes. Release e7a59f37 relies on the row in the same way.
 pub const LINES_GUARD: u16 = u16::MAX;
 
 fn failed(options: &TargetOptions, error: &mysql_async::Error) -> TargetError {

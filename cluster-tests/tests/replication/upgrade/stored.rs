@@ -11,7 +11,8 @@ use cluster_tests::oracle;
 use cluster_tests::servers::{Flavour, Server};
 use cluster_tests::workload::{TABLES_SQL, WorkloadWriter};
 
-use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, insert_many};
+use crate::copy::weft;
+use crate::pair::{BJ, BOTH_WAYS, ONE_WAY, Pair, SH, insert_many, wait_rows};
 use crate::refill::{QUICK_HEARTBEAT, purge, terminate_during_heartbeat, wait_captured};
 use crate::start_over_dump::load;
 
@@ -54,6 +55,33 @@ async fn capture_goes_on_by_gtid_where_the_last_file_that_the_released_build_rea
     pair.sh.execute("FLUSH BINARY LOGS").await;
     purge(&pair.sh).await;
     assert_delivered(&mut pair).await;
+}
+
+#[tokio::test]
+async fn rows_that_lost_conflicts_are_replayed_whichever_release_recorded_them() {
+    let Some(released) = released("rows_that_lost_conflicts_are_replayed") else { return };
+    let mut pair = Pair::servers("CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(20))", "", BOTH_WAYS).await;
+    pair.deployment.sites.iter_mut().for_each(|site| site.program.clone_from(&released));
+    pair.deployment.start_all().await;
+    for (id, build) in [(1, released), (2, program())] {
+        assert_eq!([SH, BJ].map(|site| pair.deployment.terminate(site)), [Some(0); 2]);
+        pair.sh.execute(&format!("INSERT INTO shop.t VALUES ({id}, 'lost')")).await;
+        let later = "SET timestamp = UNIX_TIMESTAMP() + 5";
+        pair.bj.execute(&format!("{later}; INSERT INTO shop.t VALUES ({id}, 'won')")).await;
+        pair.deployment.sites.iter_mut().for_each(|site| site.program.clone_from(&build));
+        pair.deployment.start_all().await;
+        for server in [&pair.sh, &pair.bj] {
+            wait_rows(server, "SELECT COUNT(*) FROM weft.conflict", &[&id.to_string()]).await;
+        }
+    }
+    pair.untroubled(SH, "bj.main").await;
+    pair.untroubled(BJ, "sh.main").await;
+    for id in pair.bj.text("SELECT id FROM weft.conflict").await {
+        weft(&pair.deployment, &format!("conflicts replay bj.main {id}"), 0).await;
+    }
+    for server in [&pair.sh, &pair.bj] {
+        wait_rows(server, "SELECT * FROM shop.t ORDER BY id", &["1|lost", "2|lost"]).await;
+    }
 }
 
 /// A history that is kept with the tests, for who has no released program. That program wrote it, by
