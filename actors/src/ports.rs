@@ -1,271 +1,44 @@
-//! What the actors need of the world, as traits. The node gives them MySQL, mmap and TCP; the
-//! simulation gives them models.
+//! The traits through which actors reach the outside world. A node implements them with database servers, files and
+//! TCP connections. The simulator implements them with models.
 
 pub mod archive;
 pub mod holding;
 mod peers;
+mod source;
 mod store;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use weft_core::binlog::begin::{BinlogPlace, StartAt};
-use weft_core::binlog::epochs::{Beginning, EarlierEpochs};
-use weft_core::binlog::events::Events;
-use weft_core::binlog::primary::{Candidate, LastCaptured};
-use weft_core::binlog::programs::{ProgramEntry, StoredProgram};
 use weft_core::buffer::history::HistoryDigest;
-use weft_core::cascade::{CascadeGraph, CascadeKey};
-use weft_core::catalog::{CatalogEntry, CatalogId, ForeignKey, UniqueKey};
+use weft_core::cascade::CascadeGraph;
+use weft_core::catalog::{CatalogEntry, CatalogId};
 use weft_core::channel::order::OrderedTables;
 use weft_core::channel::recovery::StoredWatermark;
 use weft_core::channel::statement::Taken;
-use weft_core::gtid::GtidPosition;
 use weft_core::hold::line::SideLines;
 use weft_core::mark::{Epoch, Mark};
 use weft_core::scn::LogPosition;
 use weft_core::scn::Scn;
 use weft_core::sink::step::{Outcome, Step};
-use weft_core::stamp::ClockQuestion;
 use weft_core::stop::{Reason, Stop, StopCode, StopKind};
-use weft_core::tables::{NameCase, TableFilter, TableName};
 use weft_core::time::Micros;
 use weft_core::transaction::Transaction;
 use weft_core::unverified::Doubt;
 
 use crate::board::Board;
 pub use peers::{Answers, CallError, Calls, PeerError, PeerStream, Peers};
+pub use source::{
+    ArchivedStretch, CaptureStart, ChannelStart, ColumnFacts, EpochStart, EventStream, ServerFiles, Source,
+    SourceError, SourceIdentity, SourceMetadata, SourceReader, SourceWriter, StreamFrom, TableFacts,
+};
 pub use store::{CaptureStore, Spill, SpilledChunks, StoreError};
 
 /// Reads and serves the time.
 pub trait Clock: Send + Sync {
     /// Wall-clock time.
     fn now(&self) -> Micros;
-}
-
-/// A source instance.
-pub trait Source: Send + Sync {
-    /// Finds the instance's primary, which all other calls go to from then on: who answers, and how far
-    /// its binlog has come. `last` is what was captured before.
-    fn identify(&self, last: Option<LastCaptured>) -> BoxFuture<'_, Result<SourceIdentity, SourceError>>;
-    /// Waits until the server that answers is not the primary any more and another one is, or why none
-    /// may be. `last` says what was captured whenever that is asked for.
-    fn moved(&self, last: Arc<dyn Fn() -> LastCaptured + Send + Sync>) -> BoxFuture<'_, ()>;
-    /// Opens the binlog dump of the server with this id: a place in its history says nothing at another
-    /// one, and the address may lead there meanwhile. Events come in canonical form, checksums verified.
-    fn stream(
-        &self,
-        from: StreamFrom,
-        server_id: u32,
-    ) -> BoxFuture<'_, Result<Box<dyn EventStream>, SourceError>>;
-    /// The same from the archive, also of a server that is gone; None: that has not got it.
-    fn archived(&self, _from: &StreamFrom, _server_id: u32) -> Option<ArchivedStretch> {
-        None
-    }
-    /// What the server says of a table now; None if it is not there (any more).
-    fn describe<'a>(&'a self, table: &'a TableName)
-    -> BoxFuture<'a, Result<Option<TableFacts>, SourceError>>;
-    /// The views, triggers or routines that are there now, as far as the account sees them.
-    fn programs<'a>(&'a self, _: &'a ProgramEntry) -> BoxFuture<'a, Result<Vec<StoredProgram>, SourceError>> {
-        Box::pin(std::future::ready(Ok(Vec::new())))
-    }
-    /// The cascading foreign keys of these tables now, sorted. There are none if the server logs cascades.
-    fn unlogged_cascades<'a>(
-        &'a self,
-        _: &'a [TableFilter],
-    ) -> BoxFuture<'a, Result<Vec<CascadeKey>, SourceError>> {
-        Box::pin(std::future::ready(Ok(Vec::new())))
-    }
-    /// Where the instance's captured history begins; None: nothing was captured ever, and nothing is
-    /// written now: places in the binlog are looked for first. Creates what is missing of Weft's schema
-    /// otherwise.
-    fn history(&self) -> BoxFuture<'_, Result<Option<CaptureStart>, SourceError>>;
-    /// Creates Weft's schema where it is missing, and writes where the history begins, the first time: at
-    /// that place, or where the binlog ends now.
-    fn begin(&self, at: Option<BinlogPlace>) -> BoxFuture<'_, Result<CaptureStart, SourceError>>;
-    /// Finds the place in the binlog at which a channel is told to begin.
-    fn locate<'a>(&'a self, start: &'a StartAt) -> BoxFuture<'a, Result<BinlogPlace, SourceError>>;
-    /// Stores in the instance that its history goes on under another server, in the next epoch, so that
-    /// a node without memory begins there.
-    ///
-    /// # Errors
-    /// `Unreachable` also where another node has begun this epoch or a later one: history is to be asked for
-    /// again.
-    fn begin_epoch(&self, epoch: EpochStart) -> BoxFuture<'_, Result<(), SourceError>>;
-    /// Where the channel began; None: it did not yet.
-    fn channel_start<'a>(
-        &'a self,
-        channel: &'a str,
-    ) -> BoxFuture<'a, Result<Option<ChannelStart>, SourceError>>;
-    /// Stores where the channel begins; what was stored before stays. Gives what is stored.
-    fn begin_channel<'a>(
-        &'a self,
-        channel: &'a str,
-        start: ChannelStart,
-    ) -> BoxFuture<'a, Result<ChannelStart, SourceError>>;
-    /// The binlog files that the server has.
-    fn files(&self) -> BoxFuture<'_, Result<ServerFiles, SourceError>>;
-    /// How the server compares names of tables.
-    fn name_case(&self) -> BoxFuture<'_, Result<NameCase, SourceError>> {
-        Box::pin(std::future::ready(Ok(NameCase::Matters)))
-    }
-    /// The tables whose changes a filter keeps out of the binlog, Weft's marks among them.
-    fn unlogged_tables(&self) -> BoxFuture<'_, Result<Vec<TableName>, SourceError>> {
-        Box::pin(std::future::ready(Ok(Vec::new())))
-    }
-    /// Durably marks tables as unverified in every channel from or to the instance.
-    fn mark_unverified<'a>(&'a self, _doubt: &'a Doubt) -> BoxFuture<'a, Result<(), SourceError>> {
-        Box::pin(std::future::ready(Ok(())))
-    }
-    /// What the server's clock said when any node asked this first.
-    fn clock(&self, question: ClockQuestion) -> BoxFuture<'_, Result<Micros, SourceError>>;
-    /// Writes a transaction that has only this mark, for the readers of the binlog.
-    fn log_mark(&self, _mark: Mark) -> BoxFuture<'_, Result<(), SourceError>> {
-        Box::pin(std::future::ready(Ok(())))
-    }
-    /// Writes the instance's heartbeat row; gives the server id, which can be set while a server runs.
-    fn heartbeat(&self, now: Micros) -> BoxFuture<'_, Result<u32, SourceError>>;
-}
-
-/// Who answers behind an instance's address.
-#[derive(Debug, Clone, PartialEq)]
-pub struct SourceIdentity {
-    pub server: Candidate,
-    /// As `SELECT VERSION()` says it.
-    pub version: String,
-    /// Name of the binlog file being written, and the position in it.
-    pub file: String,
-    pub position: u64,
-}
-
-/// The binlog files of a server.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ServerFiles {
-    pub server_id: u32,
-    /// Where each ends, the oldest first.
-    pub ends: Vec<LogPosition>,
-}
-
-/// Where the captured history of an instance begins; kept in the instance itself, so that a node
-/// that lost its data directory can read the same history again.
-#[derive(Debug, Clone, PartialEq)]
-pub struct CaptureStart {
-    /// SCN epoch of the server that the instance's history is captured from.
-    pub epoch: u32,
-    pub server_id: u32,
-    /// File number 0: the epoch begins after `gtid`, wherever that is in the files.
-    pub file: String,
-    pub position: u64,
-    pub gtid: GtidPosition,
-    /// Versions up to this time may be from earlier epochs; 0 in the first.
-    pub versions_to: Micros,
-    /// As far as they were noted.
-    pub earlier: EarlierEpochs,
-    /// It was written just now: the instance had no history with Weft.
-    pub new: bool,
-}
-
-impl CaptureStart {
-    /// What the next epoch has before it.
-    pub fn epochs(&self) -> EarlierEpochs {
-        let newest = Beginning { epoch: self.epoch, is_anew: self.position > 0, gtids: self.gtid.clone() };
-        self.earlier.clone().then(newest)
-    }
-}
-
-/// Where a channel begins; kept in the instance that it reads from.
-#[derive(Debug, Clone, PartialEq)]
-pub struct ChannelStart {
-    /// Exclusive.
-    pub after: Scn,
-    /// What the configuration said then; None: now.
-    pub asked: Option<StartAt>,
-}
-
-/// Where an epoch begins that is not the first.
-#[derive(Debug, Clone, PartialEq)]
-pub struct EpochStart {
-    pub epoch: u32,
-    pub server_id: u32,
-    /// Names of binlog files without the number.
-    pub log_base: String,
-    /// File number 0: behind `gtid`, wherever that is.
-    pub at: LogPosition,
-    /// What was captured under the epochs before.
-    pub gtid: GtidPosition,
-    /// The newest version that was.
-    pub versions_to: Micros,
-    pub earlier: EarlierEpochs,
-}
-
-/// What an archive has of one server, from a place on.
-pub struct ArchivedStretch {
-    /// Behind the last of them comes `Unreachable`.
-    pub events: Box<dyn EventStream>,
-    /// Where they end in that server's files, and the GTIDs there.
-    pub end: LogPosition,
-    pub gtids: GtidPosition,
-}
-
-/// Where a binlog dump begins.
-#[derive(Debug, Clone, PartialEq)]
-pub enum StreamFrom {
-    /// At a position, which must be the end of a transaction or of a file's head (4).
-    Position { file: String, position: u64 },
-    /// After these GTIDs.
-    Gtid(GtidPosition),
-}
-
-/// A binlog dump. Dropping it closes the connection.
-pub trait EventStream: Send {
-    /// The next events that are there: at least one, waiting if need be, and as many more as came
-    /// with it, up to some thousand. Each is header and body without checksum.
-    fn next(&mut self) -> BoxFuture<'_, Result<&Events, SourceError>>;
-}
-
-/// Why a source could not serve.
-#[derive(Debug, Clone, PartialEq, thiserror::Error)]
-pub enum SourceError {
-    /// Connection refused, lost, timed out: try again, for ever.
-    #[error("{0}")]
-    Unreachable(String),
-    /// The binlog at our position is gone (error 1236 and its kin).
-    #[error("{0}")]
-    Purged(Reason),
-    /// Rights, settings, an event with a wrong checksum: a person must see to it.
-    #[error("{0}")]
-    Refused(Reason),
-}
-
-impl SourceError {
-    pub fn reason(&self) -> Reason {
-        match self {
-            SourceError::Unreachable(text) => StopCode::DatabaseUnavailable.because(text),
-            SourceError::Purged(reason) | SourceError::Refused(reason) => reason.clone(),
-        }
-    }
-}
-
-/// What the server says of a table: see [`weft_core::catalog::Column`] for the fields.
-#[derive(Debug, Clone, PartialEq)]
-pub struct TableFacts {
-    pub columns: Vec<ColumnFacts>,
-    /// Indexes into `columns`, in key order.
-    pub primary_key: Vec<u16>,
-    pub unique_keys: Vec<UniqueKey>,
-    pub foreign_keys: Vec<ForeignKey>,
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub struct ColumnFacts {
-    pub name: String,
-    pub column_type: String,
-    /// Collation id; 63 for binary strings, 0 if not a character column.
-    pub collation: u16,
-    pub nullable: bool,
-    pub default: Option<String>,
-    pub generated: bool,
 }
 
 /// The event buffer of one instance on this node. Append and read do not wait for disks; they run

@@ -118,7 +118,7 @@ async fn unlogged(conn: &mut Conn, filters: Vec<TableFilter>) -> Result<Vec<Casc
     Ok(of_tables(conn, &filters).await?.into_iter().filter(CascadeKey::acts).collect())
 }
 
-/// See [`weft_actors::ports::Source::unlogged_cascades`].
+/// See [`weft_actors::ports::SourceMetadata::unlogged_cascades`].
 pub(super) async fn at(lane: &Lane, filters: &[TableFilter]) -> Result<Vec<CascadeKey>, SourceError> {
     lane.run("reading foreign keys", |conn| unlogged(conn, filters.to_vec()).boxed()).await
 }

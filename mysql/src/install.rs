@@ -218,7 +218,7 @@ fn unless_column_lacks<T: Default>(result: Result<T, mysql_async::Error>) -> Res
     }
 }
 
-/// See [`weft_actors::ports::Source::begin_epoch`]. Only at that very server, and over no later epoch.
+/// See [`weft_actors::ports::SourceWriter::begin_epoch`]. Only at that very server, and over no later epoch.
 pub(super) async fn begin_epoch(lane: &Lane, instance: &str, start: EpochStart) -> Result<(), SourceError> {
     let EpochStart { epoch, server_id, log_base, at, gtid, versions_to, earlier } = start;
     let (file, gtid) = (log_name(&log_base, at.log_index), gtid.to_string());

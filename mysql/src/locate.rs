@@ -36,7 +36,7 @@ pub(super) struct BinlogFile {
     pub size: u64,
 }
 
-/// See [`weft_actors::ports::Source::locate`].
+/// See [`weft_actors::ports::SourceReader::locate`].
 pub(super) async fn locate(
     lane: &Lane,
     ids: &ReplicaIds,
@@ -60,7 +60,7 @@ pub(super) async fn locate(
     }
 }
 
-/// See [`weft_actors::ports::Source::files`].
+/// See [`weft_actors::ports::SourceReader::files`].
 pub(super) async fn files(lane: &Lane) -> Result<ServerFiles, SourceError> {
     let binlog = lane.run("listing the binlog files", |conn| read_binlog(conn).boxed()).await?;
     let end = |file: &BinlogFile| {

@@ -18,7 +18,7 @@ const VIEW: &str =
 const TRIGGERS: &str = "SELECT ACTION_STATEMENT FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = ? AND EVENT_OBJECT_TABLE = ?";
 const ROUTINES: &str = "SELECT ROUTINE_DEFINITION FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = ? AND ROUTINE_NAME = ?";
 
-/// See [`weft_actors::ports::Source::programs`].
+/// See [`weft_actors::ports::SourceMetadata::programs`].
 pub(super) async fn at(lane: &Lane, entry: &ProgramEntry) -> Result<Vec<StoredProgram>, SourceError> {
     // What a server cannot show stops directions at one change, and not the capture.
     let or_hidden = |read| match read {

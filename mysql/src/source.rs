@@ -1,4 +1,4 @@
-//! A MariaDB or MySQL server as a source instance.
+//! Implements all three parts of a [source](weft_actors::ports::Source) with a MariaDB or MySQL server.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,8 +9,8 @@ use weft_actors::archive::history;
 use weft_actors::node::progress::ProgressReporter;
 use weft_actors::ports::archive::Archive;
 use weft_actors::ports::{
-    ArchivedStretch, CaptureStart, ChannelStart, EpochStart, EventStream, ServerFiles, Source, SourceError,
-    SourceIdentity, StreamFrom, TableFacts,
+    ArchivedStretch, CaptureStart, ChannelStart, EpochStart, EventStream, ServerFiles, SourceError,
+    SourceIdentity, SourceMetadata, SourceReader, SourceWriter, StreamFrom, TableFacts,
 };
 use weft_core::binlog::begin::{BinlogPlace, StartAt};
 use weft_core::binlog::primary::LastCaptured;
@@ -35,9 +35,9 @@ use super::stream::{self, EventForm, ReplicaIds};
 use super::{binlog_store, describe, heartbeat, install, locate, names, programs, unverified};
 
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(30);
-/// Short: a heartbeat that comes late says nothing.
+/// This is short, because a late heartbeat is of no use for measuring lag.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How often it is asked whether the server is still the primary.
+/// How often the node checks whether the server is still the primary.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 
 /// A server as a source instance. Keeps two connections (one for questions, one for the
@@ -48,7 +48,7 @@ pub struct ServerSource {
     node: String,
     servers: Arc<Servers>,
     control: Lane,
-    /// Its own, so that no long question delays it.
+    /// Heartbeats have their own connection, so that a slow query does not delay them.
     heartbeat: Lane,
     replicas: ReplicaIds,
     described: Arc<Described>,
@@ -63,7 +63,7 @@ impl ServerSource {
         ServerSource::among(Arc::new(Servers::new(instance, vec![endpoint])), instance, node)
     }
 
-    /// The same with the servers of the instance, which others may share.
+    /// An instance with several servers. The list may be shared with other users of the instance.
     pub fn among(servers: Arc<Servers>, instance: &str, node: &str) -> ServerSource {
         ServerSource {
             instance: instance.to_owned(),
@@ -78,21 +78,19 @@ impl ServerSource {
         }
     }
 
-    /// The same with what has the files that the server has purged.
+    /// Reads from the archive when the server has purged a binlog file.
     #[must_use]
     pub fn with_archive(self, archive: Option<Arc<dyn Archive>>) -> ServerSource {
         ServerSource { archive, ..self }
     }
 
-    /// The same with heartbeats that say how far the instance has applied the others.
+    /// Adds to each heartbeat how far the instance has applied the changes of other instances.
     #[must_use]
     pub fn with_reporter(self, reporter: Option<ProgressReporter>) -> ServerSource {
         ServerSource { reporter, ..self }
     }
-}
 
-impl ServerSource {
-    /// Asks the server that is captured now; it answers and takes writes.
+    /// Whether the server with this id still responds and accepts writes.
     async fn is_still_primary(&self, server_id: u32) -> bool {
         let sql = format!("SELECT @@GLOBAL.server_id, {IS_OPEN}");
         let asked: Result<Option<(u32, u8)>, SourceError> = self
@@ -105,7 +103,7 @@ impl ServerSource {
     }
 }
 
-impl Source for ServerSource {
+impl SourceReader for ServerSource {
     fn identify(&self, last: Option<LastCaptured>) -> BoxFuture<'_, Result<SourceIdentity, SourceError>> {
         async move {
             let found = self.servers.find_to_read(last.as_ref()).await?;
@@ -158,6 +156,16 @@ impl Source for ServerSource {
         Some(stretch)
     }
 
+    fn locate<'a>(&'a self, start: &'a StartAt) -> BoxFuture<'a, Result<BinlogPlace, SourceError>> {
+        locate::locate(&self.control, &self.replicas, start).boxed()
+    }
+
+    fn files(&self) -> BoxFuture<'_, Result<ServerFiles, SourceError>> {
+        locate::files(&self.control).boxed()
+    }
+}
+
+impl SourceMetadata for ServerSource {
     fn describe<'a>(
         &'a self,
         table: &'a TableName,
@@ -179,16 +187,22 @@ impl Source for ServerSource {
         cascades::at(&self.control, tables).boxed()
     }
 
+    fn name_case(&self) -> BoxFuture<'_, Result<NameCase, SourceError>> {
+        self.control.run("reading lower_case_table_names", |conn| names::name_case(conn).boxed()).boxed()
+    }
+
+    fn unlogged_tables(&self) -> BoxFuture<'_, Result<Vec<TableName>, SourceError>> {
+        self.control.run("reading the binlog filters", |conn| unlogged_tables(conn).boxed()).boxed()
+    }
+}
+
+impl SourceWriter for ServerSource {
     fn history(&self) -> BoxFuture<'_, Result<Option<CaptureStart>, SourceError>> {
         install::history(&self.control, &self.instance).boxed()
     }
 
     fn begin(&self, at: Option<BinlogPlace>) -> BoxFuture<'_, Result<CaptureStart, SourceError>> {
         install::begin(&self.control, &self.instance, at).boxed()
-    }
-
-    fn locate<'a>(&'a self, start: &'a StartAt) -> BoxFuture<'a, Result<BinlogPlace, SourceError>> {
-        locate::locate(&self.control, &self.replicas, start).boxed()
     }
 
     fn begin_epoch(&self, epoch: EpochStart) -> BoxFuture<'_, Result<(), SourceError>> {
@@ -208,18 +222,6 @@ impl Source for ServerSource {
         start: ChannelStart,
     ) -> BoxFuture<'a, Result<ChannelStart, SourceError>> {
         install::begin_channel(&self.control, &self.instance, channel, start).boxed()
-    }
-
-    fn files(&self) -> BoxFuture<'_, Result<ServerFiles, SourceError>> {
-        locate::files(&self.control).boxed()
-    }
-
-    fn name_case(&self) -> BoxFuture<'_, Result<NameCase, SourceError>> {
-        self.control.run("reading lower_case_table_names", |conn| names::name_case(conn).boxed()).boxed()
-    }
-
-    fn unlogged_tables(&self) -> BoxFuture<'_, Result<Vec<TableName>, SourceError>> {
-        self.control.run("reading the binlog filters", |conn| unlogged_tables(conn).boxed()).boxed()
     }
 
     fn mark_unverified<'a>(&'a self, doubt: &'a Doubt) -> BoxFuture<'a, Result<(), SourceError>> {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use weft_actors::ports::{Source, SourceError};
+use weft_actors::ports::{SourceError, SourceReader};
 use weft_core::binlog::begin::StartAt;
 
 use super::facts::InstanceFacts;

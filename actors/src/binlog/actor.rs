@@ -166,7 +166,7 @@ impl ReplicatorState {
         task::spawn_in(&mut self.helpers, async move {
             let _kept_for_good = turn.lock().await;
             if args.board.get().running
-                && let Ok(files) = args.source.files().await
+                && let Ok(files) = args.source.reader.files().await
                 && let Some(end) = files.ends.last()
             {
                 args.ledger.passed_while_it_reads(files.server_id, *end, READS_NO_MORE).await;

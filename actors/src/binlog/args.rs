@@ -78,7 +78,7 @@ pub struct ReplicatorArgs {
     /// Full name, `site.instance`.
     pub instance: String,
     pub id: InstanceId,
-    pub source: Arc<dyn Source>,
+    pub source: Source,
     pub buffer: Arc<dyn EventBuffer>,
     pub store: Arc<dyn CaptureStore>,
     pub ledger: Arc<SharedLedger>,

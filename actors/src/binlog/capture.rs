@@ -44,7 +44,7 @@ pub async fn run(
     place: Place,
     mut stands: bool,
 ) -> Result<Infallible, CaptureError> {
-    let mut stream = args.source.stream(place.from.clone(), place.server_id).await?;
+    let mut stream = args.source.reader.stream(place.from.clone(), place.server_id).await?;
     args.ledger.write(|ledger| ledger.set_window(args.conflict_window.as_micros() as u64));
     if !stands {
         gets_on(args);
@@ -56,7 +56,7 @@ pub async fn run(
     let mut output = ToBuffer { args: args.clone(), metrics: metrics.clone(), leaps: LeapGuard::default() };
     let (reached, server_id) = (args.reached.clone(), place.server_id);
     let last = move || LastCaptured { server_id, gtids: reached.get().gtids };
-    let mut moved = args.source.moved(Arc::new(last));
+    let mut moved = args.source.reader.moved(Arc::new(last));
     // A task of its own: it would keep the connection that the pipe asks by while it is not polled.
     let mut beyond = JoinSet::new();
     task::spawn_in(&mut beyond, readers::one_is_beyond(args.clone(), place.epoch, server_id));

@@ -31,13 +31,14 @@ pub(super) async fn begin_anew_if_told(args: &Arc<ReplicatorArgs>) -> Result<Opt
     if !args.board.get().begins_anew {
         return Ok(None);
     }
-    let now = args.source.identify(None).await?;
+    let now = args.source.reader.identify(None).await?;
     let Some((log_base, log_index)) = split_log_name(&now.file) else { return Ok(None) };
     // The GTIDs that a busy server lists are a moment off its position. They must do where the file is damaged.
-    let exact = args.source.locate(&StartAt::File { file: now.file.clone(), position: now.position }).await;
+    let exact =
+        args.source.reader.locate(&StartAt::File { file: now.file.clone(), position: now.position }).await;
     // A server that was set back has an older epoch than readers have seen.
     let seen = args.tip().epoch.max(args.readers.borrow().newest_epoch());
-    let stored = args.source.begin(None).await?;
+    let stored = args.source.writer.begin(None).await?;
     let start = EpochStart {
         epoch: stored.epoch.max(seen) + 1,
         server_id: now.server.server_id,
@@ -54,7 +55,7 @@ pub(super) async fn begin_anew_if_told(args: &Arc<ReplicatorArgs>) -> Result<Opt
     );
     let begun =
         Reached { scn: Scn::of_transaction(start.epoch, log_index, now.position), gtids: start.gtid.clone() };
-    args.source.begin_epoch(start).await?;
+    args.source.writer.begin_epoch(start).await?;
     let this = args.clone();
     let begun = args.ledger.blocking(move || keep_the_ledger_alone(&this, begun)).await??;
     args.board.update(|status| (status.begins_anew, status.standstill) = (false, None));

@@ -25,7 +25,7 @@ pub async fn keep_writing(args: &ReplicatorArgs, interval: Duration, turn: &Mute
             continue;
         }
         let _turn = turn.lock().await;
-        match args.source.heartbeat(args.clock.now()).await {
+        match args.source.writer.heartbeat(args.clock.now()).await {
             Ok(server_id) => args.board.update(|status| status.server_id = server_id),
             Err(error) => {
                 tracing::debug!(%error, "cannot write the heartbeat");
@@ -59,7 +59,7 @@ fn room_renewal(args: &ReplicatorArgs) -> Duration {
 
 /// False if it failed.
 async fn write_room_mark(args: &ReplicatorArgs) -> bool {
-    let written = args.source.log_mark(room_mark(args.id)).await;
+    let written = args.source.writer.log_mark(room_mark(args.id)).await;
     written
         .inspect_err(|error| tracing::debug!(%error, "cannot write the mark that reserves versions"))
         .is_ok()

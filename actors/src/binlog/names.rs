@@ -17,7 +17,7 @@ pub async fn name_case(args: &ReplicatorArgs) -> Result<NameCase, SourceError> {
     let shows = |item: &CatalogItem| matches!(item, CatalogItem::Table(table) if has_capitals(&table.name));
     match tables.iter().any(|entry| shows(&entry.what)) {
         true => Ok(NameCase::Matters),
-        false => args.source.name_case().await,
+        false => args.source.metadata.name_case().await,
     }
 }
 

@@ -144,7 +144,7 @@ impl Pipe {
             }
             CaptureEffect::MarkUnverified(doubt) => {
                 if let Some(marked) = self.marked.as_mut().filter(|marked| !marked.contains(&doubt)) {
-                    self.args.source.mark_unverified(&doubt).await?;
+                    self.args.source.writer.mark_unverified(&doubt).await?;
                     marked.push(doubt);
                 }
             }
@@ -162,15 +162,15 @@ impl Pipe {
                 {
                     add_to_catalog(self.args.buffer.as_ref(), began, note)?;
                 }
-                let facts = self.args.source.describe(&table).await?;
+                let facts = self.args.source.metadata.describe(&table).await?;
                 self.engine.described(facts.map(shape_of), &self.memory)?;
             }
             CaptureEffect::AskPrograms(entry) => {
-                let programs = self.args.source.programs(&entry).await?;
+                let programs = self.args.source.metadata.programs(&entry).await?;
                 self.engine.programs_are(entry, programs);
             }
             CaptureEffect::AskClock(question) => {
-                self.engine.clock_was(self.args.source.clock(question).await?)
+                self.engine.clock_was(self.args.source.writer.clock(question).await?)
             }
             CaptureEffect::Spill { spill, chunk } => self.spill(spill)?.file.push(&chunk)?,
             CaptureEffect::ReadChunk { spill, index } => self.read_chunk(spill, index).await?,
@@ -181,6 +181,7 @@ impl Pipe {
                 match self
                     .args
                     .source
+                    .reader
                     .stream(StreamFrom::Position { file, position: 4 }, self.server_id)
                     .await
                 {

@@ -36,11 +36,11 @@ async fn look_up(
     epoch: u32,
     server_id: u32,
 ) -> Option<Result<(), Scn>> {
-    let files = args.source.files().await.ok().filter(|files| files.server_id == server_id)?;
+    let files = args.source.reader.files().await.ok().filter(|files| files.server_id == server_id)?;
     let Some(place) = places.beyond(epoch, &files.ends) else { return Some(Ok(())) };
     let last = LastCaptured { server_id, gtids: args.reached.get().gtids };
-    let primary = args.source.identify(Some(last)).await.ok()?.server;
-    let stored = args.source.history().await.ok()??;
+    let primary = args.source.reader.identify(Some(last)).await.ok()?.server;
+    let stored = args.source.writer.history().await.ok()??;
     is_present_capture(server_id, epoch, &primary, stored.epoch).then_some(Err(place))
 }
 

@@ -71,7 +71,7 @@ impl FromSource {
         let Some((file, position)) = server.place_after(after) else {
             let is_it =
                 |start: &CaptureStart| [after.epoch, until.epoch] == [start.epoch; 2] && start.position == 0;
-            let start = source.history().await?.filter(is_it).ok_or_else(gone)?;
+            let start = source.writer.history().await?.filter(is_it).ok_or_else(gone)?;
             return Ok(vec![self.leg_from_start(start, after, end).await?]);
         };
         let place = Place {
@@ -84,10 +84,11 @@ impl FromSource {
             listed: None,
         };
         if *server == servers[0] {
-            let stream = source.stream(place.from.clone(), place.server_id).await?;
+            let stream = source.reader.stream(place.from.clone(), place.server_id).await?;
             return Ok(vec![self.leg(stream, &place, after, end).await?]);
         }
         let old = source
+            .reader
             .archived(&place.from, place.server_id)
             .filter(|_| server.server_id != servers[0].server_id);
         let old = old.ok_or_else(gone)?;
@@ -101,7 +102,7 @@ impl FromSource {
                 && next.position == 0
                 && old.gtids.contains(&next.gtid)
         };
-        let next = source.history().await?.filter(is_next).ok_or_else(gone)?;
+        let next = source.writer.history().await?.filter(is_next).ok_or_else(gone)?;
         let first = self.leg(old.events, &place, after, old.end).await?;
         let first = RefillLeg { only: Some(next.gtid.clone()), ..first };
         Ok(vec![first, self.leg_from_start(next, after, end).await?])
@@ -124,7 +125,7 @@ impl FromSource {
             gtids,
             listed: None,
         };
-        let stream = self.args.source.stream(place.from.clone(), server_id).await?;
+        let stream = self.args.source.reader.stream(place.from.clone(), server_id).await?;
         self.leg(stream, &place, after, end).await
     }
 

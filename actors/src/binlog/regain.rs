@@ -47,7 +47,7 @@ pub(crate) async fn regain_ledger(args: &Arc<ReplicatorArgs>) -> Result<Reached,
 /// The source cannot be written.
 pub(super) async fn report_lost_versions(args: &ReplicatorArgs) -> Result<(), CaptureError> {
     if args.ledger.unreported_loss.get().is_some() {
-        args.source.mark_unverified(&Doubt::of_all(DoubtCause::VersionsLost)).await?;
+        args.source.writer.mark_unverified(&Doubt::of_all(DoubtCause::VersionsLost)).await?;
         args.ledger.unreported_loss.set(None);
     }
     Ok(())
@@ -59,9 +59,12 @@ async fn refill_buffer(args: &Arc<ReplicatorArgs>, saved: Reached) -> Result<(),
     let (Some(server), Some(newest)) = (server, args.buffer.newest()) else { return Ok(()) };
     // While no server answers, one that an operator names is held against these.
     args.reached.update(|reached| reached.gtids.clone_from(&saved.gtids));
-    args.source.identify(Some(LastCaptured { server_id: server.server_id, gtids: saved.gtids })).await?;
+    args.source
+        .reader
+        .identify(Some(LastCaptured { server_id: server.server_id, gtids: saved.gtids }))
+        .await?;
     args.reached.set(Reached::default());
-    let files = args.source.files().await?;
+    let files = args.source.reader.files().await?;
     if !server.still_has(saved.scn, files.server_id, &files.ends) {
         return Ok(());
     }

@@ -43,11 +43,11 @@ pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureErro
     let reached = gap::begin_anew_if_told(args).await?.unwrap_or(reached);
     let last = CapturedServer::newest_of(&args.buffer.catalog())
         .map(|CapturedServer { server_id, .. }| LastCaptured { server_id, gtids: reached.gtids.clone() });
-    let found = args.source.identify(last.clone()).await?;
+    let found = args.source.reader.identify(last.clone()).await?;
     check_filters(args).await?;
     let (start, places) = begin_history(args).await?;
     // A history that begins just now begins behind where the binlog ended before.
-    let identity = if start.new { args.source.identify(last.clone()).await? } else { found };
+    let identity = if start.new { args.source.reader.identify(last.clone()).await? } else { found };
     if args.buffer.newest().is_none() {
         forget_earlier_epochs(args, &start, &reached);
     }
@@ -78,7 +78,7 @@ pub async fn find_place(args: &Arc<ReplicatorArgs>) -> Result<Place, CaptureErro
 
 /// Filters are set when a server starts, so they are looked at with each connection.
 async fn check_filters(args: &ReplicatorArgs) -> Result<(), CaptureError> {
-    let unlogged = args.source.unlogged_tables().await?;
+    let unlogged = args.source.metadata.unlogged_tables().await?;
     if unlogged.is_empty() {
         return Ok(());
     }
@@ -148,7 +148,7 @@ async fn go_on(
 
 async fn answering(args: &ReplicatorArgs, identity: &SourceIdentity) -> Result<Answering, CaptureError> {
     let SourceIdentity { server, file, position, .. } = identity.clone();
-    let files = args.source.files().await?;
+    let files = args.source.reader.files().await?;
     let ends = if files.server_id == server.server_id { files.ends } else { Vec::new() };
     Ok(Answering { server, file, position, ends })
 }
@@ -160,18 +160,18 @@ async fn is_lost_still(
     last: Option<LastCaptured>,
 ) -> Result<bool, CaptureError> {
     tokio::time::sleep(LISTED_WITHIN).await;
-    let again = args.source.identify(last).await?;
+    let again = args.source.reader.identify(last).await?;
     Ok(matches!(resume(captured, &answering(args, &again).await?), Resume::Lost { .. }))
 }
 
 /// Where the history of the instance begins: as it is stored, or the first time at the oldest of the
 /// places at which channels are told to begin.
 async fn begin_history(args: &ReplicatorArgs) -> Result<(CaptureStart, ChannelStarts), CaptureError> {
-    if let Some(start) = args.source.history().await? {
+    if let Some(start) = args.source.writer.history().await? {
         return Ok((start, ChannelStarts::new()));
     }
     let places = starts::find_all(args).await?;
-    Ok((args.source.begin(starts::oldest(&places)).await?, places))
+    Ok((args.source.writer.begin(starts::oldest(&places)).await?, places))
 }
 
 /// GTIDs that passed without a frame are known from the checkpoint alone, and so is where an empty buffer stands: a node that
@@ -209,7 +209,7 @@ async fn begin_epoch(
         versions_to: args.versions_to(),
         earlier: before.epochs(),
     };
-    args.source.begin_epoch(start).await?;
+    args.source.writer.begin_epoch(start).await?;
     metrics::BINLOG_SOURCE_SWITCHES.counter(&[("database", &args.instance)]).increment(1);
     Ok(())
 }

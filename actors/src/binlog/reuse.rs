@@ -54,7 +54,7 @@ pub(super) async fn refuse_reused_gtids(
         "the last captured transaction was not compared with the promoted server's, because {unchecked}"
     );
     if is_promoted {
-        args.source.mark_unverified(&Doubt::of_all(DoubtCause::HistoryUncertain)).await?;
+        args.source.writer.mark_unverified(&Doubt::of_all(DoubtCause::HistoryUncertain)).await?;
     }
     Ok(())
 }
@@ -74,7 +74,7 @@ async fn read(
     server_id: u32,
     mut check: ReuseCheck,
 ) -> Result<ReuseFinding, SourceError> {
-    let mut stream = args.source.stream(StreamFrom::Gtid(check.start().clone()), server_id).await?;
+    let mut stream = args.source.reader.stream(StreamFrom::Gtid(check.start().clone()), server_id).await?;
     loop {
         if let Some(finding) = stream.next().await?.iter().find_map(|event| check.push(event)) {
             return Ok(finding);

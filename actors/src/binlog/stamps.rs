@@ -24,7 +24,8 @@ pub(super) async fn keep_forgetting(args: Arc<ReplicatorArgs>) {
 }
 
 async fn forget(args: &ReplicatorArgs) -> Result<(), CaptureError> {
-    let (files, captured) = (args.source.files().await?, CapturedServer::newest_of(&args.buffer.catalog()));
+    let (files, captured) =
+        (args.source.reader.files().await?, CapturedServer::newest_of(&args.buffer.catalog()));
     let (Some(oldest), Some(captured)) = (files.ends.first(), captured) else { return Ok(()) };
     // The files of another server have other numbers.
     if files.server_id == captured.server_id {

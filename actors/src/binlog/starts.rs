@@ -25,7 +25,8 @@ pub(super) async fn find_all(args: &ReplicatorArgs) -> Result<ChannelStarts, Cap
     let mut places = ChannelStarts::new();
     for Outgoing { channel, start } in &args.outgoing {
         if let Some(start) = start {
-            let found = args.source.locate(start).await.map_err(|error| named(error, channel, start))?;
+            let found =
+                args.source.reader.locate(start).await.map_err(|error| named(error, channel, start))?;
             places.insert(channel.clone(), found);
         }
     }
@@ -53,14 +54,14 @@ pub(super) async fn store(
     let log_index = split_log_name(&identity.file).map_or(0, |(_, index)| index);
     let now = Scn::of_transaction(place.epoch, log_index, identity.position);
     for Outgoing { channel, start } in &args.outgoing {
-        let begun = match args.source.channel_start(channel).await? {
+        let begun = match args.source.writer.channel_start(channel).await? {
             Some(begun) => {
                 tell_if_passed_over(channel, start.as_ref(), &begun);
                 Ok(begun)
             }
             None => {
                 match first_start(args, channel, start.as_ref(), place, now, places.remove(channel)).await {
-                    Ok(first) => Ok(args.source.begin_channel(channel, first).await?),
+                    Ok(first) => Ok(args.source.writer.begin_channel(channel, first).await?),
                     Err(SourceError::Unreachable(why)) => return Err(SourceError::Unreachable(why).into()),
                     Err(SourceError::Purged(why) | SourceError::Refused(why)) => Err(why),
                 }
@@ -84,7 +85,7 @@ async fn first_start(
     let Some(start) = start else { return Ok(ChannelStart { after: now, asked: None }) };
     let found = match found {
         Some(found) => found,
-        None => args.source.locate(start).await.map_err(|error| named(error, channel, start))?,
+        None => args.source.reader.locate(start).await.map_err(|error| named(error, channel, start))?,
     };
     if captured.is_behind(&found) {
         let why = StopCode::StartInvalid.because(format!(

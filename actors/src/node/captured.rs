@@ -281,7 +281,7 @@ impl StartPositions for Starts {
                 return Err(SourceError::Unreachable("another node of the site captures the source".into()));
             }
             let last = LastCaptured { server_id: self.server_id(), gtids: self.args.reached.get().gtids };
-            Ok(self.args.source.identify(Some(last)).await?.server)
+            Ok(self.args.source.reader.identify(Some(last)).await?.server)
         }
         .boxed()
     }

@@ -58,7 +58,7 @@ impl SiteNode {
         let args = ReplicatorArgs {
             instance: INSTANCE.to_owned(),
             id: InstanceId(1),
-            source: Arc::new(Nowhere { asked }),
+            source: Source::of(Nowhere { asked }),
             newest: watch::channel(buffer.newest().unwrap_or(Scn::ZERO)).0,
             buffer,
             store: Arc::new(store.clone()),
@@ -184,7 +184,7 @@ fn nowhere<T: Send + 'static>() -> BoxFuture<'static, Result<T, SourceError>> {
     std::future::ready(Err(SourceError::Unreachable("there is no server".into()))).boxed()
 }
 
-impl Source for Nowhere {
+impl SourceReader for Nowhere {
     fn identify(
         &self,
         _: Option<weft_core::binlog::primary::LastCaptured>,
@@ -192,39 +192,56 @@ impl Source for Nowhere {
         (self.asked)();
         nowhere()
     }
+
     fn moved(
         &self,
         _: Arc<dyn Fn() -> weft_core::binlog::primary::LastCaptured + Send + Sync>,
     ) -> BoxFuture<'_, ()> {
         std::future::pending().boxed()
     }
+
     fn stream(&self, _: StreamFrom, _: u32) -> BoxFuture<'_, Result<Box<dyn EventStream>, SourceError>> {
         nowhere()
     }
-    fn describe<'a>(&'a self, _: &'a TableName) -> BoxFuture<'a, Result<Option<TableFacts>, SourceError>> {
-        nowhere()
-    }
-    fn history(&self) -> BoxFuture<'_, Result<Option<CaptureStart>, SourceError>> {
-        nowhere()
-    }
-    fn begin(
-        &self,
-        _: Option<weft_core::binlog::begin::BinlogPlace>,
-    ) -> BoxFuture<'_, Result<CaptureStart, SourceError>> {
-        nowhere()
-    }
+
     fn locate<'a>(
         &'a self,
         _: &'a weft_core::binlog::begin::StartAt,
     ) -> BoxFuture<'a, Result<weft_core::binlog::begin::BinlogPlace, SourceError>> {
         nowhere()
     }
+
+    fn files(&self) -> BoxFuture<'_, Result<ServerFiles, SourceError>> {
+        nowhere()
+    }
+}
+
+impl SourceMetadata for Nowhere {
+    fn describe<'a>(&'a self, _: &'a TableName) -> BoxFuture<'a, Result<Option<TableFacts>, SourceError>> {
+        nowhere()
+    }
+}
+
+impl SourceWriter for Nowhere {
+    fn history(&self) -> BoxFuture<'_, Result<Option<CaptureStart>, SourceError>> {
+        nowhere()
+    }
+
+    fn begin(
+        &self,
+        _: Option<weft_core::binlog::begin::BinlogPlace>,
+    ) -> BoxFuture<'_, Result<CaptureStart, SourceError>> {
+        nowhere()
+    }
+
     fn begin_epoch(&self, _: EpochStart) -> BoxFuture<'_, Result<(), SourceError>> {
         nowhere()
     }
+
     fn channel_start<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Result<Option<ChannelStart>, SourceError>> {
         nowhere()
     }
+
     fn begin_channel<'a>(
         &'a self,
         _: &'a str,
@@ -232,9 +249,7 @@ impl Source for Nowhere {
     ) -> BoxFuture<'a, Result<ChannelStart, SourceError>> {
         nowhere()
     }
-    fn files(&self) -> BoxFuture<'_, Result<ServerFiles, SourceError>> {
-        nowhere()
-    }
+
     fn clock(&self, _: ClockQuestion) -> BoxFuture<'_, Result<Micros, SourceError>> {
         unreachable!("it has no binlog")
     }

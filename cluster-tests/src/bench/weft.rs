@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use mysql_async::Row;
 use mysql_async::prelude::Queryable;
-use weft_actors::ports::Source;
+use weft_actors::ports::SourceWriter;
 use weft_actors::status::ChannelState;
 use weft_core::binlog::begin::BinlogPlace;
 use weft_core::gtid::GtidPosition;

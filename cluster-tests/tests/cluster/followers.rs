@@ -24,6 +24,7 @@ use weft_actors::binlog::ledger::SharedLedger;
 use weft_actors::board::Board;
 use weft_actors::link::server::LinkServer;
 use weft_actors::link::{MasterHandle, SourceHandle, Sources};
+use weft_actors::ports::Source;
 use weft_actors::trace::source::SourceTrace;
 use weft_actors::upgrade::UpgradeGate;
 use weft_core::instance::InstanceId;
@@ -74,7 +75,7 @@ impl Node {
             merges: Vec::new(),
             instance: "sh.main".into(),
             id: InstanceId(1),
-            source: Arc::new(ServerSource::new(server.endpoint(), "sh.main", name)),
+            source: Source::of(ServerSource::new(server.endpoint(), "sh.main", name)),
             buffer: buffer.clone(),
             store: Arc::new(InstanceStore::open(data.clone(), "sh.main", buffer).expect("it is empty")),
             ledger: Arc::new(SharedLedger::new(Ledger::default())),

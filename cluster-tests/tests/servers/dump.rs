@@ -6,7 +6,7 @@ use cluster_tests::events::*;
 use cluster_tests::servers::Flavour;
 use cluster_tests::wait::wait_until;
 use cluster_tests::{on_both_flavours, on_mariadb11};
-use weft_actors::ports::{Source, SourceError, StreamFrom};
+use weft_actors::ports::{SourceError, SourceReader, SourceWriter, StreamFrom};
 use weft_core::stop::{Reason, StopCode};
 use weft_core::time::Micros;
 

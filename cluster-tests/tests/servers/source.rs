@@ -3,7 +3,9 @@
 use cluster_tests::events::*;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
-use weft_actors::ports::{ChannelStart, EpochStart, Source, SourceError, StreamFrom};
+use weft_actors::ports::{
+    ChannelStart, EpochStart, SourceError, SourceMetadata, SourceReader, SourceWriter, StreamFrom,
+};
 use weft_core::catalog::ForeignKey;
 use weft_core::scn::{LogPosition, Scn};
 use weft_core::stamp::ClockQuestion;

@@ -8,7 +8,7 @@ use cluster_tests::events::{here, read_until};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use mysql_async::prelude::Queryable;
-use weft_actors::ports::{Source, SourceError};
+use weft_actors::ports::{SourceError, SourceReader};
 use weft_mysql::connect::{ConnectError, Endpoint, SessionRole, connect};
 use weft_mysql::source::ServerSource;
 use weft_mysql::tls::{Tls, TlsMode};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use weft::uninstall::{UninstallError, UninstallReport, run};
-use weft_actors::ports::Source;
+use weft_actors::ports::SourceWriter;
 use weft_core::instance::InstanceId;
 use weft_core::mark::{Mark, ScnRange};
 use weft_core::scn::Scn;

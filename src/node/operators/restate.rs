@@ -164,7 +164,7 @@ pub(super) async fn open(runtime: &Runtime, post: &Post) -> Result<TableSession,
 /// long outage, while the other sites' horizons may rise at any moment.
 async fn tell_the_time(capture: &ReplicatorArgs) -> Result<(), TargetError> {
     if capture.heartbeat.is_some() {
-        let written = capture.source.heartbeat(capture.clock.now()).await;
+        let written = capture.source.writer.heartbeat(capture.clock.now()).await;
         written.map_err(|error| TargetError::Unreachable(error.to_string()))?;
     }
     Ok(())

@@ -109,7 +109,7 @@ impl LocalInstance {
             buffer: buffer.clone(),
         });
         let source = ServerSource::among(servers.clone(), &instance.name, &node.id);
-        let source: Arc<dyn Source> = Arc::new(source.with_archive(archive).with_reporter(reporter));
+        let source = Source::of(source.with_archive(archive).with_reporter(reporter));
         let relays = relays(deployment, &instance.name);
         let trace = traces.map(|traces| traces.of_source(instance, !relays.is_empty())).unwrap_or_default();
         let args = ReplicatorArgs {

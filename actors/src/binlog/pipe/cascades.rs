@@ -32,7 +32,7 @@ impl FedCascades {
             return None;
         }
         let tables = args.feeds.tables();
-        let keys = match args.source.unlogged_cascades(&tables).await {
+        let keys = match args.source.metadata.unlogged_cascades(&tables).await {
             Ok(keys) => keys,
             Err(error) => {
                 tracing::warn!(instance = args.instance, %error,

@@ -16,7 +16,7 @@ use weft_actors::node::captured::{Captured, Inbound, Relays, inbound_time};
 use weft_actors::node::direction::RunningDirection;
 use weft_actors::node::facts::service_order;
 use weft_actors::node::post::{Post, Role};
-use weft_actors::ports::{Clock, EventBuffer, Peers};
+use weft_actors::ports::{Clock, EventBuffer, Peers, Source};
 use weft_actors::report::metrics::DirectionMetrics;
 use weft_actors::trace::direction::DirectionTrace;
 use weft_actors::trace::source::SourceTrace;
@@ -112,7 +112,7 @@ impl NodeSetup {
         let capture = ReplicatorArgs {
             instance: place.name(),
             id: place.id(),
-            source: Arc::new(ModelSource { way: self.way(instance), buffer: held.buffer.clone() }),
+            source: Source::of(ModelSource { way: self.way(instance), buffer: held.buffer.clone() }),
             newest: watch::Sender::new(held.buffer.newest().unwrap_or(Scn::ZERO)),
             buffer: Arc::new(held.buffer.clone()),
             store: Arc::new(held.store.clone()),

@@ -6,8 +6,8 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use weft_actors::ports::{
-    CaptureStart, ChannelStart, ColumnFacts, EpochStart, EventBuffer, EventStream, ServerFiles, Source,
-    SourceError, SourceIdentity, StreamFrom, TableFacts,
+    CaptureStart, ChannelStart, ColumnFacts, EpochStart, EventBuffer, EventStream, ServerFiles, SourceError,
+    SourceIdentity, SourceMetadata, SourceReader, SourceWriter, StreamFrom, TableFacts,
 };
 use weft_actors::testing::buffer::ModelBuffer;
 use weft_core::binlog::begin::{BinlogPlace, StartAt};
@@ -111,7 +111,7 @@ impl ModelSource {
     }
 }
 
-impl Source for ModelSource {
+impl SourceReader for ModelSource {
     fn identify(&self, last: Option<LastCaptured>) -> BoxFuture<'_, Result<SourceIdentity, SourceError>> {
         async move {
             let mut answering = self.ask(|server| server.database.identify()).await?;
@@ -156,13 +156,36 @@ impl Source for ModelSource {
         .boxed()
     }
 
+    fn locate<'a>(&'a self, at: &'a StartAt) -> BoxFuture<'a, Result<BinlogPlace, SourceError>> {
+        let StartAt::File { file, position } = at.clone() else { unreachable!("all channels begin now") };
+        let find = move |server: &mut ModelServer| {
+            let before = server.database.dump(&Resume::At { file: file.clone(), position });
+            let gtids = server.database.gtids_of(before.map_err(|why| lost(&why))?);
+            Ok(BinlogPlace { file, position, gtids })
+        };
+        async move { self.ask(find).await? }.boxed()
+    }
+
+    /// The model drops none; nobody needs to know.
+    fn files(&self) -> BoxFuture<'_, Result<ServerFiles, SourceError>> {
+        self.ask(|server| ServerFiles {
+            server_id: server.database.server_id,
+            ends: server.database.file_ends(),
+        })
+        .boxed()
+    }
+}
+
+impl SourceMetadata for ModelSource {
     fn describe<'a>(
         &'a self,
         table: &'a TableName,
     ) -> BoxFuture<'a, Result<Option<TableFacts>, SourceError>> {
         self.ask(|_| Some(facts(table, &self.way.setup.foreign_keys))).boxed()
     }
+}
 
+impl SourceWriter for ModelSource {
     fn history(&self) -> BoxFuture<'_, Result<Option<CaptureStart>, SourceError>> {
         self.ask(|server| server.capture.clone()).boxed()
     }
@@ -188,16 +211,6 @@ impl Source for ModelSource {
             CaptureStart { new: true, ..start }
         })
         .boxed()
-    }
-
-    fn locate<'a>(&'a self, at: &'a StartAt) -> BoxFuture<'a, Result<BinlogPlace, SourceError>> {
-        let StartAt::File { file, position } = at.clone() else { unreachable!("all channels begin now") };
-        let find = move |server: &mut ModelServer| {
-            let before = server.database.dump(&Resume::At { file: file.clone(), position });
-            let gtids = server.database.gtids_of(before.map_err(|why| lost(&why))?);
-            Ok(BinlogPlace { file, position, gtids })
-        };
-        async move { self.ask(find).await? }.boxed()
     }
 
     fn begin_epoch(&self, start: EpochStart) -> BoxFuture<'_, Result<(), SourceError>> {
@@ -251,15 +264,6 @@ impl Source for ModelSource {
         self.ask(|server| {
             server.sync();
             server.starts.entry(channel.to_owned()).or_insert(start).clone()
-        })
-        .boxed()
-    }
-
-    /// The model drops none; nobody needs to know.
-    fn files(&self) -> BoxFuture<'_, Result<ServerFiles, SourceError>> {
-        self.ask(|server| ServerFiles {
-            server_id: server.database.server_id,
-            ends: server.database.file_ends(),
         })
         .boxed()
     }

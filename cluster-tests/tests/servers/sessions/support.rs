@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cluster_tests::servers::{Flavour, Server, ServerOptions};
 use mysql_async::Conn;
-use weft_actors::ports::{Session, Source, Target};
+use weft_actors::ports::{Session, SourceMetadata, SourceWriter, Target};
 use weft_core::binlog::event::EventHeader;
 use weft_core::binlog::format::{Checksum, Checksums, Format};
 use weft_core::binlog::rows::{RowsEvent, RowsKind};

@@ -4,7 +4,7 @@ use cluster_tests::nodes::{Deployment, PATIENCE, run_program};
 use cluster_tests::on_both_flavours;
 use cluster_tests::servers::{Flavour, Server};
 use cluster_tests::wait::wait_until;
-use weft_actors::ports::Source;
+use weft_actors::ports::SourceWriter;
 use weft_actors::status::{ChannelState, StatusReport};
 use weft_core::unverified::{Doubt, DoubtCause};
 use weft_mysql::source::ServerSource;
