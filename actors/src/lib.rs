@@ -7,6 +7,7 @@ pub mod board;
 pub mod caught;
 pub mod direction;
 pub mod feed;
+pub mod job;
 pub mod link;
 pub mod metrics;
 pub mod node;

@@ -13,6 +13,7 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
 use weft_actors::board::Board;
 use weft_actors::node::post::Post;
+use weft_actors::pace::Backoff;
 use weft_actors::ports::Clock;
 use weft_actors::task;
 use weft_storage::data::records::{self, FileKind, RecordReader};
@@ -31,17 +32,17 @@ use crate::node::wall_clock::WallClock;
 const STEP: Duration = Duration::from_secs(1);
 /// As often as a Prometheus would: with many channels the metrics are a long text.
 const MEASURE_EVERY: Duration = Duration::from_secs(5);
-/// The pause after a failure doubles up to this.
-const RETRY_MAX: Duration = Duration::from_secs(60);
+/// The pause before an alert is sent again.
+const RETRY: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(60));
 const BEAT_EVERY: Duration = Duration::from_secs(60);
 /// One record: the episodes as JSON.
 const FILE: FileKind = FileKind { magic: *b"WEFTALRT", version: 1 };
 
-/// When a message that failed is sent again, and how long after the failure that is.
+/// When a message that failed is sent again.
 #[derive(Clone, Copy)]
 struct Retry {
     at: Instant,
-    pause: Duration,
+    backoff: Backoff,
 }
 
 struct Alerting {
@@ -205,9 +206,10 @@ impl Alerting {
             self.teller().told(to, due);
             return None;
         };
-        let pause = RETRY_MAX.min(retry.map_or(STEP, |retry| retry.pause) * 2);
+        let mut backoff = retry.map_or(RETRY, |retry| retry.backoff);
+        let pause = backoff.next_pause();
         tracing::warn!(%to, "alert not sent: {}; {error}; retrying in {pause:?}", message.subject);
-        Some(Retry { at: Instant::now() + pause, pause })
+        Some(Retry { at: Instant::now() + pause, backoff })
     }
 
     async fn keep_beating(&self) {

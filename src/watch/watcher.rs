@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 use weft_actors::board::Board;
 use weft_actors::node::direction::RunningDirection;
+use weft_actors::pace::Backoff;
 use weft_actors::ports::{Clock, TargetError};
 use weft_core::tables::TableName;
 use weft_core::verify::round::{self, RoundLimits, TableRounds};
@@ -51,7 +52,7 @@ struct Walk {
     /// No table is read before this time.
     begins: Instant,
     /// The wait after the next interruption.
-    backoff: Duration,
+    backoff: Backoff,
     /// Failed queries in a row.
     failures: u32,
 }
@@ -68,16 +69,15 @@ impl Drop for Shows<'_> {
 impl Watcher<'_> {
     pub async fn run(&self) -> Infallible {
         let (_shows, begins) = (Shows(self), Instant::now() + self.limits.first_wait());
-        let mut walk =
-            Walk { tables: BTreeMap::new(), met: (0, begins), begins, backoff: AGAIN_AFTER, failures: 0 };
+        let backoff = Backoff::new(AGAIN_AFTER, self.limits.round_min());
+        let mut walk = Walk { tables: BTreeMap::new(), met: (0, begins), begins, backoff, failures: 0 };
         loop {
             if let Err(problem) = self.round(&mut walk).await {
                 // A node that has just started may not have found its primary or the other sites yet.
                 if Instant::now() >= walk.begins {
                     self.report(&walk, Some(problem));
                 }
-                sleep(walk.backoff).await;
-                walk.backoff = (walk.backoff * 2).min(self.limits.round_min()).max(AGAIN_AFTER);
+                sleep(walk.backoff.next_pause()).await;
             }
         }
     }
@@ -156,7 +156,8 @@ impl Watcher<'_> {
                 StretchEnd::LastRows(Some(error.to_string()))
             }
         };
-        (walk.failures, walk.backoff) = (0, AGAIN_AFTER);
+        walk.failures = 0;
+        walk.backoff.reset();
         let worked = Duration::from_micros(rounds.walk.worked_us - before.worked_us);
         if rounds.walk.different > before.different {
             self.publish(table, rounds.walk.different).await;

@@ -17,11 +17,11 @@ use super::error::CaptureError;
 use super::metrics::SourceGauges;
 use super::{heartbeat, resume, stamps};
 use crate::metrics;
+use crate::pace::Backoff;
 use crate::task;
 
-/// How long to wait before capture is tried again, at first and at most.
-const RETRY_FIRST: Duration = Duration::from_millis(200);
-const RETRY_MAX: Duration = Duration::from_secs(3);
+/// The pause before capture is tried again.
+const RETRY: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(3));
 /// A capture that has read nothing for so long is not waited for when the node ends.
 const READS_NO_MORE: Duration = Duration::from_secs(2);
 
@@ -52,7 +52,8 @@ pub struct ReplicatorState {
     /// To write a heartbeat.
     turn: Arc<Mutex<()>>,
     gauges: SourceGauges,
-    retry: Duration,
+    /// How many captures in a row have ended without progress.
+    failures: u32,
     /// The last capture, be it of an actor before this one, ended for a reason that does not pass by itself.
     stands: bool,
 }
@@ -84,7 +85,7 @@ impl Actor for Replicator {
             helpers: JoinSet::new(),
             turn: Arc::default(),
             gauges,
-            retry: RETRY_FIRST,
+            failures: 0,
             stands,
         })
     }
@@ -177,7 +178,7 @@ impl ReplicatorState {
     }
 
     fn ended(&mut self, myself: &ActorRef<ReplicatorMessage>, error: &CaptureError, got_on: bool) {
-        self.retry = if got_on { RETRY_FIRST } else { (self.retry * 2).min(RETRY_MAX) };
+        self.failures = if got_on { 0 } else { self.failures.saturating_add(1) };
         let reason = error.reason();
         let (instance, code) = (&self.args.instance, reason.code.as_str());
         tracing::warn!(instance, code, %error, "capture was interrupted and will be retried");
@@ -190,7 +191,7 @@ impl ReplicatorState {
             (status.reason, status.standstill) = (Some(reason), standstill);
             (status.fails_here, status.lacks_history) = (error.is_of_this_node(), error.lacks_history());
         });
-        myself.send_after(self.retry, || ReplicatorMessage::Begin);
+        myself.send_after(RETRY.after(self.failures), || ReplicatorMessage::Begin);
     }
 
     /// They go on for ever: without them nothing would tell how late changes are, or nothing would be forgotten.

@@ -20,6 +20,7 @@ use super::captured::Captured;
 use super::direction::RunningDirection;
 use super::supervisor::{Child, Supervisor, SupervisorMessage};
 use crate::board::Board;
+use crate::job::{self, Job};
 use crate::link::BACKLOG_BYTES;
 
 /// How long actors may take to stop.
@@ -90,6 +91,15 @@ impl Post {
     /// Whether the node serves the instance now.
     pub fn is_served(&self) -> bool {
         matches!(*self.role.borrow(), Role::Serve { .. })
+    }
+
+    /// Runs a job whenever this node serves the instance, and restarts it for each new assignment. It never returns.
+    pub async fn while_serving<'a>(&self, start: impl Fn() -> Job<'a>) {
+        let start_if_serving = |role: Role| match role {
+            Role::Serve { .. } => start(),
+            Role::Rest | Role::Follow | Role::Leave => Job::idle(),
+        };
+        job::run(&self.role, Role::eq, start_if_serving).await;
     }
 
     /// Whether the instance is captured, and nothing of that is here.

@@ -25,6 +25,7 @@ use tokio::time::Instant;
 use weft_core::stop::{Reason, StopCode};
 
 use crate::metrics;
+use crate::pace::Backoff;
 
 /// Starts a child under the supervisor's cell.
 pub type StartChild = Arc<dyn Fn(ActorCell) -> BoxFuture<'static, Result<ActorCell, SpawnErr>> + Send + Sync>;
@@ -192,10 +193,9 @@ fn deaths_of(kind: ChildKind) -> Counter {
     metrics::NODE_ACTOR_DEATHS.counter(&[("actor", kind.as_str())])
 }
 
-/// The pause after so many deaths of late, at least one.
+/// The pause after this many recent deaths, of which there is at least one.
 fn pause_after(deaths: usize) -> Duration {
-    let doubled = u32::try_from(deaths - 1).ok().and_then(|times| 2_u32.checked_pow(times));
-    doubled.and_then(|times| PAUSE.checked_mul(times)).unwrap_or(PAUSE_MAX).min(PAUSE_MAX)
+    Backoff::new(PAUSE, PAUSE_MAX).after(u32::try_from(deaths - 1).unwrap_or(u32::MAX))
 }
 
 #[cfg(test)]

@@ -26,12 +26,12 @@ use super::batch::{self, BatchContext, BatchEnd};
 use super::message::ShardMessage;
 use crate::board::Board;
 use crate::caught::{Panicked, caught};
+use crate::pace::Backoff;
 use crate::ports::{Clock, Session, Target, TargetError};
 use crate::task;
 
-/// Longest wait between two tries of a batch.
-const BACKOFF_MAX: Duration = Duration::from_secs(1);
-const BACKOFF_FIRST: Duration = Duration::from_millis(5);
+/// The pause between two tries of a batch.
+const RETRY: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_secs(1));
 /// Longest wait for the ledger with rows locked, where shorter ones were in vain.
 const PATIENCE_MAX: Duration = Duration::from_secs(10);
 /// How often a session that does nothing is looked after. A target that was replaced or lost its last
@@ -310,8 +310,7 @@ impl ShardState {
     /// How long the batch may wait for the ledger. One that waited in vain gets more time: a target that is always
     /// written faster than it is read in the usual time would never let it in.
     fn patience(&self) -> Duration {
-        let usual = self.args.context.fence_timeout;
-        usual.saturating_mul(1 << self.late_ledgers.min(16)).min(PATIENCE_MAX).max(usual)
+        Backoff::new(self.args.context.fence_timeout, PATIENCE_MAX).after(self.late_ledgers)
     }
 
     fn ended(
@@ -400,7 +399,7 @@ impl ShardState {
     }
 
     fn back_off(&mut self, myself: &ActorRef<ShardMessage>) {
-        let wait = BACKOFF_FIRST.saturating_mul(1 << self.tries.min(8)).min(BACKOFF_MAX);
+        let wait = RETRY.after(self.tries);
         self.tries += 1;
         let myself = myself.clone();
         task::spawn(async move {

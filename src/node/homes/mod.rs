@@ -20,7 +20,7 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use tokio::time::Instant;
-use weft_actors::node::post::Role;
+use weft_actors::job::Job;
 use weft_actors::referee::ports::HomeRules;
 use weft_core::filter::referee::{Case, PureRule};
 use weft_core::home::{SharedMap, bucket_of_case, is_overdue, rule_for, writers_of_case};
@@ -52,20 +52,19 @@ impl NodeHomes {
     async fn attend_to(&self, runtime: &Runtime, local: &LocalMap) -> Option<()> {
         let post = runtime.posts.iter().find(|post| post.instance == local.instance)?;
         let capture = &*post.captured.as_ref()?.args;
-        let (sites, mut role) = (self.sites(&local.options), post.role.subscribe());
-        loop {
-            let serving = role.wait_for(|role| matches!(role, Role::Serve { .. })).await.ok()?.clone();
+        let sites = self.sites(&local.options);
+        let start = move || {
             local.known.send_replace(None);
             let mut work = keeper::keep(local, sites);
             work.push(mover::keep_moving(local, sites).boxed());
             work.push(scanner::keep_scanning(local, capture).boxed());
-            tokio::select! {
-                _ = join_all(work) => {}
-                _ = role.wait_for(|role| *role != serving) => {}
-            }
-            local.known.send_replace(None);
-            local.waits_for.set(BTreeMap::new());
-        }
+            Job::new(join_all(work).map(drop)).with_cleanup(async move {
+                local.known.send_replace(None);
+                local.waits_for.set(BTreeMap::new());
+            })
+        };
+        post.while_serving(start).await;
+        Some(())
     }
 
     fn sites<'a>(&'a self, options: &'a HomeOptions) -> MapSites<'a> {

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
-use weft_actors::caught::caught;
-use weft_actors::node::post::{Post, Role};
+use weft_actors::caught::Panicked;
+use weft_actors::job::{self, Job};
+use weft_actors::node::post::Post;
 
 use crate::config::Channel;
 use crate::node::runtime::Runtime;
@@ -24,11 +25,12 @@ pub fn attend<'a>(runtime: &'a Runtime, sites: &'a dyn RepairSites) -> BoxFuture
     join_all(runtime.posts.iter().map(|post| attend_to(runtime, sites, post).boxed())).map(drop).boxed()
 }
 
-async fn attend_to(runtime: &Runtime, sites: &dyn RepairSites, post: &Post) -> Option<()> {
+async fn attend_to(runtime: &Runtime, sites: &dyn RepairSites, post: &Post) {
     let (deployment, marks) = (&*runtime.neighbours.deployment, &runtime.marks[&post.instance]);
-    let mut role = post.role.subscribe();
-    while !marks.channels.is_empty() {
-        let serving = role.wait_for(|role| matches!(role, Role::Serve { .. })).await.ok()?.clone();
+    if marks.channels.is_empty() {
+        return;
+    }
+    let start = move || {
         let mut work = vec![marks.keep_reading().boxed()];
         for name in marks.channels.keys() {
             let comparer = Comparer { deployment, channel: &deployment.channels[name], sites };
@@ -40,12 +42,9 @@ async fn attend_to(runtime: &Runtime, sites: &dyn RepairSites, post: &Post) -> O
                 keep_running(comparer.channel, move || settle(runtime, post, comparer).boxed()).boxed(),
             );
         }
-        tokio::select! {
-            _ = join_all(work) => {}
-            _ = role.wait_for(|role| *role != serving) => {}
-        }
-    }
-    Some(())
+        Job::new(join_all(work).map(drop))
+    };
+    post.while_serving(start).await;
 }
 
 /// Compares the channel continuously, if that is wanted and the instance is the target of its first direction.
@@ -78,16 +77,14 @@ async fn settle(runtime: &Runtime, post: &Post, comparer: Comparer<'_>) -> Infal
     OrphanSettler { comparer, instance, servers, target: direction.target() }.run().await
 }
 
-/// A row that makes a comparison panic would do so again after a restart, and must not end replication.
 async fn keep_running<'a>(channel: &Channel, run: impl Fn() -> BoxFuture<'a, Infallible>) -> Infallible {
-    loop {
-        let Err(panicked) = caught(run()).await;
+    let report = |panicked: Panicked| {
         tracing::error!(
             channel = channel.name,
             %panicked,
             "an automatic comparison restarts in a minute, because of an internal error. Please report this \
              bug"
         );
-        tokio::time::sleep(BROKEN_FOR).await;
-    }
+    };
+    job::restart_after_panics(BROKEN_FOR, run, report).await
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::sleep;
+use weft_actors::job::{self, Job};
 use weft_actors::node::post::{Post, Role};
 use weft_core::site::audit::Record;
 use weft_core::stop::StopCode;
@@ -28,17 +29,16 @@ const READ_ONLY_LOOK_EVERY: Duration = Duration::from_secs(3);
 /// For as long as the configuration runs. An instance that has no fence and no running switchover is asked only once.
 pub async fn keep(router: &InstanceRouter, audit: &AuditLog, runtime: &Runtime, post: &Post) {
     let Some(slot) = runtime.switchovers.get(&post.instance) else { return };
-    let mut roles = post.role.subscribe();
-    loop {
-        let role = roles.borrow_and_update().clone();
-        let serves = matches!(role, Role::Serve { .. });
-        tokio::select! {
-            _ = roles.wait_for(|now| *now != role) => {}
-            () = maintain(slot, post), if serves => {}
-            () = drive(router, audit, slot), if serves => {}
-        }
-        slot.rest().await;
-    }
+    let start = move |role: Role| {
+        let job = match role {
+            Role::Serve { .. } => Job::new(async move {
+                tokio::join!(maintain(slot, post), drive(router, audit, slot));
+            }),
+            Role::Rest | Role::Follow | Role::Leave => Job::idle(),
+        };
+        job.with_cleanup(slot.rest())
+    };
+    job::run(&post.role, Role::eq, start).await;
 }
 
 async fn maintain(slot: &SwitchoverSlot, post: &Post) {
