@@ -210,6 +210,13 @@ pub fn hex(out: &mut String, introducer: &str, bytes: &[u8], padding: usize) {
     out.push('\'');
 }
 
+/// A text as a string literal that has the same meaning in every session.
+pub fn text_literal(text: &str) -> String {
+    let mut literal = "_utf8mb4 ".to_owned();
+    hex(&mut literal, "", text.as_bytes(), 0);
+    literal
+}
+
 /// A value of a MariaDB COMPRESSED column. First byte: method in the high half (0 none, 8 zlib), bit
 /// 3 set for a bare deflate stream, length of the length in the low bits; then the unpacked length,
 /// big-endian. An empty value has no bytes at all.

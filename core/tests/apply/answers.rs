@@ -7,6 +7,9 @@ use weft_core::filter::verdict::Verdict::{IncomingWon, LocalWon};
 use weft_core::instance::InstanceId;
 use weft_core::key_hash::{answered, overwritten, upon_answer};
 use weft_core::ledger::answers::stands_for;
+use weft_core::mark::Mark;
+use weft_core::scn::Scn;
+use weft_core::sink::compensation::{Compensations, StepWrites};
 use weft_core::sink::step::{Overwritten, RowWrite, WriteOp};
 use weft_core::time::Micros;
 use weft_core::transaction::{Body, SilentKey, Span};
@@ -217,4 +220,49 @@ fn a_delete_is_undone_only_by_the_insert_of_its_own_change() {
     assert!(!delete.is_undone_by(&write(&delivery, WriteOp::Insert { after: other })));
     assert!(!delete.is_undone_by(&write(&update(11, 1, 7, None), WriteOp::Insert { after: image })));
     assert!(!delete.is_undone_by(&delete));
+}
+
+fn write_of(delivery: &Arc<Delivery>, op: WriteOp) -> RowWrite {
+    let (delivery, replaces) = (delivery.clone(), Overwritten::Seen);
+    RowWrite { delivery, row: 0, table: 0, op, key: key(1), version: version(6), replaces }
+}
+
+#[test]
+fn only_the_last_update_of_a_row_and_a_delete_that_is_undone_are_compensated_for() {
+    let (delivery, [before, after]) = (update(10, 1, 6, None), [0, 8].map(|at| Span { at, len: 8 }));
+    let (change, delete) = (WriteOp::Update { before, after }, WriteOp::Delete { before });
+    for (ops, expected) in [
+        ([change, change], [false, true]),
+        ([change, delete], [false, false]),
+        ([delete, WriteOp::Insert { after: before }], [true, false]),
+    ] {
+        let writes = ops.map(|op| write_of(&delivery, op));
+        let mut step = StepWrites::new(&writes);
+        assert_eq!(
+            writes.each_ref().map(|write| step.needs_compensation(write, || true)),
+            expected,
+            "{ops:?}"
+        );
+    }
+}
+
+#[test]
+fn compensating_writes_are_taken_once_under_a_later_version_and_not_after_a_rollback() {
+    let (delivery, before) = (update(10, 1, 6, None), Span { at: 0, len: 8 });
+    let (write, mut compensations) =
+        (write_of(&delivery, WriteOp::Delete { before }), Compensations::default());
+    let mark = || Mark::at(version(6).origin, Scn::ZERO, Micros::ZERO);
+    compensations.prepare_mark(&mut mark(), false);
+    assert!(!compensations.may_follow(write.op, &delivery.tables[0]), "the channel uses no versions");
+    compensations.prepare_mark(&mut mark(), true);
+    assert!(compensations.may_follow(write.op, &delivery.tables[0]));
+
+    compensations.owe(&write, "rolled back".to_owned());
+    compensations.rolled_back();
+    compensations.owe(&write, "restore".to_owned());
+    let (own_mark, statements) = compensations.take("bj.main").expect("a statement is owed");
+    assert_eq!(statements, ["restore"]);
+    let named = own_mark.named.iter().find(|named| named.keys.contains(&write.key));
+    assert_eq!(named.map(|named| named.version), Some(write.version.least_above(InstanceId::of("bj.main"))));
+    assert_eq!(compensations.take("bj.main"), None);
 }

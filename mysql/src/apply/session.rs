@@ -58,6 +58,7 @@ use weft_actors::ports::Session;
 use weft_core::catalog::TableVersion;
 use weft_core::channel::order::OrderedTables;
 use weft_core::mark::{Epoch, Mark};
+use weft_core::sink::compensation::Compensations;
 use weft_core::sink::step::{Outcome, Step};
 use weft_core::stop::StopCode;
 use weft_core::tables::TableName;
@@ -222,12 +223,10 @@ impl TargetSession {
                 credits::write(self, &all, horizon).await.map(|()| Outcome::Ok)
             }
             Step::WriteMark(mut mark) => {
-                // What the part before left to be done comes before what this one names.
-                if mark.carried.is_empty() {
+                if Compensations::are_due_before(&mark) {
                     kept::write_again(self).await?;
                 }
-                self.unsettled.answers.go_on(&mut mark.named);
-                self.unsettled.mark = self.options.by_version.then(|| mark.unnamed());
+                self.unsettled.compensations.prepare_mark(&mut mark, self.options.by_version);
                 self.write_mark(&mark)?;
                 Ok(Outcome::Ok)
             }
@@ -237,7 +236,7 @@ impl TargetSession {
             }
             Step::RollBackToSavepoint => {
                 self.shapes.rolled_back_to_savepoint();
-                self.unsettled.again.clear();
+                self.unsettled.compensations.rolled_back();
                 self.simple("ROLLBACK TO SAVEPOINT weft", "rolling back to the savepoint").await
             }
             Step::Write(rows) => {

@@ -8,6 +8,7 @@
 use std::fmt::Write as _;
 
 use weft_core::sink::literal;
+pub(super) use weft_core::sink::literal::text_literal;
 use weft_core::tables::{TableName, quote};
 
 use crate::dialect::Dialect;
@@ -199,11 +200,6 @@ pub(super) fn delete_holder(
     let mut conditions = vec![all_match(&unique), format!("NOT ({})", all_match(&primary))];
     conditions.extend(candidates(std::iter::once(unique)));
     format!("DELETE FROM {} WHERE {}", table.quoted(), conditions.join(" AND "))
-}
-
-/// A text as a string literal that no session setting reads otherwise.
-pub(super) fn text_literal(text: &str) -> String {
-    format!("_utf8mb4 {}", bytes_literal(text.as_bytes()))
 }
 
 pub(super) fn bytes_literal(bytes: &[u8]) -> String {

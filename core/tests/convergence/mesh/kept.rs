@@ -7,6 +7,7 @@ use weft_core::instance::InstanceId;
 use weft_core::key_hash::KeyHash;
 use weft_core::mark::Mark;
 use weft_core::sink::answers::AnswerVersions;
+use weft_core::sink::compensation::StepWrites;
 use weft_core::sink::step::{RowWrite, WriteOp};
 use weft_core::version::Version;
 
@@ -31,11 +32,9 @@ impl Kept {
     pub fn written(&mut self, write: &RowWrite, step: &[RowWrite], row: Row) -> Row {
         let only_here = self.here & !self.at_source;
         let WriteOp::Update { before, .. } = write.op else { return row };
-        let of_row: Vec<&RowWrite> = step.iter().filter(|other| other.key == write.key).collect();
         let before = Row::read(write.delivery.transaction.bytes(before));
         let changes_table = || before.a < TAKEN_AWAY || self.here >> (before.a - TAKEN_AWAY) & 1 == 1;
-        let is_last = of_row.last().is_some_and(|last| std::ptr::eq(*last, write));
-        if only_here == 0 || !is_last || !write.is_to_answer(of_row.len() > 1, changes_table) {
+        if only_here == 0 || !StepWrites::new(step).needs_compensation(write, changes_table) {
             return row;
         }
         self.again.push((row, (write.key, write.version)));

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use weft_core::catalog::TableVersion;
+use weft_core::sink::compensation::StepWrites;
 use weft_core::sink::step::{RowWrite, WriteOp};
 use weft_core::stop::Stop;
 use weft_core::tables::quote;
@@ -30,7 +31,7 @@ pub(super) async fn write(session: &mut TargetSession, rows: &[RowWrite]) -> Res
     }
     require_order(session, &runs)?;
     runs.iter().try_for_each(|(_, shape)| session.cascades.require_same(&session.options, shape))?;
-    let (mut step, mut moved) = (kept::StepWrites::new(rows), MovedValues::default());
+    let (mut step, mut moved) = (StepWrites::new(rows), MovedValues::default());
     // Runs for one replay: same format description event.
     let mut replayed: Vec<RowGroup<'_>> = Vec::new();
     for (rows, shape) in runs {
@@ -94,7 +95,7 @@ fn same_run(a: &RowWrite, b: &RowWrite) -> bool {
 async fn by_sql(
     session: &mut TargetSession,
     (run, time): (&RowGroup<'_>, Option<Micros>),
-    step: &mut kept::StepWrites<'_>,
+    step: &mut StepWrites<'_>,
     moved: &mut MovedValues,
     shape: &Shape,
 ) -> Result<(), StepFailure> {
@@ -127,10 +128,10 @@ async fn by_sql(
                 mapping.leave_out(&before)?;
                 session.unsettled.values_dropped += dropped;
                 vec![match kept {
-                    // The others stay where they are.
+                    // Replacing one value is enough, and the others stay.
                     [one, ..] => {
-                        session.unsettled.owe(std::slice::from_ref(one), shape, &mapping, &key);
-                        one.update(shape, &mapping, &key, values)
+                        session.unsettled.owe((row, std::slice::from_ref(one)), shape, &mapping, &key);
+                        kept::update_with_placeholder(one, shape, &mapping, &key, values)
                     }
                     [] => {
                         // A column that follows the clock would change here alone, unless it is set to what it is.
@@ -141,7 +142,7 @@ async fn by_sql(
             }
             WriteOp::Delete { before } => {
                 let key = mapping.key_literals(&image(before)?)?;
-                session.unsettled.owe(kept, shape, &mapping, &key);
+                session.unsettled.owe((row, kept), shape, &mapping, &key);
                 key
             }
             WriteOp::DeleteHolder { image: span, unique } => {
