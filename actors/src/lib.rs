@@ -14,6 +14,7 @@ pub mod node;
 mod offload;
 pub mod pace;
 pub mod ports;
+pub mod publisher;
 pub mod pulled;
 pub mod referee;
 pub mod report;

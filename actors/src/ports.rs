@@ -4,6 +4,7 @@
 pub mod archive;
 pub mod holding;
 mod peers;
+pub mod sink;
 mod source;
 mod store;
 

@@ -1,30 +1,14 @@
-//! What can go wrong, by what the caller does next, and the words for it: one line with what, where, and what to do.
+//! Builds the messages of sink errors. Each is one line that names the broker, and contains no password.
 
 use std::fmt::Display;
 use std::time::Duration;
+
+pub use weft_actors::ports::sink::SinkError;
 
 use crate::url::{SinkKind, SinkUrl};
 
 /// The most characters of a broker's own words that an error has.
 const QUOTE_CHARS_MAX: usize = 300;
-
-/// Why a sink did not take a batch. Afterwards the publisher is of no more use, unless it has unsent messages.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum SinkError {
-    /// Passes by itself. The caller waits, at least `retry_after`, connects again and goes on from what is stored.
-    #[error("{why}")]
-    Unreachable { why: String, retry_after: Option<Duration> },
-    /// A person must see to it, and no message is to blame: a missing topic, a wrong password.
-    #[error("{0}")]
-    Stopped(String),
-    /// A message is refused for what it is. `index` is its place in the batch where that is known; else the caller
-    /// finds it by sending them one by one.
-    #[error("{why}")]
-    Refused { index: Option<usize>, why: String },
-    /// Another owner has taken over, or the stored progress is not the expected one.
-    #[error("{0}")]
-    Fenced(String),
-}
 
 /// A broker as errors speak of it: each begins with its name and address.
 #[derive(Clone)]

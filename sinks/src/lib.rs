@@ -4,7 +4,7 @@
 //! | file | what |
 //! |---|---|
 //! | `url` | a sink's url, taken apart |
-//! | `error` | what can go wrong, by what the caller does next; its words, without passwords |
+//! | `error` | error messages, without passwords |
 //! | `socket` | TCP and TLS, the same for every sink |
 //! | `http` | the HTTP client, which the webhooks of alerts and conflict rules use too |
 //! | `kafka/` | an idempotent producer; exactly once by transactions |
@@ -26,11 +26,10 @@ mod url;
 mod webhook;
 
 use std::fmt;
-use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures::future::BoxFuture;
+pub use weft_actors::ports::sink::Publisher;
+pub use weft_core::feed::outbox::QueueMessage as Message;
 
 pub use error::SinkError;
 pub use http::webhook_client;
@@ -66,43 +65,6 @@ impl fmt::Debug for SinkOptions {
             .field("cluster", &self.cluster)
             .field("feed", &self.feed)
             .finish_non_exhaustive()
-    }
-}
-
-/// One message of a feed.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Message {
-    /// Kafka's topic (of legal characters only), the routing key, or the Redis stream. A webhook has none.
-    pub topic: Arc<str>,
-    /// JSON. None: the table has no key, or it is no row.
-    pub key: Option<Bytes>,
-    /// One line of JSON without its newline. None: a tombstone, which only Kafka has; the others leave it out.
-    pub value: Option<Bytes>,
-    /// Position and row; under 255 bytes. The same when the message is sent again.
-    pub id: String,
-}
-
-/// A connection to one sink, for one feed. After an error it is dropped, which does not block, unless it has
-/// [unsent messages](Publisher::take_unsent).
-pub trait Publisher: Send {
-    /// Called once, first. An exactly-once sink shuts out whoever called this before, and gives the progress that was
-    /// committed last; None: there is none. Other sinks always give None.
-    fn recover(&mut self) -> BoxFuture<'_, Result<Option<String>, SinkError>>;
-
-    /// Returns when the broker has all `messages`, in order per key. An exactly-once sink commits them and `progress`
-    /// (opaque, one line) together or not at all; without messages only the progress moves.
-    ///
-    /// The future may be dropped at any point. What became of the batch is then as unknown as after an error.
-    fn publish<'a>(
-        &'a mut self,
-        messages: &'a [Message],
-        progress: &'a str,
-    ) -> BoxFuture<'a, Result<(), SinkError>>;
-
-    /// After an error of [`publish`](Publisher::publish): the messages that are left to send, if the broker is known to
-    /// have all the others. They are published again by this same publisher. None: the outcome is unknown.
-    fn take_unsent(&mut self) -> Option<Vec<Message>> {
-        None
     }
 }
 

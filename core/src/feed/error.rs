@@ -88,3 +88,9 @@ impl FeedError {
         self.without_advice.as_deref().unwrap_or(&self.detail)
     }
 }
+
+/// The error for a reader whose node has closed its history.
+pub fn reconfigured() -> FeedError {
+    FeedErrorKind::Elsewhere
+        .error("this node is shutting down or loading a new configuration. Try again, or try another node")
+}

@@ -17,9 +17,11 @@
 //! | `existing` | rows that were there before, on their way to their place among the changes |
 //! | `engine` | frames in, lines out |
 //! | `outbox` | lines as messages of a queue, and how far those are sent |
+//! | `batching` | which messages are sent together, and which one a sink has rejected |
 //! | `topics` | the topic of each table, and which keys must name their table |
 //! | `ration` | the processor time of readers while a channel catches up |
 
+pub mod batching;
 pub mod captured;
 pub mod cascades;
 mod connect;

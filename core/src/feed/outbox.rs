@@ -27,6 +27,15 @@ pub struct SinkProgress {
 }
 
 impl SinkProgress {
+    /// Returns None for text that this release cannot read.
+    pub fn from_json(text: &str) -> Option<SinkProgress> {
+        serde_json::from_str(text).ok()
+    }
+
+    pub fn to_json(&self) -> String {
+        serde_json::to_string(self).expect("plain data is always JSON")
+    }
+
     /// Where to go on, given what the sink has `committed`. None: it `must_have` something, and has lost it.
     pub fn or_committed(self, committed: Option<SinkProgress>, must_have: bool) -> Option<SinkProgress> {
         // A site that has lost all its disks counts from 0 again.
@@ -62,12 +71,16 @@ pub struct Routing {
     pub has_schema: bool,
 }
 
+/// One message for a sink.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueMessage {
+    /// The Kafka topic (with legal characters only), the routing key, or the Redis stream. A webhook has none.
     pub topic: Arc<str>,
+    /// JSON. It is None if the table has no key, or the message is not a row.
     pub key: Option<Bytes>,
-    /// None: a tombstone.
+    /// One line of JSON without its newline. None is a tombstone, which all sinks but Kafka leave out.
     pub value: Option<Bytes>,
+    /// Names the position and the row, in less than 255 bytes. It stays the same when the message is sent again.
     pub id: String,
 }
 

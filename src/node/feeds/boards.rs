@@ -5,10 +5,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use weft_actors::board::Board;
 use weft_actors::feed::reader::ReaderPlace;
-use weft_actors::status::ChannelState;
+use weft_actors::publisher::status::SinkStatus;
 use weft_core::feed::error::{FeedError, FeedErrorKind};
-use weft_core::feed::position::FeedPosition;
-use weft_core::stop::Reason;
 use weft_core::time::Micros;
 
 use crate::admin::feeds::FeedRequest;
@@ -22,7 +20,7 @@ pub(super) struct FeedBoards(Mutex<AllBoards>);
 pub(super) struct AllBoards {
     pub readers: BTreeMap<u64, Arc<ReaderBoard>>,
     began: u64,
-    sinks: BTreeMap<String, Board<SinkStanding>>,
+    sinks: BTreeMap<String, Board<SinkStatus>>,
     /// The feeds that have gauges.
     pub measured: BTreeSet<String>,
 }
@@ -41,39 +39,6 @@ pub(super) struct ReaderSeat {
     pub board: Arc<ReaderBoard>,
 }
 
-#[derive(Debug, Clone)]
-pub(super) struct SinkStanding {
-    pub state: ChannelState,
-    pub reason: Option<Reason>,
-    /// What `weft feed skip` would do.
-    pub skip: Option<Skippable>,
-    pub position: Option<FeedPosition>,
-    /// The sink has what was committed by then; None: not known.
-    pub time: Option<Micros>,
-    pub messages: u64,
-}
-
-#[derive(Debug, Clone)]
-pub(super) struct Skippable {
-    pub to: SkipTo,
-    /// What stopped the feed, for the audit log.
-    pub cause: String,
-}
-
-#[derive(Debug, Clone, PartialEq)]
-pub(super) enum SkipTo {
-    /// Without the message of this id.
-    Message(String),
-    Position(FeedPosition),
-}
-
-impl Default for SinkStanding {
-    fn default() -> SinkStanding {
-        let state = ChannelState::Starting;
-        SinkStanding { state, reason: None, skip: None, position: None, time: None, messages: 0 }
-    }
-}
-
 impl FeedBoards {
     pub fn lock(&self) -> MutexGuard<'_, AllBoards> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
@@ -85,7 +50,7 @@ impl FeedBoards {
         all.began - all.readers.len() as u64
     }
 
-    pub fn sink(&self, feed: &str) -> Board<SinkStanding> {
+    pub fn sink(&self, feed: &str) -> Board<SinkStatus> {
         self.lock().sinks.entry(feed.to_owned()).or_default().clone()
     }
 

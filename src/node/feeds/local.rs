@@ -6,6 +6,7 @@ use tokio_util::sync::CancellationToken;
 use weft_actors::binlog::args::ReplicatorArgs;
 use weft_actors::feed::failover::translate;
 use weft_actors::feed::reader::{FeedPart, FeedReader};
+pub(super) use weft_core::feed::error::reconfigured;
 use weft_core::feed::error::{FeedError, FeedErrorKind};
 use weft_core::feed::failover::notice::FailoverNotice;
 use weft_core::feed::position::FeedStart;
@@ -36,11 +37,6 @@ pub(super) fn known<'a>(runtime: &'a Runtime, name: &str) -> Result<&'a Feed, Fe
 pub(super) fn capture<'a>(runtime: &'a Runtime, feed: &Feed) -> Option<&'a Arc<ReplicatorArgs>> {
     let post = runtime.posts.iter().find(|post| post.instance == feed.from)?;
     post.captured.as_ref().map(|captured| &captured.args)
-}
-
-pub(super) fn reconfigured() -> FeedError {
-    FeedErrorKind::Elsewhere
-        .error("this node is shutting down or loading a new configuration. Try again, or try another node")
 }
 
 pub(super) async fn open(

@@ -11,7 +11,7 @@
 //! | `relay` | a reader at the node that serves the instance, for what takes that one |
 //! | `boards` | who reads, and how far sinks are |
 //! | `answer` | one answer, from its first line to its last |
-//! | `publish` | sends a feed into its sink |
+//! | `publish` | connects a publisher to its sink and its feed |
 //! | `orders` | operators' commands and questions |
 //! | `view` | status and metrics |
 

@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep};
 use weft_actors::binlog::args::ReplicatorArgs;
 use weft_actors::binlog::gap;
 use weft_actors::feed::reader::as_compared;
+use weft_actors::publisher::status::{SkipTo, Skippable};
 use weft_actors::site::Group;
 use weft_core::catalog::TableVersion;
 use weft_core::ddl::lineage::provenance::Provenance;
@@ -21,9 +22,8 @@ use weft_core::site::SiteCommand;
 use weft_core::site::feed::FeedChange;
 use weft_core::stop::Reason;
 
-use super::boards::{FeedBoards, SkipTo, Skippable};
+use super::boards::FeedBoards;
 use super::local::{self, capture, known};
-use super::publish::progress_text;
 use crate::admin::CommandError;
 use crate::admin::feeds::{FeedColumn, FeedCommanded, FeedTable, FeedVerb};
 use crate::config::Feed;
@@ -134,7 +134,7 @@ impl FeedOrders {
         let moves = self.group.state().borrow().feeds.get(name).map_or(0, |state| state.moves);
         let move_to = |position: FeedPosition| {
             let done = format!("feed {name} continues after position {position}");
-            let progress = progress_text(&SinkProgress { moves: moves + 1, position, partly: None });
+            let progress = SinkProgress { moves: moves + 1, position, partly: None }.to_json();
             (FeedChange::Move { over: moves, progress }, done)
         };
         let (change, done) = match verb {

@@ -7,12 +7,15 @@ use std::task::ready;
 use std::time::Duration;
 
 use ::metrics::Counter;
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::time::{Instant, Sleep, sleep};
 use weft_actors::board::Board;
 use weft_actors::feed::reader::{FeedPart, FeedReader};
 use weft_actors::metrics;
 use weft_actors::ports::Clock;
+use weft_actors::publisher::ports::FeedParts;
 use weft_core::feed::error::FeedError;
 use weft_core::feed::ration::{ProcessorTicks, ReaderRation};
 
@@ -62,6 +65,12 @@ impl PacedReader {
         };
         self.was_current = part.reached.is_current.then(Instant::now).or(self.was_current);
         Ok(part)
+    }
+}
+
+impl FeedParts for PacedReader {
+    fn next_part(&mut self) -> BoxFuture<'_, Result<FeedPart, FeedError>> {
+        self.next(u64::MAX).boxed()
     }
 }
 
