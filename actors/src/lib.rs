@@ -2,6 +2,7 @@
 //! `weft-core`'s; they talk to the world only through [`ports`].
 
 pub mod archive;
+pub mod archiver;
 pub mod binlog;
 pub mod board;
 pub mod caught;

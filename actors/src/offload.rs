@@ -18,3 +18,12 @@ pub async fn offload<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stati
         _ => tokio::task::spawn_blocking(work).await,
     }
 }
+
+/// Runs blocking work on the calling thread, while the runtime's other tasks move to another one. A runtime of one
+/// thread simply runs it.
+pub fn in_place<T>(work: impl FnOnce() -> T) -> T {
+    match Handle::current().runtime_flavor() {
+        RuntimeFlavor::CurrentThread => work(),
+        _ => tokio::task::block_in_place(work),
+    }
+}

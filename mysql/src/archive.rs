@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use mysql_async::Error;
+use weft_actors::ports::archive::{ArchiveSource, BinlogDumps, ServerBinlog};
 use weft_actors::ports::{EventStream, SourceError, StreamFrom};
 use weft_core::archive::file::ServerFacts;
 use weft_core::archive::lead::DatabaseLead;
 use weft_core::archive::listing::Listing;
-use weft_core::binlog::primary::{Candidate, Promotion};
+use weft_core::binlog::primary::Promotion;
 use weft_core::flavour::Flavour;
-use weft_core::gtid::GtidPosition;
 
 use super::ask::Ask;
 use super::conn::Conn;
@@ -24,39 +26,23 @@ const LOOK_MAX: std::time::Duration = std::time::Duration::from_secs(15);
 /// After this the lead of the database is unknown.
 const MEASURE_MAX: std::time::Duration = std::time::Duration::from_secs(3);
 
-/// What one server says of itself and of its binlog.
-#[derive(Debug, Clone)]
-pub struct ServerBinlog {
-    endpoint: Endpoint,
-    pub server: Candidate,
-    pub facts: ServerFacts,
-    /// Names and sizes, the oldest first.
-    pub files: Vec<(String, u64)>,
-    /// What MySQL has in none of them.
-    pub purged: GtidPosition,
-}
-
 #[derive(Debug)]
-pub struct ArchiveSource {
+pub struct ArchivedServers {
     servers: Arc<Servers>,
-    ids: ReplicaIds,
+    ids: Arc<ReplicaIds>,
 }
 
-impl ArchiveSource {
+impl ArchivedServers {
     /// Does not connect yet.
-    pub fn new(servers: Arc<Servers>, instance: &str, node: &str) -> ArchiveSource {
-        // Other ids than those of the same node's capture.
-        ArchiveSource { servers, ids: ReplicaIds::new(node, &format!("archive of {instance}")) }
+    pub fn new(servers: Arc<Servers>, instance: &str, node: &str) -> ArchivedServers {
+        // The replica ids must differ from those of the same node's capture.
+        ArchivedServers { servers, ids: Arc::new(ReplicaIds::new(node, &format!("archive of {instance}"))) }
     }
 
-    /// Asks the server with this id.
-    ///
-    /// # Errors
-    /// Here and below: it is not reached, or refuses.
-    pub async fn look(&self, server_id: u32) -> Result<ServerBinlog, SourceError> {
+    async fn binlog_of(&self, server_id: u32) -> Result<ServerBinlog, SourceError> {
         let endpoint = self.servers.with_id(server_id).await?;
         let address = endpoint.address();
-        let looked = tokio::time::timeout(LOOK_MAX, look_at(endpoint)).await;
+        let looked = tokio::time::timeout(LOOK_MAX, look_at(endpoint, self.ids.clone())).await;
         match looked.map_err(|_| SourceError::Unreachable(format!("{address} does not answer"))).flatten() {
             Ok(found) if found.facts.server_id == server_id => Ok(found),
             other => {
@@ -66,19 +52,27 @@ impl ArchiveSource {
             }
         }
     }
+}
 
-    /// Its events as they are in its files, and those that it makes up.
-    pub async fn dump(
-        &self,
-        of: &ServerBinlog,
-        from: StreamFrom,
-    ) -> Result<Box<dyn EventStream>, SourceError> {
-        stream::open(&of.endpoint, self.ids.take(), from, of.facts.server_id, EventForm::AsSent).await
+impl ArchiveSource for ArchivedServers {
+    fn look(&self, server_id: u32) -> BoxFuture<'_, Result<ServerBinlog, SourceError>> {
+        self.binlog_of(server_id).boxed()
     }
 
-    /// See [`promotion_over`].
-    pub async fn promotion_over(&self, old: u32, seen: Option<u32>) -> Promotion {
-        self.servers.promotion_over(old, seen).await
+    fn promotion_over(&self, old: u32, seen: Option<u32>) -> BoxFuture<'_, Promotion> {
+        self.servers.promotion_over(old, seen).boxed()
+    }
+}
+
+struct ServerDumps {
+    endpoint: Endpoint,
+    server_id: u32,
+    ids: Arc<ReplicaIds>,
+}
+
+impl BinlogDumps for ServerDumps {
+    fn open(&self, from: StreamFrom) -> BoxFuture<'_, Result<Box<dyn EventStream>, SourceError>> {
+        stream::open(&self.endpoint, self.ids.take(), from, self.server_id, EventForm::AsSent).boxed()
     }
 }
 
@@ -135,7 +129,7 @@ async fn session_at(servers: &Servers, server_id: u32) -> Option<Conn> {
     (answering == server_id).then_some(conn)
 }
 
-async fn look_at(endpoint: Endpoint) -> Result<ServerBinlog, SourceError> {
+async fn look_at(endpoint: Endpoint, ids: Arc<ReplicaIds>) -> Result<ServerBinlog, SourceError> {
     let mut conn = connect(&endpoint, SessionRole::Control).await?;
     let (identity, dialect) = (identify(&mut conn, &endpoint).await?, conn.dialect());
     let failed = |error| failed(&endpoint, dialect, "listing the binlog files", &error);
@@ -144,7 +138,8 @@ async fn look_at(endpoint: Endpoint) -> Result<ServerBinlog, SourceError> {
     let _ = conn.disconnect().await;
     let purged = parse_gtid(&endpoint.address(), &binlog.purged)?;
     let files = binlog.files.into_iter().map(|file| (file.name, file.size)).collect();
-    Ok(ServerBinlog { endpoint, server: identity.server, facts, files, purged })
+    let dumps = Box::new(ServerDumps { endpoint, server_id: facts.server_id, ids });
+    Ok(ServerBinlog { server: identity.server, facts, files, purged, dumps })
 }
 
 async fn read_facts(conn: &mut Conn) -> Result<ServerFacts, Error> {

@@ -10,6 +10,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use weft_actors::board::Board;
 use weft_actors::node::post::{Looked, Post, Role};
+use weft_actors::ports::archive::WritableArchive;
 use weft_actors::task;
 use weft_core::site::Sight;
 use weft_core::site::pulse::{Pulse, Rhythm};

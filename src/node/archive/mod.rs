@@ -1,23 +1,21 @@
-//! The archives of this node's instances, and the binlog servers over them. They outlast a new configuration that leaves
-//! them as they are: no client loses its session to one.
+//! Starts an [archiver](weft_actors::archiver) and a binlog server for each archived instance of this site. They keep
+//! running across a new configuration that does not change them, so that replicas stay connected.
 //!
 //! | file | what |
 //! |---|---|
-//! | `threads` | where all of this runs |
-//! | `kept` | one archive, and what its tasks are told |
-//! | `copier` | copies it from another node, and answers who does |
-//! | `writer` | fills it from the instance |
-//! | `gauge` | measures how far the database is ahead of it |
-//! | `keeper` | does the one or the other, tidies, and listens |
-//! | `files` | its files for operators |
+//! | `threads` | the threads on which all of this runs |
+//! | `peers` | the requests between nodes |
+//! | `gauge` | measures how far the database is ahead of the archive |
+//! | `kept` | one archive and its status |
+//! | `server` | listens for replicas |
+//! | `files` | lists and downloads files for operators |
 
-mod copier;
 mod files;
 mod gauge;
-mod keeper;
 mod kept;
+mod peers;
+mod server;
 mod threads;
-mod writer;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -26,6 +24,8 @@ use std::time::Duration;
 use futures::FutureExt;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
+use weft_actors::archiver::ArchiveDuty;
+use weft_actors::archiver::mirror::ArchiveRequest;
 use weft_actors::metrics;
 use weft_actors::status::archive::ArchiveStatus;
 use weft_core::binlog::resume::CapturedServer;
@@ -36,8 +36,8 @@ use crate::admin::CommandError;
 use crate::admin::binlogs::{BinlogBytes, BinlogFile, Binlogs};
 use crate::node::rpc::Rpc;
 use crate::node::runtime::{CurrentRuntime, Runtime};
-use copier::{ArchivePart, ArchiveRequest};
-use kept::{ArchiveDuty, KeptArchive};
+use kept::KeptArchive;
+use peers::ArchiveReply;
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
@@ -86,27 +86,24 @@ impl NodeArchives {
         }
         for (name, plan) in &runtime.archives {
             self.all().entry(name.clone()).or_insert_with(|| {
-                let kept = Arc::new(KeptArchive::new(plan.clone()));
-                RunningArchive {
-                    task: threads::handle().spawn(keeper::keep(kept.clone(), self.rpc.clone()).boxed()),
-                    kept,
-                }
+                let kept = Arc::new(KeptArchive::new(plan.clone(), self.rpc.clone()));
+                RunningArchive { task: threads::handle().spawn(run(kept.clone()).boxed()), kept }
             });
         }
         while !runtime.archives.is_empty() {
             for kept in runtime.archives.keys().filter_map(|name| self.of(name)) {
                 let now = duty(runtime, &kept.plan.instance);
-                kept.duty.send_if_modified(|before| std::mem::replace(before, now.clone()) != now);
+                kept.archiver.duty.send_if_modified(|before| std::mem::replace(before, now.clone()) != now);
             }
             sleep(LOOK_EVERY).await;
         }
     }
 
     /// Answers another node.
-    pub async fn answer(&self, request: ArchiveRequest) -> ArchivePart {
-        let Some(kept) = self.of(&request.instance) else { return ArchivePart::default() };
+    pub async fn answer(&self, request: ArchiveRequest) -> ArchiveReply {
+        let Some(kept) = self.of(&request.instance) else { return ArchiveReply::default() };
         threads::handle()
-            .spawn(async move { copier::answer(&kept, request).await }.boxed())
+            .spawn(async move { ArchiveReply(kept.archiver.answer(request).await) }.boxed())
             .await
             .unwrap_or_default()
     }
@@ -159,6 +156,11 @@ impl Binlogs for NodeArchives {
     fn read(&self, instance: &str, file: &str, until: Option<Micros>) -> Result<BinlogBytes, CommandError> {
         files::read(&*self.known(instance)?, file, until)
     }
+}
+
+async fn run(kept: Arc<KeptArchive>) {
+    let kept = &*kept;
+    kept.archiver.run(move || server::run(kept).boxed()).await;
 }
 
 fn duty(runtime: &Runtime, instance: &str) -> ArchiveDuty {

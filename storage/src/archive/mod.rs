@@ -22,7 +22,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use weft_actors::ports::StoreError;
-use weft_actors::ports::archive::{Archive, ArchivedBytes, ListingWatch};
+use weft_actors::ports::archive::{Archive, ArchivedBytes, ListingWatch, WritableArchive};
 use weft_core::archive::file::{ArchiveFile, ArchivePlace};
 use weft_core::archive::listing::{ListedFile, Listing};
 use weft_core::archive::scan::FileScanner;
@@ -53,7 +53,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl DiskArchive {
-    /// One that is empty until it is [loaded](Self::load).
+    /// The archive is empty until it is [loaded](WritableArchive::load).
     pub fn new(directory: &Path) -> DiskArchive {
         let listing = watch::Sender::default();
         DiskArchive {
@@ -66,25 +66,8 @@ impl DiskArchive {
         }
     }
 
-    /// Whether the disk has refused a write since the archive last grew. Bytes that are written again over the start
-    /// of an unfinished transaction need no room, so they prove nothing.
-    pub fn is_failing(&self) -> bool {
-        self.is_failing.load(Ordering::Relaxed)
-    }
-
     fn set_failing(&self, is_failing: bool) {
         self.is_failing.store(is_failing, Ordering::Relaxed);
-    }
-
-    /// Finds what the directory has. Reads all of the newest file, and cuts off what is not whole.
-    ///
-    /// # Errors
-    /// Here and below: those of the disk, with what to do.
-    pub fn load(&self) -> Result<(), StoreError> {
-        let _tidying = lock(&self.tidying);
-        let loaded = self.shelf.list().and_then(|files| self.go_on_with(files));
-        self.set_failing(loaded.is_err());
-        loaded
     }
 
     fn go_on_with(&self, mut files: Vec<ListedFile>) -> Result<(), StoreError> {
@@ -123,40 +106,6 @@ impl DiskArchive {
         Ok(GrowingFile { about: about.clone(), file, scanner })
     }
 
-    /// The newest file, and how many bytes it has, whole or not.
-    pub fn written(&self) -> Option<(ArchiveFile, u64)> {
-        lock(&self.newest).as_ref().map(|newest| (newest.about.clone(), newest.scanner.fed()))
-    }
-
-    /// Forgets what the newest file has behind its last whole transaction.
-    pub fn rewind(&self) {
-        lock(&self.newest).iter_mut().for_each(|newest| newest.scanner.rewind());
-    }
-
-    /// Adds to the newest file.
-    ///
-    /// # Errors
-    /// Also: the bytes are damaged. It ends with its last whole transaction then.
-    pub fn append(&self, bytes: &[u8]) -> Result<(), StoreError> {
-        let mut newest = lock(&self.newest);
-        let Some(newest) = newest.as_mut().filter(|_| !bytes.is_empty()) else { return Ok(()) };
-        let added = self.add(newest, bytes);
-        let whole = newest.scanner.whole();
-        self.listing.send_if_modified(|listing| {
-            let listing = Arc::make_mut(listing);
-            let last = listing.files.last_mut().expect("the newest file is listed");
-            let has_grown = std::mem::replace(&mut last.length, whole.position) != whole.position;
-            if has_grown {
-                self.set_failing(false);
-                *lock(&self.grew_at) = Some(Instant::now());
-                listing.gtids.clone_from(&whole.gtids);
-                listing.time_s = whole.time_s.max(listing.time_s);
-            }
-            has_grown
-        });
-        added
-    }
-
     fn add(&self, growing: &mut GrowingFile, bytes: &[u8]) -> Result<(), StoreError> {
         let GrowingFile { about, file, scanner } = growing;
         let written = file.write_all_at(bytes, scanner.fed()).map_err(self.shelf.failure(about.number));
@@ -166,13 +115,6 @@ impl DiskArchive {
             cause: format!("{error}; this part of the file will be fetched again"),
         };
         written.and_then(|()| scanner.feed(bytes).map_err(damaged)).inspect_err(|_| scanner.rewind())
-    }
-
-    /// Closes the newest file, and begins another with these bytes, which hold at least its first event. Syncs.
-    pub fn begin(&self, about: ArchiveFile, head: &[u8]) -> Result<(), StoreError> {
-        let begun = self.close_and_create(about, head);
-        self.set_failing(begun.is_err());
-        begun
     }
 
     fn close_and_create(&self, about: ArchiveFile, head: &[u8]) -> Result<(), StoreError> {
@@ -198,33 +140,75 @@ impl DiskArchive {
         Ok(())
     }
 
-    /// Deletes the newest file; the one before it goes on.
-    pub fn drop_newest(&self) -> Result<(), StoreError> {
+    fn change(&self, change: impl FnOnce(&mut Listing)) {
+        self.listing.send_modify(|listing| change(Arc::make_mut(listing)));
+    }
+}
+
+impl WritableArchive for DiskArchive {
+    fn load(&self) -> Result<(), StoreError> {
+        let _tidying = lock(&self.tidying);
+        let loaded = self.shelf.list().and_then(|files| self.go_on_with(files));
+        self.set_failing(loaded.is_err());
+        loaded
+    }
+
+    fn is_failing(&self) -> bool {
+        self.is_failing.load(Ordering::Relaxed)
+    }
+
+    fn written(&self) -> Option<(ArchiveFile, u64)> {
+        lock(&self.newest).as_ref().map(|newest| (newest.about.clone(), newest.scanner.fed()))
+    }
+
+    fn rewind(&self) {
+        lock(&self.newest).iter_mut().for_each(|newest| newest.scanner.rewind());
+    }
+
+    fn append(&self, bytes: &[u8]) -> Result<(), StoreError> {
+        let mut newest = lock(&self.newest);
+        let Some(newest) = newest.as_mut().filter(|_| !bytes.is_empty()) else { return Ok(()) };
+        let added = self.add(newest, bytes);
+        let whole = newest.scanner.whole();
+        self.listing.send_if_modified(|listing| {
+            let listing = Arc::make_mut(listing);
+            let last = listing.files.last_mut().expect("the newest file is listed");
+            let has_grown = std::mem::replace(&mut last.length, whole.position) != whole.position;
+            if has_grown {
+                self.set_failing(false);
+                *lock(&self.grew_at) = Some(Instant::now());
+                listing.gtids.clone_from(&whole.gtids);
+                listing.time_s = whole.time_s.max(listing.time_s);
+            }
+            has_grown
+        });
+        added
+    }
+
+    fn begin(&self, about: ArchiveFile, head: &[u8]) -> Result<(), StoreError> {
+        let begun = self.close_and_create(about, head);
+        self.set_failing(begun.is_err());
+        begun
+    }
+
+    fn drop_newest(&self) -> Result<(), StoreError> {
         let _tidying = lock(&self.tidying);
         let mut files = self.listing().files.clone();
         files.pop().map_or(Ok(()), |dropped| self.shelf.remove(dropped.file.number))?;
         self.go_on_with(files)
     }
 
-    fn change(&self, change: impl FnOnce(&mut Listing)) {
-        self.listing.send_modify(|listing| change(Arc::make_mut(listing)));
-    }
-
-    /// See [`Listing::parted`].
-    pub fn part(&self, at: Option<ArchivePlace>) {
+    fn part(&self, at: Option<ArchivePlace>) {
         self.listing
             .send_if_modified(|listing| std::mem::replace(&mut Arc::make_mut(listing).parted, at) != at);
     }
 
-    /// See [`Listing::shared`].
-    pub fn share(&self, to: Option<ArchivePlace>) {
+    fn share(&self, to: Option<ArchivePlace>) {
         self.listing
             .send_if_modified(|listing| std::mem::replace(&mut Arc::make_mut(listing).shared, to) != to);
     }
 
-    /// Compresses the oldest closed file that is not yet, and gives up the oldest until all take no more than so many bytes, or
-    /// only the newest is left. Says how many they take, and whether there is more to do. Takes seconds.
-    pub fn tidy(&self, keep_bytes: u64) -> Result<(u64, bool), StoreError> {
+    fn tidy(&self, keep_bytes: u64) -> Result<(u64, bool), StoreError> {
         let _tidying = lock(&self.tidying);
         let numbers: Vec<u32> = self.listing().files.iter().map(|listed| listed.file.number).collect();
         let Some((newest, closed)) = numbers.split_last() else { return Ok((0, false)) };

@@ -1,47 +1,55 @@
-//! A node's archive as a copy of another's. Each question says where the copy ends, so that one may arrive twice.
+//! Copies an archive from another node of the site, and answers the nodes that copy this node's archive.
 //!
-//! An answer is its head as JSON, a newline, and bytes of a file.
+//! Each request says where the copy ends, so it does no harm if a request arrives twice.
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use tokio::task::block_in_place;
 use tokio::time::{sleep, timeout};
-use weft_actors::ports::Clock;
-use weft_actors::ports::archive::Archive;
 use weft_core::archive::copy::ArchiveStep;
 use weft_core::archive::file::{ArchiveFile, ArchivePlace};
 use weft_core::archive::listing::Listing;
 use weft_core::site::Member;
 use weft_core::stop::{Reason, StopCode};
 
-use super::kept::{ArchiveTask, KeptArchive};
-use crate::node::rpc::{NodeRequest, Payload, RequestKind, Rpc};
-use crate::node::wall_clock::WallClock;
+use super::{ArchiveTask, Archiver};
+use crate::offload::in_place;
 
-/// A question waits so long for more.
+/// A request waits this long for the archive to grow.
 const MORE_WITHIN: Duration = Duration::from_secs(1);
 const PART_BYTES: u64 = 1 << 20;
 const AGAIN_AFTER: Duration = Duration::from_millis(200);
-/// Who serves the instance changes within so many tries: nothing is said of those.
+/// Another node takes over the instance within this many tries, so those failures are not reported.
 const QUIET_TRIES: u32 = 25;
 
+/// The other nodes of the site.
+pub trait ArchivePeers: Send + Sync {
+    /// Returns what that node's [`Archiver::answer`] returns, or why it could not be asked.
+    fn ask<'a>(
+        &'a self,
+        node: &'a Member,
+        request: ArchiveRequest,
+    ) -> BoxFuture<'a, Result<ArchivePart, String>>;
+}
+
+/// Asks for the next part of an archive. It is sent as JSON.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ArchiveRequest {
-    pub(super) instance: String,
+    pub instance: String,
     node: String,
-    /// Its newest file, and how many bytes it has of it.
+    /// The asking node's newest file, and how many bytes of it the node has.
     newest: Option<(ArchiveFile, u64)>,
-    /// Where its whole transactions end; None: it has none, or cannot write.
+    /// Where its complete transactions end. It is None if the node has none, or cannot write.
     end: Option<ArchivePlace>,
     parted: Option<ArchivePlace>,
-    /// It keeps up with this node, and waits for more.
+    /// The node mirrors this archive continuously, so the reply may wait for more.
     follows: bool,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct PartHead {
-    /// The node serves the instance: its history is the site's.
+    /// The replying node serves the instance, so its history is the site's history.
     serves: bool,
     end: Option<ArchivePlace>,
     parted: Option<ArchivePlace>,
@@ -58,31 +66,32 @@ enum PartOrder {
     Rest,
 }
 
+/// The reply to an [`ArchiveRequest`]. The default says that the node has nothing.
 #[derive(Debug, Default)]
 pub struct ArchivePart(PartHead, Vec<u8>);
 
-impl Payload for ArchivePart {
-    fn encode(&self) -> Vec<u8> {
-        [&self.0.encode()[..], b"\n", &self.1].concat()
+impl ArchivePart {
+    /// The header as JSON, a newline, and then the bytes of a file.
+    pub fn encode(&self) -> Vec<u8> {
+        let head = serde_json::to_vec(&self.0).expect("plain data is always JSON");
+        [&head[..], b"\n", &self.1].concat()
     }
 
-    fn decode(bytes: &[u8]) -> Result<ArchivePart, String> {
+    /// # Errors
+    /// The bytes do not start with a valid header.
+    pub fn decode(bytes: &[u8]) -> Result<ArchivePart, String> {
         let end = bytes.iter().position(|byte| *byte == b'\n').ok_or("it has no header")?;
-        Ok(ArchivePart(PartHead::decode(&bytes[..end])?, bytes[end + 1..].to_vec()))
+        let head = serde_json::from_slice(&bytes[..end]).map_err(|error| error.to_string())?;
+        Ok(ArchivePart(head, bytes[end + 1..].to_vec()))
     }
 }
 
-impl NodeRequest for ArchiveRequest {
-    const KIND: RequestKind = RequestKind::Archives;
-    type Answer = ArchivePart;
-}
-
-pub(super) async fn answer(kept: &KeptArchive, request: ArchiveRequest) -> ArchivePart {
-    let (archive, newest) = (kept.archive(), request.newest.as_ref().map(|(file, bytes)| (file, *bytes)));
-    let serves = kept.duty.borrow().serves;
+pub(super) async fn answer(archiver: &Archiver, request: ArchiveRequest) -> ArchivePart {
+    let (archive, newest) = (archiver.archive(), request.newest.as_ref().map(|(file, bytes)| (file, *bytes)));
+    let serves = archiver.duty.borrow().serves;
     if request.follows && serves {
-        note_copy(kept, &request, newest);
-        share(kept);
+        note_copy(archiver, &request, newest);
+        share(archiver);
         let has_news = |listing: &Listing| {
             listing.parted != request.parted || listing.step_for(newest) != ArchiveStep::Rest
         };
@@ -113,64 +122,64 @@ pub(super) async fn answer(kept: &KeptArchive, request: ArchiveRequest) -> Archi
     }
 }
 
-fn note_copy(kept: &KeptArchive, request: &ArchiveRequest, newest: Option<(&ArchiveFile, u64)>) {
-    let listing = kept.archive().listing();
+fn note_copy(archiver: &Archiver, request: &ArchiveRequest, newest: Option<(&ArchiveFile, u64)>) {
+    let listing = archiver.archive().listing();
     let Some(end) = request.end.filter(|_| listing.step_for(newest) != ArchiveStep::Drop) else { return };
     let gets_all = listing
         .end()
         .is_some_and(|own| own.number == end.number && own.position <= end.position + PART_BYTES);
-    kept.copies.update(|copies| copies.asked(&request.node, end, gets_all, WallClock.now()));
+    archiver.copies.update(|copies| copies.asked(&request.node, end, gets_all, archiver.args.clock.now()));
 }
 
-/// Lets clients by position go as far as a second node is.
-pub(super) fn share(kept: &KeptArchive) {
-    let (mut shared, serves) = (None, kept.duty.borrow().serves);
-    kept.copies.update(|copies| shared = copies.shared(WallClock.now()));
-    kept.archive().share(shared.filter(|_| serves));
+/// Lets replicas that read by position read as far as a second node has mirrored the archive.
+pub(super) fn share(archiver: &Archiver) {
+    let (mut shared, serves) = (None, archiver.duty.borrow().serves);
+    archiver.copies.update(|copies| shared = copies.shared(archiver.args.clock.now()));
+    archiver.archive().share(shared.filter(|_| serves));
 }
 
-/// What came of one question.
+/// The result of one request.
 enum Copied {
     More,
-    /// With whether the other serves the instance.
+    /// The other node has nothing more. True if it serves the instance.
     All(bool),
 }
 
-async fn copy_from(kept: &KeptArchive, rpc: &Rpc, other: &Member, follows: bool) -> Result<Copied, Reason> {
-    let archive = kept.archive();
+async fn copy_from(archiver: &Archiver, other: &Member, follows: bool) -> Result<Copied, Reason> {
+    let archive = archiver.archive();
     let (end, parted) = (archive.listing().end(), archive.listing().parted);
-    let (instance, node) = (kept.plan.instance.clone(), kept.plan.node.clone());
-    // Clients by position wait for a node that says where it ends, and one that cannot write never gets further.
+    let (instance, node) = (archiver.args.instance.clone(), archiver.args.node.clone());
+    // Replicas that read by position wait for every node that reports its end, and a failing node never advances.
     let keeps_up_from = end.filter(|_| !archive.is_failing());
     let request =
         ArchiveRequest { instance, node, newest: archive.written(), end: keeps_up_from, parted, follows };
-    let asked = rpc.ask(other, &request).await.map_err(|error| {
+    let asked = archiver.args.peers.ask(other, request).await.map_err(|error| {
         StopCode::NodeUnreachable
             .because(format!("the archive cannot be copied from node {}: {error}", other.name))
     });
     let ArchivePart(PartHead { serves, end: theirs, parted, order }, bytes) = asked?;
     let is_master = serves && follows;
-    // Also a node that is about to serve gives way to a history that has gone on into later files.
+    // Even a node that is about to serve yields to a history that has continued into later files.
     let is_further = theirs.map(|end| end.number) > end.map(|end| end.number);
     if is_master {
         archive.part(parted);
     }
     let done = match order {
         PartOrder::Append => archive.append(&bytes),
-        PartOrder::Begin(file) => block_in_place(|| archive.begin(*file, &bytes)),
-        PartOrder::Drop if is_master || is_further => block_in_place(|| archive.drop_newest()),
+        PartOrder::Begin(file) => in_place(|| archive.begin(*file, &bytes)),
+        PartOrder::Drop if is_master || is_further => in_place(|| archive.drop_newest()),
         PartOrder::Drop | PartOrder::Rest => return Ok(Copied::All(serves)),
     };
     done.map(|()| Copied::More).map_err(|error| StopCode::NodeStorage.because(error.to_string()))
 }
 
-/// Copies from who serves the instance, for ever.
-pub(super) async fn follow(kept: &KeptArchive, rpc: &Rpc) {
+/// Mirrors the node that serves the instance. It never returns.
+pub(super) async fn follow(archiver: &Archiver) {
     let mut failures = 0;
     loop {
-        let other = kept.duty.borrow().others.first().cloned();
+        let other = archiver.duty.borrow().others.first().cloned();
         let copied = match other {
-            Some(other) => copy_from(kept, rpc, &other, true).await,
+            Some(other) => copy_from(archiver, &other, true).await,
             None => Ok(Copied::All(false)),
         };
         let failure = match copied {
@@ -178,23 +187,24 @@ pub(super) async fn follow(kept: &KeptArchive, rpc: &Rpc) {
             Ok(Copied::All(false)) => Some(StopCode::NodeUnreachable.because(format!(
                 "the archive cannot be copied, because no reachable node serves {}. Run weft status to see \
                  why",
-                kept.plan.instance
+                archiver.args.instance
             ))),
             Err(why) => Some(why),
         };
         failures = if failure.is_some() { failures + 1 } else { 0 };
-        kept.complain(ArchiveTask::Filling, failure.filter(|_| failures > QUIET_TRIES));
+        archiver.report(ArchiveTask::Filling, failure.filter(|_| failures > QUIET_TRIES));
         if failures > 0 {
             sleep(AGAIN_AFTER).await;
         }
     }
 }
 
-/// Takes all that the others have more. Clients may have read it, and the server that wrote it may be gone.
-pub(super) async fn catch_up(kept: &KeptArchive, rpc: &Rpc) {
-    let others = kept.duty.borrow().others.clone();
+/// Copies whatever the other nodes have beyond this archive. Replicas may have read it, and the server that wrote it
+/// may be gone.
+pub(super) async fn catch_up(archiver: &Archiver) {
+    let others = archiver.duty.borrow().others.clone();
     for other in &others {
-        while let Ok(Copied::More) = copy_from(kept, rpc, other, false).await {}
-        kept.archive().rewind();
+        while let Ok(Copied::More) = copy_from(archiver, other, false).await {}
+        archiver.archive().rewind();
     }
 }
