@@ -8,6 +8,7 @@ pub mod board;
 pub mod caught;
 pub mod direction;
 pub mod feed;
+pub mod history;
 pub mod job;
 pub mod link;
 pub mod metrics;

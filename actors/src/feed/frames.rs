@@ -1,5 +1,5 @@
-//! The frames behind a position. What the event buffer has dropped, or captured without the feed's tables, is read from
-//! the database again.
+//! Reads and decodes the [history](crate::history) for a feed. If the event buffer has dropped a frame, or captured it
+//! without the feed's tables, the frame is read from the binlog again.
 
 use std::sync::Arc;
 
@@ -15,33 +15,33 @@ use weft_core::transaction::Transaction;
 use crate::binlog::args::ReplicatorArgs;
 use crate::binlog::numbering::Numbering;
 use crate::binlog::refill::FromSource;
-use crate::ports::{BufferError, FrameReader, FrameStream, Refill, SourceError};
+use crate::history::{HistoryError, HistoryItem, HistoryReader};
+use crate::ports::{BufferError, SourceError};
 
 pub(super) struct FeedFrames {
     pub args: Arc<ReplicatorArgs>,
-    /// As the configuration has them.
+    /// The feed's tables, as they are configured.
     tables: TableFilter,
-    /// Has all that the frames so far name.
+    /// Contains every entry that the frames so far refer to.
     pub catalog: Vec<Arc<CatalogEntry>>,
     numbering: Numbering,
-    /// The event buffer has the tables behind this; None: not yet, or no more.
+    /// See [`FeedFrames::since`].
     since: Option<Scn>,
-    /// All up to here was given, in whole transactions.
-    pub read_to: Scn,
-    is_in_parts: bool,
-    from: Option<FramesFrom>,
-}
-
-enum FramesFrom {
-    Buffer(Box<dyn FrameReader>),
-    /// Up to this SCN.
-    Database(Box<dyn FrameStream>, Scn),
+    history: HistoryReader,
 }
 
 impl FeedFrames {
     pub fn new(args: Arc<ReplicatorArgs>, tables: TableFilter) -> FeedFrames {
-        let (catalog, numbering, read_to) = (Vec::new(), Numbering::default(), Scn::ZERO);
-        FeedFrames { args, tables, catalog, numbering, since: None, read_to, is_in_parts: false, from: None }
+        let refill = Arc::new(FromSource::new(args.clone()));
+        let history = HistoryReader::new(args.buffer.clone(), refill, Scn::ZERO);
+        FeedFrames {
+            args,
+            tables,
+            catalog: Vec::new(),
+            numbering: Numbering::default(),
+            since: None,
+            history,
+        }
     }
 
     fn read_catalog(&mut self) -> Result<(), FeedError> {
@@ -58,20 +58,25 @@ impl FeedFrames {
         }
     }
 
-    /// All behind this is in the event buffer, with the feed's tables; None: they are not captured.
+    /// The event buffer has all changes of the feed's tables after this SCN. `None` means that they are not captured.
     pub fn oldest(&mut self) -> Option<Scn> {
         self.read_catalog().ok()?;
         self.since.map(|since| since.max(self.args.buffer.oldest().unwrap_or(since)))
     }
 
-    /// The feed's tables were captured after this SCN; None: they are not captured.
+    /// The feed's tables have been captured since this SCN (exclusive). `None` means that they are not captured.
     pub fn since(&self) -> Option<Scn> {
         self.since
     }
 
     /// The next frame is the first one after this SCN.
     pub fn seek(&mut self, after: Scn) {
-        (self.read_to, self.is_in_parts, self.from) = (after, false, None);
+        self.history.seek(after);
+    }
+
+    /// See [`HistoryReader::read_to`].
+    pub fn read_to(&self) -> Scn {
+        self.history.read_to()
     }
 
     pub fn at(&self, scn: Scn) -> FeedPosition {
@@ -96,7 +101,7 @@ impl FeedFrames {
             .going_on_at(self.at(oldest))
     }
 
-    /// Only the node that captures may add to the schema history, and the others may have less of the frames.
+    /// Only the capturing node may add to the schema history, and the other nodes may have fewer frames.
     pub fn require_capturing(&self) -> Result<(), FeedError> {
         match self.args.board.get().captures {
             true => Ok(()),
@@ -106,58 +111,40 @@ impl FeedFrames {
         }
     }
 
-    /// Finds what follows `read_to`.
+    /// Opens the event buffer if it has the feed's tables at the current position, and otherwise starts a refill.
     pub async fn open(&mut self) -> Result<(), FeedError> {
         self.read_catalog()?;
-        let (after, oldest) = (self.read_to, self.oldest().ok_or_else(|| self.not_captured())?);
-        self.from = Some(if after >= oldest {
-            FramesFrom::Buffer(self.args.buffer.reader(after).map_err(|error| self.of_buffer(&error))?)
+        let oldest = self.oldest().ok_or_else(|| self.not_captured())?;
+        let opened = if self.read_to() >= oldest {
+            self.history.open_buffer()
         } else {
             self.require_capturing()?;
-            let refilled = FromSource::new(self.args.clone()).refill(after, oldest).await;
-            FramesFrom::Database(refilled.map_err(|error| self.of_source(&error))?, oldest)
-        });
-        Ok(())
+            self.history.refill(oldest).await
+        };
+        opened.map_err(|error| self.of_history(error))
     }
 
-    /// None: there is no newer one now.
+    /// Returns `None` if there is no newer frame at the moment.
     pub async fn next(&mut self) -> Result<Option<Transaction>, FeedError> {
-        loop {
-            let (bytes, is_of_buffer) = match &mut self.from {
-                None => {
-                    self.open().await?;
-                    continue;
-                }
-                Some(FramesFrom::Buffer(reader)) => match reader.next() {
-                    Ok(Some(bytes)) => (bytes, true),
-                    Ok(None) => return Ok(None),
-                    // It may hold another history by now, in which the position is to be looked for.
-                    Err(error) => return Err(self.of_buffer(&error)),
-                },
-                Some(FramesFrom::Database(stream, until)) => match (*until, stream.next().await) {
-                    (_, Ok(Some(bytes))) => (bytes, false),
-                    (until, Ok(None)) if !self.is_in_parts => {
-                        (self.read_to, self.from) = (until, None);
-                        continue;
-                    }
-                    (_, Ok(None)) => return Err(self.not_captured()),
-                    (_, Err(error)) => return Err(self.of_source(&error)),
-                },
-            };
-            // Entries come before the frames that they are about: also the note that the tables are captured no more.
-            self.read_catalog()?;
-            if is_of_buffer && self.since.is_none_or(|since| since > self.read_to) {
-                return Err(FeedError { kind: FeedErrorKind::Elsewhere, ..self.not_captured() });
+        let (after, bytes) = loop {
+            let after = self.read_to();
+            let next = self.history.next().await;
+            match next.map_err(|error| self.of_history(error))? {
+                HistoryItem::Frame(bytes) => break (after, bytes),
+                HistoryItem::Skipped => {}
+                HistoryItem::CaughtUp => return Ok(None),
+                HistoryItem::NotOpen => self.open().await?,
             }
-            let frame = frame::decode(&bytes).map_err(|error| {
-                unavailable(format!("a transaction in the event buffer cannot be decoded: {error}"))
-            })?;
-            if frame.header.scn.transaction() > self.read_to {
-                self.is_in_parts = frame.completes().is_none();
-                self.read_to = frame.completes().unwrap_or(self.read_to);
-                return Ok(Some(frame));
-            }
+        };
+        // Catalog entries are stored before the frames that they concern. That includes the note that the feed's tables are
+        // no longer captured.
+        self.read_catalog()?;
+        if !self.history.is_refilling() && self.since.is_none_or(|since| since > after) {
+            return Err(FeedError { kind: FeedErrorKind::Elsewhere, ..self.not_captured() });
         }
+        frame::decode(&bytes).map(Some).map_err(|error| {
+            unavailable(format!("a transaction in the event buffer cannot be decoded: {error}"))
+        })
     }
 
     pub fn of_buffer(&self, error: &BufferError) -> FeedError {
@@ -166,15 +153,22 @@ impl FeedFrames {
         FeedErrorKind::Elsewhere.error(detail)
     }
 
-    fn of_source(&mut self, error: &SourceError) -> FeedError {
-        if let SourceError::Purged(_) = error {
-            return self.too_old(self.read_to);
+    fn of_history(&mut self, error: HistoryError) -> FeedError {
+        match error {
+            // No refill is started. The buffer may hold another history by now, in which the position must be found again.
+            HistoryError::Buffer(error) => self.of_buffer(&error),
+            HistoryError::RefillIncomplete { .. } => self.not_captured(),
+            HistoryError::Refill { cause: SourceError::Purged(_), .. } => {
+                self.too_old(self.history.read_to())
+            }
+            HistoryError::Refill { cause: error, .. } => {
+                tracing::warn!(instance = self.args.instance, %error, "cannot read older changes for a feed");
+                unavailable(format!(
+                    "older changes of {} cannot be read at the moment (the node's log has the cause)",
+                    self.args.instance
+                ))
+            }
         }
-        tracing::warn!(instance = self.args.instance, %error, "cannot read older changes for a feed");
-        unavailable(format!(
-            "older changes of {} cannot be read at the moment (the node's log has the cause)",
-            self.args.instance
-        ))
     }
 }
 

@@ -104,7 +104,7 @@ impl FeedReader {
         let (newest, time) = (args.newest.subscribe(), args.clock.now());
         let mut frames = FeedFrames::new(args, view.tables.clone());
         let position = start::find(&mut frames, after).await?;
-        frames.read_to = position.scn;
+        frames.seek(position.scn);
         frames.open().await?;
         Ok(FeedReader {
             engine: FeedEngine::new(as_compared(&frames.args, view).await?, position),
@@ -185,7 +185,7 @@ impl FeedReader {
                 return Ok(false);
             } else if !is_written || out.is_full() || out.records >= records_max && !self.engine.is_midway() {
                 return Ok(false);
-            } else if self.engine.take_chunk_if_due(self.frames.read_to)? {
+            } else if self.engine.take_chunk_if_due(self.frames.read_to())? {
                 continue;
             } else if let Some((cursor, is_altered)) = self.engine.wants_chunk() {
                 let chunk = self

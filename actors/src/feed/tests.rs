@@ -195,7 +195,8 @@ async fn a_position_does_not_move_over_frames_that_lack_the_tables() {
 async fn a_reader_gets_no_frames_of_a_history_that_took_the_place_of_its_own() {
     let node = node();
     let mut frames = FeedFrames::new(node.args.clone(), TableFilter::new(["d.*"]));
-    frames.read_to = frames.oldest().expect("its tables are captured");
+    let oldest = frames.oldest().expect("its tables are captured");
+    frames.seek(oldest);
 
     node.args.buffer.clear().expect("memory forgets");
     node.args.buffer.begin(scn(1, 4)).expect("it is empty");

@@ -28,6 +28,7 @@ use crate::trace::source::SourceTrace;
 pub mod addresses;
 pub mod calls;
 pub mod client;
+mod credit;
 pub mod loopback;
 pub mod puller;
 mod refusal;

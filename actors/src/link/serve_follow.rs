@@ -25,7 +25,7 @@ use weft_core::stop::{Reason, StopCode};
 use weft_core::time::Micros;
 
 use super::MasterHandle;
-use super::serve_pull::Credit;
+use super::credit::Credit;
 use super::stream::{LinkError, MessageReader, MessageWriter};
 use crate::binlog::args::Reached;
 use crate::binlog::numbering::Numbering;

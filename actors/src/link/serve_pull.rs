@@ -1,21 +1,20 @@
-//! Serves one pull: frames of the event buffer, cut down to what is wanted, under credit.
+//! Serves one pull. It reads the instance's [history](crate::history), keeps the rows that the client wants, and sends
+//! them as far as the client's credit allows.
 
 use std::convert::Infallible;
 use std::pin::pin;
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use ::metrics::Counter;
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 use weft_core::catalog::{CatalogId, CatalogItem};
 use weft_core::ddl::column_history::with_histories;
 use weft_core::ddl::lineage::provenance::Provenance;
 use weft_core::instance::InstanceId;
-use weft_core::link::message::{FromClient, FromServer, Pull};
+use weft_core::link::message::{FromServer, Pull};
 use weft_core::link::outgoing::{Outgoing, Passed, bytes_behind};
 use weft_core::mark::receipts::Receipts;
 use weft_core::schema_history::types::entry_for_target;
@@ -24,21 +23,23 @@ use weft_core::stop::{Reason, StopCode};
 use weft_core::time::Micros;
 use weft_core::transaction::RowStamp;
 
+use super::credit::Credit;
 use super::refusal::{ASK_ANOTHER, cannot_serve, not_here};
-use super::stream::{LinkError, MessageReader, MessageWriter, hear};
+use super::stream::{LinkError, MessageReader, MessageWriter};
 use super::vouch::vouch_for;
 use super::{BACKLOG_BYTES, SOURCE_SILENT_MAX, SourceHandle};
 use crate::binlog::numbering::Numbering;
 use crate::binlog::when::name_lingers_until;
+use crate::history::{HistoryError, HistoryItem, HistoryReader};
 use crate::metrics;
 use crate::pace::PROGRESS_EVERY;
-use crate::ports::{BufferError, Clock, FrameReader, SourceError};
+use crate::ports::{Clock, SourceError};
 
-/// How long a follower may take to catch up with a reader before that is sent to another node.
+/// How long a follower may take to reach the client's position, before the client is sent to another node.
 const FOLLOWER_LATE: Duration = Duration::from_secs(1);
-/// A pull gives the other tasks of its thread a turn after so many frames, sent or not.
+/// A pull yields to the other tasks of its thread after this many frames, whether or not they were sent.
 const FRAMES_PER_TURN: u32 = 128;
-/// The same for entries of the schema history, for each of which all of that is read.
+/// The same limit for entries of the schema history. Preparing each one reads the whole schema history.
 const ENTRIES_PER_TURN: usize = 8;
 
 /// Serves the pull until the connection ends.
@@ -54,7 +55,7 @@ where
     W: AsyncWrite + Unpin,
 {
     let credit = Credit::new(pull.credit_bytes);
-    // Where a rewind begins is an operator's word, and need be no place in the binlog.
+    // An operator chooses where a rewind begins, so that SCN need not be a real position in the binlog.
     if let Some(had) = pull.after.max(pull.renews_to) {
         source.starts.note_reader(had);
     }
@@ -108,60 +109,7 @@ async fn stored_start(source: &SourceHandle, channel: &str) -> Result<Scn, LinkE
     }
 }
 
-/// Bytes of frames that may still be sent; below 0 once a frame overdrew.
-pub(super) struct Credit {
-    bytes: AtomicI64,
-    more: Notify,
-    /// What the client has received before. It presents them before it grants any credit.
-    receipts: OnceLock<Receipts>,
-}
-
-impl Credit {
-    pub(super) fn new(bytes: u64) -> Credit {
-        let bytes = AtomicI64::new(i64::try_from(bytes).unwrap_or(i64::MAX));
-        Credit { bytes, more: Notify::new(), receipts: OnceLock::new() }
-    }
-
-    /// Takes what the other side grants, until the connection fails.
-    pub(super) async fn hear<R: AsyncRead + Unpin>(
-        &self,
-        reader: &mut MessageReader<R>,
-    ) -> Result<Infallible, LinkError> {
-        loop {
-            match hear(reader).await? {
-                FromClient::Credit { bytes } => self.add(bytes),
-                FromClient::Call(bytes) => {
-                    _ = self.receipts.set(Receipts::decode(&bytes).unwrap_or_default())
-                }
-                FromClient::StatusRequest => {}
-            }
-        }
-    }
-
-    fn add(&self, bytes: u64) {
-        let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
-        let add = |have: i64| Some(have.saturating_add(bytes));
-        let _ = self.bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
-        self.more.notify_one();
-    }
-
-    pub(super) fn take(&self, bytes: usize) {
-        let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
-        let sub = |have: i64| Some(have.saturating_sub(bytes));
-        let _ = self.bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, sub);
-    }
-
-    pub(super) fn is_used_up(&self) -> bool {
-        self.bytes.load(Ordering::Relaxed) <= 0
-    }
-
-    /// Waits until more came. Cancel-safe.
-    pub(super) async fn more(&self) {
-        self.more.notified().await;
-    }
-}
-
-/// Looked up once a connection.
+/// The metrics of a pull, which are looked up once per connection.
 struct Counters {
     frames: Counter,
     bytes: Counter,
@@ -182,15 +130,15 @@ impl Counters {
 }
 
 struct PullServer<'a, W> {
-    /// As the client was told.
+    /// The server id that was sent to the client.
     server_id: u32,
     target: InstanceId,
     outgoing: Outgoing,
-    /// Of the entries that the client was sent.
+    /// The catalog from which entries were sent to the client.
     numbering: Numbering,
     /// See [`Pull::renews_to`].
     renews_to: Scn,
-    /// The floor that the client was told last, and where it holds.
+    /// The last floor that was sent to the client, with the SCN at which it applies.
     floor_said: Option<(Scn, Micros)>,
     newest: watch::Receiver<Scn>,
     channel: String,
@@ -200,53 +148,99 @@ struct PullServer<'a, W> {
     credit: &'a Credit,
     writer: &'a mut MessageWriter<W>,
     progress_due: Instant,
-    /// Something was passed that the client cannot know of from the frames it got.
+    /// The position has moved past frames that were not sent, so the client needs a progress message.
     unreported: bool,
     /// The client's receipts were checked.
     has_vouched: bool,
-    /// Passed since the buffer's end, or since that was noted.
+    /// The bytes read since the pull last reached the end of the buffer, or last reported a backlog.
     backlog_bytes: u64,
 }
 
 impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
     async fn run(mut self) -> Result<Infallible, LinkError> {
-        let mut refilled_to: Option<Scn> = None;
         self.check_follower()?;
         self.await_follower().await?;
+        let (buffer, refill) = (self.source.buffer.clone(), self.source.refill.clone());
+        let mut history = HistoryReader::new(buffer, refill, self.outgoing.completed());
+        self.open(&mut history).await?;
+        let mut turn = 0_u32;
         loop {
-            let at = self.outgoing.completed();
-            let reader = self.source.buffer.reader(at);
-            self.check_numbering()?;
-            let cause = match reader {
-                Ok(reader) => self.follow(reader).await?,
-                Err(cause) => cause,
-            };
-            if self.outgoing.is_midway() {
-                return Err(cannot_serve(
-                    &cause,
-                    StopCode::TransactionRestarted,
-                    "The transaction will be sent again",
-                ));
+            self.await_credit().await?;
+            let is_refilling = history.is_refilling();
+            let next =
+                if is_refilling { self.meanwhile(history.next()).await? } else { history.next().await };
+            if is_refilling && next.is_ok() {
+                self.check_numbering()?;
             }
-            let until = match &cause {
-                BufferError::TooOld { oldest, .. } => Some(*oldest),
-                BufferError::Damaged { .. } => self.source.buffer.newest(),
-                BufferError::NotRising { .. } | BufferError::Write { .. } => None,
-            };
-            if self.source.starts.follows() {
-                return Err(cannot_serve(&cause, StopCode::NodeNotReady, ASK_ANOTHER));
+            match next {
+                Ok(HistoryItem::Frame(frame)) => self.pass(&frame).await?,
+                Ok(HistoryItem::Skipped) => self.unreported = true,
+                Ok(HistoryItem::CaughtUp) => {
+                    self.await_frames().await?;
+                    continue;
+                }
+                Ok(HistoryItem::NotOpen) => {
+                    self.outgoing.passed_up_to(history.read_to());
+                    self.unreported = true;
+                    self.open(&mut history).await?;
+                }
+                Err(error) => self.fall_back(&mut history, error).await?,
             }
-            let at = self.outgoing.completed();
-            match until {
-                // What was refilled and is still not served from the buffer never will be.
-                Some(until) if refilled_to != Some(at) && until > at => self.refill(until).await?,
-                _ => return Err(cannot_serve(&cause, StopCode::NodeStorage, "Nothing newer can be read")),
+            turn = turn.wrapping_add(1);
+            if turn.is_multiple_of(FRAMES_PER_TURN) {
+                tokio::task::yield_now().await;
             }
-            refilled_to = Some(self.outgoing.completed());
         }
     }
 
-    /// A follower cannot say how far what the source passes on has come.
+    async fn open(&mut self, history: &mut HistoryReader) -> Result<(), LinkError> {
+        self.newest.borrow_and_update();
+        let opened = history.open_buffer();
+        self.check_numbering()?;
+        match opened {
+            Ok(()) => Ok(()),
+            Err(error) => self.fall_back(history, error).await,
+        }
+    }
+
+    /// Starts a refill if the event buffer cannot continue. Every other error ends the pull.
+    async fn fall_back(&mut self, history: &mut HistoryReader, error: HistoryError) -> Result<(), LinkError> {
+        let HistoryError::Buffer(cause) = &error else { return Err(self.refusal(error)) };
+        if self.outgoing.is_midway() {
+            return Err(cannot_serve(
+                cause,
+                StopCode::TransactionRestarted,
+                "The transaction will be sent again",
+            ));
+        } else if self.source.starts.follows() {
+            return Err(cannot_serve(cause, StopCode::NodeNotReady, ASK_ANOTHER));
+        }
+        let Some(until) = history.refill_end(cause) else { return Err(self.refusal(error)) };
+        let after = history.read_to();
+        self.counters.refills.increment(1);
+        tracing::info!(channel = %self.channel, %after, %until, "reading changes from the source's binlog again");
+        self.meanwhile(history.refill(until)).await?.map_err(|error| self.refusal(error))
+    }
+
+    /// What the client is told when the history cannot be read.
+    fn refusal(&self, error: HistoryError) -> LinkError {
+        let (after, cause) = match error {
+            HistoryError::Buffer(cause) => {
+                return cannot_serve(&cause, StopCode::NodeStorage, "Nothing newer can be read");
+            }
+            HistoryError::Refill { after, cause } => (after, cause.reason()),
+            HistoryError::RefillIncomplete { after } => {
+                (after, StopCode::HistoryUnavailable.because("its binlog ends inside a transaction"))
+            }
+        };
+        // If capture is stopped, that must be fixed first, and its reason contains the advice.
+        let cause = self.source.starts.standstill().unwrap_or(cause);
+        let code = if cause.is_gap() { StopCode::BufferOverrun } else { StopCode::HistoryUnavailable };
+        let text = format!("the event buffer no longer has the changes after SCN {after}");
+        LinkError::CannotServe(code.because(cause.text).context(text))
+    }
+
+    /// A follower does not know how far the source has applied the changes that it relays.
     fn check_follower(&self) -> Result<(), LinkError> {
         let starts = &self.source.starts;
         if starts.follows() && starts.passed_on(&self.channel, self.target).is_some() {
@@ -257,12 +251,12 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
         Ok(())
     }
 
-    /// No trouble: the client asks again at once, and forgets the entries that it has.
+    /// Closes the connection if the catalog was replaced. The client reconnects at once, and forgets its entries.
     fn check_numbering(&mut self) -> Result<(), LinkError> {
         if self.numbering.holds(&*self.source.buffer) { Ok(()) } else { Err(LinkError::Closed) }
     }
 
-    /// A follower may be a moment behind who was served by its master.
+    /// A follower may lag slightly behind a client that last read from the serving node.
     async fn await_follower(&mut self) -> Result<(), LinkError> {
         let (at, source) = (self.outgoing.completed(), self.source);
         let is_there = |_: &Scn| source.buffer.newest().is_some_and(|newest| newest >= at);
@@ -274,46 +268,32 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
         Ok(())
     }
 
-    /// Sends what the buffer has and waits for more; returns why the buffer cannot go on.
-    async fn follow(&mut self, mut reader: Box<dyn FrameReader>) -> Result<BufferError, LinkError> {
-        let mut turn = 0;
-        loop {
-            self.newest.borrow_and_update();
-            loop {
-                self.await_credit().await?;
-                match reader.next() {
-                    Ok(Some(frame)) => self.pass(&frame).await?,
-                    Ok(None) => break,
-                    Err(cause) => return Ok(cause),
-                }
-                turn += 1;
-                if turn % FRAMES_PER_TURN == 0 {
-                    tokio::task::yield_now().await;
-                }
-            }
-            self.backlog_bytes = 0;
-            if self.unreported {
-                self.progress().await?;
-            }
-            self.writer.flush().await?;
-            // Only now: what was captured before is still good.
-            if let Some(reason) = self.source.starts.standstill() {
-                return Err(LinkError::CannotServe(reason));
-            }
-            self.check_follower()?;
-            // No trouble: the client asks again at once, and is told.
-            if self.source.starts.server_id() != self.server_id {
-                return Err(LinkError::Closed);
-            }
-            tokio::select! {
-                changed = self.newest.changed() => {
-                    if changed.is_err() {
-                        return Err(not_here("capture has stopped on this node"));
-                    }
-                }
-                () = sleep_until(self.progress_due) => self.progress().await?,
-            }
+    /// Called at the end of the event buffer. It waits until the buffer grows or progress is due.
+    async fn await_frames(&mut self) -> Result<(), LinkError> {
+        self.backlog_bytes = 0;
+        if self.unreported {
+            self.progress().await?;
         }
+        self.writer.flush().await?;
+        // A stop is reported only now, because the changes that were captured before it are still valid.
+        if let Some(reason) = self.source.starts.standstill() {
+            return Err(LinkError::CannotServe(reason));
+        }
+        self.check_follower()?;
+        // The client reconnects at once, and learns the new server id.
+        if self.source.starts.server_id() != self.server_id {
+            return Err(LinkError::Closed);
+        }
+        tokio::select! {
+            changed = self.newest.changed() => {
+                if changed.is_err() {
+                    return Err(not_here("capture has stopped on this node"));
+                }
+            }
+            () = sleep_until(self.progress_due) => self.progress().await?,
+        }
+        self.newest.borrow_and_update();
+        Ok(())
     }
 
     async fn await_credit(&mut self) -> Result<(), LinkError> {
@@ -322,7 +302,7 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
         }
         while self.credit.is_used_up() {
             tokio::select! {
-                () = self.credit.more.notified() => {}
+                () = self.credit.more() => {}
                 () = sleep_until(self.progress_due) => self.progress().await?,
             }
         }
@@ -332,38 +312,7 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
         Ok(())
     }
 
-    async fn refill(&mut self, until: Scn) -> Result<(), LinkError> {
-        let after = self.outgoing.completed();
-        let SourceHandle { refill, starts, .. } = self.source;
-        let failed = |cause: Reason| {
-            // What stops the capture is seen to first, and its reason has the advice.
-            let cause = starts.standstill().unwrap_or(cause);
-            let code = if cause.is_gap() { StopCode::BufferOverrun } else { StopCode::HistoryUnavailable };
-            let text = format!("the event buffer no longer has the changes after SCN {after}");
-            LinkError::CannotServe(code.because(cause.text).context(text))
-        };
-        self.counters.refills.increment(1);
-        tracing::info!(channel = %self.channel, %after, %until, "reading changes from the source's binlog again");
-        let opening = refill.refill(after, until);
-        let mut stream = self.meanwhile(opening).await?.map_err(|cause| failed(cause.reason()))?;
-        loop {
-            self.await_credit().await?;
-            let frame = self.meanwhile(stream.next()).await?.map_err(|cause| failed(cause.reason()))?;
-            self.check_numbering()?;
-            match frame {
-                Some(frame) => self.pass(&frame).await?,
-                None => break,
-            }
-        }
-        if self.outgoing.is_midway() {
-            return Err(failed(StopCode::HistoryUnavailable.because("its binlog ends inside a transaction")));
-        }
-        self.outgoing.passed_up_to(until);
-        self.unreported = true;
-        Ok(())
-    }
-
-    /// Waits for something slow and keeps the client assured.
+    /// Waits for something slow, and sends progress messages so that the client does not time out.
     async fn meanwhile<T>(&mut self, slow: impl Future<Output = T>) -> Result<T, LinkError> {
         let mut slow = pin!(slow);
         loop {
@@ -438,8 +387,9 @@ impl<W: AsyncWrite + Unpin> PullServer<'_, W> {
         Ok(())
     }
 
-    /// For the rows behind `after`. Those of thousands of tables take longer than a client bears silence, so they go out as they
-    /// are ready. Progress cannot assure it meanwhile: that would say that their frame was sent.
+    /// Sends the catalog entries for the rows after `after`. Preparing thousands of them would make the client time out,
+    /// so they are sent as they become ready. A progress message cannot be sent instead, because it would claim that their
+    /// frame had been sent.
     async fn send_entries(&mut self, ids: &[CatalogId], after: Scn) -> Result<(), LinkError> {
         let buffer = &*self.source.buffer;
         let (catalog, at) = (buffer.catalog(), self.outgoing.passing());
