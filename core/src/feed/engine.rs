@@ -1,4 +1,5 @@
-//! Frames in, lines out: the state of one reader between two lines.
+//! The state of one feed reader. It turns frames and chunks of existing rows into [typed changes](super::change), and
+//! passes them to an encoder.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -6,10 +7,10 @@ use std::sync::Arc;
 use hashbrown::HashMap;
 
 use super::cascades::NotedCascades;
-use super::envelope::{Envelopes, RowChange, TableEnvelope};
+use super::change::{ChangeEncoder, FeedTable, RowChange};
+use super::envelope::Envelopes;
 use super::error::{FeedError, FeedErrorKind};
 use super::existing::{ExistingChunk, FeedCopy, PlacedChanges};
-use super::output::FeedOutput;
 use super::position::{CopyCursor, FeedPosition};
 use super::select::{FeedView, ShownStatement, StatementShows};
 use crate::binlog::classify::{Statement, classify};
@@ -33,57 +34,79 @@ use crate::unverified::DoubtCause;
 /// The schema history, in the order of its ids.
 type Catalog = [Arc<CatalogEntry>];
 
-pub struct FeedEngine {
+pub struct FeedEngine<E: ChangeEncoder = Envelopes> {
     view: FeedView,
     position: FeedPosition,
-    /// None: no existing rows are to come.
+    /// `None` if no existing rows remain to be sent.
     copy: Option<FeedCopy>,
     transformer: Transformer,
-    tables: HashMap<CatalogId, KnownTable>,
+    tables: HashMap<CatalogId, KnownTable<E>>,
     cascades: NotedCascades,
-    /// The last format that was looked at, and whether its server leaves generated columns out.
+    /// The format of the last frame with rows, and whether its server leaves generated columns out.
     format: Option<(CatalogId, bool)>,
-    envelopes: Envelopes,
-    pending: VecDeque<PendingLines>,
-    /// Parts of a large transaction were taken, and its last one was not.
+    encoder: E,
+    pending: VecDeque<PendingChanges<E>>,
+    /// Some parts of a large transaction have been taken, but not the last one.
     is_in_parts: bool,
-    /// The tables that its parts so far have had rows of, if the binlog may not show it exactly.
+    /// If the binlog may not show the current transaction exactly, the tables that it has had rows of so far.
     inexact_tables: BTreeSet<TableName>,
 }
 
-struct KnownTable {
+struct KnownTable<E: ChangeEncoder> {
     version: Arc<TableVersion>,
     is_read: bool,
-    /// Made with its first line.
-    envelope: Option<Arc<TableEnvelope>>,
+    /// It is made for the table's first change.
+    prepared: Option<Arc<PreparedTable<E>>>,
 }
 
-/// What was taken and is not written yet. A part of a large transaction may give a hundred times its bytes.
-struct PendingLines {
+/// A table as the reader sees it, and what the encoder has computed for it.
+struct PreparedTable<E: ChangeEncoder> {
+    table: FeedTable,
+    encoded: E::Prepared,
+}
+
+impl<E: ChangeEncoder> PreparedTable<E> {
+    fn new(view: &FeedView, version: &Arc<TableVersion>) -> PreparedTable<E> {
+        let table = FeedTable::new(version.clone());
+        PreparedTable { encoded: E::prepare(view, &table), table }
+    }
+}
+
+/// A frame that has been taken but not fully written. Its output can be a hundred times as large as the frame.
+struct PendingChanges<E: ChangeEncoder> {
     statement: Option<ShownStatement>,
     rows: Arc<Delivery>,
-    /// Parallel to its tables.
-    tables: Vec<Arc<TableEnvelope>>,
-    /// The numbers of the rows that may have cascaded silently, rising.
+    /// The rows are a chunk of existing rows.
+    is_existing: bool,
+    /// In the same order as the tables of `rows`.
+    tables: Vec<Arc<PreparedTable<E>>>,
+    /// The numbers of the rows that may have caused unlogged cascades, in ascending order.
     removals: Vec<u32>,
     next_row: usize,
-    /// It follows the rows, so that their ids are the same as at a node of an earlier release.
+    /// It is written after the rows, so that their ids are the same as on a node of an earlier release.
     notice: Option<ShownStatement>,
     placed: PlacedChanges,
-    /// The position behind the whole transaction.
+    /// The position after the whole transaction.
     behind: FeedPosition,
     completes: bool,
 }
 
-impl FeedEngine {
-    pub fn new(view: FeedView, position: FeedPosition) -> FeedEngine {
+impl FeedEngine<Envelopes> {
+    /// An engine that writes lines of JSON.
+    pub fn new(view: FeedView, position: FeedPosition) -> FeedEngine<Envelopes> {
+        FeedEngine::with_encoder(view, position, Envelopes::default())
+    }
+}
+
+impl<E: ChangeEncoder> FeedEngine<E> {
+    pub fn with_encoder(view: FeedView, position: FeedPosition, encoder: E) -> FeedEngine<E> {
         FeedEngine {
             transformer: Transformer::following(view.transforms.clone()),
             copy: position.copy.clone().map(FeedCopy::new),
             tables: HashMap::new(),
             cascades: NotedCascades::default(),
             format: None,
-            envelopes: Envelopes::default(),
+            encoder,
             pending: VecDeque::new(),
             is_in_parts: false,
             inexact_tables: BTreeSet::new(),
@@ -96,21 +119,21 @@ impl FeedEngine {
         &self.view
     }
 
-    /// Behind the last whole transaction that was written.
+    /// The position after the last transaction that was written in full.
     pub fn position(&self) -> &FeedPosition {
         &self.position
     }
 
-    /// Lines were written whose end is still to come.
+    /// See [`ChangeEncoder::is_midway`].
     pub fn is_midway(&self) -> bool {
-        self.envelopes.count > 0
+        self.encoder.is_midway()
     }
 
     pub fn is_between_transactions(&self) -> bool {
         !self.is_in_parts && self.pending.is_empty()
     }
 
-    /// Where existing rows are to be read before the next frame is taken, and whether the tables are to be listed anew.
+    /// Where existing rows must be read before the next frame is taken, and whether the tables must be listed again.
     pub fn wants_chunk(&mut self) -> Option<(CopyCursor, bool)> {
         let is_between = self.is_between_transactions();
         self.copy.as_mut().filter(|_| is_between)?.wants_chunk()
@@ -126,10 +149,10 @@ impl FeedEngine {
         self.copy.as_ref().map(|copy| copy.cursor().clone())
     }
 
-    /// Takes the next frame, once all of the one before is [written](FeedEngine::write).
+    /// Takes the next frame. The previous one must have been fully [written](FeedEngine::write).
     ///
     /// # Errors
-    /// Its changes cannot be given as lines.
+    /// The frame does not say which rows changed, or a transform does not fit its table.
     pub fn take(&mut self, mut frame: Transaction, catalog: &Catalog) -> Result<(), FeedError> {
         debug_assert!(self.pending.is_empty());
         let (header, completes) = (&frame.header, frame.completes().is_some());
@@ -138,7 +161,7 @@ impl FeedEngine {
         let mut behind = FeedPosition { instance, scn, gtid, copy: self.cursor(), has_failed_over };
         self.copy.iter_mut().for_each(|copy| copy.epoch_is(scn.epoch));
         if !std::mem::replace(&mut self.is_in_parts, !completes) {
-            self.envelopes.begin(header, false);
+            self.encoder.begin(header, false);
         }
         let statement = match statement_of(&frame, catalog) {
             Some(ddl) => {
@@ -160,11 +183,12 @@ impl FeedEngine {
         self.copy.iter_mut().for_each(|copy| copy.sends(&placed, &rows));
         behind.copy = self.cursor();
         let used = rows.transaction.rows().into_iter().flat_map(|rows| &rows.tables);
-        let tables = used.zip(&rows.tables).map(|(used, table)| self.envelope(used.version, table)).collect();
+        let tables = used.zip(&rows.tables).map(|(used, table)| self.prepared(used.version, table)).collect();
         let notice = inexact.and_then(|cause| self.notice(cause, &rows, completes));
-        self.pending.push_back(PendingLines {
+        self.pending.push_back(PendingChanges {
             statement,
             rows,
+            is_existing: false,
             tables,
             removals,
             next_row: 0,
@@ -176,7 +200,7 @@ impl FeedEngine {
         Ok(())
     }
 
-    /// What the reader is told at the end of a transaction that the binlog may not show exactly. A hidden write may have
+    /// The notice at the end of a transaction that the binlog may not show exactly. A hidden write may have
     /// changed any table. A rollback concerns only those that the reader gets rows of.
     fn notice(&mut self, cause: DoubtCause, rows: &Delivery, completes: bool) -> Option<ShownStatement> {
         if cause == DoubtCause::HiddenWrite {
@@ -218,7 +242,7 @@ impl FeedEngine {
         Ok(Some(shown))
     }
 
-    /// Leaves the rows in the frame that the reader gets, and gives their tables.
+    /// Removes the rows that the reader does not get from the frame, and returns the tables of the rest.
     fn select(
         &mut self,
         frame: &mut Transaction,
@@ -249,7 +273,7 @@ impl FeedEngine {
         Ok(rows.tables.iter().map(|used| self.tables[&used.version].version.clone()).collect())
     }
 
-    fn known(&mut self, id: CatalogId, at: Scn, catalog: &Catalog) -> Option<&KnownTable> {
+    fn known(&mut self, id: CatalogId, at: Scn, catalog: &Catalog) -> Option<&KnownTable<E>> {
         if !self.tables.contains_key(&id) {
             let entry = catalog.get(id.0 as usize)?;
             let (CatalogItem::Table(version), CatalogItem::Table(told)) =
@@ -267,15 +291,15 @@ impl FeedEngine {
             if is_read && self.view.transforms.hides_data() {
                 Provenance::of(catalog, &version, at).attach(&mut version);
             }
-            self.tables.insert(id, KnownTable { version: Arc::new(version), is_read, envelope: None });
+            self.tables.insert(id, KnownTable { version: Arc::new(version), is_read, prepared: None });
         }
         self.tables.get(&id)
     }
 
-    fn envelope(&mut self, id: CatalogId, shown: &Arc<TableVersion>) -> Arc<TableEnvelope> {
-        let make = || Arc::new(TableEnvelope::new(&self.view, shown.clone()));
+    fn prepared(&mut self, id: CatalogId, shown: &Arc<TableVersion>) -> Arc<PreparedTable<E>> {
+        let make = || Arc::new(PreparedTable::<E>::new(&self.view, shown));
         match self.tables.get_mut(&id) {
-            Some(known) => known.envelope.get_or_insert_with(make).clone(),
+            Some(known) => known.prepared.get_or_insert_with(make).clone(),
             None => make(),
         }
     }
@@ -285,7 +309,7 @@ impl FeedEngine {
         rows.refused.as_deref().map_or(Ok(()), |why| Err(why.to_string())).map(|()| rows)
     }
 
-    /// Takes the chunk that is held if its place has come, which it has once all frames up to `read_to` are written.
+    /// Takes the waiting chunk if it belongs at or before `read_to`, up to which all frames have been taken.
     ///
     /// # Errors
     /// A transform does not fit its table.
@@ -304,18 +328,21 @@ impl FeedEngine {
         self.copy = self.copy.take().and_then(|copy| copy.after(chunk, &shown));
         let behind = FeedPosition { copy: self.cursor(), ..self.position.clone() };
         match shown.first() {
-            Some(rows) => self.envelopes.begin(&rows.transaction.header, true),
+            Some(rows) => self.encoder.begin(&rows.transaction.header, true),
             None => self.position.copy.clone_from(&behind.copy),
         }
         let count = shown.len();
         for (number, rows) in (1..).zip(shown) {
-            let envelope =
-                |table: &Arc<TableVersion>| Arc::new(TableEnvelope::new(&self.view, table.clone()));
-            let tables = rows.tables.iter().map(envelope).collect();
+            let tables = rows
+                .tables
+                .iter()
+                .map(|table| Arc::new(PreparedTable::<E>::new(&self.view, table)))
+                .collect();
             let (placed, behind, completes) = (PlacedChanges::default(), behind.clone(), number == count);
-            self.pending.push_back(PendingLines {
+            self.pending.push_back(PendingChanges {
                 statement: None,
                 rows,
+                is_existing: true,
                 tables,
                 removals: Vec::new(),
                 next_row: 0,
@@ -328,46 +355,44 @@ impl FeedEngine {
         Ok(true)
     }
 
-    /// Writes what was taken, until `out` is full; true: all of it is written.
+    /// Encodes the changes that were taken, until `out` is full. Returns whether all of them have been written.
     ///
     /// # Errors
     /// A row cannot be read.
-    pub fn write(&mut self, now: Micros, out: &mut FeedOutput) -> Result<bool, FeedError> {
+    pub fn write(&mut self, now: Micros, out: &mut E::Output) -> Result<bool, FeedError> {
         while let Some(pending) = self.pending.front_mut() {
             if let Some(statement) = pending.statement.take() {
-                self.envelopes.statement(&self.view, &statement, now, out);
+                self.encoder.statement(&self.view, &statement, now, out);
             }
             let frame = &pending.rows.transaction;
             let omits_generated = self.format.is_some_and(|(_, omits)| omits) && pending.rows.is_logged();
-            let image = |span: Span| (span.len > 0).then(|| frame.bytes(span));
             for row in frame.rows().map_or(&[][..], |rows| &rows.rows[pending.next_row..]) {
-                if out.is_full() {
+                if E::is_full(out) {
                     return Ok(false);
                 }
-                // A chunk does not know where its rows were written.
-                let (before, after, origin) = (image(row.before), image(row.after), row.version.origin);
-                let withheld = pending.placed.withheld.get(&row.row).copied().unwrap_or_default();
-                let unlogged_cascade = pending.removals.binary_search(&row.row).is_ok();
+                let prepared = &*pending.tables[usize::from(row.table)];
+                let omits = omits_generated && (row.before.len > 0 || pending.is_existing);
+                let image =
+                    |span: Span| (span.len > 0).then(|| prepared.table.image(frame.bytes(span), omits));
                 let change = RowChange {
-                    before,
-                    after,
-                    origin,
+                    table: &prepared.table,
+                    before: image(row.before),
+                    after: image(row.after),
+                    origin: row.version.origin,
                     row: row.row,
-                    omits_generated,
-                    withheld,
-                    unlogged_cascade,
+                    withheld: pending.placed.withheld.get(&row.row).copied().unwrap_or_default(),
+                    unlogged_cascade: pending.removals.binary_search(&row.row).is_ok(),
                 };
-                let table = (&self.view, &*pending.tables[usize::from(row.table)]);
-                let written = self.envelopes.change(table, &change, now, out);
+                let written = self.encoder.row(&self.view, &prepared.encoded, &change, now, out);
                 written.map_err(|why| unreadable(&why.to_string(), pending.behind.clone()))?;
                 pending.next_row += 1;
             }
             if let Some(notice) = pending.notice.take() {
-                self.envelopes.statement(&self.view, &notice, now, out);
+                self.encoder.statement(&self.view, &notice, now, out);
             }
-            if let Some(PendingLines { behind, completes: true, .. }) = self.pending.pop_front() {
+            if let Some(PendingChanges { behind, completes: true, .. }) = self.pending.pop_front() {
                 self.position = behind;
-                self.envelopes.end(&self.position, out);
+                self.encoder.end(&self.position, out);
             }
         }
         Ok(true)
@@ -380,7 +405,7 @@ fn shows_present_row(carried: &RowStamp, note: Option<RowNote>) -> bool {
     note.is_none_or(|note| note != RowNote::Request && (!note.is_correction() || carried.after.len == 0))
 }
 
-/// That of `CREATE TABLE … SELECT` stands before its rows.
+/// The frame's DDL. For `CREATE TABLE … SELECT`, it comes before the rows in the same frame.
 fn statement_of(frame: &Transaction, catalog: &Catalog) -> Option<Ddl> {
     match &frame.header.body {
         Body::Ddl(ddl) => Some(ddl.clone()),
@@ -398,7 +423,7 @@ fn statement_of(frame: &Transaction, catalog: &Catalog) -> Option<Ddl> {
     }
 }
 
-/// MariaDB does since 11, in updates and deletes.
+/// Whether the server leaves generated columns out of updates and deletes, as MariaDB does since version 11.
 fn omits_generated(format: CatalogId, catalog: &Catalog) -> bool {
     let Some(CatalogItem::Format(event)) = catalog.get(format.0 as usize).map(|entry| &entry.what) else {
         return false;

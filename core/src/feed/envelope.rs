@@ -1,4 +1,5 @@
-//! The lines. `docs/reference/feeds.md` shows each kind.
+//! Encodes the [changes](super::change) of a feed as lines of JSON in Debezium's envelope. `docs/reference/feeds.md`
+//! shows each kind of line.
 
 use std::io::Write as _;
 use std::ops::Range;
@@ -7,6 +8,7 @@ use std::sync::Arc;
 use hashbrown::HashMap;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
 
+use super::change::{ChangeEncoder, FeedTable, RowChange, RowImage, RowOperation};
 use super::error::FeedError;
 use super::failover::notice::FailoverNotice;
 use super::output::{FeedOutput, LineKind, RecordId, RowLine};
@@ -14,12 +16,9 @@ use super::position::{FeedPosition, padded, transaction_text};
 use super::select::{FeedView, ShownStatement};
 use super::value::{self, json, number};
 use crate::binlog::bytes_form::BytesForm;
-use crate::binlog::image::Values;
-use crate::binlog::value::Value;
+use crate::catalog::Column;
 pub use crate::catalog::system::is_shown;
-use crate::catalog::{Column, TableVersion};
 use crate::cursor::Malformed;
-use crate::instance::InstanceId;
 use crate::tables::TableName;
 use crate::time::Micros;
 use crate::transaction::TransactionHeader;
@@ -28,46 +27,30 @@ use crate::transaction::TransactionHeader;
 pub(super) const AFTER_ID: &[u8] = b"\"}";
 const WRITTEN: &str = "writing to memory does not fail";
 
-/// What all lines of one version of a table have in common.
+/// The parts that all lines of one version of a table have in common.
 #[derive(Debug)]
-pub(super) struct TableEnvelope {
-    table: Arc<TableVersion>,
-    /// For each column `"name":`, and its form; None: it is not shown.
-    fields: Vec<Option<(Vec<u8>, BytesForm)>>,
-    /// From behind the row to the value of `origin`.
+pub struct TableEnvelope {
+    /// For each column, the text `"name":` and the form of its bytes.
+    fields: Vec<(Vec<u8>, BytesForm)>,
+    /// The text between the row and the value of `origin`.
     source: Vec<u8>,
-    /// Of its name, which all its versions have.
+    /// The hash of the table's name, which is the same for all its versions.
     hash: u64,
 }
 
 impl TableEnvelope {
-    pub fn new(view: &FeedView, table: Arc<TableVersion>) -> TableEnvelope {
-        let field = |column: &Column| {
-            let mut name = Vec::new();
-            json(&mut name, &column.name);
-            name.push(b':');
-            is_shown(column).then(|| (name, BytesForm::of(column)))
-        };
-        let (fields, source) = (table.columns.iter().map(field).collect(), source(view, Some(&table.name)));
-        TableEnvelope { fields, source, hash: xxh3_64(table.name.quoted().as_bytes()), table }
-    }
-
-    /// Appends the row, and notes where the value of each column stands. The NULL of a generated column may only mean that
-    /// the server `omits_generated` ones.
+    /// Appends the row as an object, and stores the range of each column's member in `places`.
     fn row(
         &self,
         out: &mut Vec<u8>,
-        image: &[u8],
-        omits_generated: bool,
+        image: RowImage<'_>,
         places: &mut Vec<Range<usize>>,
     ) -> Result<(), Malformed> {
-        let columns = &self.table.columns;
         places.clear();
         out.push(b'{');
-        for ((value, column), field) in Values::new(columns, image).zip(columns).zip(&self.fields) {
-            let (value, began) = (value?, out.len());
-            let is_unknown = omits_generated && column.generated && value == Value::Null;
-            if let Some((name, form)) = field.as_ref().filter(|_| !is_unknown) {
+        for (decoded, (name, form)) in image.values().zip(&self.fields) {
+            let ((column, value), began) = (decoded?, out.len());
+            if let Some(value) = value {
                 out.extend_from_slice(name);
                 value::write(out, &value, column, *form)?;
                 out.push(b',');
@@ -77,10 +60,14 @@ impl TableEnvelope {
         close(out);
         Ok(())
     }
+}
 
-    fn key_of<'a>(&'a self, places: &'a [Range<usize>]) -> impl Iterator<Item = Range<usize>> + 'a {
-        self.table.primary_key.iter().map(|column| places[usize::from(*column)].clone())
-    }
+/// The ranges of the primary key's members, in key order.
+fn key_places<'a>(
+    table: &'a FeedTable,
+    places: &'a [Range<usize>],
+) -> impl Iterator<Item = Range<usize>> + 'a {
+    table.version.primary_key.iter().map(|column| places[usize::from(*column)].clone())
 }
 
 /// Ends an object whose members each end with a comma.
@@ -102,41 +89,54 @@ fn source(view: &FeedView, table: Option<&TableName>) -> Vec<u8> {
     out
 }
 
-/// One row change.
-pub(super) struct RowChange<'a> {
-    pub before: Option<&'a [u8]>,
-    pub after: Option<&'a [u8]>,
-    pub origin: InstanceId,
-    /// Its number in the transaction.
-    pub row: u32,
-    pub omits_generated: bool,
-    /// Whether a copy has yet to send the row before the change, and the row after it. Such a side gets no line.
-    pub withheld: [bool; 2],
-    /// Foreign keys may have changed other rows, which the binlog does not have.
-    pub unlogged_cascade: bool,
-}
-
-/// Writes the lines of one transaction after the other, and keeps its memory.
+/// The JSON encoder. It reuses its buffers from one transaction to the next.
 #[derive(Debug, Default)]
-pub(super) struct Envelopes {
-    /// From behind the value of `origin` to the row's number in `scn`.
+pub struct Envelopes {
+    /// The text between the value of `origin` and the row's number in `scn`.
     source: Vec<u8>,
+    /// The transaction's id.
     id: String,
-    /// The same, made when it is asked for.
+    /// A shared copy of `id`, which is made when it is first needed.
     shared_id: Option<Arc<str>>,
     is_existing: bool,
-    /// Lines so far, of all tables and by table.
-    pub count: u64,
-    /// Lines that were withheld so far. They use up their ids, so that an id does not depend on how far a copy is.
+    /// The number of the transaction's lines so far.
+    count: u64,
+    /// The number of withheld lines. They use up their ids, so that an id does not depend on the progress of a copy.
     withheld: u64,
+    /// The number of lines so far by the hash of their table.
     of_tables: HashMap<u64, u64>,
-    /// Before and after, as JSON; and where the columns stand in each.
+    /// The row before and after the current change as JSON, each with the ranges of its members.
     sides: [(Vec<u8>, Vec<Range<usize>>); 2],
 }
 
-impl Envelopes {
-    /// `is_existing`: it stands for a chunk of existing rows.
-    pub fn begin(&mut self, header: &TransactionHeader, is_existing: bool) {
+impl ChangeEncoder for Envelopes {
+    type Prepared = TableEnvelope;
+    type Output = FeedOutput;
+
+    fn prepare(view: &FeedView, table: &FeedTable) -> TableEnvelope {
+        let field = |column: &Column| {
+            let mut name = Vec::new();
+            json(&mut name, &column.name);
+            name.push(b':');
+            (name, BytesForm::of(column))
+        };
+        let name = &table.version.name;
+        TableEnvelope {
+            fields: table.version.columns.iter().map(field).collect(),
+            source: source(view, Some(name)),
+            hash: xxh3_64(name.quoted().as_bytes()),
+        }
+    }
+
+    fn is_full(out: &FeedOutput) -> bool {
+        out.is_full()
+    }
+
+    fn is_midway(&self) -> bool {
+        self.count > 0
+    }
+
+    fn begin(&mut self, header: &TransactionHeader, is_existing: bool) {
         use std::fmt::Write as _;
         (self.count, self.withheld, self.is_existing, self.shared_id) = (0, 0, is_existing, None);
         self.of_tables.clear();
@@ -166,94 +166,34 @@ impl Envelopes {
         out.push(b'-');
     }
 
-    /// One line; two where the key changed, as readers and queues know a row by that.
-    pub fn change(
+    fn row(
         &mut self,
-        (view, table): (&FeedView, &TableEnvelope),
+        view: &FeedView,
+        table: &TableEnvelope,
         change: &RowChange<'_>,
         now: Micros,
         out: &mut FeedOutput,
     ) -> Result<(), Malformed> {
-        let omits = change.omits_generated && (change.before.is_some() || self.is_existing);
         for (image, (text, places)) in [change.before, change.after].into_iter().zip(&mut self.sides) {
             text.clear();
-            image.map_or(Ok(()), |image| table.row(text, image, omits, places))?;
+            image.map_or(Ok(()), |image| table.row(text, image, places))?;
         }
         let [(before, old), (after, new)] = &self.sides;
-        let has = [change.before.is_some(), change.after.is_some()];
-        let moved = has == [true; 2]
-            && table.key_of(old).zip(table.key_of(new)).any(|(old, new)| before[old] != after[new]);
-        for sides in if moved { &[[true, false], [false, true]][..] } else { std::slice::from_ref(&has) } {
-            if change.withheld[usize::from(sides[1])] {
+        let operations = change.operations(|| {
+            let mut keys = key_places(change.table, old).zip(key_places(change.table, new));
+            keys.any(|(old, new)| before[old] != after[new])
+        });
+        for operation in operations {
+            if change.withholds(*operation) {
                 self.withheld += 1;
             } else {
-                self.row_line((view, table), change, *sides, now, out);
+                self.row_line((view, table), change, *operation, now, out);
             }
         }
         Ok(())
     }
 
-    fn row_line(
-        &mut self,
-        (view, table): (&FeedView, &TableEnvelope),
-        change: &RowChange<'_>,
-        has: [bool; 2],
-        now: Micros,
-        out: &mut FeedOutput,
-    ) {
-        let (bytes, (text, places)) = (&mut out.bytes, &self.sides[usize::from(has[1])]);
-        let began = bytes.len();
-        bytes.extend_from_slice(b"{\"key\":");
-        let key = if table.table.primary_key.is_empty() {
-            bytes.extend_from_slice(b"null");
-            None
-        } else {
-            let from = bytes.len();
-            bytes.push(b'{');
-            // The last member of the row ends with its brace.
-            for (_, member) in table.key_of(places).filter_map(|place| text[place].split_last()) {
-                bytes.extend_from_slice(member);
-                bytes.push(b',');
-            }
-            close(bytes);
-            Some(from..bytes.len())
-        };
-        for ((name, has), (text, _)) in [",\"before\":", ",\"after\":"].into_iter().zip(has).zip(&self.sides)
-        {
-            bytes.extend_from_slice(name.as_bytes());
-            bytes.extend_from_slice(if has { text } else { b"null" });
-        }
-        bytes.extend_from_slice(&table.source);
-        let op = match has {
-            [true, true] => b'u',
-            [true, false] => b'd',
-            _ if self.is_existing => b'r',
-            _ => b'c',
-        };
-        let order = self.of_tables.entry(table.hash).or_default();
-        *order += 1;
-        let order = *order;
-        self.close_source(bytes, view.origin(change.origin), change.row);
-        self.close_record(out, Some((op, order)), now);
-        if change.unlogged_cascade {
-            out.bytes.extend_from_slice(b",\"unlogged_cascade\":true");
-        }
-        let existing =
-            self.is_existing.then(|| RecordId::Existing(xxh3_128_with_seed(&self.sides[1].0, table.hash)));
-        self.close_with_id(&mut out.bytes, existing.as_ref());
-        out.end_line(began, || {
-            let id = existing.unwrap_or_else(|| self.record_id());
-            LineKind::Row(RowLine { id, table: table.table.clone(), key, deletes: op == b'd' })
-        });
-    }
-
-    pub fn statement(
-        &mut self,
-        view: &FeedView,
-        statement: &ShownStatement,
-        now: Micros,
-        out: &mut FeedOutput,
-    ) {
+    fn statement(&mut self, view: &FeedView, statement: &ShownStatement, now: Micros, out: &mut FeedOutput) {
         let (bytes, first) = (&mut out.bytes, statement.tables.first());
         let began = bytes.len();
         if statement.truncates {
@@ -284,6 +224,75 @@ impl Envelopes {
         out.end_line(began, || LineKind::Statement(self.record_id()));
     }
 
+    /// A transaction without lines gets no END line either.
+    fn end(&mut self, position: &FeedPosition, out: &mut FeedOutput) {
+        let (count, began) = (std::mem::take(&mut self.count), out.bytes.len());
+        if count > 0 {
+            write!(out.bytes, "{{\"status\":\"END\",\"id\":\"{}\",\"event_count\":{count}", self.id)
+                .expect(WRITTEN);
+            close_with(&mut out.bytes, position);
+            out.end_line(began, || LineKind::End(position.clone()));
+        }
+    }
+}
+
+impl Envelopes {
+    fn row_line(
+        &mut self,
+        (view, table): (&FeedView, &TableEnvelope),
+        change: &RowChange<'_>,
+        operation: RowOperation,
+        now: Micros,
+        out: &mut FeedOutput,
+    ) {
+        // Whether the line has the row before the change, and the row after it.
+        let (op, has) = match operation {
+            RowOperation::Insert => {
+                (if self.is_existing { b'r' } else { b'c' }, [false, change.after.is_some()])
+            }
+            RowOperation::Update => (b'u', [true, true]),
+            RowOperation::Delete => (b'd', [true, false]),
+        };
+        let (bytes, (text, places)) = (&mut out.bytes, &self.sides[usize::from(has[1])]);
+        let began = bytes.len();
+        bytes.extend_from_slice(b"{\"key\":");
+        let key = if change.table.version.primary_key.is_empty() {
+            bytes.extend_from_slice(b"null");
+            None
+        } else {
+            let from = bytes.len();
+            bytes.push(b'{');
+            // Each member ends with a comma or, if it is the row's last, with the closing brace.
+            for (_, member) in key_places(change.table, places).filter_map(|place| text[place].split_last()) {
+                bytes.extend_from_slice(member);
+                bytes.push(b',');
+            }
+            close(bytes);
+            Some(from..bytes.len())
+        };
+        for ((name, has), (text, _)) in [",\"before\":", ",\"after\":"].into_iter().zip(has).zip(&self.sides)
+        {
+            bytes.extend_from_slice(name.as_bytes());
+            bytes.extend_from_slice(if has { text } else { b"null" });
+        }
+        bytes.extend_from_slice(&table.source);
+        let order = self.of_tables.entry(table.hash).or_default();
+        *order += 1;
+        let order = *order;
+        self.close_source(bytes, view.origin(change.origin), change.row);
+        self.close_record(out, Some((op, order)), now);
+        if change.unlogged_cascade {
+            out.bytes.extend_from_slice(b",\"unlogged_cascade\":true");
+        }
+        let existing =
+            self.is_existing.then(|| RecordId::Existing(xxh3_128_with_seed(&self.sides[1].0, table.hash)));
+        self.close_with_id(&mut out.bytes, existing.as_ref());
+        out.end_line(began, || {
+            let id = existing.unwrap_or_else(|| self.record_id());
+            LineKind::Row(RowLine { id, table: change.table.version.clone(), key, deletes: op == b'd' })
+        });
+    }
+
     fn record_id(&mut self) -> RecordId {
         let transaction = self.shared_id.get_or_insert_with(|| self.id.as_str().into()).clone();
         RecordId::Change(transaction, self.count + self.withheld)
@@ -296,7 +305,7 @@ impl Envelopes {
         out.extend_from_slice(b"\"}");
     }
 
-    /// With what is done, and the place among the lines of its table.
+    /// `op` is the operation's letter, and the line's number among the transaction's lines of the same table.
     fn close_record(&mut self, out: &mut FeedOutput, op: Option<(u8, u64)>, now: Micros) {
         (self.count, out.records) = (self.count + 1, out.records + 1);
         let out = &mut out.bytes;
@@ -314,7 +323,7 @@ impl Envelopes {
         number(out, now.0 / 1_000);
     }
 
-    /// The [`RecordId`] is the last member of a line. That of a change is written without being made, which is faster.
+    /// The [`RecordId`] is the last member of a line. For a change it is written directly, which is faster than building it.
     fn close_with_id(&self, out: &mut Vec<u8>, existing: Option<&RecordId>) {
         out.extend_from_slice(b",\"id\":\"");
         if let Some(id) = existing {
@@ -326,17 +335,6 @@ impl Envelopes {
         }
         out.extend_from_slice(AFTER_ID);
     }
-
-    /// A transaction of which the feed has nothing has no end either.
-    pub fn end(&mut self, position: &FeedPosition, out: &mut FeedOutput) {
-        let (count, began) = (std::mem::take(&mut self.count), out.bytes.len());
-        if count > 0 {
-            write!(out.bytes, "{{\"status\":\"END\",\"id\":\"{}\",\"event_count\":{count}", self.id)
-                .expect(WRITTEN);
-            close_with(&mut out.bytes, position);
-            out.end_line(began, || LineKind::End(position.clone()));
-        }
-    }
 }
 
 fn close_with(out: &mut Vec<u8>, position: &FeedPosition) {
@@ -345,7 +343,7 @@ fn close_with(out: &mut Vec<u8>, position: &FeedPosition) {
     out.extend_from_slice(if position.copy.is_some() { b"\",\"copying\":true}" } else { b"\"}" });
 }
 
-/// Between two transactions.
+/// Writes the reader's position. Call it only between transactions.
 pub fn position_line(position: &FeedPosition, out: &mut FeedOutput) {
     position_line_with(None, position, out);
 }
@@ -362,7 +360,7 @@ pub fn position_line_with(notice: Option<&FailoverNotice>, position: &FeedPositi
     out.end_line(began, || LineKind::Position(position.clone()));
 }
 
-/// The last one of an answer that cannot go on; `code` is the status that it would have had.
+/// The last line of a response that cannot continue. `code` is the HTTP status that the response would have had.
 pub fn error_line(code: u16, detail: &str, position: Option<&FeedPosition>) -> Vec<u8> {
     let mut out = format!("{{\"status\":\"ERROR\",\"code\":{code},\"detail\":").into_bytes();
     json(&mut out, detail);

@@ -12,10 +12,11 @@
 //! | `seek` | finds a position again in the binlog of another server |
 //! | `failover` | translates a position of another site |
 //! | `value`, `connect` | values as JSON, and Kafka Connect's schema of them |
-//! | `output`, `envelope` | the lines |
+//! | `change` | changes as typed values, and the trait for encoding them |
+//! | `output`, `envelope` | the encoding of changes as lines of JSON |
 //! | `select` | what a feed has of a frame, and what its readers may not see |
 //! | `existing` | rows that were there before, on their way to their place among the changes |
-//! | `engine` | frames in, lines out |
+//! | `engine` | turns frames into typed changes, and passes them to an encoder |
 //! | `outbox` | lines as messages of a queue, and how far those are sent |
 //! | `batching` | which messages are sent together, and which one a sink has rejected |
 //! | `topics` | the topic of each table, and which keys must name their table |
@@ -24,6 +25,7 @@
 pub mod batching;
 pub mod captured;
 pub mod cascades;
+pub mod change;
 mod connect;
 pub mod engine;
 pub mod envelope;

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde_json::{Value as Json, json};
 
+use super::change::{ChangeEncoder, FeedTable, RowChange};
 use super::connect::ConnectTable;
-use super::envelope::{Envelopes, RowChange, TableEnvelope};
+use super::envelope::Envelopes;
 use super::outbox::{Outbox, QueueMessage, Routing, SinkProgress};
 use super::output::FeedOutput;
 use super::position::FeedPosition;
@@ -59,17 +60,18 @@ fn output() -> FeedOutput {
         let header = TransactionHeader { scn: Scn::ZERO, server_id: 7, gtid, commit_time, format, body };
         envelopes.begin(&header, is_existing);
         for ((name, before, after), row) in changes.into_iter().zip(1..) {
-            let table = TableEnvelope::new(&view, Arc::new(table(name, columns())));
+            let table = FeedTable::new(Arc::new(table(name, columns())));
             let change = RowChange {
-                before,
-                after,
+                table: &table,
+                before: before.map(|bytes| table.image(bytes, false)),
+                after: after.map(|bytes| table.image(bytes, false)),
                 origin: InstanceId(1),
                 row,
-                omits_generated: false,
                 withheld: [false; 2],
                 unlogged_cascade: false,
             };
-            envelopes.change((&view, &table), &change, now, &mut out).expect("the rows are sound");
+            let prepared = Envelopes::prepare(&view, &table);
+            envelopes.row(&view, &prepared, &change, now, &mut out).expect("the rows are sound");
         }
         for truncates in [false, true].into_iter().filter(|_| !is_existing) {
             let tables = vec![TableName::new("d", "a")];

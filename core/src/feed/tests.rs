@@ -1,5 +1,7 @@
 //! A table `d.t` whose changes become frames, and a reader of them who is cut off at any line.
 
+mod encoders;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
