@@ -23,6 +23,6 @@ pub mod uninstall;
 pub mod verify;
 pub mod watch;
 pub mod wording;
-pub mod words;
 
+pub use weft_core::words;
 pub use weft_demo::process;

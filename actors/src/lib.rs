@@ -6,6 +6,7 @@ pub mod archiver;
 pub mod binlog;
 pub mod board;
 pub mod caught;
+pub mod copier;
 pub mod direction;
 pub mod feed;
 pub mod history;

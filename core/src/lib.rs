@@ -8,7 +8,7 @@
 //!
 //! | rooms | what |
 //! |---|---|
-//! | `time`, `instance`, `scn`, `version`, `moment`, `flavour`, `formats`, `tables`, `charset`, `cursor`, `gtid`, `lines` | words that all others use |
+//! | `time`, `instance`, `scn`, `version`, `moment`, `flavour`, `formats`, `tables`, `charset`, `cursor`, `gtid`, `lines`, `words` | words that all others use |
 //! | `catalog`, `key_hash`, `transaction`, `stop`, `unverified` | tables, and what changed them |
 //! | `binlog` | what servers write, read and written |
 //! | `paste` | names and statements in advice that people paste into a shell or an SQL client |
@@ -72,3 +72,4 @@ pub mod transaction;
 pub mod unverified;
 pub mod verify;
 pub mod version;
+pub mod words;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
 use futures::future::BoxFuture;
+use weft_actors::copier::report::{CopyApproval, CopyChoice, CopyOrder, DirectionCopy, PlannedTable};
 
 use super::access::Caller;
 use super::audit::{Change, Outcome, carry_out};
@@ -12,7 +13,6 @@ use super::problem::Refusal;
 use super::state::Done;
 use super::{AdminState, CommandError, fresh, input};
 use crate::copy::blocked::name_cause;
-use crate::copy::report::{CopyApproval, CopyChoice, CopyOrder, DirectionCopy, PlannedTable};
 
 /// What the routes need of the node. Any node answers for all sites.
 pub trait Copies: Send + Sync {

@@ -12,6 +12,7 @@ use actix_web::dev::ServiceRequest;
 use actix_web::http::Method;
 use actix_web::middleware::{Next, from_fn};
 use actix_web::{HttpRequest, Route, guard, web};
+use weft_actors::copier::report::{CopyApproval, CopyOrder, DirectionCopy, PlannedTable};
 use weft_actors::status::StatusReport;
 use weft_actors::status::archive::ArchiveStatus;
 use weft_actors::status::feed::FeedStatus;
@@ -29,7 +30,6 @@ use super::{
     Applied, Caller, CommandBody, Compared, LogLevel, console, copies, denials, log, nodes, repairs,
 };
 use crate::config::Role::{self, Admin, Operator, Reader, Viewer};
-use crate::copy::report::{CopyApproval, CopyOrder, DirectionCopy, PlannedTable};
 use crate::repair::report::{RepairOrder, RepairRun};
 use crate::watch::report::WatchedTable;
 use openapi::BodyShape;

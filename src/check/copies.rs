@@ -9,6 +9,8 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::time::Instant;
+use weft_actors::copier::report::PlannedTable;
+use weft_actors::copier::sites::{CopyRequest, CopySites, TableQuestion, other_release};
 use weft_actors::node::fill::CopyError;
 use weft_core::site::DirectionName;
 use weft_core::tables::{TableFilter, TableName};
@@ -17,9 +19,8 @@ use weft_mysql::apply::table_session::TableSession;
 use super::finding::Finding;
 use crate::config::Deployment;
 use crate::copy::plan::CopyPlanner;
-use crate::copy::report::PlannedTable;
+use crate::copy::questions::answer_question;
 use crate::copy::route::CopyRoute;
-use crate::copy::sites::{CopyRequest, CopySites, TableQuestion, other_release};
 use crate::copy::surplus::preview;
 use crate::verify::pairs::primary_of;
 use crate::verify::session::{ReadStatement, Reader};
@@ -75,7 +76,7 @@ impl CheckedSites for DirectSites<'_> {
             match question {
                 PlanQuestion::Planned(direction) => Ok(json!(open().await?.jobs(&direction).await?.planned)),
                 PlanQuestion::Tables(tables, question) => {
-                    question.answer(&mut open().await?, &tables, &[]).await
+                    answer_question(&question, &mut open().await?, &tables, &[]).await
                 }
                 PlanQuestion::Read(statement) => {
                     let mut reader = Reader::open(&primary).await.map_err(CopyError::Interrupted)?;

@@ -4,14 +4,14 @@ use std::io::IsTerminal;
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
+use weft_actors::copier::report::{
+    CopiedTable, CopyApproval, CopyChoice, CopyOrder, CopyState, DirectionCopy, PlannedTable,
+};
 use weft_core::lines::Lines;
 
 use super::args::{CopyArgs, CopyVerbArgs, StartCopyArgs};
 use super::client::AdminClient;
 use super::out;
-use crate::copy::report::{
-    CopiedTable, CopyApproval, CopyChoice, CopyOrder, CopyState, DirectionCopy, PlannedTable,
-};
 use crate::error::Failure;
 use crate::words::counted;
 

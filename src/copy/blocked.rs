@@ -1,8 +1,7 @@
 //! Names the direction that blocks a copy. A copier only notices that it makes no progress; the status knows why.
 
+use weft_actors::copier::report::{CopiedTable, CopyState, DirectionCopy};
 use weft_actors::status::{ChannelState, ChannelStatus};
-
-use super::report::{CopiedTable, CopyState, DirectionCopy};
 
 /// Adds the cause to the problem of an unfinished copy, if a direction that it needs is not applying changes.
 ///

@@ -1,11 +1,11 @@
 //! Which tables of the source a copy includes. Helper tables of gh-ost and pt-online-schema-change are in none.
 
+use weft_actors::copier::sites::TableQuestion;
 use weft_actors::node::fill::CopyError;
 use weft_core::ddl::tools::listed::HelperFinder;
 use weft_core::tables::{TableFilter, TableName};
 
 use super::plan::CopyPlanner;
-use super::sites::TableQuestion;
 
 /// The channel's tables at the source.
 pub struct SourceTables {

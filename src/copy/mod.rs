@@ -1,28 +1,23 @@
-//! `start = "copy"` and `weft copy`: brings the rows that tables have, and makes filled ones equal.
-//!
-//! The decisions are [`weft_core::copy`]'s. The node that applies a direction does its copies, and keeps how far they are
-//! in the target itself, so that any other node goes on there.
+//! Plans copies for `start = "copy"` and `weft copy`, and connects the [copier](weft_actors::copier) to the configuration
+//! and the database servers. The decisions are in [`weft_core::copy`].
 //!
 //! | file | what |
 //! |---|---|
-//! | `report` | what is asked for, and how far it is |
-//! | `sites` | what the nodes that serve the instances are asked |
-//! | `instance` | which server of an instance is asked |
+//! | `questions` | answers questions about a server's tables |
+//! | `instance` | which server of an instance is used |
 //! | `route` | what the other channels mean for a table |
 //! | `listing` | which tables of the source are copied |
+//! | `plan` | looks at both instances, and plans a job for each table |
 //! | `surplus` | counts the rows that a job would delete |
-//! | `plan` | looks at both instances, and says what is to be done |
-//! | `book` | the jobs of one direction, as they are stored and shown |
-//! | `copier` | does them |
+//! | `ports`, `comparisons` | implement the copier's ports |
 //! | `blocked` | names the stopped or paused direction that blocks a copy |
 
 pub mod blocked;
-pub mod book;
-pub mod copier;
+pub mod comparisons;
 pub mod instance;
 pub mod listing;
 pub mod plan;
-pub mod report;
+mod ports;
+pub mod questions;
 pub mod route;
-pub mod sites;
 pub mod surplus;

@@ -3,72 +3,28 @@
 mod additions;
 
 use serde::de::DeserializeOwned;
+use weft_actors::copier::report::{CopyOrder, DeletedRows, PlannedTable};
+use weft_actors::copier::sites::{
+    CopyRequest, CopySites, DirectionRequest, INSPECTED_AT_ONCE, TableQuestion, moved,
+};
 use weft_actors::node::fill::CopyError;
 use weft_core::copy::create::{create_statement, may_be_garbled};
 use weft_core::copy::deletes::SurplusRows;
-use weft_core::copy::job::{CopyTerms, InspectedTable, Inspection, TableJob};
+use weft_core::copy::job::{CopyTerms, Inspection, TableJob};
 use weft_core::copy::moves::TableMoves;
-use weft_core::paste::sql_line;
+use weft_core::copy::order::CopyOptions;
+use weft_core::copy::pair::TablePair;
+use weft_core::copy::safety::keyless_fan_in;
 use weft_core::scn::Scn;
-use weft_core::tables::{TableFilter, TableName, WEFT_SCHEMA, quote};
+use weft_core::tables::{TableFilter, TableName, WEFT_SCHEMA};
 use weft_core::time::Micros;
 
-use super::report::{CopyOrder, DeletedRows, PlannedTable};
 use super::route::CopyRoute;
-use super::sites::{CopyRequest, CopySites, DirectionRequest, TableQuestion, moved};
-
-/// Tables of one request: a node answers within seconds.
-pub const INSPECTED_AT_ONCE: usize = 100;
 
 const UNTRANSLATED: &str = "Weft does not translate table definitions between MySQL and MariaDB";
 const UNREADABLE: &str = "Weft cannot read the definition that SHOW CREATE TABLE prints for this table";
 const GARBLED: &str = "SHOW CREATE TABLE prints ? in place of emoji and some other bytes in this table's \
                        definition, and you must restore them";
-
-/// A table at both ends.
-pub struct TablePair {
-    pub table: TableName,
-    /// Its name at the target.
-    pub into: TableName,
-    pub source: InspectedTable,
-    pub target: Option<InspectedTable>,
-    /// Creates it at the target. None: its definition cannot be read.
-    pub statement: Option<String>,
-    /// Why not as it stands; None: it may be run.
-    pub by_hand: Option<&'static str>,
-}
-
-impl TablePair {
-    /// Whether the table has neither a key nor rows at the source.
-    pub fn is_keyless_and_empty(&self) -> bool {
-        self.source.is_keyless && self.source.rows == 0
-    }
-
-    /// Also true if the target has no such table.
-    pub fn is_target_empty(&self) -> bool {
-        self.target.as_ref().is_none_or(|target| target.rows == 0)
-    }
-
-    /// What a person must see to first.
-    pub fn obstacle(&self, to: &str) -> Option<String> {
-        let by_hand = |why| {
-            let Some(statement) = self.statement.as_deref().map(sql_line) else {
-                return format!("{why}; create the table at {to} yourself");
-            };
-            // It runs on an empty server, and before those of its parents.
-            let statement = match self.source.definition.contains(" REFERENCES ") {
-                true => format!("SET foreign_key_checks = 0; {statement}; SET foreign_key_checks = 1"),
-                false => statement,
-            };
-            let schema = sql_line(&format!("CREATE DATABASE IF NOT EXISTS {}", quote(&self.into.schema)));
-            format!("{why}; create the table at {to}, like this: {schema}; {statement}")
-        };
-        self.source.obstacle.clone().or_else(|| match &self.target {
-            Some(target) => target.obstacle.clone(),
-            None => self.by_hand.map(by_hand),
-        })
-    }
-}
 
 pub struct PlannedJob {
     pub job: TableJob,
@@ -115,7 +71,17 @@ impl CopyPlanner<'_> {
             let name = CopyRoute { direction, ..route }.name();
             bridges |= self.sites.ask_direction::<bool>(&name, DirectionRequest::IsAtGap).await?;
         }
-        if let Some(why) = self.objection(order, bridges) {
+        let (direction, channel) = (route.name(), route.channel);
+        let sources: Vec<&str> = channel.directions.iter().map(|one| one.from.as_str()).collect();
+        let options = CopyOptions {
+            direction: &direction,
+            is_two_way: channel.is_two_way(),
+            sources: &sources,
+            names_tables: !order.tables.is_empty(),
+            anew: order.anew,
+            right: order.right.as_deref(),
+        };
+        if let Some(why) = options.objection(bridges) {
             return Err(CopyError::Waits(why));
         }
         let mut planned = Vec::new();
@@ -124,7 +90,10 @@ impl CopyPlanner<'_> {
             // The target's ledger may know rows that its table has lost.
             terms.is_shared |= route.channel.is_two_way() || bridges;
             terms.source_yields = order.right.as_ref().is_some_and(|right| right != from);
-            let refused = self.refusal(order, &pair, terms).await?;
+            let refused = match options.refusal(&pair, terms) {
+                None if order.anew => self.refuse_if_tied(&pair.into).await?,
+                refused => refused,
+            };
             let old = pair.target.as_mut().filter(|_| order.anew).map(|target| target.rows = 0);
             let PlannedJob { job, refused: obstacle, target_rows, deletes } = self.job(&pair, terms);
             let aside = format!("old_{}_{}_{}", now.0 / 1_000, planned.len(), job.into.table);
@@ -138,56 +107,16 @@ impl CopyPlanner<'_> {
         Ok(planned)
     }
 
-    fn objection(self, order: &CopyOrder, bridges: bool) -> Option<String> {
-        let channel = self.route.channel;
-        let sources: Vec<&str> = channel.directions.iter().map(|one| one.from.as_str()).collect();
-        if bridges && !order.tables.is_empty() {
-            Some(
-                "changes were lost, and they may affect any table of the channel; omit --table to \
-                 resynchronize all of them"
-                    .to_owned(),
-            )
-        } else if order.anew && channel.is_two_way() {
-            Some(format!(
-                "--anew is not allowed in a two-way channel, because writes made at {} during the copy \
-                 would be lost; use --right {} instead",
-                order.to, self.route.direction.from
-            ))
-        } else {
-            let right = order.right.as_deref().filter(|right| !sources.contains(right))?;
-            Some(format!(
-                "channel {} does not replicate from {right}; --right must be {}",
-                channel.name,
-                sources.join(" or ")
-            ))
-        }
-    }
-
-    /// What would cost rows that the operator hardly wants to lose.
-    async fn refusal(
-        self,
-        order: &CopyOrder,
-        pair: &TablePair,
-        terms: CopyTerms,
-    ) -> Result<Option<String>, CopyError> {
-        let (to, into) = (&order.to, pair.into.clone());
-        Ok(if terms.source_yields && pair.is_target_empty() && pair.source.rows > 0 {
-            Some(format!(
-                "the table has no rows at {to}, so all its rows at the other sites would be deleted; omit \
-                 --right"
-            ))
-        } else if order.anew && terms.is_fan_in {
-            Some(format!(
-                "the table at {to} also receives rows from other sources, which it would lose; omit --anew"
-            ))
-        } else if order.anew && self.look(to, TableQuestion::IsTied(into)).await? {
-            Some(format!(
+    /// Why the target's table cannot be renamed to make room for a new one.
+    async fn refuse_if_tied(self, table: &TableName) -> Result<Option<String>, CopyError> {
+        let to = &self.route.direction.to;
+        let is_tied: bool = self.look(to, TableQuestion::IsTied(table.clone())).await?;
+        Ok(is_tied.then(|| {
+            format!(
                 "the table's triggers and foreign keys would stay with the renamed old table; empty the \
                  table at {to}, and omit --anew"
-            ))
-        } else {
-            None
-        })
+            )
+        }))
     }
 
     /// Has the jobs of a plan follow the source's statements from before the plan was made.
@@ -248,7 +177,7 @@ impl CopyPlanner<'_> {
         let job = TableJob::plan(pair.table.clone(), pair.into.clone(), rows, terms);
         let (refused, target_rows) = (pair.obstacle(&self.route.direction.to), rows.1.unwrap_or_default());
         let is_fan_in = terms.is_fan_in && pair.source.is_keyless && pair.source.rows > 0;
-        let refused = refused.or_else(|| is_fan_in.then(|| self.route.keyless_fan_in()));
+        let refused = refused.or_else(|| is_fan_in.then(|| keyless_fan_in(&self.route.direction.to)));
         PlannedJob { job, refused, target_rows, deletes: Vec::new() }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use weft_core::copy::job::CopyTerms;
+use weft_core::copy::safety::hides_data;
 use weft_core::filter::transform::TableTransform;
 use weft_core::site::DirectionName;
 use weft_core::tables::{TableFilter, TableName, may_be_chosen};
@@ -76,22 +77,7 @@ impl<'a> CopyRoute<'a> {
 
     /// Whether the channel masks columns of the table, or leaves rows of it out.
     pub fn hides_data_of(self, table: &TableName) -> bool {
-        let transforms = self.channel.transforms(self.direction);
-        transforms.of(table).is_some_and(|own| own.condition.is_some() || !own.masks.is_empty())
-    }
-
-    /// Whether the channel has a `where` for the table.
-    pub fn filters_rows_of(self, table: &TableName) -> bool {
-        self.channel.transforms(self.direction).of(table).is_some_and(|own| own.condition.is_some())
-    }
-
-    /// Why a table without a key cannot be copied if the target gets it from several sources, and what to do.
-    pub fn keyless_fan_in(self) -> String {
-        format!(
-            "the table has no primary key, and a copy would delete the rows that {} has from other sources; add a primary \
-             key, or load the table from a dump",
-            self.direction.to
-        )
+        hides_data(&self.channel.transforms(self.direction), table)
     }
 
     /// Whether a person means the table by this name, at either end.

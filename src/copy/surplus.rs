@@ -2,7 +2,7 @@
 
 use futures::{FutureExt, StreamExt, stream};
 use tokio::time::{Instant, timeout_at};
-use weft_core::copy::deletes::SurplusRows;
+use weft_core::copy::deletes::{DeletedBy, SurplusRows};
 use weft_core::copy::job::TableJob;
 
 use super::plan::PlannedJob;
@@ -19,15 +19,6 @@ const PREVIEWED_AT_ONCE: usize = 4;
 
 /// Where the queries for an instance are run.
 pub type ServerOf<'a> = &'a (dyn Fn(&str) -> SideServer + Sync);
-
-/// How a job deletes rows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DeletedBy {
-    /// It deletes nothing at a target that has a `where` filter.
-    Comparison,
-    /// It replaces all rows of a table without a key.
-    Reload,
-}
 
 /// The instances at which the comparison of one table deletes rows.
 pub struct DeleteScope {
@@ -55,7 +46,7 @@ impl DeleteScope {
         let may_lose = |at: &usize| {
             let transform = self.scope.copies[*at].transform.as_ref();
             let is_filtered = transform.is_some_and(|transform| transform.condition.is_some());
-            !self.keepers.contains(at) && (by == DeletedBy::Reload || !is_filtered)
+            by.may_delete(self.keepers.contains(at), is_filtered)
         };
         (0..self.scope.copies.len())
             .filter(may_lose)

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use weft_actors::copier::sites::CopyRequest;
 use weft_actors::ports::Answers;
 
 use crate::barrier::request::BarrierRequest;
-use crate::copy::sites::CopyRequest;
 use crate::node::configuration::{editions, findings};
 use crate::node::homes::request::HomeRequest;
 use crate::node::operators::conflicts::ConflictRequest;

@@ -6,6 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use weft_actors::board::Board;
+use weft_actors::copier::book::CopyBook;
 use weft_actors::link::{MasterHandle, SourceHandle, Sources};
 use weft_actors::node::captured::Served;
 use weft_actors::node::post::{Post, Role};
@@ -14,7 +15,6 @@ use weft_core::link::message::Pull;
 use weft_core::site::file_digest;
 
 use crate::config::{Deployment, SinkAccess};
-use crate::copy::book::CopyBook;
 use crate::node::error::NodeError;
 use crate::node::neighbours::Neighbours;
 use crate::node::preflight::refuse_what_cannot_work;

@@ -67,7 +67,7 @@ pub struct TableMender<'a> {
     sites: &'a dyn RepairSites,
     terms: MendTerms<'a>,
     /// Is told of each key that differed, once it is mended or left.
-    report: &'a (dyn Fn(RepairKey) + Sync),
+    report: Box<dyn Fn(RepairKey) + Send + Sync + 'a>,
     scope: TableScope,
     survey: Survey,
     times: LedgerTimes,
@@ -84,12 +84,12 @@ impl<'a> TableMender<'a> {
         sites: &'a dyn RepairSites,
         scope: TableScope,
         terms: MendTerms<'a>,
-        report: &'a (dyn Fn(RepairKey) + Sync),
+        report: impl Fn(RepairKey) + Send + Sync + 'a,
     ) -> Result<TableMender<'a>, RepairError> {
         barrier::require_running(sites, &scope).await?;
         let survey = Survey::open(&scope.copies, |instance| sites.server(instance)).await?;
         let (times, restated, left) = Default::default();
-        Ok(TableMender { sites, terms, report, scope, survey, times, restated, left })
+        Ok(TableMender { sites, terms, report: Box::new(report), scope, survey, times, restated, left })
     }
 
     /// The rows whose keys an operator has named.

@@ -141,7 +141,7 @@ impl Repair<'_> {
         };
         let terms = MendTerms { channel, who: self.who, authority, applies: *apply };
         let report = |key| self.found.update(|found| found[index].add(key));
-        let mut mender = TableMender::open(self.sites, scope, terms, &report).await?;
+        let mut mender = TableMender::open(self.sites, scope, terms, report).await?;
         if !keys.is_empty() {
             self.found.update(|found| found[index].rows = keys.len() as u64);
             return mender.mend_typed(keys).await;

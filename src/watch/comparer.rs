@@ -104,7 +104,7 @@ impl Comparer<'_> {
         let report = |_: RepairKey| _ = count.fetch_add(1, Ordering::Relaxed);
         let terms =
             MendTerms { channel: &self.channel.name, who: "", authority: Authority::Nobody, applies: false };
-        look(&mut TableMender::open(self.sites, scope, terms, &report).await?).await?;
+        look(&mut TableMender::open(self.sites, scope, terms, report).await?).await?;
         Ok(count.into_inner())
     }
 }

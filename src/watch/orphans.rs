@@ -266,7 +266,7 @@ impl OrphanSettler<'_> {
         let authority = Authority::Ranked(vec![scope.writer(self.instance)?]);
         let terms = MendTerms { channel: &self.comparer.channel.name, who: "weft", authority, applies: true };
         let rows = Vec::from_iter(records.iter().map(|record| record.row.clone()));
-        TableMender::open(self.comparer.sites, scope, terms, &report).await?.mend_rows(&rows).await
+        TableMender::open(self.comparer.sites, scope, terms, report).await?.mend_rows(&rows).await
     }
 
     async fn alert(

@@ -12,9 +12,9 @@ use weft::admin::instances::{
 use weft::admin::repairs::{Repairs, no_such_repair};
 use weft::admin::verify::{ChannelFindings, Dismissal, Run, RunState, Verifications, no_such_run};
 use weft::config::Address;
-use weft::copy::report::{CopyApproval, CopyChoice, CopyOrder, DirectionCopy, PlannedTable};
 use weft::repair::report::{RepairOrder, RepairRun};
 use weft::watch::report::WatchedTable;
+use weft_actors::copier::report::{CopyApproval, CopyChoice, CopyOrder, DirectionCopy, PlannedTable};
 
 use crate::admin::{command, get, start, words};
 

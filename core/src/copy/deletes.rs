@@ -6,6 +6,22 @@ use serde::{Deserialize, Serialize};
 /// A copy may delete one row in so many without approval.
 const UNAPPROVED_ONE_IN: u64 = 5;
 
+/// How a job deletes rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DeletedBy {
+    /// A comparison deletes nothing at a target that has a `where` filter.
+    Comparison,
+    /// A reload replaces all rows of a table without a key.
+    Reload,
+}
+
+impl DeletedBy {
+    /// Whether an instance may lose rows. `is_right` means that its rows count as correct.
+    pub fn may_delete(self, is_right: bool, is_filtered: bool) -> bool {
+        !is_right && (self == DeletedBy::Reload || !is_filtered)
+    }
+}
+
 /// The rows of a table that one instance has and the instance that is right lacks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SurplusRows {
@@ -106,5 +122,13 @@ mod tests {
             [rows((10, 100), 1_000), rows((0, 100), 900), rows((0, 100), 300), rows((0, 0), 0)],
             [100, 0, 700, 1_000]
         );
+    }
+
+    #[test]
+    fn only_a_reload_deletes_at_a_filtered_target_and_nothing_deletes_at_an_instance_that_is_right() {
+        for by in [DeletedBy::Comparison, DeletedBy::Reload] {
+            assert!(by.may_delete(false, false) && !by.may_delete(true, false));
+            assert_eq!(by.may_delete(false, true), by == DeletedBy::Reload);
+        }
     }
 }

@@ -14,7 +14,7 @@ use super::definition::PrintedTable;
 use super::deletes::DeleteGuard;
 use crate::flavour::Flavour;
 use crate::scn::Scn;
-use crate::tables::TableName;
+use crate::tables::{TableFilter, TableName};
 use crate::verify::SurveyCursor;
 
 /// A table as an instance has it.
@@ -126,6 +126,22 @@ pub struct TableJob {
     pub rows_filled: u64,
     pub rows_compared: u64,
     pub rows_mended: u64,
+}
+
+/// A job as the target stores it.
+#[derive(Debug, Clone)]
+pub struct StoredJob {
+    /// Increases with each request to copy the table, so that the progress of an earlier job cannot overwrite this one.
+    pub order: u64,
+    pub job: TableJob,
+}
+
+/// What the target stores about the copies of one direction.
+#[derive(Debug, Default)]
+pub struct StoredJobs {
+    /// The tables that `start = "copy"` has already planned.
+    pub planned: TableFilter,
+    pub jobs: Vec<StoredJob>,
 }
 
 impl TableJob {

@@ -23,6 +23,9 @@
 //! | `defaults` | the column defaults that the server prints inexactly |
 //! | `create` | the statement that makes a table at the target |
 //! | `moves` | what becomes of a job whose table is renamed, emptied or dropped at the source |
+//! | `pair` | a table as the source and the target have it |
+//! | `order` | which of an operator's requests are refused |
+//! | `safety` | when a job may replace rows, and when it must compare them or wait |
 //! | `deletes` | how many rows a job would delete, and whether that needs approval |
 //! | `chunk` | rows as they travel, and as a delivery |
 //! | `window` | the chunks that wait for their place in the stream |
@@ -39,6 +42,9 @@ pub mod deletes;
 mod hostile_tests;
 pub mod job;
 pub mod moves;
+pub mod order;
+pub mod pair;
 pub mod rate;
 pub mod reload;
+pub mod safety;
 pub mod window;

@@ -9,12 +9,14 @@
 //! | `chunks` | reads a table in the order of its key |
 //! | `snapshot` | reads a table without a key |
 //! | `jobs` | `weft.copy` |
+//! | `port` | the session as the copier's port |
 //! | `rounds` | `weft.verify` |
 
 mod chunks;
 mod create;
 mod inspect;
-pub mod jobs;
+mod jobs;
+mod port;
 pub mod restate;
 mod rounds;
 mod snapshot;

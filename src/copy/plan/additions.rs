@@ -1,13 +1,13 @@
 //! Plans what is copied besides the tables of an order: stored objects, and tables that the target turns out to lack.
 
 use futures::FutureExt;
+use weft_actors::copier::report::{CopyState, DirectionCopy};
+use weft_actors::copier::sites::{CopyRequest, DirectionRequest, TableQuestion};
 use weft_actors::node::fill::CopyError;
 use weft_core::copy::job::TableJob;
 use weft_core::tables::{TableFilter, TableName};
 
 use super::{CopyPlanner, PlannedJob};
-use crate::copy::report::{CopyState, DirectionCopy};
-use crate::copy::sites::{CopyRequest, DirectionRequest, TableQuestion};
 
 impl CopyPlanner<'_> {
     /// One job for each schema of the channel, if it has `stored_objects = true`.

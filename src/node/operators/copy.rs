@@ -18,21 +18,22 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, join_all};
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
+use weft_actors::copier::Copier;
+use weft_actors::copier::book::CopyBook;
+use weft_actors::copier::report::{CopyApproval, CopyChoice, CopyOrder, DirectionCopy, PlannedTable};
+use weft_actors::copier::sites::{CopyRequest, CopySites, DirectionRequest};
+use weft_actors::job::Job;
 use weft_actors::node::fill::CopyError;
-use weft_actors::node::post::Role;
 use weft_actors::ports::Clock;
 use weft_core::site::DirectionName;
 
 use super::repair::ServingNodes;
 use crate::admin::CommandError;
 use crate::admin::copies::Copies;
-use crate::copy::book::CopyBook;
-use crate::copy::copier::Copier;
+use crate::copy::comparisons::RouteComparisons;
 use crate::copy::instance::ServedInstance;
 use crate::copy::plan::CopyPlanner;
-use crate::copy::report::{CopyApproval, CopyChoice, CopyOrder, DirectionCopy, PlannedTable};
 use crate::copy::route::CopyRoute;
-use crate::copy::sites::{CopyRequest, CopySites, DirectionRequest};
 use crate::copy::surplus::preview;
 use crate::node::peers::forward::refused;
 use crate::node::runtime::Runtime;
@@ -54,15 +55,6 @@ pub struct NodeCopies {
     pub readers: ChunkReaders,
 }
 
-/// Closes the book however its copier ends.
-struct OpenBook<'a>(&'a CopyBook);
-
-impl Drop for OpenBook<'_> {
-    fn drop(&mut self) {
-        self.0.close();
-    }
-}
-
 impl NodeCopies {
     pub fn new(nodes: Arc<ServingNodes>) -> NodeCopies {
         NodeCopies { readers: ChunkReaders::new(nodes.clone()), nodes }
@@ -82,25 +74,19 @@ impl NodeCopies {
         let target = ServedInstance { post, servers: &runtime.servers[&name.to] };
         let chunks = DirectionChunks { readers: &self.readers, route, book, of_snapshot: false };
         let snapshots = DirectionChunks { of_snapshot: true, ..chunks };
+        let planner = CopyPlanner { route, sites: self.sites() };
+        let comparisons = RouteComparisons { route, sites: &*self.nodes };
         let copier = Copier {
-            route,
+            route: &route,
             book,
             sites: self.sites(),
-            repairs: &*self.nodes,
+            plans: &planner,
+            comparisons: &comparisons,
             chunks: &chunks,
             snapshots: &snapshots,
-            target,
+            target: &target,
         };
-        let mut role = post.role.subscribe();
-        while let Ok(serving) =
-            role.wait_for(|role| matches!(role, Role::Serve { .. })).await.map(|role| role.clone())
-        {
-            let _open = OpenBook(book);
-            tokio::select! {
-                never = copier.run() => match never {},
-                _ = role.wait_for(|role| *role != serving) => {}
-            }
-        }
+        post.while_serving(move || Job::new(async move { match copier.run().await {} })).await;
     }
 
     fn sites(&self) -> &dyn CopySites {

@@ -3,7 +3,7 @@
 //! They lie beside the rows, and are written behind them: a server that loses its last commits loses the word of them too.
 
 use weft_actors::ports::TargetError;
-use weft_core::copy::job::TableJob;
+use weft_core::copy::job::{StoredJob, StoredJobs, TableJob};
 use weft_core::filter::verdict::Verdict;
 use weft_core::site::DirectionName;
 use weft_core::stop::StopCode;
@@ -15,21 +15,6 @@ use crate::ask::Ask;
 use crate::dialect::TAKES_WRITES;
 use crate::install::create_missing;
 use crate::schema::COPY;
-
-/// What is stored of one direction.
-#[derive(Debug, Default)]
-pub struct StoredJobs {
-    /// The tables that `start = "copy"` was carried out for.
-    pub planned: TableFilter,
-    pub jobs: Vec<StoredJob>,
-}
-
-#[derive(Debug, Clone)]
-pub struct StoredJob {
-    /// Rises with each order about the table: progress of an earlier one is not saved over it.
-    pub order: u64,
-    pub job: TableJob,
-}
 
 impl TableSession {
     pub async fn jobs(&mut self, of: &DirectionName) -> Result<StoredJobs, TargetError> {

@@ -6,6 +6,8 @@ use futures::FutureExt;
 use serde_json::{Value, json};
 use weft_actors::binlog::chunk::captured_up_to;
 use weft_actors::binlog::gap;
+use weft_actors::copier::book::CopyBook;
+use weft_actors::copier::sites::{CopyRequest, DirectionRequest};
 use weft_actors::node::fill::CopyError;
 use weft_actors::node::post::Post;
 use weft_core::copy::moves::TableMoves;
@@ -14,10 +16,9 @@ use weft_core::tables::TableFilter;
 use weft_mysql::apply::table_session::TableSession;
 
 use crate::admin::CommandError;
-use crate::copy::book::CopyBook;
 use crate::copy::instance::ServedInstance;
+use crate::copy::questions::answer_question;
 use crate::copy::route::CopyRoute;
-use crate::copy::sites::{CopyRequest, DirectionRequest};
 use crate::node::peers::forward::{InstanceRequest, capture_is_behind, refused};
 use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
@@ -47,7 +48,7 @@ async fn carry_out(request: CopyRequest, runtime: &Runtime, post: &Post) -> Resu
         CopyRequest::Look { channel, tables, question } => {
             require_captured(runtime, post, &channel, &tables)?;
             let catalog = capture().map(|capture| capture.buffer.catalog()).unwrap_or_default();
-            question.answer(&mut open(runtime, post).await?, &tables, &catalog).await?
+            answer_question(&question, &mut open(runtime, post).await?, &tables, &catalog).await?
         }
         CopyRequest::NewestVersion => json!(capture()?.ledger.newest_time()),
         CopyRequest::Tip => json!(gap::tip_behind(capture()?).ok_or_else(|| not_captured(post))?),
@@ -84,13 +85,13 @@ async fn of_direction(
     let (route, book) = route.zip(book).ok_or_else(|| disagrees(post))?;
     Ok(match request {
         DirectionRequest::Order(jobs) => {
-            json!(book.order(route, &mut open(runtime, post).await?, jobs, None).await?)
+            json!(book.order(&route, &mut open(runtime, post).await?, jobs, None).await?)
         }
         DirectionRequest::Stop(table) => {
-            json!(book.stop(route, &mut open(runtime, post).await?, table.as_deref()).await?)
+            json!(book.stop(&route, &mut open(runtime, post).await?, table.as_deref()).await?)
         }
         DirectionRequest::Approve(table) => {
-            json!(book.approve(route, &mut open(runtime, post).await?, table.as_deref()).await?)
+            json!(book.approve(&route, &mut open(runtime, post).await?, table.as_deref()).await?)
         }
         DirectionRequest::IsFilling(table) => json!(book.is_filling(&table)),
         DirectionRequest::IsAtGap => json!(book.direction.is_at_gap()),

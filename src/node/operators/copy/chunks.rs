@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 use weft_actors::binlog::args::ReplicatorArgs;
 use weft_actors::binlog::chunk::{captured_up_to, seal};
+use weft_actors::copier::book::CopyBook;
+use weft_actors::copier::sites::{moved, other_release};
 use weft_actors::node::fill::{ChunkQuery, ChunkSource, CopyError};
 use weft_actors::node::post::Post;
 use weft_core::copy::chunk::Chunk;
@@ -20,9 +22,7 @@ use weft_mysql::apply::table_session::TableSession;
 
 use super::answer::{SILENCE_MAX, not_captured, require_captured};
 use super::snapshots::{OpenSnapshot, OpenSnapshots};
-use crate::copy::book::CopyBook;
 use crate::copy::route::CopyRoute;
-use crate::copy::sites::{moved, other_release};
 use crate::node::operators::repair::ServingNodes;
 use crate::node::operators::restate::open;
 use crate::node::peers::forward::HOPS_MAX;

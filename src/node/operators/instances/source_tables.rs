@@ -3,6 +3,7 @@
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use serde::Deserialize;
+use weft_actors::copier::sites::{CopyRequest, DirectionRequest};
 use weft_actors::ports::holding::{SourceTables, TableLook};
 use weft_core::copy::job::{CopyTerms, TableJob};
 use weft_core::ddl::objects::definition::{ObjectLook, ObjectQuestion};
@@ -17,7 +18,6 @@ use weft_core::time::Micros;
 
 use super::{InstanceAnswer, InstanceQueries, InstanceQuery};
 use crate::copy::route::CopyRoute;
-use crate::copy::sites::{CopyRequest, DirectionRequest};
 use crate::node::operators::migrations::{MigrationAnswer, MigrationRequest};
 use crate::node::operators::new_tables;
 use crate::node::peers::forward::other_release;

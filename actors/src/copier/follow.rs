@@ -3,18 +3,17 @@
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::time::sleep;
-use weft_actors::node::fill::CopyError;
-use weft_core::copy::job::{CopyStep, TableJob};
+use weft_core::copy::job::{CopyStep, StoredJob, TableJob};
 use weft_core::copy::moves::TableMoves;
-use weft_core::hold::line::SideLines;
+use weft_core::copy::safety::has_passed_statement;
 use weft_core::tables::TableName;
-use weft_mysql::apply::table_session::jobs::StoredJob;
 
+use super::sites::moved;
 use super::{Copier, CopyPass, TABLE_AGAIN_AFTER, in_time};
-use crate::copy::sites::moved;
+use crate::node::fill::CopyError;
 
 impl CopyPass<'_> {
-    /// Restarts the jobs that the source's statements concern, and tidies up after dropped tables. True: jobs were replaced.
+    /// Restarts the jobs that the source's statements concern, and tidies up after dropped tables. Returns whether jobs were replaced.
     pub(super) async fn follow(&self) -> Result<bool, CopyError> {
         let Copier { route, book, .. } = self.copier;
         let mut unfinished = book.unfinished();
@@ -24,9 +23,9 @@ impl CopyPass<'_> {
         // The tables are looked at first, so that the moves include the statement that made one vanish.
         let stopped = unfinished.iter().filter(|stored| stored.job.is_stopped);
         let stopped: Vec<TableName> = stopped.map(|stored| stored.job.table.clone()).collect();
-        let at_source = self.copier.planner().inspect(&stopped).await?;
+        let at_source = self.copier.plans.inspect(&stopped).await?;
         let after = unfinished.iter().filter_map(|stored| stored.job.followed_to).min();
-        let Some(moves) = self.copier.planner().moves(after).await? else { return Ok(false) };
+        let Some(moves) = self.copier.plans.moves(after).await? else { return Ok(false) };
         let place =
             |table: &TableName| route.carries(table).then(|| (route.target_of(table), route.terms(table)));
         let mut replaced = moves.follow(unfinished.iter().map(|stored| &stored.job), place);
@@ -40,20 +39,20 @@ impl CopyPass<'_> {
             } else if stored.job.followed_to.is_none() {
                 stored.job.followed_to = Some(moves.upto);
                 self.save(&stored).await?;
-                book.got_on(&stored, 0);
+                book.record_progress(&stored, 0);
             }
         }
         if replaced.is_empty() {
             return Ok(false);
         }
-        in_time(book.replace(route, &mut *self.session.lock().await, &replaced, None)).await?;
+        in_time(book.replace(route, &mut **self.session.lock().await, &replaced, None)).await?;
         Ok(true)
     }
 
     /// Ends the pass if a statement concerns the job, so that the next pass follows it.
     pub(super) async fn require_unmoved(&self, job: &TableJob) -> Result<(), CopyError> {
         let moves: Option<TableMoves> = match job.followed_to {
-            Some(after) => self.copier.planner().moves(Some(after)).await?,
+            Some(after) => self.copier.plans.moves(Some(after)).await?,
             None => None,
         };
         match moves.is_some_and(|moves| moves.concern(job)) {
@@ -64,14 +63,13 @@ impl CopyPass<'_> {
 
     /// The target's table must not be created or filled while it still has the name or the rows from before a statement.
     pub(super) fn require_statement_settled(&self, job: &TableJob) -> Result<(), CopyError> {
-        let (Copier { route, book, .. }, Some(scn)) = (self.copier, job.waits_for) else { return Ok(()) };
+        let (Copier { book, .. }, Some(scn)) = (self.copier, job.waits_for) else { return Ok(()) };
         let status = book.direction.board.get();
-        let behind = status.held.iter().filter(|held| held.watermark < scn.transaction());
-        let is_held = SideLines(behind.map(|held| held.line.clone()).collect()).owner(&job.table).is_some();
-        if status.watermark >= Some(scn.transaction()) && !is_held {
+        let held = status.held.iter().map(|held| (&held.line, held.watermark));
+        if has_passed_statement(scn, &job.table, status.watermark, held) {
             return Ok(());
         }
-        let (from, to) = (&route.direction.from, &route.direction.to);
+        let (from, to) = (&book.direction.from, &book.direction.to);
         Err(CopyError::Waits(format!(
             "a statement at {from} renamed, emptied or dropped the table (SCN {scn}); the copy continues once that \
              statement was run or skipped at {to}: see weft status and weft held list"

@@ -1,4 +1,4 @@
-//! The jobs of one direction: what `weft.copy` has of them, with what only the node that does them knows.
+//! The copy jobs of one direction, as `weft.copy` stores them, with the progress and problems that only this node knows.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -6,27 +6,25 @@ use std::time::Duration;
 
 use tokio::sync::Notify;
 use tokio::time::Instant;
-use weft_actors::metrics;
-use weft_actors::node::direction::RunningDirection;
-use weft_actors::node::fill::CopyError;
-use weft_core::copy::job::{CopyStep, TableJob};
+use weft_core::copy::job::{CopyStep, StoredJob, TableJob};
 use weft_core::copy::rate::RowRate;
 use weft_core::paste::shell_word;
 use weft_core::scn::Scn;
 use weft_core::sink::apply::StaleTables;
 use weft_core::site::DirectionName;
 use weft_core::tables::{NameCase, TableFilter, TableName};
-use weft_mysql::apply::table_session::TableSession;
-use weft_mysql::apply::table_session::jobs::StoredJob;
 
+use super::ports::{CopySession, CopyTopology};
 use super::report::{CopiedTable, CopyState, DeletedRows, DirectionCopy};
-use super::route::CopyRoute;
+use crate::metrics;
+use crate::node::direction::RunningDirection;
+use crate::node::fill::CopyError;
 
 const UNPLANNED: &str = "determining which tables to copy";
 
 pub struct CopyBook {
     pub direction: Arc<RunningDirection>,
-    /// The jobs were replaced: what is being done is dropped, and begun again from what is stored.
+    /// Notified when jobs are replaced. The copier then drops its pass, and starts again from what is stored.
     pub(super) ordered: Notify,
     pages: Mutex<BookPages>,
     opened: Instant,
@@ -36,10 +34,10 @@ pub struct CopyBook {
 struct BookPages {
     is_loaded: bool,
     entries: BTreeMap<TableName, BookEntry>,
-    /// What keeps all tables waiting.
+    /// Why all tables are waiting.
     problem: Option<String>,
     rate: RowRate,
-    /// Read and compared by this node.
+    /// The rows that this node has read or compared.
     rows: u64,
 }
 
@@ -61,11 +59,11 @@ impl CopyBook {
         self.pages.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reads the jobs again; gives the tables that `start = "copy"` has seen to.
+    /// Reads the jobs again. Returns the tables that `start = "copy"` has already planned.
     pub(super) async fn load(
         &self,
-        route: CopyRoute<'_>,
-        session: &mut TableSession,
+        route: &dyn CopyTopology,
+        session: &mut dyn CopySession,
     ) -> Result<TableFilter, CopyError> {
         let stored = session.jobs(&route.name()).await?;
         let mut pages = self.pages();
@@ -81,14 +79,14 @@ impl CopyBook {
         Ok(stored.planned)
     }
 
-    /// Stores jobs in the place of those of their tables, and has them done.
+    /// Stores jobs that replace those of the same tables, and wakes the copier.
     ///
     /// # Errors
-    /// Here and below: the target does not take them.
+    /// This method and those below fail if the target cannot store the jobs.
     pub async fn order(
         &self,
-        route: CopyRoute<'_>,
-        session: &mut TableSession,
+        route: &dyn CopyTopology,
+        session: &mut dyn CopySession,
         jobs: Vec<TableJob>,
         planned: Option<&TableFilter>,
     ) -> Result<(), CopyError> {
@@ -101,11 +99,11 @@ impl CopyBook {
         self.replace(route, session, &jobs, planned).await
     }
 
-    /// Stores the jobs exactly as they are, and has them done.
+    /// Stores the jobs exactly as they are, and wakes the copier.
     pub(super) async fn replace(
         &self,
-        route: CopyRoute<'_>,
-        session: &mut TableSession,
+        route: &dyn CopyTopology,
+        session: &mut dyn CopySession,
         jobs: &[TableJob],
         planned: Option<&TableFilter>,
     ) -> Result<(), CopyError> {
@@ -116,11 +114,11 @@ impl CopyBook {
         loaded.map(drop)
     }
 
-    /// Stops the open jobs, or that of one table; says how many.
+    /// Stops all open jobs, or one table's job. Returns how many jobs that was.
     pub async fn stop(
         &self,
-        route: CopyRoute<'_>,
-        session: &mut TableSession,
+        route: &dyn CopyTopology,
+        session: &mut dyn CopySession,
         table: Option<&str>,
     ) -> Result<usize, CopyError> {
         self.change(route, session, table, TableJob::is_open, |job| job.is_stopped = true).await
@@ -129,8 +127,8 @@ impl CopyBook {
     /// Approves the deletes of the jobs that wait for that, or of one table's job. Returns how many jobs that was.
     pub async fn approve(
         &self,
-        route: CopyRoute<'_>,
-        session: &mut TableSession,
+        route: &dyn CopyTopology,
+        session: &mut dyn CopySession,
         table: Option<&str>,
     ) -> Result<usize, CopyError> {
         self.change(route, session, table, TableJob::needs_approval, |job| job.deletes.approve()).await
@@ -138,8 +136,8 @@ impl CopyBook {
 
     async fn change(
         &self,
-        route: CopyRoute<'_>,
-        session: &mut TableSession,
+        route: &dyn CopyTopology,
+        session: &mut dyn CopySession,
         table: Option<&str>,
         is_wanted: fn(&TableJob) -> bool,
         change: fn(&mut TableJob),
@@ -199,15 +197,15 @@ impl CopyBook {
     }
 
     /// Tells the direction in which tables it may evict rows.
-    pub(super) fn signal_stale(&self, route: CopyRoute<'_>) {
+    pub(super) fn signal_stale(&self, route: &dyn CopyTopology) {
         let pages = self.pages();
         let jobs = pages.entries.values().map(|entry| &entry.stored.job);
         let stale = jobs.filter(|job| job.expects_stale_rows() && route.is_only_way(&job.table));
         self.direction.copy.stale.set(stale.map(|job| job.into.clone()).collect());
     }
 
-    /// The job got on, by so many rows.
-    pub(super) fn got_on(&self, stored: &StoredJob, rows: u64) {
+    /// Records the job's new state, and that it has advanced by this many rows.
+    pub(super) fn record_progress(&self, stored: &StoredJob, rows: u64) {
         metrics::COPY_ROWS.counter(&self.labels()).increment(rows);
         let mut pages = self.pages();
         (pages.rows, pages.problem) = (pages.rows + rows, None);
@@ -227,7 +225,7 @@ impl CopyBook {
         entry.problem = Some((why, Instant::now() + pause));
     }
 
-    /// Why all tables wait; None: they do not.
+    /// Records why all tables are waiting, or that they no longer are.
     pub(super) fn interrupted(&self, why: Option<String>) {
         self.pages().problem = why;
     }
@@ -336,8 +334,8 @@ impl CopyBook {
         self.direction.copy.standing.set(line.filter(|_| has_work));
     }
 
-    /// Another node does the copies from now on, or none.
-    pub fn close(&self) {
+    /// Forgets the jobs, because this node no longer runs them.
+    pub(super) fn close(&self) {
         *self.pages() = BookPages::default();
         self.direction.copy.is_filling.set(false);
         self.direction.copy.stale.set(StaleTables::default());

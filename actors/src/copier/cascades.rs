@@ -3,15 +3,13 @@
 //! While such a table is incomplete, a cascade at the target misses the descendants of the missing rows. A chunk may also
 //! bring a row that a cascade has changed since it was read. So these tables are always compared, from the top down.
 
-use weft_actors::node::fill::CopyError;
-use weft_core::cascade::{CascadeGraph, LinkedTable};
-use weft_core::copy::job::TableJob;
+use weft_core::copy::job::StoredJob;
+use weft_core::copy::safety::{compared_first, is_cascaded_into};
 use weft_core::tables::TableName;
 use weft_core::unverified::{Doubt, DoubtCause};
-use weft_mysql::apply::table_session::jobs::StoredJob;
 
 use super::{CopyPass, in_time};
-use crate::repair::scope::TableScope;
+use crate::node::fill::CopyError;
 
 /// A cascade can move a wrong row into the part of a table that was compared, for as long as there are wrong rows.
 const ROUNDS_MAX: u32 = 3;
@@ -21,17 +19,13 @@ impl CopyPass<'_> {
     pub(super) async fn compare_in_order(&self, mut stored: StoredJob) -> Result<StoredJob, CopyError> {
         let (book, into) = (self.copier.book, stored.job.into.clone());
         let graph = book.direction.target().cascades();
-        if !is_child(&graph, &into) {
+        if !is_cascaded_into(&graph, &into) {
             return self.compare(stored).await;
         }
         let below = graph.descendants(&into);
         let open = book.unfinished().into_iter().filter(|other| other.job.is_open());
         let open: Vec<TableName> = open.map(|other| other.job.into).collect();
-        // Missing rows of a table at the top do no harm, because their removals come from the source.
-        let is_above = |other: &&TableName| {
-            is_child(&graph, other) && graph.descendants(other).contains(&into) && !below.contains(*other)
-        };
-        if let Some(above) = open.iter().find(is_above) {
+        if let Some(above) = compared_first(&graph, &into, &open) {
             return Err(CopyError::Waits(format!(
                 "the table will be compared after {above}, from which deletes and updates cascade into it"
             )));
@@ -45,7 +39,7 @@ impl CopyPass<'_> {
             }
             stored.job.compare_again();
             self.save(&stored).await?;
-            book.got_on(&stored, 0);
+            book.record_progress(&stored, 0);
         }
         let doubt =
             Doubt::of(DoubtCause::CascadesUncertain, below.into_iter().filter(|table| !open.contains(table)));
@@ -54,16 +48,4 @@ impl CopyPass<'_> {
         }
         Ok(stored)
     }
-
-    /// Whether a row without a version that only the target has must be one that a cascade has missed. The source then is
-    /// right about it, also two ways.
-    pub(super) fn has_only_rows_of_source(&self, job: &TableJob, scope: &TableScope) -> bool {
-        let (route, graph) = (self.copier.route, self.copier.book.direction.target().cascades());
-        let began_empty = job.may_replace && !route.terms(&job.table).is_shared;
-        route.channel.is_two_way() && scope.writers == 2 && began_empty && is_child(&graph, &job.into)
-    }
-}
-
-fn is_child(graph: &CascadeGraph, table: &TableName) -> bool {
-    graph.table(table).is_some_and(LinkedTable::is_cascaded_into)
 }

@@ -1,24 +1,23 @@
-//! What a copy asks of the nodes that serve the instances.
-
-use std::sync::Arc;
+//! The requests that a copy sends to the nodes that serve its instances.
 
 use futures::future::BoxFuture;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
-use weft_actors::node::fill::CopyError;
-use weft_core::catalog::CatalogEntry;
+use serde_json::Value;
 use weft_core::copy::job::TableJob;
 use weft_core::ddl::objects::definition::ObjectQuestion;
-use weft_core::ddl::tools::listed::HelperFinder;
 use weft_core::scn::Scn;
 use weft_core::site::DirectionName;
 use weft_core::tables::{TableFilter, TableName};
-use weft_mysql::apply::table_session::TableSession;
 
-/// Instances go by their full names. Every request may arrive twice.
+use crate::node::fill::CopyError;
+
+/// The number of tables in one [`TableQuestion::Inspect`], so that a node replies within seconds.
+pub const INSPECTED_AT_ONCE: usize = 100;
+
+/// Instances are given by their full names. Every request may arrive twice.
 pub trait CopySites: Send + Sync {
-    /// Has the node answer that serves the instance.
+    /// Asks the node that serves the instance.
     fn answer<'a>(
         &'a self,
         instance: &'a str,
@@ -26,30 +25,29 @@ pub trait CopySites: Send + Sync {
     ) -> BoxFuture<'a, Result<Value, CopyError>>;
 }
 
-/// With the type of each answer.
+/// Each variant names the type of its reply.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum CopyRequest {
-    /// Refused until the instance is captured with the channel's tables, where it is a source: what is written there
-    /// behind the answer travels.
+    /// A source refuses it until the channel's tables are captured, so that every write after the reply is replicated.
     Look { channel: String, tables: TableFilter, question: TableQuestion },
     /// `Micros`: the time of the newest version that it knows.
     NewestVersion,
-    /// `Scn`: how far it is captured. A capture that stands at a gap is told to begin anew.
+    /// `Scn`: how far it is captured. A capture that is stopped at a gap is restarted.
     Tip,
     /// `Option<TableMoves>`: its statements after this SCN, up to now. Without an SCN the answer only tells where now is.
     /// None: its capture is stopped at a gap.
     Moves(Option<Scn>),
     /// `ObjectLook`.
     Objects(ObjectQuestion),
-    /// `Vec<DirectionCopy>`: of the directions into it.
+    /// `Vec<DirectionCopy>`: the copies of the directions into the instance.
     List,
-    /// Of one of these.
+    /// A request about one direction into the instance.
     Direction(DirectionName, DirectionRequest),
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum TableQuestion {
-    /// `Vec<TableName>`: the channel's, but for these.
+    /// `Vec<TableName>`: the channel's tables, except for these.
     Tables { without: TableFilter },
     /// `(HelperFinder, Vec<TableName>)`: what its binlog says about helper tables, and all of its tables.
     Helpers,
@@ -57,7 +55,7 @@ pub enum TableQuestion {
     Schemas,
     /// `Inspection`.
     Inspect(Vec<TableName>),
-    /// `bool`: see [`TableSession::is_tied`].
+    /// `bool`: whether the table has triggers or foreign keys that would stay with it if it were renamed.
     IsTied(TableName),
 }
 
@@ -71,39 +69,15 @@ pub enum DirectionRequest {
     Approve(Option<String>),
     /// `bool`: rows are still to be filled into the table of this name there, or it is not known yet.
     IsFilling(TableName),
-    /// `bool`: it stands still, as changes were lost.
+    /// `bool`: the direction is stopped, because changes were lost.
     IsAtGap,
-    /// `bool`: it has passed this SCN. Where it stands at a gap, it skips to it.
+    /// `bool`: the direction has passed this SCN. If it is stopped at a gap, it skips to that SCN.
     Reach(Scn),
-}
-
-impl TableQuestion {
-    /// `catalog` is empty where the instance is not captured.
-    ///
-    /// # Errors
-    /// The server does not answer.
-    pub async fn answer(
-        &self,
-        session: &mut TableSession,
-        tables: &TableFilter,
-        catalog: &[Arc<CatalogEntry>],
-    ) -> Result<Value, CopyError> {
-        Ok(match self {
-            TableQuestion::Helpers => {
-                let all = session.tables(&TableFilter::new(["*"]), &TableFilter::default()).await?;
-                json!((HelperFinder::of(catalog, session.name_case().await?), all))
-            }
-            TableQuestion::Tables { without } => json!(session.tables(tables, without).await?),
-            TableQuestion::Schemas => json!(session.schemas(tables).await?),
-            TableQuestion::Inspect(names) => json!(session.inspect(names).await?),
-            TableQuestion::IsTied(name) => json!(session.is_tied(name).await?),
-        })
-    }
 }
 
 impl dyn CopySites + '_ {
     /// # Errors
-    /// Here and below: nobody answers, or why it is refused.
+    /// No node replies, or the request is refused.
     pub async fn ask<T: DeserializeOwned>(
         &self,
         instance: &str,

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 
 use tokio::time::Instant;
-use weft_actors::node::fill::CopyError;
 use weft_core::copy::job::TableJob;
 use weft_core::tables::TableName;
+use weft_core::words::counted;
 
+use super::sites::DirectionRequest;
 use super::{Copier, CopyPass, TABLE_AGAIN_AFTER, TABLE_AGAIN_MAX};
-use crate::copy::sites::DirectionRequest;
-use crate::words::counted;
+use crate::node::fill::CopyError;
 
-/// A job that waits reads the definitions for one part in so many of the time at most.
+/// A job that waits pauses this many times as long as it took to read the definitions.
 const REST_TIMES: u32 = 5;
 
 impl CopyPass<'_> {
@@ -32,7 +32,7 @@ impl CopyPass<'_> {
         let unfinished: BTreeSet<TableName> =
             book.unfinished().into_iter().map(|stored| stored.job.table).collect();
         let copied = book.direction.copy_objects(queue, &unfinished).await?;
-        // What a copy creates does not travel on, so the instances behind the target copy it in turn.
+        // What a copy creates is not relayed, so the instances that replicate from the target copy it in turn.
         if copied.created > 0 || copied.waiting.is_empty() {
             for next in route.downstream(queue) {
                 let order = DirectionRequest::Order(vec![TableJob::of_stored_objects(&queue.schema)]);

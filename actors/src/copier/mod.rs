@@ -1,16 +1,22 @@
-//! Does the jobs of one direction, in passes. Each pass begins from what the target has stored, and has one session there.
+//! Runs the copy jobs of one direction, in passes. Each pass starts from what the target has stored, and has one session
+//! there, so that any other node can take over. The decisions are in [`weft_core::copy`].
 //!
-//! | file | step |
+//! | file | what |
 //! |---|---|
+//! | `ports` | what the copier needs from its node |
+//! | `sites` | the requests to the nodes that serve the instances |
+//! | `report` | the JSON of `/v1/copies` |
+//! | `book` | the jobs of the direction, and their progress |
 //! | `follow` | restarts the jobs whose tables were renamed, emptied or dropped |
-//! | `guard` | has a job wait for approval if it would delete many rows |
-//! | `prepare` | makes the tables; goes on behind changes that were lost |
+//! | `guard` | makes a job wait for approval if it would delete many rows |
+//! | `prepare` | creates the tables, and resumes the channel after a gap |
 //! | `objects` | creates views, triggers, routines and events |
-//! | `fill` | brings the rows |
-//! | `compare` | makes equal what still differs |
-//! | `cascades` | the order and the rounds of that for tables with cascading foreign keys |
-//! | `keyless` | both of these for a table without a key |
+//! | `fill` | copies the rows |
+//! | `compare` | repairs the rows that still differ |
+//! | `cascades` | orders and repeats the comparisons of tables with cascading foreign keys |
+//! | `keyless` | copies and compares a table without a key |
 
+pub mod book;
 mod cascades;
 mod compare;
 mod fill;
@@ -18,7 +24,10 @@ mod follow;
 mod guard;
 mod keyless;
 mod objects;
+pub mod ports;
 mod prepare;
+pub mod report;
+pub mod sites;
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -27,49 +36,57 @@ use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
-use weft_actors::caught::caught;
-use weft_actors::node::fill::{ChunkSource, CopyError};
-use weft_core::copy::job::CopyStep;
-use weft_mysql::apply::table_session::TableSession;
-use weft_mysql::apply::table_session::jobs::StoredJob;
+use weft_core::copy::job::{CopyStep, StoredJob};
+use weft_core::copy::safety::CopyContext;
+use weft_core::tables::TableName;
 
-use super::book::CopyBook;
-use super::instance::ServedInstance;
-use super::plan::CopyPlanner;
-use super::route::CopyRoute;
-use super::sites::CopySites;
-use crate::repair::sites::RepairSites;
+use crate::caught::caught;
+use crate::node::fill::{ChunkSource, CopyError};
+use book::CopyBook;
+use ports::{CopyComparisons, CopyPlans, CopySession, CopyTarget, CopyTopology};
+use sites::CopySites;
 
 const TABLES_AT_ONCE: usize = 2;
-/// Between two passes, while something is left.
+/// The pause between two passes, while there is work left.
 const AGAIN_AFTER: Duration = Duration::from_millis(500);
 /// A table that waits is tried again after this.
 const TABLE_AGAIN_AFTER: Duration = Duration::from_secs(1);
 const TABLE_AGAIN_MAX: Duration = Duration::from_secs(60);
 const SHOW_EVERY: Duration = Duration::from_millis(500);
-/// A target that says nothing for so long is taken for lost.
+/// The session is given up if the target does not respond for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy)]
 pub struct Copier<'a> {
-    pub route: CopyRoute<'a>,
+    pub route: &'a dyn CopyTopology,
     pub book: &'a CopyBook,
     pub sites: &'a dyn CopySites,
-    pub repairs: &'a dyn RepairSites,
+    pub plans: &'a dyn CopyPlans,
+    pub comparisons: &'a dyn CopyComparisons,
     pub chunks: &'a dyn ChunkSource,
     /// The parts of snapshots, for tables without a key.
     pub snapshots: &'a dyn ChunkSource,
-    pub target: ServedInstance<'a>,
+    pub target: &'a dyn CopyTarget,
 }
 
 struct CopyPass<'a> {
     copier: Copier<'a>,
-    session: Mutex<TableSession>,
+    session: Mutex<Box<dyn CopySession>>,
+}
+
+/// Closes the book however the copier ends.
+struct OpenBook<'a>(&'a CopyBook);
+
+impl Drop for OpenBook<'_> {
+    fn drop(&mut self) {
+        self.0.close();
+    }
 }
 
 impl Copier<'_> {
-    /// For as long as the node applies the direction.
+    /// Run it while this node applies the direction, and drop it afterwards.
     pub async fn run(self) -> Infallible {
+        let _open = OpenBook(self.book);
         let showing = async {
             loop {
                 self.book.show();
@@ -110,13 +127,11 @@ impl Copier<'_> {
 
     async fn pass(self) -> Result<(), CopyError> {
         let (Copier { route, book, .. }, signals) = (self, &self.book.direction.copy);
-        let mut session = in_time(self.target.open()).await?;
-        let planned = in_time(book.load(route, &mut session)).await?;
-        if route.channel.copies && planned != route.contents() {
-            let planner = self.planner();
-            let jobs = planner.followed(planner.of_start(planned).boxed()).await?;
-            let jobs = jobs.into_iter().map(|planned| planned.job).collect();
-            return in_time(book.order(route, &mut session, jobs, Some(&route.contents()))).await;
+        let mut session = in_time(self.target.open_session()).await?;
+        let planned = in_time(book.load(route, &mut *session)).await?;
+        if let Some(contents) = route.start_contents().filter(|contents| *contents != planned) {
+            let jobs = self.plans.plan_start(planned).await?;
+            return in_time(book.order(route, &mut *session, jobs, Some(&contents))).await;
         }
         let pass = CopyPass { copier: self, session: Mutex::new(session) };
         let followed = pass.follow().boxed().await;
@@ -147,13 +162,19 @@ impl Copier<'_> {
         }
     }
 
-    fn planner(&self) -> CopyPlanner<'_> {
-        CopyPlanner { route: self.route, sites: self.sites }
+    fn context(&self, table: &TableName) -> CopyContext {
+        CopyContext {
+            direction: self.route.name(),
+            is_two_way: self.route.is_two_way(),
+            terms: self.route.terms(table),
+            is_relayed: !self.route.upstream(table).is_empty(),
+            transforms: self.route.transforms(),
+        }
     }
 }
 
 impl CopyPass<'_> {
-    /// Has the jobs that are at this step take it.
+    /// Runs this step for all jobs that are due for it.
     async fn each<'a>(
         &'a self,
         step: CopyStep,
@@ -163,7 +184,7 @@ impl CopyPass<'_> {
             let (began, taking) = (Instant::now(), take(stored.clone()));
             async move {
                 let taken = taking.await;
-                // A comparison that leaves rows rests about as long as it worked.
+                // A comparison that leaves differences pauses for about as long as it has worked.
                 let spent = if step == CopyStep::Compare { began.elapsed() } else { Duration::ZERO };
                 self.settle(stored, taken, (TABLE_AGAIN_AFTER + spent).min(TABLE_AGAIN_MAX)).await
             }
@@ -171,7 +192,7 @@ impl CopyPass<'_> {
         stream::iter(self.copier.book.due(step)).map(one).buffer_unordered(TABLES_AT_ONCE).try_collect().await
     }
 
-    /// Stores that the job has taken its step, or notes why it has not.
+    /// Stores that the job has completed its step, or records why it has not.
     async fn settle(
         &self,
         mut stored: StoredJob,
@@ -200,7 +221,7 @@ impl CopyPass<'_> {
             Err(interrupted) => return Err(interrupted),
         }
         self.save(&stored).await?;
-        self.copier.book.got_on(&stored, 0);
+        self.copier.book.record_progress(&stored, 0);
         if !stored.job.is_open() {
             let (direction, job) = (self.copier.route.name(), &stored.job);
             tracing::info!(%direction, table = %job.table, dropped = job.is_stopped, "the copy of a table has ended");

@@ -1,23 +1,22 @@
-//! Brings the rows of tables, in chunks.
+//! Copies the rows of tables, in chunks.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::{FutureExt, TryStreamExt};
 use tokio::time::{Instant, sleep_until};
-use weft_actors::node::fill::{ChunkQuery, CopyError, fill, not_running};
 use weft_core::copy::chunk::ChunkSize;
-use weft_core::copy::job::{CopyStep, CopyTerms, TableJob};
+use weft_core::copy::deletes::DeletedBy;
+use weft_core::copy::job::{CopyStep, CopyTerms, StoredJob, TableJob};
 use weft_core::site::DirectionName;
 use weft_core::time::{JUMP_MAX_US, Micros};
-use weft_mysql::apply::table_session::jobs::StoredJob;
 
+use super::sites::{CopyRequest, DirectionRequest};
 use super::{Copier, CopyPass, TABLE_AGAIN_AFTER, in_time};
-use crate::copy::sites::{CopyRequest, DirectionRequest};
-use crate::copy::surplus::DeletedBy;
+use crate::node::fill::{ChunkQuery, CopyError, fill, not_running};
 
 const SAVE_EVERY: Duration = Duration::from_secs(1);
-/// The first so many rows are offered once more at the end.
+/// This many of a table's first rows are copied once more at the end.
 const PROBE_ROWS: u64 = 100;
 
 impl CopyPass<'_> {
@@ -31,7 +30,7 @@ impl CopyPass<'_> {
         }
         self.announce().await?;
         let packet_bytes = in_time(self.session.lock().await.packet_bytes()).await?;
-        let size = ChunkSize::within(route.channel.limit, route.channel.batch_rows_max.into(), packet_bytes);
+        let size = route.chunk_size(packet_bytes);
         let writable_at = self.writable_at().await?;
         let one = |stored| async move {
             let filled = self.fill_table(stored, size).await?;
@@ -41,7 +40,8 @@ impl CopyPass<'_> {
         self.each(CopyStep::Fill, |stored| one(stored).boxed()).await
     }
 
-    /// Copied rows do not travel on: who gets the source's changes by way of the target fills the table from there.
+    /// Copied rows are not relayed. So each instance that gets the source's changes through the target is told to copy
+    /// the table from the target.
     async fn announce(&self) -> Result<(), CopyError> {
         let Copier { route, book, sites, .. } = self.copier;
         let (mut orders, mut announced) =
@@ -53,7 +53,7 @@ impl CopyPass<'_> {
         }
         let case = in_time(self.session.lock().await.name_case()).await?;
         for StoredJob { job, .. } in &announced {
-            // As the target's binlog has it. The next copy finds the table's changes and transforms by this name.
+            // This is the name in the target's binlog. The next copy finds the table's changes and transforms by this name.
             let table = case.name(job.into.clone());
             for next in route.downstream(&job.table) {
                 let rows = (job.rows_expected, Some(0));
@@ -78,19 +78,19 @@ impl CopyPass<'_> {
             }
             stored.job.is_announced = true;
             self.save(&stored).await?;
-            book.got_on(&stored, 0);
+            book.record_progress(&stored, 0);
         }
         Ok(())
     }
 
-    /// When the target's clock has passed the versions that the source knows. Copied rows bring none, so that nothing else
-    /// makes a write at the target newer than the row that it is made upon.
+    /// Returns when the target's clock will have passed the versions that the source knows. Copied rows have no version,
+    /// so only the clock makes a write at the target newer than the row that it changes.
     async fn writable_at(&self) -> Result<Instant, CopyError> {
-        let Copier { route, sites, .. } = self.copier;
-        if !route.channel.is_two_way() {
+        let Copier { route, book, sites, .. } = self.copier;
+        if !route.is_two_way() {
             return Ok(Instant::now());
         }
-        let newest: Micros = sites.ask(&route.direction.from, CopyRequest::NewestVersion).await?;
+        let newest: Micros = sites.ask(&book.direction.from, CopyRequest::NewestVersion).await?;
         let clock = in_time(self.session.lock().await.clock()).await?;
         Ok(Instant::now() + Duration::from_micros(newest.plus(1_000_000).since(clock).min(JUMP_MAX_US)))
     }
@@ -101,7 +101,7 @@ impl CopyPass<'_> {
         if !stored.job.is_announced && !route.downstream(&table).is_empty() {
             return Err(CopyError::Waits(format!(
                 "the copy starts after the instances that replicate from {} have been notified",
-                route.direction.to
+                book.direction.to
             )));
         }
         for before in route.upstream(&table) {
@@ -120,7 +120,7 @@ impl CopyPass<'_> {
         if stored.job.compares || stored.job.filled_to.is_none() {
             return Ok(stored);
         }
-        // The first rows are missing again where somebody emptied the target's table meanwhile.
+        // The first rows are missing again if somebody emptied the target's table meanwhile.
         let first =
             ChunkQuery { table, after: None, size: ChunkSize { rows: size.rows.min(PROBE_ROWS), ..size } };
         let again = fill(&book.direction, chunks, first).try_next().await?;
@@ -133,7 +133,7 @@ impl CopyPass<'_> {
         Ok(stored)
     }
 
-    /// To the table's end. The cursor stays before the last chunk.
+    /// Copies chunks up to the table's end. The cursor stays before the last chunk.
     async fn walk(&self, stored: &mut StoredJob, size: ChunkSize) -> Result<(), CopyError> {
         let Copier { book, chunks, .. } = self.copier;
         let first = ChunkQuery { table: stored.job.table.clone(), after: stored.job.filled_to.clone(), size };
@@ -141,7 +141,7 @@ impl CopyPass<'_> {
         while let Some(chunk) = filled.try_next().await? {
             stored.job.rows_filled += chunk.read;
             stored.job.compares |= chunk.in_doubt > 0;
-            book.got_on(stored, chunk.read);
+            book.record_progress(stored, chunk.read);
             let Some(next) = chunk.next else { break };
             stored.job.filled_to = Some(next);
             if Instant::now() >= due {
