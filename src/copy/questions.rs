@@ -16,7 +16,7 @@ use weft_mysql::apply::table_session::TableSession;
 /// The server does not answer.
 pub async fn answer_question(
     question: &TableQuestion,
-    session: &mut dyn CopySession,
+    session: &mut TableSession,
     tables: &TableFilter,
     catalog: &[Arc<CatalogEntry>],
 ) -> Result<Value, CopyError> {

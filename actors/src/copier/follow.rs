@@ -13,7 +13,8 @@ use super::{Copier, CopyPass, TABLE_AGAIN_AFTER, in_time};
 use crate::node::fill::CopyError;
 
 impl CopyPass<'_> {
-    /// Restarts the jobs that the source's statements concern, and tidies up after dropped tables. Returns whether jobs were replaced.
+    /// Restarts the jobs that the source's statements concern, and tidies up after dropped tables.
+    /// Returns whether jobs were replaced.
     pub(super) async fn follow(&self) -> Result<bool, CopyError> {
         let Copier { route, book, .. } = self.copier;
         let mut unfinished = book.unfinished();

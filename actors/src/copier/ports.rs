@@ -149,7 +149,7 @@ pub struct RepairProgress {
 pub trait TableRepair: Send {
     /// A column that an instance which takes writes lacks, and the name of that instance.
     fn missing_column(&self) -> Option<(&str, &str)>;
-    /// Adapts a stored cursor to the table's current definition.
+    /// Resets a cursor to the first row, unless it was stored by a comparison of the same kind.
     fn adapt(&self, cursor: &mut SurveyCursor);
     /// Repairs the rows after the cursor for some seconds, and advances the cursor. Returns how many of the table's rows
     /// are done, or None if the cursor was already at the end.
