@@ -31,8 +31,7 @@ pub fn shell_word(text: &str) -> String {
 /// single statement.
 pub fn sql_line(statement: &str) -> String {
     respelled(statement).unwrap_or_else(|| {
-        let mut digits = String::new();
-        statement.bytes().for_each(|byte| _ = write!(digits, "{byte:02X}"));
+        let digits = hex::encode_upper(statement);
         format!("SET NAMES utf8mb4; SET @weft = X'{digits}'; PREPARE weft FROM @weft; EXECUTE weft")
     })
 }

@@ -24,18 +24,16 @@ fn none_without_table<T>(row: Result<Option<T>, Error>) -> Result<Option<T>, Err
 /// None: the instance never took part in a switchover.
 pub(super) async fn record(conn: &mut Conn, instance: &str) -> Result<Option<SwitchoverRecord>, Error> {
     // The name is sent in hexadecimal, because a prepared statement would count against max_prepared_stmt_count.
-    let select =
-        format!("SELECT `body` FROM `weft`.`switchover` WHERE HEX(`instance`) = '{}'", hex(instance));
+    let select = format!(
+        "SELECT `body` FROM `weft`.`switchover` WHERE HEX(`instance`) = '{}'",
+        hex::encode_upper(instance)
+    );
     let Some(body) = none_without_table(conn.query_first::<String, _>(&select).await)? else {
         return Ok(None);
     };
     let unreadable =
         || Error::Other(Box::new(Unexpected::new("a record of another format".to_owned(), &select)));
     SwitchoverRecord::decode(&body).map(Some).ok_or_else(unreadable)
-}
-
-fn hex(text: &str) -> String {
-    text.bytes().fold(String::new(), |digits, byte| digits + &format!("{byte:02X}"))
 }
 
 pub(super) async fn writes(conn: &mut Conn, instance: &str) -> Result<InstanceWrites, Error> {
@@ -87,7 +85,7 @@ pub async fn read_only_role(conn: &mut Conn, instance: &str) -> Result<ReadOnlyR
     }
     let select = format!(
         "SELECT 1 FROM `weft`.`capture` WHERE HEX(`instance`) = '{}' AND `server_id` = @@GLOBAL.server_id",
-        hex(instance)
+        hex::encode_upper(instance)
     );
     let captured = none_without_table(conn.query_first::<u8, _>(select).await)?;
     Ok(captured.map_or(ReadOnlyRole::Unknown, |_| ReadOnlyRole::Captured))

@@ -1,7 +1,5 @@
 //! `weft token`.
 
-use std::fmt::Write;
-
 use rustls::crypto::ring;
 
 use super::args::TokenArgs;
@@ -21,8 +19,7 @@ pub fn run(args: &TokenArgs) -> Result<u8, Failure> {
             "cannot create a token, because the operating system's random number generator failed".to_owned(),
         )
     })?;
-    let mut token = PREFIX.to_owned();
-    secret.iter().for_each(|byte| write!(token, "{byte:02x}").expect("a string takes everything"));
+    let token = format!("{PREFIX}{}", hex::encode(secret));
     let name = toml::Value::String(args.name.clone());
     args.feeds.iter().try_for_each(|feed| super::check_name("feed", feed))?;
     let feeds = if args.feeds.is_empty() { String::new() } else { format!(", feeds = {:?}", args.feeds) };

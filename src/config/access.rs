@@ -45,8 +45,7 @@ impl TokenHash {
 
 impl fmt::Display for TokenHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(SCHEME)?;
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        write!(f, "{SCHEME}{}", hex::encode(self.0))
     }
 }
 
@@ -58,15 +57,8 @@ impl FromStr for TokenHash {
     type Err = NoHash;
 
     fn from_str(text: &str) -> Result<TokenHash, NoHash> {
-        let digits = text.strip_prefix(SCHEME).ok_or(NoHash)?.as_bytes();
         let mut hash = [0; 32];
-        if digits.len() != 2 * hash.len() {
-            return Err(NoHash);
-        }
-        let digit = |byte: u8| char::from(byte).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
-        for (byte, pair) in hash.iter_mut().zip(digits.chunks_exact(2)) {
-            *byte = digit(pair[0]).ok_or(NoHash)? << 4 | digit(pair[1]).ok_or(NoHash)?;
-        }
+        hex::decode_to_slice(text.strip_prefix(SCHEME).ok_or(NoHash)?, &mut hash).map_err(|_| NoHash)?;
         Ok(TokenHash(hash))
     }
 }

@@ -248,7 +248,7 @@ impl InformationColumn {
             ValueKind::Text if stored_form(shown).is_some_and(|(of, _)| Some(of) == self.lossy_charset()) => {
                 true
             }
-            ValueKind::Text => return Some(shown.bytes().map(|byte| format!("{byte:02X}")).collect()),
+            ValueKind::Text => return Some(hex::encode_upper(shown)),
             ValueKind::Bytes => return from_hex(shown).map(|_| shown.to_uppercase()),
             ValueKind::Number | ValueKind::Numbered | ValueKind::Float => {
                 shown.parse().is_ok_and(f64::is_finite)

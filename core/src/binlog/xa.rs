@@ -45,21 +45,14 @@ impl Xid {
 /// As servers write it: `X'6162',X'',1`.
 impl fmt::Display for Xid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for part in [&self.global, &self.branch] {
-            f.write_str("X'")?;
-            part.iter().try_for_each(|byte| write!(f, "{byte:02x}"))?;
-            f.write_str("',")?;
-        }
-        write!(f, "{}", self.format)
+        write!(f, "X'{}',X'{}',{}", hex::encode(&self.global), hex::encode(&self.branch), self.format)
     }
 }
 
 /// The bytes of `X'6162'`.
 fn unhex(text: &str) -> Option<Vec<u8>> {
     let digits = text.strip_prefix(['X', 'x'])?.strip_prefix('\'')?.strip_suffix('\'')?;
-    let nibbles: Option<Vec<u8>> = digits.chars().map(|c| c.to_digit(16).map(|digit| digit as u8)).collect();
-    let nibbles = nibbles.filter(|nibbles| nibbles.len() % 2 == 0)?;
-    Some(nibbles.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]).collect())
+    hex::decode(digits).ok()
 }
 
 /// A statement on an XA transaction.

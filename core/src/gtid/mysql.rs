@@ -19,10 +19,16 @@ pub struct Uuid(pub [u8; 16]);
 
 impl fmt::Display for Uuid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (i, byte) in self.0.iter().enumerate() {
-            write!(f, "{}{byte:02x}", if matches!(i, 4 | 6 | 8 | 10) { "-" } else { "" })?;
-        }
-        Ok(())
+        let digits = hex::encode(self.0);
+        write!(
+            f,
+            "{}-{}-{}-{}-{}",
+            &digits[..8],
+            &digits[8..12],
+            &digits[12..16],
+            &digits[16..20],
+            &digits[20..]
+        )
     }
 }
 
@@ -36,13 +42,8 @@ impl FromStr for Uuid {
         if groups.len() != 1 && !groups.iter().map(|group| group.len()).eq([8, 4, 4, 4, 12]) {
             return Err(bad());
         }
-        let digits: Option<Vec<u8>> =
-            groups.concat().chars().map(|c| c.to_digit(16).map(|digit| digit as u8)).collect();
-        let digits: [u8; 32] = digits.ok_or_else(bad)?.try_into().map_err(|_| bad())?;
         let mut uuid = [0; 16];
-        for (byte, pair) in uuid.iter_mut().zip(digits.chunks_exact(2)) {
-            *byte = pair[0] << 4 | pair[1];
-        }
+        hex::decode_to_slice(groups.concat(), &mut uuid).map_err(|_| bad())?;
         Ok(Uuid(uuid))
     }
 }

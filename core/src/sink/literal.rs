@@ -196,7 +196,10 @@ fn bytes_literal(out: &mut String, bytes: &[u8], column: &Column) -> Result<(), 
     Ok(())
 }
 
-/// Writes `X'…'` behind an introducer, with zero bytes appended.
+/// Writes `X'…'` after an introducer, with `padding` zero bytes appended.
+///
+/// Every string value of every row passes through this loop. The crate `hex` cannot append to a `String`, and would need a
+/// second buffer for each value.
 pub fn hex(out: &mut String, introducer: &str, bytes: &[u8], padding: usize) {
     const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
     out.reserve(introducer.len() + 3 + 2 * (bytes.len() + padding));

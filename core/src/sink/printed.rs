@@ -61,11 +61,5 @@ fn of_bytes(bytes: &[u8], column: &Column) -> String {
 }
 
 pub(super) fn hex(bytes: &[u8]) -> String {
-    use std::fmt::Write as _;
-    let mut text = String::with_capacity(bytes.len() * 2 + 2);
-    text.push_str("0x");
-    for byte in bytes {
-        let _ = write!(text, "{byte:02X}");
-    }
-    text
+    format!("0x{}", hex::encode_upper(bytes))
 }

@@ -31,10 +31,9 @@ pub struct SurveyCursor {
     pub rows: u64,
 }
 
-/// The bytes of such a value; None: it is not hexadecimal.
+/// The bytes of a hexadecimal value of a [`RowKey`], or None if the text is not hexadecimal.
 pub fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digit = |byte: &u8| char::from(*byte).to_digit(16);
-    text.as_bytes().chunks(2).map(|pair| Some((digit(&pair[0])? << 4 | digit(pair.get(1)?)?) as u8)).collect()
+    hex::decode(text).ok()
 }
 
 /// Digest of one row's columns, the same on both sides if the columns are.

@@ -111,7 +111,7 @@ async fn gtid_at(
     file: &str,
     position: u64,
 ) -> Result<String, SourceError> {
-    let name: String = file.bytes().map(|byte| format!("{byte:02x}")).collect();
+    let name = hex::encode(file);
     let select = format!("SELECT BINLOG_GTID_POS(X'{name}', {position})");
     let gtid = within(endpoint, SEEK_MAX, session.value(&select))
         .await?

@@ -1,7 +1,5 @@
 //! Masks: what a target gets instead of a value.
 
-use std::fmt::Write;
-
 use sha2::{Digest, Sha256};
 
 use crate::binlog::decimal;
@@ -126,11 +124,7 @@ fn sha256(value: &Value<'_>) -> Result<String, Malformed> {
         }
         _ => return Err(Malformed::Invalid { what: "value to be masked", found: 0 }),
     };
-    let mut text = String::with_capacity(SHA256_CHARACTERS as usize);
-    for byte in digest {
-        write!(text, "{byte:02x}").expect("writing to a String does not fail");
-    }
-    Ok(text)
+    Ok(hex::encode(digest))
 }
 
 /// The column that masked values are in: a text that any target takes.
