@@ -1,9 +1,10 @@
-//! Points in time and spans of it, in microseconds since the Unix epoch. Nothing here reads a clock.
+//! Points in time, in microseconds since the Unix epoch, and their dates in the calendar. Nothing here reads a clock.
 
 use std::fmt;
 use std::str::FromStr;
 
 use rkyv::{Archive, Deserialize, Serialize};
+use time::{Date, Month};
 
 /// A point in time: microseconds since 1970-01-01 00:00:00 UTC.
 #[derive(
@@ -61,26 +62,36 @@ impl Micros {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Utc(pub Micros);
 
-const DAYS_A_CYCLE: u64 = 146_097;
-/// Days from the first of March of the year 0 to 1970.
-const DAYS_TO_1970: u64 = 719_468;
+const JULIAN_DAY_OF_1970: i32 = 2_440_588;
+/// The Gregorian calendar repeats itself every 400 years.
+const DAYS_IN_400_YEARS: u64 = 146_097;
 const SECONDS_A_DAY: u64 = 86_400;
 
-/// By the Gregorian calendar's cycle of 400 years, whose years begin in March: leap days then end each.
+/// The number of days from 1970-01-01 to a date in the years 0 to 9999.
+///
+/// Returns None for a date that the Gregorian calendar does not have. MySQL can store such dates, for example `0000-00-00`,
+/// `2026-00-01` and `2026-02-30`.
+pub(crate) fn days_since_1970(year: u16, month: u8, day: u8) -> Option<i64> {
+    let date = Date::from_calendar_date(year.into(), Month::try_from(month).ok()?, day).ok()?;
+    Some(i64::from(date.to_julian_day() - JULIAN_DAY_OF_1970))
+}
+
+/// The year, month and day that are `days` after 1970-01-01. The date must not be after the year 9999.
+pub(crate) fn civil_date(days: u32) -> (u16, u8, u8) {
+    let date = Date::from_julian_day(JULIAN_DAY_OF_1970.saturating_add_unsigned(days));
+    let (year, month, day) = date.expect("callers stay within 400 years of 1970").to_calendar_date();
+    (year as u16, month.into(), day)
+}
+
 impl fmt::Display for Utc {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = self.0.0 / 1_000_000;
-        let clock = seconds % SECONDS_A_DAY;
-        let days = seconds / SECONDS_A_DAY + DAYS_TO_1970;
-        let (cycle, day) = (days / DAYS_A_CYCLE, days % DAYS_A_CYCLE);
-        let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
-        let day_of_year = day - (365 * year + year / 4 - year / 100);
-        let month = (5 * day_of_year + 2) / 153;
-        let day_of_month = day_of_year - (153 * month + 2) / 5 + 1;
-        let (month, later) = if month < 10 { (month + 3, 0) } else { (month - 9, 1) };
-        let year = 400 * cycle + year + later;
+        let (days, clock) = (seconds / SECONDS_A_DAY, seconds % SECONDS_A_DAY);
+        // A `Micros` can be far beyond the year 9999.
+        let (year, month, day) = civil_date((days % DAYS_IN_400_YEARS) as u32);
+        let year = u64::from(year) + days / DAYS_IN_400_YEARS * 400;
         let (hour, minute, second) = (clock / 3_600, clock / 60 % 60, clock % 60);
-        write!(f, "{year:04}-{month:02}-{day_of_month:02} {hour:02}:{minute:02}:{second:02}")
+        write!(f, "{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}")
     }
 }
 
@@ -89,7 +100,7 @@ impl fmt::Display for Utc {
 #[error("'{0}' is not a time; write it in UTC, for example 2026-12-17T13:45:07Z")]
 pub struct NotATime(pub String);
 
-/// Takes a space or a `T` before the clock, and a `Z` or nothing behind it.
+/// Accepts a space or a `T` before the time of day, and an optional `Z` after it.
 impl FromStr for Utc {
     type Err = NotATime;
 
@@ -108,16 +119,12 @@ impl FromStr for Utc {
         };
         let [year, month, day] = numbers(date, '-', [4, 2, 2]).ok_or_else(bad)?;
         let [hour, minute, second] = numbers(clock, ':', [2, 2, 2]).ok_or_else(bad)?;
-        if year < 1970 || !(1..=12).contains(&month) || day == 0 || hour > 23 || minute > 59 || second > 59 {
+        if hour > 23 || minute > 59 || second > 59 {
             return Err(bad());
         }
-        let (year, month) = if month > 2 { (year, month - 3) } else { (year - 1, month + 9) };
-        let days = 365 * year + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day - 1;
-        let seconds = (days - DAYS_TO_1970) * SECONDS_A_DAY + hour * 3_600 + minute * 60 + second;
-        let time = Utc(Micros::from_secs(seconds));
-        // A day that its month does not have comes out as one of the next.
-        let is_there = time.to_string().get(..10) == Some(date);
-        is_there.then_some(time).ok_or_else(bad)
+        let days = days_since_1970(year as u16, month as u8, day as u8).ok_or_else(bad)?;
+        let days = u64::try_from(days).map_err(|_| bad())?;
+        Ok(Utc(Micros::from_secs(days * SECONDS_A_DAY + hour * 3_600 + minute * 60 + second)))
     }
 }
 
@@ -147,6 +154,25 @@ mod tests {
             assert_eq!(text.replace(' ', "T").parse(), Ok(time.utc()));
             assert_eq!(format!("{text}Z").parse(), Ok(time.utc()));
         }
+    }
+
+    #[test]
+    fn days_are_counted_as_the_calendar_has_them() {
+        let days = days_since_1970;
+        for count in 0..60_000 {
+            let (year, month, day) = civil_date(count);
+            assert_eq!(days(year, month, day), Some(i64::from(count)));
+        }
+        assert_eq!([days(1, 1, 1), days(0, 1, 1)], [Some(-719_162), Some(-719_528)]);
+        assert_eq!(days(9999, 12, 31), Some(2_932_896));
+        assert_eq!([days(0, 0, 0), days(2026, 0, 1), days(2026, 2, 29), days(1900, 2, 29)], [None; 4]);
+        assert_eq!([days(2026, 1, 0), days(2026, 4, 31), days(2026, 13, 1)], [None; 3]);
+    }
+
+    #[test]
+    fn times_after_the_year_9999_can_be_shown() {
+        assert_eq!(Micros::from_secs(253_402_300_800).utc().to_string(), "10000-01-01 00:00:00");
+        assert_eq!(Micros(u64::MAX).utc().to_string(), "586524-01-19 08:01:49");
     }
 
     #[test]

@@ -12,8 +12,9 @@ use crate::binlog::value::Value;
 use crate::binlog::{characters, decimal, json};
 use crate::catalog::Column;
 use crate::cursor::Malformed;
-use crate::sink::literal::{civil_date, unpack_column};
+use crate::sink::literal::unpack_column;
 use crate::sink::printed;
+use crate::time::{civil_date, days_since_1970};
 
 const WRITTEN: &str = "writing to memory does not fail";
 const SECONDS_A_DAY: i64 = 86_400;
@@ -46,7 +47,7 @@ pub(super) fn write(
             decimal::write_text(&mut digits, packed, precision, scale)?;
             json(out, &digits);
         }
-        Value::Date { year, month, day } => match days(year, month, day) {
+        Value::Date { year, month, day } => match days_since_1970(year, month, day) {
             Some(days) => number(out, days),
             None => as_printed(out),
         },
@@ -55,7 +56,7 @@ pub(super) fn write(
             number(out, if negative { -size } else { size });
         }
         Value::DateTime { year, month, day, hour, minute, second, micros, decimals } => {
-            match days(year, month, day) {
+            match days_since_1970(year, month, day) {
                 Some(days) => {
                     let us = (days * SECONDS_A_DAY + clock_s(hour.into(), minute, second)) * 1_000_000
                         + i64::from(micros);
@@ -147,17 +148,6 @@ fn clock_s(hours: u16, minutes: u8, seconds: u8) -> i64 {
     i64::from(hours) * 3_600 + i64::from(minutes) * 60 + i64::from(seconds)
 }
 
-/// Since 1970-01-01 by the Gregorian calendar; None: it has no such day.
-fn days(year: u16, month: u8, day: u8) -> Option<i64> {
-    let is_leap = year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
-    let lengths = [31, 28 + u8::from(is_leap), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
-    (1..=*lengths.get(usize::from(month).checked_sub(1)?)?).contains(&day).then_some(())?;
-    // Years that begin in March end with their leap day.
-    let (year, month) = (i64::from(year) - i64::from(month <= 2), (i64::from(month) + 9) % 12);
-    let leap_days = year.div_euclid(4) - year.div_euclid(100) + year.div_euclid(400);
-    Some(365 * year + leap_days + (153 * month + 2) / 5 + i64::from(day) - 1 - 719_468)
-}
-
 fn timestamp(out: &mut Vec<u8>, seconds: u32, micros: u32, decimals: u8) {
     let ((year, month, day), clock) = (civil_date(seconds / 86_400), seconds % 86_400);
     let (hour, minute, second) = (clock / 3_600, clock / 60 % 60, clock % 60);
@@ -167,19 +157,4 @@ fn timestamp(out: &mut Vec<u8>, seconds: u32, micros: u32, decimals: u8) {
         write!(out, ".{digits:0width$}").expect(WRITTEN);
     }
     out.extend_from_slice(b"Z\"");
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn days_are_counted_as_the_calendar_has_them() {
-        for count in 0..60_000 {
-            let (year, month, day) = civil_date(count);
-            assert_eq!(days(year, month, day), Some(i64::from(count)));
-        }
-        assert_eq!([days(1, 1, 1), days(0, 1, 1)], [Some(-719_162), Some(-719_528)]);
-        assert_eq!([days(0, 0, 0), days(2026, 0, 1), days(2026, 2, 29), days(1900, 2, 29)], [None; 4]);
-    }
 }

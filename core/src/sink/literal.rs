@@ -21,6 +21,7 @@ use crate::charset;
 use crate::charset::BINARY;
 use crate::cursor::Malformed;
 use crate::tables::{TableName, quote};
+use crate::time::civil_date;
 
 /// Stores what an ENUM holds where a session that is not strict gave it none of its labels. Conflict records keep it.
 pub const ERROR_VALUE: &str = "0/*no label*/";
@@ -121,19 +122,6 @@ fn timestamp(out: &mut String, seconds: u32, micros: u32, decimals: u8) -> std::
     let of_day = seconds % SECONDS_A_DAY;
     let clock = ((of_day / 3600) as u8, (of_day / 60 % 60) as u8, (of_day % 60) as u8);
     datetime(out, civil_date(seconds / SECONDS_A_DAY), clock, micros, decimals)
-}
-
-/// The date that is this many days after 1970-01-01. Counts in years that begin in March, so that
-/// the leap day is the last; 400 years have 146,097 days.
-pub(crate) fn civil_date(days: u32) -> (u16, u8, u8) {
-    let since_year_0 = days + 719_468;
-    let (era, of_era) = (since_year_0 / 146_097, since_year_0 % 146_097);
-    let year_of_era = (of_era - of_era / 1_460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * month + 2) / 5 + 1;
-    let (month, next_year) = if month < 10 { (month + 3, 0) } else { (month - 9, 1) };
-    ((era * 400 + year_of_era + next_year) as u16, month as u8, day as u8)
 }
 
 /// By its label where that is known: in a derived list a number is compared as text.

@@ -11,6 +11,7 @@ use crate::charset;
 use crate::charset::BINARY;
 use crate::cursor::Malformed;
 use crate::key::collation;
+use crate::time::days_since_1970;
 
 /// Why a column cannot be compared with a literal.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -279,21 +280,14 @@ fn span_of(value: &Value<'_>) -> Option<i64> {
     Some(if negative { -total } else { total })
 }
 
-/// Reads `YYYY-MM-DD` with or without ` HH:MM:SS[.ffffff]`; days that are in no calendar are none.
+/// Reads `YYYY-MM-DD` with or without ` HH:MM:SS[.ffffff]`. Returns None for zero dates and invalid dates.
 fn moment(text: &str) -> Option<[u32; 7]> {
     let (date, clock) = text.split_once(' ').unwrap_or((text, "00:00:00"));
     let [year, month, day] = fields(date, '-', [4, 2, 2])?;
-    let leap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0);
-    let days = match month {
-        2 if leap => 29,
-        2 => 28,
-        4 | 6 | 9 | 11 => 30,
-        1..=12 => 31,
-        _ => return None,
-    };
+    days_since_1970(year as u16, month as u8, day as u8)?;
     let (clock, micros) = fraction(clock)?;
     let [hour, minute, second] = fields(clock, ':', [2, 2, 2])?;
-    let valid = year > 0 && (1..=days).contains(&day) && hour < 24 && minute < 60 && second < 60;
+    let valid = year > 0 && hour < 24 && minute < 60 && second < 60;
     valid.then_some([year, month, day, hour, minute, second, micros])
 }
 
