@@ -1,10 +1,13 @@
 //! Just enough of SQL's lexical rules to tell what a statement in the binlog is about.
 
+mod words;
+
 use std::ops::Range;
 
 use super::settings::SessionSettings;
 use crate::flavour::Flavour;
 use crate::tables::TableName;
+pub(crate) use words::{Words, outside_parentheses};
 
 /// A token of a statement.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use crate::binlog::sql::{PlacedToken, SqlToken, placed_tokens};
+use crate::binlog::sql::{PlacedToken, SqlToken, outside_parentheses, placed_tokens};
 
 /// A change to a definition: these bytes are replaced by this text.
 pub(super) type Edit = (Range<usize>, String);
@@ -152,20 +152,6 @@ impl<'a> Element<'a> {
 pub(super) fn begins_with(tokens: &[PlacedToken], keywords: &[&str]) -> bool {
     tokens.len() >= keywords.len()
         && tokens.iter().zip(keywords).all(|((token, _), keyword)| token.is(keyword))
-}
-
-/// The indexes of the tokens that are not inside parentheses, including one that closes an earlier parenthesis.
-fn outside_parentheses(tokens: &[PlacedToken]) -> impl Iterator<Item = usize> {
-    let mut depth = 0_u32;
-    (0..tokens.len()).filter(move |at| {
-        let is_outside = depth == 0;
-        match tokens[*at].0 {
-            SqlToken::Mark('(') => depth += 1,
-            SqlToken::Mark(')') => depth = depth.saturating_sub(1),
-            _ => {}
-        }
-        is_outside
-    })
 }
 
 #[cfg(test)]

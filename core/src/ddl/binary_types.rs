@@ -10,9 +10,8 @@ use std::collections::BTreeMap;
 
 use super::clause::is_column;
 use super::column_edit::{ColumnEdit, EditKind, TableEdit, type_name};
-use super::words::Words;
 use crate::binlog::classify::{Statement, classify};
-use crate::binlog::sql::placed_tokens;
+use crate::binlog::sql::{Words, placed_tokens};
 use crate::catalog::sql_type::SqlType;
 use crate::catalog::{ADDRESSES, CatalogEntry, CatalogItem};
 use crate::scn::Scn;

@@ -1,7 +1,6 @@
 //! What one clause of an `ALTER TABLE` does to the rows that are there, and to those that are under way.
 
-use super::words::Words;
-use crate::binlog::sql::SqlToken;
+use crate::binlog::sql::{SqlToken, Words};
 
 /// The time of the statement, which another site can be told.
 pub(super) const NOW: [&str; 4] = ["CURRENT_TIMESTAMP", "NOW", "LOCALTIME", "LOCALTIMESTAMP"];

@@ -2,8 +2,7 @@
 
 use super::clause::{self, Clause, added, is_column};
 use super::filling::Filling;
-use super::words::Words;
-use crate::binlog::sql::placed_tokens;
+use crate::binlog::sql::{Words, placed_tokens};
 use crate::tables::{NameCase, TableName};
 
 #[derive(Debug)]

@@ -8,8 +8,7 @@ use super::clause::Clause;
 use super::column_edit::{EditKind, TableEdit};
 use super::filling::Filling;
 use super::statement::{SchemaChange, Verb};
-use super::words::Words;
-use crate::binlog::sql::placed_tokens;
+use crate::binlog::sql::{Words, placed_tokens};
 use crate::transaction::DdlKind;
 use crate::unverified::DoubtCause;
 

@@ -5,8 +5,7 @@
 //! changed since.
 
 use super::clause::{default_of, is_now};
-use super::words::Words;
-use crate::binlog::sql::SqlToken;
+use crate::binlog::sql::{SqlToken, Words};
 use crate::paste::is_one_expression;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -3,7 +3,6 @@
 //!
 //! | file | what |
 //! |---|---|
-//! | `words` | a statement, word by word |
 //! | `clause` | what one clause of an `ALTER TABLE` does |
 //! | `statement` | what a whole statement does, and its text for another site |
 //! | `impact` | what it does to rows, to their keys, and to applications that write |
@@ -44,7 +43,6 @@ pub mod statement;
 #[cfg(test)]
 mod tests;
 pub mod tools;
-mod words;
 pub mod zone;
 
 /// What a channel does with the statements of its source.

@@ -6,8 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::words::Words;
-use crate::binlog::sql::placed_tokens;
+use crate::binlog::sql::{Words, placed_tokens};
 use crate::scn::Scn;
 use crate::tables::{TableFilter, TableName, WEFT_SCHEMA, quote};
 use crate::transaction::{Ddl, DdlKind};

@@ -5,9 +5,8 @@ use std::ops::Range;
 use super::clause::{self, Clause};
 use super::origin::{OF_A_COPY, StatementId};
 use super::tools::Tool;
-use super::words::Words;
 use crate::binlog::classify::{Statement, classify};
-use crate::binlog::sql::{SqlToken, placed_tokens};
+use crate::binlog::sql::{SqlToken, Words, placed_tokens};
 use crate::tables::{NameCase, TableFilter, TableName, may_be_chosen};
 use crate::transaction::{Ddl, DdlKind};
 

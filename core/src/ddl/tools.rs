@@ -11,9 +11,8 @@ pub mod listed;
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
 
-use super::words::Words;
 use crate::binlog::classify::{Statement, classify};
-use crate::binlog::sql::placed_tokens;
+use crate::binlog::sql::{Words, placed_tokens};
 use crate::catalog::{CatalogEntry, CatalogItem};
 use crate::scn::Scn;
 use crate::tables::{NameCase, TableName};

@@ -1,6 +1,7 @@
-//! The statements that are about the binlog, or that replicas introduce themselves with. All others are the database's.
+//! Parses the statements that the binlog server answers itself: those about the binlog, and those that a replica sends when
+//! it connects. All other statements are for the database.
 
-use crate::binlog::sql::{PlacedToken, SqlToken, SqlTokens, placed_tokens};
+use crate::binlog::sql::{SqlToken, SqlTokens, Words, placed_tokens};
 
 /// Longer ones bring data.
 const OWN_BYTES_MAX: usize = 1 << 20;
@@ -86,201 +87,175 @@ impl ClientStatement {
         let text = String::from_utf8_lossy(bytes);
         let first = SqlTokens::new(&text).next();
         let is = |keyword| first.as_ref().is_some_and(|first| first.is(keyword));
-        let read = match () {
-            () if is("KILL") => StatementWords::kill,
+        let read: fn(&mut Words<'_>) -> Option<ClientStatement> = match () {
+            () if is("KILL") => kill,
             () if text.len() > OWN_BYTES_MAX => return ClientStatement::Other,
-            () if is("SET") => StatementWords::set,
-            () if is("SELECT") => StatementWords::select,
-            () if is("SHOW") => StatementWords::show,
+            () if is("SET") => set,
+            () if is("SELECT") => select,
+            () if is("SHOW") => show,
             () => return ClientStatement::Other,
         };
         let mut tokens = if text.len() > OWN_BYTES_MAX { Vec::new() } else { placed_tokens(&text) };
         tokens.pop_if(|(last, _)| *last == SqlToken::Mark(';'));
-        let mut words = StatementWords { text: &text, tokens, next: 1 };
+        let mut words = Words::new(&text, &tokens);
+        words.take(1);
         let unknown = if is("KILL") { ClientStatement::Kill(None) } else { ClientStatement::Other };
-        read(&mut words).filter(|_| words.peek().is_none()).unwrap_or(unknown)
+        read(&mut words).filter(|_| words.is_empty()).unwrap_or(unknown)
     }
 }
 
-struct StatementWords<'a> {
-    text: &'a str,
-    tokens: Vec<PlacedToken>,
-    next: usize,
+/// Reads an unquoted word, and returns it in lower case.
+fn read_word(words: &mut Words<'_>) -> Option<String> {
+    let SqlToken::Word(word) = words.peek()? else { return None };
+    words.take(1);
+    Some(word.to_ascii_lowercase())
 }
 
-impl StatementWords<'_> {
-    fn peek(&self) -> Option<&SqlToken> {
-        self.tokens.get(self.next).map(|(token, _)| token)
-    }
+fn read_number(words: &mut Words<'_>) -> Option<u64> {
+    read_word(words)?.parse().ok()
+}
 
-    fn accept_if(&mut self, wanted: impl FnOnce(&SqlToken) -> bool) -> bool {
-        let found = self.peek().is_some_and(wanted);
-        self.next += usize::from(found);
-        found
-    }
+/// Reads a string. Backslashes are dropped: file names and GTIDs need none, and in a pattern they only escape `_`.
+fn read_literal(words: &mut Words<'_>) -> Option<String> {
+    let (SqlToken::Text | SqlToken::Quoted(_)) = words.peek()? else { return None };
+    let quoted = words.each().next()?.text();
+    let text = quoted.strip_prefix(['\'', '"'])?.strip_suffix(['\'', '"'])?.replace('\\', "");
+    words.take(1);
+    Some(text)
+}
 
-    fn accept(&mut self, keywords: &[&str]) -> bool {
-        self.accept_if(|token| keywords.iter().any(|keyword| token.is(keyword)))
+fn read_value(words: &mut Words<'_>) -> Option<SourceValue> {
+    if let Some(text) = read_literal(words) {
+        return Some(SourceValue::Literal(text));
     }
-
-    fn mark(&mut self, mark: char) -> bool {
-        self.accept_if(|token| *token == SqlToken::Mark(mark))
+    let word = read_word(words)?;
+    if let Some(name) = word.strip_prefix("@@") {
+        let name =
+            if name == "global" && words.accept_mark('.') { read_word(words)? } else { name.to_owned() };
+        return source_variable(&name).map(|(_, value)| value);
     }
-
-    /// In small letters.
-    fn word(&mut self) -> Option<String> {
-        let SqlToken::Word(word) = self.peek()? else { return None };
-        let word = word.to_ascii_lowercase();
-        self.next += 1;
-        Some(word)
+    if word.starts_with('@') {
+        return dump_variable(&word).map(SourceValue::DumpVariable);
     }
-
-    fn number(&mut self) -> Option<u64> {
-        self.word()?.parse().ok()
+    if word.bytes().all(|byte| byte.is_ascii_digit()) {
+        // Only the period of heartbeats comes with a fraction, of a nanosecond.
+        let _ = words.accept_mark('.') && read_number(words).is_some();
+        return Some(SourceValue::Literal(word));
     }
-
-    /// No name of a file and no GTID has a character that needs a backslash: one only stands before `_` in a pattern.
-    fn literal(&mut self) -> Option<String> {
-        let (SqlToken::Text | SqlToken::Quoted(_), place) = self.tokens.get(self.next)? else { return None };
-        let quoted = &self.text[place.clone()];
-        let text = quoted.strip_prefix(['\'', '"'])?.strip_suffix(['\'', '"'])?.replace('\\', "");
-        self.next += 1;
-        Some(text)
+    if !words.accept_mark('(') {
+        return (word == "null").then_some(SourceValue::Null);
     }
-
-    fn value(&mut self) -> Option<SourceValue> {
-        if let Some(text) = self.literal() {
-            return Some(SourceValue::Literal(text));
+    let value = match word.as_str() {
+        "unix_timestamp" => SourceValue::Now,
+        "version" => SourceValue::Version,
+        "uuid" => SourceValue::NewUuid,
+        "connection_id" => SourceValue::ConnectionId,
+        "binlog_gtid_pos" => {
+            let (file, _) = (read_literal(words)?, words.accept_mark(','));
+            SourceValue::GtidsAt { file, position: read_number(words)? }
         }
-        let word = self.word()?;
-        if let Some(name) = word.strip_prefix("@@") {
-            let name = if name == "global" && self.mark('.') { self.word()? } else { name.to_owned() };
-            return source_variable(&name).map(|(_, value)| value);
-        }
-        if word.starts_with('@') {
-            return dump_variable(&word).map(SourceValue::DumpVariable);
-        }
-        if word.bytes().all(|byte| byte.is_ascii_digit()) {
-            // Only the period of heartbeats comes with a fraction, of a nanosecond.
-            let _ = self.mark('.') && self.number().is_some();
-            return Some(SourceValue::Literal(word));
-        }
-        if !self.mark('(') {
-            return (word == "null").then_some(SourceValue::Null);
-        }
-        let value = match word.as_str() {
-            "unix_timestamp" => SourceValue::Now,
-            "version" => SourceValue::Version,
-            "uuid" => SourceValue::NewUuid,
-            "connection_id" => SourceValue::ConnectionId,
-            "binlog_gtid_pos" => {
-                let (file, _) = (self.literal()?, self.mark(','));
-                SourceValue::GtidsAt { file, position: self.number()? }
-            }
-            _ => return None,
-        };
-        self.mark(')').then_some(value)
-    }
+        _ => return None,
+    };
+    words.accept_mark(')').then_some(value)
+}
 
-    fn select(&mut self) -> Option<ClientStatement> {
-        let mut columns = Vec::new();
-        loop {
-            let begins = self.tokens.get(self.next)?.1.start;
-            // `SELECT 1` asks whether the database is there.
-            let value =
-                self.value().filter(|value| !matches!(value, SourceValue::Literal(_) | SourceValue::Null))?;
-            let mut name = self.text[begins..self.tokens[self.next - 1].1.end].to_owned();
-            if self.accept(&["AS"]) {
-                name = self.peek()?.name()?.to_owned();
-                self.next += 1;
-            }
-            columns.push((name, value));
-            if !self.mark(',') {
-                return Some(ClientStatement::Select(columns));
-            }
+fn select(words: &mut Words<'_>) -> Option<ClientStatement> {
+    let mut columns = Vec::new();
+    loop {
+        let start = *words;
+        // `SELECT 1` asks whether the database is there.
+        let value = read_value(words)
+            .filter(|value| !matches!(value, SourceValue::Literal(_) | SourceValue::Null))?;
+        let mut name = start.before(*words).text();
+        if words.accept(&["AS"]) {
+            name = words.name()?;
+        }
+        columns.push((name.to_owned(), value));
+        if !words.accept_mark(',') {
+            return Some(ClientStatement::Select(columns));
         }
     }
+}
 
-    fn set(&mut self) -> Option<ClientStatement> {
-        // MariaDB's way to run any statement with other settings.
-        if self.accept(&["STATEMENT"]) {
-            let mut rest = self.tokens[self.next..].windows(2);
-            let kills = rest.any(|pair| pair[0].0.is("FOR") && pair[1].0.is("KILL"));
-            self.next = self.tokens.len();
-            return kills.then_some(ClientStatement::Kill(None));
-        }
-        let (mut assigned, mut others, mut skips_marked) = (Vec::new(), false, None);
-        while self.peek().is_some() {
-            let begins = self.next;
-            match self.assignment().filter(|_| matches!(self.peek(), None | Some(SqlToken::Mark(',')))) {
-                Some((name, value)) => match dump_variable(&name) {
-                    Some(name) => assigned.push((name, value)),
-                    None if name == "skip_replication" => {
-                        (others, skips_marked) = (true, Some(value != SourceValue::Literal("0".into())));
-                    }
-                    None => others = true,
-                },
-                None => {
-                    (others, self.next) = (true, begins);
-                    self.skip_assignment()?;
+fn set(words: &mut Words<'_>) -> Option<ClientStatement> {
+    // MariaDB's way to run any statement with other settings.
+    if words.accept(&["STATEMENT"]) {
+        let rest = words.take(usize::MAX);
+        let mut pairs = rest.tokens().zip(rest.tokens().skip(1));
+        let kills = pairs.any(|(first, second)| first.is("FOR") && second.is("KILL"));
+        return kills.then_some(ClientStatement::Kill(None));
+    }
+    let (mut assigned, mut others, mut skips_marked) = (Vec::new(), false, None);
+    while !words.is_empty() {
+        let start = *words;
+        match read_assignment(words).filter(|_| matches!(words.peek(), None | Some(SqlToken::Mark(',')))) {
+            Some((name, value)) => match dump_variable(&name) {
+                Some(name) => assigned.push((name, value)),
+                None if name == "skip_replication" => {
+                    (others, skips_marked) = (true, Some(value != SourceValue::Literal("0".into())));
                 }
+                None => others = true,
+            },
+            None => {
+                (others, *words) = (true, start);
+                skip_assignment(words)?;
             }
-            self.mark(',');
         }
-        Some(ClientStatement::Set { others: others || assigned.is_empty(), assigned, skips_marked })
+        words.accept_mark(',');
     }
+    Some(ClientStatement::Set { others: others || assigned.is_empty(), assigned, skips_marked })
+}
 
-    fn assignment(&mut self) -> Option<(String, SourceValue)> {
-        let (name, _) = (self.word()?, self.mark(':'));
-        self.mark('=').then(|| Some((name, self.value()?)))?
-    }
+fn read_assignment(words: &mut Words<'_>) -> Option<(String, SourceValue)> {
+    let (name, _) = (read_word(words)?, words.accept_mark(':'));
+    words.accept_mark('=').then(|| Some((name, read_value(words)?)))?
+}
 
-    /// None: another statement follows.
-    fn skip_assignment(&mut self) -> Option<()> {
-        let mut depth = 0u32;
-        loop {
-            match self.peek() {
-                None => return Some(()),
-                Some(SqlToken::Mark(',')) if depth == 0 => return Some(()),
-                Some(SqlToken::Mark(';')) => return None,
-                Some(SqlToken::Mark('(')) => depth += 1,
-                Some(SqlToken::Mark(')')) => depth = depth.saturating_sub(1),
-                Some(_) => {}
-            }
-            self.next += 1;
+/// Skips to the next comma outside parentheses. Returns None if another statement follows.
+fn skip_assignment(words: &mut Words<'_>) -> Option<()> {
+    let mut depth = 0u32;
+    loop {
+        match words.peek() {
+            None => return Some(()),
+            Some(SqlToken::Mark(',')) if depth == 0 => return Some(()),
+            Some(SqlToken::Mark(';')) => return None,
+            Some(SqlToken::Mark('(')) => depth += 1,
+            Some(SqlToken::Mark(')')) => depth = depth.saturating_sub(1),
+            Some(_) => {}
         }
+        words.take(1);
     }
+}
 
-    fn show(&mut self) -> Option<ClientStatement> {
-        self.accept(&["GLOBAL"]);
-        match [self.word()?, self.word()?].each_ref().map(String::as_str) {
-            ["variables", "like"] => {
-                let (name, value) = source_variable(&self.literal()?.to_ascii_lowercase())?;
-                Some(ClientStatement::ShowVariable(name, value))
-            }
-            ["binary" | "master", "logs"] => Some(ClientStatement::ShowLogs),
-            ["master" | "binlog", "status"] => Some(ClientStatement::ShowStatus),
-            ["binary", "log"] => self.accept(&["STATUS"]).then_some(ClientStatement::ShowStatus),
-            ["binlog", "events"] => {
-                let file = if self.accept(&["IN"]) { Some(self.literal()?) } else { None };
-                let position = if self.accept(&["FROM"]) { self.number()? } else { 0 };
-                let first = if self.accept(&["LIMIT"]) { self.number()? } else { u64::MAX };
-                let (skip, limit) = match () {
-                    () if self.mark(',') => (first, self.number()?),
-                    () if self.accept(&["OFFSET"]) => (self.number()?, first),
-                    () => (0, first),
-                };
-                Some(ClientStatement::ShowEvents(EventsWanted { file, position, skip, limit }))
-            }
-            _ => None,
+fn show(words: &mut Words<'_>) -> Option<ClientStatement> {
+    words.accept(&["GLOBAL"]);
+    match [read_word(words)?, read_word(words)?].each_ref().map(String::as_str) {
+        ["variables", "like"] => {
+            let (name, value) = source_variable(&read_literal(words)?.to_ascii_lowercase())?;
+            Some(ClientStatement::ShowVariable(name, value))
         }
+        ["binary" | "master", "logs"] => Some(ClientStatement::ShowLogs),
+        ["master" | "binlog", "status"] => Some(ClientStatement::ShowStatus),
+        ["binary", "log"] => words.accept(&["STATUS"]).then_some(ClientStatement::ShowStatus),
+        ["binlog", "events"] => {
+            let file = if words.accept(&["IN"]) { Some(read_literal(words)?) } else { None };
+            let position = if words.accept(&["FROM"]) { read_number(words)? } else { 0 };
+            let first = if words.accept(&["LIMIT"]) { read_number(words)? } else { u64::MAX };
+            let (skip, limit) = match () {
+                () if words.accept_mark(',') => (first, read_number(words)?),
+                () if words.accept(&["OFFSET"]) => (read_number(words)?, first),
+                () => (0, first),
+            };
+            Some(ClientStatement::ShowEvents(EventsWanted { file, position, skip, limit }))
+        }
+        _ => None,
     }
+}
 
-    fn kill(&mut self) -> Option<ClientStatement> {
-        self.accept(&["HARD", "SOFT"]);
-        self.accept(&["CONNECTION", "QUERY"]);
-        Some(ClientStatement::Kill(Some(self.number()?)))
-    }
+fn kill(words: &mut Words<'_>) -> Option<ClientStatement> {
+    words.accept(&["HARD", "SOFT"]);
+    words.accept(&["CONNECTION", "QUERY"]);
+    Some(ClientStatement::Kill(Some(read_number(words)?)))
 }
 
 fn dump_variable(word: &str) -> Option<String> {

@@ -1,10 +1,9 @@
 //! What a DDL statement does to the names under which data can be found. All names are in lower case.
 
 use crate::binlog::classify::{Statement, classify};
-use crate::binlog::sql::placed_tokens;
+use crate::binlog::sql::{Words, placed_tokens};
 use crate::ddl::clause::{added, default_of};
 use crate::ddl::column_edit::{EditKind, TableEdit};
-use crate::ddl::words::Words;
 use crate::tables::{NameCase, TableName};
 use crate::transaction::{Ddl, DdlKind};
 

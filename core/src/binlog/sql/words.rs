@@ -1,13 +1,16 @@
-//! A statement, or a part of one, as tokens that know their place in its text.
+//! The cursor over a statement that was split into tokens.
+//!
+//! Use it to go back, to split lists, or to get the original text of a part. To look only at the start of a statement that
+//! may be huge, read from the lexer [`SqlTokens`](super::SqlTokens) instead.
 
 use std::ops::Range;
 
-use crate::binlog::sql::{PlacedToken, SqlToken};
+use super::{PlacedToken, SqlToken};
 use crate::tables::TableName;
 
-/// What is not read yet. A copy reads on by itself.
+/// The unread tokens of a statement or of a part of it. Copy the cursor to look ahead.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Words<'a> {
+pub(crate) struct Words<'a> {
     text: &'a str,
     tokens: &'a [PlacedToken],
 }
@@ -25,7 +28,11 @@ impl<'a> Words<'a> {
         self.tokens.iter().map(|(token, _)| token)
     }
 
-    /// Each token alone.
+    pub fn peek(self) -> Option<&'a SqlToken> {
+        self.tokens().next()
+    }
+
+    /// One cursor for each token.
     pub fn each(self) -> impl Iterator<Item = Words<'a>> {
         self.tokens.chunks(1).map(move |tokens| Words { tokens, ..self })
     }
@@ -36,12 +43,12 @@ impl<'a> Words<'a> {
         ends.map_or(0..0, |((_, first), (_, last))| first.start..last.end)
     }
 
-    /// As it was written.
+    /// The original text of these tokens.
     pub fn text(self) -> &'a str {
         &self.text[self.span()]
     }
 
-    /// Takes so many tokens off the front.
+    /// Reads the next `count` tokens, or all that are left.
     pub fn take(&mut self, count: usize) -> Words<'a> {
         let (taken, rest) = self.tokens.split_at(count.min(self.tokens.len()));
         self.tokens = rest;
@@ -54,7 +61,7 @@ impl<'a> Words<'a> {
     }
 
     pub fn begins(self, keywords: &[&str]) -> bool {
-        self.tokens().next().is_some_and(|token| keywords.iter().any(|keyword| token.is(keyword)))
+        self.peek().is_some_and(|token| keywords.iter().any(|keyword| token.is(keyword)))
     }
 
     /// Skips one of the keywords, if it is next.
@@ -69,18 +76,18 @@ impl<'a> Words<'a> {
     }
 
     pub fn accept_mark(&mut self, mark: char) -> bool {
-        let found = self.tokens().next() == Some(&SqlToken::Mark(mark));
+        let found = self.peek() == Some(&SqlToken::Mark(mark));
         self.take(found.into());
         found
     }
 
     pub fn name(&mut self) -> Option<&'a str> {
-        let name = self.tokens().next()?.name()?;
+        let name = self.peek()?.name()?;
         self.take(1);
         Some(name)
     }
 
-    /// `schema` where it does not say its own.
+    /// Reads a table name. An unqualified name belongs to `schema`.
     pub fn table(&mut self, schema: &str) -> Option<TableName> {
         let first = self.name()?;
         Some(match self.accept_mark('.') {
@@ -89,7 +96,7 @@ impl<'a> Words<'a> {
         })
     }
 
-    /// What stands in parentheses, if that is next.
+    /// If an opening parenthesis is next, reads up to the closing one and returns the tokens between them.
     pub fn group(&mut self) -> Option<Words<'a>> {
         self.accept_mark('(').then(|| {
             let end = self.outside().find(|(_, token)| **token == SqlToken::Mark(')'));
@@ -99,19 +106,19 @@ impl<'a> Words<'a> {
         })
     }
 
-    /// Whether one of the keywords is anywhere.
+    /// Whether any token is one of the keywords.
     pub fn has(self, keywords: &[&str]) -> bool {
         self.each().any(|word| word.begins(keywords))
     }
 
-    /// What follows the keyword, where that stands outside of parentheses.
+    /// The tokens after the first occurrence of the keyword outside parentheses.
     pub fn behind(mut self, keyword: &str) -> Option<Words<'a>> {
         let (at, _) = self.outside().find(|(_, token)| token.is(keyword))?;
         self.take(at + 1);
         Some(self)
     }
 
-    /// The parts between commas that stand outside of parentheses.
+    /// Splits the tokens at the commas outside parentheses.
     pub fn list(mut self) -> impl Iterator<Item = Words<'a>> {
         std::iter::from_fn(move || {
             let comma = self.outside().find(|(_, token)| **token == SqlToken::Mark(','));
@@ -120,17 +127,22 @@ impl<'a> Words<'a> {
         })
     }
 
-    /// The tokens outside of parentheses, with their places; among them one that closes what was opened before.
     fn outside(self) -> impl Iterator<Item = (usize, &'a SqlToken)> {
-        let mut depth = 0_u32;
-        self.tokens().enumerate().filter(move |(_, token)| {
-            let is_outside = depth == 0;
-            match token {
-                SqlToken::Mark('(') => depth += 1,
-                SqlToken::Mark(')') => depth = depth.saturating_sub(1),
-                _ => {}
-            }
-            is_outside
-        })
+        let tokens = self.tokens;
+        outside_parentheses(tokens).map(move |at| (at, &tokens[at].0))
     }
+}
+
+/// The indexes of the tokens that are not inside parentheses, including one that closes an earlier parenthesis.
+pub(crate) fn outside_parentheses(tokens: &[PlacedToken]) -> impl Iterator<Item = usize> {
+    let mut depth = 0_u32;
+    (0..tokens.len()).filter(move |at| {
+        let is_outside = depth == 0;
+        match tokens[*at].0 {
+            SqlToken::Mark('(') => depth += 1,
+            SqlToken::Mark(')') => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        is_outside
+    })
 }
