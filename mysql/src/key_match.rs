@@ -77,6 +77,18 @@ pub fn all_match(comparisons: &[KeyComparison]) -> String {
     Vec::from_iter(comparisons.iter().map(KeyComparison::exact)).join(" AND ")
 }
 
+/// The condition that a row's key sorts after a given key. Each item has two conditions for one column: that it is greater
+/// than the given value, and that it is equal. Returns None if there are no columns.
+///
+/// The result is `a > x OR (a = x AND (b > y OR …))`, because servers use no index range for `(a, b) > (x, y)`. Put it in
+/// parentheses before combining it with another condition.
+pub fn after_key(columns: impl IntoIterator<Item = [String; 2]>) -> Option<String> {
+    Vec::from_iter(columns).into_iter().rfold(None, |rest, [greater, equal]| match rest {
+        None => Some(greater),
+        Some(rest) => Some(format!("{greater} OR ({equal} AND ({rest}))")),
+    })
+}
+
 /// For a key with a prefix, a condition that picks the rows which are worth comparing with any of these constant values.
 /// None: the key has no prefix, so that [`all_match`] uses its index.
 pub fn candidates(values: impl Iterator<Item = Vec<KeyComparison>>) -> Option<String> {
@@ -106,6 +118,16 @@ pub fn joined(table: &str, on: &str, candidates: Option<String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_later_column_decides_only_where_the_earlier_ones_are_equal() {
+        let after = |names: &[&str]| {
+            after_key(names.iter().map(|name| [">", "="].map(|sign| format!("{name}{sign}1"))))
+        };
+        assert_eq!(after(&[]), None);
+        assert_eq!(after(&["a"]).as_deref(), Some("a>1"));
+        assert_eq!(after(&["a", "b", "c"]).as_deref(), Some("a>1 OR (a=1 AND (b>1 OR (b=1 AND (c>1))))"));
+    }
 
     #[test]
     fn only_a_prefix_needs_candidates_and_a_scan_lists_them() {

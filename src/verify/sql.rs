@@ -6,7 +6,7 @@ use weft_core::verify::{KeyRange, RowKey, Side as Which};
 
 use super::tables::{InformationColumn, Plan, json_hash};
 use weft_mysql::dialect::Dialect;
-use weft_mysql::key_match::{KeyComparison, all_match, candidates, joined};
+use weft_mysql::key_match::{KeyComparison, after_key, all_match, candidates, joined};
 
 /// Keys of one statement.
 pub(super) const KEYS_MAX: usize = 1_000;
@@ -147,20 +147,16 @@ pub(super) fn normalized_hashes(texts: &[String]) -> String {
 fn from(plan: &Plan, side: Which, range: &KeyRange) -> String {
     let mut bounds: Vec<String> = plan.condition(side).map(str::to_owned).into_iter().collect();
     if let Some(after) = &range.after {
-        bounds.push(bound(plan, side, after, '>'));
+        // The bound on the first column lets the optimizer use a range.
+        bounds.push(format!("{} AND ({})", first(plan, side, after, '>'), strictly_after(plan, side, after)));
     }
     if let Some(upto) = &range.upto {
-        bounds.push(format!("NOT ({})", strictly(plan, side, upto, '>')));
+        bounds.push(format!("NOT ({})", strictly_after(plan, side, upto)));
         // The same once more, in a form that the optimizer makes a range of.
         bounds.push(first(plan, side, upto, '<'));
     }
     let filter = if bounds.is_empty() { String::new() } else { format!(" WHERE {}", bounds.join(" AND ")) };
     format!("FROM {} t FORCE INDEX ({}){filter}", plan.table(side).quoted(), quote(plan.key_index(side)))
-}
-
-/// Key beyond the bound, with a range on its first column for the optimizer.
-fn bound(plan: &Plan, side: Which, key: &RowKey, sign: char) -> String {
-    format!("{} AND ({})", first(plan, side, key, sign), strictly(plan, side, key, sign))
 }
 
 fn first(plan: &Plan, side: Which, key: &RowKey, sign: char) -> String {
@@ -170,17 +166,10 @@ fn first(plan: &Plan, side: Which, key: &RowKey, sign: char) -> String {
     bound.unwrap_or_default()
 }
 
-/// `a>x OR (a=x AND (b>y OR …))`: the server makes no range of a comparison of whole rows.
-fn strictly(plan: &Plan, side: Which, key: &RowKey, sign: char) -> String {
-    let pairs: Vec<(String, String)> =
-        plan.key(side).zip(&key.0).map(|(column, text)| (column.sorted(), column.literal(text))).collect();
-    let mut condition = String::new();
-    for (name, literal) in pairs.iter().rev() {
-        condition = if condition.is_empty() {
-            format!("{name}{sign}{literal}")
-        } else {
-            format!("{name}{sign}{literal} OR ({name}={literal} AND ({condition}))")
-        };
-    }
-    condition
+fn strictly_after(plan: &Plan, side: Which, key: &RowKey) -> String {
+    let columns = plan.key(side).zip(&key.0).map(|(column, text)| {
+        let (name, literal) = (column.sorted(), column.literal(text));
+        [format!("{name}>{literal}"), format!("{name}={literal}")]
+    });
+    after_key(columns).unwrap_or_default()
 }

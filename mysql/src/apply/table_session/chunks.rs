@@ -17,6 +17,7 @@ use crate::apply::packed::PackedTable;
 use crate::apply::values::printed_values;
 use crate::ask::row_by_row;
 use crate::dialect::TAKES_WRITES;
+use crate::key_match::after_key;
 
 impl TableSession {
     /// The rows, the server's id, and where its binlog ended behind the read.
@@ -113,8 +114,8 @@ impl TableSession {
         Ok(Some((ChunkRows { table: table.table.clone(), events, count, next }, is_cut)))
     }
 
-    /// `a > x OR a = x AND (b > y OR …)`: servers make no range of a comparison of whole rows. The values come from another
-    /// instance, and go into no statement as they are. None: they are none of this key.
+    /// The condition that a row comes after the cursor, or None if the cursor's values do not fit this key. The values come
+    /// from another instance, so they are converted before they go into SQL.
     fn behind(&self, table: &PackedTable, cursor: &KeyCursor) -> Option<String> {
         let (columns, key) = (&table.table.columns, &table.table.primary_key);
         let mut values = vec![None; columns.len()];
@@ -122,12 +123,7 @@ impl TableSession {
         let image = pack::image(columns, &values, |at| !key.contains(&at)).ok()?;
         let (_, literals) = table.key_of(&self.options, &image).ok()?;
         let parts = key_columns(table).zip(literals).zip(&cursor.values);
-        let bounds: Vec<_> =
-            parts.map(|((column, literal), printed)| bounds(table, column, &literal, printed)).collect();
-        bounds.into_iter().rfold(None, |rest, [greater, equal]| match rest {
-            None => Some(greater),
-            Some(rest) => Some(format!("{greater} OR {equal} AND ({rest})")),
-        })
+        after_key(parts.map(|((column, literal), printed)| bounds(table, column, &literal, printed)))
     }
 }
 
