@@ -32,7 +32,7 @@ pub use weft_actors::ports::sink::Publisher;
 pub use weft_core::feed::outbox::QueueMessage as Message;
 
 pub use error::SinkError;
-pub use http::webhook_client;
+pub use http::{http_client, webhook_client};
 pub use url::SinkKind;
 use url::SinkUrl;
 

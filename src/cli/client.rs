@@ -40,14 +40,10 @@ impl AdminClient {
                 "--admin {url} is not an http:// or https:// address; use the form http://host:port"
             )));
         }
-        // Admin addresses are local: a proxy of the environment has no business there.
-        let mut http = reqwest::Client::builder().no_proxy().timeout(TIMEOUT);
+        let only_cas = credentials.ca_file.as_deref().map(authorities).transpose()?;
+        let mut http = weft_sinks::http_client(only_cas).timeout(TIMEOUT);
         // A node closes a connection that is idle, maybe just as the next question of a long command goes out on it.
         http = http.pool_max_idle_per_host(0);
-        if let Some(file) = &credentials.ca_file {
-            http = http.tls_built_in_root_certs(false);
-            http = authorities(file)?.into_iter().fold(http, reqwest::ClientBuilder::add_root_certificate);
-        }
         if let Some(identity) = identity(credentials)? {
             http = http.identity(identity);
         }

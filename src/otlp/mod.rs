@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use weft_actors::metrics;
 use weft_actors::task;
 use weft_actors::trace::{Span, Spans};
+use weft_sinks::http_client;
 
 use crate::cause::{of_tls, root_cause};
 use crate::config::{Collector, ConfigProblem, Secret, SecurityFile};
@@ -275,25 +276,22 @@ async fn gather(
     }
 }
 
-/// What sends requests, to collectors whose certificates the file `ca` covers.
+/// The HTTP client. If `tracing.ca` is set, it trusts only the CAs in that file.
 fn client(collector: &Collector) -> Result<Watched<Client>, ConfigProblem> {
     let ca = collector.ca.clone();
     Watched::open("tracing.ca", ca.clone().into_iter().collect(), move || {
-        // A proxy of the environment is not what the configuration names.
-        let mut http =
-            Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none()).timeout(ANSWER_MAX);
-        if let Some(file) = &ca {
-            http = http.tls_built_in_root_certs(false);
-            for certificate in pem::certificates(file)? {
-                let known = Certificate::from_der(&certificate).map_err(|error| pem::unfit(file, &error))?;
-                http = http.add_root_certificate(known);
-            }
-        }
+        let only_cas = ca.as_ref().map(certificates).transpose()?;
+        let http = http_client(only_cas).redirect(reqwest::redirect::Policy::none()).timeout(ANSWER_MAX);
         http.build().map_err(|error| match &ca {
             Some(file) => pem::unfit(file, &root_cause(&error)),
             None => ConfigProblem::WrongType { key: "tracing.url".to_owned(), cause: root_cause(&error) },
         })
     })
+}
+
+fn certificates(file: &SecurityFile) -> Result<Vec<Certificate>, ConfigProblem> {
+    let found = pem::certificates(file)?;
+    found.iter().map(|one| Certificate::from_der(one).map_err(|error| pem::unfit(file, &error))).collect()
 }
 
 /// What goes with each request, the token as its file has it then.
