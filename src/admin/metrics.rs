@@ -1,9 +1,12 @@
 //! The metrics recorder of the process and its Prometheus text.
 
-use std::sync::OnceLock;
+use std::sync::{LazyLock, OnceLock};
 use std::time::Duration;
 
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
+
+use crate::alerts::samples::{SampleStore, SamplingRecorder};
+use crate::alerts::symptoms::is_watched;
 
 /// Bounds of every histogram, in seconds: from a fence wait to a long outage. Set, because the
 /// exporter makes summaries of histograms without bounds.
@@ -13,6 +16,12 @@ const BUCKETS_S: [f64; 16] =
 /// How often histograms are drained; what waits in between costs memory.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 
+/// The series that alerts watch. They are recorded once [`install`] has been called.
+pub fn sample_store() -> SampleStore {
+    static STORE: LazyLock<SampleStore> = LazyLock::new(SampleStore::default);
+    STORE.clone()
+}
+
 /// The recorder's handle; the first call installs it for the process.
 ///
 /// # Errors
@@ -21,7 +30,9 @@ pub fn install() -> Result<PrometheusHandle, super::AdminError> {
     static HANDLE: OnceLock<Option<PrometheusHandle>> = OnceLock::new();
     let installed = HANDLE.get_or_init(|| {
         let builder = PrometheusBuilder::new().set_buckets(&BUCKETS_S).expect("there are bounds");
-        let handle = builder.install_recorder().ok()?;
+        let inner = builder.build_recorder();
+        let handle = inner.handle();
+        ::metrics::set_global_recorder(SamplingRecorder { inner, store: sample_store(), is_watched }).ok()?;
         // To the recorder that is there now: before it, descriptions go nowhere.
         weft_actors::metrics::describe_all();
         Some(handle)

@@ -1,19 +1,23 @@
-//! What one node finds in its own metrics: each rule's expression, as far as one node can tell.
+//! Evaluates the alert rules against the metrics of one node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use weft_actors::metrics;
 
 use super::rules::{Alert, CHANNEL_STOPPED, DISK_FULL, FEED_STOPPED, NOT_READ, SITES_DIFFER, TABLES_HELD};
+use super::samples::MetricSample;
 
 /// A database that was not read for longer is wrong.
 const NOT_READ_AFTER: Duration = Duration::from_secs(60);
 /// Of a disk.
 const FREE_SHARE_MIN: f64 = 0.05;
 const QUARTER_HOUR: Duration = Duration::from_secs(900);
+const DISK_FREE: &str = metrics::NODE_DISK_FREE.name;
+const DISK_SIZE: &str = metrics::NODE_DISK_SIZE.name;
 /// Such a direction is stopped, and its cause has an alert of its own.
-const STALLED: &str = "weft_channel_stalled";
+const STALLED: &str = metrics::CHANNEL_STALLED.name;
 
 /// What a node says of an alert. Of most that are well it says nothing.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -63,25 +67,30 @@ const SERIES_RULES: [SeriesRule; 13] = {
     [
         SeriesRule {
             of_node: true,
-            ..series("WeftBufferNotWritable", "weft_buffer_write_failures_total", Rose(minute))
+            ..series("WeftBufferNotWritable", metrics::BUFFER_WRITE_FAILURES.name, Rose(minute))
         },
-        SeriesRule { only: stopped, ..series(CHANNEL_STOPPED, "weft_channel_state", AboveZero) },
-        series(TABLES_HELD, "weft_channel_held_tables", AboveZero),
-        series("WeftInsertsMeet", "weft_shard_inserts_met_total", Rose(QUARTER_HOUR)),
-        series("WeftWriteLost", "weft_shard_losses_total", Rose(QUARTER_HOUR)),
-        series("WeftRowsOrphaned", "weft_shard_orphaning_evictions_total", Rose(QUARTER_HOUR)),
-        series("WeftOrphanRows", "weft_orphans_unresolved", AboveZero),
-        series("WeftMergeLeftOut", "weft_shard_merges_unfit_total", Rose(QUARTER_HOUR)),
-        series(SITES_DIFFER, "weft_verify_different_keys", AboveZero),
-        series("WeftTableDiffers", "weft_verify_table_different_keys", AboveZero),
-        series("WeftTablesUnverified", "weft_verify_unverified_tables", AboveZero),
-        SeriesRule { only: stopped, ..series(FEED_STOPPED, "weft_feed_state", AboveZero) },
+        SeriesRule { only: stopped, ..series(CHANNEL_STOPPED, metrics::CHANNEL_STATE.name, AboveZero) },
+        series(TABLES_HELD, metrics::CHANNEL_HELD.name, AboveZero),
+        series("WeftInsertsMeet", metrics::SHARD_INSERTS_MET.name, Rose(QUARTER_HOUR)),
+        series("WeftWriteLost", metrics::SHARD_LOSSES.name, Rose(QUARTER_HOUR)),
+        series("WeftRowsOrphaned", metrics::SHARD_ORPHANING_EVICTIONS.name, Rose(QUARTER_HOUR)),
+        series("WeftOrphanRows", metrics::ORPHANS_UNRESOLVED.name, AboveZero),
+        series("WeftMergeLeftOut", metrics::SHARD_MERGES_UNFIT.name, Rose(QUARTER_HOUR)),
+        series(SITES_DIFFER, metrics::VERIFY_DIFFERENT.name, AboveZero),
+        series("WeftTableDiffers", metrics::VERIFY_TABLE_DIFFERENT.name, AboveZero),
+        series("WeftTablesUnverified", metrics::VERIFY_UNVERIFIED_TABLES.name, AboveZero),
+        SeriesRule { only: stopped, ..series(FEED_STOPPED, metrics::FEED_STATE.name, AboveZero) },
         SeriesRule {
             only: Some(("code", &["409", "410", "422"])),
-            ..series("WeftFeedReadersRefused", "weft_feed_refusals_total", Rose(QUARTER_HOUR))
+            ..series("WeftFeedReadersRefused", metrics::FEED_REFUSALS.name, Rose(QUARTER_HOUR))
         },
     ]
 };
+
+/// Whether [`SymptomFinder::find`] needs the samples of this metric.
+pub fn is_watched(metric: &str) -> bool {
+    [DISK_FREE, DISK_SIZE, STALLED].contains(&metric) || SERIES_RULES.iter().any(|rule| rule.metric == metric)
+}
 
 /// Looks at one node, again and again. Times are since the node began.
 pub struct SymptomFinder {
@@ -99,25 +108,23 @@ impl SymptomFinder {
         SymptomFinder { node, site, counters: BTreeMap::new(), unread: BTreeMap::new() }
     }
 
-    /// `metrics`: Prometheus' text. `lags`: of each instance that the node serves; None: nothing was read of it yet.
+    /// `lags` has the lag of each instance that the node serves, or None if nothing was read from it yet.
     pub fn find(
         &mut self,
-        metrics: &str,
+        samples: Vec<MetricSample>,
         lags: &BTreeMap<String, Option<Duration>>,
         now: Duration,
     ) -> Vec<Symptom> {
         let mut found = self.of_databases(lags, now);
         let (mut free, mut size) = (f64::NAN, f64::NAN);
         let mut stalled = BTreeSet::new();
-        for line in metrics.lines() {
-            let Some((series, value)) = line.rsplit_once(' ') else { continue };
-            let Ok(value) = value.parse::<f64>() else { continue };
-            let (metric, labels) = series.split_once('{').unwrap_or((series, ""));
+        for MetricSample { metric, mut labels, value } in samples {
             match metric {
-                "weft_node_disk_free_bytes" => free = value,
-                "weft_node_disk_size_bytes" => size = value,
+                DISK_FREE => free = value,
+                DISK_SIZE => size = value,
                 STALLED if value > 0.0 => {
-                    stalled.insert(labels_of(&format!("state=\"stopped\",{labels}")));
+                    labels.insert("state".to_owned(), "stopped".to_owned());
+                    stalled.insert(labels);
                 }
                 _ => {
                     let rule = SERIES_RULES.iter().find(|rule| rule.metric == metric);
@@ -136,8 +143,13 @@ impl SymptomFinder {
         found
     }
 
-    fn of_series(&mut self, rule: &SeriesRule, labels: &str, value: f64, now: Duration) -> Option<Symptom> {
-        let mut labels = labels_of(labels);
+    fn of_series(
+        &mut self,
+        rule: &SeriesRule,
+        mut labels: BTreeMap<String, String>,
+        value: f64,
+        now: Duration,
+    ) -> Option<Symptom> {
         if let Some((name, wanted)) = rule.only {
             labels.get(name).filter(|has| wanted.contains(&has.as_str()))?;
         }
@@ -183,32 +195,27 @@ impl SymptomFinder {
     }
 }
 
-/// Of `a="1",b="2"}`. A table's name may have commas, and quotes with a backslash before them.
-fn labels_of(mut text: &str) -> BTreeMap<String, String> {
-    let mut labels = BTreeMap::new();
-    while let Some((name, rest)) = text.split_once("=\"") {
-        let (mut value, mut letters) = (String::new(), rest.chars());
-        while let Some(letter) = letters.next().filter(|letter| *letter != '"') {
-            match letter {
-                '\\' => value.extend(letters.next().map(|next| if next == 'n' { '\n' } else { next })),
-                _ => value.push(letter),
-            }
-        }
-        labels.insert(name.trim_start_matches(',').to_owned(), value);
-        text = letters.as_str();
-    }
-    labels
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::alerts::rules::{self, SITE_DOWN, WITHOUT_LEADER};
 
-    const OF: &str = "channel=\"orders\",source=\"sh.main\",target=\"bj.main\"";
+    const DIRECTION: [(&str, &str); 3] =
+        [("channel", "orders"), ("source", "sh.main"), ("target", "bj.main")];
 
-    fn find(finder: &mut SymptomFinder, metrics: &str, second: u64) -> Vec<Symptom> {
-        finder.find(metrics, &BTreeMap::new(), Duration::from_secs(second))
+    fn sample(metric: &'static str, labels: &[(&str, &str)], value: f64) -> MetricSample {
+        assert!(is_watched(metric), "{metric}");
+        let labels = labels.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
+        MetricSample { metric, labels, value }
+    }
+
+    fn channel_state(state: &str) -> MetricSample {
+        let [channel, source, target] = DIRECTION;
+        sample("weft_channel_state", &[channel, source, target, ("state", state)], 1.0)
+    }
+
+    fn find(finder: &mut SymptomFinder, samples: Vec<MetricSample>, second: u64) -> Vec<Symptom> {
+        finder.find(samples, &BTreeMap::new(), Duration::from_secs(second))
     }
 
     /// Whoever adds a critical rule, or changes what one asks, changes what the nodes look for too.
@@ -245,22 +252,29 @@ mod tests {
 
     #[test]
     fn every_symptom_has_what_the_words_of_its_rule_name() {
-        let metrics = format!(
-            "# TYPE weft_channel_state gauge\nweft_node_disk_free_bytes 3145728\nweft_node_disk_size_bytes 1e9\n\
-             weft_buffer_write_failures_total{{database=\"bj.main\"}} 1\nweft_channel_state{{{OF},state=\"stopped\"}} 1\n\
-             weft_channel_state{{{OF},state=\"running\"}} 1\nweft_channel_held_tables{{{OF}}} 2\n\
-             weft_shard_inserts_met_total{{{OF}}} 1\nweft_shard_losses_total{{{OF}}} 1\n\
-             weft_shard_orphaning_evictions_total{{{OF}}} 1\n\
-             weft_shard_merges_unfit_total{{{OF}}} 1\nweft_verify_different_keys{{{OF}}} 3\n\
-             weft_verify_table_different_keys{{channel=\"orders\",table=\"shop.a, \\\"b\\\"\\nc\"}} 4\n\
-             weft_verify_table_different_keys{{channel=\"orders\",table=\"shop.gone\"}} NaN\n\
-             weft_verify_unverified_tables{{channel=\"orders\",database=\"bj.main\"}} 1\n\
-             weft_orphans_unresolved{{channel=\"orders\",database=\"bj.main\"}} 1\n\
-             weft_feed_state{{feed=\"f\",state=\"stopped\"}} 1\nweft_feed_refusals_total{{feed=\"f\",code=\"410\"}} 1\n\
-             weft_feed_refusals_total{{feed=\"f\",code=\"503\"}} 1\n"
-        );
+        let (channel, database) = (("channel", "orders"), ("database", "bj.main"));
+        let samples = vec![
+            sample("weft_node_disk_free_bytes", &[], 3_145_728.0),
+            sample("weft_node_disk_size_bytes", &[], 1e9),
+            sample("weft_buffer_write_failures_total", &[database], 1.0),
+            channel_state("stopped"),
+            channel_state("running"),
+            sample("weft_channel_held_tables", &DIRECTION, 2.0),
+            sample("weft_shard_inserts_met_total", &DIRECTION, 1.0),
+            sample("weft_shard_losses_total", &DIRECTION, 1.0),
+            sample("weft_shard_orphaning_evictions_total", &DIRECTION, 1.0),
+            sample("weft_shard_merges_unfit_total", &DIRECTION, 1.0),
+            sample("weft_verify_different_keys", &DIRECTION, 3.0),
+            sample("weft_verify_table_different_keys", &[channel, ("table", "shop.a, \"b\"\nc")], 4.0),
+            sample("weft_verify_table_different_keys", &[channel, ("table", "shop.gone")], f64::NAN),
+            sample("weft_verify_unverified_tables", &[channel, database], 1.0),
+            sample("weft_orphans_unresolved", &[channel, database], 1.0),
+            sample("weft_feed_state", &[("feed", "f"), ("state", "stopped")], 1.0),
+            sample("weft_feed_refusals_total", &[("feed", "f"), ("code", "410")], 1.0),
+            sample("weft_feed_refusals_total", &[("feed", "f"), ("code", "503")], 1.0),
+        ];
         let lags = BTreeMap::from([("bj.main".to_owned(), Some(Duration::from_secs(125)))]);
-        let found = SymptomFinder::new("bj-1", "bj").find(&metrics, &lags, Duration::ZERO);
+        let found = SymptomFinder::new("bj-1", "bj").find(samples, &lags, Duration::ZERO);
         assert_eq!(found.len() + 2, rules::critical().len(), "{found:#?}");
         let mut summaries = Vec::new();
         for Symptom { alert, value, .. } in found {
@@ -284,10 +298,9 @@ mod tests {
 
     #[test]
     fn a_direction_that_is_stopped_for_a_link_or_a_database_is_no_second_alert() {
-        for (stalled, alerts) in [(0, 1), (1, 0)] {
-            let metrics =
-                format!("weft_channel_state{{{OF},state=\"stopped\"}} 1\n{STALLED}{{{OF}}} {stalled}");
-            assert_eq!(find(&mut SymptomFinder::new("bj-1", "bj"), &metrics, 0).len(), alerts);
+        for (stalled, alerts) in [(0.0, 1), (1.0, 0)] {
+            let samples = vec![channel_state("stopped"), sample(STALLED, &DIRECTION, stalled)];
+            assert_eq!(find(&mut SymptomFinder::new("bj-1", "bj"), samples, 0).len(), alerts);
         }
     }
 
@@ -295,15 +308,15 @@ mod tests {
     fn a_counter_is_wrong_for_a_while_after_each_rise() {
         let mut finder = SymptomFinder::new("bj-1", "bj");
         for (count, second, wrong) in [(0, 0, 0), (1, 5, 1), (1, 904, 1), (1, 905, 0), (2, 2_000, 1)] {
-            let metrics = format!("weft_shard_losses_total{{{OF}}} {count}");
-            assert_eq!(find(&mut finder, &metrics, second).len(), wrong, "at {second}");
+            let samples = vec![sample("weft_shard_losses_total", &DIRECTION, f64::from(count))];
+            assert_eq!(find(&mut finder, samples, second).len(), wrong, "at {second}");
         }
     }
 
     #[test]
     fn a_database_that_was_dead_when_the_node_took_it_over_is_not_read() {
         let (mut finder, lags) = (SymptomFinder::new("bj-1", "bj"), [("bj.main".to_owned(), None)].into());
-        let mut health = |second| finder.find("", &lags, Duration::from_secs(second))[0].health;
+        let mut health = |second| finder.find(Vec::new(), &lags, Duration::from_secs(second))[0].health;
         assert_eq!([100, 160, 161].map(&mut health), [Health::Unsure, Health::Unsure, Health::Wrong]);
     }
 }

@@ -1,4 +1,4 @@
-//! Runs what [`crate::alerts`] decides: looks, keeps the episodes over a restart, and sends.
+//! Runs [`crate::alerts`] on a node: samples its metrics, saves the alerts across restarts, and sends the messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -8,7 +8,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
-use metrics_exporter_prometheus::PrometheusHandle;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
 use weft_actors::board::Board;
@@ -22,15 +21,17 @@ use weft_storage::data::write_atomically;
 use crate::admin::AdminState;
 use crate::alerts::episodes::{Addressee, AlertReceiver, Episode, Surroundings, Teller, Witness};
 use crate::alerts::message::AlertMessage;
+use crate::alerts::samples::SampleStore;
 use crate::alerts::send::Courier;
 use crate::alerts::symptoms::{Symptom, SymptomFinder};
 use crate::config::Deployment;
 use crate::node::neighbours::heard::ALIVE_MAX;
 use crate::node::view::status::NodeState;
+use crate::node::vitals;
 use crate::node::wall_clock::WallClock;
 
 const STEP: Duration = Duration::from_secs(1);
-/// As often as a Prometheus would: with many channels the metrics are a long text.
+/// About as often as Prometheus would scrape the node.
 const MEASURE_EVERY: Duration = Duration::from_secs(5);
 /// The pause before an alert is sent again.
 const RETRY: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(60));
@@ -55,7 +56,7 @@ struct Alerting {
 }
 
 /// Abort the handle to end it. `data`: the node's directory.
-pub fn start(state: Arc<NodeState>, metrics: PrometheusHandle, data: &Path) -> JoinHandle<()> {
+pub fn start(state: Arc<NodeState>, metrics: SampleStore, data: &Path) -> JoinHandle<()> {
     let file = data.join("alerts");
     let teller = Mutex::new(Teller::new(&state.node.id, &state.node.site, load(&file).unwrap_or_default()));
     let (symptoms, courier) = (Board::default(), Board::default());
@@ -133,17 +134,20 @@ impl Alerting {
         witnesses.collect()
     }
 
-    async fn keep_measuring(&self, metrics: PrometheusHandle) {
+    async fn keep_measuring(&self, metrics: SampleStore) {
         let mut finder = SymptomFinder::new(&self.state.node.id, &self.state.node.site);
         loop {
             if self.courier.get().is_some() {
                 let (state, metrics) = (self.state.clone(), metrics.clone());
-                let text = spawn_blocking(move || {
+                let samples = spawn_blocking(move || {
                     state.measure();
-                    state.shown_of(metrics.render())
+                    vitals::samples_without_removed(
+                        &state.current.get().neighbours.deployment,
+                        metrics.samples(),
+                    )
                 });
-                if let Ok(text) = text.await {
-                    self.symptoms.set(finder.find(&text, &self.lags(), self.began.elapsed()));
+                if let Ok(samples) = samples.await {
+                    self.symptoms.set(finder.find(samples, &self.lags(), self.began.elapsed()));
                 }
             }
             sleep(MEASURE_EVERY).await;

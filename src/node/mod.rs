@@ -224,7 +224,7 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
     };
     loopback.serve(server.clone());
     let listener = PeerListener::bind(&node.peer.to_string(), &node.peer_key(), server, security).await?;
-    let alerting = alerting::start(state.clone(), prometheus.clone(), data.path());
+    let alerting = alerting::start(state.clone(), admin::metrics::sample_store(), data.path());
     let admin = admin::serve(&node.admin_key(), &address, state.clone(), prometheus, admin_tls.as_ref())?;
     let recording = recording::start(state.clone());
     let asking = asking::start(state.clone(), peers);

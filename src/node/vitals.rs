@@ -6,6 +6,7 @@ use weft_actors::metrics;
 use weft_core::time::Micros;
 
 use crate::admin::{CommandError, Compared};
+use crate::alerts::samples::MetricSample;
 use crate::config::Deployment;
 
 /// What is looked up for each scrape.
@@ -65,14 +66,9 @@ pub fn show_compared(deployment: &Deployment, found: &[Compared], now: Micros) -
 /// Prometheus' text without the series of channels, feeds and instances that the configuration no longer has: the
 /// recorder forgets none. What a comparison found becomes NaN instead, as its alert looks back for a day.
 pub fn without_removed(deployment: &Deployment, text: &str) -> String {
-    let is_removed = |line: &str| {
-        label(line, "channel").is_some_and(|name| !deployment.channels.contains_key(name))
-            || label(line, "feed").is_some_and(|name| !deployment.feeds.contains_key(name))
-            || label(line, "database").is_some_and(|name| !deployment.instances.contains_key(name))
-    };
     let mut shown = String::with_capacity(text.len());
     for line in text.lines() {
-        if !is_removed(line) {
+        if !is_removed(deployment, |name| label(line, name)) {
             shown.extend([line, "\n"]);
         } else if line.starts_with(metrics::VERIFY_DIFFERENT.name)
             && let Some((series, _)) = line.rsplit_once(' ')
@@ -81,6 +77,25 @@ pub fn without_removed(deployment: &Deployment, text: &str) -> String {
         }
     }
     shown
+}
+
+/// Does the same as [`without_removed`] for the samples that alerts read.
+pub fn samples_without_removed(deployment: &Deployment, mut samples: Vec<MetricSample>) -> Vec<MetricSample> {
+    samples.retain_mut(|sample| {
+        if !is_removed(deployment, |name| sample.labels.get(name).map(String::as_str)) {
+            return true;
+        }
+        sample.value = f64::NAN;
+        sample.metric == metrics::VERIFY_DIFFERENT.name
+    });
+    samples
+}
+
+/// Whether a series belongs to something that is no longer configured. `label` looks up the value of one of its labels.
+fn is_removed<'a>(deployment: &Deployment, label: impl Fn(&'static str) -> Option<&'a str>) -> bool {
+    label("channel").is_some_and(|name| !deployment.channels.contains_key(name))
+        || label("feed").is_some_and(|name| !deployment.feeds.contains_key(name))
+        || label("database").is_some_and(|name| !deployment.instances.contains_key(name))
 }
 
 /// Names of the configuration have neither commas nor quotes.
@@ -155,5 +170,16 @@ mod tests {
             "c{channel=\"old\"} 1\nd{feed=\"old\",code=\"410\"} 1\ne{kind=\"x\",database=\"gz.main\"} 1\n";
         let shown = without_removed(&deployment, &format!("{stay}{gone}{differs} 3\n"));
         assert_eq!(shown, format!("{stay}{differs} NaN\n"));
+
+        let sample = |(metric, channel): (&'static str, &str)| MetricSample {
+            metric,
+            labels: [("channel".to_owned(), channel.to_owned())].into(),
+            value: 3.0,
+        };
+        let differs = metrics::VERIFY_DIFFERENT.name;
+        let samples = [("b", "orders"), ("c", "old"), (differs, "old")].map(sample);
+        let kept = samples_without_removed(&deployment, samples.into());
+        let kept = Vec::from_iter(kept.iter().map(|one| (one.metric, one.value.is_nan())));
+        assert_eq!(kept, [("b", false), (differs, true)]);
     }
 }
