@@ -3,6 +3,7 @@
 
 pub mod archive;
 pub mod archiver;
+pub mod arrival;
 pub mod binlog;
 pub mod board;
 pub mod caught;
@@ -20,6 +21,7 @@ pub mod ports;
 pub mod publisher;
 pub mod pulled;
 pub mod referee;
+pub mod repair;
 pub mod report;
 pub mod sink;
 pub mod site;

@@ -20,8 +20,8 @@ use std::time::Duration;
 use futures::FutureExt;
 use futures::future::{BoxFuture, join_all, try_join_all};
 use tokio::time::{Instant, sleep, sleep_until};
+use weft_actors::arrival::{ArrivalProbe, arrival};
 use weft_actors::board::Board;
-use weft_core::repair::BarrierState;
 use weft_core::scn::Scn;
 use weft_core::site::DirectionName;
 
@@ -36,33 +36,6 @@ const HOLD_LATER: Duration = Duration::from_secs(1);
 /// A given position is checked at its source only if the target has not reached it after this time.
 const CHECK_AFTER: Duration = Duration::from_millis(100);
 const UNEXPECTED_REPLY: &str = "a node sent an unexpected reply. Run the same release of Weft on all nodes";
-
-/// One direction, as [`arrival`] observes it.
-pub trait ArrivalProbe: Sync {
-    type Error;
-
-    /// The SCN that covers everything that the source has committed until now.
-    fn position(&self) -> BoxFuture<'_, Result<Option<Scn>, Self::Error>>;
-    /// Waits until the direction's watermark is at or after `wanted`, and returns it.
-    fn watermark(&self, wanted: Option<Scn>) -> BoxFuture<'_, Result<Option<Scn>, Self::Error>>;
-}
-
-/// Waits until the direction has applied everything up to `wanted`, and returns the position that it has passed. That is a
-/// later one if the source's primary has changed, because the changes may then have been captured again under later SCNs.
-///
-/// # Errors
-/// Those of the probe.
-pub async fn arrival<P: ArrivalProbe>(probe: &P, mut wanted: Option<Scn>) -> Result<Option<Scn>, P::Error> {
-    let mut seen_before = None;
-    loop {
-        let watermark = probe.watermark(wanted).await?;
-        match BarrierState::of(wanted, seen_before, watermark) {
-            BarrierState::Arrived => return Ok(wanted),
-            BarrierState::TipIsStale => (wanted, seen_before) = (probe.position().await?, watermark),
-            BarrierState::Behind => {}
-        }
-    }
-}
 
 /// The source does not have a transaction that the caller has seen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

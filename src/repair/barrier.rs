@@ -3,25 +3,21 @@
 use std::time::Duration;
 
 use futures::FutureExt;
-use futures::future::{BoxFuture, try_join_all};
+use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep_until};
+use weft_actors::arrival::{ArrivalProbe, SourceEpochs, arrival_everywhere, current_epochs};
 use weft_core::scn::Scn;
 use weft_core::site::DirectionName;
 
 use super::scope::TableScope;
 use super::sites::{RepairAnswer, RepairError, RepairRequest, RepairSites};
-use crate::barrier::ArrivalProbe;
 
 /// A node of an older release does not wait for progress before it replies.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// A direction is waited for as long as it gets on, and then so long.
 const STILL_MAX: Duration = Duration::from_secs(60);
 
-/// The SCN epoch of each direction's source, in the order of the scope's directions.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub struct SourceEpochs(Vec<Option<u32>>);
-
-/// So that nobody learns it only behind a comparison of hours.
+/// Fails at once if a direction is stopped, instead of after a comparison that takes hours.
 pub(super) async fn require_running(sites: &dyn RepairSites, scope: &TableScope) -> Result<(), RepairError> {
     for direction in &scope.directions {
         watermark(sites, scope, direction, None).await?;
@@ -31,29 +27,18 @@ pub(super) async fn require_running(sites: &dyn RepairSites, scope: &TableScope)
 
 /// Returns the epochs in which the changes arrived.
 pub async fn pass(sites: &dyn RepairSites, scope: &TableScope) -> Result<SourceEpochs, RepairError> {
-    let mut tips = Vec::new();
-    for _ in 0..scope.hops {
-        let all: Vec<_> = scope.directions.iter().map(|direction| arrival(sites, scope, direction)).collect();
-        tips = try_join_all(all).await?;
-    }
-    Ok(SourceEpochs(tips.iter().map(|tip| tip.map(|tip| tip.epoch)).collect()))
+    let probes = probes(sites, scope);
+    arrival_everywhere(&probes, scope.hops).await
 }
 
-/// The epochs now. If they are not those of the last barrier, a replica was promoted since, and it may lack changes that
-/// had arrived.
+/// See [`current_epochs`].
 pub(super) async fn epochs(sites: &dyn RepairSites, scope: &TableScope) -> Result<SourceEpochs, RepairError> {
-    let all: Vec<_> = scope.directions.iter().map(|direction| tip(sites, direction)).collect();
-    Ok(SourceEpochs(try_join_all(all).await?.iter().map(|tip| tip.map(|tip| tip.epoch)).collect()))
+    let probes = probes(sites, scope);
+    current_epochs(&probes).await
 }
 
-/// Returns the position of the source that the direction has reached.
-async fn arrival(
-    sites: &dyn RepairSites,
-    scope: &TableScope,
-    direction: &DirectionName,
-) -> Result<Option<Scn>, RepairError> {
-    let wanted = tip(sites, direction).await?;
-    crate::barrier::arrival(&TableProbe { sites, scope, direction }, wanted).await
+fn probes<'a>(sites: &'a dyn RepairSites, scope: &'a TableScope) -> Vec<TableProbe<'a>> {
+    scope.directions.iter().map(|direction| TableProbe { sites, scope, direction }).collect()
 }
 
 /// Observes a direction for one table. Other tables may be held, but it gives up if the direction does not run.

@@ -11,7 +11,7 @@
 //! | `barrier` | waits until what is under way has arrived |
 //! | `findings` | brings the result of any comparison to the status |
 //! | `keyless` | compares a table without a key, whose rows cannot be repaired |
-//! | `mend` | the rounds in which some keys are looked at, restated, and seen to be equal |
+//! | `mend` | connects the [rounds of a repair](weft_actors::repair) to the databases |
 
 pub mod barrier;
 pub mod findings;

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+pub use weft_actors::repair::rows::RepairKey;
+use weft_actors::repair::rows::key_text;
 
 /// Keys that are listed of a table: so many of those that are mended, and as many of the others.
 const LISTED_MAX: u64 = 100;
@@ -47,10 +49,6 @@ impl fmt::Display for OrderedKey {
             OrderedKey::Columns(columns) => f.write_str(&key_text(columns)),
         }
     }
-}
-
-fn key_text(columns: &BTreeMap<String, String>) -> String {
-    columns.iter().map(|(name, value)| format!("{name} = {value}")).collect::<Vec<_>>().join(", ")
 }
 
 /// One repair.
@@ -152,32 +150,6 @@ impl RepairTable {
         if alike <= LISTED_MAX {
             self.keys.push(key);
         }
-    }
-}
-
-/// A row that differed. Instances are given by their full names.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
-pub struct RepairKey {
-    /// The primary key's values by column.
-    pub key: BTreeMap<String, String>,
-    /// The instances that lack the row.
-    pub missing_at: Vec<String>,
-    /// The columns that differ from the row at the first instance.
-    pub columns: Vec<String>,
-    /// The instance that has the correct row. If it lacks the row, the row is deleted elsewhere. Null means that the
-    /// row is left unchanged.
-    pub right: Option<String>,
-    /// The instances at which the repair changes the row.
-    pub wrong: Vec<String>,
-    /// Which instance has the correct row and why, or what to do.
-    pub why: String,
-    pub repaired: bool,
-}
-
-impl RepairKey {
-    /// `id = 7, part = a`.
-    pub fn named(&self) -> String {
-        key_text(&self.key)
     }
 }
 

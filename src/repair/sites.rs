@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
+use weft_actors::repair::rows::{RestatedGroup, StoredRow};
 use weft_core::repair::LedgerTimes;
 use weft_core::scn::Scn;
 use weft_core::tables::TableName;
 use weft_core::verify::RowKey;
-use weft_core::version::Version;
 
 use crate::verify::VerifyError;
 use crate::verify::session::SideServer;
@@ -112,34 +112,6 @@ pub enum ComparisonResult {
     EqualRows { took: Duration },
     /// Some rows were repaired, and the others were not compared.
     Repaired,
-}
-
-/// What an instance has of a key.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StoredRow {
-    /// For the conflict log; None: there is no row.
-    pub json: Option<String>,
-    pub version: Option<Version>,
-}
-
-/// Rows that are restated in one transaction.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct RestatedGroup {
-    pub version: Version,
-    pub rows: Vec<RestatedRow>,
-    /// See [`TableSession::restate`](weft_mysql::apply::table_session::TableSession::restate).
-    pub clears: bool,
-    /// It may share its transaction with other such groups.
-    pub is_small: bool,
-}
-
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct RestatedRow {
-    pub key: RowKey,
-    /// Its version when it was judged.
-    pub judged: Option<Version>,
-    /// What other instances have in its place.
-    pub replaces: Vec<(String, StoredRow)>,
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -4,6 +4,7 @@ pub mod surplus;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use weft_actors::repair::rows::RowDelta;
 use weft_core::catalog::is_same_column;
 use weft_core::filter::transform::TableTransform;
 use weft_core::tables::TableName;
@@ -33,17 +34,6 @@ pub struct TableCopy {
     pub table: TableName,
     /// What is done to rows on their way from the first.
     pub transform: Option<TableTransform>,
-}
-
-/// A row beside the first instance's. Equal where two instances have the same.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum RowDelta {
-    Same,
-    Missing,
-    /// With the hashes of its columns.
-    Extra(TextRow),
-    /// The columns that differ, with their hashes.
-    Changed(BTreeMap<String, Option<String>>),
 }
 
 /// A session at each instance. All lists are in their order.

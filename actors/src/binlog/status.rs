@@ -51,6 +51,11 @@ pub fn clock_skew_us(written: Micros, committed: Micros) -> i64 {
     i64::try_from(behind_us).map_or(i64::MIN, |behind_us| -behind_us)
 }
 
+/// The error text for a request that needs everything that the instance has committed.
+pub fn capture_is_behind(instance: &str) -> String {
+    format!("Weft has not yet read the binlog of {instance} to its end. If this persists, check weft status")
+}
+
 impl SourceHealth {
     /// Whether no changes come into what this node keeps. Until something has failed, there is no `reason` for that.
     pub fn is_interrupted(&self) -> bool {

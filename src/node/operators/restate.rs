@@ -1,18 +1,21 @@
-//! What the node that serves an instance does for a repair, wherever that runs.
+//! Answers the requests of a repair at the node that serves an instance, and connects [`serving`] to the database.
 
 use std::time::Duration;
 
-use tokio::time::Instant;
-use weft_actors::binlog::args::ReplicatorArgs;
+use futures::FutureExt;
 use weft_actors::node::post::Post;
 use weft_actors::ports::{SourceError, TargetError};
+use weft_actors::repair::ports::{KeyAndJson, RepairCall, RepairSession};
+use weft_actors::repair::rows::RestatedGroup;
+use weft_actors::repair::serving;
 use weft_actors::report::status::Phase;
-use weft_core::repair::LedgerTimes;
+use weft_core::key_hash::KeyHash;
+use weft_core::scn::LogPosition;
 use weft_core::stop::StopCode;
 use weft_core::tables::TableName;
 use weft_core::verify::{RowKey, successors};
 use weft_mysql::apply::table_session::TableSession;
-use weft_mysql::apply::table_session::restate::RepairRecord;
+use weft_mysql::apply::table_session::restate::{KeyedRow, RepairRecord};
 
 use super::positions;
 use crate::admin::CommandError;
@@ -20,12 +23,8 @@ use crate::barrier::request::{BarrierReply, SeenCommits};
 use crate::node::peers::forward::{InstanceRequest, capture_is_behind, refused};
 use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
-use crate::repair::sites::{RepairAnswer, RepairRequest, RestatedGroup, StoredRow};
+use crate::repair::sites::{RepairAnswer, RepairRequest};
 
-/// For the ledger; rows may be locked meanwhile.
-const FENCE_TIMEOUT: Duration = Duration::from_secs(1);
-/// No further group is begun after this: whoever asked gives up after some seconds.
-const RESTATE_FOR: Duration = Duration::from_secs(1);
 /// A server that says nothing for so long loses the session, and with it the locks.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
@@ -95,35 +94,15 @@ async fn carry_out(
             }
         }
         RepairRequest::Look { table, keys } => {
-            let mut session = open(runtime, post).await?;
-            let rows = session.look(&table, &keys).await?;
-            // Releases the metadata lock, which would block DDL while the ledger is waited for.
-            session.commit().await?;
-            if let Some(capture) = capture {
-                tell_the_time(capture).await?;
-                fence(&mut session, capture).await?;
-            }
-            let version = |key| capture?.ledger.newest(&key);
-            let rows =
-                rows.into_iter().map(|row| StoredRow { version: version(row.key), json: row.json }).collect();
-            RepairAnswer::Looked(
-                rows,
-                capture.map(|capture| LedgerTimes::of(&capture.ledger.read())).unwrap_or_default(),
-            )
+            let session = open(runtime, post).await?;
+            let mut session = RestatingSession { session, table: &table, channel: "", who: "" };
+            let (rows, times) = serving::look(&mut session, capture, &keys).await?;
+            RepairAnswer::Looked(rows, times)
         }
         RepairRequest::Restate { channel, who, table, groups } => {
-            let (mut session, began, mut handled) = (open(runtime, post).await?, Instant::now(), 0);
-            if groups.iter().all(|group| group.is_small)
-                && restate(&mut session, source()?, (&channel, &who), &table, &groups).await?
-            {
-                handled = groups.len();
-            }
-            while handled < groups.len() && (handled == 0 || began.elapsed() < RESTATE_FOR) {
-                restate(&mut session, source()?, (&channel, &who), &table, &groups[handled..=handled])
-                    .await?;
-                handled += 1;
-            }
-            RepairAnswer::Handled(handled)
+            let session = open(runtime, post).await?;
+            let mut session = RestatingSession { session, table: &table, channel: &channel, who: &who };
+            RepairAnswer::Handled(serving::restate(&mut session, source()?, &groups).await?)
         }
     })
 }
@@ -160,49 +139,59 @@ pub(super) async fn open(runtime: &Runtime, post: &Post) -> Result<TableSession,
     TableSession::open(runtime.servers[&post.instance].primary().endpoint, &post.instance).await
 }
 
-/// Versions are chosen by the ledger's last heartbeat. There is none in a node's first second, and an old one behind a
-/// long outage, while the other sites' horizons may rise at any moment.
-async fn tell_the_time(capture: &ReplicatorArgs) -> Result<(), TargetError> {
-    if capture.heartbeat.is_some() {
-        let written = capture.source.writer.heartbeat(capture.clock.now()).await;
-        written.map_err(|error| TargetError::Unreachable(error.to_string()))?;
-    }
-    Ok(())
+/// A session for one table. The channel and the operator's name are only used in the conflict log.
+struct RestatingSession<'s> {
+    session: TableSession,
+    table: &'s TableName,
+    channel: &'s str,
+    who: &'s str,
 }
 
-/// Waits until the ledger has everything that the session's server has committed.
-async fn fence(session: &mut TableSession, capture: &ReplicatorArgs) -> Result<(), TargetError> {
-    let (server_id, position) = session.position().await?;
-    match capture.ledger.passed(server_id, position, FENCE_TIMEOUT).await {
-        true => Ok(()),
-        false => Err(TargetError::Unreachable(capture_is_behind(&capture.instance))),
-    }
-}
+impl RepairSession for RestatingSession<'_> {
+    type Held = KeyedRow;
 
-/// In one transaction; false: somebody else holds one of the rows. A group is left out where a row was written since it was
-/// judged, by an application or by this very request.
-async fn restate(
-    session: &mut TableSession,
-    capture: &ReplicatorArgs,
-    (channel, who): (&str, &str),
-    table: &TableName,
-    groups: &[RestatedGroup],
-) -> Result<bool, TargetError> {
-    let keys: Vec<RowKey> = groups.iter().flat_map(|group| &group.rows).map(|row| row.key.clone()).collect();
-    let Some(mut all) = session.hold(table, &keys).await? else { return Ok(false) };
-    fence(session, capture).await?;
-    for group in groups {
-        let held: Vec<_> = all.drain(..group.rows.len()).collect();
-        if held.iter().zip(&group.rows).any(|(held, row)| capture.ledger.newest(&held.key) > row.judged) {
-            continue;
+    fn key_of(held: &KeyedRow) -> KeyHash {
+        held.key
+    }
+
+    fn read<'a>(&'a mut self, keys: &'a [RowKey]) -> RepairCall<'a, Vec<KeyAndJson>, TargetError> {
+        async move {
+            let rows = self.session.look(self.table, keys).await?;
+            // Releases the metadata lock, which would block DDL while the ledger is waited for.
+            self.session.commit().await?;
+            Ok(rows.into_iter().map(|row| (row.key, row.json)).collect())
         }
-        session.restate(&held, group.version, group.clears).await?;
-        for (held, row) in held.iter().zip(&group.rows) {
-            for (at, other) in &row.replaces {
-                let (replaced, kept) = ((other.json.as_deref(), other.version), (held, row.judged));
-                session.record(table, RepairRecord { channel, who, at, replaced, kept }).await?;
+        .boxed()
+    }
+
+    fn position(&mut self) -> RepairCall<'_, (u32, LogPosition), TargetError> {
+        self.session.position().boxed()
+    }
+
+    fn hold<'a>(&'a mut self, keys: &'a [RowKey]) -> RepairCall<'a, Option<Vec<KeyedRow>>, TargetError> {
+        self.session.hold(self.table, keys).boxed()
+    }
+
+    fn restate<'a>(
+        &'a mut self,
+        held: &'a [KeyedRow],
+        group: &'a RestatedGroup,
+    ) -> RepairCall<'a, (), TargetError> {
+        let (table, channel, who) = (self.table, self.channel, self.who);
+        async move {
+            self.session.restate(held, group.version, group.clears).await?;
+            for (held, row) in held.iter().zip(&group.rows) {
+                for (at, other) in &row.replaces {
+                    let (replaced, kept) = ((other.json.as_deref(), other.version), (held, row.judged));
+                    self.session.record(table, RepairRecord { channel, who, at, replaced, kept }).await?;
+                }
             }
+            Ok(())
         }
+        .boxed()
     }
-    session.commit().await.map(|()| true)
+
+    fn commit(&mut self) -> RepairCall<'_, (), TargetError> {
+        self.session.commit().boxed()
+    }
 }

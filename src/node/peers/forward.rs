@@ -4,6 +4,7 @@ use std::future::Future;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+pub use weft_actors::binlog::status::capture_is_behind;
 use weft_actors::ports::CallError;
 
 use crate::admin::CommandError;
@@ -119,11 +120,6 @@ pub fn refused(detail: String) -> CommandError {
 /// Why a request for the instance cannot be forwarded.
 pub fn unserved(instance: &str) -> String {
     format!("no reachable node serves {instance} at the moment. Check its site in weft status, and try again")
-}
-
-/// Why a request cannot be answered that needs everything that the instance has committed.
-pub fn capture_is_behind(instance: &str) -> String {
-    format!("Weft has not yet read the binlog of {instance} to its end. If this persists, check weft status")
 }
 
 /// The runtime has no connection settings for the instance.
