@@ -7,6 +7,7 @@
 //! | `captured` | the replicator or the follower of an instance, and what readers get of it |
 //! | `direction` | a direction into an instance |
 //! | `fill` | copies a table's rows through a direction |
+//! | `referee` | the conflict resolver of an instance |
 //! | `facts` | what the node tells the others, and what the leader of its site plans on |
 //! | `progress` | what an instance's heartbeats say about the directions into it |
 //! | `supervisor` | keeps the actors of a post alive |
@@ -17,6 +18,7 @@ pub mod facts;
 pub mod fill;
 pub mod post;
 pub mod progress;
+pub mod referee;
 pub mod seat;
 pub mod supervisor;
 #[cfg(test)]

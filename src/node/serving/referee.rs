@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures::FutureExt;
-use ractor::Actor;
 use rustls::RootCertStore;
 use tokio::sync::Semaphore;
-use weft_actors::node::supervisor::{Child, ChildKind};
-use weft_actors::referee::actor::{Referee, RefereeMetrics, SESSIONS_MAX};
+use weft_actors::node::referee::child;
+use weft_actors::node::supervisor::Child;
+use weft_actors::referee::actor::{RefereeMetrics, SESSIONS_MAX};
 use weft_actors::referee::args::{Asking, ChannelRule, LateHomeRules, RefereeArgs};
 use weft_core::filter::referee::{PureRule, Rule};
 use weft_core::instance::InstanceId;
@@ -108,19 +107,5 @@ fn pure(deployment: &Deployment, plain: &PlainRule) -> PureRule {
             });
             PureRule::SitePriority(ranks.collect())
         }
-    }
-}
-
-fn child(args: Arc<RefereeArgs>) -> Child {
-    let dead = args.clone();
-    Child {
-        kind: ChildKind::Referee,
-        name: args.instance.clone(),
-        tell_dead: Arc::new(move |_, after| dead.metrics.unheard(after)),
-        start: Arc::new(move |supervisor| {
-            let args = args.clone();
-            async move { Ok(Actor::spawn_linked(None, Referee, args, supervisor).await?.0.get_cell()) }
-                .boxed()
-        }),
     }
 }

@@ -1,7 +1,6 @@
 //! The statements that the target has run recently.
 
 use weft_core::ddl::history::{PAIRED_WITHIN_US, TableHistory};
-use weft_core::instance::InstanceId;
 use weft_core::moment::Moment;
 use weft_core::tables::TableName;
 use weft_core::time::Micros;
@@ -19,9 +18,5 @@ pub(super) fn history_of(
 ) -> TableHistory {
     let Some(buffer) = holding.history.as_deref() else { return TableHistory::default() };
     let since = committed_by(buffer, Moment::Time(time.minus(PAIRED_WITHIN_US))).ok().flatten();
-    TableHistory::of(
-        &buffer.catalog(),
-        (InstanceId::of(&args.target_name), since.unwrap_or_default()),
-        tables,
-    )
+    TableHistory::of(&buffer.catalog(), (args.apply.target, since.unwrap_or_default()), tables)
 }
