@@ -333,3 +333,51 @@ fn without_the_floor_of_relays_changes_come_too_late() {
 fn where_channels_close_or_open_rings_what_was_on_its_way_is_lost() {
     is_seen(Mutation::NoRingRule, Scene::Conflicts, Shape::Changing, &[Broken::Lost, Broken::SitesDiffer]);
 }
+
+#[test]
+fn one_way_every_ddl_statement_runs_once_and_in_order_with_the_rows() {
+    let situations =
+        [StatementRan, StatementRefused, StatementInterrupted, TablesHeld, HoldPassed, TablesRejoined];
+    holds(Scene::Ddl, &[Shape::OneWay], 3, &situations);
+}
+
+#[test]
+fn two_sites_that_both_alter_tables_end_with_the_same_definitions() {
+    holds(Scene::Ddl, &[Shape::Pair], 3, &[StatementRan, StatementAtBothSites, HoldPassed, TablesRejoined]);
+}
+
+#[test]
+fn ddl_reaches_each_of_three_sites_once() {
+    holds(Scene::Ddl, &[Shape::Chain, Shape::Mesh], 2, &[StatementRan, TablesRejoined]);
+}
+
+#[test]
+fn without_its_record_an_interrupted_ddl_statement_runs_again() {
+    is_seen(Mutation::NoDdlLog, Scene::Ddl, Shape::OneWay, &[Broken::StatementRepeated]);
+}
+
+#[test]
+fn a_held_table_queue_that_starts_too_late_loses_its_statement() {
+    is_seen(
+        Mutation::LateQueues,
+        Scene::Ddl,
+        Shape::OneWay,
+        &[Broken::DefinitionsDiffer, Broken::StatementOutOfOrder],
+    );
+}
+
+#[test]
+fn a_pair_keeps_the_rows_that_its_conflict_rule_prefers() {
+    let situations = [ConflictUpheld, ConflictOverturned, ConflictSuperseded, WebhookDecided, ContestChecked];
+    holds(Scene::Rules, &[Shape::Pair], 4, &situations);
+}
+
+#[test]
+fn a_mesh_keeps_the_rows_that_its_conflict_rule_prefers() {
+    holds(Scene::Rules, &[Shape::Mesh], 2, &[ConflictOverturned, ContestChecked]);
+}
+
+#[test]
+fn if_the_preferred_row_is_not_written_the_last_write_stays() {
+    is_seen(Mutation::NoRuledRows, Scene::Rules, Shape::Pair, &[Broken::WrongWinner]);
+}

@@ -124,6 +124,29 @@ pub enum Situation {
     OrphanNoted,
     /// No correction came for such a row, so that its site had to write.
     OrphanSettled,
+    /// A target ran a DDL statement of its source.
+    StatementRan,
+    /// It refused one, because the table was in use or would have been locked.
+    StatementRefused,
+    /// A direction found that a statement had been started, and did not know whether it had run.
+    StatementInterrupted,
+    /// Administrators ran the same statement at both sites, and Weft recognized that.
+    StatementAtBothSites,
+    /// Tables were moved to a held-table queue.
+    TablesHeld,
+    /// An operator passed a statement that was held.
+    HoldPassed,
+    /// Held tables caught up, and returned to the main line.
+    TablesRejoined,
+    /// The conflict resolver closed a conflict with this ruling.
+    ConflictUpheld,
+    ConflictOverturned,
+    ConflictSuperseded,
+    ConflictAbandoned,
+    /// The webhook named a winner.
+    WebhookDecided,
+    /// Several sites inserted a row at the same moment, and the oracle checked which one was kept.
+    ContestChecked,
 }
 
 thread_local! {

@@ -45,4 +45,10 @@ pub enum Mutation {
     NoRestrictKeys,
     /// Marks lose the rows that are restated because their parent has survived a removal.
     NoRestatements,
+    /// A target keeps no record of the DDL statements that it has run.
+    NoDdlLog,
+    /// A new held-table queue starts after the statement for which it was created.
+    LateQueues,
+    /// The deciding site closes conflicts without writing the rows that the rule prefers.
+    NoRuledRows,
 }

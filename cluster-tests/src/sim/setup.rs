@@ -1,12 +1,16 @@
 //! What kind of run a seed is: sites and their channels, the load, the faults.
 
+mod ddl_and_rules;
+
 use std::time::Duration;
 
 use clap::ValueEnum;
 use rand::Rng;
 use rand::rngs::StdRng;
 use weft_core::delivery::Consistency;
+use weft_core::filter::referee::Rule;
 
+use self::ddl_and_rules::{BASE_SCENES, DdlSetup};
 use super::mutation::Mutation;
 use super::schema::ModelKey;
 use super::topology::Shape;
@@ -42,11 +46,19 @@ pub enum Scene {
     Merge,
     /// The tables have foreign keys whose cascades are not logged, in one of the other scenes. It runs only if it is asked for.
     ForeignKeys,
+    /// Tables are altered and held while applications write. It runs only if it is asked for.
+    Ddl,
+    /// The first site decides conflicts by a column, by site priority or by a webhook. It runs only if it is asked for.
+    Rules,
 }
 
 impl Scene {
     fn has_one_node(self) -> bool {
         !matches!(self, Scene::Cluster | Scene::TakeOver | Scene::TwoOwners | Scene::Overtaken)
+    }
+
+    fn runs_only_on_request(self) -> bool {
+        matches!(self, Scene::ForeignKeys | Scene::Ddl | Scene::Rules)
     }
 
     /// The shapes that a seed chooses from.
@@ -58,8 +70,8 @@ impl Scene {
             // Who joins does not know the versions of what it begins with: its clock must have passed them.
             Scene::Clocks => &[Pair, Pair, Mesh, Chain, LongChain, Star, Tail],
             Scene::Conflicts | Scene::Window => &[Pair, Mesh, Chain, LongChain, Star, Tail, Changing],
-            Scene::Merge => &[Pair, Mesh],
-            Scene::Gap | Scene::ForeignKeys => &[OneWay, Pair, Pair, Mesh, Chain],
+            Scene::Merge | Scene::Rules => &[Pair, Mesh],
+            Scene::Gap | Scene::ForeignKeys | Scene::Ddl => &[OneWay, Pair, Pair, Mesh, Chain],
             Scene::Copy => &[OneWay, OneWay, Pair, Chain],
             Scene::Crashes | Scene::Failover | Scene::Refill => {
                 &[OneWay, Pair, Pair, Mesh, Chain, LongChain, Star, Tail, Changing]
@@ -119,6 +131,10 @@ pub(super) struct Setup {
     pub foreign_keys: Vec<ModelKey>,
     /// Now and then they delete a row with `foreign_key_checks = 0`.
     pub skips_checks: bool,
+    /// Some if the channels replicate DDL.
+    pub ddl: Option<DdlSetup>,
+    /// Some if conflicts are decided by another rule than last-write-wins.
+    pub rule: Option<Rule>,
     /// Of each site.
     pub nodes: usize,
     /// Instances of each site. Those of one number replicate to each other.
@@ -181,13 +197,15 @@ pub(super) fn one_of<T: Copy>(rng: &mut StdRng, values: &[T]) -> T {
 impl Setup {
     pub fn draw(rng: &mut StdRng, options: RunOptions) -> Setup {
         let fits = |scene: &Scene| {
-            *scene != Scene::ForeignKeys && options.shape.is_none_or(|shape| scene.shapes().contains(&shape))
+            !scene.runs_only_on_request() && options.shape.is_none_or(|shape| scene.shapes().contains(&shape))
         };
         let scenes: Vec<Scene> = Scene::value_variants().iter().copied().filter(fits).collect();
         let scene = options.scene.unwrap_or_else(|| one_of(rng, &scenes));
         let shape = options.shape.unwrap_or_else(|| one_of(rng, scene.shapes()));
         let (merges, is_linked) = (scene == Scene::Merge, scene == Scene::ForeignKeys);
         let scene = if merges || is_linked { one_of(rng, &MIXED_IN) } else { scene };
+        let scene =
+            if matches!(scene, Scene::Ddl | Scene::Rules) { one_of(rng, &BASE_SCENES) } else { scene };
         let apart = shape != Shape::OneWay && !merges && !is_linked && rng.random_bool(0.15);
         let is_storm = rng.random_bool(0.33);
         let mut setup = Setup {
@@ -197,6 +215,8 @@ impl Setup {
             merges,
             foreign_keys: if is_linked { ModelKey::draw_all(rng) } else { Vec::new() },
             skips_checks: is_linked && rng.random_bool(0.3),
+            ddl: None,
+            rule: None,
             nodes: 1,
             groups: 1,
             tick_ms: 5,
@@ -237,6 +257,7 @@ impl Setup {
         let has_followers = matches!(scene, Scene::Cluster | Scene::TakeOver) && setup.nodes > 2;
         setup.loses_racks |=
             setup.fails_over || has_followers && !setup.may_apply_again() && rng.random_bool(0.4);
+        setup.add_ddl_or_rule(options.scene, rng);
         setup
     }
 
@@ -266,7 +287,7 @@ impl Setup {
                     self.consistency = Consistency::Transaction;
                 }
             }
-            Scene::Crashes | Scene::Merge | Scene::ForeignKeys => {}
+            Scene::Crashes | Scene::Merge | Scene::ForeignKeys | Scene::Ddl | Scene::Rules => {}
             Scene::Copy => (self.eras, self.apart) = (10, false),
             Scene::Clocks => {
                 // A node that starts takes its clock for right until it has stored a horizon, which waits for the floor of each relay.

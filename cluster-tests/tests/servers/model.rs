@@ -400,7 +400,7 @@ impl Both {
     fn on_model(&self, model: &mut Database, session: SessionId) {
         let result = match self {
             Both::Mark(epoch) => {
-                let of = MarkId { source: 0, shard: 0 };
+                let of = MarkId { source: 0, line: None, shard: 0 };
                 model.write_mark(session, of, Epoch(*epoch), &mark(*epoch), true).map(|_| ())
             }
             Both::Insert(id) => model.insert(session, WITH_UNIQUE, Row { id: *id, unique: 0, value: 0 }),

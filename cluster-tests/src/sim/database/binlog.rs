@@ -1,5 +1,8 @@
 //! The binlog: transactions in the order of their commits.
 
+pub mod conflict_log;
+pub mod ddl;
+
 use std::collections::BTreeSet;
 
 use weft_core::filter::verdict::Verdict;
@@ -12,6 +15,8 @@ use weft_core::sink::step::ConflictRecord;
 use weft_core::time::Micros;
 use weft_core::version::Version;
 
+use self::conflict_log::ConflictLogWrite;
+use self::ddl::{AddIndex, HoldingWrite};
 use super::{Database, Denied, MarkId, SessionId};
 use crate::sim::row::{Row, RowPlace, TableId};
 
@@ -48,6 +53,11 @@ pub enum BinlogEvent {
         local: Option<Version>,
         verdict: Verdict,
     },
+    /// A DDL statement. It is the only event of its entry.
+    Statement(AddIndex),
+    Holding(HoldingWrite),
+    /// Only the site that decides conflicts by a rule writes these.
+    ConflictLog(ConflictLogWrite),
 }
 
 /// A transaction of the binlog.
@@ -102,7 +112,7 @@ impl Database {
         self.binlog.push(Logged { gtid, end: self.position, time, events, foreign });
     }
 
-    /// `weft.conflict` is read by the oracle alone, so the binlog is all there is of it.
+    /// Records a conflict for the oracles. The conflict resolver reads [`Database::conflict_log`] instead.
     ///
     /// # Errors
     /// Gone.

@@ -6,6 +6,8 @@
 
 use std::ops::Bound;
 
+use weft_core::hold::line::LineId;
+
 use super::{Database, Denied, SessionId};
 use crate::sim::row::TableId;
 
@@ -16,7 +18,8 @@ pub type Entry = (u16, u16);
 pub enum IndexId {
     Primary(TableId),
     Unique(TableId),
-    Marks,
+    /// The marks of main lines, or of one held-table queue.
+    Marks(Option<LineId>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -149,7 +152,7 @@ impl Database {
             IndexId::Unique(table) => {
                 self.secondary[usize::from(table)].range(..entry).next_back().map(|(entry, _)| *entry)
             }
-            IndexId::Marks => None,
+            IndexId::Marks(_) => None,
         }
     }
 
@@ -165,7 +168,7 @@ impl Database {
             IndexId::Unique(table) => {
                 self.secondary[usize::from(table)].range(entry..).next().map(|(entry, _)| *entry)
             }
-            IndexId::Marks => None,
+            IndexId::Marks(_) => None,
         }
     }
 
@@ -176,7 +179,7 @@ impl Database {
                 let above = (Bound::Excluded(entry), Bound::Unbounded);
                 self.secondary[usize::from(table)].range(above).next().map(|(entry, _)| *entry)
             }
-            IndexId::Primary(_) | IndexId::Marks => self.entry_from(index, (entry.0.saturating_add(1), 0)),
+            IndexId::Primary(_) | IndexId::Marks(_) => self.entry_from(index, (entry.0.saturating_add(1), 0)),
         }
     }
 }

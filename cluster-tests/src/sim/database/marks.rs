@@ -34,7 +34,7 @@ impl Database {
         fenced: bool,
     ) -> Result<bool, Denied> {
         self.session(session)?;
-        self.lock_record(session, IndexId::Marks, (of.source, of.shard), Mode::Exclusive)?;
+        self.lock_record(session, IndexId::Marks(of.line), (of.source, of.shard), Mode::Exclusive)?;
         let body = mark.encode();
         let stored = self.marks.entry(of).or_insert(StoredMark {
             epoch: Epoch(0),
@@ -60,7 +60,7 @@ impl Database {
     /// Waits, or gone.
     pub fn lock_mark(&mut self, session: SessionId, of: MarkId) -> Result<Option<StoredMark>, Denied> {
         self.session(session)?;
-        self.lock_record(session, IndexId::Marks, (of.source, of.shard), Mode::Exclusive)?;
+        self.lock_record(session, IndexId::Marks(of.line), (of.source, of.shard), Mode::Exclusive)?;
         Ok(self.marks.get(&of).cloned())
     }
 

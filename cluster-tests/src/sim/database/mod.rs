@@ -17,12 +17,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::row::{LINKED, Row, RowPlace, TableId};
 
-pub use binlog::{BinlogEvent, Logged};
+pub use binlog::{BinlogEvent, Logged, conflict_log, ddl};
 pub use locks::{Entry, IndexId, Mode, What};
 pub use marks::StoredMark;
 pub use server::LOG_BASE;
 
 use locks::Lock;
+use weft_core::hold::line::LineId;
 use weft_core::key_hash::KeyHash;
 use weft_core::scn::LogPosition;
 use weft_core::sink::merge::Credit;
@@ -33,6 +34,8 @@ use weft_core::time::Micros;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MarkId {
     pub source: u16,
+    /// The held-table queue that the mark belongs to. None is the main line.
+    pub line: Option<LineId>,
     pub shard: u16,
 }
 
@@ -68,6 +71,8 @@ pub struct Database {
     sessions: BTreeMap<SessionId, Session>,
     next_session: SessionId,
     owner_locks: BTreeMap<MarkId, SessionId>,
+    /// The session that last took the named lock for DDL on each table.
+    statement_locks: BTreeMap<TableId, SessionId>,
     pub marks: BTreeMap<MarkId, StoredMark>,
     credits: BTreeMap<KeyHash, Credit>,
     /// What a dump brought that was loaded: in the server and its replicas, and in no binlog of theirs.
@@ -115,6 +120,7 @@ impl Default for Database {
             sessions: BTreeMap::new(),
             next_session: 1,
             owner_locks: BTreeMap::new(),
+            statement_locks: BTreeMap::new(),
             marks: BTreeMap::new(),
             credits: BTreeMap::new(),
             loaded: Vec::new(),

@@ -9,6 +9,7 @@ use weft_core::flavour::Flavour;
 use weft_core::gtid::{Gtid, GtidPosition, MariaDbGtid};
 use weft_core::scn::LogPosition;
 
+use super::ddl::HoldingWrite;
 use super::{BinlogEvent, Database, Logged, StoredMark};
 
 /// Names of binlog files without the number, at every server.
@@ -152,7 +153,13 @@ impl Database {
                 }
                 BinlogEvent::Unlogged { table, before, after } => self.put(*table, before.id, *after),
                 BinlogEvent::Credit(key, credit) => self.put_credit(*key, credit.clone()),
+                BinlogEvent::Holding(HoldingWrite::Line { source, id, row: None }) => {
+                    self.drop_line_marks(*source, *id)
+                }
                 BinlogEvent::Unchecked
+                | BinlogEvent::Statement(_)
+                | BinlogEvent::Holding(_)
+                | BinlogEvent::ConflictLog(_)
                 | BinlogEvent::Orphan(_)
                 | BinlogEvent::LostWithParent(_)
                 | BinlogEvent::Heartbeat(_)

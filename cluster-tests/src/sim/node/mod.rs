@@ -1,5 +1,6 @@
 //! A Weft node as its process is: the real group, plan, seat and posts, on ports of the simulation.
 
+mod ddl_and_rules;
 pub mod disk;
 mod gossip;
 mod host;
@@ -48,6 +49,8 @@ pub struct NodeSetup {
     pub everyone: Vec<String>,
     /// Of its site, by group.
     pub instances: Vec<Instance>,
+    /// The instances of all sites.
+    pub all_instances: Vec<Instance>,
     /// Whose rows it copies into its own.
     pub fills_from: Option<Instance>,
     pub net: Net,

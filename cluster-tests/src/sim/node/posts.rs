@@ -67,7 +67,7 @@ impl NodeSetup {
         }
     }
 
-    fn way(&self, instance: &Instance) -> ServerRoute {
+    pub(super) fn way(&self, instance: &Instance) -> ServerRoute {
         let (net, setup) = (self.net.clone(), self.setup.clone());
         ServerRoute { net, node: self.name.as_str().into(), instance: instance.clone(), setup }
     }
@@ -88,8 +88,8 @@ impl NodeSetup {
         Post {
             instance: instance.name.to_string(),
             directions: directions.collect(),
+            referee: self.resolver(instance, captured.as_deref()),
             captured,
-            referee: None,
             role: watch::Sender::new(Role::Rest),
             looked: Board::default(),
         }
@@ -178,6 +178,9 @@ impl NodeSetup {
             false => own.peers.clone(),
         };
         let paused = watch::Sender::new(false);
+        let cascades = self.cascades(source.site, place);
+        let server =
+            Arc::new(ModelTarget::new(self.way(target), source, cascades, store.clone(), ledger.clone()));
         let args = DirectionArgs {
             metrics: DirectionMetrics::new(&channel, from, &target.name),
             trace: DirectionTrace::default(),
@@ -187,7 +190,7 @@ impl NodeSetup {
             limit: RateLimit::default(),
             replica_lag_max: None,
             copy: Arc::default(),
-            holding: None,
+            holding: self.holding((source, place), server.clone(), captured),
             check_start: None,
             schedule: ScheduleConfig {
                 consistency: setup.consistency,
@@ -207,7 +210,7 @@ impl NodeSetup {
                 source: source.id(),
                 target: place.id(),
                 began_apart: false,
-                decides: false,
+                decides: setup.rule_at(place.site).is_some(),
                 merging: match (setup.merges, place.site) {
                     (false, _) => Merging::No,
                     (true, 0) => Merging::Here(place.id(), Arc::new(Sums::new(["shop.plain.value"]))),
@@ -218,13 +221,7 @@ impl NodeSetup {
             },
             batch_rows_max: setup.batch_rows,
             fence_timeout: Duration::from_secs(2),
-            target: Arc::new(ModelTarget::new(
-                self.way(target),
-                source,
-                self.cascades(source.site, place),
-                store.clone(),
-                ledger.clone(),
-            )),
+            target: server,
             ledger,
             pulls: Arc::new(move |PullFrom { after, renews_to, receipts }| {
                 puller::spawn(peers.clone(), PullerConfig { after, renews_to, receipts, ..puller.clone() })

@@ -45,8 +45,10 @@ impl BinlogOracle {
         let (binlog, mut news) = (&server.database.binlog, Vec::new());
         let seen = std::mem::replace(&mut self.seen, binlog.len());
         for (logged, at) in binlog[seen..].iter().zip(seen..).filter(|(logged, _)| !logged.is_heartbeat()) {
-            // A merged row brings values again, and so does one that follows its parent.
-            for value in values(logged).filter(|_| !setup.merges && !setup.is_linked()) {
+            // A value comes again with a merged row, a row that follows its parent, and a row that a rule restores.
+            for value in
+                values(logged).filter(|_| !setup.merges && !setup.is_linked() && setup.rule.is_none())
+            {
                 if let Some(first) = self.values.insert(value, at) {
                     let how = if binlog[first].foreign { "twice" } else { "back" };
                     return Err(Failure::new(Broken::Repeated, format!("{value} came {how} to {name}")));
@@ -146,7 +148,10 @@ fn one_way(setup: &Setup, source: &Database, target: &Database) -> Result<(), Fa
 /// Every transaction of the site's own is in one transaction at each other site, as far as its rows
 /// are there at all (what later transactions of the same batch overwrote is not).
 fn whole(setup: &Setup, databases: &[(usize, &Database)], site: usize) -> Result<(), Failure> {
-    if setup.consistency == Consistency::Row {
+    // Holding one table splits transactions, unless their order must be kept.
+    if setup.consistency == Consistency::Row
+        || setup.ddl.is_some() && setup.consistency != Consistency::Ordered
+    {
         return Ok(());
     }
     let local = databases.iter().find(|(one, _)| *one == site).expect("asked for one of them").1;

@@ -100,7 +100,7 @@ impl FrameOracle {
             self.before_gap = self.before_gap.max(gtid.sequence as usize);
         }
         self.newest = self.newest.max(scn);
-        if frames[0].rows().is_some() {
+        if matches!(frames[0].header.body, Body::Rows(_) | Body::Ddl(_)) {
             self.newest_change = self.newest_change.max(scn);
         }
         let Some(known) = self.frames.get(&(gtid.server_id, gtid.sequence)) else {

@@ -8,14 +8,18 @@
 //! | `records` | the writes that lost, and what the sites have of them in `weft.conflict` |
 //! | `gaps` | the same for writes that nobody captured |
 //! | `families` | orphans, and the writes that were lost in tables with foreign keys |
+//! | `ddl` | how often each DDL statement runs, and its order among the rows |
+//! | `rules` | which row a conflict rule keeps |
 //! | `binlogs` | what the databases commit |
 //! | `stops` | why a capture or a direction says that it stands still |
 
 pub(super) mod binlogs;
+pub(super) mod ddl;
 pub(super) mod families;
 pub(super) mod frames;
 pub(super) mod gaps;
 mod records;
+pub(super) mod rules;
 pub(super) mod serving;
 pub(super) mod stops;
 pub(super) mod versions;
@@ -67,6 +71,14 @@ pub enum Broken {
     ClaimsTooMuch,
     /// Rows were decided by a ledger that had not read the server's binlog.
     StaleLedger,
+    /// A DDL statement ran twice at one site.
+    StatementRepeated,
+    /// A row was applied on the wrong side of a DDL statement.
+    StatementOutOfOrder,
+    /// A table is defined differently at two sites.
+    DefinitionsDiffer,
+    /// The sites have kept another row than the conflict rule prefers.
+    WrongWinner,
 }
 
 /// What an oracle saw.

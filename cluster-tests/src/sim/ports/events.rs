@@ -1,12 +1,16 @@
 //! The model database's binlog as the bytes of events, as MariaDB sends them to a replica without checksums.
 
+mod own_tables;
+
 use weft_core::binlog::event::{CHECKSUM_BYTES, EventHeader, EventType, FLAG_ARTIFICIAL, HEADER_BYTES};
 use weft_core::binlog::resume::log_name;
 use weft_core::binlog::rows::NO_FOREIGN_KEY_CHECKS;
+use weft_core::filter::referee::Ruling;
 use weft_core::mark::{Epoch, Mark};
 use weft_core::scn::LogPosition;
 use weft_core::time::Micros;
 
+use crate::sim::database::conflict_log::ConflictLogWrite;
 use crate::sim::database::{BinlogEvent, LOG_BASE, Logged, MarkId};
 use crate::sim::row::{self, LINKED, Row, TableId, UNIQUE_BIT};
 use crate::sim::topology::InstancePlace;
@@ -18,6 +22,9 @@ const BLOB: u8 = 252;
 /// Event types that the format description event tells of.
 const TYPES: usize = 171;
 const ENDS_STATEMENT: u8 = 1;
+/// Flags of a GTID event.
+const STANDALONE: u8 = 1;
+const TRANSACTIONAL: u8 = 4;
 /// The flags of a rows event follow its table id.
 const FLAGS_AT: usize = HEADER_BYTES + 6;
 
@@ -89,8 +96,16 @@ pub fn transaction(place: InstancePlace, server_id: u32, logged: &Logged) -> Vec
     let commit = Head { second: (committed.0 / 1_000_000) as u32, ..within };
     let mut gtid = logged.gtid.sequence.to_le_bytes().to_vec();
     gtid.extend(logged.gtid.domain.to_le_bytes());
-    gtid.extend([4, 0, 0, 0, 0, 0, 0]);
+    gtid.extend([if logged.statement().is_some() { STANDALONE } else { TRANSACTIONAL }, 0, 0, 0, 0, 0, 0]);
     let mut events = vec![commit.event(EventType::Gtid, 0, &gtid)];
+    if let Some(statement) = logged.statement() {
+        events.push(query(
+            Head { log_pos: end, ..commit },
+            &row::name(statement.table).schema,
+            &statement.text,
+        ));
+        return events;
+    }
     for (at, event) in logged.events.iter().enumerate() {
         events.extend(match event {
             BinlogEvent::Row { table, before, after } => {
@@ -104,8 +119,21 @@ pub fn transaction(place: InstancePlace, server_id: u32, logged: &Logged) -> Vec
             }
             BinlogEvent::Mark { epoch, mark, of } => self::mark(within, place, *of, *epoch, mark),
             BinlogEvent::Heartbeat(written) => heartbeat(within, &place.name(), *written),
+            BinlogEvent::ConflictLog(ConflictLogWrite::Close {
+                key,
+                ruling: Ruling::Overturned,
+                stands_for,
+                ..
+            }) => own_tables::overturned(within, *key, *stands_for),
+            BinlogEvent::Statement(_) => unreachable!("a statement is the only event of its entry"),
+            // A server logs no transaction without rows.
+            BinlogEvent::Holding(_) | BinlogEvent::ConflictLog(_) if at == 0 => {
+                own_tables::unread_row(within)
+            }
             // They say nothing to a reader.
             BinlogEvent::Credit(..)
+            | BinlogEvent::Holding(_)
+            | BinlogEvent::ConflictLog(_)
             | BinlogEvent::Conflict { .. }
             | BinlogEvent::Unchecked
             | BinlogEvent::Orphan(_)
@@ -119,6 +147,16 @@ pub fn transaction(place: InstancePlace, server_id: u32, logged: &Logged) -> Vec
         &logged.gtid.sequence.to_le_bytes(),
     ));
     events
+}
+
+/// A statement of a session that has no settings of its own.
+fn query(head: Head, schema: &str, statement: &str) -> Vec<u8> {
+    let mut body = vec![0; 8];
+    body.extend([schema.len() as u8, 0, 0, 0, 0]);
+    body.extend(schema.bytes());
+    body.push(0);
+    body.extend(statement.bytes());
+    head.event(EventType::Query, 0, &body)
 }
 
 /// Table map and rows event that insert a row.
@@ -147,7 +185,8 @@ fn row(head: Head, table: TableId, before: Option<Row>, after: Option<Row>) -> [
 fn mark(head: Head, place: InstancePlace, of: MarkId, epoch: Epoch, mark: &Mark) -> [Vec<u8>; 2] {
     let mut image = vec![0];
     let source = InstancePlace::of(of.source.into());
-    for text in [place.channel(source.site), source.name()] {
+    let name = of.line.map_or_else(|| place.channel(source.site), |line| line.to_string());
+    for text in [name, source.name()] {
         image.extend((text.len() as u16).to_le_bytes());
         image.extend(text.bytes());
     }
@@ -188,16 +227,17 @@ fn table_map(
     body.extend(types);
     body.push(meta.len() as u8);
     body.extend(meta);
-    body.push(nullable);
+    body.extend(std::iter::repeat_n(nullable, types.len().div_ceil(8)));
     head.event(EventType::TableMap, 0, &body)
 }
 
 fn rows(head: Head, kind: EventType, table: u8, columns: u8, images: &[u8]) -> Vec<u8> {
     let mut body = vec![table, 0, 0, 0, 0, 0, ENDS_STATEMENT, 0, columns];
-    let all = 0xff >> (8 - columns);
-    body.push(all);
+    let all: Vec<u8> =
+        (0..columns).step_by(8).map(|first| u8::MAX >> (8 - (columns - first).min(8))).collect();
+    body.extend(&all);
     if kind == EventType::UpdateRowsV1 {
-        body.push(all);
+        body.extend(&all);
     }
     body.extend(images);
     head.event(kind, 0, &body)

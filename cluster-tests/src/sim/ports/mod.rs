@@ -1,7 +1,9 @@
 //! An instance as the actors see it: what `weft-mysql` is for a real server.
 
 mod cascade;
+pub mod conflict_log;
 pub mod copy;
+pub mod ddl;
 mod dump;
 mod events;
 pub mod lossy;
@@ -13,7 +15,9 @@ pub mod target;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::database::SessionId;
+use weft_actors::ports::TargetError;
+
+use super::database::{Database, SessionId};
 use super::instance::{Instance, ModelServer};
 use super::net::Net;
 use super::setup::Setup;
@@ -41,6 +45,25 @@ impl ServerRoute {
         // A server that is down refuses at once.
         let answer = answer?;
         self.net.travel(&self.instance.name, &self.node).await.then_some(answer)
+    }
+
+    /// Like [`ServerRoute::ask`], with the error of a target.
+    async fn ask_target<T>(&self, what: impl FnOnce(&mut ModelServer) -> T) -> Result<T, TargetError> {
+        self.ask(what).await.ok_or_else(|| TargetError::Unreachable("the server does not answer".into()))
+    }
+
+    /// Asks in a session, which the server may have ended.
+    async fn ask_in<T>(
+        &self,
+        session: SessionId,
+        what: impl FnOnce(&mut Database) -> T,
+    ) -> Result<T, TargetError> {
+        let if_connected = move |server: &mut ModelServer| {
+            server.database.is_connected(session).then(|| what(&mut server.database))
+        };
+        self.ask_target(if_connected)
+            .await?
+            .ok_or_else(|| TargetError::Unreachable("the session has ended".into()))
     }
 
     async fn be_slow(&self) {

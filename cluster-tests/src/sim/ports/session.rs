@@ -11,11 +11,12 @@ use weft_core::scn::LogPosition;
 use weft_core::sink::step::{Outcome, Step};
 use weft_core::transaction::note::RowNote;
 
-use super::{ServerRoute, statement};
+use super::{ServerRoute, conflict_log, statement};
 use crate::sim::coverage::{Situation, saw, saw_if};
-use crate::sim::database::{Denied, MarkId, SessionId};
+use crate::sim::database::{Database, Denied, MarkId, SessionId};
 use crate::sim::instance::ModelServer;
 use crate::sim::mutation::Mutation;
+use crate::sim::row::Row;
 
 /// Most ticks between two attempts at a lock.
 pub const LOCK_POLL_TICKS: u64 = 8;
@@ -34,6 +35,8 @@ pub struct ModelSession {
     pub ledger: Option<Arc<SharedLedger>>,
     /// Rows of the present `Write` that are written.
     pub written: usize,
+    /// At a site that decides conflicts by a rule, the rows that the last `ReadRows` found.
+    pub rows_read: Vec<Option<Row>>,
 }
 
 impl ModelSession {
@@ -56,6 +59,9 @@ impl ModelSession {
             server.database.disconnect(self.id);
             return Err(Denied::Gone);
         }
+        if self.way.setup.rule_at(self.way.instance.place.site).is_some() {
+            self.record_for_rule(&mut server.database, step)?;
+        }
         match step {
             Step::WriteMark(mark) => self.write_mark(server, Mark::clone(mark)),
             Step::Commit => self.commit(server),
@@ -77,6 +83,25 @@ impl ModelSession {
                 &mut self.written,
             ),
         }
+    }
+
+    /// Records conflicts together with their rows, which the conflict resolver needs.
+    fn record_for_rule(&mut self, database: &mut Database, step: &Step) -> Result<(), Denied> {
+        match step {
+            Step::ReadRows(reads) => {
+                self.rows_read =
+                    reads.iter().map(|read| conflict_log::row_to_record(database, read)).collect();
+            }
+            Step::RecordConflicts(records) => {
+                for record in records {
+                    if let Some(insert) = conflict_log::insert_for(self.of.source, record, &self.rows_read) {
+                        database.record(self.id, insert)?;
+                    }
+                }
+            }
+            _ => {}
+        }
+        Ok(())
     }
 
     fn write_mark(&self, server: &mut ModelServer, mut mark: Mark) -> Result<Outcome, Denied> {

@@ -1,5 +1,7 @@
 //! A model database as the target of a direction: its marks, and the sessions of the shards.
 
+mod holding;
+
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use futures::FutureExt;
@@ -9,6 +11,7 @@ use weft_actors::ports::{Recovered, Session, Target, TargetError, WatermarkStore
 use weft_actors::testing::store::ModelStore;
 use weft_core::cascade::CascadeGraph;
 use weft_core::channel::recovery::{StoredWatermark, start_after};
+use weft_core::hold::line::LineId;
 use weft_core::mark::{Epoch, Mark};
 use weft_core::scn::Scn;
 use weft_core::sink::step::Isolation;
@@ -26,6 +29,8 @@ use crate::sim::topology::InstancePlace;
 pub struct ModelTarget {
     way: ServerRoute,
     source: InstancePlace,
+    /// The held-table queue whose marks it uses. None is the main line.
+    line: Option<LineId>,
     cascades: Arc<CascadeGraph>,
     /// These two are the node's. No server sees them; oracles, coverage and mutations do.
     store: ModelStore,
@@ -45,11 +50,23 @@ impl ModelTarget {
         store: ModelStore,
         ledger: Option<Arc<SharedLedger>>,
     ) -> ModelTarget {
-        ModelTarget { way, source, cascades: Arc::new(cascades), store, ledger, raised: Mutex::default() }
+        ModelTarget {
+            way,
+            source,
+            line: None,
+            cascades: Arc::new(cascades),
+            store,
+            ledger,
+            raised: Mutex::default(),
+        }
+    }
+
+    fn source_id(&self) -> u16 {
+        self.source.id().0 as u16
     }
 
     fn mark_id(&self, shard: u16) -> MarkId {
-        MarkId { source: self.source.id().0 as u16, shard }
+        MarkId { source: self.source_id(), line: self.line, shard }
     }
 
     fn raised(&self) -> MutexGuard<'_, (Epoch, u32)> {
@@ -93,8 +110,7 @@ impl ModelTarget {
     }
 
     async fn ask<T>(&self, what: impl FnOnce(&mut ModelServer) -> T) -> Result<T, TargetError> {
-        let unreachable = || TargetError::Unreachable("the server does not answer".into());
-        self.way.ask(what).await.ok_or_else(unreachable)
+        self.way.ask_target(what).await
     }
 
     /// Shuts the old owner out and raises the epoch, in one transaction. The marks then say that all up to `skips_to` is
@@ -154,16 +170,19 @@ impl ModelTarget {
 
 impl Target for ModelTarget {
     fn recover(&self, shards: u16, start: Option<Scn>) -> BoxFuture<'_, Result<Recovered, TargetError>> {
+        // A queue has the marks of all shards, even while it uses only one.
+        let shards = if self.line.is_some() { self.way.setup.shards } else { shards };
         async move {
             for _ in 0..LOCK_TRIES {
                 let raised = self
                     .ask(|server| {
                         let raised = self.raise(server, shards, start, Scn::ZERO);
-                        (raised, server.database.server_id, server.database.position())
+                        let lines = server.database.side_lines(self.source_id());
+                        (raised, server.database.server_id, server.database.position(), lines)
                     })
                     .await?;
-                let (raised, server_id, position) = match raised {
-                    (Ok(raised), server_id, position) => (raised, server_id, position),
+                let (raised, server_id, position, lines) = match raised {
+                    (Ok(raised), server_id, position, lines) => (raised, server_id, position, lines),
                     (Err(_), ..) => {
                         self.way.pause(LOCK_POLL_TICKS).await;
                         continue;
@@ -175,7 +194,7 @@ impl Target for ModelTarget {
                 };
                 *self.raised() = (epoch, server_id);
                 return Ok(Recovered {
-                    lines: Default::default(),
+                    lines,
                     epoch,
                     before,
                     server_id,
@@ -198,7 +217,16 @@ impl Target for ModelTarget {
                 .ask(|server| {
                     let (id, server_id) = (server.database.connect(), server.database.server_id);
                     // Whatever happens to the answer, the session ends with this.
-                    let session = ModelSession { way, id, server_id, of, epoch, ledger, written: 0 };
+                    let session = ModelSession {
+                        way,
+                        id,
+                        server_id,
+                        of,
+                        epoch,
+                        ledger,
+                        written: 0,
+                        rows_read: Vec::new(),
+                    };
                     let stored = server.database.marks.get(&of).map(|mark| mark.epoch);
                     let ours = server.database.take_owner_lock(id, of) && stored == Some(epoch) || !fences;
                     (session, ours)

@@ -121,7 +121,7 @@ fn kinds(setup: &Setup) -> Vec<FaultKind> {
         Scene::Refill => kinds.extend([IsolateSite; 10]),
         Scene::Gap if setup.fails_over => kinds.extend([CrashServer; 4]),
         Scene::Gap => kinds.extend([PurgeBinlogs; 4]),
-        Scene::Conflicts | Scene::Window | Scene::Merge | Scene::ForeignKeys => {}
+        Scene::Conflicts | Scene::Window | Scene::Merge | Scene::ForeignKeys | Scene::Ddl | Scene::Rules => {}
     }
     if setup.fails_over {
         kinds.extend([Promote; 3]);

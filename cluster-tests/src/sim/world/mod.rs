@@ -1,11 +1,13 @@
 //! A run: first load and faults with every oracle looking on, then quiet, in which the sites have to become equal.
 
 mod configuration;
+mod ddl;
 mod faults;
 mod journal;
 mod operator;
 mod orphans;
 mod quiet;
+mod rules;
 mod site;
 mod strike;
 mod watch;
@@ -191,6 +193,12 @@ impl World {
         if self.setup.is_linked() {
             self.settle_orphans()?;
         }
+        if self.setup.ddl.is_some() {
+            self.check_ddl()?;
+        }
+        if let Some(rule) = &self.setup.rule {
+            self.check_rule(rule)?;
+        }
         let end = match self.compare()? {
             true if self.setup.scene == Scene::Gap => self.begin_anew(faults).map(|()| RunEnd::Equal)?,
             true => RunEnd::Stopped,
@@ -243,6 +251,12 @@ impl World {
             self.watch_instances()?;
             self.age();
             self.operate();
+            if self.setup.ddl.is_some() {
+                self.look_after_ddl()?;
+            }
+            if self.setup.rule.is_some() {
+                self.contest_a_row(LOOK_EVERY_MS);
+            }
             if self.has_stale_tables {
                 self.signal_stale_tables();
             }
@@ -273,6 +287,8 @@ impl World {
     fn start_node(&mut self, site: usize, node: usize) {
         let everyone =
             self.sites.iter().flat_map(|site| &site.machines).map(|one| one.name.clone()).collect();
+        let all_instances =
+            self.sites.iter().flat_map(|site| &site.instances).map(|one| one.instance.clone()).collect();
         let fills_from =
             self.setup.is_filled(site).then(|| self.sites[site - 1].instances[0].instance.clone());
         let ModelSite { machines, instances, topology, .. } = &mut self.sites[site];
@@ -285,6 +301,7 @@ impl World {
             topology: topology.clone(),
             everyone,
             fills_from,
+            all_instances,
             instances: instances.iter().map(|one| one.instance.clone()).collect(),
             net: self.net.clone(),
             disk: machine.disk.clone(),

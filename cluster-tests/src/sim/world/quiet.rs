@@ -14,7 +14,8 @@ use crate::sim::topology::InstancePlace;
 
 /// Once nothing fails any more, the sites may go for so long without getting on or being at rest.
 const STALLED_MAX_MS: u64 = 60_000;
-/// In a mesh, the results of a cascade wait so long for a removal that a halted site never sends.
+/// In a mesh, the results of a cascade wait so long for a removal that a halted site never sends. A conflict rule waits
+/// as long for a change that it cannot find in the conflict log.
 const CAUSE_AWAITED_MS: u64 = 60_000;
 /// However they get on, they are at rest within so many ticks more.
 const BACKLOG_TICKS: u64 = 60_000;
@@ -28,7 +29,8 @@ impl World {
     pub(super) fn settle(&mut self) -> Result<u64, Failure> {
         let began = now_ms();
         let backlog_ms = BACKLOG_TICKS * self.setup.tick_ms + BACKLOG_WAYS * self.setup.distance_ms;
-        let stalled_max_ms = STALLED_MAX_MS + if self.setup.is_linked() { CAUSE_AWAITED_MS } else { 0 };
+        let awaits_causes = self.setup.is_linked() || self.setup.rule.is_some();
+        let stalled_max_ms = STALLED_MAX_MS + if awaits_causes { CAUSE_AWAITED_MS } else { 0 };
         let (mut rests_since, mut applied, mut may_write) = (None, (0, began), false);
         loop {
             self.tick()?;
@@ -96,6 +98,9 @@ impl World {
         if site.is_halted() {
             return None;
         }
+        if let Some(pending) = self.held_at(place).or_else(|| self.undecided_at(place)) {
+            return Some(pending);
+        }
         if let Some(from) = site.topology.sources(place.site).find(|from| !self.has_applied(*from, place)) {
             return Some(format!("{} is {:?}", place.direction(from), self.status(from, place)));
         }
@@ -146,7 +151,7 @@ impl World {
         let stored = machine.disk.instances[to.group].store.load(&to.direction(from));
         let server = target.instances[to.group].instance.server();
         let has_session =
-            |shard| server.database.is_owned(MarkId { source: to.at(from).id().0 as u16, shard });
+            |shard| server.database.is_owned(MarkId { source: to.at(from).id().0 as u16, line: None, shard });
         match stored {
             Some(stored) => {
                 stored.watermark >= source.instances[to.group].frames.newest_change
