@@ -8,6 +8,7 @@ use weft_actors::arrival::SourceEpochs;
 use weft_actors::repair::ports::{RepairCall, RepairedTable, RowsAndTimes};
 use weft_actors::repair::rounds::{RepairArgs, RepairRounds, RepairedCopy};
 use weft_actors::repair::rows::{RestatedGroup, RowDelta};
+use weft_core::instance::InstanceId;
 use weft_core::repair::Authority;
 use weft_core::verify::{RowKey, SurveyCursor};
 
@@ -124,7 +125,7 @@ impl<'a> TableMender<'a> {
 
 fn repaired_copy(copy: &TableCopy) -> RepairedCopy {
     let is_filtered = copy.transform.as_ref().is_some_and(|transform| transform.condition.is_some());
-    RepairedCopy { instance: copy.instance.clone(), is_filtered }
+    RepairedCopy { instance: copy.instance.clone(), id: InstanceId::of(&copy.instance), is_filtered }
 }
 
 impl RepairedTable for SurveyedTable<'_> {

@@ -50,6 +50,7 @@ type GroupVerdict = (Option<usize>, String);
 pub struct RepairedCopy {
     /// The full name of the instance.
     pub instance: String,
+    pub id: InstanceId,
     /// The instance receives only the rows that meet a `where` condition.
     pub is_filtered: bool,
 }
@@ -275,11 +276,7 @@ impl<'a, T: RepairedTable> RepairRounds<'a, T> {
             }
         };
         RestatedGroup {
-            version: restated_version(
-                &self.sightings(group, now),
-                self.times,
-                InstanceId::of(&copies[right].instance),
-            ),
+            version: restated_version(&self.sightings(group, now), self.times, copies[right].id),
             rows: group.iter().map(row).collect(),
             is_small: group
                 .iter()
