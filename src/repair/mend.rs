@@ -52,13 +52,20 @@ impl<'a> TableMender<'a> {
         sites: &'a dyn RepairSites,
         scope: TableScope,
         terms: MendTerms<'a>,
-        report: &'a (dyn Fn(RepairKey) + Sync),
+        report: impl Fn(RepairKey) + Send + Sync + 'a,
     ) -> Result<TableMender<'a>, RepairError> {
         barrier::require_running(sites, &scope).await?;
         let survey = Survey::open(&scope.copies, |instance| sites.server(instance)).await?;
         let MendTerms { channel, who, authority, applies } = terms;
         let copies = scope.copies.iter().map(repaired_copy).collect();
-        let args = RepairArgs { channel, copies, writers: scope.writers, authority, applies, report };
+        let args = RepairArgs {
+            channel,
+            copies,
+            writers: scope.writers,
+            authority,
+            applies,
+            report: Box::new(report),
+        };
         Ok(TableMender {
             rounds: RepairRounds::new(SurveyedTable { sites, scope, survey, channel, who }, args),
         })

@@ -64,7 +64,7 @@ pub struct RepairArgs<'a> {
     /// If false, differences are only reported.
     pub applies: bool,
     /// It is called for each key that differed, once the key is repaired or given up.
-    pub report: &'a (dyn Fn(RepairKey) + Sync),
+    pub report: Box<dyn Fn(RepairKey) + Send + Sync + 'a>,
 }
 
 pub struct RepairRounds<'a, T> {
