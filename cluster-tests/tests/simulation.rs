@@ -222,6 +222,46 @@ fn a_chunk_that_is_not_of_its_place_in_the_stream_brings_wrong_rows() {
 }
 
 #[test]
+fn a_repair_restores_the_correct_rows_while_applications_write_and_anything_fails() {
+    holds(
+        Scene::Repair,
+        &[Shape::Pair, Shape::Chain, Shape::Mesh],
+        3,
+        &[RowRestated, RivalsRestated, RowRepaired],
+    );
+}
+
+#[test]
+fn a_repair_that_restates_rivals_one_by_one_loses_a_correct_row() {
+    is_seen(Mutation::NoRivals, Scene::Repair, Shape::Pair, &[Broken::WronglyRepaired]);
+}
+
+#[test]
+fn a_sink_gets_every_change_in_order_whatever_fails() {
+    holds(Scene::Feeds, &[Shape::Pair], 4, &[FeedComplete, SinkCommitUnheard, MessageRepeated, TakenOver]);
+}
+
+#[test]
+fn a_sink_that_acknowledges_too_much_lacks_changes() {
+    is_seen(Mutation::LossySink, Scene::Feeds, Shape::Pair, &[Broken::FeedDiffers]);
+}
+
+#[test]
+fn a_sink_that_commits_messages_without_their_progress_gets_them_twice() {
+    is_seen(Mutation::StaleSinkProgress, Scene::Feeds, Shape::Pair, &[Broken::FeedRepeats]);
+}
+
+#[test]
+fn every_node_archives_the_history_of_the_primary_whatever_fails() {
+    holds(Scene::Archive, &[Shape::Pair], 4, &[ArchiveSeamRead, ArchiveTailLost, ArchiveMirrored]);
+}
+
+#[test]
+fn an_archive_that_continues_too_late_after_a_promotion_lacks_a_transaction() {
+    is_seen(Mutation::LateArchiveDump, Scene::Archive, Shape::Pair, &[Broken::ArchiveDiffers]);
+}
+
+#[test]
 fn a_seed_is_the_same_run_every_time() {
     for (scene, shape) in [(Scene::Cluster, Shape::OneWay), (Scene::Failover, Shape::Chain)] {
         let options = RunOptions { scene: Some(scene), shape: Some(shape), mutation: None };

@@ -147,6 +147,24 @@ pub enum Situation {
     WebhookDecided,
     /// Several sites inserted a row at the same moment, and the oracle checked which one was kept.
     ContestChecked,
+    /// A repair logged a row as it was.
+    RowRestated,
+    /// It restated rows together, because they had the same unique value at different sites.
+    RivalsRestated,
+    /// It saw that a restated row had become equal.
+    RowRepaired,
+    /// An exactly-once sink committed a batch, and its acknowledgement was lost.
+    SinkCommitUnheard,
+    /// Another sink got a message twice.
+    MessageRepeated,
+    /// The oracle found that a sink had all changes of its instance.
+    FeedComplete,
+    /// A node lost power, and with it the end of its archive.
+    ArchiveTailLost,
+    /// The oracle read a complete archive that had continued by GTID, after a promotion or a crash.
+    ArchiveSeamRead,
+    /// It found the archive complete at all nodes of a site that has several.
+    ArchiveMirrored,
 }
 
 thread_local! {

@@ -11,6 +11,7 @@
 //! | [`mutation`] | lies of the models, which prove that the oracles can fail |
 //! | [`coverage`] | which situations a run reached |
 //! | `node` | the process of a node, wired as `weft node` wires it, and its disk |
+//! | `services` | repair, feeds and the archive, as a node runs them beside replication |
 //! | `ports` | an instance as source and target of the actors |
 //! | `instance`, [`database`], [`row`] | who answers at an instance's address; a server's rows, locks and binlog |
 //! | `schema` | the foreign keys of a run |
@@ -29,6 +30,7 @@ mod ports;
 pub mod row;
 mod schema;
 pub mod seeds;
+mod services;
 pub mod setup;
 mod time;
 pub mod topology;

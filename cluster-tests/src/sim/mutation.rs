@@ -51,4 +51,12 @@ pub enum Mutation {
     LateQueues,
     /// The deciding site closes conflicts without writing the rows that the rule prefers.
     NoRuledRows,
+    /// A repair is not told which rows have the same unique value at different sites.
+    NoRivals,
+    /// A sink acknowledges a batch of which it has stored only a part.
+    LossySink,
+    /// When its connection breaks, an exactly-once sink commits the messages without the progress.
+    StaleSinkProgress,
+    /// A dump by GTID for the archive starts one transaction too late.
+    LateArchiveDump,
 }

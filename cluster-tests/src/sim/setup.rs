@@ -50,6 +50,12 @@ pub enum Scene {
     Ddl,
     /// The first site decides conflicts by a column, by site priority or by a webhook. It runs only if it is asked for.
     Rules,
+    /// A site's rows are damaged and repaired, after one of the other scenes. It runs only if it is asked for.
+    Repair,
+    /// Each instance has a feed with a sink, in one of the other scenes. It runs only if it is asked for.
+    Feeds,
+    /// The nodes archive their binlogs, in one of the other scenes. It runs only if it is asked for.
+    Archive,
 }
 
 impl Scene {
@@ -58,7 +64,19 @@ impl Scene {
     }
 
     fn runs_only_on_request(self) -> bool {
-        matches!(self, Scene::ForeignKeys | Scene::Ddl | Scene::Rules)
+        matches!(self, Scene::ForeignKeys | Scene::Ddl | Scene::Rules) || !self.service_bases().is_empty()
+    }
+
+    /// If the scene is one of the [services](super::services), the scenes that may provide its nodes and faults.
+    fn service_bases(self) -> &'static [Scene] {
+        match self {
+            Scene::Repair => &[Scene::Conflicts, Scene::Crashes, Scene::Crashes, Scene::TakeOver],
+            Scene::Feeds => {
+                &[Scene::Crashes, Scene::Failover, Scene::Refill, Scene::TakeOver, Scene::Cluster]
+            }
+            Scene::Archive => &[Scene::Crashes, Scene::Failover, Scene::Failover, Scene::Cluster],
+            _ => &[],
+        }
     }
 
     /// The shapes that a seed chooses from.
@@ -72,6 +90,7 @@ impl Scene {
             Scene::Conflicts | Scene::Window => &[Pair, Mesh, Chain, LongChain, Star, Tail, Changing],
             Scene::Merge | Scene::Rules => &[Pair, Mesh],
             Scene::Gap | Scene::ForeignKeys | Scene::Ddl => &[OneWay, Pair, Pair, Mesh, Chain],
+            Scene::Repair | Scene::Feeds | Scene::Archive => &[Pair, Pair, Mesh, Chain],
             Scene::Copy => &[OneWay, OneWay, Pair, Chain],
             Scene::Crashes | Scene::Failover | Scene::Refill => {
                 &[OneWay, Pair, Pair, Mesh, Chain, LongChain, Star, Tail, Changing]
@@ -135,6 +154,8 @@ pub(super) struct Setup {
     pub ddl: Option<DdlSetup>,
     /// Some if conflicts are decided by another rule than last-write-wins.
     pub rule: Option<Rule>,
+    /// `Repair`, `Feeds` or `Archive`, if the nodes run that beside replication.
+    pub service: Option<Scene>,
     /// Of each site.
     pub nodes: usize,
     /// Instances of each site. Those of one number replicate to each other.
@@ -206,7 +227,11 @@ impl Setup {
         let scene = if merges || is_linked { one_of(rng, &MIXED_IN) } else { scene };
         let scene =
             if matches!(scene, Scene::Ddl | Scene::Rules) { one_of(rng, &BASE_SCENES) } else { scene };
-        let apart = shape != Shape::OneWay && !merges && !is_linked && rng.random_bool(0.15);
+        let service = Some(scene).filter(|scene| !scene.service_bases().is_empty());
+        let scene = service.map_or(scene, |service| one_of(rng, service.service_bases()));
+        // The repair scene needs ids that no site writes.
+        let may_be_apart = shape != Shape::OneWay && !merges && !is_linked && service != Some(Scene::Repair);
+        let apart = may_be_apart && rng.random_bool(0.15);
         let is_storm = rng.random_bool(0.33);
         let mut setup = Setup {
             scene,
@@ -217,6 +242,7 @@ impl Setup {
             skips_checks: is_linked && rng.random_bool(0.3),
             ddl: None,
             rule: None,
+            service,
             nodes: 1,
             groups: 1,
             tick_ms: 5,
@@ -288,6 +314,7 @@ impl Setup {
                 }
             }
             Scene::Crashes | Scene::Merge | Scene::ForeignKeys | Scene::Ddl | Scene::Rules => {}
+            Scene::Repair | Scene::Feeds | Scene::Archive => unreachable!("a service runs in another scene"),
             Scene::Copy => (self.eras, self.apart) = (10, false),
             Scene::Clocks => {
                 // A node that starts takes its clock for right until it has stored a horizon, which waits for the floor of each relay.
@@ -329,6 +356,12 @@ impl Setup {
     /// only up to their watermark, and one way no version tells of the rest.
     pub fn may_apply_again(&self) -> bool {
         self.is_one_way() && self.consistency == Consistency::Row
+    }
+
+    /// A value comes to a site again with a merged row, a row that follows its parent, and a row that a rule or a repair
+    /// restores.
+    pub fn may_repeat_values(&self) -> bool {
+        self.merges || self.is_linked() || self.rule.is_some() || self.service == Some(Scene::Repair)
     }
 
     /// Whether a copy is to fill the site.

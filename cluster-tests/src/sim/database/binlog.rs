@@ -45,6 +45,8 @@ pub enum BinlogEvent {
     Orphan(RowPlace),
     /// The row was put into the conflict log, because its parent is gone.
     LostWithParent(RowPlace),
+    /// A repair has restated the row that this mark carries.
+    Restated(Mark),
     Heartbeat(Micros),
     Credit(KeyHash, Option<Credit>),
     Conflict {

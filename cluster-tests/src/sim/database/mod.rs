@@ -11,6 +11,7 @@ mod credits;
 mod foreign_keys;
 mod locks;
 mod marks;
+mod repair;
 mod server;
 
 use std::collections::{BTreeMap, BTreeSet};

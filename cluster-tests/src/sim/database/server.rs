@@ -162,6 +162,7 @@ impl Database {
                 | BinlogEvent::ConflictLog(_)
                 | BinlogEvent::Orphan(_)
                 | BinlogEvent::LostWithParent(_)
+                | BinlogEvent::Restated(_)
                 | BinlogEvent::Heartbeat(_)
                 | BinlogEvent::Conflict { .. } => {}
             }

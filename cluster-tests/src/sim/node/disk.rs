@@ -11,6 +11,7 @@ use weft_actors::testing::store::ModelStore;
 use weft_core::scn::Scn;
 
 use crate::sim::coverage::{Situation, saw_if};
+use crate::sim::services::archive_disk::ArchiveDisk;
 use crate::sim::time::now_ms;
 use crate::sim::topology::InstancePlace;
 
@@ -27,6 +28,7 @@ pub struct Disk {
 pub struct InstanceFiles {
     pub buffer: ModelBuffer,
     pub store: ModelStore,
+    pub archive: ArchiveDisk,
     /// When, in milliseconds, the buffer ended with what.
     ends: VecDeque<(u64, Scn)>,
     /// Where the buffer had ended when, without its beginning, it lost frames that were synced.
@@ -46,6 +48,7 @@ impl Disk {
         let files = |group| InstanceFiles {
             buffer: ModelBuffer::tapped(InstancePlace { site, group }.id().0 as usize, tap.clone()),
             store: ModelStore::default(),
+            archive: ArchiveDisk::default(),
             ends: VecDeque::new(),
             refill_to: None,
         };
@@ -54,10 +57,11 @@ impl Disk {
 
     /// Of what was not synced, some is left.
     pub fn lose_power(&self, rng: &mut StdRng) {
-        for InstanceFiles { buffer, store, .. } in &self.instances {
+        for InstanceFiles { buffer, store, archive, .. } in &self.instances {
             let before = buffer.newest();
             buffer.lose_power(|unsynced| rng.random_range(0..=unsynced));
             store.lose_power(|unsynced| rng.random_range(0..=unsynced));
+            archive.lose_power(rng);
             saw_if(buffer.newest() < before, Situation::FramesLost);
         }
     }

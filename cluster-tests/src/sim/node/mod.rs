@@ -27,6 +27,7 @@ use weft_core::site::Member;
 use super::instance::Instance;
 use super::mutation::Mutation;
 use super::net::{Net, site_of};
+use super::services::{ServiceHost, Services};
 use super::setup::{Scene, Setup};
 use super::time::{MachineClock, now_ms};
 use super::topology::Topology;
@@ -56,6 +57,7 @@ pub struct NodeSetup {
     pub net: Net,
     pub disk: Disk,
     pub clock: MachineClock,
+    pub services: Arc<Services>,
 }
 
 /// A process of a node.
@@ -129,6 +131,19 @@ impl NodeLife {
         let clock: Arc<dyn Clock> = Arc::new(node.clock.clone());
         let posts = node.posts(&ProcessPorts { peers: &peers, clock: &clock, members: &members });
         node.start_copier(&posts[0]);
+        let service_host = ServiceHost {
+            name: node.name.clone(),
+            setup: node.setup.clone(),
+            topology: node.topology.clone(),
+            everyone: node.everyone.clone(),
+            net: node.net.clone(),
+            clock: clock.clone(),
+            members: members.clone(),
+            instances: node.instances.clone(),
+            posts: posts.clone(),
+            archives: node.disk.instances.iter().map(|files| files.archive.clone()).collect(),
+            services: node.services.clone(),
+        };
         let NodeSetup { name, setup, everyone, net, disk, .. } = node;
         let own = Own::new(CLUSTER, &name);
         let site = site_of(&name).to_owned();
@@ -163,6 +178,7 @@ impl NodeLife {
         let seat = Seat::take(group.clone(), &name, where_is, &posts);
         let instances: Vec<String> = posts.iter().map(|post| post.instance.clone()).collect();
         group.coordinate(gather(members, &site, move || instances.clone()));
+        service_host.start(&group);
         // Gossip tells which node of a site to ask, and costs much where there is no choice.
         let spoken_to = if setup.nodes > 1 { everyone } else { Vec::new() };
         let speaking =

@@ -43,6 +43,7 @@ use crate::sim::ports::copy::ModelCopier;
 use crate::sim::ports::lossy::LossyPeers;
 use crate::sim::ports::source::ModelSource;
 use crate::sim::ports::target::ModelTarget;
+use crate::sim::services::captured_feeds;
 use crate::sim::topology::{InstancePlace, tables};
 
 const FOLLOW_WINDOW_BYTES: u64 = 64 << 10;
@@ -118,7 +119,7 @@ impl NodeSetup {
             store: Arc::new(held.store.clone()),
             ledger: Arc::new(SharedLedger::new(Ledger::default())),
             clock: own.clock.clone(),
-            feeds: Default::default(),
+            feeds: captured_feeds(&self.setup, place),
             wanted: vec![tables()],
             merges: Vec::from_iter((self.setup.merges && place.site == 0).then(tables)),
             outgoing: self.topology.targets(place.site).map(outgoing).collect(),

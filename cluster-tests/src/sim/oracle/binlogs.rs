@@ -45,10 +45,7 @@ impl BinlogOracle {
         let (binlog, mut news) = (&server.database.binlog, Vec::new());
         let seen = std::mem::replace(&mut self.seen, binlog.len());
         for (logged, at) in binlog[seen..].iter().zip(seen..).filter(|(logged, _)| !logged.is_heartbeat()) {
-            // A value comes again with a merged row, a row that follows its parent, and a row that a rule restores.
-            for value in
-                values(logged).filter(|_| !setup.merges && !setup.is_linked() && setup.rule.is_none())
-            {
+            for value in values(logged).filter(|_| !setup.may_repeat_values()) {
                 if let Some(first) = self.values.insert(value, at) {
                     let how = if binlog[first].foreign { "twice" } else { "back" };
                     return Err(Failure::new(Broken::Repeated, format!("{value} came {how} to {name}")));

@@ -10,12 +10,16 @@
 //! | `families` | orphans, and the writes that were lost in tables with foreign keys |
 //! | `ddl` | how often each DDL statement runs, and its order among the rows |
 //! | `rules` | which row a conflict rule keeps |
+//! | `feeds` | the messages at a sink |
+//! | `archive` | what a replica would read from an archive |
 //! | `binlogs` | what the databases commit |
 //! | `stops` | why a capture or a direction says that it stands still |
 
+pub(super) mod archive;
 pub(super) mod binlogs;
 pub(super) mod ddl;
 pub(super) mod families;
+pub(super) mod feeds;
 pub(super) mod frames;
 pub(super) mod gaps;
 mod records;
@@ -79,6 +83,14 @@ pub enum Broken {
     DefinitionsDiffer,
     /// The sites have kept another row than the conflict rule prefers.
     WrongWinner,
+    /// A repair has lost or changed a correct row.
+    WronglyRepaired,
+    /// The messages of a feed do not lead to the rows of its instance.
+    FeedDiffers,
+    /// An exactly-once sink has a message twice.
+    FeedRepeats,
+    /// An archive does not have the same transactions as its instance.
+    ArchiveDiffers,
 }
 
 /// What an oracle saw.

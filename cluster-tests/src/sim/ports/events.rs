@@ -118,6 +118,7 @@ pub fn transaction(place: InstancePlace, server_id: u32, logged: &Logged) -> Vec
                 [map, rows]
             }
             BinlogEvent::Mark { epoch, mark, of } => self::mark(within, place, *of, *epoch, mark),
+            BinlogEvent::Restated(mark) => mark_row(within, ["/repair", ""], 0, Epoch(0), mark),
             BinlogEvent::Heartbeat(written) => heartbeat(within, &place.name(), *written),
             BinlogEvent::ConflictLog(ConflictLogWrite::Close {
                 key,
@@ -183,14 +184,24 @@ fn row(head: Head, table: TableId, before: Option<Row>, after: Option<Row>) -> [
 }
 
 fn mark(head: Head, place: InstancePlace, of: MarkId, epoch: Epoch, mark: &Mark) -> [Vec<u8>; 2] {
-    let mut image = vec![0];
     let source = InstancePlace::of(of.source.into());
     let name = of.line.map_or_else(|| place.channel(source.site), |line| line.to_string());
-    for text in [name, source.name()] {
+    mark_row(head, [name.as_str(), source.name().as_str()], of.shard, epoch, mark)
+}
+
+fn mark_row(
+    head: Head,
+    channel_and_source: [&str; 2],
+    shard: u16,
+    epoch: Epoch,
+    mark: &Mark,
+) -> [Vec<u8>; 2] {
+    let mut image = vec![0];
+    for text in channel_and_source {
         image.extend((text.len() as u16).to_le_bytes());
         image.extend(text.bytes());
     }
-    image.extend(of.shard.to_le_bytes());
+    image.extend(shard.to_le_bytes());
     image.extend(epoch.0.to_le_bytes());
     let body = mark.encode();
     image.extend((body.len() as u32).to_le_bytes());

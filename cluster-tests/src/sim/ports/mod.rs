@@ -1,5 +1,6 @@
 //! An instance as the actors see it: what `weft-mysql` is for a real server.
 
+pub mod archive;
 mod cascade;
 pub mod conflict_log;
 pub mod copy;
@@ -7,6 +8,7 @@ pub mod ddl;
 mod dump;
 mod events;
 pub mod lossy;
+pub mod repair;
 mod session;
 pub mod source;
 mod statement;

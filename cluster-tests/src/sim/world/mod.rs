@@ -6,7 +6,9 @@ mod faults;
 mod journal;
 mod operator;
 mod orphans;
+mod outputs;
 mod quiet;
+mod repair;
 mod rules;
 mod site;
 mod strike;
@@ -31,6 +33,7 @@ use super::net::Net;
 use super::node::{NodeProcess, NodeSetup, log};
 use super::oracle::versions::VersionOracle;
 use super::oracle::{Broken, Failure};
+use super::services::Services;
 use super::setup::{RunOptions, Scene, Setup};
 use super::time::{self, now_ms};
 use super::topology::{Shape, Topology};
@@ -104,6 +107,7 @@ struct World {
     operator: Option<Operator>,
     /// A one-way target has missed changes.
     has_stale_tables: bool,
+    services: Arc<Services>,
 }
 
 thread_local! {
@@ -157,6 +161,7 @@ impl World {
             values: 0,
             operator: None,
             has_stale_tables: false,
+            services: Arc::default(),
             setup,
             rng,
             agreed,
@@ -202,8 +207,14 @@ impl World {
         let end = match self.compare()? {
             true if self.setup.scene == Scene::Gap => self.begin_anew(faults).map(|()| RunEnd::Equal)?,
             true => RunEnd::Stopped,
+            false if self.setup.service == Some(Scene::Repair) => self.damage_and_repair(faults)?,
             false => RunEnd::Equal,
         };
+        match self.setup.service {
+            Some(Scene::Feeds) => self.check_feeds()?,
+            Some(Scene::Archive) => self.check_archives()?,
+            _ => {}
+        }
         Ok((end, settled_ms))
     }
 
@@ -226,6 +237,15 @@ impl World {
         self.journal.note("nothing fails any more");
         self.sites.iter_mut().for_each(ModelSite::end_load);
         faults.end().iter().try_for_each(|event| self.strike(event))
+    }
+
+    /// Lets so many milliseconds pass without load or faults.
+    fn pass(&mut self, ms: u64) -> Result<(), Failure> {
+        let until_ms = now_ms() + ms;
+        while now_ms() < until_ms {
+            self.tick()?;
+        }
+        Ok(())
     }
 
     fn tick(&mut self) -> Result<(), Failure> {
@@ -306,6 +326,7 @@ impl World {
             net: self.net.clone(),
             disk: machine.disk.clone(),
             clock: machine.clock.clone(),
+            services: self.services.clone(),
         }));
     }
 

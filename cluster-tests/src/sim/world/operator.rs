@@ -55,10 +55,7 @@ impl World {
         self.gap_losses_are_on_record()?;
 
         // What is written from here on is newer than any version that a site has missed.
-        let passed_ms = now_ms() + self.setup.skew_ms;
-        while now_ms() < passed_ms {
-            self.tick()?;
-        }
+        self.pass(self.setup.skew_ms)?;
         self.journal.note("all directions run again");
         let lengths = self.binlog_lengths();
         self.load_until(now_ms() + LOAD_MS, faults)?;

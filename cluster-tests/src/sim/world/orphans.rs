@@ -80,7 +80,7 @@ impl World {
         let after = match fate {
             OrphanFate::Act(ReferentialAction::Cascade) => None,
             OrphanFate::Act(ReferentialAction::SetNull) => Some(Row { unique: 0, ..row }),
-            // The model has no repairs. An update brings the row to the other sites just as well.
+            // This scene runs no repairs. An update brings the row to the other sites just as well.
             _ => Some(Row { value: self.values, ..row }),
         };
         let instance = &self.sites[place.site].instances[place.group].instance;

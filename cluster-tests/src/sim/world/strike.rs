@@ -16,7 +16,7 @@ use crate::sim::instance::ModelServer;
 use crate::sim::node::disk::Disk;
 use crate::sim::node::log;
 use crate::sim::oracle::Failure;
-use crate::sim::setup::Setup;
+use crate::sim::setup::{Scene, Setup};
 use crate::sim::time::now_ms;
 use crate::sim::topology::InstancePlace;
 
@@ -146,7 +146,12 @@ impl World {
             return;
         }
         let length = server.database.binlog.len();
-        let kept = length.saturating_sub(lost_max).max(server.synced).max(needed);
+        // A real server syncs each binlog file that it closes. Only an archive relies on that.
+        let (file, is_archived) =
+            (server.database.position().log_index, self.setup.service == Some(Scene::Archive));
+        let closed =
+            server.database.binlog.partition_point(|logged| is_archived && logged.end.log_index < file);
+        let kept = length.saturating_sub(lost_max).max(server.synced).max(needed).max(closed);
         frames.loses(kept);
         binlog.loses(kept);
         let [whole, lacking, lacking_captured] = if let ServerEvent::Promote(_) = event {

@@ -1,0 +1,33 @@
+//! What a repair and its scene need of a server: consistent reads, and writes that bypass the binlog.
+
+use std::collections::BTreeMap;
+
+use weft_core::time::Micros;
+
+use super::{Database, Denied, SessionId, Undo};
+use crate::sim::row::{Row, TableId};
+
+impl Database {
+    /// The table's rows by id, without the changes of open transactions.
+    pub fn committed_rows(&self, table: TableId) -> BTreeMap<u16, Row> {
+        let mut rows = self.tables[usize::from(table)].clone();
+        for undo in self.sessions.values().flat_map(|session| session.undo.iter().rev()) {
+            if let Undo::Row(of, id, before) = undo
+                && *of == table
+            {
+                rows.remove(id);
+                rows.extend(before.map(|before| (*id, before)));
+            }
+        }
+        rows
+    }
+
+    /// Commits as with `sql_log_bin = 0`.
+    ///
+    /// # Errors
+    /// The connection is gone.
+    pub fn commit_unlogged(&mut self, session: SessionId) -> Result<(), Denied> {
+        self.session(session)?.events.clear();
+        self.commit(session, Micros::ZERO)
+    }
+}
