@@ -31,8 +31,8 @@ pub(super) async fn find(frames: &mut FeedFrames, start: FeedStart) -> Result<Fe
         let detail =
             format!("the position does not belong to {}, the source of this feed", frames.args.instance);
         return Err(FeedErrorKind::Foreign.error(detail).with_reader_advice(
-            "If it is from a feed of the same tables at another site, add failover=true. Otherwise start \
-                 again with after=copy or after=now",
+            "If it is from a feed of the same tables at another site, add failover=true (--failover for \
+             weft feed read). Otherwise start again with after=copy or after=now",
         ));
     }
     let wanted = if let FeedStart::After(at) = &start { at.scn } else { Scn::ZERO };
