@@ -103,3 +103,24 @@ fn an_old_orphan_that_is_updated_twice_in_one_batch_stays() {
     world.come_to_rest();
     assert_eq!(world.rows(), Vec::from_iter("a1001 a2002 b1103 b2907 c1104".split(' ').filter_map(row)));
 }
+
+/// The first site changes a parent's key, creates the old key again, gets a child for it, and deletes that parent. The other
+/// site makes the child follow the first change, which the first site's server has not done.
+#[test]
+fn a_child_that_arrives_between_two_removals_of_one_key_ends_equal() {
+    let keys = keys_with(|link| [Some(if link == 4 { SetNull } else { Cascade }), Some(Cascade)]);
+    let mut server = ModelServer { keys, database: ModelDatabase::default(), logs_cascades: false };
+    server.execute(&changes(START)).expect("parents come first");
+    let cases = [(">b2107", "a2002 a3005 b1303 b2307 c1104"), (">t1_17", "a2002 a3005 b1303 c1104 t1__7")];
+    for (child, end) in cases {
+        for seed in 0..8 {
+            let mut world = TwoWayWorld::new(seed, TOPOLOGIES[0], &server);
+            assert!(world.sites[0].execute(&changes("a1001>a3005 >a1006"), 1));
+            assert!(world.sites[1].execute(&changes(child), 2));
+            while world.deliver((1, 0)) {}
+            assert!(world.sites[0].execute(&changes("a1006>"), 3));
+            world.come_to_rest();
+            assert_eq!(world.rows(), Vec::from_iter(end.split(' ').filter_map(row)), "{child}, seed {seed}");
+        }
+    }
+}
