@@ -19,6 +19,9 @@ pub enum CascadeStep {
     Write(ChildWrite),
     /// Store an orphan record for each of these rows that is there and lacks its parent by this key. The rows are found by
     /// their primary keys, and the parents are read under a shared lock.
+    ///
+    /// Unless the target merges, a [logged](CascadeRows::is_logged) row may be passed over if its image refers to a parent
+    /// that is there.
     NoteOrphans { key: Arc<CascadeKey>, rows: Arc<CascadeRows> },
     /// Put these locked rows into the conflict log as [`ParentDeleted`](crate::filter::verdict::Verdict::ParentDeleted).
     RecordLost(ChildWrite),

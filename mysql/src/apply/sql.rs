@@ -114,6 +114,22 @@ pub(super) fn read(
     format!("{} SELECT STRAIGHT_JOIN {what} FROM {from}", list(dialect, rows))
 }
 
+/// Answers the number of each key that no row has. One row of each other key is locked against changes.
+pub(super) fn absent(
+    dialect: Dialect,
+    table: &TableName,
+    key: &[KeyColumn],
+    rows: LiteralRows<'_>,
+) -> String {
+    // MariaDB turns EXISTS into IN, for which it may read and lock the whole table.
+    format!(
+        "{} SELECT k.i FROM k WHERE (SELECT 1 FROM {} t WHERE {} LIMIT 1 LOCK IN SHARE MODE) IS NULL",
+        list(dialect, rows),
+        table.quoted(),
+        matches(key)
+    )
+}
+
 /// Deletes the rows with these keys.
 pub(super) fn delete(
     dialect: Dialect,

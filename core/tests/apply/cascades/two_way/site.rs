@@ -79,6 +79,7 @@ pub fn id_of(site: usize) -> InstanceId {
 /// What a transaction of the applier has done.
 #[derive(Clone, Default)]
 struct Written {
+    merges: bool,
     database: ModelDatabase,
     events: Vec<u8>,
     recorded: Vec<(Verdict, Option<i64>)>,
@@ -228,7 +229,8 @@ impl ModelSite {
                     continue;
                 }
                 Step::Begin(_) | Step::RollBack => {
-                    now = Written { database: self.server.database.clone(), ..Written::default() }
+                    let database = self.server.database.clone();
+                    now = Written { merges: self.merges, database, ..Written::default() };
                 }
                 Step::Savepoint => savepoint = now.clone(),
                 Step::RollBackToSavepoint => now = savepoint.clone(),
@@ -299,8 +301,11 @@ impl Written {
             }
             CascadeStep::NoteOrphans { key, rows } => {
                 let table = place_of(&key.child);
+                let reads_all = self.merges || !rows.is_logged;
                 let rows = (0..rows.len())
-                    .filter_map(|at| self.database.find(table, &TABLES[table].read(rows.get(at).before)));
+                    .map(|at| TABLES[table].read(rows.get(at).before))
+                    .filter(|image| reads_all || self.database.lacks_parent(&key, image))
+                    .filter_map(|image| self.database.find(table, &image));
                 self.orphans.extend(
                     rows.filter(|row| self.database.lacks_parent(&key, row))
                         .map(|row| (Arc::clone(&key), row)),

@@ -1,6 +1,6 @@
 //! Records the rows that lack their parents, and those that a cascade takes although its origin had not seen them.
 
-use std::ops::Range;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use weft_core::binlog::value::Value;
@@ -17,8 +17,8 @@ use crate::apply::json;
 use crate::apply::orphan_log::lacks_parent;
 use crate::apply::session::{TargetSession, names};
 use crate::apply::shape::Shape;
-use crate::apply::sql::{self, KEYS_MAX, text_literal};
-use crate::apply::values::{decode, key_literal, row_number};
+use crate::apply::sql::{self, KEYS_MAX, KeyColumn, text_literal};
+use crate::apply::values::{decode, key_literal, literal, row_number};
 
 pub(super) async fn orphans(
     session: &mut TargetSession,
@@ -39,9 +39,9 @@ pub(super) async fn orphans(
     let names = [&*session.options.channel, &*key.child.schema, &*key.child.table, &*key.name]
         .map(text_literal)
         .join(",");
-    for start in (0..rows.len()).step_by(KEYS_MAX) {
-        let found =
-            read(session, (key, &shape), rows, start..rows.len().min(start + KEYS_MAX), &what).await?;
+    let doubtful = may_lack_parents(session, (key, &shape), rows).await?;
+    for some in doubtful.chunks(KEYS_MAX) {
+        let found = read(session, (key, &shape), rows, some, &what).await?;
         let values = Vec::from_iter(
             found.iter().map(|(hash, row)| format!("({names},'{hash:?}',{})", text_literal(row))),
         );
@@ -57,6 +57,46 @@ pub(super) async fn orphans(
     Ok(())
 }
 
+/// The indexes of the rows that must be read to find the orphans. Where the images show what the rows refer to, each parent is
+/// looked for once, and the rows of those that are there need not be read.
+async fn may_lack_parents(
+    session: &mut TargetSession,
+    (key, shape): (&CascadeKey, &Shape),
+    rows: &CascadeRows,
+) -> Result<Vec<usize>, StepFailure> {
+    let (options, all) = (Arc::clone(&session.options), 0..rows.len());
+    // A merged row may have one column of the key from each site.
+    if !rows.is_logged || options.merges {
+        return Ok(all.collect());
+    }
+    let table = names::at_target(session, &rows.table, rows.time).await?;
+    if !table.images_fit(&shape.table) {
+        return Ok(all.collect());
+    }
+    let places = places_of(&options, key, &table, &key.columns)?;
+    let mut children: BTreeMap<Vec<String>, Vec<usize>> = BTreeMap::new();
+    for index in all {
+        let values = decode(&options, &table, rows.get(index).before)?;
+        let parent = places.iter().map(|at| literal(&options, &table, &values[*at], &table.columns[*at]));
+        children.entry(parent.collect::<Result<Vec<String>, StepFailure>>()?).or_default().push(index);
+    }
+    // Both ends of a foreign key have the same collations.
+    let own = shape.key_columns(key.columns.iter().map(String::as_str)).map_err(|_| StepFailure::Reshaped)?;
+    let by = Vec::from_iter(
+        own.into_iter().zip(&key.parent_columns).map(|(own, name)| KeyColumn { name: name.clone(), ..own }),
+    );
+    let (parents, children): (Vec<Vec<String>>, Vec<Vec<usize>>) = children.into_iter().unzip();
+    let mut doubtful = Vec::new();
+    for start in (0..parents.len()).step_by(KEYS_MAX) {
+        let some = &parents[start..parents.len().min(start + KEYS_MAX)];
+        let select = sql::absent(session.dialect, &key.parent, &by, some);
+        for row in session.rows_of(&key.parent, &select, "reading rows of").await? {
+            doubtful.extend_from_slice(&children[start + row_number(&options, &row, some.len())?]);
+        }
+    }
+    Ok(doubtful)
+}
+
 pub(super) async fn lost(session: &mut TargetSession, write: &ChildWrite) -> Result<(), StepFailure> {
     let (options, child) = (Arc::clone(&session.options), &write.key.child);
     let shape = session.shape(child).await?;
@@ -66,7 +106,8 @@ pub(super) async fn lost(session: &mut TargetSession, write: &ChildWrite) -> Res
     let names =
         [&*options.channel, &*options.source, &*child.schema, &*child.table, Verdict::ParentDeleted.as_str()];
     let (names, what) = (names.map(text_literal).join(","), json::bounded(&shape));
-    for (hash, row) in read(session, (&*write.key, &shape), &write.rows, write.range.clone(), &what).await? {
+    let indexes = Vec::from_iter(write.range.clone());
+    for (hash, row) in read(session, (&*write.key, &shape), &write.rows, &indexes, &what).await? {
         let insert = format!(
             "INSERT INTO weft.conflict (channel, source, table_schema, table_name, verdict, scn, key_hash, local) \
              VALUES ({names},'','{hash:?}',{})",
@@ -83,7 +124,7 @@ async fn read(
     session: &mut TargetSession,
     (key, shape): (&CascadeKey, &Shape),
     rows: &CascadeRows,
-    range: Range<usize>,
+    indexes: &[usize],
     what: &str,
 ) -> Result<Vec<(KeyHash, String)>, StepFailure> {
     let options = Arc::clone(&session.options);
@@ -98,7 +139,7 @@ async fn read(
     let fits =
         Vec::from_iter(places.iter().zip(columns).map(|(at, own)| ColumnFit::new(&table.columns[*at], own)));
     let (mut keys, mut hashes, mut literals) = (TableKeys::new(&rows.table), Vec::new(), Vec::new());
-    for index in range {
+    for &index in indexes {
         let values: Vec<Value<'_>> = decode(&options, &table, rows.get(index).before)?;
         hashes.push(keys.primary(&rows.table.columns, &values));
         let of_key =
