@@ -203,7 +203,7 @@ impl CorrectingWalk {
     /// Takes the rows that the last query has found. If it was for a cascade, returns it with those that will be written.
     pub fn found(
         &mut self,
-        rows: &CascadeRows,
+        rows: &Arc<CascadeRows>,
         site: WalkSite<'_>,
     ) -> Option<(ChildQuery, Arc<CascadeRows>)> {
         let (purpose, query) = self.asked.take().expect("rows are the answer to a query");
@@ -215,10 +215,13 @@ impl CorrectingWalk {
             return None;
         }
         let mut key_of = key_hasher(&rows.table);
-        let is_left = |row: CascadeRow<'_>| self.may_have_overtaken(key_of(row.before), row.cause, site);
+        let is_mesh = !site.graph.mesh().is_empty();
+        let is_left =
+            |row: CascadeRow<'_>| is_mesh && self.may_have_overtaken(key_of(row.before), row.cause, site);
         let is_left: Vec<bool> = (0..rows.len()).map(|index| rows.get(index)).map(is_left).collect();
-        let (own, left) =
-            (Arc::new(rows.keeping(|index| !is_left[index])), rows.keeping(|index| is_left[index]));
+        let left = rows.keeping(|index| is_left[index]);
+        let own =
+            if left.is_empty() { Arc::clone(rows) } else { Arc::new(rows.keeping(|index| !is_left[index])) };
         if purpose == WalkPurpose::Probe {
             self.blocked.extend((0..own.len()).map(|index| own.get(index).cause));
         } else if rows.is_full() && !own.is_empty() {
@@ -277,7 +280,8 @@ impl CorrectingWalk {
             let WalkCause { removal: cause, is_relayed } = self.causes[row.cause as usize];
             let old = key_of(row.before);
             let new = row.after.map_or(old, &mut key_of);
-            let (known, known_new) = (ledger.newest(&old), ledger.newest(&new));
+            let known = ledger.newest(&old);
+            let known_new = if new == old { known } else { ledger.newest(&new) };
             // The removal's own transaction has written the row, and may do so again under the same version. A correction
             // would beat that, and none is needed: the source has seen the row.
             if old == KeyHash::NONE || known.max(known_new) == Some(cause.version) {

@@ -102,6 +102,9 @@ impl StageReview<'_> {
         deletes: &KeyMap<bool>,
         roots: &mut WalkRoots,
     ) -> Result<(), CannotPlan> {
+        if removals.is_empty() {
+            return Ok(());
+        }
         let StageFacts { config, ledger, .. } = self.facts;
         let changes: KeyMap<&Change> = self.changes.iter().map(|change| (change.key, change)).collect();
         for (removal, cause) in removals.iter().zip(0..) {
@@ -195,11 +198,12 @@ impl StageReview<'_> {
         let bytes = |image: Span| change.delivery.transaction.bytes(image);
         // The server checks only the references that a write changes. That is enough if the row here was the same.
         // Ledgers forget at different times, so a version that only one site still has is no other write.
-        let (local, floor) =
-            (self.facts.ledger.newest(&change.key).max(earlier), self.facts.ledger.eviction_floor());
-        let is_upon_local =
-            local.is_none_or(|local| change.base().map_or(local.time < floor, |base| base == local));
-        let is_same = change.expected && (earlier.is_some() || self.facts.has(change.key)) && is_upon_local;
+        let is_upon_local = || {
+            let (local, floor) =
+                (self.facts.ledger.newest(&change.key).max(earlier), self.facts.ledger.eviction_floor());
+            local.is_none_or(|local| change.base().map_or(local.time < floor, |base| base == local))
+        };
+        let is_same = change.expected && (earlier.is_some() || self.facts.has(change.key)) && is_upon_local();
         let before = is_same.then(|| bytes(change.stamp().before));
         for key in table.own.iter().filter(|key| key.refers_anew(change.table(), before, bytes(change.image)))
         {
@@ -222,12 +226,11 @@ impl StageReview<'_> {
 
     /// The children of an evicted row must stay. The conflict log tells that, also where the row itself has never been.
     fn record_eviction(&self, change: &Change, table: &LinkedTable, plan: &mut Plan) {
+        if !change.evicts() || table.referring.is_empty() || self.facts.has(change.key) {
+            return;
+        }
         let local = self.facts.ledger.newest(&change.key);
-        if change.evicts()
-            && !table.referring.is_empty()
-            && !self.facts.has(change.key)
-            && local < Some(change.version())
-        {
+        if local < Some(change.version()) {
             plan.record(change, Verdict::IncomingEvicted, local, change.row_by_primary_key());
             plan.conflicts.last_mut().expect("just recorded").incoming = Some(change.image);
         }

@@ -54,15 +54,17 @@ impl StageFacts<'_> {
     /// Whether the change is an update that a removal of the target has caused, made upon the version that the target has.
     /// The target's server has made it too, unless the row has arrived since. It may have gone further.
     pub fn is_own_update(&self, change: &Change) -> bool {
+        let is_returning = change.present
+            && (change.expected || change.stamp().moved.is_some())
+            && cause_of(change).is_some_and(|cause| cause.version.origin == self.config.target);
+        if !is_returning {
+            return false;
+        }
         let local = self.ledger.newest(&change.key);
         // Another site of a mesh has sent the same correction.
         let is_twin = local
             .is_some_and(|local| local.time == change.version().time && local.origin != self.config.target);
-        change.present
-            && (change.expected || change.stamp().moved.is_some())
-            && cause_of(change).is_some_and(|cause| cause.version.origin == self.config.target)
-            && (local == change.base() || is_twin)
-            && self.decision(change).action == Action::Apply
+        (local == change.base() || is_twin) && self.decision(change).action == Action::Apply
     }
 
     /// Whether the row of such an update may have arrived after the removal, because another site wrote it last. A later

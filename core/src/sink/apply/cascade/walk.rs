@@ -6,6 +6,8 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use smallvec::SmallVec;
+
 use super::stages::RemovedRow;
 use crate::binlog::image::Values;
 use crate::binlog::value::Value;
@@ -160,7 +162,8 @@ pub(super) fn referenced_in(graph: &CascadeGraph, table: &TableName) -> Vec<Stri
 pub(super) fn key_hasher(table: &TableVersion) -> impl FnMut(&[u8]) -> KeyHash {
     let mut keys = TableKeys::new(table);
     move |image| {
-        let values: Vec<Value<'_>> = Values::new(&table.columns, image).map_while(Result::ok).collect();
+        let values = Values::new(&table.columns, image).take(keys.columns_needed());
+        let values: SmallVec<[Value<'_>; 4]> = values.map_while(Result::ok).collect();
         keys.primary(&table.columns, &values)
     }
 }
