@@ -1,4 +1,5 @@
-//! Whether both sides are identical: asked of `weft verify`, and once more of the servers alone.
+//! Checks at the end of the demo whether both sites are identical, with `weft verify` and independently with
+//! `CHECKSUM TABLE`. It also counts conflicts and cascaded deletes for the report.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,7 +13,7 @@ use super::servers::DemoServer;
 use super::sites::{SITES, instance, program};
 use weft_mysql::ask::Ask;
 
-/// What `weft verify` said.
+/// The result and output of `weft verify`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Verified {
     pub identical: bool,
@@ -35,7 +36,7 @@ pub async fn verify(config: &Path) -> Result<Verified, DemoError> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Checksum {
     pub table: String,
-    /// None: the table is not there.
+    /// `None` if the table does not exist at that site.
     pub values: [Option<u64>; 2],
 }
 
@@ -66,7 +67,8 @@ pub async fn checksums(servers: &[DemoServer]) -> Result<Vec<Checksum>, DemoErro
 /// What the foreign key of the order lines has done at one site.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct OrderLines {
-    /// Of the [`FIRST_LINES`]. No statement deletes a line, so only a cascade can have.
+    /// How many of the [`FIRST_LINES`] are gone. No statement deletes a line, so only a cascade can have
+    /// removed them.
     pub cascaded: u64,
     /// Lines whose order is not there.
     pub orphans: u64,
@@ -90,9 +92,9 @@ pub async fn order_lines(site: usize, server: &DemoServer) -> Result<OrderLines,
 /// Conflicts that one site decided, from its conflict log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Decided {
-    /// By the site whose change won.
+    /// The number of conflicts that each site's change won.
     pub won_by: [u64; 2],
-    /// Among them those in which a row had to go because the other took its unique value.
+    /// How many of these conflicts deleted a row because another row needed its unique value.
     pub evicted: u64,
 }
 

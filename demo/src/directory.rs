@@ -1,4 +1,4 @@
-//! Where the demo keeps its files.
+//! Creates the directory for the demo's files, and removes it afterwards if it is temporary.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use super::error::DemoError;
 
 const PREFIX: &str = "weft-demo-";
 
-/// A directory of the user's, which stays, or a temporary one, removed when dropped.
+/// A directory that the user named, which is kept, or a temporary one, which is removed on drop.
 #[derive(Debug)]
 pub struct Directory {
     path: PathBuf,
@@ -25,7 +25,7 @@ impl Directory {
                 if fs::read_dir(&path).map_err(failed)?.next().is_some() {
                     return Err(DemoError::NotEmpty(path));
                 }
-                // Children run elsewhere than here.
+                // The path must be absolute, because child processes use other working directories.
                 let path = path.canonicalize().map_err(failed)?;
                 Ok(Directory { path, temporary: false })
             }
@@ -42,7 +42,7 @@ impl Directory {
         &self.path
     }
 
-    /// The directory, if it stays.
+    /// Returns the path, unless the directory is temporary.
     pub fn kept(&self) -> Option<&Path> {
         (!self.temporary).then_some(&self.path)
     }
@@ -57,7 +57,7 @@ impl Drop for Directory {
     }
 }
 
-/// Removes what killed demos left; their servers died with them.
+/// Removes the directories of demos that were killed. Their servers died with them.
 fn sweep() {
     let Ok(entries) = fs::read_dir(std::env::temp_dir()) else { return };
     for entry in entries.flatten() {

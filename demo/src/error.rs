@@ -1,11 +1,11 @@
-//! Why a demo could not be shown to its end.
+//! The errors that end `weft demo` early.
 
 use std::io;
 use std::path::PathBuf;
 
 use weft_mysql::connect;
 
-/// Each is one line for a person.
+/// Each message is one line for the user.
 #[derive(Debug, thiserror::Error)]
 pub enum DemoError {
     #[error(

@@ -1,18 +1,18 @@
-//! `weft demo`: two MariaDB servers and two sites on one machine, writes on both sides, and at the
-//! end the question whether they are identical.
+//! Implements `weft demo`. It starts two sites with a MariaDB server each on one machine, writes to both, and
+//! finally checks that they are identical.
 //!
-//! Nothing in it is special: servers and nodes are ordinary processes, the nodes and the comparison
-//! are the calling program's `weft node` and `weft verify`, and what is measured is measured from
-//! outside, as an application would see it.
+//! The demo has no special access to Weft. Servers and nodes are ordinary processes, started with the calling
+//! program's `weft node` and compared with its `weft verify`. Everything is measured from outside, as an
+//! application would see it.
 //!
-//! | part | does |
+//! | Module | Purpose |
 //! |---|---|
-//! | [`servers`], [`sites`] | starts and stops what runs |
-//! | [`process`], [`logs`] | child processes, and what they write |
-//! | [`plan`], [`writer`] | what is written, and writing it |
-//! | [`probe`] | measures lag |
-//! | [`settle`], [`compare`] | waits for the end and compares |
-//! | [`progress`], [`report`] | what a person sees |
+//! | [`servers`], [`sites`] | Start and stop the servers and nodes. |
+//! | [`process`], [`logs`] | Manage child processes and their logs. |
+//! | [`plan`], [`writer`] | Generate and run the workload. |
+//! | [`probe`] | Measures the lag. |
+//! | [`settle`], [`compare`] | Wait until everything is applied, and compare the sites. |
+//! | [`progress`], [`report`] | Print the progress and the final report. |
 
 mod compare;
 mod directory;
@@ -44,11 +44,11 @@ use sites::DemoNode;
 #[derive(Debug, Clone)]
 pub struct DemoOptions {
     pub write_for: Duration,
-    /// Files stay there; None: in a temporary directory that is removed.
+    /// The directory in which the files are kept. With `None`, a temporary directory is used and removed.
     pub directory: Option<PathBuf>,
 }
 
-/// What runs, as far as it was started.
+/// The servers and nodes that have been started so far.
 #[derive(Debug, Default)]
 struct Stage {
     servers: Vec<DemoServer>,
@@ -57,15 +57,15 @@ struct Stage {
 
 impl Stage {
     /// # Errors
-    /// A node ended by itself.
+    /// A node has exited unexpectedly.
     fn check_alive(&mut self) -> Result<(), DemoError> {
         self.nodes.iter_mut().try_for_each(DemoNode::check_alive)
     }
 
-    /// Stops the nodes first, which need their servers to drain, then the servers.
+    /// Stops the nodes and then the servers, because a node needs its server to drain.
     ///
     /// # Errors
-    /// A node did not end well; everything is stopped all the same.
+    /// A node did not exit cleanly. Everything is stopped anyway.
     async fn clear(&mut self) -> Result<(), DemoError> {
         let nodes = futures::future::join_all(self.nodes.drain(..).map(DemoNode::stop)).await;
         futures::future::join_all(self.servers.drain(..).map(DemoServer::stop)).await;
@@ -73,11 +73,11 @@ impl Stage {
     }
 }
 
-/// Runs the demo and prints its report. `Ok(true)`: both sides ended identical. SIGINT and SIGTERM
-/// end it early; whatever happens, nothing is left running.
+/// Runs the demo, prints its report, and returns whether both sites ended up identical. SIGINT and SIGTERM
+/// end it early. No process is ever left running.
 ///
 /// # Errors
-/// One line: what kept the demo from being shown to its end.
+/// The demo could not run to its end.
 pub async fn run(options: &DemoOptions) -> Result<bool, DemoError> {
     let mut terminate = signal(SignalKind::terminate()).map_err(DemoError::Signals)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(DemoError::Signals)?;

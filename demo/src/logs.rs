@@ -1,4 +1,4 @@
-//! The log files of servers and nodes.
+//! Creates the log files of the demo's child processes, and quotes their last lines in error messages.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -16,7 +16,7 @@ pub fn log_end(path: &Path) -> String {
         .map_or_else(|error| format!("(the log cannot be read: {error})"), |bytes| last_lines(&bytes, 5))
 }
 
-/// The last `count` lines that are not empty, as one.
+/// Joins the last `count` non-empty lines into one.
 pub fn last_lines(text: &[u8], count: usize) -> String {
     let text = String::from_utf8_lossy(text);
     let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();

@@ -1,20 +1,20 @@
-//! What the demo's shop does: the tables, and every transaction of every site as a pure function of
+//! Generates the demo's workload: the tables of a shop, and each site's transactions as a pure function of
 //! the seed.
 //!
-//! Most transactions of a site touch rows that the other site touches too, sooner or later. Every
-//! [`DUEL_EVERY`]th is a *duel*: both sites, which keep to the same timetable, want the same row or
-//! the same unique value in the same moment, or one deletes an order to which the other adds a line.
+//! Most transactions touch rows that the other site also touches at some time. Every [`DUEL_EVERY`]th
+//! transaction is a deliberate conflict. Both sites follow the same schedule, so at the same moment they
+//! write the same row or unique value, or one deletes an order to which the other adds a line.
 
-/// Transactions from one duel to the next.
+/// The number of transactions from one deliberate conflict to the next.
 pub const DUEL_EVERY: u64 = 10;
 
-/// Rows that are there, the same on both sides, when replication begins. Ids from 1.
+/// The numbers of initial rows. Their ids start at 1.
 const USERS: u64 = 300;
 const GOODS: u64 = 100;
 const ORDERS: u64 = 2_000;
 /// Each of those orders has the line 1. Lines that are added have greater numbers.
 pub const FIRST_LINES: u64 = ORDERS;
-/// Ids of orders and users that are added: above those of the start.
+/// The ids of new orders and users start here, above those of the initial rows.
 const NEW_IDS_FROM: u64 = 10_000;
 /// How many of its transactions back a site looks for an order to change.
 const RECENT: u64 = 600;
@@ -75,7 +75,7 @@ pub struct DemoStatement {
 /// The `number`-th transaction (from 0) of a site, given by its index.
 pub fn transaction(seed: u64, site: usize, number: u64) -> Vec<DemoStatement> {
     if number.is_multiple_of(DUEL_EVERY) {
-        // No site in it: both draw the same subject.
+        // The site is not part of this seed, so both sites pick the same row.
         return duel(&mut Dice::new([seed, number, u64::MAX]), site, number);
     }
     ordinary(&mut Dice::new([seed, number, site as u64]), site, number)
@@ -110,7 +110,7 @@ fn ordinary(dice: &mut Dice, site: usize, number: u64) -> Vec<DemoStatement> {
         80..90 => vec![delete_order(any_order(dice, number))],
         90..96 => vec![insert_user(own_id(site, number), &format!("new{}", own_id(site, number)))],
         _ => {
-            // A unique value that moves from row to row; taken already, the server refuses it.
+            // This moves a unique value from row to row. The server rejects it if the value is taken.
             let (id, name) = (1 + dice.below(USERS), dice.below(40));
             vec![update(format!("UPDATE shop.users SET email = 'nick{name}@shop' WHERE id = {id}"))]
         }
@@ -168,17 +168,17 @@ fn update(sql: String) -> DemoStatement {
     DemoStatement { kind: ChangeKind::Update, sql }
 }
 
-/// Ids that a site gives: no other site gives the same.
+/// Returns an id that no other site generates.
 const fn own_id(site: usize, number: u64) -> u64 {
     NEW_IDS_FROM + number * 3 + site as u64
 }
 
-/// An id that both sites give.
+/// Returns an id that both sites generate.
 const fn duel_id(number: u64) -> u64 {
     NEW_IDS_FROM + number * 3 + 2
 }
 
-/// An order that either site may have placed a while ago, or one of the start.
+/// Picks an order that either site may have placed recently, or one of the initial orders.
 fn any_order(dice: &mut Dice, number: u64) -> u64 {
     let back = 1 + dice.below(RECENT);
     match number.checked_sub(back) {
@@ -187,8 +187,8 @@ fn any_order(dice: &mut Dice, number: u64) -> u64 {
     }
 }
 
-/// Numbers that look random and come from their seed alone: SplitMix64 (Steele, Lea, Flood: "Fast
-/// splittable pseudorandom number generators", 2014).
+/// A seeded pseudorandom generator: SplitMix64 (Steele, Lea, Flood: "Fast splittable pseudorandom number
+/// generators", 2014).
 struct Dice(u64);
 
 impl Dice {
@@ -207,7 +207,7 @@ impl Dice {
         mixed ^ (mixed >> 31)
     }
 
-    /// From 0 to `end`, exclusive. The bias is far below what a demo shows.
+    /// Returns a number from 0 to `end`, exclusive. The modulo bias is too small to matter.
     fn below(&mut self, end: u64) -> u64 {
         self.next() % end
     }

@@ -1,4 +1,5 @@
-//! Measures lag from outside: a row is inserted at one side and looked for at the other.
+//! Measures the replication lag as an application sees it, by inserting a row at one site and polling for it
+//! at the other.
 
 use std::sync::Mutex;
 use std::sync::PoisonError;
@@ -12,14 +13,14 @@ use super::sites::SITES;
 use weft_mysql::ask::Ask;
 
 const EVERY: Duration = Duration::from_millis(100);
-/// Between two looks: the resolution of the measure.
+/// The polling interval, which is the resolution of the measurement.
 const LOOK_EVERY: Duration = Duration::from_millis(1);
-/// A row that is not there by then is left to the verification.
+/// Polling gives up after this time. The final comparison reports the row if it never arrives.
 const LOOK_FOR: Duration = Duration::from_secs(10);
-/// Ids of different directions lie so far apart.
+/// Each direction uses its own range of ids of this size.
 const DIRECTION_IDS: u64 = 1_000_000_000;
 
-/// From a commit at the source to the first look that saw it at the target.
+/// The measured times from a commit at the source until a poll saw the row at the target.
 #[derive(Debug, Default)]
 pub struct Samples(Mutex<Vec<Duration>>);
 

@@ -1,4 +1,4 @@
-//! Child processes that never outlive this one, and where programs are.
+//! Starts child processes that are killed when this process ends, and finds installed programs.
 
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 pub use rustix::process::Signal;
 use rustix::process::{Pid, kill_process, set_parent_process_death_signal};
 
-/// How often an ending process is looked at.
+/// The interval at which a terminating process is polled.
 const PAUSE: Duration = Duration::from_millis(20);
 
 /// A child process in a process group of its own, so that Ctrl-C on the terminal reaches the parent
@@ -26,10 +26,10 @@ pub struct Process {
 type Order = (Command, Sender<io::Result<Child>>);
 
 impl Process {
-    /// Starts the command; its standard streams are what the caller made them.
+    /// Starts the command, with the standard streams that the caller has set.
     ///
     /// # Errors
-    /// Those of the operating system, when the program is not there for one.
+    /// The operating system reports an error, for example because the program does not exist.
     pub fn spawn(command: Command) -> io::Result<Process> {
         let (reply, answer) = channel();
         spawner().send((command, reply)).expect("the spawner lives as long as the process");
@@ -49,10 +49,10 @@ impl Process {
         self.child.id()
     }
 
-    /// Sends a signal, which must not be meant for a process that was seen to have ended.
+    /// Sends a signal. It must not be called once the process has been seen to exit.
     ///
     /// # Errors
-    /// Those of the operating system.
+    /// The operating system reports an error.
     pub fn signal(&self, signal: Signal) -> io::Result<()> {
         // Not reaped, so the id cannot belong to another process.
         Ok(kill_process(Pid::from_child(&self.child), signal)?)
@@ -66,10 +66,11 @@ impl Process {
         self.child.wait()
     }
 
-    /// Asks it to end (SIGTERM) and waits for that, at most so long.
+    /// Sends SIGTERM and waits up to `patience` for the process to exit. Returns `None` if it is still
+    /// running.
     ///
     /// # Errors
-    /// Those of the operating system. `Ok(None)`: it still runs.
+    /// The operating system reports an error.
     pub async fn terminate(&mut self, patience: Duration) -> io::Result<Option<ExitStatus>> {
         if let Some(status) = self.child.try_wait()? {
             return Ok(Some(status));
@@ -109,8 +110,7 @@ fn spawner() -> &'static Sender<Order> {
                 unsafe {
                     command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::KILL))?));
                 }
-                // Nobody waits for the answer if the caller was cancelled: then the child is an
-                // orphan of ours and must not stay.
+                // If the caller was cancelled, nobody receives the child, so it is killed here.
                 if let Err(unsent) = reply.send(command.spawn())
                     && let Ok(child) = unsent.0
                 {
@@ -122,8 +122,8 @@ fn spawner() -> &'static Sender<Order> {
     })
 }
 
-/// Where a program is: on the PATH, or in a directory where servers live and that is not on every user's
-/// PATH. None: it is not installed.
+/// Finds a program on the `PATH`, or in the usual directories of server programs. Returns `None` if it is not
+/// installed.
 pub fn find(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let others = ["/usr/sbin", "/usr/local/sbin", "/usr/local/mysql/bin"].map(PathBuf::from);

@@ -1,4 +1,4 @@
-//! What the demo shows while it runs: live on a terminal, lines otherwise.
+//! Shows the demo's progress, as a live display on a terminal and as plain lines otherwise.
 
 use std::io::{IsTerminal, Write};
 use std::time::Duration;
@@ -11,11 +11,11 @@ use crate::report::grouped;
 use crate::sites::{DIRECTIONS, SITES};
 use crate::writer::WrittenCounts;
 
-/// Where progress goes. Dropping it removes what is live.
+/// The progress display. Dropping it clears the live lines.
 pub enum DemoProgress {
     Terminal {
         bars: MultiProgress,
-        /// One line a site, one a direction.
+        /// There is one line for each site and one for each direction.
         lines: Vec<ProgressBar>,
         time: ProgressBar,
     },
@@ -28,7 +28,7 @@ pub struct Snapshot {
     pub elapsed: Duration,
     pub of: Duration,
     pub written: [WrittenCounts; 2],
-    /// None: its node did not answer.
+    /// `None` if the direction's node did not respond.
     pub channels: [Option<ChannelStatus>; 2],
 }
 
@@ -53,7 +53,7 @@ impl DemoProgress {
         DemoProgress::Terminal { bars, lines, time }
     }
 
-    /// A step of the run begins.
+    /// Announces the next step of the demo.
     pub fn step(&self, what: &str) {
         match self {
             // An error means that the terminal is gone: nobody reads it.
@@ -86,10 +86,10 @@ impl DemoProgress {
         }
     }
 
-    /// Removes what is live, before the report.
+    /// Clears the live lines before the report is printed.
     pub fn clear(&self) {
         if let DemoProgress::Terminal { lines, time, .. } = self {
-            // Each by itself: a bar that is not finished draws itself once more when it is dropped.
+            // Each bar must be finished, or it draws itself again when it is dropped.
             lines.iter().chain([time]).for_each(ProgressBar::finish_and_clear);
         }
     }
@@ -103,7 +103,7 @@ impl DemoProgress {
     }
 }
 
-/// Both sites together.
+/// Formats the totals of both sites.
 fn short_line(snapshot: &Snapshot) -> String {
     let written: u64 = snapshot.written.iter().map(|written| written.transactions).sum();
     let channels = || snapshot.channels.iter().flatten();

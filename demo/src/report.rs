@@ -1,4 +1,5 @@
-//! What the demo says at the end.
+//! Formats the demo's final report: the writes, lag, conflicts and cascades, and whether the sites are
+//! identical.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -14,7 +15,7 @@ const DIFFERENCES_SHOWN: usize = 20;
 /// Everything that was counted and measured.
 #[derive(Debug, Clone)]
 pub struct DemoReport {
-    /// How long was written.
+    /// How long the workload ran.
     pub wrote_for: Duration,
     pub written: [WrittenCounts; 2],
     /// By direction, as [`DIRECTIONS`].
@@ -24,7 +25,7 @@ pub struct DemoReport {
     pub decided: [Decided; 2],
     /// By site.
     pub order_lines: [OrderLines; 2],
-    /// From the end of writing until everything was applied; Err: what was missing.
+    /// The time from the last write until everything was applied. The error says what was still missing.
     pub settled: Result<Duration, String>,
     pub verified: Verified,
     pub checksums: Vec<Checksum>,
@@ -61,15 +62,16 @@ impl Lag {
     }
 }
 
-/// The smallest sample that `percent` of them do not exceed (nearest rank). At least one sample,
-/// rising; percent from 1 to 100.
+/// Returns the smallest sample that `percent` percent of the samples do not exceed (nearest rank). `rising`
+/// must be sorted and not empty, and `percent` is from 1 to 100.
 fn percentile(rising: &[Duration], percent: usize) -> Duration {
     let rank = (rising.len() * percent).div_ceil(100);
     rising[rank.clamp(1, rising.len()) - 1]
 }
 
 impl DemoReport {
-    /// Nothing is missing and nothing differs, whoever is asked, and the foreign key holds.
+    /// Returns whether everything was applied, both comparisons found no difference, and no order line is an
+    /// orphan.
     pub fn is_identical(&self) -> bool {
         self.settled.is_ok()
             && self.order_lines.iter().all(|lines| lines.orphans == 0)
@@ -211,7 +213,7 @@ fn text(out: &mut String, text: &str) {
     out.push_str(text);
 }
 
-/// A name and right-aligned numbers.
+/// Adds a table row with a name and right-aligned numbers.
 fn line(out: &mut String, cells: &[&str]) {
     let mut line = String::new();
     for (column, cell) in cells.iter().enumerate() {
@@ -235,7 +237,7 @@ pub fn grouped(number: u64) -> String {
     out
 }
 
-/// With one digit behind the point where it says something.
+/// Formats a duration in milliseconds, with one decimal place below 100 ms.
 pub fn milliseconds(span: Duration) -> String {
     let ms = span.as_secs_f64() * 1_000.0;
     if ms < 100.0 { format!("{ms:.1} ms") } else { format!("{} ms", grouped(ms.round() as u64)) }

@@ -1,4 +1,5 @@
-//! The show itself: start, copy, write, wait, compare.
+//! Runs the steps of the demo in order: start the servers and nodes, copy the initial rows, write at both
+//! sites, wait, and compare.
 
 use std::fs;
 use std::path::Path;
@@ -17,12 +18,12 @@ use super::writer::{Counters, Timetable};
 use super::{Stage, compare, plan, servers, settle, writer};
 use weft_mysql::ask::Ask;
 
-/// Every demo writes the same; what meets what is up to the machine.
+/// Every demo runs the same transactions. Which of them conflict depends on timing.
 const SEED: u64 = 20;
 const SETTLE_WITHIN: Duration = Duration::from_secs(60);
 
-/// Runs everything in `directory`; what was started is in `stage`, also when it fails or is
-/// dropped.
+/// Runs the demo in `directory`. Started processes are recorded in `stage`, so the caller can stop them after
+/// a failure or cancellation.
 pub async fn show(
     stage: &mut Stage,
     directory: &Path,
@@ -129,7 +130,7 @@ async fn write(
             _ = ticks.tick() => {}
         }
         stage.check_alive()?;
-        // The writers go on meanwhile: a node that hangs is seen, and stops nothing.
+        // The writers keep running during this request, so a node that hangs does not block them.
         let channels = tokio::select! {
             done = &mut work => return done.map(|_| ()),
             channels = channels(&admins) => channels,
@@ -144,7 +145,7 @@ fn admins(stage: &Stage) -> Vec<AdminUrl> {
     stage.nodes.iter().map(DemoNode::admin).collect()
 }
 
-/// The channel's directions, each as its target's node says.
+/// Fetches the status of each direction from its target's node.
 async fn channels(admins: &[AdminUrl]) -> [Option<ChannelStatus>; 2] {
     let ask = async |(from, to): (usize, usize)| {
         let report = admins[to].status().await.ok()?;

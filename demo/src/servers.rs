@@ -13,8 +13,8 @@ use super::logs::{last_lines, log_end};
 use super::sites::SITES;
 use crate::process::{self, Process};
 
-/// Below the range from which kernels take ports for outgoing connections, so that none of those
-/// holds one in the moment a server wants to listen; and below those that Weft's tests hand out.
+/// This range lies below the kernel's ephemeral ports, so an outgoing connection cannot take a port before a
+/// server listens on it. It is also below the ports of Weft's tests.
 const PORT_FIRST: u16 = 20_000;
 const PORT_LAST: u16 = 21_999;
 
@@ -22,7 +22,8 @@ const PORT_LAST: u16 = 21_999;
 const READY_WITHIN: Duration = Duration::from_secs(60);
 const STOP_WITHIN: Duration = Duration::from_secs(30);
 
-/// For a small data directory, quick to copy; the same when it is made and when a server runs.
+/// These options keep the data directory small and quick to copy. They must be the same for installing and
+/// for running.
 const LAYOUT: [&str; 2] = ["--innodb-log-file-size=32M", "--innodb-data-file-path=ibdata1:4M:autoextend"];
 
 /// One running server.
@@ -34,7 +35,8 @@ pub struct DemoServer {
     pub port: u16,
 }
 
-/// Free ports of 127.0.0.1, for TCP and UDP. They are free until somebody takes them: listen soon.
+/// Finds ports on 127.0.0.1 that are free for TCP and UDP. They are not reserved, so the caller should bind
+/// them soon.
 pub fn free_ports<const N: usize>() -> Result<[u16; N], DemoError> {
     let range = u32::from(PORT_LAST - PORT_FIRST) + 1;
     // Two demos at the same time seldom try the same ports.
@@ -48,10 +50,10 @@ pub fn free_ports<const N: usize>() -> Result<[u16; N], DemoError> {
     found.try_into().map_err(|_| DemoError::NoPorts { first: PORT_FIRST, last: PORT_LAST })
 }
 
-/// Looks whether MariaDB is on this machine.
+/// Checks that MariaDB is installed.
 ///
 /// # Errors
-/// It is not: says what to install.
+/// A program is missing. The message says what to install.
 pub fn require() -> Result<(), DemoError> {
     ["mariadbd", "mariadb-install-db"].into_iter().try_for_each(|program| find(program).map(drop))
 }
@@ -64,7 +66,7 @@ pub fn require() -> Result<(), DemoError> {
 pub async fn prepare(directory: &Path) -> Result<(), DemoError> {
     let first = data_directory(directory, SITES[0]);
     let mut install = tokio::process::Command::new(find("mariadb-install-db")?);
-    // Forced: else it wants the name of the machine to resolve.
+    // Without `--force`, the installer requires that the host name resolves.
     install.args(["--no-defaults", "--force", "--auth-root-authentication-method=normal", "--skip-test-db"]);
     install.args(LAYOUT).args(run_as()).arg(format!("--datadir={}", first.display()));
     finish("mariadb-install-db", install).await?;
@@ -115,7 +117,8 @@ impl DemoServer {
             "--binlog-row-metadata=FULL",
             "--gtid-strict-mode=ON",
             "--innodb-buffer-pool-size=128M",
-            // Show the software, not the laptop's disk: a killed server still loses nothing.
+            // Relaxed flushing keeps the disk from dominating the measurements. A killed server still loses
+            // nothing.
             "--innodb-flush-log-at-trx-commit=2",
             "--sync-binlog=0",
         ]);
@@ -159,9 +162,9 @@ impl DemoServer {
         connect(self.site, self.port, "connecting").await
     }
 
-    /// Shuts it down, with force if it takes its time.
+    /// Shuts the server down, and kills it if that takes too long.
     pub async fn stop(mut self) {
-        // What does not end is killed when dropped, and nothing in it is needed any more.
+        // A server that does not exit is killed on drop. Its data is no longer needed.
         let _ = self.process.terminate(STOP_WITHIN).await;
     }
 }
@@ -181,7 +184,7 @@ fn data_directory(directory: &Path, site: &str) -> PathBuf {
     directory.join(site).join("db")
 }
 
-/// MariaDB refuses to run as root unless told so; others cannot change user.
+/// MariaDB runs as root only with `--user=root`. Other users cannot use that option.
 fn run_as() -> Option<&'static str> {
     rustix::process::geteuid().is_root().then_some("--user=root")
 }

@@ -1,4 +1,5 @@
-//! Waits until everything that was written is applied.
+//! Waits until both directions of the demo have applied everything in the servers' binlogs, so that the sites
+//! can be compared.
 
 use std::time::{Duration, Instant};
 
@@ -15,13 +16,12 @@ use weft_mysql::ask::Ask;
 const ROUNDS: usize = 6;
 const PAUSE: Duration = Duration::from_millis(25);
 
-/// A place in a binlog: file name and position, which sort as the history does (the numbers of the
-/// files are padded).
+/// A binlog file name and position. These sort in binlog order, because the file numbers are zero-padded.
 type FilePosition = (String, u64);
 
-/// Waits until both directions have applied what the servers' binlogs hold, at most so long.
+/// Waits up to `patience` until both directions have applied everything in the servers' binlogs.
 ///
-/// `Ok(Err(…))` says what was still missing at the end.
+/// `Ok(Err(…))` says what was still missing when the time was up.
 pub async fn settle(stage: &mut Stage, patience: Duration) -> Result<Result<(), String>, DemoError> {
     let began = Instant::now();
     for round in 1.. {
@@ -53,7 +53,7 @@ pub async fn settle(stage: &mut Stage, patience: Duration) -> Result<Result<(), 
     Ok(Ok(()))
 }
 
-/// At both sites together.
+/// Counts the orphaned order lines at both sites.
 async fn orphans(stage: &Stage) -> Result<u64, DemoError> {
     let mut count = 0;
     for (site, server) in stage.servers.iter().enumerate() {
@@ -62,7 +62,7 @@ async fn orphans(stage: &Stage) -> Result<u64, DemoError> {
     Ok(count)
 }
 
-/// Where the server's binlog is now.
+/// Returns the server's current binlog position.
 async fn place(site: usize, server: &DemoServer) -> Result<FilePosition, DemoError> {
     let failed = |cause| DemoError::Query { site: SITES[site], doing: "reading its binlog position", cause };
     let mut conn = server.conn().await?;
@@ -87,7 +87,7 @@ async fn is_applied(stage: &Stage, direction: (usize, usize), place: &FilePositi
             SITES[from], place.0, place.1
         ));
     }
-    // Read only now: the newest change of a report may be older than its place.
+    // The status is read again, because the SCN in one report may be older than its binlog position.
     let report = stage.nodes[from].admin().status().await.map_err(unreachable)?;
     let newest = source_of(&report, from).and_then(|source| source.scn.clone());
     let report = stage.nodes[to].admin().status().await.map_err(unreachable)?;

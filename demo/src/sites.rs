@@ -1,4 +1,5 @@
-//! The demo's two sites: one configuration file, one node each, as children that run this program.
+//! Writes the configuration of the demo's two sites, runs one `weft node` child process for each, and queries
+//! their status.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,7 +18,7 @@ pub const SITES: [&str; 2] = ["sh", "bj"];
 pub const DIRECTIONS: [(usize, usize); 2] = [(0, 1), (1, 0)];
 
 const READY_WITHIN: Duration = Duration::from_secs(60);
-/// What a node promises for its drain.
+/// The time within which a node must drain and exit.
 const DRAIN_WITHIN: Duration = Duration::from_secs(10);
 const HTTP_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -50,14 +51,14 @@ pub fn config(ports: &[SitePorts; 2]) -> String {
     text
 }
 
-/// Writes the configuration to `directory` and says where.
+/// Writes the configuration file into `directory`, and returns its path.
 pub fn write_config(directory: &Path, ports: &[SitePorts; 2]) -> Result<PathBuf, DemoError> {
     let path = directory.join("weft.toml");
     fs::write(&path, config(ports)).map_err(|cause| DemoError::Files { path: path.clone(), cause })?;
     Ok(path)
 }
 
-/// This program.
+/// Returns the path of the running executable.
 pub fn program() -> Result<PathBuf, DemoError> {
     std::env::current_exe().map_err(|cause| DemoError::Start { program: String::from("weft"), cause })
 }
@@ -71,7 +72,7 @@ pub struct DemoNode {
     admin: AdminUrl,
 }
 
-/// Where a node answers.
+/// A client for a node's admin address.
 #[derive(Debug, Clone)]
 pub struct AdminUrl {
     http: reqwest::Client,
@@ -91,13 +92,13 @@ impl DemoNode {
         command.stdin(Stdio::null()).stdout(output).stderr(errors);
         let process =
             Process::spawn(command).map_err(|cause| DemoError::Start { program: id.clone(), cause })?;
-        // Loopback: a proxy of the environment has no business there.
+        // A proxy from the environment must not be used for a loopback address.
         let http = reqwest::Client::builder().no_proxy().timeout(HTTP_TIMEOUT).build()?;
         let admin = AdminUrl { http, base: format!("http://127.0.0.1:{}", ports.admin) };
         Ok(DemoNode { process, id, log, admin })
     }
 
-    /// Waits until the node says that all of it runs.
+    /// Waits until the node reports that it is ready.
     pub async fn wait_until_ready(&mut self) -> Result<(), DemoError> {
         let began = Instant::now();
         loop {
@@ -128,7 +129,6 @@ impl DemoNode {
         }
     }
 
-    /// Where it answers.
     pub fn admin(&self) -> AdminUrl {
         self.admin.clone()
     }

@@ -1,4 +1,4 @@
-//! Writes at one site, as an application that knows nothing of Weft.
+//! Runs the demo's workload at one site, as an ordinary application that knows nothing of Weft.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -12,9 +12,9 @@ use super::servers;
 use super::sites::SITES;
 use weft_mysql::ask::Ask;
 
-/// Sessions a site.
+/// The number of connections for each site.
 const SESSIONS: u64 = 4;
-/// Transactions a second and site: what a laptop bears beside two servers.
+/// Transactions per second at each site. A laptop can sustain this rate while it runs both servers.
 const PER_SECOND: u64 = 300;
 
 const DUPLICATE_KEY: u16 = 1062;
@@ -38,8 +38,7 @@ pub struct WrittenCounts {
     pub inserted: u64,
     pub updated: u64,
     pub deleted: u64,
-    /// Rolled back: the site's own server had the unique value already, or another session was
-    /// first at a lock.
+    /// Transactions that were rolled back after a duplicate key, a lock wait timeout or a deadlock.
     pub refused: u64,
 }
 
@@ -79,7 +78,7 @@ impl Counters {
 #[derive(Debug, Clone, Copy)]
 pub struct Timetable {
     pub seed: u64,
-    /// The same for both sites, so that their duels meet.
+    /// Both sites start at the same instant, so that their deliberate conflicts coincide.
     pub begin: Instant,
     pub end: Instant,
 }
@@ -95,7 +94,7 @@ pub async fn write(
     futures::future::try_join_all(sessions).await.map(|_| ())
 }
 
-/// Every [`SESSIONS`]th transaction of the site.
+/// Runs every [`SESSIONS`]th transaction of the site on one connection.
 async fn write_session(
     site: usize,
     port: u16,
@@ -142,7 +141,7 @@ async fn commit(conn: &mut Conn, statements: &[DemoStatement]) -> Result<Written
     }
     conn.query_drop("COMMIT").await?;
     if written.rows() == 0 {
-        // The rows were not there (any more): nothing for the binlog.
+        // A transaction that changed no rows is not logged, so it is not counted.
         written.transactions = 0;
     }
     Ok(written)

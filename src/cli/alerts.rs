@@ -1,4 +1,4 @@
-//! `weft alerts`.
+//! Implements `weft alerts test`, which sends a test alert from this machine to each configured receiver.
 
 use futures::future::join_all;
 use weft_core::lines::Lines;
@@ -10,7 +10,8 @@ use crate::alerts::send::{Courier, now_ms};
 use crate::config::{ConfigError, Deployment};
 use crate::error::Failure;
 
-/// Sends as a node on this machine would. The heartbeat is not called, as that would say that a node is up.
+/// Sends the alert as a node on this machine would. It does not call the heartbeat URL, which would signal
+/// that a node is up.
 pub async fn run(AlertsArgs { verb: AlertsVerbArgs::Test(args) }: &AlertsArgs) -> Result<u8, Failure> {
     let deployment = Deployment::load(&args.config)?;
     let courier = Courier::open(&deployment)

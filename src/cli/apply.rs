@@ -1,4 +1,5 @@
-//! `weft apply`.
+//! Implements `weft apply`, which sends a new configuration to a node for all sites to run. Other commands
+//! that change the configuration share its request and output code.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use crate::check::acceptance::accept_flags;
 use crate::config::Deployment;
 use crate::error::Failure;
 
-/// Nodes go over to the new configuration before they answer.
+/// The timeout is long, because nodes switch to the new configuration before they reply.
 const APPLY_MAX: Duration = Duration::from_secs(60);
 
 pub async fn run(args: &ApplyArgs) -> Result<u8, Failure> {
@@ -28,7 +29,7 @@ pub fn accepting(request: RequestBuilder, codes: &[String]) -> RequestBuilder {
     if codes.is_empty() { request } else { request.query(&[("accept", codes.join(","))]) }
 }
 
-/// Sends a request that changes the configuration of all sites, and says what it changed.
+/// Sends a request that changes the configuration of all sites, and prints what it changed.
 pub async fn change(client: &AdminClient, request: RequestBuilder, dry_run: bool) -> Result<u8, Failure> {
     let request = if dry_run { request.query(&[("dry_run", true)]) } else { request };
     let applied: Applied = client.ask(request.timeout(APPLY_MAX)).await?;

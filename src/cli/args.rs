@@ -1,4 +1,5 @@
-//! Commands and their flags; those of commands with verbs of their own are in files below.
+//! Defines the commands and options of `weft` for clap. The larger commands have their own files in `args/`.
+//! Doc comments on these items are the `--help` text.
 
 mod alerts;
 mod channel;

@@ -1,4 +1,4 @@
-//! `weft audit`.
+//! Implements `weft audit`, which fetches the audit log from a node and prints it.
 
 use weft_core::lines::Lines;
 

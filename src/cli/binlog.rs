@@ -1,4 +1,5 @@
-//! `weft instance replicas` and `weft instance binlog`.
+//! Implements `weft instance replicas`, which lists the clients of the binlog server, and `weft instance
+//! binlog`, which lists or downloads archived binlog files.
 
 use std::io::{IsTerminal, Write};
 use std::time::Duration;
@@ -14,7 +15,7 @@ use super::{check_instance, out};
 use crate::admin::binlogs::BinlogFile;
 use crate::error::Failure;
 
-/// Whoever takes the bytes may take days over them; the node never takes long for the next.
+/// The program that reads the download may take days, so only the wait for each chunk has a short timeout.
 const WHOLE_MAX: Duration = Duration::from_secs(365 * 86_400);
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 const REPLICA_HEADS: [&str; 9] =
@@ -52,7 +53,7 @@ pub async fn replicas(ShowInstanceArgs { name, look }: &ShowInstanceArgs) -> Res
     Ok(0)
 }
 
-/// A line each, and why one stands.
+/// Adds a table with one row for each archive, and the reason for each one that is stopped.
 pub(super) fn archives(text: &mut Lines, all: &[ArchiveStatus]) {
     let row = |one: &ArchiveStatus| {
         let [listen, first, end] =
@@ -110,7 +111,7 @@ pub async fn binlog(BinlogArgs { name, file, until, look }: &BinlogArgs) -> Resu
              mariadb-binlog -"
         )));
     }
-    // As a dump's head has it, or as the server's index does.
+    // The name may include a directory, as in the header of a dump or in the server's binlog index.
     let file = file.rsplit('/').next().unwrap_or(file);
     let file = percent_encoding::utf8_percent_encode(file, percent_encoding::NON_ALPHANUMERIC);
     let query = Vec::from_iter(until.map(|until| ("until", until.to_string())));

@@ -1,4 +1,5 @@
-//! `weft channel`.
+//! Implements `weft channel`, which lists, shows, edits, pauses, resumes, skips and rewinds channels through
+//! a node's HTTP API.
 
 use std::io::Read;
 use std::path::Path;
@@ -17,7 +18,7 @@ use crate::admin::{ChannelVerb, ChannelView, CommandBody, Commanded};
 use crate::config::edit::read_settings;
 use crate::error::Failure;
 
-/// A command may go from node to node, and a slow database takes its time to record it.
+/// A command may be forwarded between nodes, and a slow database may take long to record it.
 const COMMAND_MAX: Duration = Duration::from_secs(30);
 
 pub async fn run(args: &ChannelArgs) -> Result<u8, Failure> {
@@ -98,7 +99,7 @@ async fn put(args: &PutChannelArgs) -> Result<u8, Failure> {
     change(&client, accepting(request, &args.accept), args.change.dry_run).await
 }
 
-/// The file, or standard input where it is named `-`.
+/// Reads the file, or standard input if its name is `-`.
 fn read(file: &Path) -> Result<String, Failure> {
     let read = if file == Path::new("-") {
         let mut text = String::new();
@@ -129,14 +130,14 @@ async fn command(verb: ChannelVerb, direction: &DirectionArgs, body: CommandBody
     }
 }
 
-/// Pauses or resumes the channel's other direction too, if it has one. A node takes a command without a target for
-/// the direction into its own site, which so has its way whatever the other site does.
+/// Pauses or resumes the channel's other direction too, if it has one. A node applies a command without a
+/// target to the direction into its own site, so that direction is handled even if the other site is down.
 async fn way_back(client: &AdminClient, verb: ChannelVerb, name: &str, done: &str) -> Result<(), Failure> {
     let channel: ChannelView = client.ask(client.get(&format!("/v1/channels/{name}"))).await?;
     let ends = channel.settings.0.get("between").and_then(serde_json::Value::as_array).into_iter().flatten();
     for to in ends.filter_map(serde_json::Value::as_str).filter(|to| *to != done) {
         let command = format!("{} {name} to {to}", verb.as_str());
-        // To resume it would go on behind a statement that the operator may not have seen.
+        // Resuming would continue after a statement that the operator may not have seen.
         let is_stopped = channel.directions.iter().any(|one| one.to == to && one.stopped_at.is_some());
         if verb == ChannelVerb::Resume && is_stopped {
             let line = format!(
@@ -152,7 +153,7 @@ async fn way_back(client: &AdminClient, verb: ChannelVerb, name: &str, done: &st
     Ok(())
 }
 
-/// Commands one direction, and says what became of it. Gives its target.
+/// Sends a command for one direction, prints the outcome, and returns the direction's target.
 async fn send(
     client: &AdminClient,
     verb: ChannelVerb,

@@ -1,4 +1,5 @@
-//! `weft check`.
+//! Implements `weft check`, which runs the checks of `crate::check` against the configured databases and
+//! prints the findings.
 
 use weft_core::lines::Lines;
 use weft_mysql::schema;
@@ -36,7 +37,7 @@ pub async fn run(args: &CheckArgs) -> Result<u8, Failure> {
     Ok(u8::from(errors))
 }
 
-/// A line for each finding, and the sum.
+/// Formats one line for each finding, and a summary.
 fn lines(findings: &[Finding]) -> Lines {
     let mut lines = Lines::default();
     findings.iter().for_each(|finding| lines.add(finding));

@@ -1,4 +1,5 @@
-//! Talks to a node's admin HTTP.
+//! The HTTP client with which commands call a node's admin address. It adds the token or client certificate,
+//! and turns network, TLS and API errors into messages with advice.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -26,7 +27,7 @@ pub struct AdminClient {
 }
 
 impl AdminClient {
-    /// For the node that the command line names.
+    /// Creates a client for the node that the command line names.
     pub fn new(args: &AdminArgs) -> Result<AdminClient, Failure> {
         AdminClient::at(&args.admin, &args.credentials)
     }
@@ -42,7 +43,7 @@ impl AdminClient {
         }
         let only_cas = credentials.ca_file.as_deref().map(authorities).transpose()?;
         let mut http = weft_sinks::http_client(only_cas).timeout(TIMEOUT);
-        // A node closes a connection that is idle, maybe just as the next question of a long command goes out on it.
+        // Connections are not reused, because a node may close an idle one just as the next request is sent.
         http = http.pool_max_idle_per_host(0);
         if let Some(identity) = identity(credentials)? {
             http = http.identity(identity);
@@ -73,7 +74,7 @@ impl AdminClient {
         self.http.delete(format!("{}{path}", self.base))
     }
 
-    /// Sends the request; an answer of any status is `Ok`.
+    /// Sends the request. A response with any status is `Ok`.
     pub async fn send(&self, request: RequestBuilder) -> Result<Response, Failure> {
         request.send().await.map_err(|error| {
             if error.is_builder() {
@@ -117,17 +118,18 @@ impl AdminClient {
         })
     }
 
-    /// Sends the request, and reads what comes of it.
+    /// Sends the request and parses the JSON response.
     ///
     /// # Errors
-    /// The node's reason, where it refuses.
+    /// The node is unreachable, or refuses the request. A refusal carries the node's reason.
     pub async fn ask<T: DeserializeOwned>(&self, request: RequestBuilder) -> Result<T, Failure> {
         let answer = self.granted(request).await?;
         let status = answer.status();
         answer.json().await.map_err(|_| Failure::Failed(self.odd(status)))
     }
 
-    /// How far something is that goes on at the node, whether or not one question about it is answered.
+    /// Fetches the progress of a job on the node. It retries, because the job continues even if one request
+    /// fails.
     pub async fn progress<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
         for _ in 0..ASKED_AGAIN_MAX {
             if let Ok(answer) = self.ask(self.get(path)).await {
@@ -152,7 +154,7 @@ impl AdminClient {
         if !status.is_success() {
             let reason = match answer.json::<Problem>().await {
                 Ok(problem) => problem.detail,
-                // Also of a proxy, or a node of an older release.
+                // This status may also come from a proxy, or from a node of an older release.
                 Err(_) if status == StatusCode::PAYLOAD_TOO_LARGE => {
                     format!("{} rejected the request because it is too large ({status})", self.base)
                 }
@@ -168,7 +170,7 @@ impl AdminClient {
     }
 }
 
-/// The token that the command line names, or else the environment.
+/// Reads the token from `--token-file`, or else from `WEFT_TOKEN`.
 fn token(credentials: &Credentials) -> Result<Option<HeaderValue>, Failure> {
     let (token, place) = match &credentials.token_file {
         Some(path) => (read("--token-file", path)?, path.display().to_string()),
@@ -177,7 +179,7 @@ fn token(credentials: &Credentials) -> Result<Option<HeaderValue>, Failure> {
             None => return Ok(None),
         },
     };
-    // All that `weft token` prints may have been saved, also by an editor that begins with a byte order mark.
+    // The file may hold the whole output of `weft token`, and an editor may have added a byte order mark.
     let token = token.trim_start_matches('\u{feff}').trim().lines().next().unwrap_or_default().trim();
     let header = HeaderValue::from_str(&format!("Bearer {token}"));
     let mut header = header.ok().filter(|_| !token.is_empty()).ok_or_else(|| {
@@ -218,7 +220,7 @@ fn unfit_identity(credentials: &Credentials, cause: &str) -> Failure {
     ))
 }
 
-/// Who may have signed the node's certificate.
+/// Reads the CA certificates that are trusted for the node.
 fn authorities(path: &Path) -> Result<Vec<Certificate>, Failure> {
     let found = Certificate::from_pem_bundle(read("--ca-file", path)?.as_bytes()).unwrap_or_default();
     if found.is_empty() {

@@ -1,4 +1,5 @@
-//! `weft verify start|list|show|stop|dismiss`: comparisons that a node makes.
+//! Implements the subcommands of `weft verify` (`start`, `list`, `show`, `stop` and `dismiss`), which manage
+//! table comparisons that run on a node.
 
 use std::time::Duration;
 
@@ -52,7 +53,7 @@ pub async fn run(verb: &VerifyVerbArgs) -> Result<u8, Failure> {
     }
 }
 
-/// What a node answers to a start.
+/// A node's response to starting a comparison or repair.
 #[derive(Deserialize, serde::Serialize)]
 pub(super) struct StartedRun {
     pub id: u64,
@@ -93,7 +94,8 @@ async fn show(client: &AdminClient, id: u64, wait: bool, look: &LookArgs) -> Res
     Ok(verdict.exit_status())
 }
 
-/// Exit status 1 would say that something differs.
+/// Turns a general failure into "could not compare", because its exit status 1 would mean that the tables
+/// differ.
 pub(super) fn not_compared(failure: Failure) -> Failure {
     match failure {
         Failure::Failed(reason) => Failure::NotCompared(reason),
@@ -135,7 +137,7 @@ fn state(state: RunState) -> &'static str {
     }
 }
 
-/// A line a table, the keys that differ, and what kept it from comparing.
+/// Formats one line for each table, the keys that differ, and any problems that prevented the comparison.
 fn render_one(run: &Run) -> Lines {
     let mut text = Lines::of(format!("comparison {} of {}: {}", run.id, run.channel, state(run.state)));
     for pair in &run.pairs {

@@ -1,4 +1,5 @@
-//! `weft completions`.
+//! Implements `weft completions`, which prints shell completion scripts. The scripts call it again to fetch
+//! the names of channels, feeds, instances and nodes from a node.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,12 +14,13 @@ use super::client::AdminClient;
 use super::{check_instance, check_name, out};
 use crate::error::Failure;
 
-/// Somebody waits at the keyboard.
+/// The timeout is short, because a user is waiting at the keyboard.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
-/// Stands for the word under the cursor.
+/// A placeholder for the word under the cursor.
 const CURSOR: &str = "weft-cursor";
 
-/// What each shell runs before the script that knows commands and flags. Bash's own words are cut at colons.
+/// These snippets complete names before the generated script completes commands and options. The Bash snippet
+/// splits the line itself, because Bash also splits words at colons.
 const BASH: &str = r#"
 _weft_names() {
     local line=${COMP_LINE:0:COMP_POINT} words
@@ -43,7 +45,7 @@ complete -c weft -x -n '__fish_weft_names >/dev/null' -a '(__fish_weft_names)' -
 pub async fn run(args: &CompletionsArgs) -> Result<u8, Failure> {
     if !args.typed.is_empty() {
         let mut lines = Lines::default();
-        // A shell expands what it is given.
+        // Only valid names are printed, because the shell expands what it receives.
         let is_name = |name: &String| check_name("", name).is_ok() || check_instance(name).is_ok();
         names(&args.typed).await.into_iter().flatten().filter(is_name).for_each(|name| lines.add(name));
         return out::print(&lines).map(|()| 0);
@@ -60,8 +62,8 @@ pub async fn run(args: &CompletionsArgs) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// The channels, feeds, instances or nodes that may follow, as the node has them that the command would ask. None: no
-/// name follows, or nobody answers.
+/// Fetches the channels, feeds, instances or nodes that may follow, from the node that the typed command
+/// would call. Returns `None` if no name can follow, or if the node does not respond.
 async fn names(typed: &[String]) -> Option<BTreeSet<String>> {
     let words = typed.iter().map(String::as_str).chain([CURSOR]);
     let all = Args::command().ignore_errors(true).try_get_matches_from(words).ok()?;

@@ -1,4 +1,5 @@
-//! `weft conflicts`.
+//! Implements `weft conflicts`, which lists the entries of a conflict log, shows both rows of a conflict, and
+//! restores the losing row.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use crate::admin::conflicts::{Conflict, ConflictList, ConflictQuery, ConflictSid
 use crate::error::Failure;
 use crate::words::no_such_conflict;
 
-/// A question may go from node to node, and rows may be long.
+/// A request may be forwarded between nodes, and the rows may be large.
 const ANSWER_MAX: Duration = Duration::from_secs(30);
 
 pub async fn run(args: &ConflictsArgs) -> Result<u8, Failure> {
@@ -53,7 +54,7 @@ pub async fn run(args: &ConflictsArgs) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// An instance that does not answer keeps no other from being shown.
+/// Lists the conflicts of all targets. An unreachable instance does not prevent the others from being shown.
 async fn list_all(client: &AdminClient, wanted: &ConflictQuery, json: bool) -> Result<(), Failure> {
     let channels: Vec<ChannelView> = client.ask(client.get("/v1/channels")).await?;
     let ends = channels
@@ -112,13 +113,13 @@ fn render(found: &ConflictList) -> Lines {
     text
 }
 
-/// What an operator had done; None: it is a conflict of rows.
+/// Describes an entry that records an operator's action. Returns `None` for a conflict between rows.
 fn noted(one: &Conflict) -> Option<String> {
     let note = one.note.as_ref()?;
     Some(format!("{}: {} at change {} from {}: {note}", one.id, one.verdict, one.scn, one.source))
 }
 
-/// With a word for two different rows that have one key.
+/// Formats the verdict, and adds the kind of conflict if two different rows had the same key.
 fn verdict(conflict: &Conflict) -> String {
     match &conflict.kind {
         Some(kind) => format!("{}, {kind}", conflict.verdict),
@@ -135,7 +136,7 @@ fn key(conflict: &Conflict) -> String {
     if key.is_empty() { none() } else { key }
 }
 
-/// Both rows beside each other, a line a column; `*` marks what differs.
+/// Shows both rows side by side, with one line for each column. A `*` marks the columns that differ.
 fn render_one(instance: &str, one: &Conflict) -> Lines {
     if let Some(line) = noted(one) {
         return Lines::of(line);
@@ -191,7 +192,7 @@ fn render_one(instance: &str, one: &Conflict) -> Lines {
     text
 }
 
-/// What the merged row holds in the column, and from whom; nothing where the sides agreed.
+/// Formats a column's merged value and its origin. The cell is empty if both sides agreed.
 fn merged_cell(merged: &MergeView, name: &str) -> String {
     let Some(column) = merged.columns.iter().find(|column| column.column == name) else {
         return String::new();

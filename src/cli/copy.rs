@@ -1,4 +1,4 @@
-//! `weft copy`: orders copies, shows them, stops them and approves their deletes.
+//! Implements `weft copy`, which starts, lists and stops copies of existing rows, and approves their deletes.
 
 use std::io::IsTerminal;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use super::out;
 use crate::error::Failure;
 use crate::words::counted;
 
-/// Each table is looked at, at both ends.
+/// Planning inspects every table at both instances.
 const PLANNED_WITHIN: Duration = Duration::from_secs(300);
 const PAUSE_MIN: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -82,7 +82,8 @@ async fn start(args: &StartCopyArgs) -> Result<u8, Failure> {
     Ok(ours.any(|table| table.state != CopyState::Done).into())
 }
 
-/// With `waits`, once all have ended or need an operator; with a bar where standard error is a terminal.
+/// Fetches the chosen copies. With `waits`, it polls until all have ended or need an operator, and shows a
+/// progress bar if standard error is a terminal.
 async fn watch(
     client: &AdminClient,
     chosen: impl Fn(&DirectionCopy) -> bool,

@@ -1,4 +1,4 @@
-//! `weft drain` and `weft undrain`.
+//! Implements `weft drain`, which moves a node's work to the other nodes of its site, and `weft undrain`.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use super::out;
 use crate::admin::NodeVerb;
 use crate::error::Failure;
 
-/// A command may go from site to site, and waits there for a leader.
+/// A command may be forwarded to another site, where it waits for a leader.
 const COMMAND_MAX: Duration = Duration::from_secs(30);
 
 pub async fn run(args: &DrainArgs, verb: NodeVerb) -> Result<u8, Failure> {

@@ -1,4 +1,4 @@
-//! `weft export`.
+//! Implements `weft export`, which prints the running configuration with its secrets redacted.
 
 use super::args::ExportArgs;
 use super::client::AdminClient;

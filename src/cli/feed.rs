@@ -1,4 +1,5 @@
-//! `weft feed`: shows feeds, reads them, and commands those that go into a sink.
+//! Implements `weft feed`, which lists feeds, streams a feed to standard output, and controls the feeds that
+//! are sent to a sink.
 
 use std::io::{ErrorKind, Write};
 use std::time::Duration;
@@ -93,7 +94,7 @@ async fn read(args: &ReadFeedArgs) -> Result<u8, Failure> {
     }
 }
 
-/// The table of feeds, and why some stand.
+/// Adds the table of feeds, and the reason for each one that is stopped.
 pub(super) fn feeds(out: &mut Lines, feeds: &[FeedStatus]) {
     let row = |feed: &FeedStatus| {
         let (to, node) = (feed.to.clone().unwrap_or_else(none), feed.node.clone().unwrap_or_else(none));

@@ -1,4 +1,4 @@
-//! `weft held`: shows the tables that wait, and has them go on.
+//! Implements `weft held`, which lists held tables, and runs or skips the changes that hold them.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::admin::held::{HeldSelection, HeldTables, PassedChanges};
 use crate::error::Failure;
 use crate::words::counted;
 
-/// A command may go from node to node, and a slow database takes its time to record it.
+/// A command may be forwarded between nodes, and a slow database may take long to record it.
 const COMMAND_MAX: Duration = Duration::from_secs(30);
 /// Each statement that is passed takes a transaction at its target.
 const PASS_ALL_MAX: Duration = Duration::from_secs(300);
@@ -57,7 +57,7 @@ fn why_unknown(status: &StatusReport) -> Option<String> {
     Some(format!("the current state of channel {} to {} is not known", unknown.name, unknown.to))
 }
 
-/// Sends back what it has listed, so that nothing is passed unseen.
+/// Lists the held changes and passes exactly those, so that nothing runs that the operator was not shown.
 async fn pass_all(look: &LookArgs) -> Result<u8, Failure> {
     let client = AdminClient::new(&look.admin)?;
     let all: Vec<HeldTables> = client.ask(client.get("/v1/held")).await?;

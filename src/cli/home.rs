@@ -1,4 +1,5 @@
-//! `weft home`.
+//! Implements `weft home`, which shows home maps, moves buckets to another site, and lists writes that were
+//! made at the wrong site.
 
 use std::time::Duration;
 

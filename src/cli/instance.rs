@@ -1,4 +1,5 @@
-//! `weft instance`.
+//! Implements `weft instance`, which shows instances with their positions and table definitions, switches to
+//! a new primary, and resumes capture after a gap.
 
 use weft_core::lines::Lines;
 
@@ -110,7 +111,8 @@ async fn schema(args: &SchemaArgs) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// A line a column, then the other keys, and what may have changed the table since.
+/// Adds one line for each column, then the unique and foreign keys, and any later DDL that may have changed
+/// the table.
 fn render_table(text: &mut Lines, one: &TableView) {
     text.gap();
     text.add(&one.table);

@@ -1,4 +1,4 @@
-//! `weft log`.
+//! Implements `weft log`, which shows or changes the log level of a running node.
 
 use weft_core::lines::Lines;
 

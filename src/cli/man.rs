@@ -1,4 +1,4 @@
-//! `weft man`: a page for each command, made of what its `--help` says.
+//! Implements `weft man`, which generates a man page for each command from its `--help` text.
 
 use std::path::Path;
 use std::{fs, io};
@@ -26,7 +26,7 @@ pub fn run(args: &ManArgs) -> Result<u8, Failure> {
     Ok(0)
 }
 
-/// Writes all pages into the directory, which is made if need be, and gives their number.
+/// Writes all pages into the directory, creating it if necessary, and returns their number.
 fn write_all(directory: &Path) -> io::Result<usize> {
     fs::create_dir_all(directory)?;
     let mut program = Args::command().disable_help_subcommand(true);
@@ -60,7 +60,7 @@ fn page(man: &Man, command: &Command) -> io::Result<Vec<u8>> {
     Ok(page)
 }
 
-/// `Example:` and what stands below it as it is; `Exit status: …`; or anything else, as notes.
+/// Turns a paragraph of help text into an EXAMPLE, EXIT STATUS or NOTES section, depending on how it begins.
 fn section(paragraph: &str) -> Roff {
     let mut roff = Roff::new();
     if let Some(example) = paragraph.strip_prefix("Example:\n") {

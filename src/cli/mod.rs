@@ -1,4 +1,5 @@
-//! The command line: what each command takes, and how each ends.
+//! The entry point of the command line. It parses the arguments, dispatches to one module for each command,
+//! and turns the result into an exit status.
 
 mod alerts;
 mod apply;
@@ -47,7 +48,7 @@ use crate::uninstall;
 use crate::verify::pairs::primary_of;
 use args::{Args, Command};
 
-/// Runs the command line `arguments`, the program's name first, and says how the process ends.
+/// Runs the command line `arguments`, which start with the program's name, and returns the exit status.
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     let arguments: Vec<OsString> = arguments.into_iter().collect();
     let args = match Args::try_parse_from(&arguments) {
@@ -55,7 +56,7 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
         Err(error) => return end_of_parsing(&error, &arguments),
     };
     let run = || crate::log::install(args.log.as_deref(), args.log_format).and_then(|()| run(args.command));
-    // What was unforeseen ends with 1, as documented, and not with the runtime's own status.
+    // A panic exits with the documented status 1, instead of Rust's own status.
     let ended = panic::catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| {
         Err(Failure::Failed("internal error; please report this bug, with the message above".to_owned()))
     });
@@ -118,7 +119,7 @@ fn run(command: Command) -> Result<u8, Failure> {
     })
 }
 
-/// Refuses what cannot be the name of a `kind` of thing, before it becomes a part of a url.
+/// Rejects an invalid name before it becomes part of a URL. `kind` says what it names, for the error message.
 fn check_name(kind: &str, name: &str) -> Result<(), Failure> {
     let fits = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_';
     if !name.is_empty() && name.chars().all(fits) {
@@ -129,7 +130,7 @@ fn check_name(kind: &str, name: &str) -> Result<(), Failure> {
     )))
 }
 
-/// Refuses what cannot be the full name of an instance, before it becomes a part of a url.
+/// Rejects an invalid full instance name before it becomes part of a URL.
 fn check_instance(name: &str) -> Result<(), Failure> {
     match name.split_once('.') {
         Some((site, short)) if check_name("site", site).and(check_name("instance", short)).is_ok() => Ok(()),
@@ -165,7 +166,7 @@ fn named_command(arguments: &[OsString]) -> String {
     names.join(" ")
 }
 
-/// Help and version are answers; everything else is a bad command line, told in one line.
+/// Prints help or the version if they were requested. Any other parser error is a usage error with status 2.
 fn end_of_parsing(error: &clap::Error, arguments: &[OsString]) -> ExitCode {
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => match out::raw(&error.render().to_string()) {

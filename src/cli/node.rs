@@ -1,4 +1,4 @@
-//! `weft node`: runs one, or does something with those that run.
+//! Implements `weft node`, which runs a node, and its subcommands that list or remove nodes.
 
 use weft_actors::status::StatusReport;
 use weft_core::lines::Lines;

@@ -1,4 +1,4 @@
-//! Standard output, and the line on standard error by which a command fails.
+//! Writes the results of commands to standard output, and their errors and progress to standard error.
 
 use std::fmt::Display;
 use std::io::{ErrorKind, Write};
@@ -8,12 +8,12 @@ use weft_core::lines::Lines;
 
 use crate::error::Failure;
 
-/// Shows lines to people.
+/// Prints human-readable lines.
 pub fn print(lines: &Lines) -> Result<(), Failure> {
     raw(lines.as_str())
 }
 
-/// Writes what programs read, as it is. A reader that went away (`| head`) has seen enough.
+/// Prints the text unchanged. A closed pipe, as with `| head`, is not an error.
 pub fn raw(text: &str) -> Result<(), Failure> {
     let mut out = std::io::stdout().lock();
     match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
@@ -24,7 +24,7 @@ pub fn raw(text: &str) -> Result<(), Failure> {
     }
 }
 
-/// Says in one line what went wrong.
+/// Prints an error as one line on standard error.
 pub fn complain(what: impl Display) {
     aside(Lines::of(format!("weft: {what}")).as_str());
 }
@@ -34,7 +34,7 @@ pub fn aside(text: &str) {
     let _ = std::io::stderr().write_all(text.as_bytes());
 }
 
-/// Prints what a node answered: as JSON in one line, or as `render` has it for people.
+/// Prints a result, either as one line of JSON or in the human-readable form that `render` produces.
 pub fn answer<T: Serialize>(answer: &T, json: bool, render: impl FnOnce(&T) -> Lines) -> Result<(), Failure> {
     match json {
         true => raw(&format!("{}\n", serde_json::to_string(answer).expect("plain data is always JSON"))),

@@ -1,4 +1,4 @@
-//! `weft ready`.
+//! Implements `weft ready`, which checks a node's `/readyz` endpoint and can wait until the node is ready.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use super::out;
 use crate::admin::Ready;
 use crate::error::Failure;
 
-/// The node is asked so often while it is waited for.
+/// The polling interval.
 const ASK_EVERY: Duration = Duration::from_millis(250);
 
-/// Ends well once the node does its part, and otherwise with its reasons.
+/// Succeeds as soon as the node is ready. When the time is up, it fails with the node's reasons.
 pub async fn run(args: &ReadyArgs) -> Result<u8, Failure> {
     let client = AdminClient::new(&args.admin)?;
     let give_up = Instant::now() + args.wait;

@@ -1,4 +1,5 @@
-//! `weft repair`: has a node repair, and waits for it.
+//! Implements `weft repair`, which starts a repair on a node, follows its progress and prints the rows that
+//! differed.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use crate::repair::report::{OrderedKey, RepairKey, RepairOrder, RepairRun, Repai
 use crate::verify::Verdict;
 use crate::words::{counted, time_left};
 
-/// A long run has a long report, and is asked for less often.
+/// The polling interval grows between these limits, because a long repair has a large report.
 const PAUSE_MIN: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_secs(3);
 
@@ -34,7 +35,7 @@ pub async fn run(args: &RepairArgs) -> Result<u8, Failure> {
     let path = format!("/v1/repairs/{id}");
     let run = tokio::select! {
         run = watch(&client, &path) => run,
-        // Whoever interrupts it wants no more rows changed.
+        // Ctrl-C also stops the repair on the node, because the operator wants no more rows changed.
         _ = tokio::signal::ctrl_c() => {
             client.send(client.delete(&path)).await.map_err(not_compared)?;
             client.ask(client.get(&path)).await
@@ -50,7 +51,7 @@ pub async fn run(args: &RepairArgs) -> Result<u8, Failure> {
     Ok(verdict.exit_status())
 }
 
-/// Until it has ended; with a bar where standard error is a terminal.
+/// Polls until the repair has ended, and shows a progress bar if standard error is a terminal.
 async fn watch(client: &AdminClient, path: &str) -> Result<RepairRun, Failure> {
     let style =
         ProgressStyle::with_template("{bar:20} {percent:>3}% {wide_msg}").expect("a constant template");

@@ -1,4 +1,5 @@
-//! `weft status`.
+//! Implements `weft status`, which fetches a node's status report and prints it as tables. Other commands
+//! reuse its tables of nodes, sources and channels.
 
 use weft_actors::status::{
     ChannelState, ChannelStatus, NodeStatus, SourceStatus, StatusReport, VerifyStatus,
@@ -97,7 +98,8 @@ fn doubts(out: &mut Lines, report: &StatusReport) {
     }
 }
 
-/// The directions, without the reason of an instance that has a line of its own.
+/// Returns the directions, with a reason shortened if it only repeats the line of the instance that the
+/// direction waits for.
 fn without_repeats(report: &StatusReport) -> Vec<ChannelStatus> {
     let is_told = |instance: &&String| {
         let mut living = report.sources.iter().filter(|one| one.last_heard_ms.is_none());
@@ -111,12 +113,12 @@ fn without_repeats(report: &StatusReport) -> Vec<ChannelStatus> {
     report.channels.iter().map(shown).collect()
 }
 
-/// What a node has said, marked if the node is not alive.
+/// Prefixes a node's report with its age if the node is no longer alive.
 fn as_heard(said: &str, last_heard_ms: Option<u64>) -> String {
     last_heard_ms.map_or_else(|| said.to_owned(), |ms| format!("last heard {} ago: {said}", time(ms / 1_000)))
 }
 
-/// One that has no trouble of its own, and still gets no changes, is not said to run.
+/// Returns the state to show. A running direction whose source delivers nothing is shown as waiting.
 fn state(channel: &ChannelStatus) -> &'static str {
     match channel.state {
         ChannelState::Running if channel.waits_for.is_some() => "waiting",

@@ -1,4 +1,5 @@
-//! `weft switchover`: has the nodes move all writes to another site, and waits for the result.
+//! Implements `weft switchover`, which asks the nodes to move all writes to another site and waits for the
+//! result.
 
 use std::time::Duration;
 

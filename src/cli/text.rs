@@ -1,4 +1,4 @@
-//! How answers are shown to people.
+//! Formats lags, sizes, times and reasons for the human-readable output of commands.
 
 use weft_core::stop::StopCode;
 use weft_core::time::Micros;

@@ -1,4 +1,4 @@
-//! `weft token`.
+//! Implements `weft token`, which generates an access token and the matching entry for `admin.tokens`.
 
 use rustls::crypto::ring;
 
@@ -7,10 +7,10 @@ use super::out;
 use crate::config::TokenHash;
 use crate::error::Failure;
 
-/// What every token begins with, so that one that lies somewhere is known for what it is.
+/// Every token has this prefix, so that a leaked one can be recognized.
 const PREFIX: &str = "weft_";
 
-/// Draws a token and prints it, and below it what the configuration is to have of it.
+/// Prints a new random token, and on the next line its entry for the configuration file.
 pub fn run(args: &TokenArgs) -> Result<u8, Failure> {
     let mut secret = [0_u8; 32];
     let random = ring::default_provider().secure_random;

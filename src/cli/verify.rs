@@ -1,4 +1,5 @@
-//! `weft verify`: which tables of which instances are compared from here.
+//! Implements `weft verify` without a subcommand, which connects to the databases from this machine and
+//! compares their tables. With `--admin`, it also reports the result to a node.
 
 use std::time::Instant;
 
@@ -19,7 +20,7 @@ use super::args::{VerifyArgs, VerifyHereArgs};
 use super::client::AdminClient;
 use super::{comparisons, out};
 
-/// Tables in one request to a node.
+/// The maximum number of tables in one report to a node.
 const REPORTED_MAX: usize = 100;
 
 pub async fn run(args: &VerifyArgs) -> Result<u8, Failure> {
@@ -29,7 +30,7 @@ pub async fn run(args: &VerifyArgs) -> Result<u8, Failure> {
     }
 }
 
-/// Compares what each channel keeps equal, every pair of instances once. `Ok` holds the exit status.
+/// Compares the tables of each channel, once for every pair of instances. `Ok` holds the exit status.
 async fn compare(args: &VerifyHereArgs) -> Result<u8, Failure> {
     let missing = || Failure::Usage("weft verify requires --config".to_owned());
     let deployment = Deployment::load(args.config.as_ref().ok_or_else(missing)?)?;
@@ -50,7 +51,7 @@ async fn compare(args: &VerifyHereArgs) -> Result<u8, Failure> {
     if args.json {
         shown = out::raw(&format!("{}\n", report.to_json()));
     }
-    // The exit status says what was found, whether or not the node can be told.
+    // The exit status reflects the comparison, even if the report to the node fails.
     if let Some(node) = node {
         if let Err(failure) = tell(&node, &report).await {
             out::complain(format!("the result could not be added to the node's metrics: {failure}"));
@@ -89,7 +90,8 @@ impl Listener for Printer<'_> {
     }
 }
 
-/// Has a node show what was found. It keeps what it had of channels that could not be compared.
+/// Reports the result for a node's metrics. The node keeps its earlier values for channels that could not be
+/// compared.
 async fn tell(node: &AdminClient, report: &Report) -> Result<(), Failure> {
     let compared = |channel: &ChannelReport| {
         Some(Compared {
@@ -104,7 +106,8 @@ async fn tell(node: &AdminClient, report: &Report) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Has the status show the tables that differ, and no longer those that are equal.
+/// Reports each table's result, so that `weft status` shows the tables that differ and clears those that are
+/// equal.
 async fn report_tables(
     node: &AdminClient,
     deployment: &Deployment,

@@ -1,4 +1,5 @@
-//! `weft wait`.
+//! Implements `weft wait`, which blocks until one instance has applied the changes that another has
+//! committed.
 
 use std::time::Duration;
 

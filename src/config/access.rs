@@ -1,4 +1,5 @@
-//! Who may use admin HTTP: `[admin] tokens`.
+//! Validates `[admin] tokens`: the accounts that may use a node's HTTP API, with their roles and the hashes
+//! of their access tokens.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,22 +12,24 @@ use super::role::Role;
 
 /// Longest name of a token in bytes.
 const NAME_BYTES_MAX: usize = 64;
-/// What the text of a hash begins with. Another way to hash would have another one.
+/// The prefix of a hash in the configuration. Another hash function would get another prefix.
 const SCHEME: &str = "sha256:";
 
-/// Somebody who may use admin HTTP.
+/// An account that may use the HTTP API.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Account {
-    /// Appears in the audit log. A client certificate for this name stands for the token.
+    /// The name appears in the audit log. A client certificate for this name can be used instead of the
+    /// token.
     pub name: String,
     pub role: Role,
-    /// None: a certificate alone will do.
+    /// `None` if the account authenticates only with a client certificate.
     pub hash: Option<TokenHash>,
-    /// The feeds that it may read; an admin may read all.
+    /// The feeds that the account may read. An admin may read all feeds.
     pub feeds: Vec<String>,
 }
 
-/// SHA-256 of a token's text. That is enough for a token that was drawn at random: there is nothing to guess.
+/// The SHA-256 hash of a token's text. A fast hash is enough, because tokens are random and cannot be
+/// guessed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TokenHash([u8; 32]);
 
@@ -35,7 +38,7 @@ impl TokenHash {
         TokenHash(Sha256::digest(token).into())
     }
 
-    /// Whether it is that of `token`; takes equally long for any.
+    /// Returns whether this is the hash of `token`. The comparison takes constant time.
     pub fn is_of(&self, token: &str) -> bool {
         let other = TokenHash::of(token);
         let differing = self.0.iter().zip(&other.0).fold(0, |all, (own, other)| all | (own ^ other));
@@ -49,7 +52,7 @@ impl fmt::Display for TokenHash {
     }
 }
 
-/// The text is not one that `weft token` prints.
+/// The text is not a token hash in the format that `weft token` prints.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NoHash;
 
@@ -103,7 +106,7 @@ fn account(
         allowed: allowed.to_owned(),
     };
     let name = &token.name;
-    // Whoever needs no credentials is called so in the audit log.
+    // The audit log uses the name "loopback" for callers that need no credentials.
     if name.trim().is_empty()
         || name.len() > NAME_BYTES_MAX
         || name.contains(char::is_control)
@@ -115,7 +118,7 @@ fn account(
         return Err(malformed("name", &format!("{name:?} cannot be used as a name"), &allowed));
     }
     let hash = match &token.hash {
-        // Not shown: it may be the token itself.
+        // The error does not quote the value, because the user may have pasted the token itself.
         Some(text) => Some(text.parse().map_err(|NoHash| {
             let cause = format!("it is not {SCHEME} followed by 64 hexadecimal digits");
             malformed(

@@ -1,4 +1,4 @@
-//! Where a node listens: `host:port`.
+//! Parses and compares the `host:port` addresses on which nodes listen.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -36,12 +36,13 @@ impl Address {
         Ok(Address { host: host.to_ascii_lowercase(), port })
     }
 
-    /// Whether it stands for every address of the machine: one can listen there, and not call it.
+    /// Returns whether this is a wildcard such as `0.0.0.0`. A node can listen on it, but others cannot
+    /// connect to it.
     pub fn is_wildcard(&self) -> bool {
         self.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
     }
 
-    /// Whether two programs of one machine cannot listen at both.
+    /// Returns whether the two addresses would clash if they were bound on the same machine.
     pub(super) fn overlaps(&self, other: &Address) -> bool {
         let hosts = self.host == other.host || self.is_wildcard() || other.is_wildcard();
         hosts && self.port == other.port

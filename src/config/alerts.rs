@@ -1,4 +1,5 @@
-//! Whom the nodes tell of critical alerts: `[alerts]`.
+//! Validates the `[alerts]` section, which names the webhook, email recipients and heartbeat URL to which
+//! nodes send critical alerts.
 
 use std::path::Path;
 
@@ -22,43 +23,43 @@ pub struct AlertOptions {
     login: Option<(String, Secret<Template>)>,
 }
 
-/// The same as a node calls them.
+/// `[alerts]` with its variables resolved, ready for a node to send to.
 #[derive(Debug, Clone)]
 pub struct AlertReceivers {
     pub webhook: Option<Secret<Url>>,
     pub format: AlertFormat,
     /// Signs the requests to the webhook.
     pub secret: Option<Secret<String>>,
-    /// Is called while the node runs, by whose silence somebody else knows that all are dead.
+    /// A node calls this URL regularly, so that an external monitor notices when all nodes are down.
     pub heartbeat: Option<Secret<Url>>,
     pub email: Option<MailRelay>,
     /// User and password at the relay.
     pub login: Option<(String, Secret<String>)>,
-    /// Certificates of those who may have signed the receivers', beside public authorities.
+    /// CA certificates that are trusted for the receivers, in addition to the public ones.
     pub ca: Option<SecurityFile>,
 }
 
-/// An SMTP server that takes mail on, and the envelope.
+/// The SMTP server that relays alerts, with the sender and the recipients.
 #[derive(Debug, Clone)]
 pub struct MailRelay {
     pub host: String,
     pub port: u16,
     pub tls: RelayTls,
     pub from: Mailbox,
-    /// At least one.
+    /// There is at least one recipient.
     pub to: Vec<Mailbox>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RelayTls {
     Off,
-    /// Nothing is sent unless the relay goes over to TLS.
+    /// Nothing is sent unless the relay accepts `STARTTLS`.
     StartTls,
     FromTheStart,
 }
 
 impl AlertFormat {
-    /// For a webhook whose format is not configured.
+    /// Derives the format from the URL, for a webhook whose format is not configured.
     pub fn of_url(url: &Url) -> AlertFormat {
         match url.host_str().unwrap_or_default() {
             "hooks.slack.com" if url.path().starts_with("/services/") => AlertFormat::Slack,
@@ -106,7 +107,7 @@ impl AlertOptions {
         Ok(options)
     }
 
-    /// Refuses a secret that would sign nothing.
+    /// Chooses the webhook's format, and rejects a secret if that format does not sign its requests.
     fn format_for(&self, webhook: Option<&Url>) -> Result<AlertFormat, ConfigProblem> {
         let format = self.format.or(webhook.map(AlertFormat::of_url)).unwrap_or(AlertFormat::Alertmanager);
         if self.secret.is_some() && !matches!(format, AlertFormat::Dingtalk | AlertFormat::Feishu) {
@@ -120,10 +121,10 @@ impl AlertOptions {
         Ok(format)
     }
 
-    /// Relative paths begin at the directory of the configuration `file`.
+    /// Resolves variables and paths. Relative paths start at the directory of the configuration `file`.
     ///
     /// # Errors
-    /// A variable that is not set, or makes no address.
+    /// A variable is not set, or its value does not make a valid URL.
     pub fn receivers(&self, file: &Path, lookup: Lookup<'_>) -> Result<AlertReceivers, ConfigProblem> {
         let url = |url: &Secret<Template>| address(url.reveal().key(), &url.reveal().resolve(lookup)?);
         let login = |(user, password): &(String, Secret<Template>)| {
@@ -143,7 +144,7 @@ impl AlertOptions {
     }
 }
 
-/// The text is not quoted: there may be a key in it.
+/// Parses an HTTP URL. The error does not quote it, because it may contain a key.
 fn address(key: &str, text: &str) -> Result<Secret<Url>, ConfigProblem> {
     let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
     let allowed = "a URL such as \"https://chat.example.com/hooks/${HOOK}\"";

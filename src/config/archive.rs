@@ -1,4 +1,5 @@
-//! `[sites.SITE.instances.NAME.binlog]`: the archive of an instance's binlog, and who may attach to it.
+//! Validates `[sites.SITE.instances.NAME.binlog]`, which configures the archive of an instance's binlog and
+//! the binlog server from which replicas can read it.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,19 +11,19 @@ use super::security::{AdminTlsFiles, named, resolve};
 use super::template::{Secret, Template, process_environment, read_secret};
 use super::units::{ByteSize, within};
 
-/// Checked, before its variables are resolved.
+/// The validated section, before its variables are resolved.
 #[derive(Debug, Clone)]
 pub struct BinlogArchive {
-    /// On each node of the site.
+    /// The maximum size of the archive on each node of the site.
     pub keep: ByteSize,
     listen: Option<Template>,
-    /// Files with passwords, by user.
+    /// The password file of each user.
     accounts: BTreeMap<String, Option<Template>>,
     /// Certificate and key.
     tls: Option<[Template; 2]>,
 }
 
-/// How a node lets clients attach.
+/// The resolved settings with which a node accepts binlog clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BinlogListener {
     pub address: Address,
@@ -73,7 +74,8 @@ impl BinlogArchive {
         Ok(archive)
     }
 
-    /// A binlog has every row and every account's hash.
+    /// Parses the listen address. Unless it is a loopback address, TLS is required, because a binlog contains
+    /// every row and every account's password hash.
     fn address(&self, key: &str, text: &str) -> Result<Address, ConfigProblem> {
         let address = Address::parse(key, text)?;
         if address.is_loopback() || self.tls.is_some() {
@@ -89,7 +91,7 @@ impl BinlogArchive {
         })
     }
 
-    /// Whether clients may attach.
+    /// Returns whether clients may connect.
     pub fn listens(&self) -> bool {
         self.listen.is_some()
     }
@@ -103,7 +105,7 @@ impl BinlogArchive {
         self.accounts.iter().map(account).collect()
     }
 
-    /// None: nobody attaches.
+    /// Returns `None` if no listen address is configured.
     pub(super) fn listener(&self, file: &Path) -> Result<Option<BinlogListener>, ConfigProblem> {
         let Some(listen) = &self.listen else { return Ok(None) };
         let files = |[cert, key]: &[Template; 2]| {

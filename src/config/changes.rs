@@ -1,4 +1,5 @@
-//! Which channels and feeds a new configuration adds or changes.
+//! Compares two configurations to find the channels and feeds that the new one adds or changes. It
+//! distinguishes a channel that is only tuned from one whose instances, tables or rules change.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,5 @@
-//! Channels: which tables go from where to where, and how.
+//! Validates a `[channels.NAME]` section and fills in its defaults. A channel says which tables are
+//! replicated between two instances, in which directions and by which rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -29,40 +30,41 @@ pub struct Direction {
     pub to: String,
 }
 
-/// A channel, checked.
+/// A validated channel.
 #[derive(Debug, Clone)]
 pub struct Channel {
     pub name: String,
-    /// One, or both ways.
+    /// A one-way channel has one direction, and a two-way channel has two.
     pub directions: Vec<Direction>,
-    /// By the names at the first instance.
+    /// The tables, by their names at the first instance.
     tables: TableFilter,
-    /// From the first instance to the second.
+    /// The transforms of the direction from the first instance to the second.
     transforms: Transforms,
     pub consistency: Consistency,
-    /// How changes are decided as they are applied.
+    /// The rule that the applier uses for incoming changes.
     pub rule: ConflictRule,
-    /// How conflicts are decided behind that; None: last-write-wins has decided them.
+    /// The rule that decides conflicts after last-write-wins has been applied. `None` if last-write-wins is
+    /// final.
     pub ruling: Option<RuleOptions>,
-    /// The instance (full name) that decides by `ruling`.
+    /// The full name of the instance that decides conflicts by `ruling`.
     pub decider: Option<String>,
-    /// Of these tables each row is told of that a conflict cost something.
+    /// In these tables, each row that lost data in a conflict is reported.
     alert_losses: TableFilter,
-    /// Where it is told to begin, by the full name of the instance that it reads from there.
+    /// The configured start positions, by the full name of the source instance.
     starts: BTreeMap<String, StartAt>,
-    /// `start = "copy"`: it begins now, and brings the rows that its tables have.
+    /// Set by `start = "copy"`: the channel starts at the current position and copies the existing rows.
     pub copies: bool,
     /// Codes of the errors of `weft check` that do not prevent the channel from starting.
     pub accept: BTreeSet<String>,
-    /// 1 to 256.
+    /// The number of parallel connections of each direction, from 1 to 256.
     pub shards: u16,
     /// Bytes of transactions that may be pulled and not yet applied.
     pub in_flight: ByteSize,
-    /// Most rows of one transaction at the target.
+    /// The maximum number of rows in one transaction at the target.
     pub batch_rows_max: u32,
     /// How long a batch waits, under lock, for the ledger to catch up.
     pub fence_timeout: Duration,
-    /// Of each direction.
+    /// The limit applies to each direction separately.
     pub limit: RateLimit,
     /// Nothing is applied while a native replica of the target is further behind.
     pub replica_lag_max: Option<Duration>,
@@ -74,9 +76,9 @@ pub struct Channel {
     /// Writes to these tables wait for all earlier changes of their direction.
     pub migration_tables: MigrationTables,
     pub fuse: Option<FuseLimit>,
-    /// Changes are applied so long after their commit.
+    /// Changes are applied this long after their commit.
     pub delay: Option<Duration>,
-    /// None: its tables are compared when somebody asks.
+    /// The limits of the continuous comparison. `None` if tables are compared only on request.
     pub verify: Option<RoundLimits>,
 }
 
@@ -138,7 +140,7 @@ impl Channel {
         })
     }
 
-    /// Full names of its two instances, those of `between` in its order.
+    /// Returns the full names of the channel's two instances, in the order of `between`, or source first.
     pub fn instances(&self) -> impl Iterator<Item = &str> {
         let first = &self.directions[0];
         [first.from.as_str(), first.to.as_str()].into_iter()
@@ -152,13 +154,13 @@ impl Channel {
         }
     }
 
-    /// The same, in a filter that also says whether the channel has stored objects.
+    /// Like [`Channel::tables_at`], but the filter also says whether the channel has stored objects.
     pub fn contents_at(&self, instance: &str) -> TableFilter {
         let tables = self.tables_at(instance);
         if self.stored_objects { with_objects(tables) } else { tables }
     }
 
-    /// What is done to rows on their way in this direction.
+    /// Returns the transforms that are applied to rows in this direction.
     pub fn transforms(&self, direction: &Direction) -> Transforms {
         match self.directions.first() == Some(direction) {
             true => self.transforms.clone(),
@@ -166,12 +168,14 @@ impl Channel {
         }
     }
 
-    /// Where it is told to begin to read from an instance (full name); None: now.
+    /// Returns the configured start position for a source instance (full name). `None` means the current
+    /// position.
     pub fn start_at(&self, instance: &str) -> Option<&StartAt> {
         self.starts.get(instance)
     }
 
-    /// Globs over the columns that add up; None: its rows are not merged.
+    /// Returns the patterns of the columns that are merged as sums. `None` if the channel does not use the
+    /// merge rule.
     pub fn sums(&self) -> Option<&[String]> {
         match &self.ruling.as_ref()?.kind {
             RuleKind::Merge(sums) => Some(sums),
@@ -179,7 +183,7 @@ impl Channel {
         }
     }
 
-    /// Whether the instance (full name) merges its rows.
+    /// Returns whether this instance (full name) is the one that merges the channel's rows.
     pub fn is_merged_at(&self, instance: &str) -> bool {
         self.sums().is_some() && self.decider.as_deref() == Some(instance)
     }
@@ -192,7 +196,6 @@ impl Channel {
         }
     }
 
-    /// Whether it goes both ways.
     pub fn is_two_way(&self) -> bool {
         self.directions.len() == 2
     }
@@ -378,7 +381,7 @@ fn conflict_rule(key: &str, raw: &RawChannel, two_way: bool) -> Result<ConflictR
             "a two-way channel needs a conflict rule, or the sites would stay different after a conflict",
             "remove conflict, or use from and to",
         )),
-        // The other rules decide behind last-write-wins.
+        // The applier always uses last-write-wins. Any other rule is applied afterwards.
         (_, true) => Ok(ConflictRule::LastWriteWins),
         (Some(_), false) => Err(clash(
             of("conflict"),

@@ -1,4 +1,5 @@
-//! Where traces go: `[tracing]`.
+//! Validates the `[tracing]` section, which names the OpenTelemetry (OTLP) collector that receives traces and
+//! sets the sampling rate.
 
 use std::num::NonZeroU32;
 use std::path::Path;
@@ -11,34 +12,34 @@ use super::security::{SecurityFile, named, resolve};
 use super::template::{Lookup, Secret, Template};
 use super::units::{Count, within};
 
-/// Traces and where they go, before variables are resolved.
+/// `[tracing]` before its variables are resolved.
 #[derive(Debug, Clone)]
 pub struct Tracing {
-    /// Transactions of which one is traced.
+    /// One in this many transactions is traced.
     pub one_in: NonZeroU32,
-    /// What the nodes are called among what else is traced.
+    /// The service name under which the nodes appear in the collector.
     pub service: String,
-    /// There may be a password in it.
+    /// The URL may contain a password.
     url: Secret<Template>,
     headers: Vec<(HeaderName, Secret<Template>)>,
     token_file: Option<Template>,
     ca: Option<Template>,
 }
 
-/// A collector that speaks OTLP over HTTP, as a node calls it.
+/// The resolved settings for sending to an OTLP/HTTP collector.
 #[derive(Debug, Clone)]
 pub struct Collector {
     pub url: Secret<reqwest::Url>,
     pub headers: HeaderMap,
-    /// Holds a bearer token.
+    /// The file that holds a bearer token.
     pub token: Option<SecurityFile>,
-    /// Certificates of those who may have signed the collector's; None: public authorities.
+    /// The CA certificates that are trusted for the collector. `None` means the public CAs.
     pub ca: Option<SecurityFile>,
 }
 
 const ONE_IN: Count = Count(1_000);
 const ONE_IN_MAX: Count = Count(1_000_000_000);
-/// Where collectors take traces, if the address does not say.
+/// The path that is used if the collector's URL has none.
 const PATH: &str = "/v1/traces";
 
 impl Tracing {
@@ -100,7 +101,7 @@ impl Tracing {
     }
 }
 
-/// The text is not quoted: there may be a password in it.
+/// Parses the collector's URL. The error does not quote it, because it may contain a password.
 fn address(key: &str, text: &str) -> Result<Secret<reqwest::Url>, ConfigProblem> {
     let allowed = "the address of an OTLP/HTTP collector, such as \"http://127.0.0.1:4318\"";
     let url = reqwest::Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
@@ -111,7 +112,7 @@ fn address(key: &str, text: &str) -> Result<Secret<reqwest::Url>, ConfigProblem>
     Ok(Secret::new(url))
 }
 
-/// The value is not quoted: it may be a secret.
+/// Parses a header value. The error does not quote it, because it may be a secret.
 fn header(key: &str, text: &str) -> Result<HeaderValue, ConfigProblem> {
     let value = HeaderValue::try_from(text);
     let mut value = value.map_err(|_| {

@@ -1,4 +1,5 @@
-//! The whole deployment, checked.
+//! Builds the validated configuration of all sites from the raw file, and checks its sections against each
+//! other.
 
 mod deciders;
 mod failover;
@@ -38,12 +39,12 @@ use super::template::{Secret, process_environment};
 /// Longest name of a cluster, site, instance, node or channel in bytes.
 pub const NAME_BYTES_MAX: usize = 64;
 
-/// A deployment: everything in it refers to things that exist.
+/// The validated configuration of all sites. Every name in it refers to something that exists.
 #[derive(Debug, Clone)]
 pub struct Deployment {
-    /// Where it was read from, as named on the command line.
+    /// The file's path, as given on the command line.
     pub file: PathBuf,
-    /// As it was written. Urls in it may have passwords.
+    /// The file's text, whose URLs may contain passwords.
     written: Secret<String>,
     pub cluster: String,
     /// Sorted.
@@ -59,14 +60,14 @@ pub struct Deployment {
     /// By name.
     pub feeds: BTreeMap<String, Feed>,
     sinks: BTreeMap<String, Sink>,
-    /// Who may use admin HTTP. Nobody is named: whoever reaches it, from the node's own machine.
+    /// The accounts of the HTTP API. If there are none, any caller on the node's own machine has access.
     pub accounts: Vec<Account>,
-    /// None: the nodes tell nobody.
+    /// `None` if the nodes send no alerts.
     pub alerts: Option<AlertOptions>,
     /// None: nothing is traced.
     pub tracing: Option<Tracing>,
     pub(super) security: Security,
-    /// The channels that may have a table in common there, by instance (full name).
+    /// An index of the channels by their tables, for each instance (full name).
     sharing: BTreeMap<String, Sharing<String>>,
     /// For each channel: see [`Deployment::group`].
     pub(super) groups: BTreeMap<String, Arc<[String]>>,
@@ -99,7 +100,7 @@ impl Deployment {
         Ok(Deployment { written: Secret::new(text.to_owned()), ..deployment })
     }
 
-    /// As it was written: not to be shown, as urls in it may have passwords.
+    /// Returns the file's text. It must not be shown, because its URLs may contain passwords.
     pub fn text(&self) -> &str {
         self.written.reveal()
     }
@@ -115,24 +116,24 @@ impl Deployment {
         })
     }
 
-    /// The files by which nodes know each other, for the node that reads them.
+    /// Returns the files with which nodes authenticate each other.
     ///
     /// # Errors
-    /// A variable that is not set.
+    /// A variable is not set.
     pub fn security_files(&self) -> Result<SecurityFiles, ConfigError> {
         self.security.files(&self.file).map_err(|problem| ConfigError { file: self.file.clone(), problem })
     }
 
-    /// The files by which a node's admin HTTP speaks TLS, for the node that reads them; None: it does not.
+    /// Returns the TLS files of the HTTP API, or `None` if it does not use TLS.
     ///
     /// # Errors
-    /// A variable that is not set.
+    /// A variable is not set.
     pub fn admin_tls_files(&self) -> Result<Option<AdminTlsFiles>, ConfigError> {
         let fail = |problem| ConfigError { file: self.file.clone(), problem };
         self.security.admin_files(&self.file).map_err(fail)
     }
 
-    /// The same with this node, whom the text need not name: it joined.
+    /// Adds a node that has joined the site, unless the file already lists it.
     #[must_use]
     pub fn with_node(mut self, node: &Node) -> Deployment {
         self.nodes.entry(node.id.clone()).or_insert_with(|| node.clone());
@@ -163,7 +164,7 @@ impl Deployment {
         self.directions().filter(move |(_, direction)| self.instances[&direction.to].site == site)
     }
 
-    /// Whether some channel or feed reads from the instance (full name), or its binlog is kept.
+    /// Returns whether a channel or feed reads from the instance (full name), or its binlog is archived.
     pub fn is_source(&self, instance: &str) -> bool {
         let is_archived = self.instances.get(instance).is_some_and(|instance| instance.binlog.is_some());
         is_archived || self.is_read_by_channel(instance) || self.feeds_from(instance).next().is_some()
@@ -186,8 +187,8 @@ impl Deployment {
         if self.is_target(&instance.name) { instance.apply_account() } else { Ok(None) }
     }
 
-    /// What travels in one direction of a channel: its tables, without the rows that reach the same
-    /// target by another way from their origin.
+    /// Returns the filter of one direction: the channel's tables, without the rows that reach the same target
+    /// from their origin by another route.
     pub fn row_filter(&self, channel: &Channel, direction: &Direction) -> RowFilter {
         let tables = channel.tables_at(&direction.from);
         let of_target = channel.tables_at(&direction.to);
@@ -212,8 +213,9 @@ impl Deployment {
         }
     }
 
-    /// Why a channel must not be read as `pull` says; None: it may. A site that goes by other tables than its source
-    /// would skip changes of those that only one of them knows, and never ask for them again.
+    /// Returns why `pull` must be refused, or `None` if it is allowed. A target that is configured with other
+    /// tables than its source would skip the changes of tables that only one of them lists, and never request
+    /// them again.
     pub fn objection(&self, pull: &Pull) -> Option<String> {
         let goes_there = |direction: &Direction| {
             direction.from == pull.source && self.instances[&direction.to].id == pull.filter.target
@@ -231,10 +233,10 @@ impl Deployment {
         ))
     }
 
-    /// The collector of traces, for the node that calls it; None: nothing is traced.
+    /// Returns the resolved trace collector, or `None` if nothing is traced.
     ///
     /// # Errors
-    /// A variable that is not set, or makes no address or header.
+    /// A variable is not set, or its value does not make a valid URL or header.
     pub fn collector(&self) -> Result<Option<Collector>, ConfigError> {
         let collector = |tracing: &Tracing| tracing.collector(&self.file, &process_environment);
         let found = self.tracing.as_ref().map(collector).transpose();
@@ -336,7 +338,7 @@ impl Deployment {
         Ok(())
     }
 
-    /// Two nodes that are called at one host share a machine; there ports and directories are used once.
+    /// Nodes that are reached at the same host share a machine, so they need different ports and directories.
     fn add_node(&mut self, new: Node) -> Result<(), ConfigProblem> {
         let clash = |key: String, other: String, what: String, fix: &str| {
             Err(ConfigProblem::Clash { key, other, what, fix: fix.to_owned() })
@@ -423,7 +425,8 @@ impl Deployment {
         Ok(())
     }
 
-    /// The channels that touch the instance (full name) and may have a table in common with `tables` there, by name.
+    /// Returns the channels of the instance (full name) that may have a table in common with `tables` at that
+    /// instance.
     pub(super) fn sharing<'a>(
         &'a self,
         instance: &str,
@@ -434,8 +437,8 @@ impl Deployment {
     }
 }
 
-/// A one-way channel overwrites whatever it meets. Where the target holds the table both ways with
-/// another instance, what it overwrote may be newer and stay there: the two would differ for ever.
+/// Rejects a one-way channel into a table that the target also replicates both ways. The one-way channel may
+/// overwrite a newer row, which would survive at the third instance, so the two would differ for ever.
 fn check_one_way_into_two_way(deployment: &Deployment) -> Result<(), ConfigProblem> {
     for (feed, into) in deployment.directions().filter(|(channel, _)| !channel.is_two_way()) {
         let brought = feed.tables_at(&into.to);
@@ -460,7 +463,7 @@ fn check_one_way_into_two_way(deployment: &Deployment) -> Result<(), ConfigProbl
     Ok(())
 }
 
-/// One table may go from one instance to another by one channel only, and back only under a rule.
+/// Rejects two channels that replicate the same table between the same two instances, in either direction.
 fn check_overlap(new: &Channel, other: &Channel) -> Result<(), ConfigProblem> {
     renamed_into_another(new, other).map_or(Ok(()), Err)?;
     renamed_into_another(other, new).map_or(Ok(()), Err)?;
@@ -481,7 +484,7 @@ fn check_overlap(new: &Channel, other: &Channel) -> Result<(), ConfigProblem> {
     })
 }
 
-/// Where one channel renames a table, no other may write to the same table there.
+/// If one channel renames a table, no other channel may write to the renamed table at that target.
 fn renamed_into_another(renaming: &Channel, other: &Channel) -> Option<ConfigProblem> {
     renaming.directions.iter().find_map(|direction| {
         let into_same = other.directions.iter().any(|theirs| theirs.to == direction.to);

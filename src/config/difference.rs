@@ -1,4 +1,5 @@
-//! What differs between two configurations, key by key.
+//! Lists the differences between two configurations key by key, without showing secrets. `weft apply` prints
+//! this list.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -71,7 +72,7 @@ fn flatten(path: &str, value: &toml::Value, all: &mut BTreeMap<String, String>) 
                 flatten(&path, value, all);
             }
         }
-        // Tokens, each by its name.
+        // The entries of a list such as `admin.tokens` are keyed by their names.
         toml::Value::Array(several)
             if several.iter().all(|one| one.get("name").is_some()) && !several.is_empty() =>
         {

@@ -1,4 +1,5 @@
-//! Changes one part of a configuration's text, and leaves the rest as somebody wrote it, comments included.
+//! Edits one part of a configuration's TOML text, and preserves the rest, including comments. Commands such
+//! as `weft channel put` and `weft instance switch` use it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +8,8 @@ use toml_edit::{DocumentMut, Item, TableLike};
 use super::lines::syntax_error;
 use super::url::ServerUrl;
 
-/// What is shown in place of a value that may hold a password. Given back, it stands for what is there.
+/// The placeholder for a value that may hold a password. If it is sent back unchanged, the existing value is
+/// kept.
 pub const HIDDEN: &str = "…";
 
 /// Why a text was not changed.
@@ -33,10 +35,10 @@ pub enum EditError {
     Unusual,
 }
 
-/// Has a channel with these settings, in place of those that it had, if it was there.
+/// Adds a channel with these settings, or replaces the settings of an existing one.
 ///
 /// # Errors
-/// The text cannot be changed so.
+/// The text cannot be edited.
 pub fn set_channel(text: &str, name: &str, mut settings: toml::Table) -> Result<String, EditError> {
     let present = read(text)?;
     keep_hidden(&mut settings, present.get("channels").and_then(|channels| channels.get(name)));
@@ -113,18 +115,18 @@ pub fn set_accepted(text: String, codes: &BTreeMap<String, BTreeSet<String>>) ->
     Ok(document.to_string())
 }
 
-/// Has the channel no more.
+/// Removes a channel.
 ///
 /// # Errors
-/// It is not there, or the text cannot be changed so.
+/// There is no such channel, or the text cannot be edited.
 pub fn remove_channel(text: &str, name: &str) -> Result<String, EditError> {
     remove(text, &["channels", name], &format!("channel {name}"))
 }
 
-/// Has the node no more.
+/// Removes a node.
 ///
 /// # Errors
-/// It is not there, or the text cannot be changed so.
+/// There is no such node, or the text cannot be edited.
 pub fn remove_node(text: &str, id: &str) -> Result<String, EditError> {
     let nodes = super::nodes_in(text);
     let Some((site, _)) = nodes.iter().find(|(_, ids)| ids.contains(id)) else {
@@ -137,11 +139,11 @@ pub fn remove_node(text: &str, id: &str) -> Result<String, EditError> {
     remove(text, &["sites", site, "nodes", id], &format!("node {id}"))
 }
 
-/// Has the instance served by the server at `to`, as `host:port`, with the account that the others have. Of these, those
-/// stay that are named in `stay`, where the configuration lists several.
+/// Makes the server at `to` (`host:port`) the instance's first server, with the same account as the others.
+/// If the instance lists several servers, only those in `stay` are kept.
 ///
 /// # Errors
-/// There is no such instance, or the text cannot be changed so.
+/// There is no such instance, or the text cannot be edited.
 pub fn name_server(text: &str, instance: &str, to: &str, stay: &[String]) -> Result<String, EditError> {
     let missing = || EditError::NoSuch { what: format!("instance {instance}"), known: instances(text) };
     let (site, short) = instance.split_once('.').ok_or_else(missing)?;
@@ -170,7 +172,7 @@ pub fn name_server(text: &str, instance: &str, to: &str, stay: &[String]) -> Res
     checked(&document, &wanted)
 }
 
-/// The url of the server at `to` first, and then those that stay.
+/// Returns the URL of the server at `to`, followed by the URLs of the servers in `stay`.
 fn servers_behind(urls: &[&str], to: &str, stay: &[String]) -> Result<Vec<String>, EditError> {
     let place =
         |url: &str| ServerUrl::parse("urls", url).map(|url| url.place()).map_err(|_| EditError::Unusual);
@@ -181,7 +183,7 @@ fn servers_behind(urls: &[&str], to: &str, stay: &[String]) -> Result<Vec<String
     for url in urls {
         let here = place(url)?;
         if here == at {
-            // It may have an account of its own.
+            // A server that is already listed keeps its URL, which may have its own account.
             (*url).clone_into(&mut servers[0]);
         } else if stay.contains(&here) {
             servers.push((*url).to_owned());
@@ -190,17 +192,17 @@ fn servers_behind(urls: &[&str], to: &str, stay: &[String]) -> Result<Vec<String
     Ok(servers)
 }
 
-/// The url with another place behind the account.
+/// Replaces the host and port of a URL, and keeps its account.
 fn led_to(url: &str, to: &str) -> Result<String, EditError> {
     check_place(to)?;
     let (account, _) = url.rsplit_once('@').ok_or(EditError::Unusual)?;
     Ok(format!("{account}@{to}"))
 }
 
-/// Refuses what cannot stand behind the account in a server's url, as it would become a part of something else there.
+/// Checks that `to` can be the host and port of a server's URL, and would not be read as another part of it.
 ///
 /// # Errors
-/// It is no `host:port`.
+/// `to` is not of the form `host:port`.
 pub fn check_place(to: &str) -> Result<(), EditError> {
     let is_odd = to.contains(|c: char| c.is_whitespace() || c.is_control() || "@/".contains(c));
     match ServerUrl::parse("url", &format!("mysql://weft@{to}")) {
@@ -266,14 +268,15 @@ fn remove(text: &str, path: &[&str], what: &str) -> Result<String, EditError> {
     checked(&document, &wanted)
 }
 
-/// A text in which nothing but what was meant has changed, however the one before was written.
+/// Returns the edited text after verifying that it parses to `wanted`, so that an unusual layout cannot cause
+/// unintended changes.
 fn checked(document: &DocumentMut, wanted: &toml::Table) -> Result<String, EditError> {
     let text = document.to_string();
     let same = without_empty(read(&text)?) == without_empty(wanted.clone());
     if same { Ok(text) } else { Err(EditError::Unusual) }
 }
 
-/// A section of which nothing is left may be gone from the text.
+/// Drops empty sections, because an edit may remove them from the text.
 fn without_empty(table: toml::Table) -> toml::Table {
     let part = |(key, value)| match value {
         toml::Value::Table(table) => {

@@ -1,8 +1,9 @@
-//! Why a configuration is refused. Each in one line: what, where, how to fix it.
+//! The errors for an invalid configuration. Each message is one line that says what is wrong, at which key,
+//! and how to fix it.
 
 use std::path::PathBuf;
 
-/// A refused configuration file. None of them is worth a retry: a person must change something.
+/// A rejected configuration file. Retrying does not help, because a person must change something.
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {problem}", file.display())]
 pub struct ConfigError {

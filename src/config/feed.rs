@@ -1,4 +1,5 @@
-//! Feeds, and the sinks that they may go into.
+//! Validates the `[feeds.NAME]` and `[sinks.NAME]` sections. A feed publishes the changes of some tables as
+//! JSON, and a sink is a message broker or webhook that receives a feed.
 
 use std::path::{Path, PathBuf};
 
@@ -18,7 +19,7 @@ use super::transform;
 const TOPIC: &str = "{instance}.{schema}.{table}";
 const OF_ROWS: [&str; 4] = ["{instance}", "{feed}", "{schema}", "{table}"];
 
-/// Tables of one instance whose changes others get.
+/// A validated feed: the tables of one instance whose changes are published.
 #[derive(Debug, Clone)]
 pub struct Feed {
     pub name: String,
@@ -26,9 +27,9 @@ pub struct Feed {
     pub from: String,
     pub tables: TableFilter,
     pub transforms: Transforms,
-    /// Name of its sink; None: it is only read over HTTP.
+    /// The name of the feed's sink. `None` if the feed is only read over HTTP.
     pub to: Option<String>,
-    /// Its sink gets the existing rows first.
+    /// Whether the sink first receives the existing rows.
     pub copies: bool,
 }
 
@@ -58,7 +59,7 @@ impl Feed {
     }
 }
 
-/// A queue, or a program that is called.
+/// A message broker or webhook, before its variables are resolved.
 #[derive(Debug, Clone)]
 pub struct Sink {
     key: String,
@@ -73,7 +74,7 @@ pub struct Sink {
     schema: Option<bool>,
 }
 
-/// A sink for one feed, at the node that sends.
+/// The resolved settings with which a node sends one feed to its sink.
 #[derive(Debug)]
 pub struct SinkAccess {
     pub kind: SinkKind,
@@ -81,7 +82,8 @@ pub struct SinkAccess {
     pub routing: Routing,
     /// The tables of each feed that is sent by the same topic template, by the names that consumers see.
     pub topic_tables: Vec<TableFilter>,
-    /// It commits how far it is with the messages.
+    /// Whether the sink commits the feed's position together with the messages, so that each is delivered
+    /// exactly once.
     pub is_exact: bool,
 }
 
@@ -110,7 +112,7 @@ impl Sink {
         Ok(sink)
     }
 
-    /// Refuses keys that would do nothing there.
+    /// Derives the kind of sink from its URL, and rejects keys that do not apply to that kind.
     fn kind(&self, url: &str) -> Result<SinkKind, ConfigProblem> {
         let allowed = "kafka://host:9092, amqp://user@host, redis://host or https://host/path";
         let kind =
@@ -221,7 +223,7 @@ impl Sink {
 }
 
 fn check_topic(key: String, topic: &str, known: &[&str]) -> Result<String, ConfigProblem> {
-    // Redis Cluster keeps keys together that have the same between braces.
+    // `{{feed}}` is allowed because Redis Cluster puts keys with the same text in braces into the same slot.
     let rest = known.iter().fold(topic.replace("{{feed}}", "x"), |rest, name| rest.replace(name, "x"));
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-:".contains(c);
     match !rest.is_empty() && rest.chars().all(is_plain) {

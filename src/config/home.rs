@@ -1,4 +1,5 @@
-//! Home maps: which site writes the rows of each key.
+//! Validates a `[homes.NAME]` section. A home map assigns each key to a bucket, and each bucket to the one
+//! site that is meant to write its rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,7 +12,7 @@ use super::error::ConfigProblem;
 use super::raw::home::{RawBucketRule, RawHome};
 use super::units::{Count, Span, within};
 
-/// A home map, checked.
+/// A validated home map.
 #[derive(Debug, Clone)]
 pub struct HomeOptions {
     pub name: String,

@@ -1,4 +1,5 @@
-//! Instances: the database servers.
+//! Validates a `[sites.SITE.instances.NAME]` section, and resolves the addresses, accounts and TLS settings
+//! with which nodes connect to the instance's database servers.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,7 +18,7 @@ use super::url::ServerUrl;
 use weft_mysql::connect::{ApplyAccount, Endpoint};
 use weft_mysql::tls::{Tls, TlsMode};
 
-/// An instance, checked.
+/// A validated instance.
 #[derive(Debug, Clone)]
 pub struct Instance {
     /// Full name, for example `sh.main`.
@@ -31,7 +32,7 @@ pub struct Instance {
     pub conflict_window: Duration,
     /// How often the heartbeat row is written; None: never.
     pub heartbeat: Option<Duration>,
-    /// None: its binlog is not kept.
+    /// `None` if the instance's binlog is not archived.
     pub binlog: Option<BinlogArchive>,
     file: PathBuf,
     /// In the file's order; at least one.
@@ -107,7 +108,7 @@ pub struct ServerAccess {
     pub host: String,
     pub port: u16,
     pub user: String,
-    /// Empty: none.
+    /// Empty if the account has no password.
     pub password: Secret<String>,
     pub tls: Tls,
 }
@@ -119,7 +120,7 @@ impl fmt::Display for ServerAccess {
 }
 
 impl ServerAccess {
-    /// The same, as sessions are opened with it.
+    /// Converts these settings to the type with which connections are opened.
     pub fn endpoint(&self) -> Endpoint {
         Endpoint {
             host: self.host.clone(),
@@ -216,19 +217,19 @@ impl Instance {
         account.map_err(|problem| ConfigError { file: self.file.clone(), problem })
     }
 
-    /// How clients attach to the archive of its binlog; None: nobody does.
+    /// Returns the settings of the binlog server, or `None` if it accepts no clients.
     ///
     /// # Errors
-    /// As there.
+    /// A variable is not set, the listen address is not allowed, or a password file cannot be read.
     pub fn binlog_listener(&self) -> Result<Option<BinlogListener>, ConfigError> {
         let listener = self.binlog.as_ref().map_or(Ok(None), |binlog| binlog.listener(&self.file));
         listener.map_err(|problem| ConfigError { file: self.file.clone(), problem })
     }
 
-    /// Their passwords, by user.
+    /// Returns the passwords of the binlog server's accounts, by user.
     ///
     /// # Errors
-    /// As there.
+    /// A variable is not set, or a password file cannot be read.
     pub fn binlog_accounts(&self) -> Result<BTreeMap<String, String>, ConfigError> {
         let accounts = self.binlog.as_ref().map_or(Ok(BTreeMap::new()), |binlog| binlog.accounts(&self.file));
         accounts.map_err(|problem| ConfigError { file: self.file.clone(), problem })
@@ -262,7 +263,7 @@ impl Instance {
     }
 }
 
-/// The urls of the instance, none twice.
+/// Parses `url` or `urls`, and rejects a server that is listed twice.
 fn the_urls(key: &str, raw: &RawInstance) -> Result<Vec<ServerUrl>, ConfigProblem> {
     let (url_key, texts) = match (&raw.url, raw.urls.as_deref()) {
         (Some(url), None) => (format!("{key}.url"), std::slice::from_ref(url)),

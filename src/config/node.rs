@@ -1,4 +1,5 @@
-//! Nodes: the processes that run Weft.
+//! Validates a `[sites.SITE.nodes.ID]` section: the addresses, data directory and zone of one `weft node`
+//! process.
 
 use std::path::{Path, PathBuf};
 
@@ -7,32 +8,33 @@ use super::error::{ConfigError, ConfigProblem};
 use super::raw::RawNode;
 use super::template::{Template, process_environment};
 
-/// A node, checked.
+/// A validated node.
 #[derive(Debug, Clone)]
 pub struct Node {
     pub id: String,
     pub site: String,
-    /// Where it listens for other nodes. Every node uses it, so its variables are resolved at once.
+    /// The address on which the node listens for other nodes. Every node needs it, so its variables are
+    /// resolved at once.
     pub peer: Address,
-    /// Where other nodes call it, if not there.
+    /// The address to which other nodes connect, if it differs from `peer`.
     advertise: Option<Address>,
-    /// What it fails together with: a rack, a power feed. Empty: nothing else.
+    /// The node's failure domain, such as a rack or a power feed. Empty if it shares none with other nodes.
     pub zone: String,
-    /// Admin HTTP asks for credentials.
+    /// Whether the HTTP API requires credentials.
     guarded: bool,
     file: PathBuf,
-    /// A node needs neither of another one.
+    /// `admin` and `data` are optional, because only the node itself needs them.
     admin: Option<Template>,
     data: Option<Template>,
 }
 
-/// What the rest of the file says of every node.
+/// Settings from the rest of the file that apply to every node.
 pub(super) struct NodeDefaults<'a> {
-    /// Where a node is that does not say it itself.
+    /// The zone of a node that does not set its own.
     pub zone_of_site: Option<&'a str>,
-    /// Nodes prove to each other that they belong together.
+    /// Whether nodes authenticate each other.
     pub secured: bool,
-    /// Admin HTTP asks for credentials.
+    /// Whether the HTTP API requires credentials.
     pub guarded: bool,
 }
 
@@ -73,19 +75,19 @@ impl Node {
         Ok(node)
     }
 
-    /// Where other nodes call it.
+    /// Returns the address to which other nodes connect.
     pub fn called_at(&self) -> &Address {
         self.advertise.as_ref().unwrap_or(&self.peer)
     }
 
-    /// Key of that address.
+    /// Returns the configuration key that sets [`Node::called_at`].
     pub(super) fn called_at_key(&self) -> String {
         let name = if self.advertise.is_some() { "advertise" } else { "peer" };
         format!("sites.{}.nodes.{}.{name}", self.site, self.id)
     }
 
-    /// The host that it runs on, by which two nodes are known to share a machine; None: behind a tunnel that
-    /// ends at the machines of those who call.
+    /// Returns the node's host, which shows whether two nodes share a machine. `None` if the node advertises
+    /// a loopback address, which is the local end of a tunnel.
     pub(super) fn machine(&self) -> Option<&str> {
         let address = self.called_at();
         match (address.is_loopback(), &self.advertise) {
@@ -110,10 +112,10 @@ impl Node {
         format!("sites.{}.nodes.{}.data", self.site, self.id)
     }
 
-    /// Where it listens for admin HTTP.
+    /// Returns the address of the node's HTTP API.
     ///
     /// # Errors
-    /// It is not there; a variable that is not set, or holds an address that must not be used.
+    /// The key is missing, or a variable is not set or holds an address that is not allowed.
     pub fn admin(&self) -> Result<Address, ConfigError> {
         let key = self.admin_key();
         resolved(self.admin.as_ref(), &key)
@@ -121,10 +123,10 @@ impl Node {
             .map_err(|problem| self.error(problem))
     }
 
-    /// Its data directory; a relative one begins at the configuration file's directory.
+    /// Returns the node's data directory. A relative path starts at the configuration file's directory.
     ///
     /// # Errors
-    /// It is not there, or a variable that is not set.
+    /// The key is missing, or a variable is not set.
     pub fn data(&self) -> Result<PathBuf, ConfigError> {
         let path = resolved(self.data.as_ref(), &self.data_key()).map_err(|problem| self.error(problem))?;
         Ok(self.file.parent().unwrap_or(Path::new("")).join(path))
@@ -145,7 +147,7 @@ fn resolved(template: Option<&Template>, key: &str) -> Result<String, ConfigProb
     template.ok_or_else(|| ConfigProblem::Missing { key: key.to_owned() })?.resolve(&process_environment)
 }
 
-/// Where the node listens for others, and where they call it if that is elsewhere.
+/// Returns the node's listen address, and its advertised address if it has one.
 fn peer_addresses(
     key: &dyn Fn(&str) -> String,
     raw: &RawNode,
@@ -175,7 +177,7 @@ fn peer_addresses(
     Ok((peer, advertise))
 }
 
-/// Without credentials, admin HTTP is for programs of the same machine only.
+/// Without credentials, the HTTP API may listen only on a loopback address.
 fn checked_admin(key: &str, text: &str, guarded: bool) -> Result<Address, ConfigProblem> {
     let address = Address::parse(key, text)?;
     if guarded || address.is_loopback() {

@@ -1,10 +1,10 @@
-//! Whether two table filters provably choose a same table.
+//! Set operations on table filters, which are lists of patterns such as `shop.*` and `!shop.audit`: overlap,
+//! difference and intersection. The results are approximate, and each function says in which way.
 
 use weft_core::tables::{TableFilter, TableName};
 
-/// A glob that shows it, if there is one: the same glob in both, or a table named in full by one and
-/// chosen by the other. Filters may overlap without that being seen; they never are disjoint when
-/// it is.
+/// Returns a pattern that proves that the filters overlap: either both have it, or one names a table in full
+/// that the other selects. Some overlaps are missed, but a reported one is always real.
 pub(super) fn shared_glob<'a>(a: &'a TableFilter, b: &'a TableFilter) -> Option<&'a str> {
     let same = taking_in(a).find(|glob| {
         let wild = glob.contains(['*', '?']);
@@ -17,8 +17,8 @@ fn taking_in(filter: &TableFilter) -> impl Iterator<Item = &str> {
     filter.globs.iter().map(String::as_str).filter(|glob| !glob.starts_with('!'))
 }
 
-/// Whether what the glob takes in may all be taken out again. It surely is not where every glob that
-/// takes out needs longer names than `glob` does: then the shortest names stay.
+/// Returns whether the filter's exclusions might remove everything that `glob` includes. That is impossible
+/// if every exclusion needs longer names than `glob` does, because the shortest names then remain.
 fn takes_out(filter: &TableFilter, glob: &str) -> bool {
     let shortest = |text: &str| text.chars().filter(|&c| c != '*').count();
     let mut out = filter.globs.iter().filter_map(|other| other.strip_prefix('!'));
@@ -33,14 +33,15 @@ fn named_and_chosen<'a>(a: &'a TableFilter, b: &TableFilter) -> Option<&'a str> 
     })
 }
 
-/// Whether some table may be chosen by both. Unlike [`shared_glob`] it is never wrong about that it is not so.
+/// Returns whether both filters may select the same table. Unlike with [`shared_glob`], a negative result is
+/// always right.
 pub(super) fn may_share(a: &TableFilter, b: &TableFilter) -> bool {
     let out = || a.globs.iter().chain(&b.globs).filter_map(|glob| glob.strip_prefix('!'));
     let is_left = |one: &str, other: &str| !out().any(|out| covers(out, one) || covers(out, other));
     taking_in(a).any(|one| taking_in(b).any(|other| meet(one, other) && is_left(one, other)))
 }
 
-/// What `a` chooses and `b` does not, as filters that together choose it, and hardly more.
+/// Returns filters that together select what `a` selects and `b` does not, and possibly slightly more.
 pub(super) fn without(a: &TableFilter, b: &TableFilter) -> Vec<TableFilter> {
     let out = |filter: &TableFilter| -> Vec<String> {
         filter.globs.iter().filter(|glob| glob.starts_with('!')).cloned().collect()
@@ -61,7 +62,8 @@ pub(super) fn without(a: &TableFilter, b: &TableFilter) -> Vec<TableFilter> {
     parts
 }
 
-/// What both choose, or a little less where neither has a glob of the other within it.
+/// Returns what both filters select. It misses the overlap of two patterns of which neither contains the
+/// other.
 pub(super) fn common(a: &TableFilter, b: &TableFilter) -> TableFilter {
     let within = |inner: &TableFilter, outer: &TableFilter| -> Vec<String> {
         let is_in = |glob: &&str| taking_in(outer).any(|wide| covers(wide, glob));
@@ -96,7 +98,8 @@ fn covers(wide: &str, glob: &str) -> bool {
 /// Whether some text is matched by both globs.
 fn meet(a: &str, b: &str) -> bool {
     let (a, b) = (a.as_bytes(), b.as_bytes());
-    // From the ends on: whether what is left of both has a text in common.
+    // Dynamic programming from the ends: each cell says whether the two remaining suffixes match a common
+    // text.
     let mut behind = vec![false; b.len() + 1];
     for i in (0..=a.len()).rev() {
         let mut here = vec![false; b.len() + 1];

@@ -1,4 +1,5 @@
-//! The file as it is written.
+//! The serde types that mirror the TOML file. They check only key names and value types, and the other
+//! modules of `config` validate the values.
 
 pub mod alerts;
 pub mod home;
@@ -81,7 +82,7 @@ pub struct RawToken {
     pub feeds: Option<Vec<String>>,
 }
 
-/// Without `Debug`: there may be secrets in the url and in headers.
+/// `Debug` is not derived, because the URL and the headers may contain secrets.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RawTracing {
@@ -256,7 +257,7 @@ pub enum RawConflict {
     None,
 }
 
-/// Without `Debug`: there may be a password in the url.
+/// `Debug` is not derived, because the URL may contain a password.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RawWebhook {
@@ -268,7 +269,7 @@ pub struct RawWebhook {
     pub fallback: Option<RawFallback>,
 }
 
-/// Per second.
+/// Both limits are per second.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RawLimit {
@@ -282,7 +283,7 @@ impl fmt::Debug for RawWebhook {
     }
 }
 
-/// What decides where a webhook does not.
+/// The rule that applies if a webhook does not decide.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RawFallback {
@@ -329,7 +330,7 @@ pub enum RawFeedStart {
     Copy,
 }
 
-/// Without `Debug`: there may be a password in the url.
+/// `Debug` is not derived, because the URL may contain a password.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RawSink {

@@ -1,4 +1,4 @@
-//! The roles of admin HTTP.
+//! The roles that determine what a caller of the HTTP API may do.
 
 use std::fmt;
 

@@ -1,4 +1,5 @@
-//! Rules by which conflicts are decided beyond last-write-wins.
+//! Validates a channel's conflict rule if it is not plain last-write-wins: `column`, `site-priority`,
+//! `webhook`, `merge` or `home`.
 
 use std::path::Path;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use super::security::{SecurityFile, named, resolve};
 use super::template::{Lookup, Secret, Template};
 use super::units::{Count, Span, within};
 
-/// The rule of a channel, and the site that was named to decide by it.
+/// A channel's conflict rule, and the site that is configured to apply it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RuleOptions {
     pub kind: RuleKind,
@@ -23,35 +24,35 @@ pub struct RuleOptions {
 pub enum RuleKind {
     Plain(PlainRule),
     Webhook(Webhook),
-    /// With globs over the columns that are sums.
+    /// Holds the patterns of the columns that are merged as sums.
     Merge(Vec<String>),
     /// The write of the site that was the row's home most recently wins.
     Home,
 }
 
-/// A rule that needs nothing from outside.
+/// A rule that needs only the two conflicting changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PlainRule {
     LastWriteWins,
     /// The column's name.
     Column(String),
-    /// Names of sites, the first of them first.
+    /// Site names, with the highest priority first.
     SitePriority(Vec<String>),
 }
 
-/// A user's program that is asked.
+/// A user's HTTP service that decides conflicts.
 #[derive(Debug, Clone, Eq)]
 pub struct Webhook {
-    /// There may be a password in it.
+    /// The URL may contain a password.
     url: Secret<Template>,
     ca: Option<Template>,
-    /// Of one try.
+    /// The timeout of one attempt.
     pub timeout: Duration,
-    /// Tries after the first.
+    /// The number of attempts after the first.
     pub retries: u32,
-    /// Questions under way at a time.
+    /// The maximum number of concurrent requests.
     pub concurrency: u32,
-    /// What decides where it does not.
+    /// The rule that applies if the webhook does not decide.
     pub fallback: PlainRule,
 }
 
@@ -87,7 +88,7 @@ impl Webhook {
 }
 
 impl RuleKind {
-    /// The rule, or what stands in for it, that needs nothing from outside.
+    /// Returns the rule itself if it is a plain one, and otherwise its fallback.
     pub fn plain(&self) -> &PlainRule {
         match self {
             RuleKind::Plain(rule) => rule,
@@ -97,7 +98,7 @@ impl RuleKind {
     }
 }
 
-/// The text is not quoted: there may be a password in it.
+/// Parses an HTTP URL. The error does not quote it, because it may contain a password.
 fn http_url(key: &str, text: &str) -> Result<Secret<reqwest::Url>, ConfigProblem> {
     let url = reqwest::Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
     url.map(Secret::new).ok_or_else(|| ConfigProblem::Malformed {
@@ -177,7 +178,7 @@ fn sums(key: &str, raw: &RawChannel) -> Result<Vec<String>, ConfigProblem> {
             allowed: "schema.table.column without backticks, such as [\"shop.stock.quantity\"]".to_owned(),
         });
     }
-    // Channels that share tables are held against each other.
+    // The patterns are sorted so that the rules of channels that share tables can be compared.
     sums.sort_unstable();
     Ok(sums)
 }

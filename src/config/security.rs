@@ -1,4 +1,5 @@
-//! How nodes know each other, `token_file` and `[tls]`, and how admin HTTP is known, `[admin] tls`.
+//! Validates the settings that name security files. Nodes authenticate each other with `token_file` and
+//! `[tls]`, and `[admin] tls` enables TLS for the HTTP API.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -7,7 +8,7 @@ use super::error::ConfigProblem;
 use super::raw::RawDeployment;
 use super::template::{Template, process_environment};
 
-/// What the file names, before its variables are resolved.
+/// The configured paths, before their variables are resolved.
 #[derive(Debug, Clone)]
 pub(super) struct Security {
     token: Option<Template>,
@@ -34,17 +35,17 @@ pub struct SecurityFiles {
 /// Mutual TLS between nodes, PEM.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// Certificates of the authorities that sign those of nodes.
+    /// The certificates of the CAs that sign the nodes' certificates.
     pub ca: SecurityFile,
-    /// This node's certificate, and those between it and an authority.
+    /// This node's certificate, followed by any intermediate certificates.
     pub cert: SecurityFile,
     pub key: SecurityFile,
 }
 
-/// TLS of admin HTTP, PEM.
+/// The PEM files for TLS on the HTTP API.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdminTlsFiles {
-    /// The certificate that is shown, and those between it and an authority.
+    /// The server certificate, followed by any intermediate certificates.
     pub cert: SecurityFile,
     pub key: SecurityFile,
     /// Certificates of the authorities whose client certificates are credentials.
@@ -77,7 +78,7 @@ impl Security {
         Ok(Security { token, tls, admin: admin.transpose()? })
     }
 
-    /// Whether nodes prove anything to each other.
+    /// Returns whether nodes authenticate each other.
     pub(super) fn is_some(&self) -> bool {
         self.token.is_some() || self.tls.is_some()
     }
@@ -110,7 +111,8 @@ impl Security {
         Ok(SecurityFiles { token: self.token.as_ref().map(resolve).transpose()?, tls })
     }
 
-    /// Those of admin HTTP, likewise.
+    /// Returns the TLS files of the HTTP API. Relative paths start at the directory of the configuration
+    /// `file`.
     pub(super) fn admin_files(&self, file: &Path) -> Result<Option<AdminTlsFiles>, ConfigProblem> {
         let files = |admin: &AdminTemplates| {
             Ok(AdminTlsFiles {

@@ -1,19 +1,20 @@
-//! Finds the table filters that may have a table in common with another one, without holding each against each: a
-//! deployment may have thousands of channels.
+//! An index of table filters that finds those which may overlap a given filter. It avoids comparing all
+//! pairs, because a deployment may have thousands of channels.
 
 use std::collections::{BTreeSet, HashMap};
 
 use weft_core::tables::TableFilter;
 
-/// Filters by a key, in the order in which they were added.
+/// Table filters with a key each, in the order in which they were added.
 #[derive(Debug, Clone)]
 pub(super) struct Sharing<K> {
     filters: Vec<(K, TableFilter)>,
-    /// Places in `filters`, by the schema of their globs; None: it has wildcards.
+    /// Indexes into `filters`, by the schema of their patterns. The key is `None` if the schema has
+    /// wildcards.
     by_schema: HashMap<Option<String>, Vec<usize>>,
-    /// Of these, the globs with wildcards.
+    /// Like `by_schema`, but only for patterns with wildcards.
     wild: HashMap<Option<String>, Vec<usize>>,
-    /// By the name of a table, where a glob is one.
+    /// Indexes into `filters`, by table name, for patterns without wildcards.
     named: HashMap<String, Vec<usize>>,
 }
 
@@ -28,13 +29,13 @@ fn has_wildcards(text: &str) -> bool {
     text.contains(['*', '?'])
 }
 
-/// What every text that the glob matches begins with, up to the first point.
+/// Returns the pattern's schema, or `None` if it has no dot or the schema has wildcards.
 fn schema(glob: &str) -> Option<String> {
     let (schema, _) = glob.split_once('.')?;
     (!has_wildcards(schema)).then(|| schema.to_owned())
 }
 
-/// In lower case, as some servers compare names so.
+/// Returns the filter's including patterns in lower case, because some servers ignore the case of names.
 fn taking_in(filter: &TableFilter) -> impl Iterator<Item = String> {
     filter.globs.iter().filter(|glob| !glob.starts_with('!')).map(|glob| glob.to_lowercase())
 }
@@ -56,7 +57,7 @@ impl<K> Sharing<K> {
         self.filters.iter()
     }
 
-    /// All that may have a table in common with `filter`, and some that have none.
+    /// Returns all filters that may have a table in common with `filter`, and possibly some that have none.
     pub fn candidates<'a>(
         &'a self,
         filter: &TableFilter,

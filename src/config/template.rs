@@ -1,4 +1,5 @@
-//! Strings with `${NAME}` in them, and secrets.
+//! Configuration strings that refer to environment variables as `${NAME}`, and the handling of secrets: a
+//! wrapper that is never printed, and the reading of password files.
 
 use std::fmt;
 use std::io::Read;
@@ -128,7 +129,6 @@ impl<T> Secret<T> {
         Secret(value)
     }
 
-    /// The value, for the one who needs it.
     pub fn reveal(&self) -> &T {
         &self.0
     }

@@ -1,4 +1,5 @@
-//! Transforms of a channel: what is done to the rows of a table on their way.
+//! Validates the transforms of a channel or feed, which rename, filter or mask the rows of a table as they
+//! are replicated.
 
 use std::collections::BTreeMap;
 
@@ -10,10 +11,10 @@ use weft_core::tables::{TableFilter, TableName};
 use super::error::ConfigProblem;
 use super::raw::RawTransform;
 
-/// The transforms of a channel in its first direction, checked against its tables.
+/// Builds the transforms of a channel's first direction, and checks them against its tables.
 ///
 /// # Errors
-/// What a person must change.
+/// A transform is invalid, or clashes with another one.
 pub(super) fn transforms(
     channel_key: &str,
     raw: &[RawTransform],
@@ -49,7 +50,7 @@ fn malformed(key: String, cause: impl Into<String>, allowed: &str) -> ConfigProb
     ConfigProblem::Malformed { key, cause: cause.into(), allowed: allowed.to_owned() }
 }
 
-/// What is left out or masked on the way could not come back the same.
+/// Rejects filters and masks in a two-way channel, because such rows could not be replicated back unchanged.
 fn one_way_only(key: &str, channel_key: &str, raw: &RawTransform) -> Result<(), ConfigProblem> {
     let field = match (&raw.condition, raw.mask.is_empty()) {
         (Some(_), _) => "where",

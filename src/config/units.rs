@@ -1,4 +1,5 @@
-//! Sizes, spans of time, shares and counts as the configuration writes them.
+//! Parses, prints and range-checks the sizes, durations, percentages and counts of the configuration, such as
+//! `64MiB`, `200ms` and `20%`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -63,7 +64,7 @@ fn in_units(text: &str, units: &[(&str, u64)]) -> Option<u64> {
     number.checked_mul(*factor)
 }
 
-/// The greatest unit that divides the number.
+/// Formats the number in the greatest unit that divides it.
 fn with_unit(number: u64, units: &[(&str, u64)]) -> String {
     let fitting = units.iter().find(|(_, factor)| number >= *factor && number.is_multiple_of(*factor));
     let (name, factor) = fitting.copied().unwrap_or(units[units.len() - 1]);
@@ -124,7 +125,7 @@ impl fmt::Display for Count {
     }
 }
 
-/// Reads a string through `FromStr`, saying `shape` when it is something else than a string.
+/// A visitor that parses a string through `FromStr`. `shape` describes the expected form in errors.
 struct Quoted<T> {
     shape: &'static str,
     of: std::marker::PhantomData<T>,
@@ -199,7 +200,7 @@ pub(super) fn within<T: Copy + PartialOrd + fmt::Display>(
     })
 }
 
-/// The same of a key that has no default.
+/// Like [`within`], for a key that has no default.
 pub(super) fn if_within<T: Copy + PartialOrd + fmt::Display>(
     key: &str,
     value: Option<T>,

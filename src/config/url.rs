@@ -1,4 +1,5 @@
-//! `mysql://user:password@host:port`, in parts that may hold `${NAME}`.
+//! Parses a server's URL, `mysql://user:password@host:port`. Each part may refer to environment variables as
+//! `${NAME}`.
 
 use percent_encoding::percent_decode_str;
 
@@ -8,8 +9,8 @@ use super::template::{Lookup, Secret, Template};
 /// The port of the server where the url has none.
 const DEFAULT_PORT: &str = "3306";
 
-/// A url's parts. User and password are percent-decoded; what a variable brings is taken as it is,
-/// so that a password in the environment needs no encoding.
+/// The parts of a URL. The user and password are percent-decoded. A variable's value is not, so a password in
+/// the environment needs no encoding.
 #[derive(Debug, Clone)]
 pub(super) struct ServerUrl {
     pub user: Template,
@@ -65,7 +66,7 @@ impl ServerUrl {
         Ok(url)
     }
 
-    /// `host:port` as it stands in the file; equal for two urls of one server.
+    /// Returns `host:port` as it is written in the file. Two URLs of one server give the same text.
     pub fn place(&self) -> String {
         format!("{}:{}", self.host, self.port)
     }

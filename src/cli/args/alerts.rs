@@ -1,4 +1,4 @@
-//! `weft alerts`: the receivers of critical alerts.
+//! Defines the options of `weft alerts`, which tests the receivers of critical alerts.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! `weft channel`.
+//! Defines the subcommands and options of `weft channel`, which shows, edits and controls channels.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,5 @@
-//! `weft conflicts`.
+//! Defines the subcommands and options of `weft conflicts`, which reads the conflict log and restores losing
+//! rows.
 
 use clap::Subcommand;
 

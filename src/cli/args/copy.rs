@@ -1,4 +1,5 @@
-//! `weft copy`: brings the rows that tables have.
+//! Defines the subcommands and options of `weft copy`, which copies the existing rows of tables to an
+//! instance.
 
 use super::{AdminArgs, LookArgs};
 

@@ -1,4 +1,4 @@
-//! `weft feed`: changes for programs and queues.
+//! Defines the subcommands and options of `weft feed`, which reads change feeds and controls their sinks.
 
 use super::{AdminArgs, LookArgs};
 

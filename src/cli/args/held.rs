@@ -1,4 +1,5 @@
-//! `weft held`: tables that wait for an operator.
+//! Defines the subcommands and options of `weft held`, which manages tables whose changes wait for an
+//! operator.
 
 use super::LookArgs;
 

@@ -1,4 +1,4 @@
-//! `weft home`: the maps that give each key a home site.
+//! Defines the subcommands and options of `weft home`, which manages the maps that give each key a home site.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! `weft instance`.
+//! Defines the subcommands and options of `weft instance`, which inspects database instances and switches
+//! their primaries.
 
 use clap::Subcommand;
 use weft_core::moment::Moment;

@@ -1,4 +1,5 @@
-//! `weft migrate`: runs a migration tool with one approval for all its statements.
+//! Defines the options of `weft migrate`, which runs a migration tool with one approval for all its
+//! statements.
 
 use std::ffi::OsString;
 use std::time::Duration;

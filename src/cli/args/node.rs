@@ -1,4 +1,4 @@
-//! `weft node`, and what is done with nodes from outside.
+//! Defines the subcommands and options of `weft node`, which runs, lists or removes nodes.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! `weft switchover`: moves all writes to another site.
+//! Defines the options of `weft switchover`, which moves all writes to another site.
 
 use std::time::Duration;
 

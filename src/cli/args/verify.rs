@@ -1,4 +1,5 @@
-//! `weft verify`, which compares tables from this machine or on a node, and `weft repair`.
+//! Defines the options of `weft verify`, which compares tables from this machine or on a node, and of `weft
+//! repair`.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! `weft wait`.
+//! Defines the options of `weft wait`, which waits until one instance has applied the changes of another.
 
 use std::time::Duration;
 

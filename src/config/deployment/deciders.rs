@@ -1,4 +1,5 @@
-//! Channels that share rows, and the one instance that decides their conflicts.
+//! Groups the two-way channels that share tables, and chooses the one instance that decides each group's
+//! conflicts. All channels of a group must use the same conflict rule.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,8 +10,7 @@ use crate::config::error::{ConfigError, ConfigProblem, known};
 use crate::config::overlap::shared_glob;
 use crate::config::rule::{PlainRule, RuleOptions};
 
-/// Finds the one instance that decides for each group of channels that share a table, and holds their
-/// rules against each other.
+/// Sets the deciding instance of each group of channels, and checks that the channels' rules agree.
 pub(super) fn check_groups(deployment: &mut Deployment) -> Result<(), ConfigProblem> {
     let groups = deployment.groups.clone();
     for (name, group) in &groups {
@@ -64,11 +64,11 @@ fn differs(channel: &Channel, first: &Channel) -> Option<&'static str> {
     }
 }
 
-/// For each channel, the two-way channels that are joined with it through shared tables and instances, itself included,
-/// by name.
+/// Maps each channel to its group: the names of the two-way channels that are connected to it through shared
+/// tables and instances, and its own name.
 pub(super) fn groups(deployment: &Deployment) -> BTreeMap<String, Arc<[String]>> {
     let mut groups: BTreeMap<String, Arc<[String]>> = BTreeMap::new();
-    // Those that go one way join nobody: each has a group of its own.
+    // A one-way channel is never part of another channel's group, so each gets a group of its own.
     let (two_way, one_way): (Vec<&Channel>, Vec<&Channel>) =
         deployment.channels.values().partition(|channel| channel.is_two_way());
     for channel in two_way {
@@ -103,7 +103,8 @@ fn instances<'a>(deployment: &'a Deployment, group: &[String]) -> Vec<&'a str> {
     instances
 }
 
-/// The instance at the site that is named; else the first of `between` of the group's first channel.
+/// Returns the instance at the site that `decides` names. The default is the first instance in `between` of
+/// the group's first channel.
 fn decider(
     deployment: &Deployment,
     name: &str,
@@ -161,7 +162,8 @@ fn check_priority(
 }
 
 impl Deployment {
-    /// The channels whose conflicts a referee at the instance (full name) decides, with their rules.
+    /// Returns the channels whose conflicts the resolver at this instance (full name) decides, with their
+    /// rules.
     pub fn decided_at<'a>(
         &'a self,
         instance: &'a str,
@@ -171,7 +173,7 @@ impl Deployment {
             .filter_map(|channel| channel.ruling.as_ref().map(|rule| (channel, rule)))
     }
 
-    /// Turns a problem that shows only where a value is used into the error of this file.
+    /// Attaches the file's name to a problem that was found only when a value was used.
     pub fn error(&self, problem: ConfigProblem) -> ConfigError {
         ConfigError { file: self.file.clone(), problem }
     }

@@ -1,4 +1,5 @@
-//! Between which feeds a reader can fail over.
+//! Works out from the configuration whether a feed reader can fail over to a feed at another site, and along
+//! which directions its position is translated.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +19,8 @@ impl Deployment {
         self.channels.values().filter(|channel| channel.is_two_way()).filter(is_there)
     }
 
-    /// What the heartbeats of an instance (full name) report. None: no reader can fail over to it, from it or past it.
+    /// Returns what the heartbeats of an instance (full name) report. `None` if no reader can fail over to
+    /// it, from it or through it.
     pub fn report_scope(&self, instance: &str) -> Option<ReportScope> {
         let mut scope = ReportScope::default();
         for channel in self.two_way_channels_at(instance) {
@@ -46,10 +48,10 @@ impl Deployment {
             && self.report_scope(&direction.to).is_some_and(|scope| scope.directions.contains(&name))
     }
 
-    /// The routes along which a position of the instance `old` is translated for this feed.
+    /// Returns the routes along which a position of the instance `old` is translated for this feed.
     ///
     /// # Errors
-    /// Why the feed does not accept positions of that instance, in a clause.
+    /// A clause that says why the feed does not accept positions of that instance.
     pub fn failover_routes(&self, feed: &Feed, old: InstanceId) -> Result<Vec<FailoverRoute>, String> {
         let Some(old) = self.instances.values().find(|instance| instance.id == old) else {
             return Err("the position belongs to an instance that is not in the configuration".to_owned());

@@ -1,4 +1,5 @@
-//! The feeds of a deployment.
+//! Adds the feeds and sinks to a deployment, checks the names that they refer to, and looks them up for the
+//! nodes.
 
 use std::collections::BTreeMap;
 
@@ -50,7 +51,7 @@ impl Deployment {
         CapturedFeeds(self.feeds_from(instance).map(|feed| (feed.name.clone(), captured(feed))).collect())
     }
 
-    /// The feed for a reader that wants only these tables of it; None: all.
+    /// Returns a reader's view of the feed. `narrowed` restricts it to some of the feed's tables.
     pub fn view(&self, feed: &Feed, narrowed: Option<TableFilter>) -> FeedView {
         FeedView {
             name: feed.name.clone(),
@@ -62,10 +63,10 @@ impl Deployment {
         }
     }
 
-    /// By feed: the sinks of those that are sent from the site, for its nodes.
+    /// Returns the resolved sinks of the feeds that are sent from this site, by feed name.
     ///
     /// # Errors
-    /// A variable that is not set, or a file that cannot be read.
+    /// A variable is not set, or a file cannot be read.
     pub fn sinks_at(&self, site: &str) -> Result<BTreeMap<String, SinkAccess>, ConfigError> {
         let here = self.feeds.values().filter(|feed| self.instances[&feed.from].site == site);
         let sinks = here.filter_map(|feed| {

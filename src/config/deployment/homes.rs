@@ -1,4 +1,5 @@
-//! The home maps of a deployment, and the channels that each covers.
+//! Adds the home maps to a deployment, finds the channels that carry each map's tables, and checks the maps
+//! against those channels and each other.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! Instances that pass on what others changed, to those that have no channel with them.
+//! Finds and validates relaying in the topology. An instance relays changes when it forwards them between two
+//! other instances that have no channel with each other.
 
 use std::collections::BTreeSet;
 
@@ -11,20 +12,20 @@ use crate::config::error::ConfigProblem;
 use crate::config::overlap::shared_glob;
 
 impl Deployment {
-    /// The ways of changes between the instances that share the channel's tables. None: the ways differ
-    /// by table, so every change goes over a channel with its origin.
+    /// Returns the routes of changes between the instances that share the channel's tables. `None` if the
+    /// routes differ by table, in which case every change travels over a direct channel from its origin.
     pub(super) fn routes(&self, channel: &Channel) -> Option<Routes<&str>> {
         let group = self.group(channel);
         let alike = channel.is_two_way() && group.iter().all(|other| same_tables(channel, other));
         alike.then(|| routes_of(&group))
     }
 
-    /// Whether the instance (full name) passes changes of the channel's tables on.
+    /// Returns whether the instance (full name) relays changes of the channel's tables.
     pub fn passes_on(&self, channel: &Channel, instance: &str) -> bool {
         self.routes(channel).is_some_and(|routes| routes.passes_on(instance))
     }
 
-    /// The directions into the source of `direction` whose changes, or what comes by way of them, go on
+    /// Returns the upstream directions: those into the source of `direction` whose changes are relayed onward
     /// in `direction`.
     pub fn behind<'a>(
         &'a self,
@@ -38,8 +39,8 @@ impl Deployment {
         directions.filter(|(_, one)| one.to == direction.from && behind.contains(one.from.as_str())).collect()
     }
 
-    /// The two-way channels that are joined with this one through shared tables and instances, itself included, by
-    /// name.
+    /// Returns the channel's group, sorted by name: itself and the two-way channels that are connected to it
+    /// through shared tables and instances.
     pub fn group(&self, channel: &Channel) -> Vec<&Channel> {
         self.groups[&channel.name].iter().map(|name| &self.channels[name]).collect()
     }
@@ -58,7 +59,7 @@ fn same_tables(a: &Channel, b: &Channel) -> bool {
     whole(a) && whole(b) && of_a.globs == of_b.globs
 }
 
-/// Where changes must be passed on, that must be possible.
+/// Checks that relaying is supported wherever the topology requires it.
 pub(super) fn check(deployment: &Deployment) -> Result<(), ConfigProblem> {
     check_copies(deployment)?;
     for channel in deployment.channels.values().filter(|channel| channel.is_two_way()) {
@@ -117,8 +118,8 @@ pub(super) fn check(deployment: &Deployment) -> Result<(), ConfigProblem> {
     Ok(())
 }
 
-/// A one-way channel out of an instance copies on what two-way channels bring there, but only where the
-/// target has a channel with everyone who changes it.
+/// A one-way channel cannot relay changes that two-way channels bring to its source. Its target must
+/// therefore have a direct channel from every instance that writes those tables.
 fn check_copies(deployment: &Deployment) -> Result<(), ConfigProblem> {
     for (copying, onward) in deployment.directions().filter(|(channel, _)| !channel.is_two_way()) {
         let (taken, given) = (copying.tables_at(&onward.from), copying.tables_at(&onward.to));

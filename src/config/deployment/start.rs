@@ -1,13 +1,16 @@
-//! What of a configuration only a node's start reads.
+//! Detects changes to the settings that a node reads only at startup, such as its addresses and TLS files.
+//! These cannot be changed while the node runs.
 
 use std::collections::BTreeMap;
 
 use super::Deployment;
 
 impl Deployment {
-    /// A key by which `new` changes what this node began with, where `self` is what runs and `file` the node's own:
-    /// the change would be skipped until it is started again, while others go by it. None: there is no such key,
-    /// or the node's file has the new value already.
+    /// Returns a startup-only key that `new` changes for this node. `self` is the running configuration, and
+    /// `file` is the node's own file. The node would ignore such a change until its restart, while other
+    /// nodes already use it.
+    ///
+    /// Returns `None` if there is no such key, or if the node's file already has the new value.
     pub fn changes_start(&self, new: &Deployment, node: &str, file: &Deployment) -> Option<String> {
         let (running, begun) = (self.read_at_start(node), file.read_at_start(node));
         let mut wanted = new.read_at_start(node).into_iter();
@@ -17,14 +20,14 @@ impl Deployment {
         wanted.find(is_new).map(|(key, _)| key)
     }
 
-    /// By key, and as they are written: the values that a node does not read again.
+    /// Returns the values that a node reads only at startup, by key and as they are written.
     fn read_at_start(&self, node: &str) -> BTreeMap<String, String> {
         let mut values = self.security.as_written();
         let Some(node) = self.nodes.get(node) else { return values };
         values.insert(node.peer_key(), node.peer.to_string());
         values.insert(node.called_at_key(), node.called_at().to_string());
         values.insert(format!("sites.{}.nodes.{}.zone", node.site, node.id), node.zone.clone());
-        // Other nodes' files need neither.
+        // The files of other nodes may omit these two keys.
         let (admin, data) = node.as_written();
         values.extend(admin.map(|admin| (node.admin_key(), admin)));
         values.extend(data.map(|data| (node.data_key(), data)));

@@ -1,10 +1,13 @@
-//! Whether one configuration may take the place of another while changes are on their way.
+//! Decides whether a new configuration may replace the running one while changes are still in flight.
 //!
-//! A channel begins with what is written from then on. Where its instances get each other's changes by other channels
-//! already, these pass on less from that moment, and what they have not brought yet would never arrive. And where a new
-//! site gets a table from two others at once, a row that one of them deleted just before could come back by the other.
-//! So channels that lie on one ring begin together, and none of them ends while the others go on. But one with
-//! `start = "copy"` may begin at any time: it compares all sites once it runs, and versions tell what each has missed.
+//! A new channel replicates only what is written after it starts. If its instances already exchange changes
+//! through other channels, those channels stop relaying them at that moment, and changes still in flight
+//! would never arrive. Also, if a new site receives a table from two sites at once, a row that one of them
+//! has just deleted could come back from the other.
+//!
+//! Channels that form a ring must therefore start together, and none of them may end while the others
+//! continue. A channel with `start = "copy"` may start at any time, because it compares all sites and uses
+//! row versions to find what each has missed.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +20,7 @@ use crate::config::error::ConfigProblem;
 use crate::config::overlap::{common, may_share, without};
 use crate::config::sharing::Sharing;
 
-/// What becomes of tables in a channel.
+/// What the new configuration does to some tables of a channel.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fate {
     GoesOn,
@@ -25,23 +28,24 @@ enum Fate {
     Ends,
 }
 
-/// Some tables of a channel.
+/// The tables of a channel that start, end or continue together.
 #[derive(Debug, Clone, Copy)]
 struct ChannelPart<'a> {
     channel: &'a Channel,
     fate: Fate,
 }
 
-/// By tables, as the first instance of the channel names them.
+/// Channel parts, indexed by the names of their tables at the channel's first instance.
 type Parts<'a> = Sharing<ChannelPart<'a>>;
 
 type Channels = BTreeMap<String, Channel>;
 
 impl Deployment {
-    /// Refuses a configuration in place of this one, which runs, if changes of rows would be lost between the two.
+    /// Rejects `new` as the successor of this running configuration if row changes could be lost in the
+    /// transition.
     ///
     /// # Errors
-    /// The channel that begins or ends where it may not, why, and what to do instead.
+    /// A channel starts or ends where it must not. The error says why, and what to do instead.
     pub fn check_transition(&self, new: &Deployment) -> Result<(), ConfigProblem> {
         self.check_bucket_rules(new)?;
         check_merging(&self.channels, &new.channels)?;
@@ -64,7 +68,8 @@ impl Deployment {
     }
 }
 
-/// A merged row that is on its way would be merged once more by the site that decides next, and its increments count twice.
+/// Rejects a change of the merging instance. The new one would merge rows in flight a second time, and count
+/// their increments twice.
 fn check_merging(old: &Channels, new: &Channels) -> Result<(), ConfigProblem> {
     let decider = |channel: &Channel| channel.sums().and(channel.decider.clone());
     for (name, channel) in new {
@@ -126,9 +131,10 @@ fn ends(channel: &Channel) -> (&str, &str) {
     (a.min(b), a.max(b))
 }
 
-/// What is wrong with that this part begins or ends.
+/// Returns why this part must not start or end, or `None` if it may.
 fn misfit(parts: &Parts<'_>, part: &ChannelPart<'_>, tables: &TableFilter) -> Option<ConfigProblem> {
-    // What ends may leave its place to nothing that goes on; what begins may take that of nothing that ran.
+    // A part that ends is checked only against parts that continue. A part that starts is checked against all
+    // others.
     let counts = |other: &ChannelPart<'_>| match part.fate {
         Fate::Ends => other.fate == Fate::GoesOn,
         Fate::Begins | Fate::GoesOn => true,
@@ -148,7 +154,8 @@ fn misfit(parts: &Parts<'_>, part: &ChannelPart<'_>, tables: &TableFilter) -> Op
             (1..links.len()).filter(|link| sets[*link] == sets[0] && others[link - 1].0.fate != part.fate);
         on_ring.map(|link| link - 1).collect::<Vec<usize>>()
     };
-    // The ring must have one table in common, not each two of its channels another one.
+    // The ring matters only if one table goes all the way round it. Different tables for each pair of
+    // channels do not count.
     let other = on_ring_with(&sharing).into_iter().map(|place| sharing[place]).find(|(other, theirs)| {
         let with_both: Vec<_> =
             sharing.iter().copied().filter(|(_, third)| may_share(theirs, third)).collect();
@@ -220,7 +227,7 @@ mod tests {
     const CHAIN: [&str; 2] = ["one: sh bj shop.*", "two: bj gz shop.*"];
     const MESH: [&str; 3] = [CHAIN[0], CHAIN[1], "direct: sh gz shop.*"];
 
-    /// What was on its way by way of the site between never arrived.
+    /// Changes that were in flight through the middle site would never arrive.
     #[test]
     fn a_direct_channel_does_not_begin_while_changes_go_round() {
         let why = refused(&CHAIN, &MESH).expect("it closes a ring");
@@ -228,12 +235,12 @@ mod tests {
         assert!(refused(&MESH, &CHAIN).is_some_and(|why| why.starts_with("channels.direct cannot stop")));
     }
 
-    /// A row that one of them had deleted came back by an older write of the other.
+    /// A row that one site had deleted could come back through an older write of the other.
     #[test]
     fn a_site_joins_others_by_one_channel_and_not_by_two() {
         assert!(refused(&CHAIN[..1], &MESH).is_some());
         assert_eq!(refused(&CHAIN[..1], &CHAIN), None);
-        // Two new ones may be connected with each other.
+        // Two new sites may be connected with each other.
         let both = ["one: sh bj shop.*", "a: bj gz shop.*", "b: bj hk shop.*", "c: gz hk shop.*"];
         assert_eq!(refused(&both[..1], &both), None);
         assert_eq!(refused(&MESH, &MESH[..1]), None, "and leaves them all");

@@ -1,4 +1,5 @@
-//! The directions over which an instance's changes and statements reach the other instances.
+//! Finds the paths through the topology: the sequences of directions over which an instance's row changes and
+//! DDL reach the other instances.
 
 use std::collections::BTreeSet;
 
@@ -11,8 +12,9 @@ use crate::config::channel::{Channel, Direction};
 use crate::config::overlap::{may_share, shared_glob};
 
 impl Deployment {
-    /// The directions that carry changes of the channel's tables from `origin`, in any channel. Each comes after the
-    /// directions into its source. A channel that does not replicate DDL ends a way.
+    /// Returns the directions, of any channel, that carry changes of this channel's tables from `origin`.
+    /// Each is listed after the directions into its source. A path ends at a channel that does not replicate
+    /// DDL.
     pub fn ways_from<'a>(&'a self, channel: &Channel, origin: &'a str) -> Vec<(&'a Channel, &'a Direction)> {
         let (tables, id) = (channel.tables_at(origin), InstanceId::of(origin));
         let carries = |other: &Channel, direction: &Direction| {
@@ -24,7 +26,7 @@ impl Deployment {
         let mut ways: Vec<(&Channel, &Direction)> = Vec::new();
         let mut sources = BTreeSet::from([origin]);
         while !sources.is_empty() {
-            // An instance may get some tables by a short way, and others by a longer one.
+            // An instance may get some tables by a short path, and others by a longer one.
             let is_reached = |other: &Channel, to: &str| {
                 let mut known = ways.iter().filter(|(known, way)| way.to == to || known.name == other.name);
                 to == origin || known.any(|(known, _)| known.tables_at(to).covers(&other.tables_at(to)))

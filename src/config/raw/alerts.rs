@@ -1,10 +1,10 @@
-//! `[alerts]` as it is written.
+//! The serde types of the `[alerts]` section, before validation.
 
 use std::fmt;
 
 use serde::Deserialize;
 
-/// Without a derived `Debug`: the path of a webhook is often its key.
+/// `Debug` is not derived, because the path of a webhook's URL is often its secret.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RawAlerts {
@@ -16,7 +16,7 @@ pub struct RawAlerts {
     pub email: Option<RawEmail>,
 }
 
-/// The requests that a webhook expects.
+/// The request format that a webhook expects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum AlertFormat {

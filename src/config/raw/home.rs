@@ -1,4 +1,4 @@
-//! `[homes.NAME]` as it is written.
+//! The serde types of a `[homes.NAME]` section, before validation.
 
 use std::collections::BTreeMap;
 

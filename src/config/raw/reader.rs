@@ -22,7 +22,8 @@ pub(super) fn read<T: DeserializeOwned>(document: DeTable<'_>) -> Result<T, Conf
     T::deserialize(root.clone()).map_err(|error| root.problem(error))
 }
 
-/// What a type objects to. Only the reader of the value knows its key.
+/// An error that a `Deserialize` implementation raised. It lacks the key, which only the reader of the value
+/// knows.
 #[derive(Debug, thiserror::Error)]
 enum ShapeError {
     #[error("expected {0}")]

@@ -1,4 +1,5 @@
-//! The key `verify` of a channel.
+//! Deserializes a channel's `verify` key, which is either `"off"` or a table with the limits of the
+//! continuous comparison.
 
 use std::fmt;
 
