@@ -36,7 +36,7 @@ const MEASURE_EVERY: Duration = Duration::from_secs(5);
 /// The pause before an alert is sent again.
 const RETRY: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(60));
 const BEAT_EVERY: Duration = Duration::from_secs(60);
-/// One record: the episodes as JSON.
+/// The file format of the saved alerts. Its only record holds the episodes as JSON.
 const FILE: FileKind = FileKind { magic: *b"WEFTALRT", version: 1 };
 
 /// When a message that failed is sent again.
@@ -51,11 +51,11 @@ struct Alerting {
     began: Instant,
     teller: Mutex<Teller>,
     symptoms: Board<Vec<Symptom>>,
-    /// None: the configuration has no `[alerts]`, and nothing is looked at.
+    /// `None` if the configuration has no `[alerts]` section, in which case nothing is checked.
     courier: Board<Option<Arc<Courier>>>,
 }
 
-/// Abort the handle to end it. `data`: the node's directory.
+/// Starts the alerting task, which runs until the handle is aborted. `data` is the node's data directory.
 pub fn start(state: Arc<NodeState>, metrics: SampleStore, data: &Path) -> JoinHandle<()> {
     let file = data.join("alerts");
     let teller = Mutex::new(Teller::new(&state.node.id, &state.node.site, load(&file).unwrap_or_default()));
@@ -94,7 +94,7 @@ impl Alerting {
             if let Some(episodes) = episodes.filter(|episodes| *episodes != kept) {
                 kept.clone_from(&episodes);
                 let file = file.clone();
-                // A full disk is one of the things to be told: nothing waits for it.
+                // The write is not awaited, because alerts must still be sent when the disk is full.
                 drop(spawn_blocking(move || save(&file, &episodes)));
             }
             sleep(STEP).await;
@@ -154,7 +154,8 @@ impl Alerting {
         }
     }
 
-    /// Of the instances whose binlog this node is to read.
+    /// Returns the capture lag of each instance that this node serves, or `None` if its binlog is not being
+    /// read.
     fn lags(&self) -> BTreeMap<String, Option<Duration>> {
         let lag = |post: &Arc<Post>| {
             let args = &post.captured.as_ref().filter(|_| post.is_served())?.args;
@@ -165,7 +166,7 @@ impl Alerting {
         self.state.current.get().posts.iter().filter_map(lag).collect()
     }
 
-    /// Each addressee is retried after a pause of its own.
+    /// Sends the alerts that are due. Each addressee has its own backoff after a failure.
     async fn keep_telling(&self, receiver: AlertReceiver) {
         let mut retries: BTreeMap<Addressee, Retry> = BTreeMap::new();
         loop {
@@ -230,14 +231,15 @@ impl Alerting {
     }
 }
 
-/// None: there is none, or none of this format. Then the other nodes say what was told, or it is told again.
+/// Returns `None` if the file is missing or unreadable. The node then learns from the other nodes which
+/// alerts were sent, or sends them again.
 fn load(file: &Path) -> Option<Vec<Episode>> {
     let mut records = RecordReader::new(BufReader::new(File::open(file).ok()?), FILE).ok()?;
     serde_json::from_slice(&records.next()?.ok()?).ok()
 }
 
 fn save(file: &Path, episodes: &[Episode]) {
-    /// Two at a time would share one unfinished file.
+    /// Two concurrent saves would write to the same temporary file.
     static SAVING: Mutex<()> = Mutex::new(());
     let _alone = SAVING.lock().unwrap_or_else(PoisonError::into_inner);
     let write = || -> io::Result<()> {

@@ -1,4 +1,4 @@
-//! Who serves each request of another node.
+//! Dispatches each request from another node to the part of this node that handles its [`RequestKind`].
 
 use std::future::ready;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::node::rpc::{RequestKind, serve};
 use crate::node::view::status::NodeState;
 use crate::repair::sites::RepairRequest;
 
-/// Answers all kinds. A request of another kind, from a newer release, gets an empty answer.
+/// Handles every kind of request. An unknown kind, which a newer release may send, gets an empty reply.
 pub struct NodeAnswers {
     pub state: Arc<NodeState>,
     pub keys: GossipKeys,
@@ -126,7 +126,7 @@ mod tests {
     use crate::node::operators::audit::IsKept;
     use crate::node::rpc::{NodeRequest, Payload, Rpc, RpcError};
 
-    /// A node that expects these bytes, and answers those.
+    /// A fake node that expects the first string as the request, and replies with the second.
     struct Scripted(&'static str, &'static str);
 
     impl Calls for Scripted {

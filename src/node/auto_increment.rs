@@ -23,7 +23,7 @@ const SAMPLE_BYTES: usize = 1 << 20;
 /// A warning is shown for this long after the last such insert.
 const SHOWN_FOR: Duration = Duration::from_secs(600);
 
-/// Runs for as long as the configuration does.
+/// Checks the instance's inserts for as long as the configuration is in use.
 pub async fn keep_looking(runtime: &Runtime, post: &Post) {
     let (Some(captured), instance) = (&post.captured, &post.instance) else { return };
     let channels = runtime.neighbours.deployment.channels.values();
@@ -82,7 +82,7 @@ impl<'a> Sampler<'a> {
         }
     }
 
-    /// The first transactions that were captured since the last call.
+    /// Returns the first transactions that were captured since the last call, up to [`SAMPLE_BYTES`].
     fn sample(&mut self) -> Vec<Transaction> {
         let buffer = &self.args.buffer;
         let after = std::mem::replace(&mut self.read_to, buffer.newest()).or_else(|| buffer.oldest());

@@ -1,4 +1,4 @@
-//! Why a node does not start, or does not stop cleanly.
+//! The error with which `weft node` exits when it cannot start, or does not stop cleanly.
 
 use weft_actors::ports::{BufferError, StoreError};
 use weft_actors::site::GroupError;
@@ -30,7 +30,7 @@ pub enum NodeError {
     Gossip(#[from] GossipError),
     #[error(transparent)]
     Group(#[from] GroupError),
-    /// Another node lives under this one's id.
+    /// Another running node has the same id as this one.
     #[error("{0}")]
     Twin(Box<Conflict>),
     #[error(transparent)]

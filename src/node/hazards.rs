@@ -1,4 +1,5 @@
-//! Looks for what loses rows while every direction runs, so that the status can name it.
+//! Watches a source for cascading foreign keys whose changes are not in the binlog, and that Weft cannot
+//! reproduce. They make sites differ without stopping any direction, so the status warns about them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,12 +15,13 @@ use super::runtime::Runtime;
 use crate::config::Deployment;
 
 const CASCADES_EVERY: Duration = Duration::from_secs(2);
-/// Statements may come all the time: the server is asked for one part in so many of it at most.
+/// After each check, the task pauses for this multiple of its duration, so that frequent DDL does not keep
+/// the server busy.
 const REST_TIMES: u32 = 20;
 
-/// Notes the cascades that a source does not log and that Weft cannot make up for.
-/// They come and go by statements, which its schema history has, or with
-/// the server's settings, which takes a new connection to its binlog.
+/// Records the cascades that a source does not log and that Weft cannot reproduce. The check is repeated
+/// after DDL, which shows in the schema history, and after capture reconnects, because the server's settings
+/// may have changed.
 pub async fn keep_looking(runtime: &Runtime, post: &Post) {
     let Some(captured) = &post.captured else { return };
     let mut looked_at = None;
@@ -42,7 +44,7 @@ pub async fn keep_looking(runtime: &Runtime, post: &Post) {
     }
 }
 
-/// For each channel and feed that reads from the instance, a line about the first of them.
+/// Returns a warning about the first such cascade for each channel and feed that reads from the instance.
 fn by_channel(deployment: &Deployment, instance: &str, found: &UnloggedCascades) -> BTreeMap<String, String> {
     let reading = deployment.directions().filter(|(_, direction)| direction.from == instance);
     let lines = reading.filter_map(|(channel, direction)| {

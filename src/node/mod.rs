@@ -1,29 +1,29 @@
-//! `weft node`: one node of a deployment, from its configuration to its drain.
+//! `weft node`: starts one node, runs it under each configuration that its site agrees on, and drains it at
+//! shutdown. This module connects the actors to real databases, files and sockets. The work for each instance
+//! is in `weft_actors::node`.
 //!
-//! Each room imports only those above it in this table.
+//! Each module imports only those above it in this table.
 //!
-//! | room | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `rpc` | typed requests between nodes |
-//! | `neighbours` | the other nodes: where they are, and who serves what |
-//! | `serving` | the ports of instances, directions and referees of this site |
-//! | `runtime` | all that hangs on the configuration; made anew with each |
-//! | `peers` | joining the other nodes, and having them answer for their instances |
-//! | `configuration` | how all nodes come to run one |
-//! | `vitals` | what the node measures when it is scraped, and what it is told to show |
-//! | `operators` | commands, questions and comparisons of operators |
-//! | `feeds` | answers to readers of feeds, and what goes into sinks |
-//! | `homes` | home maps, their moves, and misrouted writes |
-//! | `archive` | binlog files, and the server that replicas attach to |
-//! | `view` | what status, probes and metrics show |
-//! | `alerting` | messages of what is critical |
-//! | `recording` | keeps the last day |
-//! | `auto_increment` | reports an instance that generates another site's AUTO_INCREMENT values |
-//! | `hazards` | looks for what loses rows while every direction runs |
-//! | `reach` | looks whether the node gets at what serving takes |
-//! | `answers` | who serves each request of another node |
-//!
-//! What the node then does for the instances of its site is `weft_actors::node`'s.
+//! | `rpc` | Typed requests between nodes. |
+//! | `neighbours` | The addresses of the other nodes, and which instances they serve. |
+//! | `serving` | Builds the replicators, directions and conflict resolvers of this site. |
+//! | `runtime` | Everything that depends on the configuration. It is rebuilt for each one. |
+//! | `peers` | Joins the cluster, and forwards requests to the node that serves an instance. |
+//! | `configuration` | Changes the configuration of all nodes. |
+//! | `vitals` | Metrics that are measured at each scrape, or reported by a command. |
+//! | `operators` | Operators' commands, queries and comparisons. |
+//! | `feeds` | Streams feeds to clients, and publishes them to sinks. |
+//! | `homes` | Home maps, their moves, and misrouted writes. |
+//! | `archive` | Binlog archives, and the server to which replicas connect. |
+//! | `view` | The status, the readiness probe and the state behind the HTTP API. |
+//! | `alerting` | Sends alerts. |
+//! | `recording` | Records the last day's history for the console. |
+//! | `auto_increment` | Reports an instance that generates another site's AUTO_INCREMENT values. |
+//! | `hazards` | Reports cascades that make sites differ without stopping replication. |
+//! | `reach` | Checks whether the node can reach its databases and the other sites. |
+//! | `answers` | Dispatches the requests of other nodes. |
 
 mod alerting;
 mod answers;
@@ -107,19 +107,19 @@ use vitals::Vitals;
 use wall_clock::WallClock;
 use weft_storage::data::DataDir;
 
-/// How long a drain may take before what is left is cut off.
+/// How long a drain may take before the remaining work is aborted.
 const DRAIN_MAX: Duration = Duration::from_secs(7);
 /// A configuration that cannot be used is tried again after this.
 const OPEN_AGAIN_AFTER: Duration = Duration::from_secs(3);
-/// What is traced last is sent within this, or not at all.
+/// At shutdown, spans that are not sent within this time are dropped.
 const TRACES_WITHIN: Duration = Duration::from_secs(1);
-/// A node with an empty disk hears what its site has agreed on within this.
+/// How long a node with an empty data directory waits to receive its site's configuration.
 const SITE_SPEAKS_WITHIN: Duration = Duration::from_secs(5);
 
 /// Runs the node until SIGTERM or SIGINT, then drains it.
 ///
 /// # Errors
-/// One line: what keeps the node from starting, where, and what to do.
+/// The node cannot start. The message is one line that names the cause and the fix.
 pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
     let node = file.node(node_id)?.clone();
     let security = PeerSecurity::open(&file)?;
@@ -202,7 +202,8 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
             current: current.clone(),
             rpc: rpc.clone(),
         },
-        // Where others reach it, and the site runs a configuration from before, somebody must be able to change that.
+        // If the admin address is public and the site still runs an older configuration without accounts,
+        // somebody must be able to change it.
         begun_with: if address.is_loopback() { Vec::new() } else { file.accounts.clone() },
         vitals: Vitals::new(data.path(), clock.now()),
         heard,
@@ -257,14 +258,14 @@ pub async fn run(file: Deployment, node_id: &str) -> Result<(), NodeError> {
     ended
 }
 
-/// A shell's usual limit of 1,024 is less than the readers of feeds alone may have.
+/// Raises the limit of open files to the maximum. Feed readers alone can exceed the usual limit of 1,024.
 fn allow_all_files() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
     let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
 }
 
-/// What admin HTTP proves itself with; None: it speaks no TLS.
+/// Loads the TLS certificate of the admin address. Returns `None` if it uses plain HTTP.
 fn open_admin_tls(file: &Deployment) -> Result<Option<AdminTls>, ConfigError> {
     let opened = file.admin_tls_files()?.map(AdminTls::open).transpose();
     opened.map_err(|problem| ConfigError { file: file.file.clone(), problem })
@@ -292,7 +293,7 @@ impl EndSignals {
     }
 }
 
-/// The node's life at its site, from one configuration to the next.
+/// The node's main loop, which runs one configuration of its site after another.
 struct Site {
     context: NodeContext,
     current: CurrentRuntime,
@@ -302,7 +303,8 @@ struct Site {
 }
 
 impl Site {
-    /// Does what the site agrees on until the node is told to end, breaks, or another one of its name is there.
+    /// Runs the site's configuration until a signal arrives, a vital task fails, or another node with the
+    /// same id appears.
     async fn serve(
         &self,
         file: &Deployment,
@@ -350,11 +352,11 @@ impl Site {
         }
     }
 
-    /// Begins with the node's own file, and has the site agree on it; gives the configuration to go on with.
+    /// Starts with the node's own file, and proposes it to the site. Returns the configuration to run.
     ///
     /// # Errors
-    /// It cannot be used. Whoever starts the node is there to read why; but where it turns out that the site has
-    /// agreed on something, that counts.
+    /// The file cannot be used, which the person who starts the node should see. If the site turns out to
+    /// have another configuration, that one is returned instead.
     async fn begin_with(&self, file: &Deployment, over: u64) -> Result<String, NodeError> {
         let Site { context, current, group, .. } = self;
         let site = &context.node.site;
@@ -378,7 +380,8 @@ impl Site {
         }
     }
 
-    /// Goes over to the configuration that the site agreed on; false: it cannot be used, and the node says why.
+    /// Switches to the configuration that the site agreed on. Returns false if it cannot be used, and the
+    /// status then reports why.
     async fn open(&self, text: &str) -> bool {
         let Site { context, current, .. } = self;
         let before = current.get();
@@ -388,7 +391,7 @@ impl Site {
         let (known, told) = (Deployment::clone(&before.neighbours.deployment), before.trouble.clone());
         if before.is_open {
             current.set(Runtime::closed(context, known.clone(), None));
-            // Who still reads from buffers that are about to be opened anew asks again.
+            // The event buffers are about to be reopened, so nodes that still read from them must reconnect.
             self.listener.hang_up();
             before.closed.cancel();
         }
@@ -418,7 +421,8 @@ impl Site {
         }
     }
 
-    /// Begins to do what the site agrees on under the configuration that is open.
+    /// Starts the background tasks and the node's membership for the open configuration, so that it serves
+    /// the instances that the site assigns to it.
     fn take_seat(&self) -> (Looking, Seat) {
         let runtime = self.current.get();
         let looking = reach::look_out(self.state.clone(), runtime.clone());

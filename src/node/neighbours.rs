@@ -1,9 +1,10 @@
-//! The other nodes: where they are, who of them serves what, and, asked once a second, what each says.
+//! The directory of the other nodes: their addresses and sites, and which of them serves each instance. It
+//! combines the configuration with what gossip reports.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `clocks` | how far their clocks are from this node's |
-//! | `heard` | what nodes tell each other of themselves |
+//! | `clocks` | The offsets of their clocks from this node's clock. |
+//! | `heard` | The reports that nodes send each other about themselves. |
 
 pub mod clocks;
 pub mod heard;
@@ -20,7 +21,7 @@ use weft_core::site::{Member, Reach};
 
 use crate::config::Deployment;
 
-/// The nodes of the configuration, and whoever joined since.
+/// The nodes in the configuration, and any others that have joined.
 #[derive(Clone)]
 pub struct Neighbours {
     pub deployment: Arc<Deployment>,
@@ -43,8 +44,8 @@ impl Neighbours {
         all
     }
 
-    /// Of these, whoever goes over to `new` with this node: those that it names, and those that live and joined
-    /// without being named.
+    /// Returns the other nodes that switch to `new` with this node: those that it lists, and live nodes that
+    /// joined without being listed.
     pub fn under(&self, new: &Deployment) -> BTreeMap<String, String> {
         let members = self.members.borrow().clone();
         let joined = |id: &String| {
@@ -55,8 +56,8 @@ impl Neighbours {
         all
     }
 
-    /// What the configuration says of a node has precedence over what the node says: from here the way to it
-    /// may be another.
+    /// The configured address of a node takes precedence over the one that it announces, because this node
+    /// may need a different route to it.
     fn everyone(&self) -> BTreeMap<String, String> {
         let members = self.members.borrow().clone();
         let mut all: BTreeMap<String, String> =
@@ -72,13 +73,14 @@ impl Neighbours {
         there.map(|(name, peer)| Member { name, peer, zone: String::new() }).collect()
     }
 
-    /// Site of a node; None: nobody heard of it.
+    /// Returns the site of a node, or `None` if the node is unknown.
     pub fn site_of(&self, node: &str) -> Option<String> {
         let configured = self.deployment.nodes.get(node).map(|node| node.site.clone());
         configured.or_else(|| self.members.borrow().get(node).map(|member| member.place.site.clone()))
     }
 
-    /// How well another node that serves the instance gets at what that takes; None: nobody says so.
+    /// Returns the connectivity that the instance's serving node reports, or `None` if no other live node
+    /// reports one.
     pub fn served_with(&self, instance: &str) -> Option<Reach> {
         let members = self.members.borrow().clone();
         let living = members.values().filter(|member| member.alive && member.run.id != self.own);
@@ -86,15 +88,16 @@ impl Neighbours {
         holdings.filter(|holding| holding.role == Role::Master).find_map(|holding| holding.reach)
     }
 
-    /// The other node that serves the instance, or else one that knows who does; None: none of its site is heard of.
+    /// Returns the next hop for a request about the instance: its serving node, or else another node of its
+    /// site. Returns `None` if no such node is known.
     pub fn toward(&self, instance: &str) -> Option<Member> {
         let mut around = self.around(instance).into_iter();
         let (name, peer) = around.find(|(id, _)| *id != self.own)?;
         Some(Member { name, peer, zone: String::new() })
     }
 
-    /// The nodes of the instance's site, by id and peer address: who serves it first, then who lives. This
-    /// node may be among them.
+    /// Returns the ids and peer addresses of the nodes at the instance's site, which may include this node.
+    /// The serving node comes first, followed by the live ones.
     pub fn around(&self, instance: &str) -> Vec<(String, String)> {
         let site = self.deployment.instances.get(instance).map(|instance| instance.site.clone());
         let members = self.members.borrow().clone();

@@ -1,4 +1,5 @@
-//! What is looked at before a node does anything.
+//! The checks that a node runs before it loads a configuration. They find unreadable secrets and
+//! certificates, and database settings with which replication would be wrong.
 
 use super::error::NodeError;
 use super::serving::{archive, referee};
@@ -6,8 +7,8 @@ use crate::alerts::send::Courier;
 use crate::check;
 use crate::config::{ConfigError, Deployment, Node};
 
-/// Settings with which replication would be wrong are told before anything starts. An instance that
-/// cannot be reached is no such thing: the node waits for it.
+/// Fails if the node cannot work correctly with this configuration. An unreachable instance is not an error,
+/// because the node waits for it.
 pub async fn refuse_what_cannot_work(deployment: &Deployment, node: &Node) -> Result<(), NodeError> {
     deployment.sinks_at(&node.site)?;
     Courier::open(deployment).map_err(|problem| ConfigError { file: deployment.file.clone(), problem })?;

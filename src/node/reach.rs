@@ -1,5 +1,7 @@
-//! Looks whether this node gets at what serving an instance takes: the database, and the sites that changes come
-//! from. A node may live, and be cut off from them alone; then another one of its site does better.
+//! Checks whether this node can reach what it needs to serve an instance: the database, and the sites from
+//! which changes arrive. If only this node is cut off, the site can assign the instance to another node.
+//!
+//! This module also starts the other background tasks that run for as long as one configuration is in use.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
@@ -25,23 +27,25 @@ use weft_mysql::probe::PrimaryProbe;
 use weft_mysql::servers::Servers;
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
-/// The pause between two questions to a database.
+/// The pause between two probes of a database.
 const ASK_AFTER: Duration = Duration::from_millis(300);
-/// People are told that a database is down after this silence: longer than a busy one keeps a new session waiting.
+/// A database is reported as down after it has been silent for this long. That is longer than a busy one
+/// keeps a new session waiting.
 const DOWN_AFTER: Duration = Duration::from_secs(3);
 
-/// Looks for all instances of one configuration, until it is told to end.
+/// The handle of the background tasks of one configuration.
 pub struct Looking(JoinHandle<()>);
 
 impl Looking {
-    /// Returns when nothing of the runtime is held any more.
+    /// Stops the tasks, and returns when they no longer hold any part of the runtime.
     pub async fn end(self) {
         self.0.abort();
         let _ = self.0.await;
     }
 }
 
-/// Begins to look, and to see to copies, feeds, archives and comparisons.
+/// Starts the connectivity checks, and the tasks for copies, feeds, home maps, switchovers, archives and
+/// comparisons.
 pub fn look_out(state: Arc<NodeState>, runtime: Arc<Runtime>) -> Looking {
     Looking(task::spawn(task::vital("monitoring databases, copies and feeds", async move {
         let lookouts = runtime.posts.iter().map(|post| {
@@ -71,7 +75,7 @@ pub fn look_out(state: Arc<NodeState>, runtime: Arc<Runtime>) -> Looking {
     })))
 }
 
-/// Notes when the database answered last.
+/// Keeps probing the database, and records when it last responded.
 async fn keep_asking(servers: Arc<Servers>, answered: Board<Option<Instant>>) {
     let mut probe = PrimaryProbe::new(servers);
     loop {
@@ -82,7 +86,7 @@ async fn keep_asking(servers: Arc<Servers>, answered: Board<Option<Instant>>) {
     }
 }
 
-/// Looks for one instance.
+/// Monitors the connectivity for one instance.
 struct Lookout<'a> {
     state: &'a NodeState,
     runtime: &'a Runtime,
@@ -90,9 +94,9 @@ struct Lookout<'a> {
     began: Instant,
     answered: Board<Option<Instant>>,
     database: Pulse,
-    /// When it counted as there last, since `began`.
+    /// When the database last counted as reachable, measured from `began`.
     there_at: Duration,
-    /// The newest heartbeat that was read here.
+    /// The newest heartbeat that this node has read.
     heartbeat: Option<(Micros, Micros)>,
     /// The other sites that changes for the instance come from.
     sites: BTreeMap<String, Pulse>,
@@ -152,7 +156,8 @@ impl<'a> Lookout<'a> {
         }
         let serves = matches!(role, Role::Serve { .. });
         let capture = self.post.captured.as_ref().map(|captured| captured.args.board.get());
-        // What is read from its binlog proves as much, and comes also while a busy server lets others wait.
+        // A heartbeat from the binlog also proves that the database is up, and arrives even while a busy
+        // server delays the probe.
         let heartbeat =
             capture.as_ref().filter(|capture| capture.captures).and_then(|capture| capture.heartbeat);
         let is_new = std::mem::replace(&mut self.heartbeat, heartbeat) != heartbeat;
@@ -173,7 +178,7 @@ impl<'a> Lookout<'a> {
         sight.judge().map(|reach| Looked { reach, serves })
     }
 
-    /// Takes note of when a node of each of the other sites answered this one last.
+    /// Records when a node of each of the other sites last responded to this node.
     fn hear_sites(&mut self) {
         let heard = self.state.heard.lock().unwrap_or_else(PoisonError::into_inner);
         for (report, at) in heard.values() {

@@ -1,4 +1,5 @@
-//! Keeps the node's [`crate::history`]: looks at the status, and at the statements in the binlogs that it reads.
+//! Records the node's [`crate::history`], which the console shows. Once a second, it samples the status and
+//! collects new DDL statements from the binlogs that the node reads.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,32 +26,33 @@ use crate::node::view::status::NodeState;
 use crate::node::wall_clock::WallClock;
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// The other nodes are told of so many statements, each for so long.
+/// The maximum number of statements in this node's report to other nodes. Each stays in it for
+/// [`TOLD_FOR_MS`].
 const TOLD_MAX: usize = 20;
 const TOLD_FOR_MS: u64 = 60_000;
-/// Of those read within one look so many are named, and the rest are counted.
+/// How many statements of one sample are listed individually. The rest are only counted.
 const NAMED_MAX: usize = 5;
-/// Looks whose findings may wait for the disk; further ones are dropped.
+/// How many samples may wait to be written to disk. Further ones are dropped.
 const WAITING_MAX: usize = 64;
 
-/// What is to be written, and the time.
+/// The points and events to write, and the current time in milliseconds.
 type Findings = (Vec<ChannelPoint>, Vec<HistoryEvent>, u64);
 
 struct Recorder {
     state: Arc<NodeState>,
     observer: Observer,
     to_disk: SyncSender<Findings>,
-    /// By instance: statements up to this SCN were looked at.
+    /// For each instance, the SCN up to which its statements have been collected.
     read_to: BTreeMap<String, Scn>,
-    /// The statements that nodes told of at the last look.
+    /// The statements that nodes reported at the last sample.
     told: BTreeSet<HistoryEvent>,
 }
 
-/// Abort the handle to end it; the minute that has begun is then written too.
+/// Starts the recording task. Aborting the handle ends it, and writes the unfinished minute too.
 pub fn start(state: Arc<NodeState>) -> JoinHandle<()> {
     let (to_disk, findings) = sync_channel::<Findings>(WAITING_MAX);
     let mut store = HistoryStore::new(state.insights.directory());
-    // A thread of its own: nothing else waits for a disk that hangs.
+    // Writing has its own thread, so that a hanging disk blocks nothing else.
     std::thread::spawn(move || {
         let mut fails = false;
         for (points, events, now_ms) in findings {
@@ -100,7 +102,7 @@ impl Recorder {
         }
     }
 
-    /// Those that came since the last look, at the instances that this node serves.
+    /// Returns the statements since the last sample, at the instances that this node serves.
     fn read_statements(&mut self) -> Vec<HistoryEvent> {
         let (runtime, mut events) = (self.state.current.get(), Vec::new());
         for post in &runtime.posts {
@@ -131,7 +133,8 @@ impl Drop for Recorder {
     }
 }
 
-/// None: it is no statement about a table of a channel. So nothing about accounts is shown.
+/// Returns `None` unless the statement concerns a table of a channel. Statements about accounts are therefore
+/// never shown.
 fn statement(deployment: &Deployment, instance: &str, item: &CatalogItem) -> Option<HistoryEvent> {
     let CatalogItem::Ddl { schema, statement } = item else { return None };
     let Statement::Ddl(ddl) = classify(schema, statement) else { return None };

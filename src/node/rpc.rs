@@ -1,11 +1,11 @@
-//! Typed requests between nodes: [`Rpc::ask`] at one end, [`serve`] at the other.
+//! Typed requests between nodes. The sender calls [`Rpc::ask`], and the receiver calls [`serve`].
 //!
-//! | offset | of a request |
+//! | Offset | Contents of a request |
 //! |---|---|
-//! | 0 | its [`RequestKind`] |
-//! | 1 | its [`Payload`], to the end |
+//! | 0 | Its [`RequestKind`]. |
+//! | 1 | Its [`Payload`], to the end. |
 //!
-//! An answer is its payload alone. Nodes of other releases read both, so neither changes its form.
+//! A reply consists of its payload alone. Nodes of other releases read both, so neither format may change.
 
 use std::sync::Arc;
 
@@ -15,21 +15,21 @@ use serde::de::DeserializeOwned;
 use weft_actors::ports::{CallError, Calls};
 use weft_core::site::Member;
 
-/// Who is asked at the other node. The byte goes in front of the request.
+/// The first byte of a request, which selects its handler at the other node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum RequestKind {
-    /// The site's group: its members talk so.
+    /// Messages within the site's Raft group.
     Group = b'g',
-    /// Operators' commands.
+    /// Channel commands.
     Orders = b'o',
     Conflicts = b'c',
     Instances = b'd',
-    /// Keys of gossip.
+    /// The exchange of gossip keys.
     Keys = b'k',
     /// Queries that nodes run for each other.
     Readers = b'r',
-    /// Another site is told its new configuration.
+    /// Sends a new configuration to another site.
     Settings = b's',
     /// Whether a node could use a configuration.
     Trials = b't',
@@ -37,23 +37,23 @@ pub enum RequestKind {
     ReusingTrials = b'T',
     /// What removed channels have left in an instance, and the order to delete it.
     RemovedChannels = b'x',
-    /// What `weft check` finds of it at the node's site.
+    /// Runs `weft check` on a new configuration at the node's site.
     Findings = b'w',
     /// Whether a later configuration was applied at another site.
     Editions = b'e',
-    /// Who had what changed.
+    /// A record for the audit log.
     Audit = b'a',
-    /// What a node says of its process, and what tables an instance has.
+    /// Information about a node's process. The next kind lists an instance's tables.
     Machine = b'm',
     Tables = b'l',
-    /// Which nodes are to serve nothing.
+    /// Drains or undrains a node.
     Seats = b'n',
-    /// A repair's questions about rows, and its order to restate them.
+    /// A repair's requests to read and rewrite rows.
     Repairs = b'p',
-    /// A copy's questions and orders, and its rows.
+    /// A copy's requests. The next kind fetches its rows.
     Copies = b'y',
     Chunks = b'u',
-    /// Lines of a feed for a reader at another node, and what operators want of one.
+    /// Lines of a feed for a reader at another node. The next kind has operators' commands for a feed.
     FeedLines = b'f',
     FeedOrders = b'q',
     /// Bytes of an archive, for a node that copies it.
@@ -98,7 +98,8 @@ impl RequestKind {
         RequestKind::Barriers,
     ];
 
-    /// The kind of a request, and its payload; None: a newer release asks.
+    /// Splits a request into its kind and payload. Returns `None` for an unknown kind, which a newer release
+    /// may send.
     pub fn split(request: &[u8]) -> Option<(RequestKind, &[u8])> {
         let (byte, payload) = request.split_first()?;
         Some((RequestKind::ALL.into_iter().find(|kind| *kind as u8 == *byte)?, payload))
@@ -109,12 +110,12 @@ impl RequestKind {
     }
 }
 
-/// A request or an answer as bytes: JSON, for whatever serde knows.
+/// The encoding of a request or a reply. Types that implement serde's traits use JSON.
 pub trait Payload: Sized {
     fn encode(&self) -> Vec<u8>;
 
     /// # Errors
-    /// Why the bytes are something else.
+    /// The bytes are not a valid encoding of this type.
     fn decode(bytes: &[u8]) -> Result<Self, String>;
 }
 
@@ -128,10 +129,10 @@ impl<T: Serialize + DeserializeOwned> Payload for T {
     }
 }
 
-/// What one node may ask of another. It may arrive twice.
+/// A request that one node can send to another. It may arrive twice.
 pub trait NodeRequest: Payload {
     const KIND: RequestKind;
-    /// The answer may take a minute.
+    /// If set, the reply may take up to a minute.
     const IS_SLOW: bool = false;
     type Answer: Payload;
 
@@ -141,10 +142,10 @@ pub trait NodeRequest: Payload {
     }
 }
 
-/// Why a request has no answer.
+/// Why a request has no reply.
 #[derive(Debug, PartialEq, thiserror::Error)]
 pub enum RpcError {
-    /// It may be asked again.
+    /// The call failed, and may be repeated.
     #[error(transparent)]
     Call(#[from] CallError),
     /// The node runs another release, or does not serve such requests.
@@ -155,7 +156,7 @@ pub enum RpcError {
     Unreadable { node: String },
 }
 
-/// Asks other nodes.
+/// Sends requests to other nodes.
 #[derive(Clone)]
 pub struct Rpc(Arc<dyn Calls>);
 
@@ -165,7 +166,7 @@ impl Rpc {
     }
 
     /// # Errors
-    /// No answer came within some seconds, or none that can be read.
+    /// No reply arrived in time, or the reply cannot be decoded.
     pub async fn ask<R: NodeRequest>(&self, to: &Member, request: &R) -> Result<R::Answer, RpcError> {
         let call = if R::IS_SLOW { Calls::call_patiently } else { Calls::call };
         let answer = call(&*self.0, to, R::KIND.before(&request.encode())).await?;

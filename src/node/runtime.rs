@@ -1,4 +1,5 @@
-//! All of a node that hangs on the configuration. It is made anew when the site agrees on another one.
+//! The part of a node's state that depends on the configuration: event buffers, instance workers, directions
+//! and so on. The node builds a new [`Runtime`] whenever its site agrees on another configuration.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -31,25 +32,29 @@ use weft_mysql::binlog_end::BinlogEndReader;
 use weft_mysql::migrations::MigrationStore;
 use weft_mysql::servers::Servers;
 
-/// What a node makes of one configuration.
+/// Everything that a node builds from one configuration.
 pub struct Runtime {
     pub neighbours: Neighbours,
-    /// Everything is open that the configuration asks for.
+    /// Whether the configuration has been loaded completely.
     pub is_open: bool,
-    /// Why what the site agreed on cannot be opened here; None: it is, or nobody tried yet.
+    /// Why this node cannot load the site's configuration. It is `None` after a success, and before the first
+    /// attempt.
     pub trouble: Option<String>,
     pub posts: Vec<Arc<Post>>,
-    /// The servers of each instance that this node has a post for.
+    /// The servers of each instance for which this node has an instance worker.
     pub servers: BTreeMap<String, Arc<Servers>>,
-    /// For each of these, by channel, or by `feed NAME`: a line about a cascade that is neither logged nor carried out.
+    /// By instance, and then by channel or `feed NAME`: a warning about a cascade that is neither logged nor
+    /// reproduced.
     pub unlogged: BTreeMap<String, Board<BTreeMap<String, String>>>,
-    /// For each of these, by channel: a warning that it generates another site's AUTO_INCREMENT values.
+    /// By instance, and then by channel: a warning that the instance generates another site's AUTO_INCREMENT
+    /// values.
     pub auto_increment: BTreeMap<String, Board<BTreeMap<String, String>>>,
-    /// For each of these: whether this node serves it, and its database does not answer.
+    /// By instance: whether this node serves it and its database does not respond.
     pub is_down: BTreeMap<String, Board<bool>>,
-    /// For each of these, by channel: the conflicts of the last day on record there; None: not counted yet.
+    /// By instance, and then by channel: the number of conflicts logged in the last day, or `None` before the
+    /// first count.
     pub conflicts_24h: BTreeMap<String, Board<Option<BTreeMap<String, u64>>>>,
-    /// By channel: what its watcher has found, if that runs here.
+    /// By channel: the results of its continuous comparison, if that runs on this node.
     pub watched: BTreeMap<String, Board<WatchReport>>,
     /// By instance: its unverified and differing tables, while this node serves it.
     pub marks: BTreeMap<String, InstanceMarks>,
@@ -61,23 +66,24 @@ pub struct Runtime {
     pub binlog_ends: BTreeMap<String, BinlogEndReader>,
     /// By instance of a two-way channel: its fence, and the switchover to it.
     pub switchovers: BTreeMap<String, SwitchoverSlot>,
-    /// Of each direction into this site.
+    /// The copy jobs of each direction into this site.
     pub books: Vec<CopyBook>,
-    /// By feed: the sinks of those whose instance is at this site.
+    /// By feed: its sink, if the feed's instance is at this site.
     pub sinks: BTreeMap<String, SinkAccess>,
-    /// None: readers of feeds go as fast as they can.
+    /// The CPU budget of feed readers, or `None` if they are not throttled.
     pub reader_ration: Board<Option<ReaderRation>>,
-    /// By instance.
+    /// By instance: the settings of its binlog archive.
     pub archives: BTreeMap<String, ArchivePlan>,
-    /// Its event buffers are about to be opened anew, or the node ends.
+    /// Cancelled when the event buffers are about to be reopened, or the node exits.
     pub closed: CancellationToken,
     served: Served,
-    /// None: nothing is traced.
+    /// `None` if tracing is off.
     pub traces: Option<Traces>,
 }
 
 impl Runtime {
-    /// Nothing, while this configuration says where the others are.
+    /// Returns a runtime in which nothing runs. The configuration only provides the addresses of the other
+    /// nodes.
     pub fn closed(context: &NodeContext, deployment: Deployment, trouble: Option<String>) -> Runtime {
         let neighbours = context.neighbours(deployment);
         Runtime {
@@ -106,7 +112,7 @@ impl Runtime {
         }
     }
 
-    /// Opens what the node keeps of every instance of its site, and plans what runs there.
+    /// Opens the stored state of every instance of the node's site, and prepares the actors that run for it.
     ///
     /// # Errors
     /// The data directory, a password or an address cannot be read, or replication would be wrong.
@@ -192,7 +198,7 @@ impl Runtime {
         })
     }
 
-    /// Of an instance that this node serves.
+    /// Returns the instance's worker, if this node serves the instance.
     pub fn served(&self, instance: &str) -> Option<&Post> {
         self.posts.iter().find(|post| post.instance == instance && post.is_served()).map(|post| &**post)
     }
@@ -202,18 +208,18 @@ impl Runtime {
         self.served(instance).is_some()
     }
 
-    /// Whether this is what the node does under that configuration.
+    /// Returns whether this runtime is open and was built from the configuration `text`.
     pub fn run(&self, text: &str) -> bool {
         self.is_open && self.neighbours.deployment.text() == text
     }
 
-    /// Digest of the configuration that is in use; 0: none is.
+    /// Returns the digest of the configuration in use, or 0 if none is open.
     pub fn config(&self) -> u64 {
         if self.is_open { file_digest(self.neighbours.deployment.text()) } else { 0 }
     }
 }
 
-/// The runtime as it is now, for whoever outlives a configuration.
+/// A shared handle to the current runtime, for components that outlive a configuration.
 #[derive(Clone)]
 pub struct CurrentRuntime(Arc<RwLock<Arc<Runtime>>>);
 

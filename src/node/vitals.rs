@@ -1,4 +1,5 @@
-//! Metrics that nothing in the node has at hand: they are measured when it is scraped, or told by a command.
+//! Sets the metrics that no actor maintains: the node's clock and disk space, and the results of `weft
+//! verify`. It also hides the series of channels, feeds and instances that are no longer configured.
 
 use std::path::{Path, PathBuf};
 
@@ -9,22 +10,22 @@ use crate::admin::{CommandError, Compared};
 use crate::alerts::samples::MetricSample;
 use crate::config::Deployment;
 
-/// What is looked up for each scrape.
+/// The metrics that are measured at each scrape.
 pub struct Vitals {
     /// The node's data directory.
     data: PathBuf,
 }
 
 impl Vitals {
-    /// Of the process that starts now.
+    /// Call this at startup, because it records `now` as the node's start time.
     pub fn new(data: &Path, now: Micros) -> Vitals {
         let version = [("version", env!("CARGO_PKG_VERSION"))];
         metrics::NODE_START.gauge(&version).set(seconds(now));
         Vitals { data: data.to_owned() }
     }
 
-    /// The clock, so that one that is wrong is seen beside that of whoever asks, and the room on the disk. The system
-    /// knows both without touching the disk.
+    /// Measures the disk space, and the clock so that Prometheus can compare it with its own. Neither needs
+    /// disk I/O.
     pub fn measure(&self, now: Micros) {
         metrics::NODE_CLOCK.gauge(&[]).set(seconds(now));
         match rustix::fs::statvfs(&self.data) {
@@ -39,10 +40,10 @@ impl Vitals {
     }
 }
 
-/// Shows what `weft verify` found.
+/// Publishes the results of `weft verify` as metrics.
 ///
 /// # Errors
-/// The configuration has no such channel between two of these instances; nothing is shown then.
+/// A result names a direction that the configuration does not have. Nothing is published then.
 pub fn show_compared(deployment: &Deployment, found: &[Compared], now: Micros) -> Result<(), CommandError> {
     let is_known = |one: &&Compared| {
         deployment.directions().any(|(channel, direction)| {
@@ -63,8 +64,9 @@ pub fn show_compared(deployment: &Deployment, found: &[Compared], now: Micros) -
     Ok(())
 }
 
-/// Prometheus' text without the series of channels, feeds and instances that the configuration no longer has: the
-/// recorder forgets none. What a comparison found becomes NaN instead, as its alert looks back for a day.
+/// Returns the Prometheus text without the series of channels, feeds and instances that are no longer
+/// configured, because the recorder never drops a series. The result of a comparison becomes NaN instead,
+/// because its alert looks back for a day.
 pub fn without_removed(deployment: &Deployment, text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for line in text.lines() {
@@ -98,7 +100,7 @@ fn is_removed<'a>(deployment: &Deployment, label: impl Fn(&'static str) -> Optio
         || label("database").is_some_and(|name| !deployment.instances.contains_key(name))
 }
 
-/// Names of the configuration have neither commas nor quotes.
+/// This simple parser suffices, because names in the configuration contain neither commas nor quotes.
 fn label<'a>(line: &'a str, name: &str) -> Option<&'a str> {
     let (_, labels) = line.split_once('{').filter(|_| !line.starts_with('#'))?;
     let value = labels.split(',').find_map(|label| label.strip_prefix(name)?.strip_prefix("=\""))?;
@@ -160,7 +162,7 @@ mod tests {
         assert!(!text.contains("other"), "{text}");
     }
 
-    /// A comparison found differences, the channel was removed, and nothing could end the alert.
+    /// If a channel with differences is removed, its alert must end.
     #[test]
     fn series_end_with_their_channel_feed_or_instance() {
         let deployment = Deployment::parse(Path::new("weft.toml"), DEPLOYMENT).expect("it is an example");

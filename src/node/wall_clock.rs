@@ -1,4 +1,4 @@
-//! The machine's clock.
+//! Implements the actors' [`Clock`] port with the machine's real clock.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -11,7 +11,7 @@ pub struct WallClock;
 
 impl Clock for WallClock {
     fn now(&self) -> Micros {
-        // Before 1970 there is nothing to replicate.
+        // A clock that is set before 1970 reads as zero.
         Micros(SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_micros() as u64))
     }
 }

@@ -1,4 +1,5 @@
-//! An archive's files for operators: as they were, or as one up to a point in time.
+//! Lists and downloads the files of a binlog archive for operators. A download is either one file unchanged,
+//! or several files joined into one that ends at a point in time.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -59,7 +60,7 @@ pub(super) fn read(
                 None => as_it_was(&*archive, &found, &out).await,
             }
         });
-        // Bytes that end without an error are taken for the whole.
+        // An error must be sent, or the client would take the truncated download for a complete one.
         let error = match read.await {
             Ok(Ok(())) => return,
             Ok(Err(error)) => error.to_string(),
@@ -98,7 +99,7 @@ async fn up_to(
     loop {
         events.clear();
         let (progress, bytes) = (reader.read(&mut events), log.take(&events));
-        // An empty chunk would end the answer.
+        // An empty chunk would end the HTTP response.
         if !bytes.is_empty() {
             let _ = out.send(Ok(bytes.into())).await;
         }

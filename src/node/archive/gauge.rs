@@ -1,4 +1,5 @@
-//! Measures how far the database is ahead of the archive, while clients are attached.
+//! Measures how far a database is ahead of its binlog archive while replicas are connected to the binlog
+//! server. The status adds this to the lag of each replica.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -19,12 +20,12 @@ const MEASURE_EVERY: Duration = Duration::from_millis(500);
 #[derive(Debug, Clone, Copy)]
 pub(super) struct MeasuredLead {
     lead: DatabaseLead,
-    /// When the database was first found ahead of the place where the archive still ends.
+    /// When the database was first seen to be ahead of the archive's current end.
     since: Instant,
 }
 
 impl MeasuredLead {
-    /// Adds what the archive lacks to what a client lacks of the archive.
+    /// Adds the archive's own lag to the lag of a replica that reads from the archive.
     pub fn add_to(self, replica: &mut ReplicaStatus, listing: &Listing) {
         let missing = self.lead.missing_from(listing);
         replica.is_behind_known = true;
@@ -35,7 +36,8 @@ impl MeasuredLead {
     }
 }
 
-/// For ever. `lead` is None while the server has no clients, or the database cannot be compared with the archive.
+/// Updates `lead` for ever. It is `None` while the server has no clients, or the database cannot be compared
+/// with the archive.
 pub(super) async fn keep_measuring(
     archive: &DiskArchive,
     servers: Arc<Servers>,

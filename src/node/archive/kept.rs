@@ -1,4 +1,5 @@
-//! One archive at this node: its archiver, its binlog server and its status.
+//! The binlog archive of one instance at this node: the archiver that writes it, the binlog server that
+//! serves it to replicas, and their status.
 
 use std::sync::{Arc, OnceLock};
 
@@ -51,7 +52,8 @@ impl KeptArchive {
         &self.plan.archive.0
     }
 
-    /// Whether it is about to open. An archive with a problem may stay closed until an operator acts.
+    /// Returns whether the archive is about to open. An archive with a problem may stay closed until an
+    /// operator acts.
     pub fn is_opening(&self) -> bool {
         !self.is_open.get() && self.archiver.problems().is_empty()
     }

@@ -1,14 +1,14 @@
-//! Starts an [archiver](weft_actors::archiver) and a binlog server for each archived instance of this site. They keep
-//! running across a new configuration that does not change them, so that replicas stay connected.
+//! Starts an [archiver](weft_actors::archiver) and a binlog server for each archived instance of this site.
+//! They keep running across a new configuration that does not change them, so that replicas stay connected.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `threads` | the threads on which all of this runs |
-//! | `peers` | the requests between nodes |
-//! | `gauge` | measures how far the database is ahead of the archive |
-//! | `kept` | one archive and its status |
-//! | `server` | listens for replicas |
-//! | `files` | lists and downloads files for operators |
+//! | `threads` | The thread pool on which all of this runs. |
+//! | `peers` | The requests with which nodes copy archives from each other. |
+//! | `gauge` | Measures how far the database is ahead of the archive. |
+//! | `kept` | One archive and its status. |
+//! | `server` | Listens for replicas. |
+//! | `files` | Lists and downloads files for operators. |
 
 mod files;
 mod gauge;
@@ -44,9 +44,9 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 pub struct NodeArchives {
     current: CurrentRuntime,
     rpc: Rpc,
-    /// By instance.
+    /// The running archives, by instance.
     all: Mutex<BTreeMap<String, RunningArchive>>,
-    /// The tasks of those that were replaced or removed, until they have ended.
+    /// The tasks of replaced or removed archives that have not ended yet.
     ending: tokio::sync::Mutex<Vec<JoinHandle<()>>>,
 }
 
@@ -68,7 +68,8 @@ impl NodeArchives {
         self.all().get(instance).map(|running| running.kept.clone())
     }
 
-    /// Keeps those that the configuration has, and tells them what the node does, for as long as it is awaited.
+    /// Starts and stops archives to match the configuration, and keeps telling each archiver whether this
+    /// node serves its instance. Runs until the future is dropped.
     pub async fn attend(&self, runtime: &Runtime) {
         let mut ending = self.ending.lock().await;
         let outdated = |name: &String, running: &mut RunningArchive| {
@@ -79,7 +80,8 @@ impl NodeArchives {
             ending.push(task);
             show(&ArchiveStatus { instance: name, ..ArchiveStatus::default() });
         }
-        // An archive has one writer, and a port one listener.
+        // Old tasks must end first, because an archive can have only one writer, and a port only one
+        // listener.
         while let Some(task) = ending.last_mut() {
             let _ = task.await;
             ending.pop();
@@ -99,7 +101,7 @@ impl NodeArchives {
         }
     }
 
-    /// Answers another node.
+    /// Handles the request of a node that copies an archive from this one.
     pub async fn answer(&self, request: ArchiveRequest) -> ArchiveReply {
         let Some(kept) = self.of(&request.instance) else { return ArchiveReply::default() };
         threads::handle()
@@ -108,7 +110,7 @@ impl NodeArchives {
             .unwrap_or_default()
     }
 
-    /// The instances whose archives are not yet kept as the configuration says.
+    /// Returns the instances whose archives are not running with the current configuration yet.
     pub fn opening<'a>(&self, runtime: &'a Runtime) -> impl Iterator<Item = &'a String> {
         let plans = runtime.archives.iter();
         plans
@@ -192,7 +194,7 @@ fn show(status: &ArchiveStatus) {
     metrics::ARCHIVE_STOPPED.gauge(&labels).set(f64::from(status.reason.is_some()));
     metrics::ARCHIVE_REPLICAS.gauge(&labels).set(status.attached as f64);
     metrics::ARCHIVE_REPLICA_LAG.gauge(&labels).set(lag_ms as f64 / 1e3);
-    // From zero on, so that the first is seen to rise.
+    // The counters start at zero, so that Prometheus sees their first increase.
     metrics::ARCHIVE_REFUSALS.counter(&labels).increment(0);
     metrics::ARCHIVE_SENT_BYTES.counter(&labels).increment(0);
 }

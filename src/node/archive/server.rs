@@ -1,4 +1,5 @@
-//! Runs the binlog server of one archive.
+//! Runs the binlog server of one archive, to which MySQL replicas connect as they would to a primary. If the
+//! port is taken, it keeps retrying.
 
 use std::time::Duration;
 

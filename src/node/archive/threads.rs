@@ -1,10 +1,11 @@
-//! Archives are written and read on threads of their own: these wait for the disk, and no channel is to wait with them.
+//! The thread pool that writes and reads binlog archives. It is separate from the node's main pool, so that
+//! waiting for the disk never delays replication.
 
 use std::sync::LazyLock;
 
 use tokio::runtime::{Builder, Handle, Runtime};
 
-/// A node without an archive never has them.
+/// The pool starts on first use, so a node without an archive does not have it.
 static THREADS: LazyLock<Runtime> = LazyLock::new(|| {
     Builder::new_multi_thread()
         .thread_name("archive")

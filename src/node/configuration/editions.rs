@@ -1,5 +1,6 @@
-//! Sites ask each other which configuration holds: one that could not be told when it was applied goes over to it
-//! once they hear each other again.
+//! Lets a site catch up on a configuration change that it missed while it was unreachable. Each site's leader
+//! regularly sends its configuration version to the other sites, and adopts any newer configuration that they
+//! return.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
@@ -18,7 +19,7 @@ use crate::node::rpc::{NodeRequest, RequestKind};
 
 const ASK_EVERY: Duration = Duration::from_secs(5);
 
-/// Says which edition a site has, and asks for a later one.
+/// A request that states the sender's configuration version, and asks for a newer configuration.
 #[derive(Serialize, Deserialize)]
 pub struct KnownEdition(pub Option<Edition>);
 
@@ -27,7 +28,8 @@ impl NodeRequest for KnownEdition {
     type Answer = Option<Published>;
 }
 
-/// Has the leader of the site ask the others for as long as the node runs; abort the handle to end it.
+/// Starts the task that polls the other sites whenever this node is its site's leader. It runs until the
+/// handle is aborted.
 pub fn keep_asking(settings: Arc<ClusterSettings>) -> JoinHandle<()> {
     task::spawn(task::vital("asking other sites for their configuration", async move {
         for turn in 0.. {
@@ -40,7 +42,8 @@ pub fn keep_asking(settings: Arc<ClusterSettings>) -> JoinHandle<()> {
     }))
 }
 
-/// A living node of each other site, another one each turn: one of them may not know yet what its site agreed on.
+/// Picks one live node of each other site. The choice rotates, because a node may not know its site's newest
+/// configuration yet.
 fn others(settings: &ClusterSettings, turn: usize) -> Vec<Member> {
     let neighbours = settings.current.get().neighbours.clone();
     let heard = settings.heard.lock().unwrap_or_else(PoisonError::into_inner);
@@ -63,7 +66,7 @@ async fn ask(settings: &ClusterSettings, other: Member) {
     }
 }
 
-/// Answers the leader of another site, which says what that one has.
+/// Returns this site's configuration if it is newer than the version that another site's leader reports.
 pub fn answer(group: &Group, KnownEdition(known): KnownEdition) -> Option<Published> {
     group.state().borrow().config.as_ref()?.news_for(known.as_ref())
 }

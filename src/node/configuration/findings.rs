@@ -1,5 +1,5 @@
-//! What `weft check` finds of a configuration that is about to be applied. Each instance is looked at by a node of its
-//! own site, which alone may know its password.
+//! Runs `weft check` on a configuration that is about to be applied. Each instance is checked by a node of
+//! its own site, because other sites may not know its password.
 
 use std::collections::BTreeMap;
 use std::sync::PoisonError;
@@ -25,12 +25,12 @@ use crate::node::wall_clock::WallClock;
 
 const OTHER_RELEASE: &str = "the node at its site runs a different release of Weft";
 
-/// A question about an instance as a configuration has it that does not run yet.
+/// A request to check one instance against a configuration that is not running yet.
 #[derive(Serialize, Deserialize)]
 pub struct CheckRequest {
     text: String,
     instance: String,
-    /// None: a [`Surveyed`] is wanted.
+    /// `None` requests a [`Surveyed`].
     question: Option<PlanQuestion>,
 }
 
@@ -40,10 +40,11 @@ impl NodeRequest for CheckRequest {
     type Answer = Result<Value, String>;
 }
 
-/// With the clock of the node that has looked, in microseconds since 1970: that of the server was held against it.
+/// The survey of an instance, and the clock of the node that made it, in microseconds since 1970. The
+/// server's clock was compared with that node's clock.
 type Surveyed = (InstanceSurvey<String>, u64);
 
-/// Answers another node.
+/// Handles a [`CheckRequest`] from another node.
 pub async fn answer(trial: &Trial, request: CheckRequest) -> Result<Value, String> {
     let CheckRequest { text, instance, question } = request;
     let file = trial.file.file.clone();
@@ -64,18 +65,19 @@ async fn look_here(new: &Deployment, name: &str, question: Option<PlanQuestion>)
     }
 }
 
-/// Looks at a new configuration from this node.
+/// One check of a new configuration, coordinated by this node.
 pub struct Examination<'a> {
     pub trial: &'a Trial,
     pub heard: &'a Heard,
     pub new: &'a Deployment,
-    /// An instance whose answers take longer is reported as not checked.
+    /// An instance that takes longer to respond is reported as not checked.
     pub patience: Duration,
 }
 
 impl Examination<'_> {
-    /// Errors first. The databases are checked only if a channel, feed or map changes or `is_forced` is set, so that a switch
-    /// to another server does not wait for the one that has failed.
+    /// Returns the findings, with errors first. The databases are checked only if a channel, feed or home map
+    /// changes, or `is_forced` is set, so that a switch to another server does not wait for the one that has
+    /// failed.
     pub async fn findings(&self, changes: &[String], is_forced: bool) -> Vec<Finding<String>> {
         let mut keys = changes.iter().filter_map(|change| change.split(' ').nth(1));
         let is_needed = is_forced
@@ -144,7 +146,7 @@ impl Examination<'_> {
         timeout(self.patience, asking).await.unwrap_or_else(|_| Err("the check timed out".to_owned()))
     }
 
-    /// One that lives; of a site that is new, the first that the configuration names.
+    /// Returns a live node of the site. For a new site, it returns the first node in the new configuration.
     fn node_of(&self, site: &str) -> Option<Member> {
         let known = self.trial.current.get().neighbours.members_of(site);
         if known.is_empty() {

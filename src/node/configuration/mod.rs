@@ -1,14 +1,14 @@
-//! How all nodes come to run one configuration.
+//! Changes the configuration of a running cluster, and makes sure that all nodes use the same one.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `editions` | which configuration holds where sites have different ones |
-//! | `findings` | what `weft check` finds of a new one |
-//! | `first_start` | the check before a channel applies its first change |
-//! | `removal` | which nodes a new configuration removes |
-//! | `review` | whether the errors of the check prevent a change |
-//! | `settings` | which configuration the site has agreed on, and how it is changed |
-//! | `trial` | whether the nodes could use a configuration |
+//! | `editions` | Lets a site catch up on a change that it missed. |
+//! | `findings` | Runs `weft check` on a new configuration. |
+//! | `first_start` | Runs `weft check` before a channel applies its first change. |
+//! | `removal` | Works out which nodes a new configuration removes. |
+//! | `review` | Decides whether the errors of the check prevent a change. |
+//! | `settings` | Chooses the configuration at startup, and carries out `weft apply`. |
+//! | `trial` | Asks every node whether it could use a new configuration. |
 
 pub mod editions;
 pub mod findings;

@@ -1,4 +1,5 @@
-//! Which nodes a new configuration removes.
+//! Works out which nodes a new configuration removes from the cluster, and refuses one that leaves a site
+//! without nodes.
 
 use std::collections::BTreeSet;
 
@@ -6,13 +7,14 @@ use weft_core::site::SiteState;
 
 use crate::config::nodes_in;
 
-/// The nodes that are gone for good once a site with this state runs `text`: those that its configuration had and
-/// `text` has not, of all sites. Who joined and was never named stays.
+/// Returns the nodes of all sites that are permanently removed once a site with this state runs the
+/// configuration `text`. These are the nodes that an earlier configuration listed and `text` does not. A node
+/// that joined without ever being listed stays.
 pub fn removed_by(text: &str, state: &SiteState, own_site: &str) -> BTreeSet<String> {
     let named = nodes_in(text);
     let mut before = state.config.as_ref().map(|config| nodes_in(&config.text)).unwrap_or_default();
     if named.get(own_site).is_none_or(BTreeSet::is_empty) {
-        // The whole site was taken out: its nodes stay together, and find nothing to do.
+        // The whole site was removed. Its nodes remain a group, and have no work.
         before.remove(own_site);
     }
     let mut removed: BTreeSet<String> = before.into_values().flatten().chain(state.removed.clone()).collect();
@@ -22,10 +24,10 @@ pub fn removed_by(text: &str, state: &SiteState, own_site: &str) -> BTreeSet<Str
     removed
 }
 
-/// A site that has nodes and keeps its section keeps a node too.
+/// Checks that a site which has nodes, and stays in the configuration, keeps at least one node.
 ///
 /// # Errors
-/// The new configuration takes the last one out.
+/// The new configuration removes the site's last node.
 pub fn refuse_site_without_nodes(running: &str, new: &str) -> Result<(), String> {
     let left = nodes_in(new);
     let had_nodes = nodes_in(running).into_iter().filter(|(_, nodes)| !nodes.is_empty());

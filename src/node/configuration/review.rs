@@ -49,7 +49,7 @@ impl<'a> Review<'a> {
         review
     }
 
-    /// Why the configuration is refused; None if it may be applied.
+    /// Returns why the configuration is refused, or `None` if it may be applied.
     pub fn refusal(&self) -> Option<String> {
         let (errors, codes) = (quote(&self.blocking), codes_of(&self.blocking));
         (!codes.is_empty()).then(|| {

@@ -1,4 +1,6 @@
-//! The configuration that a site has agreed on: which one a node runs, and how it is changed while all run.
+//! Manages the configuration that the nodes of a site have agreed on. At startup, it chooses between that
+//! configuration and the node's own file. For `weft apply`, it validates the new configuration, has every
+//! site agree on it, and waits until all nodes run it.
 
 mod leaving;
 mod proposal;
@@ -38,12 +40,12 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 const CHANGED_SINCE_PREVIEW: &str = "nothing was applied, because somebody changed the configuration after your \
     preview; preview the change again";
 
-/// The configuration that a node begins with.
+/// The configuration with which a node starts.
 pub enum Beginning {
-    /// Its own file, which the site is to agree on in place of what it had agreed on up to this revision; 0:
-    /// nothing was.
+    /// The node's own file, which is to replace the site's configuration with the revision `over`. That is 0
+    /// if the site has none.
     File { over: u64 },
-    /// What its site had agreed on.
+    /// The configuration that the node's site had agreed on.
     Agreed(String),
 }
 
@@ -80,11 +82,13 @@ pub async fn begin(file: &Deployment, node: &Node, group: &Group) -> Result<Begi
     }
 }
 
-/// Has the site agree on the node's file, if it has none yet or the node took a new one.
+/// Proposes the node's file as the site's configuration, because the site has none yet or the node has
+/// started with a new file.
 pub async fn propose_file(group: Group, node: Node, text: String, over: u64) {
     let file = Some(file_digest(&text));
     let mut lease = group.lease();
-    // Only while nothing else was agreed: a file does not overrule the site.
+    // The proposal ends as soon as the site agrees on anything else, because a file must not override the
+    // site.
     while group.state().borrow().config.as_ref().map_or(0, |config| config.revision) == over {
         if lease.wait_for(|has_lease| *has_lease).await.is_err() {
             return;
@@ -99,7 +103,8 @@ pub async fn propose_file(group: Group, node: Node, text: String, over: u64) {
     }
 }
 
-/// Waits until what the site has agreed on, after revision `over`, is another configuration than `text`.
+/// Waits until the site agrees on a configuration that is newer than revision `over` and differs from `text`,
+/// and returns it.
 pub async fn other_than(group: &Group, text: &str, over: u64) -> String {
     let mut state = group.state();
     loop {
@@ -113,8 +118,9 @@ pub async fn other_than(group: &Group, text: &str, over: u64) -> String {
     }
 }
 
-/// Has other nodes serve what this one cannot, as it cannot use what was agreed. Once it can, and takes its seat,
-/// it counts again. Never returns.
+/// Hands this node's instances to other nodes, because it cannot use the site's configuration. The node
+/// becomes eligible again once it has loaded a configuration and resumed its membership. This function never
+/// returns.
 pub async fn give_way(group: &Group, node: &str) -> Infallible {
     let leaves = group.state().borrow().draining.contains(node);
     if !leaves && let Err(error) = group.propose(SiteCommand::Drain { node: node.to_owned() }).await {
@@ -123,13 +129,13 @@ pub async fn give_way(group: &Group, node: &str) -> Infallible {
     std::future::pending().await
 }
 
-/// Why a node cannot do what its site agreed on.
+/// Explains to the operator why the node cannot use its site's configuration.
 pub fn unusable(Node { id, site, .. }: &Node, error: &NodeError) -> String {
     let cause = match error {
         NodeError::Buffer(_) | NodeError::Store(_) => {
             return format!("{error}. Node {id} retries automatically");
         }
-        // Not the file that it names: that is the node's own, and may say something else.
+        // The file name is left out, because it is the node's own file, whose contents may differ.
         NodeError::Config(ConfigError { problem, .. }) => problem.to_string(),
         error => error.to_string(),
     };
@@ -146,12 +152,12 @@ pub struct ClusterSettings {
     pub current: CurrentRuntime,
     pub rpc: Rpc,
     pub trial: Trial,
-    /// What the other nodes say of themselves.
+    /// The latest status reports of the other nodes.
     pub heard: Heard,
 }
 
-/// What one site is told by another: the new configuration. None: nothing is to change, and what keeps removed nodes
-/// is asked.
+/// Sends a new configuration to another site. With `None`, it changes nothing, and only asks why removed
+/// nodes have not left that site's group yet.
 #[derive(Serialize, Deserialize)]
 pub struct ProposedConfiguration(pub Option<Published>);
 
@@ -165,14 +171,17 @@ impl NodeRequest for ProposedConfiguration {
 }
 
 impl ClusterSettings {
-    /// Applies what `edit` makes of the configuration that runs, or only says what it would change.
+    /// Edits the running configuration and applies the result. Depending on `depth`, it may only report what
+    /// would change.
     ///
     /// # Errors
-    /// A node cannot use it, or this site does not agree: then nothing changed anywhere.
+    /// A node cannot use the new configuration, or this site does not agree on it. Nothing has then changed
+    /// at any site.
     pub async fn apply(&self, edit: Edit, depth: ApplyDepth) -> Result<Applied, CommandError> {
         let present = self.current.get().neighbours.deployment.clone();
         let refused = |why: String| CommandError::Conflict(why);
-        // What somebody else has changed since this was read is not to be undone unseen.
+        // A real change starts from the site's newest state, so that it cannot silently undo somebody else's
+        // change.
         let running = match depth {
             ApplyDepth::Difference | ApplyDepth::DryRun => SiteState::clone(&self.group.state().borrow()),
             ApplyDepth::Whole => self.group.read().await.map_err(|error| refused(error.to_string()))?,
@@ -215,12 +224,12 @@ impl ClusterSettings {
         Ok(applied)
     }
 
-    /// A change of a table that has just come in is lost where its site still goes by what was before: so a
-    /// configuration is applied only when all nodes say that they run it. Gives those that do not in time, but for
-    /// those of the sites that missed it.
+    /// Waits until all nodes report that they run the new configuration. Until then, changes to a newly added
+    /// table could be lost at a site that still uses the old one. Returns a line for each node that is late,
+    /// except at the sites that did not receive the configuration.
     ///
     /// # Errors
-    /// Somebody applied another one, which holds.
+    /// Somebody has applied another configuration, which takes precedence.
     async fn wait_until_all_run(
         &self,
         new: &Deployment,
@@ -240,13 +249,13 @@ impl ClusterSettings {
         }
     }
 
-    /// The nodes that do not run `new`, with a line for each.
+    /// Returns the nodes that do not run `new`, each with a line for the operator.
     fn late(&self, new: &Deployment, missed_by: &impl Fn(&str) -> bool) -> Vec<(LateNode, String)> {
         let runtime = self.current.get();
         let wanted = config_text(file_digest(new.text()));
         let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
         let says = |site: &str, node: &str, reason: Option<&String>| match reason {
-            // One that was removed and is named again has yet to ask whether it belongs to its site.
+            // A node that was removed and is listed again may not have rechecked its membership yet.
             Some(reason) => (format!("reports: {reason}"), *reason != removed_line(site, node)),
             None => ("has not loaded the new configuration yet".to_owned(), false),
         };
@@ -273,8 +282,8 @@ impl ClusterSettings {
         late
     }
 
-    /// Answers another site that applies a configuration: with why removed nodes are still in this site's group, if
-    /// some are.
+    /// Handles a [`ProposedConfiguration`] from another site. If that has no configuration, the reply says
+    /// why removed nodes are still in this site's group, if any are.
     pub async fn answer(&self, proposed: ProposedConfiguration) -> Result<Option<String>, String> {
         match proposed.0 {
             None => Ok(self.what_keeps_removed().await),
@@ -284,8 +293,8 @@ impl ClusterSettings {
         }
     }
 
-    /// Has a node of another site see to it that its site goes over to the configuration; without one, say what keeps
-    /// removed nodes in its group.
+    /// Asks the nodes of another site to adopt the configuration. Without a configuration, it asks why
+    /// removed nodes are still in that site's group.
     pub async fn tell(
         &self,
         site: &str,
@@ -297,7 +306,8 @@ impl ClusterSettings {
         let mut nodes = neighbours.all();
         nodes.retain(|id, _| neighbours.site_of(id).as_deref() == Some(site));
         nodes.extend(new.nodes_of_site(site).map(|node| (node.id.clone(), node.called_at().to_string())));
-        // All at once: each that is dead takes its time to say nothing, and to be told twice does no harm.
+        // All nodes are asked at once, because each dead node would cost a timeout, and a duplicate request
+        // is harmless.
         let mut answers: FuturesUnordered<_> = nodes
             .into_iter()
             .map(|(name, peer)| self.tell_node(Member { name, peer, zone: String::new() }, &proposed))
@@ -320,10 +330,11 @@ impl ClusterSettings {
         self.rpc.ask(&to, proposed).await.map_err(|error| error.to_string())?
     }
 
-    /// Has this site go over to a configuration that was applied at another one.
+    /// Makes this site adopt a configuration that was applied at another site.
     ///
     /// # Errors
-    /// The one that this site runs was applied later, and holds at all sites; or this site does not agree.
+    /// This site's configuration was applied later and takes precedence at all sites, or this site does not
+    /// agree.
     pub async fn go_over_to(&self, published: &Published) -> Result<(), CommandError> {
         loop {
             let present = self.group.read().await;
@@ -345,7 +356,7 @@ impl ClusterSettings {
                 }
             }
             match self.agree(published, &present).await? {
-                // Somebody else was faster: what they applied may be later than this.
+                // Another configuration was agreed on first. It may be newer than this one, so compare again.
                 CommandVerdict::Refused(CommandRefusal::Reconfigured { .. }) => {}
                 CommandVerdict::Refused(refusal) => return Err(CommandError::Conflict(refusal.to_string())),
                 CommandVerdict::Changed | CommandVerdict::Unchanged => return Ok(()),
@@ -353,7 +364,7 @@ impl ClusterSettings {
         }
     }
 
-    /// Has this site agree in place of what it ran in this state.
+    /// Proposes the configuration to this site's group, as the replacement for the one in `present`.
     async fn agree(
         &self,
         published: &Published,
@@ -367,7 +378,8 @@ impl ClusterSettings {
     }
 }
 
-/// Of two configurations that were applied at once the later one holds; who applied the other is told.
+/// If two configurations are applied concurrently, the later one wins. This returns an error to whoever
+/// applied the other.
 fn refuse_overruled(held: &Configured, published: &Published) -> Result<(), CommandError> {
     if !held.overrules(published) {
         return Ok(());

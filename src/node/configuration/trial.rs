@@ -1,4 +1,5 @@
-//! Whether the nodes could use a configuration, asked before anybody agrees on it.
+//! Asks every node whether it could use a new configuration, before any site agrees on it. A node refuses,
+//! for example, if it cannot read a password or if a database has unsuitable settings.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,20 +17,21 @@ use crate::node::preflight::refuse_what_cannot_work;
 use crate::node::rpc::{NodeRequest, Payload, RequestKind, Rpc, RpcError};
 use crate::node::runtime::CurrentRuntime;
 
-/// How long a node looks at its databases: an answer may take five seconds in all. One that has not answered by then
-/// is no reason against the configuration.
+/// How long a node may check its databases, given that its reply is due within five seconds. A database that
+/// has not responded by then does not count against the configuration.
 const LOOK_MAX: Duration = Duration::from_millis(3500);
 
-/// Tries configurations on.
+/// Tests whether this node and the others can use a configuration, without loading it.
 pub struct Trial {
     pub node: Node,
-    /// What the node was started with.
+    /// The configuration file with which the node was started.
     pub file: Deployment,
     pub current: CurrentRuntime,
     pub rpc: Rpc,
 }
 
-/// A configuration's text, which is sent as it is. The answer is why the node cannot use it.
+/// The text of a configuration, which is sent without any encoding. The reply says why the node cannot use
+/// it.
 pub struct TrialRequest(pub String);
 
 impl Payload for TrialRequest {
@@ -68,12 +70,13 @@ impl NodeRequest for ReusingTrial {
 }
 
 impl Trial {
-    /// Has all nodes look that can be asked and that `new` does not remove. See [`ReusingTrial`] for `reused`.
+    /// Tests the configuration on all reachable nodes that `new` does not remove. See [`ReusingTrial`] for
+    /// `reused`.
     ///
     /// # Errors
-    /// What one of them cannot use, in one line.
+    /// One of the nodes cannot use it. The error is one line that says why.
     pub async fn of_all(&self, new: &Deployment, reused: &BTreeSet<String>) -> Result<(), String> {
-        // A node may have moved to where the new configuration has it, or not yet.
+        // A node whose address changes may be at either address, so both are tried.
         let mut asked: BTreeSet<(String, String)> =
             self.current.get().neighbours.under(new).into_iter().collect();
         let configured = new.nodes.values().filter(|node| node.id != self.node.id);
@@ -88,7 +91,8 @@ impl Trial {
         others.into_iter().flatten().next().map_or(Ok(()), Err)
     }
 
-    /// Why another node cannot use the configuration. None also if it does not respond.
+    /// Returns why another node cannot use the configuration. Returns `None` if it can, or if it does not
+    /// respond.
     async fn ask(&self, to: &Member, text: &str, reused: &BTreeSet<String>) -> Option<String> {
         let text = text.to_owned();
         if reused.is_empty() {
@@ -102,7 +106,7 @@ impl Trial {
         }
     }
 
-    /// Answers another node.
+    /// Handles a [`TrialRequest`] from another node.
     pub async fn answer(&self, TrialRequest(text): TrialRequest) -> Option<String> {
         self.look(&text, &BTreeSet::new()).await
     }
@@ -111,14 +115,15 @@ impl Trial {
         self.look(&text, &reused).await
     }
 
-    /// Known here also where the instance has no heartbeats, or slow ones.
+    /// Returns whether this node is reading the instance's binlog. This also works if the instance has slow
+    /// heartbeats, or none.
     fn reads(&self, instance: &str) -> bool {
         let runtime = self.current.get();
         let captured = runtime.served(instance).and_then(|post| post.captured.as_ref());
         captured.is_some_and(|captured| captured.args.board.get().running)
     }
 
-    /// Why this node cannot use the configuration; None: nothing is known against it.
+    /// Returns why this node cannot use the configuration, or `None` if it has found no problem.
     async fn look(&self, text: &str, reused: &BTreeSet<String>) -> Option<String> {
         let reading = (self.file.file.clone(), text.to_owned());
         let new = match spawn_blocking(move || Deployment::parse(&reading.0, &reading.1)).await {
@@ -134,7 +139,8 @@ impl Trial {
                 self.node.id
             ));
         }
-        // Side by side: one that takes all the time, over many tables or waiting for a heartbeat, must not silence another.
+        // The checks run concurrently. One may use up the time on many tables or on waiting for a heartbeat,
+        // and must not hide another's result.
         let (site, reads) = (&self.node.site, |instance: &str| self.reads(instance));
         let (ran_before, cannot_work, captured) = tokio::join!(
             refusal(check::refuse_ran_before(&present, &new, site, reused)),
@@ -145,7 +151,7 @@ impl Trial {
     }
 }
 
-/// What a look finds in its time.
+/// Returns the error of a check, or `None` if it passes or times out.
 async fn refusal(looking: impl Future<Output = Result<(), impl Into<NodeError>>>) -> Option<String> {
     Some(match timeout(LOOK_MAX, looking).await.ok()?.err()?.into() {
         NodeError::Config(ConfigError { problem, .. }) => problem.to_string(),

@@ -1,5 +1,6 @@
-//! One answer, from its first line to its last. Between two transactions it may go on from another reader: after a new
-//! configuration, from the node that serves the instance, or back from there.
+//! Streams the response to one feed request, from its first line to its last. Between two transactions, the
+//! stream can switch to another reader: after a configuration change, to the node that serves the instance,
+//! or back to this node.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -23,15 +24,16 @@ use crate::admin::feeds::FeedRequest;
 use crate::node::runtime::CurrentRuntime;
 use crate::node::wall_clock::WallClock;
 
-/// Parts that may wait for the connection. With the one that is being made and the one that is being sent they are what a
-/// reader holds.
+/// How many parts may be queued for the connection. Together with the part being built and the part being
+/// sent, this limits a reader's memory.
 const PARTS_AHEAD: usize = 2;
-/// Whatever the reader is at, the connection is not silent for longer.
+/// The connection is never silent for longer than this, whatever the reader is doing.
 const SILENCE_MAX: Duration = Duration::from_millis(1_200);
-/// So long an answer that has begun waits for another reader to go on with.
+/// How long a response that has started keeps trying to open another reader.
 const REOPEN_WITHIN: Duration = Duration::from_secs(5);
 const AGAIN_AFTER: Duration = Duration::from_millis(100);
-/// Who takes nothing for so long holds no part of the event buffer and no session at the database meanwhile.
+/// If a client accepts no data for this long, its reader is closed. That frees its part of the event buffer
+/// and its database session.
 const STALLED_AFTER: Duration = Duration::from_secs(10);
 
 type Begun = oneshot::Sender<Result<mpsc::Receiver<Bytes>, FeedError>>;
@@ -42,15 +44,15 @@ enum LinesFrom {
 }
 
 pub(super) struct Answer {
-    /// What is left of it.
+    /// The remaining part of the request.
     request: FeedRequest,
     current: CurrentRuntime,
     relays: Arc<Relays>,
     boards: Arc<FeedBoards>,
     from: Option<LinesFrom>,
-    /// None: there was no line yet.
+    /// `None` before the first line.
     reached: Option<ReaderPlace>,
-    /// When a relayed reader was last tried here.
+    /// When this node last tried to replace a relayed reader with a local one.
     tried_here: Instant,
 }
 
@@ -87,7 +89,7 @@ impl Answer {
     }
 
     fn counted(&self, error: FeedError) -> FeedError {
-        // Anybody may make up a name.
+        // Unknown feed names are not counted, because any client could invent new label values.
         if known(&self.current.get(), &self.request.feed).is_ok() {
             let code = error.kind.code().to_string();
             metrics::FEED_REFUSALS.counter(&[("feed", &self.request.feed), ("code", &code)]).increment(1);
@@ -115,7 +117,7 @@ impl Answer {
             if !reached.is_midway && (has_all || self.request.limit == Some(0)) {
                 return Ok(());
             }
-            // What is there already is waited for, however short the time.
+            // Changes that are already available are sent, however short the requested wait is.
             let until = until.filter(|until| {
                 !reached.is_midway && (reached.is_current || Instant::now() > *until + SILENCE_MAX)
             });
@@ -131,7 +133,7 @@ impl Answer {
         }
     }
 
-    /// Waits until the connection has room for them.
+    /// Sends the bytes, waiting until the connection has room for them.
     async fn hand_over(&mut self, bytes: Vec<u8>, lines: &mpsc::Sender<Bytes>) {
         if bytes.is_empty() {
             return;
@@ -165,7 +167,7 @@ impl Answer {
             self.from = None;
             let since = *failing_since.get_or_insert_with(Instant::now);
             let may_go_on = self.reached.is_some() && !self.is_midway() && since.elapsed() < REOPEN_WITHIN;
-            // Capture begins again with each configuration, and needs a moment.
+            // Capture restarts with each new configuration, and needs a moment.
             let is_reopened = since.elapsed() >= AGAIN_AFTER && error.kind.passes();
             if !may_go_on || error.kind != FeedErrorKind::Elsewhere && !is_reopened {
                 return Err(error);
@@ -214,7 +216,8 @@ impl Answer {
     }
 }
 
-/// Within a transaction no position may stand.
+/// Returns a keep-alive line. It has no position in the middle of a transaction, where a client must not
+/// resume.
 fn still_there(reached: &ReaderPlace) -> Bytes {
     let mut out = FeedOutput::default();
     position_line(&reached.position, &mut out);

@@ -1,4 +1,5 @@
-//! Who reads at this node, and how far its sinks are.
+//! Tracks the clients that are reading feeds from this node, and the progress of its sinks. The status and
+//! the metrics are built from this state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -28,11 +29,11 @@ pub(super) struct AllBoards {
 pub(super) struct ReaderBoard {
     pub request: FeedRequest,
     pub since: Micros,
-    /// None: it has not begun. With the records so far.
+    /// The reader's position, which is `None` until it has started, and the number of records sent so far.
     pub reached: Board<(Option<ReaderPlace>, u64)>,
 }
 
-/// A reader's place among those of the node, until it is dropped.
+/// A reader's registration at the node. Dropping it removes the reader.
 pub(super) struct ReaderSeat {
     boards: Arc<FeedBoards>,
     id: u64,

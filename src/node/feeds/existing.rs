@@ -1,4 +1,5 @@
-//! Reads the rows that the tables of a feed have, at the primary of its instance.
+//! Reads the existing rows of a feed's tables from the primary, in chunks, for a reader that starts with
+//! `after=copy`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,10 +23,10 @@ use weft_core::tables::{TableFilter, TableName};
 use weft_mysql::apply::table_session::TableSession;
 use weft_mysql::servers::Servers;
 
-/// With its keys and stamps, a chunk stays within what a reader may hold.
+/// A chunk of this size, including its keys and stamps, stays within a reader's memory limit.
 const CHUNK: ChunkSize = ChunkSize { rows: 2_000, bytes: 512 << 10 };
 const SILENCE_MAX: Duration = Duration::from_secs(50);
-/// Readers that may have a session at a database at once.
+/// The maximum number of readers that have a database session at the same time.
 const SESSIONS_MAX: usize = 16;
 static SESSIONS: Semaphore = Semaphore::const_new(SESSIONS_MAX);
 
@@ -33,7 +34,7 @@ pub(super) struct TableReader {
     args: Arc<ReplicatorArgs>,
     servers: Arc<Servers>,
     session: Option<(TableSession, SemaphorePermit<'static>)>,
-    /// Sorted; None: to be listed.
+    /// The feed's tables in sorted order, or `None` if they must be listed first.
     tables: Option<Vec<TableName>>,
     /// The table that was read last, and how many of its rows fit a chunk.
     reading: Option<(TableName, ChunkSize)>,
@@ -41,7 +42,7 @@ pub(super) struct TableReader {
 
 enum NotRead {
     Failed(CopyError),
-    /// Until somebody sees to the table.
+    /// The table cannot be read until an operator fixes the cause.
     Obstacle(TableName, String),
 }
 
@@ -105,7 +106,8 @@ impl TableReader {
         Ok(ExistingChunk { rows: Some(rows), table, keys, next: Some(next), high })
     }
 
-    /// That there is nothing also has its place among the changes: a statement on the way there may say otherwise.
+    /// Returns a chunk without rows. It still needs a position among the changes, because DDL before that
+    /// position may invalidate it.
     async fn nothing(
         &self,
         session: &mut TableSession,
@@ -138,7 +140,8 @@ impl TableReader {
     }
 }
 
-/// For a reader that fails over. A repeated insert into a table without a key would be another row at the reader.
+/// Checks that all tables have a key, for a reader that fails over from another site. Changes may then be
+/// repeated, and a repeated insert into a table without a key would duplicate the row.
 pub(super) async fn require_keys(
     args: &ReplicatorArgs,
     servers: &Servers,

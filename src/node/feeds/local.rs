@@ -1,4 +1,5 @@
-//! A reader of the history that this node has, for as long as the node runs one configuration.
+//! Opens a feed reader on this node's own history of the instance. The reader ends when the node loads
+//! another configuration.
 
 use std::sync::Arc;
 
@@ -33,7 +34,7 @@ pub(super) fn known<'a>(runtime: &'a Runtime, name: &str) -> Result<&'a Feed, Fe
     })
 }
 
-/// None: the instance is at another site, or the node has nothing open.
+/// Returns `None` if the feed's instance is at another site, or the node has no configuration open.
 pub(super) fn capture<'a>(runtime: &'a Runtime, feed: &Feed) -> Option<&'a Arc<ReplicatorArgs>> {
     let post = runtime.posts.iter().find(|post| post.instance == feed.from)?;
     post.captured.as_ref().map(|captured| &captured.args)
@@ -56,7 +57,7 @@ pub(super) async fn open(
     runtime.closed.run_until_cancelled(opening).await.ok_or_else(reconfigured)?
 }
 
-/// Where the reader starts, and what it is told if it fails over from another site.
+/// Returns where the reader starts, and the notice that it receives if it fails over from another site.
 async fn start_of(
     runtime: &Runtime,
     request: &FeedRequest,

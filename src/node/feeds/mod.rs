@@ -1,19 +1,19 @@
-//! The feeds of this node: answers to who reads, and what goes into sinks.
+//! Serves feeds at this node: streams them to HTTP clients, and publishes them to sinks such as Kafka.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `threads` | where lines are made |
-//! | `pace` | readers give way to channels |
-//! | `memory` | returns the memory of readers that have left |
-//! | `existing` | reads the rows that tables have |
-//! | `hidden` | checks that masked and filtered tables can be followed |
-//! | `local` | a reader of this node's own history |
-//! | `relay` | a reader at the node that serves the instance, for what takes that one |
-//! | `boards` | who reads, and how far sinks are |
-//! | `answer` | one answer, from its first line to its last |
-//! | `publish` | connects a publisher to its sink and its feed |
-//! | `orders` | operators' commands and questions |
-//! | `view` | status and metrics |
+//! | `threads` | The low-priority thread pool that produces the lines. |
+//! | `pace` | Throttles readers while a channel catches up. |
+//! | `memory` | Returns the memory of readers that have left. |
+//! | `existing` | Reads the existing rows of tables. |
+//! | `hidden` | Checks that masked and filtered tables can be followed. |
+//! | `local` | Reads from this node's own history. |
+//! | `relay` | Reads through the node that serves the instance, when necessary. |
+//! | `boards` | Tracks readers and sinks. |
+//! | `answer` | Streams one response. |
+//! | `publish` | Connects a publisher to its sink and its feed. |
+//! | `orders` | Handles operators' commands and queries. |
+//! | `view` | Builds the status and the metrics. |
 
 mod answer;
 mod boards;
@@ -65,7 +65,8 @@ impl NodeFeeds {
         NodeFeeds { relays, orders, current, group, boards }
     }
 
-    /// Sends the feeds of the instances that this node serves, and paces all readers, for as long as it is awaited.
+    /// Publishes the feeds of the instances that this node serves, and throttles readers. Runs until the
+    /// future is dropped.
     pub async fn attend(&self, runtime: &Arc<Runtime>) {
         let mut sending = JoinSet::new();
         for feed in runtime.sinks.keys() {
@@ -77,7 +78,7 @@ impl NodeFeeds {
         std::future::pending().await
     }
 
-    /// What this node has to say of them.
+    /// Returns this node's part of the status of all feeds.
     pub fn status(&self, runtime: &Runtime) -> Vec<FeedStatus> {
         view::own(runtime, &self.boards)
     }

@@ -1,4 +1,5 @@
-//! Operators' commands and questions, carried out by the node that serves the feed's instance.
+//! Handles operators' requests for a feed: pause, resume, rewind, skip, and listing its tables. Each request
+//! is forwarded to the node that serves the feed's instance.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +32,7 @@ use crate::node::peers::forward::{HOPS_MAX, other_release, refused, unserved};
 use crate::node::rpc::{NodeRequest, RequestKind, Rpc};
 use crate::node::runtime::{CurrentRuntime, Runtime};
 
-/// So long capture may take to begin anew.
+/// How long capture may take to restart after a gap.
 const ANEW_WITHIN: Duration = Duration::from_secs(15);
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -85,7 +86,7 @@ impl FeedOrders {
         }
     }
 
-    /// Carries it out, or passes it on toward the node that can.
+    /// Carries out the request, or forwards it toward the node that serves the instance.
     pub async fn route(&self, order: FeedOrder) -> Result<FeedOrderAnswer, CommandError> {
         let runtime = self.current.get();
         let feed = known(&runtime, &order.feed).map_err(|error| CommandError::NotFound(error.detail))?;
@@ -167,8 +168,9 @@ impl FeedOrders {
     }
 }
 
-/// Has a capture that stands behind lost changes go on where the binlog ends; false: it does not stand so. Where channels read
-/// from the instance, that is for their copy to say.
+/// Restarts a capture that is stopped at a gap, at the current end of the binlog. Returns false if it is not
+/// stopped at a gap. This is refused if channels read from the instance, because their resynchronization must
+/// handle the gap.
 async fn give_up_lost(runtime: &Runtime, args: &ReplicatorArgs) -> Result<bool, CommandError> {
     let Some(why) = args.board.get().standstill.filter(Reason::is_gap) else { return Ok(false) };
     if runtime.neighbours.deployment.is_read_by_channel(&args.instance) {

@@ -1,4 +1,5 @@
-//! Has readers that are behind give way while a channel catches up on a busy machine: see [`ReaderRation`].
+//! Throttles feed readers that are behind, while a channel is catching up on a busy machine. See
+//! [`ReaderRation`].
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -23,18 +24,20 @@ use crate::node::runtime::Runtime;
 use crate::node::wall_clock::WallClock;
 
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// A reader that had everything so lately costs no more than what is written, and is not held back.
+/// A reader that was up to date this recently only costs as much as the current writes, so it is not
+/// throttled.
 const CURRENT_FOR: Duration = Duration::from_secs(2);
 
 static BEGAN: LazyLock<Instant> = LazyLock::new(Instant::now);
 
-/// Keeps the runtime's ration, for as long as it is awaited.
+/// Keeps updating the CPU budget that the runtime's readers share, until the future is dropped.
 pub(super) async fn keep_ration(runtime: &Runtime) {
     let processors = std::thread::available_parallelism().map_or(1, |count| count.get() as u32);
     let mut before = None;
     while !runtime.neighbours.deployment.feeds.is_empty() {
         let catches_up = runtime.posts.iter().any(|post| post.has_channel_catching_up(WallClock.now()));
-        // Only then: it takes milliseconds where a machine has many processors. Until the second look it counts as busy.
+        // The file is read only during a catch-up, which takes milliseconds with many processors. The machine
+        // counts as busy until the second sample.
         let stat = catches_up.then(|| std::fs::read_to_string("/proc/stat").unwrap_or_default());
         let ticks = stat.and_then(|stat| ProcessorTicks::parse(&stat));
         let is_due = ticks.is_some_and(|ticks| before.is_none_or(|before| ticks.were_busy_since(before)));
@@ -85,7 +88,8 @@ impl ReaderPace {
         ReaderPace { ration, pause: None, pauses: metrics::FEED_PAUSES.counter(&[]) }
     }
 
-    /// Pauses wherever the work gives others a turn: a feed of a quiet table reads much for each line.
+    /// Runs the work, and pauses whenever it yields. Pausing per line would not be enough, because a feed of
+    /// a quiet table reads much for each line.
     async fn run<T>(&mut self, work: impl Future<Output = T>) -> T {
         let mut work = pin!(work);
         let paced = poll_fn(|context| {
@@ -113,7 +117,7 @@ fn thread_time() -> Duration {
 mod tests {
     use super::*;
 
-    /// Five turns of a millisecond each; gives how long they took by the paused clock.
+    /// Works for five turns of a millisecond each, and returns the time that has passed on the paused clock.
     async fn work(pace: &mut ReaderPace) -> Duration {
         let began = Instant::now();
         pace.run(async {

@@ -1,6 +1,7 @@
-//! What takes the database, or more history than this node has, is read at the node that serves the instance, and passed on.
+//! Reads a feed through the node that serves its instance. This is necessary when a reader needs the database
+//! itself, or older history than this node has.
 //!
-//! An answer between nodes is its head as JSON, a newline, and the lines.
+//! A reply between nodes consists of a JSON header, a newline, and the feed's lines.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -22,25 +23,25 @@ use crate::admin::feeds::FeedRequest;
 use crate::node::rpc::{NodeRequest, Payload, RequestKind, Rpc};
 use crate::node::runtime::CurrentRuntime;
 
-/// A question waits so long for lines.
+/// How long a request waits for new lines.
 const NEXT_WITHIN: Duration = Duration::from_secs(2);
-/// The other node is taken for gone that does not even say in this time that there are none.
+/// The other node counts as dead if it sends no reply within this time, not even an empty one.
 const SILENCE_MAX: Duration = Duration::from_secs(8);
-/// A reader that nobody asks for so long is closed.
+/// A reader that gets no request for this long is closed.
 const IDLE_MAX: Duration = Duration::from_secs(30);
 const READER_CLOSED: &str = "the node that serves the feed's instance has closed this reader";
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct RelayRequest {
-    /// Drawn by who asks.
+    /// A random id, chosen by the requesting node.
     reader: u64,
-    /// How often it has asked before. A question may arrive twice, and must not take two parts.
+    /// The number of earlier requests. A request may arrive twice, and must not consume two parts.
     turn: u64,
-    /// With the first question.
+    /// Set only in the first request.
     opens: Option<FeedRequest>,
 }
 
-/// None: there is nothing yet.
+/// The next part of the feed, or `None` if there is none yet.
 pub struct RelayedPart(Result<Option<FeedPart>, FeedError>);
 
 type RelayedHead = Result<Option<(ReaderPlace, u64)>, FeedError>;
@@ -70,10 +71,11 @@ impl NodeRequest for RelayRequest {
 }
 
 type RelayedParts = mpsc::Receiver<Result<FeedPart, FeedError>>;
-/// By id, with the turn that comes next. None is here while it is being asked.
+/// The open readers by id, each with the next expected request number. A reader is taken out while a request
+/// for it is handled.
 type OpenRelays = Arc<Mutex<HashMap<u64, (u64, RelayedParts)>>>;
 
-/// Both ends.
+/// Both ends of relaying: reads through other nodes, and reads on their behalf.
 pub struct Relays {
     current: CurrentRuntime,
     rpc: Rpc,
@@ -93,7 +95,7 @@ impl Relays {
         Relays { current, rpc, open: Arc::default() }
     }
 
-    /// Answers another node.
+    /// Handles another node's request for the next part.
     pub async fn answer(&self, RelayRequest { reader, turn, opens }: RelayRequest) -> RelayedPart {
         let known =
             lock(&self.open).remove(&reader).filter(|(next, _)| *next == turn).map(|(_, parts)| parts);
@@ -136,7 +138,7 @@ impl Relays {
                 left = left.saturating_sub(records);
             }
             drop((reader, parts));
-            // What it said last is still to be asked for.
+            // The last part stays available, because the other node may not have fetched it yet.
             sleep(IDLE_MAX).await;
             lock(&open).remove(&id);
         };
@@ -144,7 +146,7 @@ impl Relays {
         taken
     }
 
-    /// None: this node serves the instance itself.
+    /// Returns `None` if this node serves the instance itself.
     pub(super) fn reader(&self, request: FeedRequest) -> Result<Option<RelayedReader>, FeedError> {
         let runtime = self.current.get();
         let instance = &known(&runtime, &request.feed)?.from;

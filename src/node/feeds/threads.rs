@@ -1,17 +1,19 @@
-//! Lines are made on threads of their own, which give way to all others of the node: no reader may slow a channel.
+//! The thread pool that produces the lines of feeds. It has a lower priority than the node's other threads,
+//! so that feed readers cannot slow down replication.
 
 use std::sync::LazyLock;
 
 use tokio::runtime::{Builder, Handle, Runtime};
 
-/// Against a thread of the usual priority, one of these gets a tenth of a processor. With less, sinks would starve on a busy
-/// machine. That tenth is given up only for a channel that needs it: see `pace`.
+/// When it competes with a thread of normal priority, a feed thread gets a tenth of a processor. With less,
+/// sinks would starve on a busy machine. Readers give up that tenth only for a channel that needs it: see
+/// `pace`.
 const NICENESS: i32 = 10;
 
-/// A node without feeds never has them.
+/// The pool starts on first use, so a node without feeds does not have it.
 static THREADS: LazyLock<Runtime> = LazyLock::new(|| {
     let give_way = || {
-        // On Linux this is about the calling thread alone. Where it is refused, feeds work all the same.
+        // On Linux, this affects only the calling thread. Feeds still work if it fails.
         let _ = rustix::process::nice(NICENESS);
     };
     let built =

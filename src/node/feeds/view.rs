@@ -1,4 +1,4 @@
-//! What this node says of feeds, in the status and in the metrics.
+//! Builds this node's part of the status of feeds, and sets their metrics.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,8 @@ use crate::config::Feed;
 use crate::node::runtime::Runtime;
 use crate::node::wall_clock::WallClock;
 
-/// Who was current so shortly before is waiting for changes, or for their next position.
+/// A smaller lag is shown as zero, because such a reader is only waiting for changes or for its next
+/// position.
 const CURRENT_FOR_MS: u64 = 1_500;
 const STATES: [ChannelState; 5] = [
     ChannelState::Starting,
@@ -30,7 +31,8 @@ fn lag_ms(time: Micros) -> u64 {
     Some(WallClock.now().since(time) / 1_000).filter(|lag_ms| *lag_ms > CURRENT_FOR_MS).unwrap_or(0)
 }
 
-/// Every feed, with its readers at this node; and all else of those whose instance it serves.
+/// Returns every feed with its readers at this node. The other fields are filled in only if this node serves
+/// the feed's instance.
 pub(super) fn own(runtime: &Runtime, boards: &FeedBoards) -> Vec<FeedStatus> {
     let readers: Vec<_> = boards.lock().readers.values().cloned().collect();
     let feeds = runtime.neighbours.deployment.feeds.values().map(|feed| {
@@ -116,7 +118,7 @@ fn reader(board: &ReaderBoard, node: &str) -> Option<ReaderStatus> {
     })
 }
 
-/// A feed that is gone, or served by another node, has zeros here.
+/// Sets the metrics of feeds. A feed that was removed, or that another node serves, reports zeros.
 pub(super) fn measure(own: &[FeedStatus], boards: &FeedBoards) {
     let names: BTreeSet<String> = {
         let mut all = boards.lock();

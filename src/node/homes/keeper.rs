@@ -1,4 +1,5 @@
-//! Keeps a site's copy of a map: stores it at first, exchanges it with the other sites, and closes what has moved away.
+//! Maintains a site's copy of a home map. It stores the initial map, exchanges the map with the other sites,
+//! and closes buckets that are moving away.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use crate::node::serving::homes::LocalMap;
 const EXCHANGE_EVERY: Duration = Duration::from_secs(1);
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
 
-/// The work never ends.
+/// Returns the tasks that maintain the map. They never end.
 pub fn keep<'a>(local: &'a LocalMap, sites: MapSites<'a>) -> Vec<BoxFuture<'a, ()>> {
     let mut work = vec![keep_loading(local, sites).boxed(), keep_closing(local).boxed()];
     for site in other_sites(local) {

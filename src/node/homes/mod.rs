@@ -1,12 +1,13 @@
-//! Home maps at a node. The node that serves a site's instance keeps that site's copy, and any node answers for it.
+//! Runs home maps, which assign each bucket of keys to the one site that is meant to write it. The node that
+//! serves a site's instance maintains that site's copy of the map, and any node answers queries about it.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `request` | what the serving nodes are asked |
-//! | `keeper` | stores the map, exchanges it, and closes buckets |
-//! | `mover` | carries out the moves to this site |
-//! | `scanner` | lists misrouted writes |
-//! | `orders` | an operator's request for a move |
+//! | `request` | The requests to the serving nodes. |
+//! | `keeper` | Stores the map, exchanges it, and closes buckets. |
+//! | `mover` | Carries out the moves to this site. |
+//! | `scanner` | Lists misrouted writes. |
+//! | `orders` | Handles an operator's request for a move. |
 
 mod keeper;
 mod mover;

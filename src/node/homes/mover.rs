@@ -1,4 +1,5 @@
-//! Carries out the moves to this site. The stored claims are all that it needs, so another node can take over at any time.
+//! Carries out the moves of a home map's buckets to this site. It needs only the claims that are stored in
+//! the map, so another node can take over at any time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

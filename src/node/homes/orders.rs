@@ -1,4 +1,5 @@
-//! An operator's request for a move: the checks before the claim, and the wait for the result.
+//! Handles `weft home move`. It checks that the move can succeed, claims the buckets for their new site, and
+//! waits for the result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

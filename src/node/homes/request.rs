@@ -1,4 +1,5 @@
-//! What the node that serves an instance is asked about a home map. Every request may arrive twice.
+//! The requests about a home map that are sent to the node that serves an instance, and their handlers. Every
+//! request may arrive twice.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -45,7 +46,7 @@ pub enum HomeQuestion {
     },
     /// The state of the map's directions into the instance.
     Inbound,
-    /// The greatest id up to this one of the open conflicts of the map's tables.
+    /// The greatest id, up to `at_most`, among the open conflicts of the map's tables.
     OpenConflict {
         at_most: u64,
     },

@@ -1,4 +1,5 @@
-//! Reads the event buffer, and lists the writes that were made at the wrong site.
+//! Scans an instance's event buffer for misrouted writes, which are writes to rows whose home is another
+//! site, and records them.
 
 use std::collections::VecDeque;
 use std::time::Duration;

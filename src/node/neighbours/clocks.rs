@@ -1,4 +1,5 @@
-//! How far the clocks of the other nodes are from this one's: measured whenever one says how it is.
+//! Estimates the offset of each other node's clock from this node's clock. Every status request between nodes
+//! yields a measurement.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -6,20 +7,21 @@ use std::sync::{Arc, Mutex, PoisonError};
 use weft_core::time::Micros;
 use weft_core::trace::times::Apart;
 
-/// A measure is kept for so long before one that is less exact takes its place, in microseconds.
+/// After this many microseconds, a measurement may be replaced by a less exact one.
 const KEPT_US: u64 = 30_000_000;
 
-/// By node, the last measures that are any good.
+/// The best recent measurement for each node.
 #[derive(Clone, Default)]
 pub struct Clocks(Arc<Mutex<HashMap<String, (Apart, Micros)>>>);
 
 impl Clocks {
-    /// A node was asked and answered at these times of this node's clock, and its own said `theirs`.
+    /// Records a measurement. `asked` and `answered` are times on this node's clock, and `theirs` is the time
+    /// in the other node's reply.
     pub fn measured(&self, node: &str, asked: Micros, answered: Micros, theirs: Micros) {
         let new = Apart::measured(asked, answered, theirs);
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let is_better = |(known, at): &(Apart, Micros)| {
-            // Both cannot be right: a clock was set.
+            // If the two measurements contradict each other, a clock was adjusted.
             let contradicts = known.ahead_us.abs_diff(new.ahead_us) > known.within_us + new.within_us;
             new.within_us <= known.within_us || contradicts || answered.since(*at) > KEPT_US
         };
@@ -28,7 +30,8 @@ impl Clocks {
         }
     }
 
-    /// The node's clock less that of `own`, which is this one; None: it never said.
+    /// Returns the node's clock minus this node's clock, or `None` if it was never measured. `own` is this
+    /// node's id.
     pub fn apart(&self, node: &str, own: &str) -> Option<Apart> {
         if node == own {
             return Some(Apart { ahead_us: 0, within_us: 0 });

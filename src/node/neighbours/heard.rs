@@ -1,4 +1,5 @@
-//! What nodes tell each other of themselves.
+//! The reports that nodes send each other about themselves once a second, and the storage for the latest
+//! ones.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
@@ -11,33 +12,34 @@ use weft_actors::status::StatusReport;
 use crate::alerts::episodes::AlertNews;
 use crate::history::report::HistoryEvent;
 
-/// A node that was not heard of for so long is shown as not alive.
+/// A node that has not responded for this long is shown as not alive.
 pub const ALIVE_MAX: Duration = Duration::from_secs(4);
 
 /// The last report of every other node by id, and when it came.
 pub type Heard = Arc<Mutex<HashMap<String, (StatusReport, Instant)>>>;
 
-/// What nodes tell each other of themselves.
+/// A node's reply to a status request.
 #[derive(Serialize, Deserialize)]
 pub struct NodeReport {
     #[serde(flatten)]
     pub report: StatusReport,
     /// The node's clock, in microseconds since 1970.
     pub clock_us: u64,
-    /// [`NodeNews`], read apart: a node whose news are of a later release is still heard.
+    /// The [`NodeNews`]. They are parsed separately, so that the report is still accepted if a later release
+    /// changes them.
     pub news: serde_json::Value,
 }
 
-/// What nodes tell each other beside their status.
+/// The part of a node's report that is not in the public status.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NodeNews {
     pub alerts: AlertNews,
-    /// Those that it has just read in the binlogs of its instances.
+    /// The DDL statements that the node has recently read in the binlogs of its instances.
     pub statements: Vec<HistoryEvent>,
 }
 
-/// This node's news, and the last of every other one by id.
+/// This node's news, and the latest news of every other node by id.
 #[derive(Default)]
 pub struct NewsBoards {
     pub own: Board<NodeNews>,
@@ -49,14 +51,14 @@ impl NewsBoards {
         serde_json::to_value(self.own.get()).expect("plain data is always JSON")
     }
 
-    /// Another node answered.
+    /// Stores the news from another node's report.
     pub fn heard(&self, id: &str, news: serde_json::Value) {
         let news = Arc::new(NodeNews::deserialize(news).unwrap_or_default());
         self.others.update(|others| drop(others.insert(id.to_owned(), news)));
     }
 }
 
-/// A configuration's digest as the status has it.
+/// Formats a configuration's digest as the status shows it.
 pub fn config_text(digest: u64) -> String {
     format!("{digest:016x}")
 }

@@ -1,5 +1,5 @@
-//! Writes the audit log: this site's group keeps it, and one node of every other site is told, as what is changed
-//! here shows there.
+//! Writes the audit log, which records operators' actions. The site's consensus group stores each record.
+//! Completed actions are also sent to every other site, because their effects are visible there too.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -17,11 +17,12 @@ use weft_core::site::audit::Record;
 use crate::node::rpc::{NodeRequest, Payload, RequestKind, Rpc};
 use crate::node::runtime::CurrentRuntime;
 
-/// No change waits longer for its record. A site without a majority is the one that needs somebody to act.
+/// An action waits no longer than this for its record, because operators must be able to act on a site that
+/// has lost its majority.
 const NOTED_WITHIN: Duration = Duration::from_secs(2);
 /// The wait before a record is offered again to a site without a majority.
 const AGAIN_AFTER: Duration = Duration::from_secs(5);
-/// So many records wait for a majority at most.
+/// The maximum number of records that wait for a majority.
 const LATE_MAX: usize = 200;
 
 /// The audit log of the node's site.
@@ -30,7 +31,7 @@ pub struct AuditLog {
     group: Group,
     current: CurrentRuntime,
     rpc: Rpc,
-    /// Places for records that wait for a majority.
+    /// Limits the records that wait for a majority.
     late: Arc<Semaphore>,
 }
 
@@ -39,8 +40,8 @@ impl AuditLog {
         AuditLog { site, group, current, rpc, late: Arc::new(Semaphore::new(LATE_MAX)) }
     }
 
-    /// Keeps a record, and waits until this node shows it. What cannot be kept in time is in the node's log, and is
-    /// kept once a majority runs, if this node still does.
+    /// Stores a record, and waits until this node shows it. A record that cannot be stored in time is written
+    /// to the node's log. It is stored later, when a majority is back, if this node is still running.
     pub async fn note(&self, record: Record) {
         let record = record.cut();
         if record.outcome.is_some() {
@@ -68,7 +69,8 @@ impl AuditLog {
         );
     }
 
-    /// What became of a change may come before the change itself here: the log takes them in any order.
+    /// Keeps retrying in the background. An action's outcome may thus be stored before its start, which the
+    /// audit log allows.
     fn keep_late(&self, record: Record) {
         let Ok(place) = self.late.clone().try_acquire_owned() else { return };
         let group = self.group.clone();
@@ -93,7 +95,8 @@ impl AuditLog {
         is_shown.await.map(|_| ()).map_err(|error| said(&error))
     }
 
-    /// A site that cannot be reached was not changed from here either.
+    /// Sends the record to the other sites without retries, because the action has not changed an unreachable
+    /// site either.
     fn tell_others(&self, record: &Record) {
         let neighbours = self.current.get().neighbours.clone();
         let sites = neighbours.deployment.sites.iter().filter(|site| **site != self.site);
@@ -101,7 +104,7 @@ impl AuditLog {
             let there = neighbours.members_of(site);
             let (rpc, record) = (self.rpc.clone(), record.clone());
             task::spawn(async move {
-                // All at once, as it is kept once only.
+                // All nodes are asked at once, because a site stores a record only once.
                 let mut told: FuturesUnordered<_> = there.iter().map(|node| rpc.ask(node, &record)).collect();
                 while let Some(answer) = told.next().await {
                     if matches!(answer, Ok(IsKept(true))) {
@@ -113,7 +116,7 @@ impl AuditLog {
         }
     }
 
-    /// Keeps what another site tells.
+    /// Stores a record that another site has sent.
     pub async fn answer(&self, record: Record) -> IsKept {
         let kept = timeout(NOTED_WITHIN, self.group.propose(SiteCommand::Note(record.cut()))).await;
         IsKept(kept.is_ok_and(|kept| kept.is_ok()))
@@ -125,7 +128,7 @@ impl NodeRequest for Record {
     type Answer = IsKept;
 }
 
-/// Whether the other site has kept a record: the word [`KEPT`], or nothing.
+/// The reply that says whether the other site has stored a record. It is encoded as [`KEPT`], or as no bytes.
 pub struct IsKept(pub bool);
 
 const KEPT: &[u8] = b"kept";

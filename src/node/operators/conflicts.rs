@@ -1,4 +1,5 @@
-//! Operators' questions about conflicts, answered by a node that gets at the instance which has them on record.
+//! Lists and replays conflicts for operators. Each request is forwarded to a node that can reach the instance
+//! whose conflict log has them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -23,13 +24,13 @@ use weft_mysql::apply::docket::ServerDocket;
 use weft_mysql::apply::docket::log::{ConflictEntry, ConflictSelection, RecordedSide};
 use weft_mysql::apply::history::TargetHistory;
 
-/// A list waits no longer for the rows as they are now; a replay looks again in any case.
+/// How long a list waits for the current rows. A replay checks them again in any case.
 const ROWS_WITHIN: Duration = Duration::from_secs(2);
 
 /// The verdict of a row that a repair replaced.
 const REPAIRED: &str = "repaired";
 
-/// Answers them, or has it done.
+/// Handles requests about conflicts, or forwards them to a node that can.
 pub struct ConflictLogs(pub InstanceRouter);
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -85,12 +86,12 @@ impl forward::InstanceRequest for ConflictRequest {
     }
 }
 
-/// Counts the conflicts of the last day at an instance that this node serves: when more have come, and now and then, as
-/// old ones fall out.
+/// Counts the last day's conflicts at an instance that this node serves. It counts again after new conflicts,
+/// and periodically as old ones expire.
 pub async fn keep_counting(runtime: &Runtime, post: &Post) {
     const LOOK_EVERY: Duration = Duration::from_secs(1);
     const AGAIN_AFTER: Duration = Duration::from_secs(600);
-    /// The count reads the whole log: the server is asked for one part in so many of its time at most.
+    /// The count reads the whole conflict log, so the task then pauses for this multiple of its duration.
     const REST_TIMES: u32 = 100;
     const REST_MAX: Duration = Duration::from_secs(60);
     let docket = ServerDocket::new(runtime.servers[&post.instance].clone(), &post.instance);
@@ -153,7 +154,7 @@ async fn list(
         let mut conflict = shown(&runtime.neighbours.deployment, instance, one);
         conflict.replayable &= is_recorded_with_key;
         if let Some(winner) = winner.filter(|_| conflict.replayable) {
-            // As a replay judges it: by the version, and by the row where none is known.
+            // This is the test that a replay uses. It compares versions, or the rows if no version is known.
             let newest = ledger.and_then(|ledger| ledger.newest(&winner.case.key));
             if newest.is_none_or(|newest| newest > winner.version) {
                 let current = in_time(deadline, docket.current_row(&winner)).await.flatten();
@@ -169,7 +170,7 @@ async fn list(
     Ok(ConflictList { instance: instance.to_owned(), conflicts })
 }
 
-/// The result of a query that only adds detail to a list; None if it fails or comes too late.
+/// Returns the result of a query that only adds detail to a list, or `None` if it fails or times out.
 async fn in_time<T, E>(deadline: Instant, query: impl Future<Output = Result<T, E>>) -> Option<T> {
     if Instant::now() >= deadline {
         return None;

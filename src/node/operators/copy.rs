@@ -1,10 +1,11 @@
-//! Copies: takes operators' orders, and runs a copier for each direction that this node applies.
+//! Handles `weft copy`, which brings a table's existing rows to a target, and runs a copier for each
+//! direction that this node applies.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `answer` | what the node that serves an instance says and does for a copy |
-//! | `chunks` | rows of the source, from the node that captures it |
-//! | `snapshots` | the same for tables without a key |
+//! | `answer` | Handles a copy's requests at the node that serves an instance. |
+//! | `chunks` | Fetches the source's rows from the node that captures it. |
+//! | `snapshots` | Does the same for tables without a key. |
 
 mod answer;
 mod chunks;
@@ -43,9 +44,10 @@ use chunks::{ChunkReaders, DirectionChunks};
 
 /// A list does not wait longer for a site.
 const LISTED_WITHIN: Duration = Duration::from_secs(3);
-/// Nodes and captures begin again with each new configuration, and a script gives its order right behind that.
+/// How long planning is retried. Capture restarts with each new configuration, and a script may request a
+/// copy immediately afterwards.
 const BEGUN_WITHIN: Duration = Duration::from_secs(10);
-/// For so long the rows to be deleted are counted for the answer to an order. The rest is estimated.
+/// How long the rows to be deleted are counted before the request is answered. The rest is estimated.
 const ORDER_COUNTS_FOR: Duration = Duration::from_secs(2);
 const DRY_RUN_COUNTS_FOR: Duration = Duration::from_secs(30);
 const PLAN_AGAIN_AFTER: Duration = Duration::from_millis(250);
@@ -60,7 +62,7 @@ impl NodeCopies {
         NodeCopies { readers: ChunkReaders::new(nodes.clone()), nodes }
     }
 
-    /// For as long as the configuration runs.
+    /// Runs the copiers for as long as the configuration is in use.
     pub fn attend<'a>(&'a self, runtime: &'a Runtime) -> BoxFuture<'a, ()> {
         let copiers = join_all(runtime.books.iter().map(|book| self.attend_to(runtime, book)));
         futures::future::join(copiers, self.readers.keep_closing()).map(drop).boxed()
@@ -137,7 +139,7 @@ impl NodeCopies {
         all.filter(|name| fits(&choice.channel, &name.channel) && fits(&choice.to, &name.to)).collect()
     }
 
-    /// Sends the request to the chosen directions. `none`: the error if it changes no job.
+    /// Sends the request to the chosen directions. `none` is the error message if it changes no job.
     async fn change(
         &self,
         choice: &CopyChoice,
@@ -154,7 +156,8 @@ impl NodeCopies {
         }
     }
 
-    /// Of an instance that does not answer, nothing is known to have ended.
+    /// Lists the copies into an instance. If its node does not respond, each direction is listed as not
+    /// ended, with the problem.
     async fn list_into(&self, instance: &str) -> Vec<DirectionCopy> {
         let why =
             match tokio::time::timeout(LISTED_WITHIN, self.sites().ask(instance, CopyRequest::List)).await {

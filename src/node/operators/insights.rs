@@ -1,4 +1,5 @@
-//! The last day, tables and machines, from whichever node knows them.
+//! Provides the console's background information: the last day's history, table statistics, and each node's
+//! resources and log. Requests are forwarded to the node that has the data.
 
 mod tables;
 
@@ -28,15 +29,15 @@ use crate::node::wall_clock::WallClock;
 use crate::words::counted;
 pub use tables::TablesRequest;
 
-/// Of more events the newest are given.
+/// If there are more events, only the newest are returned.
 const EVENTS_MAX: usize = 2_000;
-/// Less than a browser waits.
+/// This is shorter than a browser's timeout.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
 
-/// Answers, or has another node answer.
+/// Handles these requests, or forwards them to another node.
 pub struct NodeInsights {
     pub router: InstanceRouter,
-    /// Those of the history that are not in its files yet.
+    /// The points of the history that have not been written to its files yet.
     pub open_points: Board<Vec<ChannelPoint>>,
     group: Group,
     heard: Heard,
@@ -54,12 +55,12 @@ pub enum MachineRequest {
 
 impl NodeRequest for MachineRequest {
     const KIND: RequestKind = RequestKind::Machine;
-    /// The lines only where they are asked for.
+    /// The log lines are included only for [`MachineRequest::Log`].
     type Answer = (NodeMachine, LogLines);
 }
 
 impl NodeInsights {
-    /// Of the process that starts now.
+    /// Call this at startup, because it records the current time as the node's start time.
     pub fn new(router: InstanceRouter, group: Group, heard: Heard, data: PathBuf) -> NodeInsights {
         let started_ms = WallClock.now().0 / 1_000;
         NodeInsights { router, open_points: Board::default(), group, heard, data, started_ms }
@@ -70,7 +71,7 @@ impl NodeInsights {
         self.data.join("history")
     }
 
-    /// Of this node.
+    /// Returns the information about this node.
     pub fn answer(&self, request: MachineRequest) -> (NodeMachine, LogLines) {
         let disk = rustix::fs::statvfs(&self.data).ok();
         let machine = NodeMachine {
@@ -115,7 +116,8 @@ impl NodeInsights {
     }
 }
 
-/// The event for a change of the configuration or a decision about a held table; None for other records.
+/// Returns the event for a configuration change or a decision about a held table, and `None` for other
+/// records.
 fn operator_event(record: &Record) -> Option<HistoryEvent> {
     let Record { time_ms, who, action, subject, detail, effect, .. } = record;
     let event = match effect.as_deref()? {
@@ -145,7 +147,7 @@ impl Insights for NodeInsights {
             let read = spawn_blocking(move || store::read(&directory, wanted.as_deref(), now_ms)).await;
             let mut report = read.map_err(|error| refused(error.to_string()))?;
             let HistoryReport { points, events, .. } = &mut report;
-            // One may have been written meanwhile.
+            // An open point may have been written to the file meanwhile, so duplicates are removed.
             points.extend(open.map(|(_, point)| point));
             points.sort_by(|a, b| (a.time_ms, &a.to).cmp(&(b.time_ms, &b.to)));
             points.dedup_by(|a, b| (a.time_ms, &a.to) == (b.time_ms, &b.to));

@@ -1,4 +1,5 @@
-//! Operators' questions about instances, answered by the node that serves the instance.
+//! Handles queries about an instance, such as its schema history, the SCN at a point in time, or whether
+//! another server can replace its primary. Each query is forwarded to the node that serves the instance.
 
 mod source_tables;
 mod statements;
@@ -36,27 +37,28 @@ use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
 use crate::watch::report::WatchedTable;
 
-/// Characters of a statement in a reason.
+/// The maximum number of characters of a statement that an error message quotes.
 const STATEMENT_MAX: usize = 100;
 
-/// Answers them, or has it done.
+/// Handles queries about instances, or forwards them to the serving node.
 pub struct InstanceQueries(pub InstanceRouter);
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum InstanceQuery {
-    /// Whether this server can serve the instance.
+    /// Asks whether this server can become the instance's primary.
     Successor(String),
     Schema(SchemaQuery),
-    /// Where this channel begins again that is to write what was changed since.
+    /// Asks for the SCN after which a channel (the first field) must restart, to repeat all changes since a
+    /// moment (the second).
     Since(String, String),
-    /// The last transaction up to this moment.
+    /// Asks for the last transaction that was committed by this moment.
     CommittedBy(String),
     Look(TableName, Micros),
-    /// Whose statements were run on the table behind this SCN.
+    /// Asks for the origins of the DDL statements that ran on the table after this SCN.
     AlteredBy(TableName, String),
-    /// The tables of the channels that its node compares all the time.
+    /// Asks for the tables that the instance's node compares continuously.
     Watched,
-    /// Give up what is lost.
+    /// Restarts capture after a gap, without the lost changes.
     Skip,
     /// See [`statements::rename_progress`].
     RenameProgress(DirectionName, TableName, (Scn, Scn)),
@@ -129,10 +131,11 @@ impl Instances for InstanceQueries {
 }
 
 impl InstanceQueries {
-    /// The SCN before which a direction ends that is to have nothing of this SCN, or nothing from behind this time.
+    /// Returns the SCN before which a direction must pause, so that it applies nothing from the SCN `until`
+    /// on, or nothing after the time `until`.
     ///
     /// # Errors
-    /// It is neither, or the history does not reach there.
+    /// `until` is neither an SCN nor a time, or is outside the history.
     pub async fn end_of(&self, instance: &str, until: &str) -> Result<Scn, CommandError> {
         if let Moment::Scn(scn) = until.parse().map_err(|error: NotAMoment| refused(error.to_string()))? {
             return Ok(scn.transaction());
@@ -146,10 +149,11 @@ impl InstanceQueries {
         }
     }
 
-    /// The SCN behind which a channel that reads from the instance begins again, to write what was changed since.
+    /// Returns the SCN after which a channel that reads from the instance must restart, to repeat all changes
+    /// since the moment `since`.
     ///
     /// # Errors
-    /// The history does not reach back there, or rows from then do not fit any more.
+    /// The history does not reach back that far, or a table has been altered since then.
     pub async fn begin_again(
         &self,
         instance: &str,
@@ -213,7 +217,8 @@ impl forward::InstanceRequest for InstanceQuery {
     }
 }
 
-/// Where channels read from the instance, that is for their copy to say.
+/// Restarts capture after a gap. This is refused if channels read from the instance, because their
+/// resynchronization must handle the gap.
 fn skip(runtime: &Runtime, instance: &str) -> Result<(), CommandError> {
     let lost = capture_of(runtime, instance)
         .and_then(|args| Some((args, args.board.get().standstill.filter(Reason::is_gap)?)));
@@ -235,7 +240,8 @@ fn capture_of<'a>(runtime: &'a Runtime, instance: &str) -> Option<&'a Arc<Replic
     Some(&post.captured.as_ref()?.args)
 }
 
-/// Asks the server that an operator names, and those that the instance has.
+/// Checks the server that an operator names as the new primary, and the instance's current servers. Returns
+/// the current servers that stay in the instance.
 async fn successor(runtime: &Runtime, instance: &str, to: &str) -> Result<Vec<String>, CommandError> {
     let deployment = &runtime.neighbours.deployment;
     let servers = runtime.servers.get(instance).ok_or_else(|| not_open(runtime, instance))?;
@@ -293,10 +299,10 @@ async fn schema(runtime: &Runtime, wanted: SchemaQuery) -> Result<SchemaView, Co
     Ok(SchemaView { instance, scn: at.to_string(), tables: tables.map(table_view::shown).collect() })
 }
 
-/// The last change that was committed at the moment.
+/// Returns the SCN of the last change that was committed by the given moment.
 ///
 /// # Errors
-/// The event buffer does not reach back there.
+/// The event buffer does not reach back that far.
 async fn scn_of(args: Arc<ReplicatorArgs>, moment: Moment) -> Result<Scn, CommandError> {
     let instance = args.instance.clone();
     let found = tokio::task::spawn_blocking(move || {

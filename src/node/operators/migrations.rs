@@ -1,11 +1,11 @@
-//! Migrations and held tables, as operators see them. The node that receives a request collects the answers of the nodes
-//! that serve the instances.
+//! Handles `weft migrate` and the details of `weft held list`. The node that receives a request collects the
+//! replies of the nodes that serve the instances.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `requests` | what those nodes are asked, and how they answer |
-//! | `progress` | follows a migration from site to site |
-//! | `held` | the sizes of held tables, and the statements that wait for them |
+//! | `requests` | The requests to those nodes, and their handlers. |
+//! | `progress` | Follows a migration from site to site. |
+//! | `held` | Adds the sizes of held tables, and the statements that wait for them. |
 
 mod held;
 mod progress;

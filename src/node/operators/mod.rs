@@ -1,24 +1,25 @@
-//! What operators have done.
+//! Carries out the requests that operators send to the HTTP API, and the background work that belongs to
+//! them. Any node accepts a request, and forwards it to the node that serves the instance concerned.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `audit` | writes who had what changed |
-//! | `conflicts` | operators' questions about conflicts |
-//! | `insights` | the last day, tables, and the machines of nodes |
-//! | `instances` | operators' questions about instances |
-//! | `migrations` | approvals of migrations, and the details of held tables |
-//! | `new_tables` | copies of tables that a direction finds missing |
-//! | `orders` | operators' commands, carried out by the node that serves the target |
-//! | `positions` | positions and watermarks, for the barrier of any node |
-//! | `copy` | copies into the instances that the node serves, and its part in anybody's |
-//! | `repair`, `restate` | repairs that the node runs, and its part in anybody's |
-//! | `rewind` | where a direction begins again |
-//! | `seats` | nodes that an operator has serve nothing |
-//! | `skip` | up to where statements are skipped |
-//! | `switchover` | moves all writes to another instance, and maintains the fence of the old one |
-//! | `verify` | comparisons that operators have the node make |
-//! | `waits` | positions and waits that callers request |
-//! | `watch` | those that a channel has it make all the time |
+//! | `audit` | Records who changed what. |
+//! | `conflicts` | Lists and replays conflicts. |
+//! | `insights` | The last day's history, table statistics, and the resources of nodes. |
+//! | `instances` | Queries about instances. |
+//! | `migrations` | Approvals of migrations, and the details of held tables. |
+//! | `new_tables` | Starts copies of tables that a direction finds missing. |
+//! | `orders` | Channel commands, such as pause, resume and skip. |
+//! | `positions` | Reports positions and watermarks to a barrier on any node. |
+//! | `copy` | Runs copies, and handles the requests of other nodes' copies. |
+//! | `repair`, `restate` | Runs repairs, and handles the requests of other nodes' repairs. |
+//! | `rewind` | Finds the SCN at which a direction restarts or pauses. |
+//! | `seats` | Drains and undrains nodes. |
+//! | `skip` | Finds the SCN up to which statements are skipped. |
+//! | `switchover` | Moves all writes to another instance, and maintains the fence of the old one. |
+//! | `verify` | Runs the comparisons that operators request. |
+//! | `waits` | Handles requests for a position, and waits for one. |
+//! | `watch` | Runs automatic comparisons. |
 
 pub mod audit;
 pub mod conflicts;

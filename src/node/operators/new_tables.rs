@@ -28,7 +28,8 @@ pub(super) async fn order(
         if !route.copies_by_itself(table) {
             continue;
         }
-        // Two ways, the target may have dropped or renamed the table, and the source is yet to follow.
+        // In a two-way channel, the target may have dropped or renamed the table, and the source may not have
+        // followed yet.
         if !are_new && route.channel.is_two_way() {
             let statements = instances.altered_by(&direction.to, &route.target_of(table), Scn::ZERO).await;
             if !statements.map_err(CopyError::Interrupted)?.is_empty() {

@@ -1,4 +1,5 @@
-//! Operators' commands: any node takes them, and the one that serves the direction's target carries them out.
+//! Handles channel commands such as pause, resume, skip and rewind. Any node accepts a command, and forwards
+//! it to the node that serves the direction's target, which carries it out.
 
 use std::sync::PoisonError;
 use std::time::Duration;
@@ -22,23 +23,23 @@ use crate::node::neighbours::heard::{ALIVE_MAX, Heard};
 use crate::node::rpc::{NodeRequest, RequestKind, Rpc, RpcError};
 use crate::node::runtime::CurrentRuntime;
 
-/// How often a command is passed on before it is given up: to the other site, and there to who serves.
+/// How often a command may be forwarded: first to the target's site, and then to its serving node.
 const HOPS_MAX: u8 = 3;
-/// How long what was agreed may take to be known here.
+/// How long a decision of the site may take to reach this node.
 const AGREED_WITHIN: Duration = Duration::from_secs(5);
-/// How long what another node says of itself may take to be known here.
+/// How long another node's status may take to reach this node.
 const TOLD_WITHIN: Duration = Duration::from_secs(3);
 /// How long a stopped direction may take to show that the cause is gone. A call between nodes ends after 5 s.
 const CONTINUES_WITHIN: Duration = Duration::from_millis(3_500);
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// Carries out operators' commands, or has it done.
+/// Carries out channel commands, or forwards them.
 pub struct Orders {
     pub site: String,
     pub current: CurrentRuntime,
     pub group: Group,
     pub rpc: Rpc,
-    /// What the other nodes say of themselves.
+    /// The latest status reports of the other nodes.
     pub heard: Heard,
 }
 
@@ -62,10 +63,10 @@ impl NodeRequest for ForwardedCommand {
 }
 
 impl Orders {
-    /// Has the command of an operator carried out.
+    /// Carries out an operator's command, on whichever node serves its target.
     ///
     /// # Errors
-    /// Why it is refused.
+    /// The command is refused.
     pub async fn take(&self, command: ChannelCommand) -> Result<(), CommandError> {
         let to = self.target(&command)?;
         let is_scn_named = command.scn.is_some();
@@ -78,8 +79,8 @@ impl Orders {
         self.route(ForwardedCommand { command, hops: 0, is_scn_named }).await
     }
 
-    /// The change that the operator means: the one that the direction is stopped at now. Settled here, once, so that
-    /// a command that is repeated on its way skips no other.
+    /// Returns the SCN of the change at which the direction is stopped now. It is determined only once, so
+    /// that a command which is delivered twice cannot skip a second change.
     async fn settle(
         &self,
         channel: &str,
@@ -92,7 +93,7 @@ impl Orders {
             if scn.is_some() || verb != ChannelVerb::Skip {
                 return Ok(scn);
             }
-            // What a person has seen at another node is known here a moment later.
+            // The operator may have seen the stop at another node, whose status takes a moment to arrive.
             if began.elapsed() >= TOLD_WITHIN {
                 return Err(CommandError::Conflict(format!(
                     "channel {channel} to {to} is not stopped at a change, so there is nothing to skip. \
@@ -103,7 +104,7 @@ impl Orders {
         }
     }
 
-    /// Where the direction is stopped, by the word of the node that serves its target.
+    /// Returns the SCN at which the direction is stopped, according to the node that serves its target.
     fn stopped_at(&self, channel: &str, to: &str) -> Option<String> {
         let runtime = self.current.get();
         if let Some(post) = runtime.posts.iter().find(|post| post.instance == to && post.is_served()) {
@@ -116,7 +117,8 @@ impl Orders {
         channels.find(|one| one.name == channel && one.to == to)?.stopped_at.clone()
     }
 
-    /// The one target that a command means: where it names none, this site's, or else the only one.
+    /// Returns the target to which a command applies. If the command names none, that is the target at this
+    /// site, or else the channel's only target.
     pub fn target(&self, command: &ChannelCommand) -> Result<String, CommandError> {
         let runtime = self.current.get();
         let deployment = &runtime.neighbours.deployment;
@@ -221,7 +223,8 @@ impl Orders {
         Ok(())
     }
 
-    /// The whole site knows it, so that it holds wherever the direction runs next.
+    /// Stores the pause or resumption in the site's shared state, so that it still applies when another node
+    /// takes over.
     async fn agree(&self, direction: &RunningDirection, pause: bool) -> Result<(), CommandError> {
         let name = direction.name();
         let order = if pause { SiteCommand::Pause } else { SiteCommand::Resume };

@@ -1,4 +1,5 @@
-//! What the node that serves an instance replies to a [barrier](crate::barrier), wherever that runs.
+//! Handles the requests of a [barrier](crate::barrier) at the node that serves an instance. It reports the
+//! instance's current position, and how far each direction has applied its source's changes.
 
 use std::time::Duration;
 
@@ -100,7 +101,8 @@ pub(super) async fn position(
     Ok(if seen.scn > Some(position) { BarrierReply::Missing } else { BarrierReply::Reached(position) })
 }
 
-/// The GTID by which a promoted replica can be asked for the transaction. None if the event buffer does not have it.
+/// Returns the transaction's GTID, which also identifies it on a promoted replica. Returns `None` if the
+/// event buffer does not have it.
 fn gtid_at(capture: &ReplicatorArgs, scn: Scn) -> Option<Gtid> {
     let mut reader = capture.buffer.reader(Scn { log_pos: scn.log_pos.checked_sub(1)?, ..scn }).ok()?;
     let bytes = reader.next().ok()??;

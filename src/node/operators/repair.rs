@@ -1,4 +1,5 @@
-//! Repairs that operators have this node run: one at a time, beside its work.
+//! Runs the repairs that operators start on this node, one at a time and in the background, and keeps their
+//! results in memory. The repair itself is in [`crate::repair`].
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,11 +24,12 @@ use crate::repair::report::{RepairOrder, RepairRun, RepairState, RepairTable};
 use crate::repair::sites::{RepairAnswer, RepairError, RepairRequest, RepairSites};
 use crate::verify::session::SideServer;
 
-/// Runs that are kept to be looked at.
+/// How many runs are kept for operators to inspect.
 const RUNS_MAX: usize = 10;
-/// A site is away once it has not answered for so long: another node has taken over by then.
+/// A site counts as unreachable after it has not responded for this long. Another of its nodes would have
+/// taken over by then.
 const AWAY_AFTER: Duration = Duration::from_secs(15);
-/// And not before it was asked so often: one question may take all that time, if this node stalls.
+/// A site is also asked at least this often, because one request can use up all the time if this node stalls.
 const ASKED_MIN: u32 = 3;
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(500);
 
@@ -43,13 +45,13 @@ pub struct NodeRepairs {
 }
 
 struct KeptRepair {
-    /// Without its tables.
+    /// The run without its tables, which are in `found`.
     run: Board<RepairRun>,
     found: Board<Vec<RepairTable>>,
     task: AbortHandle,
 }
 
-/// The way to the nodes that serve instances.
+/// Sends requests and queries to the nodes that serve instances.
 pub struct ServingNodes {
     pub router: InstanceRouter,
     pub readers: Readers,
@@ -154,7 +156,7 @@ impl Repairs for NodeRepairs {
     }
 
     fn runs(&self) -> Vec<RepairRun> {
-        // The tables are read last: those of a run that has ended are whole.
+        // The tables are read last, so that they are complete if the run has ended.
         let shown = |kept: &KeptRepair| {
             let run = kept.run.get();
             RepairRun { tables: kept.found.get(), ..run }.timed(now_ms())

@@ -25,7 +25,7 @@ use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
 use crate::repair::sites::{RepairAnswer, RepairRequest};
 
-/// A server that says nothing for so long loses the session, and with it the locks.
+/// If a server does not respond for this long, the session is closed, which releases its locks.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
 impl InstanceRequest for RepairRequest {

@@ -1,7 +1,9 @@
-//! Moments that an operator names: where a direction begins again to write what was changed since, or where it ends.
+//! Turns the time or SCN that an operator names into the SCN at which a direction restarts (a rewind) or
+//! pauses.
 //!
-//! The source's node looks the moment up. From a beginning on it sends only changes that no later one of the same row has
-//! replaced: so rows are written as they are now, and the target shows no older state meanwhile.
+//! The source's node looks the moment up. After a rewind, it sends only the changes that no later change to
+//! the same row has replaced. Rows are therefore written with their current values, and the target never
+//! shows an older state.
 
 use crate::admin::{ChannelCommand, CommandError};
 use crate::node::operators::instances::InstanceQueries;
@@ -9,10 +11,11 @@ use crate::node::operators::orders::Orders;
 use crate::node::peers::forward::refused;
 use crate::node::runtime::CurrentRuntime;
 
-/// The command with the SCN that the moment stands for.
+/// Returns the rewind command with its moment replaced by an SCN.
 ///
 /// # Errors
-/// Going back would change nothing or not be right, or the source's history does not reach there.
+/// The rewind would change nothing or give wrong results, or the source's history does not reach back that
+/// far.
 pub async fn settle(
     (orders, instances, current): (&Orders, &InstanceQueries, &CurrentRuntime),
     command: ChannelCommand,
@@ -49,10 +52,10 @@ pub async fn settle(
     Ok(ChannelCommand { to: Some(to), scn: Some(scn), since: None, ..command })
 }
 
-/// The command to go on until a moment, with the SCN before which the direction ends.
+/// Returns the command to run until a moment, with the SCN before which the direction pauses.
 ///
 /// # Errors
-/// The source's history does not reach there.
+/// The moment is outside the source's history.
 pub async fn settle_end(
     (orders, instances, current): (&Orders, &InstanceQueries, &CurrentRuntime),
     command: ChannelCommand,

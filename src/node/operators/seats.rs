@@ -1,4 +1,5 @@
-//! Nodes that an operator has serve nothing for a while: each site's group keeps which.
+//! Drains and undrains nodes at an operator's request. A drained node serves no instances. Each site's
+//! consensus group stores which of its nodes are drained.
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -9,7 +10,7 @@ use crate::admin::{CommandError, NodeCommand, NodeVerb};
 use crate::node::rpc::{NodeRequest, RequestKind, Rpc};
 use crate::node::runtime::CurrentRuntime;
 
-/// Has nodes give away what they serve, or take part again.
+/// Handles the commands that drain and undrain nodes.
 pub struct Seats {
     pub site: String,
     pub group: Group,
@@ -27,8 +28,10 @@ impl NodeRequest for NodeCommand {
 }
 
 impl Seats {
+    /// Carries out the command at the node's site.
+    ///
     /// # Errors
-    /// There is no such node, nobody could take over from it, or its site does not agree.
+    /// There is no such node, no other node could take over from it, or its site does not agree.
     pub async fn take(&self, command: NodeCommand) -> Result<(), CommandError> {
         let neighbours = self.current.get().neighbours.clone();
         let Some(site) = neighbours.site_of(&command.node) else {
@@ -39,7 +42,7 @@ impl Seats {
             return self.agree(command).await;
         }
         let there = neighbours.members_of(&site);
-        // All at once: to be told twice does no harm.
+        // All nodes are asked at once, because a duplicate command is harmless.
         let mut answers: FuturesUnordered<_> =
             there.iter().map(|node| self.rpc.ask(node, &command)).collect();
         while let Some(answer) = answers.next().await {
@@ -52,7 +55,7 @@ impl Seats {
         )))
     }
 
-    /// Has this site agree on a command for one of its nodes.
+    /// Proposes a command for one of this site's nodes to the site's group.
     pub async fn agree(&self, NodeCommand { node, verb }: NodeCommand) -> Result<(), CommandError> {
         let refused = |error: &dyn std::fmt::Display| CommandError::Conflict(error.to_string());
         let order = match verb {

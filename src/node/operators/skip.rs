@@ -1,4 +1,5 @@
-//! Up to where statements are skipped that an operator wants to see no more of: as far as the source has come.
+//! Completes the command that skips all pending DDL statements of a direction. The skip covers everything
+//! that the source has captured so far.
 
 use weft_actors::status::SourceStatus;
 
@@ -7,10 +8,10 @@ use crate::node::operators::orders::Orders;
 use crate::node::peers::forward::refused;
 use crate::node::runtime::CurrentRuntime;
 
-/// The command with the newest change of the direction's source that is known.
+/// Returns the command with the newest known SCN of the direction's source.
 ///
 /// # Errors
-/// No node says how far the source has come.
+/// No node reports the source's position.
 pub fn settle(
     (orders, current): (&Orders, &CurrentRuntime),
     sources: Vec<SourceStatus>,

@@ -1,11 +1,12 @@
-//! Switchovers. Any node starts one, and the node that serves the new instance drives it.
+//! Handles `weft switchover`, which moves all writes from one instance to another and makes the old one
+//! read-only. Any node can start a switchover, and the node that serves the new instance drives it.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `requests` | what the node that serves an instance is asked |
-//! | `proof` | which channels move, and the wait until the new instance has everything |
-//! | `start` | the checks before anything is changed |
-//! | `keeper` | maintains an instance's fence, and drives the switchover to it |
+//! | `requests` | The requests to the node that serves an instance. |
+//! | `proof` | Finds the channels that move, and waits until the new instance has everything. |
+//! | `start` | Runs the checks before anything is changed. |
+//! | `keeper` | Maintains an instance's fence, and drives the switchover to it. |
 
 mod keeper;
 mod proof;

@@ -1,4 +1,5 @@
-//! Comparisons that operators have this node make: one at a time, beside its work.
+//! Runs the comparisons that operators start on this node, one at a time and in the background, and keeps
+//! their results in memory. The comparison itself is in [`crate::verify`].
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
@@ -34,11 +35,11 @@ use crate::repair::sites::{ComparisonResult, RepairRequest, RepairSites};
 use crate::verify::report::{ChannelReport, RowDifference, TableReport};
 use crate::verify::{Listener, PairToCompare, Verdict, compare_for, pairs};
 
-/// Runs that are kept to be looked at.
+/// How many runs are kept for operators to inspect.
 const RUNS_MAX: usize = 10;
-/// A table is left at so many keys that differ: whoever sees them copies it again.
+/// The comparison of a table stops at this many differing keys, because such a table should be copied again.
 const DIFFERENCES_MAX: usize = 1_000;
-/// Keys that are shown of a table.
+/// The maximum number of differing keys that are shown for a table.
 const KEYS_MAX: usize = 100;
 
 /// The node's comparisons since it was started.
@@ -51,7 +52,7 @@ pub struct Comparisons {
     pub node: OnceLock<Weak<dyn AdminState>>,
 }
 
-/// The newest first, each with its task.
+/// The runs, newest first, each with its task.
 type Runs = Arc<Mutex<VecDeque<(Run, AbortHandle)>>>;
 
 fn lock(runs: &Runs) -> MutexGuard<'_, VecDeque<(Run, AbortHandle)>> {
@@ -118,7 +119,7 @@ impl Verifications for Comparisons {
             problem: None,
             not_applying: Vec::new(),
         };
-        // It finds its run once the lock is free.
+        // The task finds its run in the list, because the lock is held until the run has been added.
         let pairs = pairs::of(&deployment, Some(channel), |instance| self.readers.place(instance));
         let progress = RunProgress {
             id,
@@ -232,7 +233,7 @@ async fn work(deployment: Arc<Deployment>, pairs: Vec<PairToCompare>, mut progre
     progress.end(state, (!problems.is_empty()).then(|| problems.join("; ")));
 }
 
-/// As `weft verify --admin` tells it.
+/// Returns the result in the form in which `weft verify --admin` reports it.
 fn compared(channel: &ChannelReport) -> Option<Compared> {
     Some(Compared {
         channel: channel.channel.clone(),
@@ -242,14 +243,14 @@ fn compared(channel: &ChannelReport) -> Option<Compared> {
     })
 }
 
-/// Writes down how a run goes on.
+/// Records the progress of a run.
 struct RunProgress {
     id: u64,
     runs: Runs,
     channel: Arc<Channel>,
     sites: Arc<ServingNodes>,
     node: Option<Weak<dyn AdminState>>,
-    /// In the table that is being compared.
+    /// The number of differences found so far in the current table.
     differences_seen: usize,
 }
 
@@ -316,7 +317,7 @@ impl Listener for RunProgress {
     fn compared(&mut self, pair: &PairToCompare, found: &TableReport) {
         self.table(pair, found, TableState::Done);
         self.differences_seen = 0;
-        // The run may last for hours more, or be stopped.
+        // The difference is published at once, because the run may last for hours more, or be stopped.
         if let Some(difference) = findings::difference_in(found)
             && !self.note_waiting_changes(Some(&found.table))
         {

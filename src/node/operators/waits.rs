@@ -1,4 +1,5 @@
-//! Positions and waits that callers request of this node, for instances of any site.
+//! Handles the requests for an instance's current position, and for waiting until another instance has
+//! applied a position (`weft wait`). Both work for instances of any site, by means of a [`Barrier`].
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::barrier::{Barrier, MissingCommit, Route};
 use crate::config::{Deployment, Span};
 use crate::node::peers::forward::{InstanceRouter, known, other_release, refused};
 
-/// Shorter than the time for which commands wait for a response.
+/// This is shorter than the time for which commands wait for a response.
 const POSITION_MAX: Duration = Duration::from_secs(8);
 
 impl Waits for InstanceRouter {

@@ -1,4 +1,5 @@
-//! Runs the comparisons that need no operator, for as long as this node serves the instance that they belong to.
+//! Starts the automatic comparisons of [`crate::watch`] for each instance, and runs them for as long as this
+//! node serves that instance.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -20,7 +21,7 @@ use crate::watch::watcher::Watcher;
 
 const BROKEN_FOR: Duration = Duration::from_secs(60);
 
-/// For as long as the configuration runs.
+/// Runs for as long as the configuration is in use.
 pub fn attend<'a>(runtime: &'a Runtime, sites: &'a dyn RepairSites) -> BoxFuture<'a, ()> {
     join_all(runtime.posts.iter().map(|post| attend_to(runtime, sites, post).boxed())).map(drop).boxed()
 }

@@ -1,4 +1,5 @@
-//! What this node tells all others of itself.
+//! Announces this node's state through gossip: its role for each instance, its CPU load, its configuration,
+//! and the formats that it can read.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,8 +18,8 @@ use crate::node::runtime::CurrentRuntime;
 
 const SAY_EVERY: Duration = Duration::from_millis(200);
 
-/// Tells the others what this node holds and does, and skips those that `site` has removed, until the
-/// handle is aborted.
+/// Starts the announcing task, which runs until the handle is aborted. It also excludes the nodes that `site`
+/// has removed from gossip.
 pub fn tell(
     gossip: Arc<Gossip>,
     current: CurrentRuntime,

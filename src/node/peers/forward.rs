@@ -1,4 +1,5 @@
-//! Operators' questions about an instance, on their way to the node that can answer them.
+//! Routes a request about an instance to the node that can handle it, which is usually the instance's serving
+//! node. This is why any node can accept any request of the HTTP API.
 
 use std::future::Future;
 
@@ -11,20 +12,20 @@ use crate::admin::CommandError;
 use crate::node::rpc::{NodeRequest, RequestKind, Rpc, RpcError};
 use crate::node::runtime::{CurrentRuntime, Runtime};
 
-/// How often a question is passed on: to the other site, and there to who serves the instance.
+/// How often a request may be forwarded: first to the instance's site, and then to its serving node.
 pub const HOPS_MAX: u8 = 3;
 
-/// What may be asked of an instance.
+/// A request about one instance.
 pub trait InstanceRequest: Serialize + DeserializeOwned + Send {
     const KIND: RequestKind;
     /// See [`NodeRequest::IS_SLOW`].
     const IS_SLOW: bool = false;
     type Answer: Serialize + DeserializeOwned + Send;
 
-    /// Whether the node with this runtime can answer it.
+    /// Returns whether the node with this runtime can handle the request.
     fn is_for(&self, runtime: &Runtime, instance: &str) -> bool;
 
-    /// Answers it there.
+    /// Handles the request on such a node.
     fn answer(
         self,
         runtime: &Runtime,
@@ -32,13 +33,13 @@ pub trait InstanceRequest: Serialize + DeserializeOwned + Send {
     ) -> impl Future<Output = Result<Self::Answer, CommandError>> + Send;
 }
 
-/// Answers questions about instances, or has the node answer them that can.
+/// Handles requests about instances, or forwards them to a node that can.
 pub struct InstanceRouter {
     pub current: CurrentRuntime,
     pub rpc: Rpc,
 }
 
-/// A question on its way.
+/// A request as it travels between nodes.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ForwardedRequest<Q> {
     instance: String,
@@ -57,10 +58,10 @@ impl<Q: InstanceRequest> NodeRequest for ForwardedRequest<Q> {
 }
 
 impl InstanceRouter {
-    /// Has the question of an operator answered.
+    /// Sends a request to the node that can handle it, and returns the reply.
     ///
     /// # Errors
-    /// There is no such instance, why it is refused, or why nobody was asked.
+    /// There is no such instance, the request is refused, or no suitable node can be reached.
     pub async fn ask<Q: InstanceRequest>(
         &self,
         instance: String,
@@ -70,7 +71,7 @@ impl InstanceRouter {
         self.route(ForwardedRequest { instance, question, hops: 0 }).await
     }
 
-    /// Answers the question, or forwards it toward the node that can.
+    /// Handles the request, or forwards it toward the node that can.
     pub async fn route<Q: InstanceRequest>(
         &self,
         forwarded: ForwardedRequest<Q>,
@@ -99,7 +100,7 @@ impl InstanceRouter {
     }
 }
 
-/// Refuses an instance that there is not.
+/// Fails if the configuration has no such instance.
 pub fn known(runtime: &Runtime, instance: &str) -> Result<(), CommandError> {
     let known = &runtime.neighbours.deployment.instances;
     if known.contains_key(instance) {

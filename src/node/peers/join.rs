@@ -1,4 +1,5 @@
-//! How the node takes its place among the others: what it brings to gossip, and to the group of its site.
+//! Joins the cluster when a node starts: first the gossip among the nodes of all sites, and then the Raft
+//! group of the node's own site.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -18,10 +19,10 @@ use crate::node::peers::keys::GossipKeys;
 use weft_storage::data::DataDir;
 use weft_storage::data::raft::RaftFile;
 
-/// Takes part in the gossip of all sites.
+/// Joins the gossip of all sites.
 ///
 /// # Errors
-/// The peer address cannot be listened at.
+/// The node cannot listen on its peer address.
 pub async fn gossip(
     deployment: &Deployment,
     node: &Node,
@@ -60,10 +61,10 @@ async fn resolve(address: &Address, key: &str) -> Result<SocketAddr, NodeError> 
         .ok_or_else(|| unknown("the host name has no IP address"))
 }
 
-/// Takes part in the group of the node's site.
+/// Joins the Raft group of the node's site.
 ///
 /// # Errors
-/// What the node kept of it cannot be read.
+/// The node's stored Raft state cannot be read.
 pub async fn group(
     deployment: &Deployment,
     node: &Node,
@@ -84,14 +85,15 @@ pub async fn group(
     Ok(Group::start(args).await?)
 }
 
-/// Whether the file is that of a node which joins: it names nodes, but neither another one of this site nor anything
-/// to do there. A group that such a node founded would be a second one.
+/// Returns whether the file is meant for joining an existing site. Such a file lists other nodes, but no
+/// other node or instance of this site. The node must not bootstrap a group, because the site already has
+/// one.
 fn comes_to_join(deployment: &Deployment, node: &Node) -> bool {
     let has_work = deployment.instances.values().any(|instance| instance.site == node.site);
     !has_work && deployment.nodes.len() > 1 && deployment.nodes_of_site(&node.site).count() == 1
 }
 
-/// The other nodes of its site that gossip knows.
+/// Returns a function that lists the other nodes of the site that gossip knows.
 fn heard_of(known: watch::Receiver<Arc<Members>>, node: &Node) -> HeardOf {
     let (own, site) = (node.id.clone(), node.site.clone());
     Arc::new(move || {

@@ -1,5 +1,6 @@
-//! What gossip is sealed with: the cluster's token where there is one. Where certificates alone tell nodes from
-//! strangers, each node draws a key, and they tell each other theirs over the link, which TLS protects.
+//! Provides the keys that protect gossip packets. If the cluster has a token, the key is derived from it. If
+//! nodes are authenticated only by certificates, each node generates a random key, and sends it to the others
+//! over the TLS-protected peer link.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use crate::node::rpc::{NodeRequest, RequestKind, Rpc, RpcError};
 use crate::node::runtime::CurrentRuntime;
 use crate::peer::security::PeerSecurity;
 
-/// A node that was started again has another key: all are told as often.
+/// The exchange is repeated this often, because a restarted node has a new key.
 const TELL_EVERY: Duration = Duration::from_secs(2);
 
 /// Where this node's keys come from.
@@ -25,7 +26,7 @@ pub enum GossipKeys {
     Learned(Arc<LearnedKeys>),
 }
 
-/// The key of the token as its file has it now.
+/// Derives the keys from the current contents of the token's file.
 struct TokenKey {
     security: PeerSecurity,
     cluster: String,
@@ -33,7 +34,7 @@ struct TokenKey {
 
 impl KeySource for TokenKey {
     fn ring(&self) -> Arc<KeyRing> {
-        // A token that was taken out of the configuration does not go away before the node ends.
+        // A token that is removed from the configuration stays in use until the node exits.
         let tokens = self.security.keys("gossip");
         let mut keys = tokens.iter().map(|token| GossipKey::from_token(token, &self.cluster));
         let own = keys.next().unwrap_or_else(|| GossipKey::from_cluster(&self.cluster));
@@ -41,7 +42,7 @@ impl KeySource for TokenKey {
     }
 }
 
-/// A node's key, as it is told.
+/// A node's key, as it is sent to another node.
 #[derive(Serialize, Deserialize)]
 pub struct ToldKey {
     node: String,
@@ -72,8 +73,8 @@ impl GossipKeys {
         }
     }
 
-    /// Tells the others this node's key and learns theirs, until the handle is aborted. None where all share
-    /// one.
+    /// Starts the task that exchanges keys with the other nodes, until the handle is aborted. Returns `None`
+    /// if all nodes share one key.
     pub fn exchange(&self, current: CurrentRuntime, rpc: Rpc) -> Option<JoinHandle<()>> {
         let GossipKeys::Learned(keys) = self else { return None };
         let keys = keys.clone();
@@ -89,7 +90,7 @@ impl GossipKeys {
     }
 }
 
-/// Answers a node that tells its key with this node's own.
+/// Stores another node's key, and replies with this node's key.
 pub fn answer(keys: &LearnedKeys, own: &str, told: ToldKey) -> ToldKey {
     keys.learn(&told.node, told.secret);
     told_by(own, keys)
@@ -99,7 +100,7 @@ fn told_by(own: &str, keys: &LearnedKeys) -> ToldKey {
     ToldKey { node: own.to_owned(), secret: keys.secret() }
 }
 
-/// A node that cannot be reached is told later.
+/// Exchanges keys with one node. If it is unreachable, the next round tries again.
 async fn tell(keys: &LearnedKeys, own: &str, id: String, peer: String, rpc: &Rpc) {
     let to = Member { name: id, peer, zone: String::new() };
     match rpc.ask(&to, &told_by(own, keys)).await {

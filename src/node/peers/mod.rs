@@ -1,12 +1,13 @@
-//! What nodes say to each other, and how it gets there.
+//! Connects this node to the other nodes of the cluster. The transport itself is in [`crate::peer`] and
+//! [`crate::gossip`].
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `facts` | what the node tells the others |
-//! | `forward` | how a question about an instance gets to the node that can answer it |
-//! | `join` | how the node takes its place among the others |
-//! | `keys` | what gossip is sealed with |
-//! | `readers` | queries that nodes run for each other |
+//! | `facts` | Announces this node's state through gossip. |
+//! | `forward` | Routes a request about an instance to the node that can handle it. |
+//! | `join` | Joins the gossip and the site's Raft group. |
+//! | `keys` | Provides the keys that protect gossip. |
+//! | `readers` | Runs read-only queries for other nodes. |
 
 pub mod facts;
 pub mod forward;

@@ -1,5 +1,6 @@
-//! Queries at instances that this node does not get at, run by the nodes that do: a site's passwords, and often its
-//! databases, are for its own nodes alone.
+//! Runs the read-only queries of comparisons and repairs at instances of other sites, by forwarding them to
+//! those sites' nodes. Only a site's own nodes know its passwords, and often only they can reach its
+//! databases.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -21,35 +22,35 @@ use crate::verify::session::{Elsewhere, ReadStatement, Reader, SideServer, TextR
 use weft_mysql::connect::Endpoint;
 use weft_mysql::replicas;
 
-/// A session that nobody asks for so long is closed.
+/// A session that gets no query for this long is closed.
 const IDLE_MAX: Duration = Duration::from_secs(30);
-/// Questions that wait for a session: more askers than this wait to ask.
+/// The length of a session's queue of queries. Further callers wait for room.
 const WAITING_MAX: usize = 4;
-/// A replica that was not behind is read for so long before it is looked at again.
+/// How long an up-to-date replica is used before its lag is checked again.
 const REPLICA_FOR: Duration = Duration::from_secs(10);
-/// To a node of the site, and there to who knows the primary.
+/// A query is forwarded to a node of the site, and from there to a node that knows the primary.
 const HOPS_MAX: u8 = 2;
-/// Between tries to reach the other site; then its comparison is given up.
+/// The pauses between attempts to reach the other site. After the last attempt, the comparison fails.
 const PAUSES: [Duration; 4] =
     [Duration::from_millis(500), Duration::from_secs(1), Duration::from_secs(3), Duration::from_secs(10)];
 
-/// The sessions in which this node reads for others, and its way to others.
+/// Runs queries for other nodes, and forwards this node's queries to them.
 #[derive(Clone)]
 pub struct Readers {
     current: CurrentRuntime,
     rpc: Rpc,
-    /// By the server's address.
+    /// The open sessions, by the server's address.
     open: Arc<Mutex<HashMap<String, mpsc::Sender<PendingRead>>>>,
-    /// By instance.
+    /// The chosen replicas, by instance.
     replicas: Arc<Mutex<HashMap<String, ChosenReplica>>>,
 }
 
-/// None: the instance had none; and when that was seen.
+/// An instance's up-to-date replica, if it had one, and when that was checked.
 type ChosenReplica = (Option<Endpoint>, Instant);
 type ReadAnswer = Result<TextRows, String>;
 type PendingRead = (ReadStatement, oneshot::Sender<ReadAnswer>);
 
-/// A query on its way.
+/// A query as it travels between nodes.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct ForwardedRead {
     instance: String,
@@ -74,7 +75,7 @@ impl Readers {
         Readers { current, rpc, open: Arc::default(), replicas: Arc::default() }
     }
 
-    /// Where queries at the instance are run.
+    /// Returns where queries for the instance's primary are run.
     pub fn place(&self, instance: &str) -> SideServer {
         match self.primary(instance) {
             Some(endpoint) => SideServer::Here(endpoint),
@@ -82,7 +83,7 @@ impl Readers {
         }
     }
 
-    /// The same at a native replica of it that is not behind, where it has one.
+    /// Returns where queries are run if an up-to-date native replica may answer them.
     pub fn replica(&self, instance: &str) -> SideServer {
         let is_one = self.current.get().servers.get(instance).is_some_and(|servers| servers.is_one());
         if is_one { self.place(instance) } else { self.far(instance, true) }
@@ -107,7 +108,7 @@ impl Readers {
         chosen
     }
 
-    /// The instance's primary, if it is this node's to know.
+    /// Returns the instance's primary, if this node knows it.
     fn primary(&self, instance: &str) -> Option<Endpoint> {
         let runtime = self.current.get();
         let servers = runtime.servers.get(instance).filter(|servers| servers.is_known())?;
@@ -139,7 +140,8 @@ impl Readers {
         open.clone()
     }
 
-    /// Has the next node answer. The outer error: it was not reached, and may be by and by.
+    /// Forwards the query to the next node. The outer error means that the node was not reached, and a retry
+    /// may succeed.
     async fn pass_on(&self, forwarded: &ForwardedRead) -> Result<ReadAnswer, String> {
         let ForwardedRead { instance, hops, .. } = forwarded;
         let next = self.current.get().neighbours.toward(instance).filter(|_| *hops < HOPS_MAX);
@@ -155,8 +157,8 @@ impl Readers {
     }
 }
 
-/// Runs queries in one session, one after the other. What goes wrong may be the session's fault: the next one gets
-/// another.
+/// Runs queries one after another in one session. After an error, it opens a new session, because the old one
+/// may be the cause.
 async fn serve(endpoint: Endpoint, mut asked: mpsc::Receiver<PendingRead>) {
     let mut reader: Option<Reader> = None;
     while let Ok(Some((statement, reply))) = timeout(IDLE_MAX, asked.recv()).await {
@@ -176,7 +178,7 @@ async fn serve(endpoint: Endpoint, mut asked: mpsc::Receiver<PendingRead>) {
     }
 }
 
-/// An instance that other nodes get at, or of which the server is chosen for each query.
+/// An instance that only other nodes can reach, or whose server is chosen for each query.
 struct Far {
     readers: Readers,
     instance: String,
@@ -184,7 +186,8 @@ struct Far {
 }
 
 impl Elsewhere for Far {
-    /// What only reads can be asked again: a comparison of hours must not end with one lost packet.
+    /// Retries the query, which is safe because it only reads. One lost packet must not end a comparison that
+    /// takes hours.
     fn run(&self, statement: ReadStatement) -> BoxFuture<'_, ReadAnswer> {
         async move {
             let question = ForwardedRead {

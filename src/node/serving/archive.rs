@@ -1,4 +1,5 @@
-//! What a configuration says of the archives of this site's instances, with its files read.
+//! Turns the configuration into a plan for each binlog archive of this site, with passwords and certificates
+//! loaded. The node restarts an archive only if its plan changes.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -12,12 +13,13 @@ use weft_storage::data::DataDir;
 use crate::admin::AdminTls;
 use crate::config::{BinlogListener, ConfigError, Deployment, Instance, Node, ServerAccess};
 
-/// By instance: one for as long as the process lives, whoever reads and writes it.
+/// The archives on disk, by instance. Each is opened once per process, and shared by its readers and its
+/// writer.
 #[derive(Default)]
 pub struct DiskArchives(Mutex<BTreeMap<String, Arc<DiskArchive>>>);
 
 impl DiskArchives {
-    /// None: the instance has none.
+    /// Returns `None` if the instance has no archive.
     pub fn of(&self, data: &DataDir, instance: &Instance) -> Option<Arc<DiskArchive>> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let new = || Arc::new(DiskArchive::new(&data.archive(&instance.name)));
@@ -25,7 +27,7 @@ impl DiskArchives {
     }
 }
 
-/// What is made of other fields, and so says nothing about whether two plans are the same.
+/// A field that is derived from other fields, and is therefore ignored when two plans are compared.
 #[derive(Clone)]
 pub struct Derived<T>(pub T);
 
@@ -35,7 +37,7 @@ impl<T> PartialEq for Derived<T> {
     }
 }
 
-/// Of one instance.
+/// The settings of one instance's archive.
 #[derive(Clone, PartialEq)]
 pub struct ArchivePlan {
     pub instance: String,
@@ -48,10 +50,10 @@ pub struct ArchivePlan {
     pub tls: Derived<Option<Arc<ServerConfig>>>,
 }
 
-/// How clients attach to the instance's archive, and what they are shown.
+/// Returns the listener settings and the TLS certificate of the instance's binlog server.
 ///
 /// # Errors
-/// Here and below: a variable is not set, or a file cannot be read.
+/// An environment variable is not set, or a file cannot be read.
 pub fn listener(
     deployment: &Deployment,
     instance: &Instance,
@@ -61,7 +63,7 @@ pub fn listener(
     Ok((listener, tls.map_err(|problem| ConfigError { file: deployment.file.clone(), problem })?))
 }
 
-/// By instance.
+/// Returns the plans by instance. It fails in the same cases as [`listener`].
 pub fn plan_all(
     (node, data, archives): (&Node, &DataDir, &DiskArchives),
     deployment: &Deployment,

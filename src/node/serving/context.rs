@@ -1,4 +1,5 @@
-//! What all that runs in a node has in common.
+//! The resources that last as long as the node's process, such as its data directory, clock and connections
+//! to peers. Each new runtime is built from them.
 
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -26,7 +27,7 @@ use crate::node::serving::archive::DiskArchives;
 use crate::node::serving::store::WatermarkFile;
 use weft_storage::data::DataDir;
 
-/// What all that runs in a node has in common, whatever the configuration.
+/// The resources that all parts of a node share, whatever the configuration.
 pub struct NodeContext {
     pub node: Node,
     pub members: watch::Receiver<Arc<Members>>,
@@ -51,7 +52,8 @@ pub trait StartChecks: Send + Sync {
     ) -> BoxFuture<'a, Result<(), StartObstacle>>;
 }
 
-/// Who asks other nodes is made after the context, and holds what is made of that.
+/// A [`SourceTables`] that is set after startup. The real implementation is created after the context, and
+/// holds the runtime that is built from it.
 #[derive(Default)]
 pub struct LateSources(pub OnceLock<Weak<dyn SourceTables>>);
 

@@ -1,4 +1,5 @@
-//! A direction into this site: its ports, as the configuration has them.
+//! Builds each direction whose target is at this site. It translates the channel's configuration into the
+//! arguments of the direction's actor, and connects the actor to the target database and the source's node.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,15 +30,16 @@ use weft_mysql::apply::history::TargetHistory;
 use weft_mysql::apply::{ServerTarget, TargetOptions};
 use weft_mysql::servers::Servers;
 
-/// Bounds of a window of units that are joined at a time. More would only wait longer for the
-/// slowest of them.
+/// The limits of a window, which is the group of units that are merged at a time. A larger window would only
+/// wait longer for its slowest unit.
 const WINDOW_UNITS_MAX: usize = 2_000;
 const WINDOW_ROWS_MAX: usize = 5_000;
 const WINDOW_BYTES_MAX: usize = 16 << 20;
-/// Units above the watermark: bounds what marks carry and what a recovery reads.
+/// The maximum number of units above the watermark. It limits the size of marks, and how much a recovery must
+/// read.
 const ABOVE_WATERMARK_MAX: u64 = 50_000;
 
-/// Everything that runs into the node's site. `servers` are those of its instances.
+/// Builds all directions into the node's site. `servers` has the servers of the site's instances.
 pub fn plan_all(
     context: &NodeContext,
     neighbours: &Neighbours,
@@ -158,7 +160,7 @@ fn plan(
             window_units_max: WINDOW_UNITS_MAX,
             window_rows_max: WINDOW_ROWS_MAX,
             window_bytes_max: WINDOW_BYTES_MAX,
-            // One batch that runs, and one that is worked out meanwhile.
+            // Enough rows for one batch that is running, and one that is prepared meanwhile.
             enough_rows: 2 * (channel.batch_rows_max as usize).min(ROWS_ENOUGH) as u64,
             above_watermark_max: ABOVE_WATERMARK_MAX,
             many_tables: MANY_TABLES,

@@ -1,4 +1,5 @@
-//! A home map at the instance of this site: its store, and the copy in memory that routers are answered from.
+//! This site's copy of a home map: the stored map in the site's instance, and a cache in memory from which
+//! routers are answered.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,16 +12,16 @@ use weft_mysql::servers::Servers;
 
 use crate::config::{Deployment, HomeOptions};
 
-/// Errors are sentences for the operator.
+/// One home map at this site. The errors of its methods are sentences for the operator.
 pub struct LocalMap {
     pub options: HomeOptions,
     pub site: String,
-    /// Full name.
+    /// The instance's full name.
     pub instance: String,
     pub store: HomeStore,
     /// What was last read from the store. It is kept only while this node serves the instance.
     pub known: watch::Sender<Option<Arc<SiteMap>>>,
-    /// One reading at a time, so that an older one cannot replace a newer one.
+    /// Allows one load at a time, so that an older result cannot replace a newer one.
     loading: Mutex<()>,
     /// Why the map has not been stored yet.
     pub not_stored: Board<Option<String>>,
@@ -66,7 +67,7 @@ impl LocalMap {
         Ok(stored)
     }
 
-    /// The same for a map that must exist.
+    /// Reads the map from the instance, and fails if it is not stored yet.
     pub async fn reload(&self) -> Result<Arc<SiteMap>, String> {
         self.load().await?.ok_or_else(|| {
             let why = self.not_stored.get().unwrap_or_else(|| "try again in a moment".to_owned());
@@ -74,7 +75,7 @@ impl LocalMap {
         })
     }
 
-    /// The copy in memory, if there is one.
+    /// Returns the copy in memory, or loads the map if there is none.
     pub async fn current(&self) -> Result<Arc<SiteMap>, String> {
         let known = self.known.borrow().clone();
         match known {

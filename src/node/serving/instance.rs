@@ -1,4 +1,5 @@
-//! The replicator of an instance of this site: its ports and what it shares.
+//! Builds the replicator, which captures the binlog, for each source instance of this site. It opens the
+//! instance's event buffer and stored state, and connects them to the database.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,22 +26,22 @@ use weft_mysql::servers::Servers;
 use weft_mysql::source::ServerSource;
 use weft_storage::buffer::{BufferOptions, MmapBuffer};
 
-/// An open transaction larger than this goes to disk while it is read, and through every later stage in
-/// parts of this size. One part costs its frame and the plan of its rows many times over, and is planned
-/// in one go: with narrow rows, 2 MiB are 80,000 of them.
+/// A transaction larger than this is spilled to disk while it is read, and passes every later stage in parts
+/// of this size. A part needs many times its size for its frame and the plan of its rows, and is planned in
+/// one step. With narrow rows, 2 MiB are 80,000 rows.
 const SPILL_BYTES: usize = 2 << 20;
-/// What may be under way from the node that serves an instance to one that follows.
+/// The maximum number of bytes in flight from an instance's serving node to a follower.
 const FOLLOW_WINDOW_BYTES: u64 = 16 << 20;
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// An instance whose binlog this node captures.
 pub struct LocalInstance {
     pub captured: Arc<Captured>,
-    /// Shared with the directions into the instance: they write where it is captured.
+    /// Shared with the directions into the instance, so that they write to the server that is captured.
     pub servers: Arc<Servers>,
 }
 
-/// Opens what the node keeps of every instance of its site that some channel or feed reads from.
+/// Opens the stored state of every instance of this site from which a channel or feed reads.
 ///
 /// # Errors
 /// The data directory or a password cannot be read.
@@ -98,7 +99,7 @@ impl LocalInstance {
                 start: channel.start_at(&direction.from).cloned(),
             })
             .collect();
-        // To several others it goes out of here once for each, and begins once.
+        // A channel with several targets has a direction for each, but only one start position.
         outgoing.dedup_by(|one, before| one.channel == before.channel);
         let merged = deployment.channels.values().filter(|channel| channel.is_merged_at(&instance.name));
         let inbound = Inbound::default();
@@ -153,8 +154,8 @@ impl LocalInstance {
     }
 }
 
-/// For each direction out of the instance that passes on what others changed: the directions that
-/// bring that.
+/// For each direction that relays other instances' changes from this instance, returns the directions that
+/// deliver those changes.
 fn relays(deployment: &Deployment, instance: &str) -> Relays {
     let outgoing = deployment.directions().filter(|(_, direction)| direction.from == instance);
     let relays = outgoing.map(|(channel, direction)| {

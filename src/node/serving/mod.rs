@@ -1,15 +1,18 @@
-//! What a node is made of that serves instances.
+//! Builds, from the configuration, the components with which a node serves the instances of its site. This is
+//! where the actors' ports get their real implementations.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `archive` | what the configuration says of an instance's archive |
-//! | `direction` | a direction into this site: its ports |
-//! | `instance` | the replicator of an instance of this site: its ports |
-//! | `referee` | decides conflicts by rules: its ports and its actor |
-//! | `store` | what is kept in the data directory, as the ports want it |
-//! | `traces` | what is traced, and where that goes |
-//! | `webhook` | asks a user's program who wins a conflict |
-//! | `context` | what a node has whatever the configuration |
+//! | `archive` | The settings of each binlog archive. |
+//! | `context` | The resources that do not depend on the configuration. |
+//! | `direction` | Builds the directions into this site. |
+//! | `homes` | This site's copy of each home map. |
+//! | `instance` | Builds the replicator of each instance. |
+//! | `referee` | Builds the conflict resolver and its rules. |
+//! | `store` | Implements the storage ports on the data directory. |
+//! | `switchover` | The state of an instance's fence and switchover. |
+//! | `traces` | Sets up tracing. |
+//! | `webhook` | Asks a user's program who wins a conflict. |
 
 pub mod archive;
 pub mod context;

@@ -1,4 +1,5 @@
-//! The referee of an instance that decides conflicts by a rule.
+//! Builds the conflict resolver for an instance at a deciding site, and translates each channel's configured
+//! rule into the form that the resolver uses.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +21,8 @@ use crate::peer::pem;
 use weft_mysql::apply::docket::ServerDocket;
 use weft_mysql::apply::history::TargetHistory;
 
-/// The referee of the instance as the supervisor starts it; None where no conflicts are decided there.
+/// Returns the instance's conflict resolver for the supervisor to start, or `None` if the instance decides no
+/// conflicts.
 ///
 /// # Errors
 /// A password or an address cannot be read.
@@ -95,7 +97,7 @@ fn rule(deployment: &Deployment, decider: &str, kind: &RuleKind) -> Result<Chann
     })
 }
 
-/// The rule by the ids of the instances at its sites.
+/// Translates the rule, replacing the names of sites with the ids of their instances.
 fn pure(deployment: &Deployment, plain: &PlainRule) -> PureRule {
     match plain {
         PlainRule::LastWriteWins => PureRule::LastWriteWins,

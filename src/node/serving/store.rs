@@ -1,4 +1,5 @@
-//! What is kept in the data directory, as the ports want it.
+//! Implements the actors' storage ports on the node's data directory: ledger checkpoints, stamps, spilled
+//! transactions and watermarks.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -25,10 +26,11 @@ fn store_error(path: impl Into<PathBuf>, cause: impl Trouble) -> StoreError {
     StoreError { path: path.into().display().to_string(), cause: cause.line() }
 }
 
-/// What is kept of one instance besides its event buffer.
+/// The stored state of one instance, apart from its event buffer.
 pub struct InstanceStore {
     data: Arc<DataDir>,
-    /// Makes room for a checkpoint, without which it could give up nothing newer.
+    /// Frees disk space for a checkpoint. Without a new checkpoint, the buffer could not drop any newer
+    /// segment.
     buffer: Arc<MmapBuffer>,
     ledger: PathBuf,
     binlogs: PathBuf,
@@ -54,7 +56,8 @@ impl InstanceStore {
     }
 }
 
-/// Up to where the saved ledger goes, if there is one that can be read: all stamps before were synced by then.
+/// Returns the SCN of the saved ledger, if it is readable. All earlier stamps had been synced when it was
+/// saved.
 fn saved_to(ledger: &Path) -> Option<Scn> {
     let first = chunk_file::load(ledger, chunk_file::LEDGER).ok()??.next()?.ok()?;
     checkpoint::read_reached(&first).map(|reached| reached.scn)
@@ -68,7 +71,7 @@ impl InstanceStore {
 
 impl CaptureStore for InstanceStore {
     fn load_ledger(&self) -> Result<Option<Vec<Vec<u8>>>, StoreError> {
-        // Without what a person would do about it: the ledger is made again of the buffer.
+        // The error has no advice for the operator, because the ledger is rebuilt from the event buffer.
         let failed = |error: RecordError| StoreError {
             path: self.ledger.display().to_string(),
             cause: error.to_string(),
@@ -80,7 +83,7 @@ impl CaptureStore for InstanceStore {
     }
 
     fn save_ledger(&self, chunks: &mut dyn Iterator<Item = Vec<u8>>) -> Result<(), StoreError> {
-        // The capture waits for the lock.
+        // The lock is released before the sync, because capture waits for it.
         let stamps = self.stamps().file();
         stamps.and_then(|file| file.sync_data()).map_err(|error| store_error(self.data.path(), error))?;
         chunk_file::save(&self.ledger, chunk_file::LEDGER, chunks.map(Ok), &|| self.buffer.make_room())
@@ -94,7 +97,7 @@ impl CaptureStore for InstanceStore {
 
     fn record_stamp(&self, scn: Scn, time: Micros) -> Result<(), StoreError> {
         let mut stamps = self.stamps();
-        // What is captured again was remembered the first time, with the same stamp.
+        // A transaction that is captured again already has the same stamp on record.
         if stamps.newest().is_some_and(|newest| scn <= newest) {
             return Ok(());
         }
@@ -134,7 +137,8 @@ impl CaptureStore for InstanceStore {
         match chunk_file::load(&self.copying, chunk_file::REPLACEMENT) {
             Ok(parts) => Ok(Box::new(parts.into_iter().flatten().map(move |part| part.map_err(failed)))),
             Err(RecordError::Io(error)) => Err(failed(error.into())),
-            // It cannot be read, which is for the reader to see: the release before left an empty file.
+            // The caller gets the error when it reads the first part. The previous release left an empty file
+            // here.
             Err(error) => Ok(Box::new(std::iter::once(Err(failed(error))))),
         }
     }
@@ -174,7 +178,7 @@ impl Spill for Spilled {
     }
 }
 
-/// How far the directions came, as the channels store it.
+/// Stores the watermarks of the directions in the data directory.
 pub struct WatermarkFile(Mutex<watermarks::Watermarks>);
 
 impl WatermarkFile {
@@ -188,12 +192,12 @@ impl WatermarkFile {
         Ok(Arc::new(WatermarkFile(Mutex::new(file))))
     }
 
-    /// Writes what was stored last.
+    /// Writes the latest watermarks to disk.
     pub fn flush(&self) {
         self.write(watermarks::Watermarks::save);
     }
 
-    /// Losing the file costs reading transactions again, so that a failure is only told.
+    /// A failure is only logged, because losing the file only means that some transactions are read again.
     fn write<T>(&self, how: impl FnOnce(&mut watermarks::Watermarks) -> std::io::Result<T>) {
         let mut file = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Err(error) = how(&mut file) {

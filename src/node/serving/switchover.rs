@@ -1,4 +1,5 @@
-//! What the node that serves an instance knows about its fence and about the switchover to it.
+//! The serving node's state for switchovers of one instance. It carries out their orders at the database,
+//! remembers the result, and scans the event buffer for writes that bypass the fence.
 
 use std::sync::Arc;
 
@@ -16,10 +17,10 @@ use weft_core::switchover::record::{InstanceWrites, Switchover, WriteAccess, Wri
 use weft_mysql::servers::Servers;
 use weft_mysql::switchover::SwitchoverStore;
 
-/// Frames that are scanned at a time. Orders wait meanwhile.
+/// The maximum number of frames in one scan. Orders wait while it runs.
 const SCANNED_MAX: usize = 20_000;
 
-/// An instance after an order.
+/// The state of an instance after an order.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct WritesReport {
     pub writes: InstanceWrites,
@@ -37,13 +38,13 @@ struct BypassScan {
     found: Option<Scn>,
 }
 
-/// For an instance of a two-way channel.
+/// The switchover state of an instance in a two-way channel.
 pub struct SwitchoverSlot {
     pub store: SwitchoverStore,
     capture: Arc<ReplicatorArgs>,
     /// Held throughout an order, so that `last` never goes back in time.
     scan: Mutex<BypassScan>,
-    /// The result of the last order; None: there was none since this node began to serve the instance.
+    /// The result of the last order, or `None` if there was none since this node began to serve the instance.
     pub last: Board<Option<WritesReport>>,
     pub waits_for: Board<Option<String>>,
 }
@@ -87,7 +88,7 @@ impl SwitchoverSlot {
         Ok(Ok(report))
     }
 
-    /// The node no longer serves the instance.
+    /// Resets the state when the node stops serving the instance.
     pub async fn rest(&self) {
         let _no_order = self.scan.lock().await;
         self.last.set(None);
@@ -104,7 +105,7 @@ impl SwitchoverSlot {
         Some(self.last.get()?.writes.record.wanted_fence()?.to.clone())
     }
 
-    /// For the status; None: there is nothing to say.
+    /// Describes the fence and the switchover for the status. Returns `None` if there is nothing to report.
     pub fn describe(&self) -> Option<String> {
         let WritesReport { writes, bypassed_at, waits_for } = self.last.get()?;
         let instance = &self.capture.instance;
@@ -137,7 +138,7 @@ impl SwitchoverSlot {
     }
 }
 
-/// Reads files. What cannot be read now is tried again next time.
+/// Continues the scan, with blocking file reads. Frames that cannot be read now are retried in the next scan.
 fn scan_on(capture: &ReplicatorArgs, fence: &WriteFence, mut scan: BypassScan) -> BypassScan {
     let (Some(oldest), Some(newest)) = (capture.buffer.oldest(), capture.buffer.newest()) else {
         return scan;

@@ -1,4 +1,5 @@
-//! What the node traces under one configuration, and where that goes.
+//! Sets up tracing for one configuration. It starts the OTLP exporter, and creates the tracers that captures
+//! and directions use.
 
 use std::collections::HashMap;
 use std::num::NonZeroU32;
@@ -18,7 +19,7 @@ use crate::node::neighbours::clocks::Clocks;
 use crate::node::serving::context::NodeContext;
 use crate::otlp::{Exporter, Sender};
 
-/// Traces are on.
+/// The node's tracing setup, which exists only if tracing is on.
 pub struct Traces {
     exporter: Arc<Exporter>,
     one_in: NonZeroU32,
@@ -28,10 +29,10 @@ pub struct Traces {
 }
 
 impl Traces {
-    /// None: the configuration names no collector.
+    /// Returns `None` if the configuration names no collector.
     ///
     /// # Errors
-    /// A variable or a file that it names is missing, or of no use.
+    /// A variable or a file that the configuration names is missing or invalid.
     pub fn open(context: &NodeContext, neighbours: &Neighbours) -> Result<Option<Traces>, NodeError> {
         let (node, deployment) = (&context.node, &neighbours.deployment);
         let (Some(tracing), Some(collector)) = (&deployment.tracing, deployment.collector()?) else {
@@ -58,7 +59,8 @@ impl Traces {
         Draw::new(&self.neighbours.deployment.cluster, instance, self.one_in)
     }
 
-    /// For an instance of the node's site. `passes_on` says whether others' changes go on from there.
+    /// Returns the tracer for an instance of this site. `passes_on` says whether it relays other instances'
+    /// changes.
     pub fn of_source(&self, instance: &Instance, passes_on: bool) -> SourceTrace {
         let instances = self.neighbours.deployment.instances.values();
         let names: HashMap<InstanceId, String> = instances.map(|one| (one.id, one.name.clone())).collect();
@@ -73,7 +75,7 @@ impl Traces {
         })
     }
 
-    /// For a direction into the node's site.
+    /// Returns the tracer for a direction into this site.
     pub fn of_direction(&self, channel: &str, direction: &Direction) -> DirectionTrace {
         let (clocks, neighbours, from) =
             (self.clocks.clone(), self.neighbours.clone(), direction.from.clone());
@@ -91,7 +93,7 @@ impl Traces {
         })
     }
 
-    /// Sends what is left, at most so long.
+    /// Sends the remaining spans, waiting for at most the given time.
     pub async fn flush(&self, most: Duration) {
         self.exporter.flush(most).await;
     }

@@ -1,4 +1,5 @@
-//! Asks a user's program who wins a conflict: one POST of both rows, answered with the winner.
+//! The HTTP client of the conflict rule `webhook`. It posts both rows of a conflict to a user's program,
+//! which replies with the winner.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -15,7 +16,7 @@ use weft_sinks::webhook_client;
 use crate::cause::of_tls;
 use crate::config::Secret;
 
-/// Longest answer that is read, in bytes.
+/// The maximum size of a reply, in bytes.
 const ANSWER_BYTES_MAX: usize = 64 << 10;
 
 /// One channel's webhook.
@@ -30,7 +31,7 @@ pub struct HttpArbiter {
     has_logged_tls: AtomicBool,
 }
 
-/// What is posted. Its fields are what users' programs read.
+/// The body of the request. Users' programs depend on its fields.
 #[derive(Serialize)]
 struct WebhookQuestion<'a> {
     /// Id of the record in `weft.conflict` at `decided_at`.
@@ -40,17 +41,17 @@ struct WebhookQuestion<'a> {
     /// `schema.table`.
     table: String,
     primary_key: Vec<&'a str>,
-    /// Of the incoming change.
+    /// The SCN of the incoming change.
     scn: String,
     incoming: Posted<'a>,
     local: Posted<'a>,
-    /// What holds until the answer.
+    /// The row that is stored until the webhook has replied.
     last_write_wins: &'static str,
 }
 
 #[derive(Serialize)]
 struct Posted<'a> {
-    /// Texts by column name; null: the row was deleted.
+    /// The values as text, by column name. It is null if the row was deleted.
     row: Option<&'a Row>,
     /// Version time in microseconds since 1970 UTC.
     time_us: u64,
@@ -159,7 +160,7 @@ impl Arbiter for HttpArbiter {
     }
 }
 
-/// Reads `{"winner": "incoming"}` or `{"winner": "local"}`; other fields are let be.
+/// Reads `{"winner": "incoming"}` or `{"winner": "local"}`, and ignores other fields.
 fn winner(body: &[u8], challenger_came_in: bool) -> Option<Winner> {
     let answer: serde_json::Value = serde_json::from_slice(body).ok()?;
     let incoming_wins = match answer.get("winner")?.as_str()? {

@@ -1,4 +1,5 @@
-//! Asks the other nodes once a second what they say of themselves.
+//! Polls every other node for its status once a second. The replies let any node show the status of the whole
+//! cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,11 +17,11 @@ use crate::node::view::status::NodeState;
 use crate::node::wall_clock::WallClock;
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How long another node may take to answer, or to be connected to. Short, so that soon after a cut is mended every
-/// node knows it.
+/// The timeout for connecting to another node, and for its reply. It is short, so that every node soon
+/// notices when a network partition has healed.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
 
-/// Starts asking; abort the handle to end it. Nodes that join are asked as soon as they are heard of.
+/// Starts polling, until the handle is aborted. Nodes that join are polled as soon as they are known.
 pub fn start(state: Arc<NodeState>, peers: Arc<dyn Peers>) -> JoinHandle<()> {
     task::spawn(task::vital("asking other nodes for their status", async move {
         let mut asked: BTreeMap<String, (String, AbortHandle)> = BTreeMap::new();
@@ -57,7 +58,7 @@ async fn ask_for_ever(state: Arc<NodeState>, peers: Arc<dyn Peers>, id: String, 
     }
 }
 
-/// Asks on one connection until it fails.
+/// Polls on one connection until it fails.
 async fn ask(state: &NodeState, peers: &dyn Peers, id: &str, address: &str) -> Result<(), PeerError> {
     let hello = Hello {
         protocol: PROTOCOL,

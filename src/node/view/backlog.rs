@@ -1,5 +1,5 @@
-//! How far each direction is behind its source. A direction counts that only while it pulls, so the figure of one that
-//! stands still is taken from what the source's node reports.
+//! Calculates how many bytes each direction is behind its source. A direction can count this only while it
+//! pulls changes, so for a stalled direction it is derived from the report of the source's node.
 
 use weft_actors::status::{ChannelState, ChannelStatus, StatusReport};
 use weft_core::channel::backlog::BacklogFacts;

@@ -1,12 +1,13 @@
-//! What is shown of the node.
+//! Builds the status of the node and the cluster, which `weft status`, the console and the readiness probe
+//! show.
 //!
-//! | file | what |
+//! | Module | Purpose |
 //! |---|---|
-//! | `reasons` | why something does not do its part, as it is told everywhere |
-//! | `status` | what the node says of itself and of the deployment |
-//! | `backlog` | how far each direction is behind its source, also while it stands still |
-//! | `stalls` | finds directions that have waited too long for a database or a link |
-//! | `asking` | asks the others once a second what they say |
+//! | `reasons` | Explains why a node, a capture or a direction is not working. |
+//! | `status` | Assembles the status, and implements the HTTP API's view of the node. |
+//! | `backlog` | Calculates how far each direction is behind its source. |
+//! | `stalls` | Finds directions that have waited too long for a database or a link. |
+//! | `asking` | Polls the other nodes for their status. |
 
 pub mod asking;
 mod backlog;

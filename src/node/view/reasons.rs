@@ -1,4 +1,5 @@
-//! Why something does not do its part. Whoever shows a state asks here, so that it is told alike everywhere.
+//! Explains why a node, a capture or a direction is not working. Everything that shows a state uses these
+//! functions, so that the wording is the same everywhere.
 
 use weft_actors::node::direction::RunningDirection;
 use weft_actors::node::post::{Post, Role};
@@ -12,12 +13,13 @@ use crate::node::runtime::Runtime;
 /// The fields `code` and `reason` of a direction in the status.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Explanation {
-    /// None: the text reports progress, or comes from a node whose release has no codes.
+    /// `None` if the text reports progress, or comes from a node whose release has no codes.
     pub code: Option<StopCode>,
     pub text: String,
 }
 
-/// Why the node does nothing for its site, whatever its databases do.
+/// Returns the problems of the node itself that keep it from working for its site, regardless of its
+/// databases.
 pub fn of_node(site: &str, node: &str, group: &Group, runtime: &Runtime) -> Vec<String> {
     if group.view().borrow().is_removed {
         return vec![removed_line(site, node)];
@@ -33,7 +35,7 @@ pub fn of_node(site: &str, node: &str, group: &Group, runtime: &Runtime) -> Vec<
     disagree.into_iter().chain(runtime.trouble.clone()).collect()
 }
 
-/// Why no changes of the instance come into what this node keeps.
+/// Returns why the instance's changes are not reaching this node's event buffer.
 pub fn of_source(post: &Post) -> Option<Reason> {
     let meanwhile = if post.is_served() {
         "the node is still connecting to the database"
@@ -46,7 +48,7 @@ pub fn of_source(post: &Post) -> Option<Reason> {
         .then(|| health.reason.unwrap_or_else(|| StopCode::NodeNotReady.because(meanwhile)))
 }
 
-/// Why the node does not do what it has for the instance, but for its directions.
+/// Returns why the node is not doing its work for the instance, not counting its directions.
 pub fn of_post(post: &Post) -> Option<String> {
     let instance = &post.instance;
     let role = post.role.borrow().clone();
@@ -61,8 +63,8 @@ pub fn of_post(post: &Post) -> Option<String> {
     }
 }
 
-/// What a direction says of itself. At a change that it is stopped at, all its tables wait; one that does not fit, or a
-/// statement, could wait alone.
+/// Explains a direction's own state. If it is stopped at a mismatched row or a statement, the text adds that
+/// only that table would have to wait under another DDL policy.
 pub fn of_direction(status: &DirectionStatus) -> Option<Explanation> {
     if let Some(outage) = status.stall() {
         return Some(Explanation { code: outage.code, text: outage.reason.clone() });
@@ -80,7 +82,7 @@ pub fn of_direction(status: &DirectionStatus) -> Option<Explanation> {
     Some(Explanation { code: Some(reason.code), text: reason.to_string() })
 }
 
-/// The first that waits for an operator, or else the first.
+/// Explains the first hold that waits for an operator, or else the first hold.
 fn of_held(status: &DirectionStatus) -> Option<Explanation> {
     const NAMED_MAX: usize = 3;
     let held = status.held.iter().map(|held| &held.shown).min_by_key(|held| held.number.is_none())?;
@@ -92,7 +94,8 @@ fn of_held(status: &DirectionStatus) -> Option<Explanation> {
     Some(Explanation { code: held.code, text })
 }
 
-/// Why a direction that this node serves does not run. A stalled one does: the node is ready while another site is away.
+/// Returns why a direction of this node is not running. A stalled one counts as running, so that the node
+/// stays ready while another site is down.
 pub fn of_standing(direction: &RunningDirection) -> Option<String> {
     let status = direction.board.get();
     let stands = matches!(status.phase, Phase::Starting | Phase::Stopped);
@@ -100,7 +103,7 @@ pub fn of_standing(direction: &RunningDirection) -> Option<String> {
     stands.then(|| format!("channel {} is not running: {why}", direction.name()))
 }
 
-/// What the node says that reads the instance. What a dead node said is the reason of nothing.
+/// Returns the status from the instance's serving node. Reports of dead nodes are ignored.
 pub(super) fn master<'a>(report: &'a StatusReport, instance: &str) -> Option<&'a SourceStatus> {
     let mut masters = report.sources.iter().filter(|source| source.role == SourceRole::Master);
     masters.find(|source| source.instance == instance && source.last_heard_ms.is_none())
@@ -127,7 +130,7 @@ fn unread(report: &StatusReport, instance: &str) -> Option<Outage> {
     })
 }
 
-/// What a direction of this node waits for.
+/// Returns the outage for which a direction of this node is waiting.
 pub fn outage(
     report: &StatusReport,
     direction: &RunningDirection,
@@ -135,7 +138,7 @@ pub fn outage(
 ) -> Option<Outage> {
     let from = &direction.from;
     let unreached = || {
-        // One that starts has a reason only while its source's node does not say where.
+        // A starting direction has a reason only while the source's node has not told it where to start.
         let why = status.reason.as_ref().filter(|_| status.is_cut_off || status.phase == Phase::Starting)?;
         let reason = format!(
             "the node that serves {from} cannot be reached: {why}. Start a node at the site of {from}, or \
@@ -146,8 +149,8 @@ pub fn outage(
     down(report, &direction.to).or_else(|| unread(report, from)).or_else(unreached)
 }
 
-/// A direction has nothing to apply, and no trouble of its own, where its source is not read: then that is its reason.
-/// Nor does it know what its source leaves out of the binlog.
+/// Adds to each direction the problems that it cannot see itself. If its source's binlog is not being read,
+/// that becomes its reason. So does a warning about changes that the source does not log.
 pub fn pass_on(report: &mut StatusReport) {
     let mut channels = std::mem::take(&mut report.channels);
     for channel in channels.iter_mut().filter(|channel| channel.last_heard_ms.is_none()) {
@@ -180,7 +183,7 @@ mod tests {
 
     use super::*;
 
-    /// One table that does not fit stops all of its channel, and only the node's log could tell.
+    /// One mismatched table stops its whole channel, so the status must say that and not only the node's log.
     #[test]
     fn a_direction_that_is_stopped_at_a_change_says_that_other_tables_wait_and_how_they_would_not() {
         let reason = Some(StopCode::TableMissing.because("create the table"));
@@ -196,7 +199,7 @@ mod tests {
         assert!(text.starts_with("create the table") && text.contains("ddl = "), "{text}");
     }
 
-    /// With a full disk at the node that reads its source, a direction was running, and 0 B behind.
+    /// If the disk of the source's node is full, the direction must not look healthy and 0 B behind.
     #[test]
     fn a_direction_whose_source_is_not_read_has_that_reason_and_others_have_their_own() {
         let source = r#"{ "instance": "sh.main", "role": "master", "node": "sh-1", "scn": null, "oldest_scn": null,

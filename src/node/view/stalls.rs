@@ -1,4 +1,5 @@
-//! Shows a direction as stopped that has no trouble of its own, and has long waited for a database or a link.
+//! Marks a direction as stopped when it has no error of its own, but has waited too long for a database or a
+//! link.
 
 use std::time::Duration;
 
@@ -10,10 +11,10 @@ use crate::node::runtime::Runtime;
 use crate::node::view::reasons;
 use crate::node::view::status::NodeState;
 
-/// As often as other nodes are asked.
+/// This matches the interval at which other nodes are polled.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// For as long as the configuration runs.
+/// Runs for as long as the configuration is in use.
 pub async fn keep_looking(state: &NodeState, runtime: &Runtime) {
     let all = runtime.posts.iter().flat_map(|post| post.directions.iter().map(move |one| (post, one)));
     let mut timed: Vec<_> = all.map(|(post, direction)| (post, direction, StallTimer::default())).collect();

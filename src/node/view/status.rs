@@ -1,4 +1,5 @@
-//! What the node says of itself and of the deployment.
+//! Defines [`NodeState`], which holds all components of a running node and implements [`AdminState`] for the
+//! HTTP API. It also merges this node's status with the other nodes' reports into the status of the cluster.
 
 use std::sync::{Arc, PoisonError};
 use std::time::Instant;
@@ -57,7 +58,7 @@ use crate::node::vitals::{self, Vitals};
 use crate::node::wall_clock::WallClock;
 use crate::watch::marks::InstanceMarks;
 
-/// What the admin API and the other nodes are answered from.
+/// The components that handle the requests of the HTTP API and of other nodes.
 pub struct NodeState {
     pub node: Node,
     pub current: CurrentRuntime,
@@ -77,7 +78,7 @@ pub struct NodeState {
     pub homes: Arc<NodeHomes>,
     pub switchovers: NodeSwitchovers,
     pub seats: Seats,
-    /// Who may use admin HTTP where the configuration that runs names nobody.
+    /// The accounts from the node's own file. They apply while the running configuration has none.
     pub begun_with: Vec<Account>,
     pub vitals: Vitals,
     pub heard: Heard,
@@ -86,13 +87,13 @@ pub struct NodeState {
 }
 
 impl NodeState {
-    /// Another node answered.
+    /// Stores another node's status report.
     pub fn heard(&self, id: &str, report: StatusReport) {
         let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
         heard.insert(id.to_owned(), (report, Instant::now()));
     }
 
-    /// The node's own part, as the other nodes are told.
+    /// Returns this node's own report as JSON, for the other nodes.
     pub fn own_json(&self) -> String {
         let news = self.news.own_json();
         let told = NodeReport { report: self.own(), clock_us: WallClock.now().0, news };
@@ -201,7 +202,8 @@ impl NodeState {
     }
 }
 
-/// What a dead node said about the tables of an instance counts until another node speaks for that instance.
+/// Keeps a dead node's unverified and differing tables in the status, until another node reports on their
+/// instance.
 fn add_marks_of_dead_node(report: &mut StatusReport, theirs: &StatusReport) {
     let is_spoken_for = |instance: &str| {
         report.channels.iter().any(|channel| channel.to == instance)
@@ -238,8 +240,8 @@ impl AdminState for NodeState {
         if running.is_empty() { self.begun_with.clone() } else { running }
     }
 
-    /// The own part, and what every other node said last. A direction that moved is told by who has it now:
-    /// a dead node's word counts only where no living one speaks.
+    /// Merges this node's report with the latest report of every other node. A dead node's report on a
+    /// direction is used only if no live node reports on it.
     fn status(&self) -> StatusReport {
         let mut report = self.own();
         let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
@@ -301,7 +303,8 @@ impl AdminState for NodeState {
             return Err(reasons);
         }
         if self.group.has_lease() && self.group.state().borrow().config.is_none() {
-            // Restarted now, the node would know its own file only, and end if it cannot use that.
+            // If the node were restarted now, it would know only its own file, and would exit if it could not
+            // use that.
             reasons
                 .push(format!("the nodes of site {} have not agreed on a configuration yet", self.node.site));
         }

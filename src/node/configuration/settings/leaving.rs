@@ -1,4 +1,5 @@
-//! Waits until nodes that were removed have left the groups of their sites.
+//! The last step of `weft apply`: waits until the nodes that the new configuration removes have left the
+//! consensus groups of their sites.
 
 use std::time::Duration;
 
@@ -11,19 +12,20 @@ use crate::node::configuration::settings::ClusterSettings;
 /// How long removed nodes may take to hand over and leave their sites' groups.
 const LEAVE_WITHIN: Duration = Duration::from_secs(10);
 const ASK_AGAIN_AFTER: Duration = Duration::from_millis(200);
-/// How long another site's answer may wait for what its leader says of removed nodes.
+/// How long a node waits for its leader's report on removed nodes, before it replies to another site.
 const LEADER_MAX: Duration = Duration::from_secs(2);
 
 impl ClusterSettings {
-    /// Waits until no node that was removed counts for a majority any more, but for those of the sites that missed
-    /// the new configuration. Gives why some still do; they leave by themselves as soon as that is over.
+    /// Waits until no removed node counts toward a majority, except at the sites that did not receive the new
+    /// configuration. Returns the reasons why some still count. Those nodes leave automatically once the
+    /// cause is gone.
     pub async fn wait_until_removed_left(
         &self,
         new: &Deployment,
         missed_by: impl Fn(&str) -> bool,
     ) -> Vec<String> {
         let deadline = Instant::now() + LEAVE_WITHIN;
-        // Of a site that was taken out whole nobody leaves.
+        // If a whole site was removed, its nodes stay in their group.
         let has_nodes = |site: &&String| new.nodes_of_site(site).next().is_some();
         let mut sites: Vec<&String> =
             new.sites.iter().filter(has_nodes).filter(|site| !missed_by(site)).collect();
@@ -46,7 +48,7 @@ impl ClusterSettings {
         }
     }
 
-    /// None: no removed node is in this site's group any more.
+    /// Returns why removed nodes are still in this site's group, or `None` if all have left.
     pub async fn what_keeps_removed(&self) -> Option<String> {
         match timeout(LEADER_MAX, self.group.what_keeps_removed()).await {
             Err(_) => Some(

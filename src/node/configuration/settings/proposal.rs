@@ -81,14 +81,14 @@ impl ClusterSettings {
     }
 }
 
-/// What `edit` makes of the configuration `before`, and what that changes.
+/// Applies `edit` to the configuration `before`, and works out what changes.
 ///
 /// # Errors
-/// It is none, or must not take the place of the one that runs.
+/// The result is not a valid configuration, or must not replace the running one.
 fn judge(present: &Deployment, before: &str, edit: &Edit) -> Result<Proposal, CommandError> {
     let refused = |why: String| CommandError::Conflict(why);
     let text = keep_accepted(before, edit.apply_to(before)?)?;
-    // First: to the reader of configurations it is only a key that is missing.
+    // This check comes first, because the parser would only report a missing key.
     refuse_site_without_nodes(before, &text).map_err(refused)?;
     let unfit =
         |problem: ConfigProblem| refused(format!("the new configuration cannot be applied: {problem}"));
@@ -100,7 +100,7 @@ fn judge(present: &Deployment, before: &str, edit: &Edit) -> Result<Proposal, Co
              the key cluster and the node's address"
         )));
     }
-    // Of one that cannot be read nothing runs.
+    // If the old configuration cannot be parsed, nothing is running, so any transition is safe.
     if let Ok(running) = Deployment::parse(&present.file, before) {
         running.check_transition(&new).map_err(unfit)?;
     }
@@ -115,7 +115,8 @@ mod tests {
 
     const TWO_SITES: &str = include_str!("../../../../tests/data/two-sites.toml");
 
-    /// What was on its way in the old channel would be gone, whoever asked: a file, a command or the console.
+    /// The old channel's changes in transit would be lost, whether the request comes from a file, a command
+    /// or the console.
     #[test]
     fn a_new_configuration_is_judged_by_the_one_that_runs_also_when_it_is_only_asked_about() {
         let running = Deployment::parse(Path::new("weft.toml"), TWO_SITES).expect("the contract's file");

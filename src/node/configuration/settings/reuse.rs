@@ -159,7 +159,7 @@ impl ClusterSettings {
         self.current.get().neighbours.deployment.clone()
     }
 
-    /// Answers another node.
+    /// Handles a [`RemovedChannelRequest`] from another node.
     pub async fn answer_about_removed(&self, request: RemovedChannelRequest) -> Result<ChannelNames, String> {
         self.carry_out(&request).await
     }

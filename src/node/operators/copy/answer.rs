@@ -1,4 +1,5 @@
-//! What the node that serves an instance says and does for a copy, wherever that runs.
+//! Handles the requests of a copy at the node that serves its source or target, such as inspecting tables and
+//! starting or stopping jobs. The copy itself may run on any node.
 
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ use crate::node::peers::forward::{InstanceRequest, capture_is_behind, refused};
 use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
 
-/// Whoever asked has given up soon after.
+/// This is slightly shorter than the timeout of the requesting node.
 pub const SILENCE_MAX: Duration = Duration::from_secs(50);
 
 impl InstanceRequest for CopyRequest {
@@ -105,7 +106,8 @@ async fn open(runtime: &Runtime, post: &Post) -> Result<TableSession, CopyError>
     ServedInstance { post, servers: &runtime.servers[&post.instance] }.open().await
 }
 
-/// Refuses unless all that is written to these tables from now on travels, or is known not to.
+/// Fails unless every future write to these tables will be captured for the channel, or capture is known to
+/// be stopped at a gap.
 pub fn require_captured(
     runtime: &Runtime,
     post: &Post,

@@ -1,4 +1,5 @@
-//! Rows of a source, from the node that captures it. They come by a call, so that no change waits behind them in the pull.
+//! Fetches the chunks of rows for a copy from the node that captures the source. Chunks travel in separate
+//! requests, so that they do not delay the stream of replicated changes.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -29,7 +30,7 @@ use crate::node::peers::forward::HOPS_MAX;
 use crate::node::rpc::{NodeRequest, Payload, RequestKind};
 use crate::node::runtime::Runtime;
 
-/// A session that nobody reads with for so long is closed.
+/// A session that is unused for this long is closed.
 const IDLE_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -49,7 +50,8 @@ pub struct ChunkRequest {
     hops: u8,
 }
 
-/// A 0 and the packed chunk, or why there is none as JSON.
+/// The reply to a [`ChunkRequest`]. It is encoded as a zero byte followed by the packed chunk, or as the
+/// error in JSON.
 pub struct ChunkAnswer(Result<Vec<u8>, CopyError>);
 
 impl Payload for ChunkAnswer {
@@ -71,7 +73,7 @@ impl NodeRequest for ChunkRequest {
     type Answer = ChunkAnswer;
 }
 
-/// Reads chunks of the instances that this node serves, and has others read the rest.
+/// Reads chunks of the instances that this node serves, and forwards the requests for other instances.
 pub struct ChunkReaders {
     nodes: Arc<ServingNodes>,
     idle: Mutex<Vec<IdleReader>>,
@@ -80,7 +82,7 @@ pub struct ChunkReaders {
 
 struct IdleReader {
     instance: String,
-    /// Whose shape it has at hand.
+    /// The table whose definition the session has cached.
     table: TableName,
     session: TableSession,
     since: Instant,
@@ -119,7 +121,7 @@ impl ChunkReaders {
         }
         let next = runtime.neighbours.toward(&instance).filter(|_| request.hops < HOPS_MAX);
         let next = next.ok_or_else(|| away("no reachable node serves it at the moment"))?;
-        // A machine that is gone leaves the call without an answer.
+        // A call to a dead machine gets no reply, so it is abandoned once another node has taken over.
         let replaced = async {
             while runtime.neighbours.toward(&instance).is_some_and(|now| now.name == next.name) {
                 sleep(Duration::from_secs(1)).await;

@@ -1,4 +1,5 @@
-//! The open snapshots of tables without a key. Each is read by a task of its own, a part ahead of the node that asks for them.
+//! Holds the open snapshots from which tables without a key are copied. Each snapshot has its own task, which
+//! reads one part ahead of the requesting node.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -54,7 +55,7 @@ impl OpenSnapshots {
         self.waiting().remove(&cursor.order).map(|(snapshot, _)| snapshot).ok_or_else(closed)
     }
 
-    /// Its next part. The snapshot is kept if that is not the last.
+    /// Returns the snapshot's next part. The snapshot stays open unless that is the last part.
     pub async fn next_part(
         &self,
         capture: &ReplicatorArgs,
@@ -63,7 +64,7 @@ impl OpenSnapshots {
         let rows = snapshot.parts.recv().await.ok_or_else(closed)??;
         let mut chunk = seal_snapshot(capture, rows, snapshot.place).await.ok_or_else(closed)?;
         if let Some(cursor) = &mut chunk.rows.next {
-            // With the time, no other node and no later start of this one gives out the same.
+            // The time makes the cursor unique across nodes and restarts.
             cursor.order =
                 format!("snapshot {} {}", chunk.read_at.0, self.cursors.fetch_add(1, Ordering::Relaxed));
             self.waiting().insert(cursor.order.clone(), (snapshot, Instant::now()));

@@ -1,4 +1,5 @@
-//! The tables of an instance, from what its server keeps about them: no row of theirs is read.
+//! Lists an instance's tables with their estimated sizes and recent conflicts, for the console. The sizes
+//! come from `information_schema`, so no application rows are read.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +20,7 @@ use crate::node::runtime::Runtime;
 const ANSWER_MAX: Duration = Duration::from_secs(20);
 const TABLES_MAX: usize = 20_000;
 
-/// MySQL would give figures of a day ago; MariaDB does not read the comment.
+/// MySQL would otherwise return statistics that are up to a day old. MariaDB ignores the versioned comment.
 const FRESH: &str = "SET /*!80003 information_schema_stats_expiry = 0, */ time_zone = '+00:00'";
 const TABLES: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_ROWS, CAST(UNIX_TIMESTAMP(UPDATE_TIME) AS UNSIGNED) FROM \
                       information_schema.TABLES WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') AND TABLE_SCHEMA \
@@ -28,13 +29,13 @@ const TABLES: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_ROWS, CAST(UNIX_TIM
 const CONFLICTS: &str = "SELECT table_schema, table_name, COUNT(IF(verdict IN ('repaired', 'discarded'), NULL, 1)), \
                          COUNT(IF(verdict = 'repaired', 1, NULL)) FROM weft.conflict WHERE channel = ? AND at > NOW() - \
                          INTERVAL 1 DAY GROUP BY table_schema, table_name";
-/// Nothing was applied there yet.
+/// `weft.conflict` does not exist until Weft has applied something at the instance.
 const NO_SUCH_TABLE: u16 = 1146;
 
 /// Asks for the tables of an instance.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct TablesRequest {
-    /// Only those of this channel, by their names at its first instance, and with their conflicts.
+    /// Limits the list to this channel's tables, named as at its first instance, and adds their conflicts.
     pub channel: Option<String>,
 }
 
@@ -43,7 +44,7 @@ impl InstanceRequest for TablesRequest {
     const IS_SLOW: bool = true;
     type Answer = InstanceTables;
 
-    /// An instance that no channel has yet is served by nobody; any node of its site knows the way to it.
+    /// An instance without a channel has no serving node, but any node of its site can connect to it.
     fn is_for(&self, runtime: &Runtime, instance: &str) -> bool {
         let neighbours = &runtime.neighbours;
         let site = neighbours.deployment.instances.get(instance).map(|instance| instance.site.clone());
@@ -96,7 +97,7 @@ async fn read(
             counts => counts.map_err(said)?,
         },
     };
-    // The answers are there; how the connection ends does not change them.
+    // The results are complete, so a failure to disconnect does not matter.
     let _ = conn.disconnect().await;
     let named = |schema: String, table: String| case.name(TableName::new(schema, table));
     let counts: BTreeMap<TableName, (u64, u64)> = counts

@@ -1,4 +1,5 @@
-//! What a direction asks of other instances, through the nodes that serve them.
+//! Implements the port [`SourceTables`], through which a direction asks about tables at other instances while
+//! it handles DDL. Each call becomes a request to the node that serves that instance.
 
 use futures::FutureExt;
 use futures::future::BoxFuture;

@@ -15,7 +15,7 @@ use crate::admin::CommandError;
 use crate::node::peers::forward::{capture_is_behind, refused};
 use crate::node::runtime::Runtime;
 
-/// The node that asks tries again.
+/// A timeout is harmless, because the requesting node retries.
 const READ_WITHIN: Duration = Duration::from_secs(2);
 
 /// The statements on the table after `since`, of all that the instance has committed by now.

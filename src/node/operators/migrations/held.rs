@@ -61,7 +61,8 @@ impl HeldDetails for NodeMigrations {
 }
 
 impl NodeMigrations {
-    /// The estimated rows of the channel's tables at the target; empty if it does not answer.
+    /// Returns the estimated row counts of the channel's tables at the target, or an empty map if the target
+    /// does not respond.
     async fn sizes(&self, name: &DirectionName) -> HashMap<String, u64> {
         let request = TablesRequest { channel: Some(name.channel.clone()) };
         let found = timeout(DETAILS_WITHIN, self.router.ask(name.to.clone(), request)).await;
@@ -69,7 +70,7 @@ impl NodeMigrations {
         tables.into_iter().map(|figures| (figures.table, figures.rows)).collect()
     }
 
-    /// None: the tables have been released or regrouped since the status was taken.
+    /// Returns `None` if the tables have been released or regrouped since the status was taken.
     async fn line(&self, one: &HeldTables) -> Result<Option<LinePlace>, CommandError> {
         let report = self.place(&direction_of(one)).await?;
         let mut lines = report.place.lines.into_iter().zip(report.held);

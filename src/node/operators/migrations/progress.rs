@@ -1,8 +1,8 @@
 //! Follows a migration from the instance where it ran to every instance that is to receive it.
 //!
-//! A direction has applied the migration once its lines have passed the migration's end at the direction's source. At the
-//! origin, that end is the end of the approval. At a relay, it is the end of the relay's binlog at some moment after the
-//! relay has applied the migration.
+//! A direction has applied the migration once its main queue and its held-table queues have passed the
+//! migration's end at the direction's source. At the origin, that end is the end of the approval. At a relay,
+//! it is the end of the relay's binlog at some moment after the relay has applied the migration.
 
 use std::time::Duration;
 
@@ -69,7 +69,8 @@ impl NodeMigrations {
         })
     }
 
-    /// `is_concerned`: the direction has tables that the statements change. `earlier` has the directions into its source.
+    /// `is_concerned` says whether the statements change any of the direction's tables. `earlier` has the
+    /// directions into its source.
     async fn target(
         &self,
         migration: &FollowedMigration<'_>,
@@ -168,7 +169,8 @@ impl NodeMigrations {
         }
     }
 
-    /// The relay has applied all that the approval covers so far.
+    /// Returns the migration's end in the relay's binlog. The relay must have applied everything that the
+    /// approval covers so far.
     async fn end_at_relay(&self, approval: &Approval, relay: &str) -> Result<Scn, CommandError> {
         let key = (approval.id.clone(), relay.to_owned());
         if let Some(end) = self.relayed.update(|relayed| relayed.get(&key).copied()) {

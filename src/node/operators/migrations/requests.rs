@@ -1,4 +1,5 @@
-//! What the node that serves an instance is asked about migrations and held tables.
+//! The requests about migrations and held tables that are sent to the node that serves an instance, and their
+//! handlers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +31,7 @@ use crate::node::rpc::RequestKind;
 use crate::node::runtime::Runtime;
 use crate::node::wall_clock::WallClock;
 
-/// Whoever gets no answer asks again.
+/// A timeout is harmless, because the requesting node retries.
 const CAPTURED_WITHIN: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -49,16 +50,16 @@ pub enum MigrationRequest {
     Captured(Option<Scn>),
     /// The statements that this approval covers.
     Approved(Approval),
-    /// To a source: the statements that a side line of the direction has yet to run.
+    /// Asks a source for the statements that a held-table queue of the direction has yet to run.
     Waiting(DirectionName, LinePlace),
-    /// To a target: how far the direction has come.
+    /// Asks a target how far the direction has come.
     Place(DirectionName),
-    /// To a target: which statements of this origin, in this range of SCNs, the direction has finished with.
-    /// The list has those on stored objects.
+    /// Asks a target which statements of this origin, in this range of SCNs, the direction has run or
+    /// skipped. The list has the statements on stored objects.
     Settled(DirectionName, InstanceId, (Scn, Scn), Vec<Scn>),
-    /// To a target: whether the direction has skipped a gap since this time that began before this SCN.
+    /// Asks a target whether the direction has skipped a gap since this time that began before this SCN.
     SkippedGap(DirectionName, Micros, Scn),
-    /// To a target: passes these statements in the side line with this id.
+    /// Tells a target to run these statements in the held-table queue with this id.
     Pass(DirectionName, u64, Vec<Scn>),
 }
 
@@ -69,7 +70,7 @@ pub enum MigrationAnswer {
     Captured(Scn),
     Statements(IssuedStatements),
     Place(DirectionReport),
-    /// The SCN of each at its origin, and whether it was skipped.
+    /// The SCN of each statement at its origin, and whether it was skipped.
     Settled(Vec<(Scn, bool)>),
     SkippedGap(bool),
     Done,
@@ -79,7 +80,7 @@ pub enum MigrationAnswer {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct DirectionReport {
     pub place: DirectionPlace,
-    /// One for each of the lines of `place`.
+    /// One entry for each held-table queue in `place`.
     pub held: Vec<HeldStatus>,
     pub is_paused: bool,
     pub reason: Option<String>,

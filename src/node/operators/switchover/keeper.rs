@@ -1,4 +1,5 @@
-//! While this node serves an instance, it maintains the instance's fence and drives the switchover to it.
+//! The background task of a serving node for switchovers. It maintains the instance's fence, which keeps it
+//! read-only for applications, and drives any switchover to the instance step by step.
 
 use std::time::Duration;
 
@@ -22,11 +23,12 @@ use crate::node::serving::switchover::{SwitchoverSlot, WritesReport};
 const MAINTAIN_EVERY: Duration = Duration::from_millis(200);
 const MAINTAIN_AGAIN_AFTER: Duration = Duration::from_millis(500);
 const RETRY_AFTER: Duration = Duration::from_millis(100);
-/// For an old site that may be dead for days.
+/// This is longer than other retries, because the old site may be down for days.
 const FENCE_AGAIN_AFTER: Duration = Duration::from_secs(1);
 const READ_ONLY_LOOK_EVERY: Duration = Duration::from_secs(3);
 
-/// For as long as the configuration runs. An instance that has no fence and no running switchover is asked only once.
+/// Runs for as long as the configuration is in use. An instance that has no fence and no running switchover
+/// is queried only once.
 pub async fn keep(router: &InstanceRouter, audit: &AuditLog, runtime: &Runtime, post: &Post) {
     let Some(slot) = runtime.switchovers.get(&post.instance) else { return };
     let start = move |role: Role| {
@@ -75,7 +77,8 @@ async fn maintain(slot: &SwitchoverSlot, post: &Post) {
     }
 }
 
-/// The node that served the instance before may have fenced it after this one looked.
+/// Returns when a direction finds the instance read-only or busy. The previous serving node may have fenced
+/// it after this node checked.
 async fn meets_read_only(post: &Post) {
     loop {
         sleep(READ_ONLY_LOOK_EVERY).await;

@@ -1,4 +1,5 @@
-//! Which channels a switchover moves, and the wait until the new instance has everything.
+//! Finds the channels that a switchover moves, and proves that the new instance has applied every change of
+//! the other instances.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

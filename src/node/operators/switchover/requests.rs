@@ -1,4 +1,4 @@
-//! What the node that serves an instance does for a switchover, wherever that is driven.
+//! The requests of a switchover to the nodes that serve its old and new instance, and their handlers.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ use crate::node::wall_clock::WallClock;
 pub const REPLY_WITHIN: Duration = Duration::from_secs(5);
 /// How long one request waits for open transactions.
 const DRAIN_FOR: Duration = Duration::from_secs(2);
-/// Tables that a message names.
+/// The maximum number of tables that a message names.
 const NAMED_MAX: usize = 5;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -118,7 +118,7 @@ fn received(direction: &RunningDirection) -> UnprovenSource {
         instance: direction.from.clone(),
         channel: direction.channel.clone(),
         scn: status.lowest_watermark(),
-        // The time is that of the main line, which held tables lag behind.
+        // The time is that of the main queue, so it does not apply while tables are held.
         time_ms: (status.passed_time > Micros::ZERO && status.held.is_empty())
             .then_some(status.passed_time.0 / 1_000),
     }
@@ -165,7 +165,7 @@ pub async fn ask(
     })
 }
 
-/// Has the order carried out, or says why it was not.
+/// Has the serving node carry out the order, and turns a refusal into an error.
 pub async fn order(
     router: &InstanceRouter,
     instance: &str,

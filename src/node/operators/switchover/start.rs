@@ -1,4 +1,5 @@
-//! Starts a switchover, unless it is certain to fail or would close more than the operator expects.
+//! Starts a switchover, unless it is certain to fail or would make more tables read-only than the operator
+//! expects.
 
 use std::time::Duration;
 
@@ -115,7 +116,7 @@ async fn survey(
     Ok(SurveyedEnd { writes: order(router, instance, SwitchoverOrder::Maintain).await?.writes, fitness })
 }
 
-/// The new instance needs the same as the old one, or there would be no way back.
+/// Both instances must pass this check, or it would be impossible to switch back.
 fn refuse_unfit(instance: &str, fitness: &SwitchoverFitness) -> Result<(), CommandError> {
     if fitness.is_clustered {
         return Err(refused(format!(
