@@ -1,5 +1,5 @@
-//! One batch at the target: asks the apply engine for the next step, has it carried out, and tells
-//! the engine what came back.
+//! Runs one batch at the target. It asks the state machine `Apply` for the next step, runs the step on the
+//! session, and passes the outcome back.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,11 +19,12 @@ use crate::sink::progress::ShardProgress;
 use crate::sink::rekey::{RekeyedBatch, Rekeyer};
 use crate::trace::direction::BatchTrace;
 
-/// A ledger that is awaited for as long as it gets on stands still once nothing was read for so long. What holds it up
-/// may then wait for the rows that the batch holds.
+/// A large transaction stops waiting for the ledger once capture has read nothing for this long. Whatever
+/// blocks capture may be waiting for the rows that the batch has locked.
 const STILL_AFTER: Duration = Duration::from_secs(10);
 
-/// How long a batch that does not fit waits for the target's capture to read a statement that may explain it.
+/// How long a refused batch waits for the target's capture to read a DDL statement that may explain the
+/// error.
 const EXPLAINED_WITHIN: Duration = Duration::from_secs(2);
 
 /// How a batch ended.
@@ -33,14 +34,15 @@ pub enum BatchEnd {
     /// Run the same units again, after a backoff.
     Retry(RetryCause),
     Stop(Stop),
-    /// A large transaction goes on: the target transaction is open, and `Apply` waits for the next
-    /// part.
+    /// The transaction at the target is still open, and `Apply` waits for the next part of the large
+    /// transaction.
     NeedPart,
 }
 
 impl BatchEnd {
-    /// What comes of these units if they are a chunk, and it is not tried again. One that cannot be written is given back,
-    /// as changes of its keys wait behind it.
+    /// The result for a chunk of a copy. Returns `None` if the units are no chunk, or are handled like any
+    /// other batch. A chunk that cannot be written is given back, because later changes of its keys wait for
+    /// it.
     pub fn of_chunk(&self, units: &[Unit]) -> Option<Result<Report, String>> {
         units.first()?.chunk()?;
         match self {
@@ -58,14 +60,14 @@ impl BatchEnd {
     }
 }
 
-/// What the steps need of the shard.
+/// What a shard's batches need in order to run.
 pub struct BatchContext {
-    /// Of the target; an empty one for one-way channels.
+    /// The target's ledger. It is empty for a one-way channel.
     pub ledger: Arc<SharedLedger>,
-    /// The target's server, as the recovery met it.
+    /// The id of the target's server, as the recovery found it.
     pub server_id: u32,
     pub fence_timeout: Duration,
-    /// None: rows are applied under the names and keys that they come with.
+    /// If this is `None`, rows are applied under the table names and keys that they arrive with.
     pub rekeyer: Option<Arc<Rekeyer>>,
     pub cascades: LineCascades,
     pub progress: ShardProgress,
@@ -73,8 +75,9 @@ pub struct BatchContext {
     pub trace: BatchTrace,
 }
 
-/// Starts the batch, or goes on with its next `part`, until it ends or wants another part. The ledger is awaited for
-/// `patience`, or for as long as it took to lock the rows: that would have to be done again.
+/// Starts the batch, or continues with its next `part`, and runs until it ends or needs another part. It
+/// waits for the ledger for `patience`, or for as long as locking the rows took, because a retry would repeat
+/// that.
 pub async fn run(
     context: &BatchContext,
     session: &mut dyn Session,
@@ -137,7 +140,7 @@ pub async fn run(
     }
 }
 
-/// `rekeyed` stands for the units of the batch, or for the part.
+/// `rekeyed` replaces the units of the batch, or the part.
 fn first_step(apply: &mut Apply, part: Option<Unit>, rekeyed: Option<Vec<Unit>>) -> Step {
     if let Some(part) = part {
         return apply.part(rekeyed.and_then(|mut units| units.pop()).unwrap_or(part));
@@ -169,9 +172,9 @@ async fn await_ledger(
     };
     match passed {
         true => Outcome::Ok,
-        // The instance is another server now: its ledger will never pass our position.
+        // Another server is the primary now, so the ledger will never pass this position.
         false if ledger.server_id() != server_id => Outcome::ConnectionLost,
-        // Nor before a person has seen to its capture: the recovery says why.
+        // Capture is stopped until an operator acts. The recovery reports why.
         false if ledger.is_at_standstill() => Outcome::ConnectionLost,
         false => Outcome::FenceTimedOut,
     }

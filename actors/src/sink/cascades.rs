@@ -1,4 +1,5 @@
-//! What the shards of one life of a line share to carry out [cascades](weft_core::cascade).
+//! The foreign keys and the mass-delete guard that shards share in order to carry out
+//! [cascades](weft_core::cascade). They last until the direction's next recovery.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,13 +16,14 @@ use weft_core::stop::{Stop, StopCode, StopKind};
 use crate::board::Board;
 use crate::ports::holding::HoldingTarget;
 
-/// Rows are counted in another session. That may wait behind an `ALTER TABLE` which waits for the shard's transaction.
+/// The timeout for counting a table's rows. The count runs in another session, which may be blocked by an
+/// `ALTER TABLE` that waits for the shard's transaction.
 const COUNT_MAX: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Default)]
 pub struct LineCascades {
     pub graph: Arc<CascadeGraph>,
-    /// None: the channel has no mass-delete guard.
+    /// `None` if the channel has no mass-delete guard.
     pub guard: Option<CascadeGuard>,
 }
 
@@ -32,12 +34,12 @@ pub struct CascadeGuard {
 }
 
 impl LineCascades {
-    /// The engine, ready to cascade.
+    /// Enables cascades in the state machine of a batch.
     pub fn given_to(&self, apply: Apply) -> Apply {
         apply.cascading(&self.graph, self.guard.is_some())
     }
 
-    /// Answers whether a cascade may delete so many rows.
+    /// Asks the mass-delete guard whether a cascade may delete this many rows.
     pub async fn admit(&self, loss: CascadeLoss) -> Outcome {
         let Some(CascadeGuard { fuse, target }) = &self.guard else { return Outcome::Ok };
         let Some(losses) = fuse.update(|fuse| fuse.admit(&loss)) else { return Outcome::Ok };

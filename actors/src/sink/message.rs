@@ -1,4 +1,4 @@
-//! What may be said to a shard, and by whom.
+//! The messages that a shard actor receives from its direction, its tasks and its timers.
 
 use weft_core::delivery::Unit;
 
@@ -10,21 +10,21 @@ use weft_core::sink::step::Outcome;
 
 /// Messages to a shard.
 pub enum ShardMessage {
-    /// From the direction: apply these units, after all that were given before. Carries its share of
-    /// the direction's byte budget, returned with [`super::shard::FromShard::Applied`].
+    /// From the direction: apply these units after all earlier ones. They use part of the direction's byte
+    /// budget until [`super::shard::FromShard::Applied`] returns it.
     Work(Vec<Unit>),
-    /// From the shard's own task: the session is open, or why not.
+    /// From the shard's task: the new session, or the error from opening it.
     Session(Result<Box<dyn Session>, TargetError>),
-    /// From the shard's own task: the batch under way ended. Brings the session back.
+    /// From the shard's task: the running batch has ended, and returns the session.
     Ended { session: Box<dyn Session>, apply: Box<Apply>, end: BatchEnd },
-    /// From the shard's own timer: the backoff is over.
+    /// From the shard's timer: the backoff is over.
     Again,
-    /// From the shard's own timer: look whether the batch that was deferred has grown.
+    /// From the shard's timer: check whether the deferred batch has grown.
     Gathered,
-    /// From the shard's own timer: look after a session that does nothing.
+    /// From the shard's timer: check the idle session.
     Look,
-    /// From the shard's own task: what the look saw. Brings the session back.
+    /// From the shard's task: the result of that check, with the session.
     Looked(Box<dyn Session>, Outcome),
-    /// From the shard's own task, whichever: it panicked. The actor ends, and with it the session.
+    /// From any task of the shard: the task has panicked. The actor ends, and its session with it.
     Broken(Panicked),
 }

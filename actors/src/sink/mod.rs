@@ -1,9 +1,13 @@
-//! The sink stage: a shard takes units from its direction, gathers what is queued into one target
-//! transaction, and reports what was committed.
+//! The actors of the applier. Each shard receives units from its direction, applies them to the target in
+//! batches of one transaction each, and reports what was committed.
 //!
-//! [`shard`] is the actor, [`batch`] carries out the steps that `weft_core::sink::apply` decides, [`progress`] is where
-//! its direction sees how it gets on. [`rekey`] prepares batches for tables that the target has renamed or altered.
-//! [`cascades`] has the foreign keys that the shards carry out, and asks the mass-delete guard for them.
+//! | Module | Contents |
+//! |---|---|
+//! | [`shard`] | The actor. |
+//! | [`batch`] | Runs the steps that `weft_core::sink::apply` decides. |
+//! | [`progress`] | Lets the direction see what a shard is doing. |
+//! | [`rekey`] | Prepares batches for tables that the target has renamed or altered. |
+//! | [`cascades`] | The foreign keys whose cascades the shards carry out, and the mass-delete guard for them. |
 
 pub mod batch;
 pub mod cascades;

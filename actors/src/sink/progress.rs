@@ -1,4 +1,5 @@
-//! What a shard is at, for its direction to look at: a shard that waits for its target says nothing by itself.
+//! Shared state through which a direction sees what a shard is doing. A shard that is waiting for its target
+//! sends no messages.
 
 use tokio::time::Instant;
 use weft_core::delivery::Unit;
@@ -14,14 +15,14 @@ pub struct ShardProgress(Board<At>);
 
 #[derive(Debug, Clone, Default)]
 struct At {
-    /// When the changes in hand were taken; None: there are none.
+    /// When the shard took its current changes, or `None` if it has none.
     since: Option<Instant>,
     doing: Option<(Doing, Instant)>,
     retried: Option<RetryCause>,
     broke_at: Option<Broken>,
 }
 
-/// The changes that a shard broke an invariant with.
+/// The changes that a shard was working on when it panicked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Broken {
     pub first: Scn,
@@ -36,12 +37,12 @@ impl ShardProgress {
         self.0.update(|at| *at = At { since: Some(now), doing, ..At::default() });
     }
 
-    /// Changes are taken in hand.
+    /// The shard has taken new changes.
     pub fn takes(&self) {
         self.0.update(|at| *at = At { since: Some(Instant::now()), ..At::default() });
     }
 
-    /// They are in the target, or written as a part of what is to be committed; the session is open.
+    /// The session is open, and the changes are committed or written as a part of a large transaction.
     pub fn done(&self) {
         self.0.update(|at| *at = At::default());
     }
@@ -51,12 +52,12 @@ impl ShardProgress {
         self.0.update(|at| at.doing = doing);
     }
 
-    /// Something of what was done is to be done again.
+    /// The batch, or one of its steps, is being retried.
     pub fn retried(&self, cause: RetryCause) {
         self.0.update(|at| at.retried = Some(cause));
     }
 
-    /// If the shard dies now, it is for these.
+    /// Notes the units to blame if the shard panics now.
     pub fn risks(&self, units: &[Unit]) {
         let broken = units
             .first()
@@ -65,7 +66,7 @@ impl ShardProgress {
         self.0.update(|at| at.broke_at = broken);
     }
 
-    /// That went well.
+    /// Clears what [`ShardProgress::risks`] has noted.
     pub fn survived(&self) {
         self.0.update(|at| at.broke_at = None);
     }
@@ -74,7 +75,7 @@ impl ShardProgress {
         self.0.get().broke_at
     }
 
-    /// None: nothing is in hand.
+    /// Returns `None` if the shard is idle.
     pub fn in_hand(&self) -> Option<InHand> {
         let at = self.0.get();
         Some(InHand {

@@ -1,7 +1,8 @@
-//! Finds out what a batch needs in order to [follow its tables](weft_core::sink::rekey) to their present names and keys.
+//! Fetches what a batch needs in order to [follow its tables](weft_core::sink::rekey) to their present names
+//! and primary keys.
 //!
-//! What was found out is shared by the shards of one line. It holds until the target's schema history grows, or until the line
-//! passes a statement of its source.
+//! The results are cached for all shards that apply one queue of changes. They stay valid until the target's
+//! schema history grows, or until the queue passes a DDL statement of its source.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use crate::board::Board;
 use crate::ports::EventBuffer;
 use crate::ports::holding::{HoldingTarget, SourceTables};
 
-/// For one line of a two-way channel that replicates DDL.
+/// Prepares the batches of one queue, in a two-way channel that replicates DDL.
 pub struct Rekeyer {
     pub direction: DirectionName,
     pub tables: TableFilter,
@@ -30,7 +31,7 @@ pub struct Rekeyer {
     pub may_keep_key: bool,
     pub target: Arc<dyn HoldingTarget>,
     pub source: Arc<dyn SourceTables>,
-    /// These two are the target's.
+    /// The target's schema history and ledger.
     pub history: Arc<dyn EventBuffer>,
     pub ledger: Arc<SharedLedger>,
     pub known: Board<Option<Arc<KnownRekeys>>>,
@@ -38,11 +39,11 @@ pub struct Rekeyer {
 
 pub struct KnownRekeys {
     changes: KeyChanges,
-    /// By the source's names. None: the table's rows are applied as they come.
+    /// By the source's table names. `None` means that the table's rows are applied unchanged.
     tables: Board<BTreeMap<TableName, Option<Arc<TableRekey>>>>,
 }
 
-/// What was made of the units of one batch.
+/// The units of one batch, before and after rekeying.
 pub struct RekeyedBatch<'a> {
     rekeyer: &'a Rekeyer,
     known: Arc<KnownRekeys>,
@@ -62,7 +63,8 @@ impl RekeyedBatch<'_> {
 }
 
 impl Rekeyer {
-    /// The line has passed a statement, after which its rows may have other names.
+    /// Clears the cache after the queue has passed a DDL statement, because later rows may have other table
+    /// names.
     pub fn forget(&self) {
         self.known.set(None);
     }
@@ -186,7 +188,7 @@ fn concerned(changes: &KeyChanges, units: &[Unit]) -> Vec<(TableName, Scn)> {
         .collect()
 }
 
-/// None for a chunk of a copy, whose rows have the present names.
+/// The unit's tables. This is empty for a chunk of a copy, whose rows have the present names.
 fn tables_of(unit: &Unit) -> impl Iterator<Item = &TableName> {
     unit.delivery.tables.iter().filter(|_| unit.delivery.is_logged()).map(|table| &table.name)
 }

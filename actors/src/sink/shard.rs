@@ -1,9 +1,8 @@
-//! The shard actor: owns one session at the target and applies batch after batch.
+//! The shard actor, which owns one session at the target and applies one batch after another.
 //!
-//! A batch runs in a task of its own, so that the shard always hears its direction, and works out the next one
-//! meanwhile. Whatever goes
-//! wrong beyond a retry ends the shard's work: it reports why, and the direction recovers from the
-//! marks. A shard that reported is never used again.
+//! Each batch runs in its own task, so that the shard can receive more units and prepare the next batch
+//! meanwhile. After any error that a retry cannot fix, the shard reports the cause and is never used again.
+//! The direction then recovers from the marks.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -32,10 +31,10 @@ use crate::task;
 
 /// The pause between two tries of a batch.
 const RETRY: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_secs(1));
-/// Longest wait for the ledger with rows locked, where shorter ones were in vain.
+/// The longest wait for the ledger with rows locked, after shorter waits have timed out.
 const PATIENCE_MAX: Duration = Duration::from_secs(10);
-/// How often a session that does nothing is looked after. A target that was replaced or lost its last
-/// commits is to be mended though the source writes nothing.
+/// How often an idle session is checked. This notices a target that was replaced or has lost its last
+/// commits, even while the source writes nothing.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
 /// What a shard tells its direction.
@@ -46,13 +45,14 @@ pub enum FromShard {
     /// These parts of a large transaction are written, but not committed: their bytes may be freed.
     /// The last part is reported as applied.
     Written { shard: u16, units: Arc<Vec<Unit>> },
-    /// This chunk of a copy is committed; or why nothing of it is. Changes go on either way.
+    /// This chunk of a copy was committed, or failed entirely with this error. Replication continues in both
+    /// cases.
     Chunk { shard: u16, unit: Unit, result: Result<Report, String> },
-    /// The shard cannot go on. `tables`: those of the change that it stops at.
+    /// The shard cannot continue. `tables` are those of the change at which it stopped.
     Stopped { shard: u16, stop: Stop, tables: Vec<TableName> },
 }
 
-/// What a shard is made with.
+/// The arguments of a shard actor.
 pub struct ShardArgs {
     pub shard: u16,
     pub epoch: Epoch,
@@ -61,14 +61,14 @@ pub struct ShardArgs {
     pub apply: ApplyConfig,
     pub stale: Board<StaleTables>,
     pub batch_rows_max: usize,
-    /// How far the direction is, as it moves.
+    /// The direction's current watermark and GTIDs.
     pub applied: watch::Receiver<AllApplied>,
-    /// What this shard's mark said at recovery.
+    /// The applied ranges that this shard's mark had at the recovery.
     pub runs: ShardRuns,
-    /// A shard died for a change that is not known: units are applied one at a time until it is.
+    /// A shard has panicked on an unknown change, so units are applied one at a time to find it.
     pub finds_broken: bool,
     pub clock: Arc<dyn Clock>,
-    /// Carries what the shard says to its direction.
+    /// Sends the shard's reports to its direction.
     pub report: Arc<dyn Fn(FromShard) + Send + Sync>,
 }
 
@@ -78,20 +78,20 @@ pub struct ShardState {
     args: ShardArgs,
     queue: Queue,
     batcher: Batcher,
-    /// The batch behind the one under way.
+    /// The next batch, prepared while the current one runs.
     ahead: Option<Batch>,
     runs: ShardRuns,
-    /// The next batch is deferred, since then.
+    /// Set while the next batch is deferred, with the time when that began.
     deferral: Option<(Deferral, Instant)>,
     work: Work,
     tries: u32,
-    /// Retries in a row because a row was taken or went meanwhile.
+    /// The number of consecutive retries because another session inserted or deleted a row.
     races: u32,
-    /// Retries in a row because the ledger was not as far.
+    /// The number of retries of this batch because the ledger was behind.
     late_ledgers: u32,
-    /// So many units are applied one at a time, to find the one that does not fit.
+    /// This many units are applied one at a time, to find the one that the target refuses.
     one_by_one: usize,
-    /// The next batch was contested, and has waited for what comes behind it.
+    /// The next batch would have evicted a row, and has already waited for later changes.
     has_gathered: bool,
     /// Parts of the open transaction were written and dropped.
     in_parts: bool,
@@ -103,7 +103,7 @@ enum Work {
     /// The session is being opened.
     Opening,
     Idle(Box<dyn Session>),
-    /// The idle session is looked after.
+    /// The idle session is being checked.
     Looking,
     /// A batch runs in its own task.
     Running {
@@ -114,14 +114,14 @@ enum Work {
         session: Box<dyn Session>,
         apply: Box<Apply>,
     },
-    /// The next batch is contested and waits for what comes behind it.
+    /// The next batch would evict a row, and waits for later changes first.
     Gathering(Box<dyn Session>),
     /// Waiting to try the batch again.
     BackingOff {
         session: Box<dyn Session>,
         units: Arc<Vec<Unit>>,
     },
-    /// Reported why; nothing more is done.
+    /// The shard has reported its stop, and does nothing more.
     Stopped,
 }
 
@@ -135,11 +135,11 @@ impl Actor for Shard {
         myself: ActorRef<ShardMessage>,
         args: ShardArgs,
     ) -> Result<ShardState, ActorProcessingErr> {
-        // Ends with the actor.
+        // The timer ends with the actor.
         drop(myself.send_interval(LOOK_EVERY, || ShardMessage::Look));
         open_session(&myself, &args);
         let runs = args.runs.clone();
-        // The batch that it died for, and the one that was worked out meanwhile.
+        // This covers the batch that caused the panic, and the one that was being prepared.
         let one_by_one = if args.finds_broken { 2 * args.batch_rows_max } else { 0 };
         Ok(ShardState {
             batcher: Batcher::new(args.apply.clone()),
@@ -240,8 +240,8 @@ impl ShardState {
         Duration::from_micros(committed.map_or(0, |time| self.args.clock.now().since(time)))
     }
 
-    /// Whether a batch that would evict a row may wait for what comes behind it: there is room for more, and nobody
-    /// sees that it comes a little later.
+    /// Whether a batch that would evict a row may wait for later changes. It must have room for more rows,
+    /// and lag so much that the extra delay goes unnoticed.
     fn may_gather(&self, units: &[Unit]) -> bool {
         let rows: usize = units.iter().map(|unit| unit.rows.len()).sum();
         let has_room = self.one_by_one == 0 && rows < self.args.batch_rows_max;
@@ -258,7 +258,7 @@ impl ShardState {
     }
 
     fn next_batch(&mut self) -> Batch {
-        // One row at most is one unit: whatever does not fit is then known by its SCN.
+        // A limit of one row yields a single unit, so a refused change can be identified by its SCN.
         let rows_max = if self.one_by_one > 0 { 1 } else { self.queue.batch_rows(self.args.batch_rows_max) };
         let (units, progress) = (self.queue.take(rows_max), &self.args.context.progress);
         progress.risks(&units);
@@ -267,7 +267,7 @@ impl ShardState {
         batch
     }
 
-    /// Works out the next batch while the target is busy with this one.
+    /// Prepares the next batch while the target is busy with the current one.
     fn look_ahead(&mut self) {
         let is_busy = matches!(self.work, Work::Running { .. }) && self.one_by_one == 0;
         if is_busy && self.ahead.is_none() && self.queue.has_whole_batch(self.args.batch_rows_max) {
@@ -307,8 +307,8 @@ impl ShardState {
         });
     }
 
-    /// How long the batch may wait for the ledger. One that waited in vain gets more time: a target that is always
-    /// written faster than it is read in the usual time would never let it in.
+    /// How long the batch may wait for the ledger. The time grows after each timeout, or a batch could never
+    /// be applied to a target whose capture always lags by more than the usual limit.
     fn patience(&self) -> Duration {
         Backoff::new(self.args.context.fence_timeout, PATIENCE_MAX).after(self.late_ledgers)
     }
@@ -383,7 +383,7 @@ impl ShardState {
         result: Result<Report, String>,
     ) {
         self.opened(Ok(session));
-        // What an operator sets or grants for it holds only for new sessions.
+        // A setting or privilege that an operator changes to fix the error takes effect only in new sessions.
         if result.is_err() {
             self.work = Work::Opening;
             open_session(myself, &self.args);
@@ -391,7 +391,7 @@ impl ShardState {
         (self.args.report)(FromShard::Chunk { shard: self.args.shard, unit, result });
     }
 
-    /// Takes the batch apart, and the one behind it.
+    /// Returns the units of this batch and of the prepared one to the queue.
     fn put_back(&mut self, units: Arc<Vec<Unit>>) {
         let ahead = self.ahead.take();
         ahead.into_iter().for_each(|batch| self.queue.put_back(batch.into_units()));
@@ -437,8 +437,8 @@ impl ShardState {
         }
     }
 
-    /// One of the shard's tasks panicked, and the session went with it. Says why the actor ends: whether something was
-    /// committed only the marks know.
+    /// Handles a panic in one of the shard's tasks, which has dropped the session. Returns the reason why the
+    /// actor ends. Only the marks show whether the batch was committed.
     fn broke(&mut self, panicked: Panicked) -> String {
         if let Work::Running { units } = &self.work {
             self.args.context.progress.risks(units);
@@ -446,7 +446,7 @@ impl ShardState {
         panicked.to_string()
     }
 
-    /// Drops the session, and with it the target transaction, and says why.
+    /// Drops the session, which rolls back its transaction, and reports the stop.
     fn stop(&mut self, stop: Stop) {
         self.work = Work::Stopped;
         (self.args.report)(FromShard::Stopped { shard: self.args.shard, stop, tables: Vec::new() });
@@ -460,7 +460,7 @@ fn open_session(myself: &ActorRef<ShardMessage>, args: &ShardArgs) {
     beside(myself, async move { ShardMessage::Session(target.session(shard, epoch).await) });
 }
 
-/// Does work beside the shard that ends with a message to it.
+/// Runs work in a separate task, and sends its result to the shard as a message.
 fn beside(shard: &ActorRef<ShardMessage>, work: impl Future<Output = ShardMessage> + Send + 'static) {
     let shard = shard.clone();
     task::spawn(async move {

@@ -1,3 +1,5 @@
+//! Tests of the shard actor against a mock target that deadlocks or refuses some rows.
+
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
@@ -103,7 +105,8 @@ fn unit(n: u64) -> Unit {
     Unit::new(one_row(n), 0..1, scn(n), n)
 }
 
-/// A shard of the target, and what it says. Its clock stands at `now`.
+/// Starts a shard for the target, and returns it with a receiver for its reports. Its clock is fixed at
+/// `now`.
 async fn start(
     target: &Awkward,
     batch_rows_max: usize,

@@ -1,7 +1,10 @@
-//! Versions for rows that the target writes again, as it has kept values in them which the source's change knew nothing of.
+//! Assigns versions to [compensating writes](super::compensation), and recognizes such writes in incoming
+//! changes.
 //!
-//! Such an answer has the least version above the change. With the time of its commit it would beat what the source has written
-//! to the row since, and is still under way. It is no application's write: no rule may prefer it, and no sum counts it.
+//! The target makes a compensating write when it has preserved values in columns that the source's change did
+//! not have. The write gets the smallest version above that change. With its own commit time, it would beat
+//! later changes of the source that are still in transit. It is not an application's write, so no conflict
+//! rule may prefer it and no sum counts it.
 
 use std::collections::BTreeMap;
 
@@ -16,12 +19,12 @@ use crate::mark::Named;
 use crate::transaction::{RowKind, RowStamp, Rows};
 use crate::version::Version;
 
-/// Those of one transaction at the target.
+/// The versions of the compensating writes in one transaction at the target.
 #[derive(Debug, Default)]
 pub struct AnswerVersions(KeyMap<Version>);
 
 impl AnswerVersions {
-    /// What a mark says of the answers to these changes.
+    /// Assigns versions to the compensating writes for these changes, and returns the entries for their mark.
     pub fn answer(
         &mut self,
         changes: impl Iterator<Item = (KeyHash, Version)> + Clone,
@@ -32,7 +35,8 @@ impl AnswerVersions {
         [by_version(answers.into_iter()), as_answered(changes, target)].concat()
     }
 
-    /// What a later part of a large transaction does to a row belongs to its answer, which would else bring back a deleted row.
+    /// Gives later parts of a large transaction the version of a row's compensating write. Otherwise that
+    /// write would bring back a row that a later part deletes.
     pub fn go_on(&self, named: &mut Vec<Named>) {
         if !self.0.is_empty() {
             let keys = named.iter().flat_map(|named| &named.keys);
@@ -41,7 +45,8 @@ impl AnswerVersions {
     }
 }
 
-/// Tells whether one of these rows is an answer. Only a frame from the row's origin [says so](crate::stamp).
+/// Returns a test for whether one of these rows is a compensating write. Only a frame from the row's origin
+/// [has that information](crate::stamp).
 pub(crate) fn answers_among(rows: &Rows) -> impl Fn(&RowStamp) -> bool {
     let is_silent = rows.also_silent();
     move |row| {
@@ -52,15 +57,18 @@ pub(crate) fn answers_among(rows: &Rows) -> impl Fn(&RowStamp) -> bool {
     }
 }
 
-/// What a mark names so that the ledger knows these changes to be answered.
+/// The entries of a mark that tell the ledger that the instance `by` has compensated for these changes.
 pub(super) fn as_answered(changes: impl Iterator<Item = (KeyHash, Version)>, by: InstanceId) -> Vec<Named> {
     let mut named = by_version(changes.map(|(key, version)| (answered(key, by), version)));
     named.extend(named.last().map(|last| Named { version: last.version, keys: vec![LAST_ANSWERED] }));
     named
 }
 
-/// Whether the change that lost is an answer that came by way of another site, so that no write is lost with it. Where the frame
-/// does not [say so](Rows::answered), as its transaction was cut there, it is known by changing only what the target's table lacks.
+/// Whether the losing change is a compensating write that another site has relayed, so that no application's
+/// write is lost.
+///
+/// The frame does not [identify it](Rows::answered) if the relay has cut its transaction. It is then
+/// recognized by changing only columns that the target's table lacks.
 pub fn is_relayed_answer(record: &ConflictRecord, target: &TableVersion) -> bool {
     if record.verdict != Verdict::LocalWon || !may_answer(Some(record.incoming_version), record.base) {
         return false;
@@ -73,7 +81,8 @@ pub fn is_relayed_answer(record: &ConflictRecord, target: &TableVersion) -> bool
     changed.peek().is_some() && changed.all(|(column, _)| target.column(&column.name).is_none())
 }
 
-/// A [merged](super::merge) row has taken the target's only version before the source's next change: its answer shares that.
+/// A [merged](super::merge) row already has the target's only version before the source's next change, so its
+/// compensating write shares that version.
 fn answer_to(change: Version, target: InstanceId) -> Version {
     if change.origin == target { change } else { change.least_above(target) }
 }

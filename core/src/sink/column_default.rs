@@ -1,4 +1,7 @@
-//! Whether a value is the default [that its column was added with](crate::ddl::added), and so need not travel.
+//! Tests whether a value equals the default [with which its column was added](crate::ddl::added).
+//!
+//! Every site gives existing rows that value when it adds the column, so the value does not have to be
+//! replicated.
 
 use super::printed;
 use crate::binlog::value::Value;
@@ -9,9 +12,9 @@ use crate::ddl::added::{bits, digits, unquoted};
 /// [`Column::default`], as far as it is certain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ColumnDefault {
-    /// Or there is none.
+    /// The default is NULL, or the column has none.
     Null,
-    /// Without its quotes.
+    /// A constant, without its quotes.
     Constant(String),
     Unknown,
 }
@@ -21,7 +24,7 @@ impl ColumnDefault {
         let is_bit = column.column_type.as_deref().is_some_and(|kind| kind.starts_with("bit"));
         let constant = match column.default.as_deref() {
             None | Some("NULL") => return ColumnDefault::Null,
-            // Servers print `?` for what utf8mb3 lacks.
+            // Servers print `?` for characters that utf8mb3 lacks.
             Some(default)
                 if default.starts_with('(') || default.contains(['?', char::REPLACEMENT_CHARACTER]) =>
             {
@@ -34,7 +37,7 @@ impl ColumnDefault {
         constant.map_or(ColumnDefault::Unknown, ColumnDefault::Constant)
     }
 
-    /// Whether a value of the column is certainly this one.
+    /// Whether a value of the column certainly equals this default.
     pub fn is(&self, value: &Value<'_>, column: &Column) -> bool {
         let ColumnDefault::Constant(constant) = self else {
             return *self == ColumnDefault::Null && *value == Value::Null;
@@ -44,7 +47,7 @@ impl ColumnDefault {
             Value::Int(_) | Value::UInt(_) | Value::Decimal { .. } | Value::Float(_) | Value::Double(_) => {
                 self.is_number(&printed)
             }
-            // A statement may leave the time of day out, or the fraction.
+            // A statement may leave out the time of day or the fraction.
             Value::Time { .. } | Value::DateTime { .. } | Value::Timestamp { .. } => {
                 let rest = printed.strip_prefix(constant.as_str());
                 rest.is_some_and(|rest| {
@@ -53,7 +56,7 @@ impl ColumnDefault {
             }
             Value::Bytes(bytes) => match column.text_collation() {
                 Some(collation) => charset::text(collation, bytes).as_ref() == Some(constant),
-                // As MySQL prints bytes.
+                // MySQL prints a binary default in hexadecimal.
                 None if column.default.as_ref() == Some(constant) => printed::hex(bytes) == *constant,
                 None => *bytes == constant.as_bytes(),
             },
@@ -61,7 +64,7 @@ impl ColumnDefault {
         }
     }
 
-    /// Whether it is this decimal number, with whatever zeros around it.
+    /// Whether the default is this decimal number, ignoring leading and trailing zeros.
     pub fn is_number(&self, number: &str) -> bool {
         matches!(self, ColumnDefault::Constant(constant) if digits(number).is_some() && digits(number) == digits(constant))
     }

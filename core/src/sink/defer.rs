@@ -1,43 +1,44 @@
-//! Whether a batch that would write little to much waits for more.
+//! Decides whether a shard waits for more changes before it applies a batch that has few rows for each of
+//! many tables.
 
 use std::time::Duration;
 
-/// How often it is looked whether what waits has grown.
+/// How often the shard checks whether more rows have arrived.
 pub const GATHER_EVERY: Duration = Duration::from_millis(10);
-/// Longest that a batch is deferred.
+/// The longest time for which a batch is deferred.
 const GATHER_MAX: Duration = Duration::from_secs(1);
-/// A batch may come later by this part of how late it is already.
+/// A batch may be deferred by its current lag divided by this.
 const GATHER_PART: u32 = 16;
 
-/// A batch that is deferred while more comes: each table that it writes to costs the target something. Nobody
-/// sees a little more where it is late already, as when a backlog is caught up with; what is fresh never waits.
+/// A batch that is deferred while more rows arrive, because each table in a transaction has a fixed cost at
+/// the target. A short extra delay goes unnoticed while a backlog is being applied. Fresh changes never wait.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Deferral {
-    /// How many rows waited when it was last looked.
+    /// How many rows were waiting at the last check.
     rows: usize,
     is_over: bool,
 }
 
 impl Deferral {
-    /// `late`: how long ago the source committed the first of the `rows` that wait.
+    /// `late` is how long ago the source committed the first of the waiting `rows`.
     pub fn begin(rows: usize, late: Duration) -> Deferral {
         Deferral { rows, is_over: longest(late) < GATHER_EVERY }
     }
 
-    /// The batch is to be applied now.
+    /// Whether the batch must be applied now.
     pub fn is_over(&self) -> bool {
         self.is_over
     }
 
-    /// To be called every [`GATHER_EVERY`], until it is over: with how many rows wait now, how long the first of
-    /// them has been deferred, and how late it is.
+    /// Call this every [`GATHER_EVERY`] until the deferral is over. `rows` are waiting now, the first of them
+    /// has been deferred for `waited`, and `late` is its lag.
     pub fn look(&mut self, rows: usize, waited: Duration, late: Duration) {
         self.is_over |= rows <= self.rows || waited >= longest(late);
         self.rows = rows;
     }
 }
 
-/// How much later a batch may come that is `late` already.
+/// The longest deferral for a batch whose lag is `late`.
 pub fn longest(late: Duration) -> Duration {
     (late / GATHER_PART).min(GATHER_MAX)
 }
@@ -48,7 +49,7 @@ mod tests {
 
     use super::*;
 
-    /// Waits while rows come at each look, and says how long.
+    /// Simulates a deferral during which rows arrive before each check, and returns its length.
     fn wait(late: Duration, mut comes: impl Iterator<Item = usize>) -> Duration {
         let (mut rows, mut waited) = (1, Duration::ZERO);
         let mut deferral = Deferral::begin(rows, late);

@@ -1,9 +1,11 @@
-//! Values for a column that has another type at the target.
+//! Writes SQL literals for a column that has another type at the target, and refuses values that would be
+//! silently altered.
 //!
-//! A strict server refuses a number out of range, a text that is too long, a character that the column's character set
-//! lacks. But it rounds decimals and fractions of a second, cuts spaces, takes a text that is no label for the number of
-//! one, and reads a time as a date, all without an error: such a value does not fit, and is told here. What fits is written so
-//! that the target's column holds what the source's would after the same `ALTER`.
+//! A strict server refuses a number that is out of range, a string that is too long, or a character that the
+//! character set lacks. But it reports no error when it rounds decimals or fractional seconds, cuts trailing
+//! spaces, takes an unknown label for a label's number, or reads a time as a date. This module detects those
+//! cases. Any other value is written so that the target's column holds what the source's would hold after the
+//! same `ALTER`.
 
 use crate::binlog::image::JSON;
 use crate::binlog::value::Value;
@@ -18,20 +20,21 @@ use crate::sink::{printed, spelling};
 /// Why a value cannot go into the target's column.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unfit {
-    /// The column would hold something else. Says what the value is like, to follow "a row has".
+    /// The column would store a different value. The text describes the value, and completes the phrase "a
+    /// row has".
     #[error("{0}")]
     Bent(String),
     #[error(transparent)]
     NoLiteral(#[from] LiteralError),
 }
 
-/// What a column of the target keeps of a value that it takes without an error.
+/// How much of a value a column of the target stores, if the server accepts the value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Keeps {
     All,
-    /// So many digits behind the point.
+    /// This many decimal places.
     Decimals(usize),
-    /// What a floating-point number of this width has room for.
+    /// As much as a `FLOAT` or `DOUBLE` can represent.
     Real {
         single: bool,
         decimals: Option<usize>,
@@ -39,14 +42,14 @@ enum Keeps {
     /// A year of four digits.
     Year,
     Date,
-    /// A time of day, or a date with it, to so many digits of a second.
+    /// A time of day, with or without a date, with this many digits of fractional seconds.
     Time {
         dated: bool,
         zoned: bool,
         decimals: usize,
     },
     Labels(Vec<String>),
-    /// So many characters.
+    /// This many characters.
     Text(usize),
     Bytes,
     Bits,
@@ -62,17 +65,17 @@ impl Keeps {
     }
 }
 
-/// A column of the target, as one of the source's meets it.
+/// How the values of a source's column are written to one column of the target.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ColumnFit {
     keeps: Keeps,
     takes_null: bool,
-    /// No character of it is a single byte.
+    /// Its character set has no single-byte characters.
     is_wide: bool,
     /// A TEXT or a BLOB.
     is_long: bool,
     is_enum: bool,
-    /// Its type, where it may be about to get the source's.
+    /// The target's type, if the column may soon be altered to the source's type.
     old_type: Option<String>,
 }
 
@@ -117,7 +120,7 @@ impl ColumnFit {
         ColumnFit { keeps, takes_null: target.nullable, is_wide, is_long, is_enum, old_type }
     }
 
-    /// Whether [`ColumnFit::write_key`] may give a value another literal than its own.
+    /// Whether [`ColumnFit::write_key`] may write another literal than the value's own.
     pub fn may_convert(&self, source: &Column) -> bool {
         match self.keeps {
             Keeps::Date | Keeps::Time { .. } => true,
@@ -138,7 +141,8 @@ impl ColumnFit {
         let from = out.len();
         self.write_compared(out, value, source)?;
         if let (Value::Timestamp { seconds: 1.., .. }, Keeps::Date) = (value, &self.keeps) {
-            // Only the server knows its midnight. It would cut a time of day off, but refuses words, and quotes them.
+            // Only the server knows when midnight is in its time zone. It would silently cut off a time of
+            // day, but it refuses this text and quotes it in the error.
             let local = out.split_off(from);
             out.push_str(&format!("IF({local}=DATE({local}),{local},'a date with a time of day')"));
         }
@@ -156,10 +160,10 @@ impl ColumnFit {
         Ok(self.write_key(out, value, source)?)
     }
 
-    /// Appends the literal that the target has the value as, if it has it: rows are found by that.
+    /// Appends the literal under which the target would have stored the value. It is used to find rows.
     ///
     /// # Errors
-    /// There is no literal.
+    /// The value has no literal.
     pub fn write_key(
         &self,
         out: &mut String,
@@ -178,12 +182,12 @@ impl ColumnFit {
         }
         let numeric = self.keeps.is_number();
         match (value, &self.keeps) {
-            // As an ALTER has it, which sees no label there.
+            // An `ALTER` to a numeric type uses the number, and not the label.
             (Value::Enum(number), _) if numeric => out.push_str(&number.to_string()),
             (Value::Set(bits), _) if numeric => out.push_str(&bits.to_string()),
-            // An ALTER gives these the bytes, and shorter strings the digits.
+            // An `ALTER` gives a TEXT or BLOB the bytes, and shorter strings the digits.
             (Value::Bit(bits), _) if self.is_long => hex(out, "", bits, 0),
-            // MySQL would take bare bytes for the number that they are, and not for the one that they spell.
+            // MySQL would read a bare hexadecimal literal as a binary number, and not as a string of digits.
             (
                 Value::Bytes(_),
                 Keeps::Decimals(_)
@@ -203,12 +207,13 @@ impl ColumnFit {
         Ok(())
     }
 
-    /// Whether the value is a moment that the target's column has in another zone: only its server can say as what.
+    /// Whether the target's column stores this date and time in another time zone, so that only its server
+    /// can convert it.
     pub fn changes_zone(&self, value: &Value<'_>, source: &Column) -> bool {
         self.zones(value, source).is_some()
     }
 
-    /// From which zone to which, as SQL. A moment without a zone is one in the server's.
+    /// The time zones to convert from and to, as SQL. A value without a zone is in the server's zone.
     fn zones(&self, value: &Value<'_>, source: &Column) -> Option<(&'static str, &'static str)> {
         match (value, &self.keeps) {
             (
@@ -222,22 +227,23 @@ impl ColumnFit {
         }
     }
 
-    /// What would be lost of the value; None: nothing, or the server says so.
+    /// Describes the value if the target would silently alter it. Returns `None` if the value is preserved,
+    /// or if the server reports an error itself.
     fn bends(&self, value: &Value<'_>, source: &Column) -> Result<Option<String>, LiteralError> {
         if matches!(value, Value::Null) {
-            // Some servers put the time or the next number in its place.
+            // Some servers store the current time or the next AUTO_INCREMENT value instead of NULL.
             return Ok((!self.takes_null).then(|| "NULL".to_owned()));
         }
         let cause = match &self.keeps {
             Keeps::All => None,
-            // Some types give it their bytes, and others the number that these spell.
+            // Some string types give a BIT column their bytes, and others the number that they spell.
             Keeps::Bits if matches!(value, Value::Bytes(_)) => Some("a string".to_owned()),
             Keeps::Bits => too_fine(&number(value, source)?, 0),
             Keeps::Text(_) | Keeps::Bytes if spelling::is_rounded(value, source) => {
                 Some("a number that the server would print with fewer digits".to_owned())
             }
             Keeps::Bytes => None,
-            // Any bytes may be one: `ABCD` is the address 65.66.67.68.
+            // Any bytes may be an address: `ABCD` is 65.66.67.68.
             Keeps::Text(_) if source.may_be_address() => {
                 Some("bytes that may be a UUID or an IP address".to_owned())
             }
@@ -277,14 +283,15 @@ impl ColumnFit {
         Ok(cause.or_else(|| self.is_not_given_back(value, source).map(str::to_owned)))
     }
 
-    /// What the target's column takes, and would make something else of when it gets the source's type.
+    /// Describes a value that the target's column accepts now, but that would change when the column is
+    /// altered to the source's type.
     fn is_not_given_back(&self, value: &Value<'_>, source: &Column) -> Option<&'static str> {
         let old_type = self.old_type.as_deref()?;
         match (value, &self.keeps) {
             (Value::Bytes(bytes), _) => (!spelling::is_kept(bytes, source, old_type))
                 .then_some("a string that the column would store in another form"),
             (Value::Enum(_) | Value::Set(_), keeps) if keeps.is_number() => Some("an ENUM or SET label"),
-            // MySQL reads digits out of these, having put bytes in.
+            // MySQL stores the bytes of a BIT value in such a column, but reads them back as digits.
             (Value::Bit(_), _) if self.is_long => Some("a BIT value"),
             (_, Keeps::Date | Keeps::Time { .. }) if is_number(value) => Some("a number"),
             _ => None,
@@ -292,7 +299,7 @@ impl ColumnFit {
     }
 }
 
-/// An `ALTER` takes its bytes for those of a text, or the other way round.
+/// Whether an `ALTER` reinterprets the value's bytes as text, or the reverse.
 fn is_raw(value: &Value<'_>, source: &Column) -> bool {
     match value {
         Value::Bytes(_) => {
@@ -309,7 +316,7 @@ fn is_number(value: &Value<'_>) -> bool {
     )
 }
 
-/// Whether a TIMESTAMP reads it in the server's zone. The zero date has none.
+/// Whether a TIMESTAMP column reads the value in the server's time zone. The zero date has no zone.
 fn is_local_moment(value: &Value<'_>, source: &Column) -> bool {
     let has_digit = |bytes: &[u8]| bytes.iter().any(|byte| matches!(byte, b'1'..=b'9'));
     match value {
@@ -319,7 +326,7 @@ fn is_local_moment(value: &Value<'_>, source: &Column) -> bool {
     }
 }
 
-/// The type of MariaDB's columns that hold bytes and are read as texts.
+/// The column's type, if it is one of MariaDB's types that store bytes and are read as text, such as UUID.
 fn address(source: &Column) -> Option<&str> {
     source.column_type.as_deref().filter(|kind| ADDRESSES.contains(kind))
 }
@@ -336,7 +343,7 @@ fn in_zone(
     Ok(())
 }
 
-/// The text of a string, where it can be read. Servers read numbers and moments out of bytes too.
+/// The text of a string value, if it can be decoded. Servers also read numbers and dates from binary strings.
 fn text(value: &Value<'_>, source: &Column) -> Option<String> {
     match value {
         Value::Bytes(bytes) if is_raw(value, source) => {
@@ -347,7 +354,7 @@ fn text(value: &Value<'_>, source: &Column) -> Option<String> {
     }
 }
 
-/// A number as text, without needless zeros; empty for what is none.
+/// A number as text, without trailing zeros in its fraction. It is empty if the value is not a number.
 fn number(value: &Value<'_>, source: &Column) -> Result<String, LiteralError> {
     let text = match value {
         Value::Float(number) => number.to_string(),
@@ -367,7 +374,7 @@ fn number(value: &Value<'_>, source: &Column) -> Result<String, LiteralError> {
     })
 }
 
-/// Whether a floating-point number can be this one.
+/// Whether a floating-point column can represent this number exactly.
 fn has_room(single: bool, value: &Value<'_>, text: &str) -> bool {
     match (value, single) {
         (Value::Double(number), true) => f64::from(*number as f32).to_bits() == number.to_bits(),
@@ -381,19 +388,19 @@ fn digits(text: &str) -> usize {
     text.bytes().filter(u8::is_ascii_digit).count()
 }
 
-/// Says it of a number with more than so many digits behind the point.
+/// Describes a number that has more than `most` decimal places.
 fn too_fine(text: &str, most: usize) -> Option<String> {
     let has = text.split_once('.').map_or(0, |(_, decimals)| decimals.len());
     (has > most).then(|| format!("a number with {has} decimal places"))
 }
 
-/// What a value says of the time of day.
+/// Whether a value has a time of day.
 enum TimeOfDay {
-    /// Nothing: it is no moment.
+    /// The value is not a date or a time.
     None,
-    /// Nothing else.
+    /// It is a time without a date.
     Alone,
-    /// With a date.
+    /// It has a date.
     Of { midnight: bool },
 }
 
@@ -420,7 +427,7 @@ fn clock(value: &Value<'_>, source: &Column) -> Result<TimeOfDay, LiteralError> 
     })
 }
 
-/// The seconds' fraction, behind a point.
+/// The fractional seconds, with a leading point.
 fn fraction(value: &Value<'_>, source: &Column) -> Result<String, LiteralError> {
     let digits = match value {
         Value::Time { micros, .. } | Value::DateTime { micros, .. } | Value::Timestamp { micros, .. } => {
@@ -434,11 +441,13 @@ fn fraction(value: &Value<'_>, source: &Column) -> Result<String, LiteralError> 
     Ok(format!(".{}", digits.trim_end_matches('0')))
 }
 
-/// What is no label of the target's is taken for the number of one, where it is a number.
+/// Describes a value that is not one of the target's labels. If it looks like a number, the server would
+/// store the label with that number.
 fn unlabelled(value: &Value<'_>, source: &Column, labels: &[String]) -> Option<String> {
     let is_there = |label: &str| {
         let label = label.trim_end_matches(' ').to_lowercase();
-        // Where a `?` stands for another character, the server refuses the text: it is no number.
+        // If a `?` stands for another character, the text is not a number, so the server itself refuses a
+        // mismatch.
         labels.iter().map(|one| one.to_lowercase()).any(|one| one == label || is_printed_as(&label, &one))
     };
     let missing = |label: &str| (!is_there(label)).then(|| format!("the label '{label}'"));
@@ -463,7 +472,8 @@ fn unlabelled(value: &Value<'_>, source: &Column, labels: &[String]) -> Option<S
     }
 }
 
-/// Spaces beyond the column's length are cut without an error.
+/// Describes a string whose trailing spaces exceed the column's length. The server would cut them without an
+/// error.
 fn cut_spaces(value: &Value<'_>, source: &Column, most: usize) -> Option<String> {
     let Value::Bytes(bytes) = value else { return None };
     let characters = match text(value, source) {

@@ -1,3 +1,5 @@
+//! Tests of the literals that are written to a column of another type, and of the values that are refused.
+
 use super::*;
 use crate::binlog::image::{DATETIME2, ENUM, LONG, NEWDECIMAL, SET, STRING, VARCHAR};
 use crate::binlog::testing::column;
@@ -193,7 +195,8 @@ fn a_string_that_would_be_spelled_otherwise_waits_only_where_the_target_may_get_
         ("set('a','b')", "a,b", "b,a"),
         ("inet6", "::1", "0::1"),
     ] {
-        // From a site that has yet to run the `ALTER` that the source and the target have behind them.
+        // The row is from a site that has not yet run the `ALTER` which the source and the target have both
+        // run.
         let carried = retyped_to(SqlType::read(target).name);
         let flows =
             |value: &str, source: &Column| write(&Value::Bytes(value.as_bytes()), source, target).is_ok();

@@ -1,4 +1,5 @@
-//! Why the changes that a shard has in hand do not get into the target, for whoever looks at the status.
+//! Explains in a direction's status why a shard's current batch is taking long, and decides when that counts
+//! as a stall.
 
 use std::time::Duration;
 
@@ -6,28 +7,29 @@ use super::step::{RetryCause, Step};
 use crate::cascade::CascadeStep;
 use crate::stop::{Reason, StopCode};
 
-/// What is done sooner is not told of.
+/// A shorter delay is not reported.
 const TOLD_AFTER: Duration = Duration::from_secs(5);
-/// A lock is often held for some seconds by an application that gets on; what is tried again for longer stands.
+/// A batch that has been retried for this long counts as stalled. Healthy applications often hold a lock for
+/// a few seconds.
 const STANDS_AFTER: Duration = Duration::from_secs(15);
-/// A step that takes so long gets on, however often the changes had to be begun again before it.
+/// A step that has run for this long counts as progress, however often the batch was retried before.
 const GETS_ON_AFTER: Duration = Duration::from_secs(15);
 
-/// What a shard is at.
+/// The state of the batch that a shard is applying.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InHand {
-    /// How long ago it took these changes.
+    /// How long ago the shard took these changes.
     pub taken: Duration,
-    /// What it does for them, and for how long; None: it waits to try them again.
+    /// What the shard is doing, and for how long. It is `None` while the shard waits to retry.
     pub doing: Option<(Doing, Duration)>,
-    /// Why they were tried again last.
+    /// The cause of the last retry.
     pub retried: Option<RetryCause>,
 }
 
-/// What is done for a batch.
+/// What a shard is doing for its batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Doing {
-    /// Of a session that changes will come for.
+    /// It is opening its session.
     Connecting,
     AwaitingLedger,
     Locking,
@@ -38,7 +40,7 @@ pub enum Doing {
 }
 
 impl Doing {
-    /// None: the step ends the batch, or its part.
+    /// Returns `None` if the step ends the batch or its current part.
     pub fn of(step: &Step) -> Option<Doing> {
         match step {
             Step::AwaitLedger(_) => Some(Doing::AwaitingLedger),
@@ -62,15 +64,16 @@ impl Doing {
     }
 }
 
-/// Why changes do not arrive.
+/// Why changes are delayed at the target.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HeldUp {
     pub reason: Reason,
-    /// They are tried again and again, and do not get on: the direction is as good as stopped.
+    /// The batch is retried again and again without progress, so the direction is effectively stopped.
     pub stands: bool,
 }
 
-/// What holds up the changes at `target`, by its full name; None: nothing that is worth a word.
+/// Explains the delay at the instance with the full name `target`. Returns `None` if there is nothing worth
+/// reporting.
 pub fn held_up(target: &str, in_hand: &InHand) -> Option<HeldUp> {
     if in_hand.taken < TOLD_AFTER {
         return None;

@@ -1,15 +1,15 @@
-//! Values as SQL literals.
+//! Writes the values of binlog rows as SQL literals, for changes that are applied as statements.
 //!
-//! A literal means the same in every session, whatever its character set and `sql_mode`: text and
-//! bytes are hexadecimal, with the character set in front, so that no quote or backslash can be read
-//! otherwise; floating-point numbers are written so that they come back bit by bit. Two things are
-//! up to the session: `time_zone = '+00:00'` for TIMESTAMP, and a `sql_mode` without NO_ZERO_DATE,
-//! NO_ZERO_IN_DATE and strict mode where zero dates and an ENUM's [`ERROR_VALUE`] are to be stored.
+//! A literal means the same in every session, whatever its character set and `sql_mode`. Text and bytes are
+//! hexadecimal, with a character set introducer, so that no quote or backslash can be misread. Floating-point
+//! numbers are read back bit for bit. The session must provide two things: `time_zone = '+00:00'` for
+//! TIMESTAMP, and a `sql_mode` without NO_ZERO_DATE, NO_ZERO_IN_DATE and strict mode when zero dates or an
+//! ENUM's [`ERROR_VALUE`] are stored.
 //!
-//! To find rows by index, put the literals into the derived list that [`key_list`] makes: its first,
-//! empty branch gives every column of the list the type and collation of the table's own. Without
-//! it, a list of strings has the default collation of its character set, and comparing that with a
-//! column of another is an error, or a scan.
+//! To find rows by index, put the literals into the derived table that [`key_list`] builds. Its first, empty
+//! branch gives each column the type and collation of the real table's. Without that, a list of strings has
+//! the default collation of its character set, and comparing it with a column of another collation causes an
+//! error or a table scan.
 
 use std::fmt::Write;
 use std::io::Read;
@@ -23,15 +23,16 @@ use crate::cursor::Malformed;
 use crate::tables::{TableName, quote};
 use crate::time::civil_date;
 
-/// Stores what an ENUM holds where a session that is not strict gave it none of its labels. Conflict records keep it.
+/// The literal for an ENUM's error value, which a non-strict session stores for an invalid label. Conflict
+/// records contain this text.
 pub const ERROR_VALUE: &str = "0/*no label*/";
 
 const SECONDS_A_DAY: u32 = 86_400;
-/// Longest value that a compressed column is unpacked to: a LONGBLOB's is bounded by the greatest
+/// The largest size to which a compressed column is unpacked. No LONGBLOB exceeds the greatest
 /// `max_allowed_packet`.
 const UNPACKED_BYTES_MAX: u64 = 1 << 30;
 
-/// Why a value has no literal. Stop: the row cannot go by SQL.
+/// Why a value has no literal. Its row cannot be applied as SQL.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LiteralError {
     #[error(transparent)]
@@ -69,7 +70,7 @@ pub fn write_literal(out: &mut String, value: &Value<'_>, column: &Column) -> Re
         }
         Value::Timestamp { seconds, micros, decimals } => timestamp(out, seconds, micros, decimals),
         Value::Year(year) => write!(out, "{year:04}"),
-        // As a number: it compares with BIT columns by index, which a bit string does not.
+        // A number is compared with a BIT column by index, whereas a bit string is not.
         Value::Bit(bits) => {
             write!(out, "{}", bits.iter().fold(0u64, |number, &byte| number << 8 | u64::from(byte)))
         }
@@ -81,8 +82,8 @@ pub fn write_literal(out: &mut String, value: &Value<'_>, column: &Column) -> Re
     Ok(())
 }
 
-/// Exact: the shortest decimal that reads back as the same double. A FLOAT is written as the double
-/// that equals it, or comparing it with its column would be false.
+/// Writes the shortest decimal that reads back as the same double. A FLOAT is written as the double that
+/// equals it, because otherwise it would not compare equal to its column.
 fn float(out: &mut String, number: f64, column: &Column) -> Result<(), LiteralError> {
     if !number.is_finite() {
         return Err(not_printable(column, "it is not a finite number"));
@@ -124,11 +125,12 @@ fn timestamp(out: &mut String, seconds: u32, micros: u32, decimals: u8) -> std::
     datetime(out, civil_date(seconds / SECONDS_A_DAY), clock, micros, decimals)
 }
 
-/// By its label where that is known: in a derived list a number is compared as text.
+/// Writes an ENUM value as its label if that is known, because a derived table would compare its number as
+/// text.
 fn label(out: &mut String, index: u16, column: &Column) -> Result<(), LiteralError> {
     match usize::from(index).checked_sub(1).and_then(|index| column.labels.get(index)) {
         Some(label) => hex(out, "_utf8mb4 ", label.as_bytes(), 0),
-        // The empty text would be taken for the label.
+        // The empty string would be taken for that label.
         None if index == 0 && column.labels.iter().any(String::is_empty) => {
             return Err(not_printable(
                 column,
@@ -162,7 +164,7 @@ fn bytes_literal(out: &mut String, bytes: &[u8], column: &Column) -> Result<(), 
                 unpack_column(bytes).ok_or(not_printable(column, "its compressed content is damaged"))?;
             &unpacked
         }
-        // MySQL's documents are binary; as text every server takes them.
+        // MySQL logs JSON in a binary format, but every server accepts it as text.
         JSON => {
             hex(out, "_utf8mb4 ", json::text(bytes)?.as_bytes(), 0);
             return Ok(());

@@ -1,3 +1,5 @@
+//! Tests that each kind of value is written as an SQL literal that means the same in every session.
+
 use proptest::prelude::*;
 
 use super::*;

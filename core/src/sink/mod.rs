@@ -1,11 +1,20 @@
-//! The sink stage: one batch of units becomes one transaction at the target.
+//! The applier, which turns one batch of incoming changes into one transaction at the target database.
 //!
-//! [`apply`] is the engine: it takes what the target answered and says the next step; the actors
-//! carry the steps out on a real session, the simulation on a model one. [`queue`] says which units make a
-//! batch, [`defer`] when it is worth to wait for more, [`held_up`] what is told of one that takes long. [`merge`] makes one row of
-//! two concurrent ones. [`names`] says which column of the target a value is for, [`answers`] what version a row gets that keeps one.
-//! [`compensation`] decides which such rows are written again.
-//! [`rekey`] lets rows follow a table to its new name or primary key.
+//! A *unit* is a source transaction, or a piece of one, that the scheduler has given to a shard. This module
+//! only decides what to do. The shard actor runs the resulting steps on a real session, and the simulator
+//! runs them on a model.
+//!
+//! | Module | Contents |
+//! |---|---|
+//! | [`apply`] | The state machine that returns the next step for a batch. |
+//! | [`step`] | The steps and their outcomes. |
+//! | [`queue`], [`defer`] | Which units form a batch, and when it is worth waiting for more. |
+//! | [`held_up`] | What the status reports about a batch that takes long. |
+//! | [`merge`] | The conflict rule `merge`. |
+//! | [`names`], [`fit`] | Target columns that have other names or types than the source's. |
+//! | [`compensation`], [`answers`] | Compensating writes and their versions. |
+//! | [`rekey`] | Rows whose table has a new name or primary key. |
+//! | [`literal`], [`printed`] | Values as SQL literals and as readable text. |
 
 pub mod answers;
 pub mod apply;

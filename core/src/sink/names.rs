@@ -1,11 +1,14 @@
-//! Which column of the target a name in the source's rows stands for, by the [lineages](crate::ddl::lineage) of both.
+//! Matches the columns of incoming rows to the target's columns while columns are being renamed, using the
+//! [lineages](crate::ddl::lineage) of both tables.
 //!
-//! | the name was handed over | the value |
+//! A name is *handed over* when one column gives it up and another column gets it.
+//!
+//! | The name was handed over | The value |
 //! |---|---|
-//! | as often at the target as at the source before the row | goes by its name, or by the one that its column has got since |
-//! | at both sites since the row | follows its column: to a new name, or away with it |
-//! | at one site alone, lately | waits: only an operator knows whether the other will follow |
-//! | at one site alone, long ago | goes by its name: the other's history begins later, or lacks what was not logged |
+//! | as often at the target as at the source before the row | goes to the column of that name, or to that column's later name. |
+//! | at both sites since the row was written | follows its column to a new name, or is dropped with it. |
+//! | at only one site, recently | waits, because only an operator knows whether the other site will follow. |
+//! | at only one site, long ago | goes to the column of that name. The other site's history starts later, or lacks an unlogged statement. |
 
 use crate::catalog::{Column, TableVersion};
 use crate::ddl::column_history::{ColumnHistory, is_dispensable};
@@ -18,9 +21,10 @@ use crate::time::Micros;
 /// A table at the target.
 pub struct TargetNames<'a> {
     pub table: &'a TableVersion,
-    /// Empty where nobody reads the target's binlog.
+    /// This is empty if the target's binlog is not captured.
     pub lineage: &'a Lineage,
-    /// Until when rows may mean the column that gave up its name at this SCN of the target.
+    /// Given the SCN at which a column of the target gave up its name, returns until when rows may still mean
+    /// that column.
     pub lingers_until: &'a dyn Fn(Scn) -> Micros,
     pub alters: TargetAlters,
 }
@@ -28,13 +32,13 @@ pub struct TargetNames<'a> {
 /// What is known of the target's `ALTER`s.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TargetAlters {
-    /// Each has its place among the rows: they are the source's, which are replicated one way.
+    /// They are the source's own statements, replicated one way, so they are in order with the rows.
     InStep,
     Captured,
     Unknown,
 }
 
-/// Why rows wait.
+/// Why rows must wait until the column names agree.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NamesDiffer {
     #[error(
@@ -79,10 +83,11 @@ const AT_TARGET: &str = "at the target";
 const AT_SOURCE: &str = "at the source";
 
 impl TargetNames<'_> {
-    /// The source's table with the target's names, for rows that were `written` then; None: it has those.
+    /// The source's table with the target's column names, for rows that were `written` at that time. Returns
+    /// `None` if the names are the same.
     ///
     /// # Errors
-    /// Its rows have to wait.
+    /// The rows have to wait.
     pub fn rename(
         &self,
         source: &TableVersion,
@@ -93,7 +98,7 @@ impl TargetNames<'_> {
             source.columns.iter().map(|one| ColumnHistory::told(one).1).collect();
         if self.alters != TargetAlters::InStep {
             for (column, history) in table.columns.iter_mut().zip(&histories) {
-                // What needs no value need not wait.
+                // A column whose value is not needed does not make the rows wait.
                 let is_needless =
                     is_dispensable(column) && self.column(&column.name).is_none_or(|there| there.generated);
                 match self.follow_handovers(column, history, written) {
@@ -135,7 +140,7 @@ impl TargetNames<'_> {
         Ok(())
     }
 
-    /// What a column is called that the target lacks under its name, where either site has renamed it since.
+    /// The new name of a column that the target lacks under its old one, if either site has renamed it since.
     fn later_name<'a>(
         &'a self,
         source: &TableVersion,
@@ -162,7 +167,7 @@ impl TargetNames<'_> {
             (Some(there), _) if there.generated && history.is_declared_plain => {
                 Err(NamesDiffer::Computed { table, column }.into())
             }
-            // Without other columns rows can still be deleted.
+            // Only a key column makes all rows wait, because rows can still be deleted without the others.
             (None, Some(former)) if is_in_key => Err(NamesDiffer::Renamed { table, column, former }.into()),
             _ => Ok(()),
         }
@@ -174,7 +179,7 @@ impl TargetNames<'_> {
 
     fn handed_over(&self, name: &str, ahead: &'static str, behind: &'static str) -> Box<NamesDiffer> {
         let (table, column) = (self.table.name.clone(), name.to_owned());
-        // Any column will do, and one of the key outlasts migrations.
+        // Any column would do, but a key column is least likely to be dropped by a migration.
         let key = self.table.primary_key.first().map(|at| &self.table.columns[usize::from(*at)].name);
         let any = quote(key.unwrap_or(&column));
         let word = format!("ALTER TABLE {} RENAME COLUMN {any} TO {any}", table.quoted());
@@ -185,7 +190,8 @@ impl TargetNames<'_> {
     }
 }
 
-/// Makes it one that no table has, as no server takes a name that ends so, and that a table may do without.
+/// Makes the column match no column of the target, because no server accepts a name with a trailing space. It
+/// is also marked as generated, so that the target may lack it.
 fn leave_out(column: &mut Column) {
     column.name.push(' ');
     column.generated = true;

@@ -1,3 +1,5 @@
+//! Tests of matching the source's columns to the target's while columns are renamed, dropped and added again.
+
 use proptest::prelude::*;
 
 use super::*;
@@ -31,7 +33,8 @@ fn history(statements: &[&str]) -> Vec<CatalogEntry> {
         .collect()
 }
 
-/// As a target is told of rows with these columns, behind so many of the source's statements.
+/// The table as the target receives it, for rows with these columns that were written after `behind` of the
+/// statements.
 fn told(names: &str, behind: usize, statements: &[&str]) -> TableVersion {
     let entry = CatalogEntry { id: CatalogId(99), began: scn(0), what: CatalogItem::Table(table(names)) };
     match with_histories(&history(statements), entry, scn(behind), &|_| LINGERS_UNTIL).what {
@@ -69,7 +72,7 @@ fn two_ways(source: &TableVersion, names: &str, statements: &[&str]) -> String {
 /// Names, and a number that stays with each column.
 type ModelColumns = Vec<(&'static str, usize)>;
 
-/// Adds, drops, renames or swaps, as the names are taken; gives the clauses.
+/// Adds, drops, renames or swaps columns, depending on which of the names are in use. Returns the clauses.
 fn alter(columns: &mut ModelColumns, one: &'static str, other: &'static str, number: usize) -> String {
     match [one, other].map(|name| columns.iter().position(|column| column.0 == name)) {
         [None, _] => {

@@ -1,4 +1,5 @@
-//! Values as people read them.
+//! Prints the values of binlog rows as readable text, the way the server displays them. The conflict log uses
+//! this form.
 
 use std::borrow::Cow;
 
@@ -48,7 +49,8 @@ pub fn text(value: &Value<'_>, column: &Column) -> Option<String> {
     })
 }
 
-/// In hexadecimal what is no text, or has a character that is not sure.
+/// Bytes that are not text, or that have a character which cannot be decoded reliably, are printed in
+/// hexadecimal.
 fn of_bytes(bytes: &[u8], column: &Column) -> String {
     let text = match BytesForm::of(column) {
         BytesForm::Text(collation) => characters::of_value(collation, bytes).map(Cow::into_owned),

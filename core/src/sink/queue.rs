@@ -1,4 +1,4 @@
-//! The units that wait in a shard, and how they are gathered into batches.
+//! The queue of units that wait in one shard, and the rules for taking a batch from it.
 
 use std::collections::VecDeque;
 
@@ -8,20 +8,20 @@ use hashbrown::hash_map::Entry;
 use crate::catalog::CatalogId;
 use crate::delivery::Unit;
 
-/// So few tables cost little, however few rows each of them gets.
+/// Fewer tables than this cost little in one transaction, however few rows each of them gets.
 pub const MANY_TABLES: usize = 64;
-/// So many rows a table cost little more than if all were of one.
+/// With this many rows for each table, a batch costs little more than if it had only one table.
 const ROWS_EACH: usize = 64;
-/// So many rows cost little more than if others were committed with them, unless they are of many tables.
+/// A larger batch than this saves little more, unless it has many tables.
 pub const ROWS_ENOUGH: usize = 10_000;
 
-/// First in, first out: the order in which keys were given is the order in which they are applied.
+/// A first-in, first-out queue, so the changes of one key are applied in the order in which they were given.
 #[derive(Default)]
 pub struct Queue {
     units: VecDeque<Unit>,
-    /// In all of them.
+    /// The number of rows in all units.
     rows: usize,
-    /// Units of each table.
+    /// The number of units for each table.
     of_table: HashMap<CatalogId, usize>,
 }
 
@@ -60,23 +60,24 @@ impl Queue {
         self.units.is_empty()
     }
 
-    /// How many rows are worth committing together, of the `rows_max` that may be.
+    /// How many rows are worth committing together, up to `rows_max`.
     pub fn batch_rows(&self, rows_max: usize) -> usize {
         rows_max.min(ROWS_ENOUGH.max(ROWS_EACH * self.of_table.len()))
     }
 
-    /// Whether what waits makes a whole batch, so that what is still to come would not make it larger.
+    /// Whether the waiting units fill a batch, so that waiting for more would not make it larger.
     pub fn has_whole_batch(&self, rows_max: usize) -> bool {
         self.rows >= self.batch_rows(rows_max) && self.units.front().is_some_and(|unit| unit.part().is_none())
     }
 
-    /// Whether the next batch would write a few rows to each of many tables: each costs the target something.
+    /// Whether the next batch would write only a few rows to each of many tables. Each table has a fixed cost
+    /// at the target.
     pub fn is_thin(&self, rows_max: usize) -> bool {
         let tables = self.of_table.len();
         tables >= MANY_TABLES && self.rows < rows_max.min(ROWS_EACH * tables)
     }
 
-    /// Rows that wait.
+    /// The number of waiting rows.
     pub fn rows(&self) -> usize {
         self.rows
     }
@@ -86,9 +87,9 @@ impl Queue {
         self.units.front()
     }
 
-    /// Takes units from the front while they hold no more than `rows_max` rows together; at least
-    /// one. A part of a large transaction comes alone, and so does a chunk. The rows of tables without a key are all of one origin, because
-    /// the mark gives them one version.
+    /// Takes units from the front, up to a total of `rows_max` rows, but at least one unit. A part of a large
+    /// transaction or a chunk of a copy is taken alone. All rows of tables without a primary key must have
+    /// the same origin, because the mark gives them one version.
     pub fn take(&mut self, rows_max: usize) -> Vec<Unit> {
         let mut batch: Vec<Unit> = Vec::with_capacity(rows_max.min(self.units.len()));
         let (mut taken, mut origin) = (0, None);

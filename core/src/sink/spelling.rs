@@ -1,7 +1,8 @@
-//! The strings that an `ALTER` makes of the values of other types.
+//! Predicts the string that an `ALTER` makes of a value when its column becomes a string column.
 //!
-//! An INT takes `'007'` without an error, and a CHAR `'a '`. That is right where the source's column is to become such a one. But
-//! where the target's is to become a string, as the source's has, its `ALTER` makes `'7'` and `'a'` of them.
+//! An INT accepts `'007'` without an error, and a CHAR accepts `'a '`. That is harmless if the source's
+//! column is about to get the target's type. But if the target's column is about to become a string like the
+//! source's, its `ALTER` turns those values into `'7'` and `'a'`.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
@@ -12,7 +13,8 @@ use crate::catalog::{ADDRESSES, Column};
 use crate::charset;
 use crate::sink::printed;
 
-/// The literal of a number for a column of strings, where its own would be spelled otherwise there.
+/// The literal of a number for a string column, if the number's ordinary literal would be stored with another
+/// spelling.
 pub(super) fn of_number(value: &Value<'_>, source: &Column) -> Option<String> {
     let told = source.column_type.as_deref().unwrap_or_default();
     let kind = SqlType::read(told);
@@ -29,14 +31,15 @@ pub(super) fn of_number(value: &Value<'_>, source: &Column) -> Option<String> {
     Some(format!("'{text:0>width$}'", width = width.unwrap_or(0)))
 }
 
-/// Servers print six digits of a FLOAT.
+/// Whether printing the value would lose digits. Servers print only six digits of a FLOAT.
 pub(super) fn is_rounded(value: &Value<'_>, source: &Column) -> bool {
     let Value::Float(number) = value else { return false };
     let read = of_number(value, source).and_then(|text| text.trim_matches('\'').parse::<f32>().ok());
     read.map(f32::to_bits) != Some(number.to_bits())
 }
 
-/// Whether a column of this type gives a string of the source's back. One that refuses it may be said to.
+/// Whether a column of this type returns the source's string unchanged. The result may also be true if the
+/// column refuses the string.
 pub(super) fn is_kept(bytes: &[u8], source: &Column, column_type: &str) -> bool {
     let kind = SqlType::read(column_type);
     let text = source.text_collation().and_then(|collation| charset::text(collation, bytes));
@@ -80,12 +83,12 @@ pub(super) fn is_kept(bytes: &[u8], source: &Column, column_type: &str) -> bool 
     }
 }
 
-/// A `0` of the form stands for any digit.
+/// Whether the text matches the form, in which `0` stands for any digit.
 fn has_form(text: &str, form: &str) -> bool {
     text.chars().map(|c| if c.is_ascii_digit() { '0' } else { c }).eq(form.chars())
 }
 
-/// As a server prints one whose fraction has this form.
+/// Whether the text is a number as a server prints it, with a fraction of this form.
 fn is_number(text: &str, fraction: &str) -> bool {
     let (whole, rest) = text.split_at(text.find('.').unwrap_or(text.len()));
     let is_small = whole == "-0" && rest.contains(|c| matches!(c, '1'..='9'));

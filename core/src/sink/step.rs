@@ -1,4 +1,5 @@
-//! The steps of applying a batch, and what comes back from each.
+//! The interface between the applier's state machine and a database session: the steps of a batch, and the
+//! outcome of each.
 
 use std::sync::Arc;
 
@@ -16,14 +17,14 @@ use crate::time::Micros;
 use crate::transaction::{RowKind, RowStamp, Span};
 use crate::version::Version;
 
-/// What to do at the target next. Exactly one [`Outcome`] answers each step, but the last ones
-/// (`Done`, `Retry`, `Stop`), which end the batch.
+/// What to do at the target next. Each step gets exactly one [`Outcome`], except `NeedPart` and the steps
+/// that end the batch: `Done`, `Retry` and `Stop`.
 #[derive(Debug, Clone)]
 pub enum Step {
     /// Begin a transaction.
     Begin(Isolation),
-    /// Lock rows for update and say which of them are there. By primary key, or the holder of a
-    /// secondary unique key's value.
+    /// Lock rows for update, and report which of them exist. A row is found by its primary key, or by its
+    /// value in a secondary unique key.
     Lock(Vec<LockRow>),
     /// Read the server's own binlog file and position.
     ReadPosition,
@@ -34,29 +35,29 @@ pub enum Step {
     ReadRows(Vec<ReadRow>),
     /// Read the credits of rows that are locked.
     ReadCredits(Vec<KeyHash>),
-    /// Keep these credits; None: it is settled. Those before the time, the ledger's horizon, may go.
+    /// Store these credits, and delete those that are `None`. Credits older than the given time, which is the
+    /// ledger's horizon, may be deleted too.
     WriteCredits(Vec<(KeyHash, Option<Credit>)>, Micros),
-    /// Try these merged rows, each as if no other row had its unique values, and leave nothing of it. Those that are asked
-    /// for by [`LockBy::Reading`] come back as the server would store them.
+    /// Try writing these merged rows, each as if no other row had its unique values, and undo the writes.
+    /// Rows that are requested with [`LockBy::Reading`] are returned as the server would store them.
     Rehearse(Vec<LockRow>),
-    /// Write the mark. Always before the rows that it names.
+    /// Write the mark. It always precedes the rows that it names.
     WriteMark(Box<Mark>),
     /// Set the savepoint that `RollBackToSavepoint` goes to.
     Savepoint,
     RollBackToSavepoint,
     /// Write rows, in this order where they touch the same row or unique key.
     Write(Vec<RowWrite>),
-    /// Delete some rows of a table without a key, whichever they are.
+    /// Delete some arbitrary rows of a table without a primary key.
     DeleteSome(TableName),
     /// Carry out part of a cascade that the source did not log.
     Cascade(CascadeStep),
     /// Insert into `weft.conflict`.
     RecordConflicts(Vec<ConflictRecord>),
     Commit,
-    /// The part is written, not committed; go on with the next part of the large transaction.
-    /// Answered by `Apply::part`, not by an outcome.
+    /// The part is written but not committed. The caller continues with `Apply::part` instead of an outcome.
     NeedPart,
-    /// Roll back; answered by `Ok` even if there was nothing to roll back.
+    /// Roll back. The outcome is `Ok` even if there was nothing to roll back.
     RollBack,
     /// The batch is applied.
     Done(Report),
@@ -69,7 +70,7 @@ pub enum Step {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Isolation {
     ReadCommitted,
-    /// Its gap locks hold keys that are not there.
+    /// Its gap locks protect the keys of missing rows.
     RepeatableRead,
 }
 
@@ -77,18 +78,19 @@ pub enum Isolation {
 #[derive(Debug, Clone)]
 pub struct ReadRow {
     pub row: LockRow,
-    /// An image that the row is compared with: what the incoming change was made upon, where no version tells.
+    /// An image to compare the row with. It is the state that the incoming change was based on, if no version
+    /// identifies that state.
     pub before: Option<Span>,
-    /// Only the columns are compared in which that image differs from the row's own.
+    /// Compare only the columns in which `before` differs from the image in `row`.
     pub only_changed: bool,
 }
 
-/// How a row was found that the conflict log asked for.
+/// The result of reading one row for the conflict log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RowSeen {
     Gone,
     There,
-    /// As the image has it that it was compared with.
+    /// The row equals the image that it was compared with.
     AsBefore,
 }
 
@@ -107,7 +109,7 @@ pub struct LockRow {
 pub enum LockBy {
     /// The primary key.
     PrimaryKey,
-    /// The same, and the row is read: [`Found::Row`].
+    /// The primary key, and the row is also returned as [`Found::Row`].
     Reading,
     /// The table version's [contested key](crate::key::rivals::contested_keys) with this number.
     UniqueKey(u16),
@@ -141,48 +143,51 @@ pub struct RowWrite {
     /// Index into the transaction's tables.
     pub table: u16,
     pub op: WriteOp,
-    /// Of the change that it is written for.
+    /// The key and version of the change that this write applies.
     pub key: KeyHash,
     pub version: Version,
     pub replaces: Overwritten,
 }
 
 impl RowWrite {
-    /// Whether it is written for an update that changes its row's key: for the old key, or for the new one.
+    /// Whether this write is for the old or the new key of an update that changes the primary key.
     pub fn is_of_move(&self) -> bool {
         self.delivery.transaction.rows().is_some_and(|rows| rows.rows[self.row as usize].moved.is_some())
     }
 
-    /// Whether values that this update keeps, its row's last write in the step, are written again as an
-    /// [answer](crate::sink::answers). `changes_table` tells whether it changes a column that the target's table has.
+    /// Whether the values that this update preserves need a [compensating write](crate::sink::answers). It
+    /// must be the row's last write in the step. `changes_table` tells whether it changes a column that the
+    /// target's table has.
     pub fn is_to_answer(&self, follows_others: bool, changes_table: impl FnOnce() -> bool) -> bool {
-        // A row that was carried does not say what it changes.
+        // A row that a mark has carried does not show which columns changed.
         let is_carried = matches!(self.op, WriteOp::Update { before, after } if before == after);
         follows_others
             || match self.replaces {
                 Overwritten::Unseen => true,
                 Overwritten::Answered => false,
-                // A change of what the target does not have may be an answer that its frame does not tell of.
+                // A change of only columns that the target lacks may be a compensating write that its frame
+                // does not identify.
                 Overwritten::Seen => is_carried || changes_table(),
             }
     }
 
-    /// Whether this delete only frees a unique value until `later` inserts the row again. Both are written for one change then:
-    /// the source has deleted nothing.
+    /// Whether this delete only releases a unique value until `later` inserts the row again. Both writes then
+    /// belong to one change, and the source has deleted nothing.
     pub fn is_undone_by(&self, later: &RowWrite) -> bool {
         matches!((self.op, later.op), (WriteOp::Delete { before }, WriteOp::Insert { after }) if before == after)
             && Arc::ptr_eq(&self.delivery, &later.delivery)
     }
 }
 
-/// What a write replaces, by which it is [answered](crate::sink::answers) or not.
+/// What a write replaces. This decides whether it needs a [compensating write](crate::sink::answers).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Overwritten {
-    /// What its writer had, as far as is known.
+    /// The state that its writer had seen, as far as is known.
     Seen,
     /// A version that its writer had not seen.
     Unseen,
-    /// The change that it answers, or a third site's answer to that. It beats nothing that has brought a value from here.
+    /// The write is itself a compensating write. It replaces its original change, or a third site's
+    /// compensating write for that change, so it beats nothing that has replicated a value of the target.
     Answered,
 }
 
@@ -216,34 +221,37 @@ pub struct ConflictRecord {
     pub table: u16,
     pub scn: Scn,
     pub key: KeyHash,
-    /// An image of the source's row, before or after: by its primary key the row is found.
+    /// The source's before-image or after-image. The row is found by its primary key.
     pub image: Span,
-    /// Image of the incoming row; None: it deletes.
+    /// The image of the incoming row, or `None` for a delete.
     pub incoming: Option<Span>,
-    /// Index into the answer of the batch's `ReadRows`; None where no row was there.
+    /// The index into the result of the batch's `ReadRows` step, or `None` if the target had no row.
     pub local: Option<u32>,
     pub incoming_version: Version,
-    /// What the incoming change overwrote at its origin. An answer has the version of the change that it stands for, here too.
+    /// The version that the incoming change overwrote at its origin. For a compensating write, this and
+    /// `incoming_version` are both the version of its original change.
     pub base: Option<Version>,
     pub local_version: Option<Version>,
     pub verdict: Verdict,
-    /// With [`Verdict::Merged`].
+    /// Set if the verdict is [`Verdict::Merged`].
     pub merged: Option<MergeAccount>,
 }
 
 impl ConflictRecord {
-    /// Whether a rule is to hear it.
+    /// Whether the conflict resolver must decide this conflict.
     pub fn opens(&self) -> bool {
         opens(self.verdict, self.incoming_version, self.local_version)
     }
 
-    /// The change has been here by way of an [answer](crate::sink::answers). It loses nothing, and is on record only as the answer's
-    /// conflict waits to learn what it was made upon.
+    /// Whether the change has already arrived through its [compensating write](crate::sink::answers). Nothing
+    /// is lost then. It is recorded only because the conflict of that write is waiting to learn the change's
+    /// base.
     fn is_repeat(&self) -> bool {
         self.verdict == Verdict::LocalWon && self.local_version == Some(self.incoming_version)
     }
 
-    /// Whether a write is lost by it: two equal ones lose nothing. The target's row `was_there`, and was `as_incoming`.
+    /// Whether the conflict loses a write. Two equal rows lose nothing. `was_there` says whether the target
+    /// had the row, and `as_incoming` whether it equalled the incoming one.
     pub fn has_lost(&self, was_there: bool, as_incoming: bool) -> bool {
         match (&self.merged, self.incoming) {
             _ if self.is_repeat() => false,
@@ -253,42 +261,42 @@ impl ConflictRecord {
         }
     }
 
-    /// Whether both sites inserted the row: its origin knew nothing of the key when it took it. So two different rows
-    /// have one key, and one of them is lost. The row that was there must be there.
+    /// Whether both sites inserted the row, which means that the origin did not know the key. Two different
+    /// rows then have one key, and one of them is lost. The caller must check that the target had a row.
     pub fn both_inserted(&self) -> bool {
         self.base.is_none()
             && !self.is_repeat()
             && self.stamp().is_some_and(|row| row.kind == RowKind::Insert)
     }
 
-    /// Of the incoming change.
+    /// The stamp of the incoming change.
     pub(super) fn stamp(&self) -> Option<&RowStamp> {
         let rows = &self.delivery.transaction.rows()?.rows;
         rows.binary_search_by_key(&self.scn.row, |stamp| stamp.row).ok().map(|place| &rows[place])
     }
 }
 
-/// What came back from a step.
+/// The result of a step.
 #[derive(Debug, Clone)]
 pub enum Outcome {
     /// The step was carried out.
     Ok,
-    /// Answer to `Lock` and `Rehearse`: parallel to its rows.
+    /// For `Lock` and `Rehearse`: one entry for each requested row.
     Locked(Vec<Found>),
-    /// Answer to `DeleteSome`: how many rows were deleted. 0: the table is empty.
+    /// For `DeleteSome`: how many rows were deleted. 0 means that the table is empty.
     Deleted(u64),
-    /// Answer to [`CascadeStep::Lock`].
+    /// For [`CascadeStep::Lock`].
     Children(Arc<CascadeRows>),
-    /// Answer to `ReadPosition`.
+    /// For `ReadPosition`.
     Position(LogPosition),
-    /// Answer to `AwaitLedger`: the ledger did not pass in time.
+    /// For `AwaitLedger`: the ledger did not pass the position in time.
     FenceTimedOut,
-    /// Answer to `ReadRows`, parallel to it.
+    /// For `ReadRows`: one entry for each requested row.
     RowsRead(Vec<RowSeen>),
-    /// Answer to `ReadCredits`, parallel to it.
+    /// For `ReadCredits`: one entry for each requested key.
     Credits(Vec<Option<Credit>>),
-    /// Answer to `Write` and `Rehearse`: the merged rows of these keys break a CHECK, or the range of a generated column, and
-    /// more may. With what a stop would say.
+    /// For `Write` and `Rehearse`: the merged rows of these keys, and possibly others, break a `CHECK` or the
+    /// range of a generated column. The stop is used if no retry helps.
     BreaksCheck(Vec<KeyHash>, Stop),
     /// The mark's update matched no row: another owner has raised the epoch.
     Fenced,
@@ -298,29 +306,29 @@ pub enum Outcome {
     MissingRow,
     /// Deadlock (1213); the server rolled back.
     Deadlock,
-    /// A lock on a row or a table was not had in time (1205). That statement alone is undone: the transaction holds what
-    /// it held before.
+    /// A lock wait on a row or a table timed out (1205). Only that statement is undone, and the transaction
+    /// keeps its locks.
     LockTimedOut,
     /// The connection is gone; a commit under way may or may not have happened.
     ConnectionLost,
-    /// The target refused for a reason that a person must see to.
+    /// The target refused the step for a reason that an operator must fix.
     Refused(Stop),
 }
 
-/// Whether a row is there.
+/// The result of locking one row.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Found {
     No,
     Yes,
-    /// Yes; but its table takes no images of the source, so that its values are converted: a change of
-    /// it at the source may change nothing here.
+    /// The row exists, but its table has another layout than the source's, so values are converted. A change
+    /// at the source may then change nothing at the target.
     Converted,
-    /// The same, and its columns have [other names](crate::sink::names) here than in the source's rows.
+    /// Like `Converted`, and the target's columns also have [other names](crate::sink::names).
     Renamed,
-    /// Yes; asked by [`LockBy::Reading`].
+    /// The row exists, and was requested with [`LockBy::Reading`].
     Row(HeldRow),
-    /// By a unique key: the row that holds the value, as the key hash of its primary key and a
-    /// canonical table map and delete rows event for it.
+    /// The row that holds the value in a unique key. It is given as the hash of its primary key, with a
+    /// canonical table map and delete event for it.
     Holder {
         key: KeyHash,
         delete_events: Vec<u8>,
@@ -332,15 +340,16 @@ pub enum Found {
 pub struct Report {
     pub rows_applied: u64,
     pub rows_skipped: u64,
-    /// Harmless differences that were skipped (a delete of a row already gone, an insert of a
-    /// row that is there).
+    /// The rows whose write was adjusted for a harmless difference, such as a delete of a missing row or an
+    /// insert of an existing one.
     pub rows_mended: u64,
-    /// Of a chunk: rows that are missing at the target and were not inserted. Only a comparison tells whether rightly.
+    /// For a chunk of a copy: the rows that the target lacks and that were not inserted. Only a comparison
+    /// shows whether they should exist.
     pub rows_in_doubt: u64,
     pub conflicts: Vec<(Verdict, u64)>,
     /// For the mass-delete guard, if the channel has one.
     pub net_deletes: NetDeletes,
-    /// The target committed a mark: false where there was nothing to write.
+    /// The target committed a mark. This is false if there was nothing to write.
     pub committed: bool,
     /// The mark's runs after this batch.
     pub runs: Vec<crate::mark::ScnRange>,
@@ -348,12 +357,13 @@ pub struct Report {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum RetryCause {
-    /// Decide again: a key was taken or a row went between lock and write.
+    /// Another session inserted or deleted a row between the lock and the write, so the batch must be decided
+    /// again.
     Raced,
     FenceTimedOut,
     Deadlock,
-    /// A row would have to go, as another one has its unique value. A change that is on its way may give the value
-    /// up: begin again once more has come, with the units behind these.
+    /// A row would be evicted, because another one has its unique value. A change in transit may release that
+    /// value, so the batch is retried together with the units that follow it.
     Contested,
     /// The rows are what a third site's removal has cascaded to, and that removal has not arrived yet.
     AheadOfRemoval,

@@ -1,4 +1,7 @@
-//! An [answer](crate::sink::answers) stands for the change that it answers: in a conflict, and where it would be answered in turn.
+//! Adjusts a batch's plan for the [compensating writes](crate::sink::answers) among its changes.
+//!
+//! A compensating write represents the application's change that it compensates for. The conflict log
+//! therefore names that change instead, and a compensating write usually does not cause another one.
 
 use std::collections::{BTreeMap, HashMap};
 use std::iter::successors;
@@ -22,17 +25,17 @@ use crate::sink::merge::Merging;
 use crate::sink::step::{ConflictRecord, Overwritten};
 use crate::version::Version;
 
-/// Brings the answers among the changes into the plan.
+/// Adjusts the plan's writes, conflict records and mark for compensating writes.
 ///
 /// # Errors
-/// The batch is to be taken apart.
+/// The batch's transactions must be applied one at a time.
 pub(super) fn see_through(
     plan: &mut Plan,
     changes: &Changes,
     config: &ApplyConfig,
     ledger: &dyn LedgerView,
 ) -> Result<(), CannotPlan> {
-    // Where another site merges, its rows look like answers.
+    // If another site merges, its merged rows look like compensating writes.
     if config.rule == ConflictRule::None || matches!(config.merging, Merging::Elsewhere) {
         return Ok(());
     }
@@ -51,15 +54,17 @@ pub(super) fn see_through(
     Ok(())
 }
 
-/// What the frames of a batch and the ledger tell of answers.
+/// What the frames of a batch and the ledger show about compensating writes.
 struct KnownAnswers<'a> {
-    /// By the key and the version of each answer in the batch, the change that it answers, which may be an answer too.
+    /// Maps the key and version of each compensating write in the batch to the change that it compensates
+    /// for. That change may be a compensating write too.
     answered: HashMap<(KeyHash, Version), Version>,
-    /// Those that are applied.
+    /// The compensating writes that this batch applies.
     applied: Vec<(KeyHash, Version)>,
-    /// By the key and the version of each answer that a change is made upon, the application's change that it stands for.
+    /// Maps the key and version of each compensating write that is the base of a change to the application's
+    /// change that it represents.
     bases: HashMap<(KeyHash, Version), Version>,
-    /// Key, version and base of those changes.
+    /// The key, version and base of each change that is based on a compensating write.
     made_upon: Vec<(KeyHash, Version, Version)>,
     source: InstanceId,
     ledger: &'a dyn LedgerView,
@@ -101,7 +106,7 @@ impl<'a> KnownAnswers<'a> {
         self.answered.contains_key(&(key, version))
     }
 
-    /// The application's change that this version of the row is, or answers.
+    /// The application's change that this version of the row is, or compensates for.
     fn stands_for(&self, key: KeyHash, version: Version) -> Version {
         let answered = self.answered.get(&(key, version)).filter(|change| **change < version);
         let by_steps = || answered.map(|change| self.stands_for(key, *change));
@@ -109,12 +114,13 @@ impl<'a> KnownAnswers<'a> {
         told.unwrap_or_else(|| stands_for(key, version, self.ledger))
     }
 
-    /// Whether the ledger has this change of the row, or a later one of its site, under such a key.
+    /// Whether the ledger has this change of the row, or a later one of the same site, under the key that
+    /// `known` derives.
     fn is_up_to(&self, known: fn(KeyHash, InstanceId) -> KeyHash, key: KeyHash, change: Version) -> bool {
         !change.removed && self.ledger.newest(&known(key, change.origin)) >= Some(change)
     }
 
-    /// What a mark names so that the ledger learns of those that are applied.
+    /// The entries of a mark that tell the ledger about the compensating writes which are applied.
     fn learnt(&self) -> Vec<Named> {
         let mut by_site: BTreeMap<InstanceId, Vec<(KeyHash, Version)>> = BTreeMap::new();
         let mut of_answers = Vec::new();
@@ -127,7 +133,8 @@ impl<'a> KnownAnswers<'a> {
         answered.chain(by_version(of_answers.into_iter())).collect()
     }
 
-    /// Several sites may answer one change, each with a version of its own. Of a row that is passed on no frame tells whether its
+    /// Whether the incoming change may be based on another site's compensating write for the same change.
+    /// Each site gives that write its own version, and the frame of a relayed row does not say whether its
     /// base is one of them.
     fn may_be_upon_another_answer(&self, conflict: &ConflictRecord, found: Version) -> bool {
         let earlier = |version: &Version| {
@@ -140,7 +147,8 @@ impl<'a> KnownAnswers<'a> {
             && successors(earlier(&found), earlier).any(|change| may_answer(conflict.base, Some(change)))
     }
 
-    /// Has the record name applications' changes only. False: it was a conflict only because of an answer, and so is none.
+    /// Rewrites the record so that it names only applications' changes. Returns false if only a compensating
+    /// write caused the conflict, so that it is not recorded.
     fn see_through(&self, conflict: &mut ConflictRecord) -> bool {
         let (key, Some(found)) = (conflict.key, conflict.local_version) else { return true };
         let local = self.stands_for(key, found);
@@ -155,7 +163,8 @@ impl<'a> KnownAnswers<'a> {
         if is_answer {
             conflict.incoming_version = self.stands_for(key, conflict.incoming_version);
         }
-        // A site has seen its own changes. In a mesh one may overtake what a third site made of them, or be overtaken by that.
+        // A site has seen its own changes. In a mesh, one of them may overtake a third site's compensating
+        // write for it, or be overtaken by that write.
         let incoming = conflict.incoming_version;
         let is_of_one_site = local.origin == incoming.origin && !local.removed && !incoming.removed;
         match conflict.verdict {
@@ -174,7 +183,8 @@ impl<'a> KnownAnswers<'a> {
     }
 }
 
-/// The row that loses is read before the batch writes. An answer may beat one that came with the same batch: its site's own.
+/// Refuses a batch that contains both sides of a conflict, because the losing row is read before the batch
+/// writes anything. This can happen when a compensating write beats an earlier change of its own site.
 fn require_losers_here(plan: &Plan, changes: &Changes, ledger: &dyn LedgerView) -> Result<(), CannotPlan> {
     let beaten = plan.conflicts.iter().filter(|one| one.verdict == Verdict::IncomingWon && one.opens());
     let beaten: KeyMap<Scn> = beaten.map(|conflict| (conflict.key, conflict.scn.transaction())).collect();
@@ -188,7 +198,8 @@ fn require_losers_here(plan: &Plan, changes: &Changes, ledger: &dyn LedgerView) 
     }
 }
 
-/// Has the ledger learn what the changes have overwritten, for the referee. An answer leaves its change in force.
+/// Tells the ledger which versions the changes have overwritten, for the conflict resolver. A compensating
+/// write does not overwrite the change that it represents.
 fn name_overwritten(plan: &mut Plan, answers: &KnownAnswers<'_>) {
     let all = plan.made_upon.iter().chain(&answers.made_upon);
     let gone =
@@ -199,7 +210,8 @@ fn name_overwritten(plan: &mut Plan, answers: &KnownAnswers<'_>) {
     plan.named.extend(by_version(gone));
 }
 
-/// Applications may write upon a change that only its answer has brought. When it comes itself, it has had its turn.
+/// Tells the ledger about changes whose compensating write has arrived before them. Applications may already
+/// write on top of such a change, so it must not win again when it arrives itself.
 fn name_brought_ahead(plan: &mut Plan, answers: &KnownAnswers<'_>) {
     let changes = answers.applied.iter().filter_map(|&(key, answer)| {
         let change = answers.stands_for(key, answer);
@@ -209,7 +221,8 @@ fn name_brought_ahead(plan: &mut Plan, answers: &KnownAnswers<'_>) {
     plan.named.extend(by_version(changes));
 }
 
-/// Only the change itself tells what it was made upon. So where its answer is in a conflict, it is to be on record when it comes.
+/// Tells the ledger about changes whose compensating write was in a conflict. Only the change itself shows
+/// its base, so it must be recorded in the conflict log when it arrives.
 fn name_awaited(plan: &mut Plan, answers: &KnownAnswers<'_>) {
     let by_answers = plan.conflicts.iter().filter(|conflict| {
         conflict.verdict == Verdict::IncomingWon
@@ -220,8 +233,12 @@ fn name_awaited(plan: &mut Plan, answers: &KnownAnswers<'_>) {
     plan.named.extend(by_version(changes));
 }
 
-/// Sites that keep values in different columns would answer each other for ever. So an answer is answered only where the target has
-/// not had its change, or has answered that too and is beaten now: of those who answer at once, one at least is silent next.
+/// Prevents an endless exchange of compensating writes between sites that preserve values in different
+/// columns.
+///
+/// A compensating write causes another one only if the target has not had the original change, or if it beats
+/// the target's own compensating write for that change. Of the sites that compensate at the same time, at
+/// least one therefore stops in the next round.
 fn leave_unanswered(
     plan: &mut Plan,
     KnownAnswers { answered, ledger, .. }: &KnownAnswers<'_>,

@@ -1,4 +1,5 @@
-//! What is known of a batch before it begins, and so before the batch ahead of it has ended.
+//! Prepares a batch as far as that is possible without the target. A shard does this while its previous batch
+//! is still running.
 
 use std::sync::Arc;
 
@@ -14,25 +15,26 @@ use crate::sink::apply::views::NoLedger;
 use crate::sink::apply::{ApplyConfig, is_chunk, is_in_parts};
 use crate::time::Micros;
 
-/// Units for one transaction at the target, worked out as far as they alone tell.
+/// The units for one transaction at the target, with everything that can be computed from the units alone.
 #[derive(Debug)]
 pub struct Batch {
     pub(super) config: ApplyConfig,
     pub(super) carrier: Carrier,
-    /// In the order of pulling.
+    /// In the order in which they were pulled.
     pub(super) units: Arc<Vec<Unit>>,
     pub(super) changes: Changes,
-    /// Without a rule the target is asked nothing before the rows are written: all is known.
+    /// Without a conflict rule, nothing is read from the target before the rows are written, so the plan is
+    /// known in advance.
     pub(super) plan: Option<Result<Plan, CannotPlan>>,
 }
 
 impl Batch {
-    /// Not copied: that would look at each of their deliveries.
+    /// Shares the units. Cloning them would touch every delivery.
     pub fn units(&self) -> Arc<Vec<Unit>> {
         Arc::clone(&self.units)
     }
 
-    /// Copied only if someone else has them too.
+    /// Clones the units only if they are still shared.
     pub fn into_units(self) -> Vec<Unit> {
         Arc::unwrap_or_clone(self.units)
     }
@@ -42,7 +44,7 @@ impl Batch {
 #[derive(Debug)]
 pub struct Batcher {
     config: ApplyConfig,
-    /// The source's capture may have had a gap up to then.
+    /// The source's capture may have had a gap until this time.
     source_gap_end: Option<Micros>,
 }
 
@@ -51,10 +53,10 @@ impl Batcher {
         Batcher { config, source_gap_end: None }
     }
 
-    /// Of units that the shard was given, in that order. A part of a large transaction stands alone.
+    /// Makes a batch of units that the shard was given. A part of a large transaction must be the only unit.
     pub fn batch(&mut self, mut units: Vec<Unit>) -> Batch {
-        // Behind a gap the source has a new epoch, and the direction begins again: so any gap lies before the first
-        // units that come.
+        // After a gap, the source has a new epoch and the direction restarts. Any gap therefore lies before
+        // the first units that arrive.
         let first = units.first().filter(|unit| unit.scn.epoch > 1 && unit.delivery.is_logged());
         self.source_gap_end =
             self.source_gap_end.or(first.map(|unit| unit.delivery.transaction.header.commit_time));
@@ -77,7 +79,7 @@ impl Batcher {
 }
 
 impl ApplyConfig {
-    /// Plans without regard to unique keys; see [`plan::plan`].
+    /// Plans the batch without regard to unique keys. See [`plan::plan`].
     pub(super) fn plan<L: LedgerView + ?Sized>(
         &self,
         changes: &Changes,
@@ -88,7 +90,7 @@ impl ApplyConfig {
         plan::plan(changes, self.rule, self.names(), there, ledger, carrier)
     }
 
-    /// Whether marks name the rows that follow.
+    /// Whether a mark lists the keys and versions of the rows that follow it.
     pub(super) fn names(&self) -> bool {
         self.names_versions || self.rule != ConflictRule::None
     }

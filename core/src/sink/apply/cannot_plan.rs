@@ -1,4 +1,4 @@
-//! Why a batch cannot be planned: the reason that a stop gives.
+//! The errors that prevent planning a batch, and the stop that the shard reports for each of them.
 
 use std::slice::from_ref;
 
@@ -8,7 +8,7 @@ use crate::scn::Scn;
 use crate::stop::{Reason, Stop, StopCode, StopKind};
 use crate::tables::TableName;
 
-/// Why a batch cannot be planned; each names the change.
+/// Why a batch cannot be planned.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub(super) enum CannotPlan {
     #[error(
@@ -55,16 +55,18 @@ pub(super) enum CannotPlan {
         past = past_old_rows(.table)
     )]
     OfEarlier { scn: Scn, table: TableName },
-    /// The shard then takes transactions one at a time, each of which has one version of a table.
+    /// The shard then applies the transactions one at a time. Each has only one definition of a table.
     #[error(
         "table {0} was altered between two changes of a row that are to be merged. Weft continues \
          automatically"
     )]
     AlteredMeanwhile(TableName),
-    /// The same, so that the row is in the table when it is beaten.
+    /// The shard then applies the transactions one at a time, so that the losing row is in the table when it
+    /// loses.
     #[error("a row of {0} loses a conflict to another row in the same batch. Weft continues automatically")]
     LoserInBatch(TableName),
-    /// The same, so that the changes before these rows do not wait with them.
+    /// The shard then applies the transactions one at a time, so that earlier changes do not wait with these
+    /// rows.
     #[error(
         "rows of {0} have arrived before the change of their parent that caused them. Weft continues automatically"
     )]
@@ -73,8 +75,8 @@ pub(super) enum CannotPlan {
     Refused(Scn, Box<Reason>),
 }
 
-/// Mending the table does nothing for rows that were logged before, and each of their transactions stops the direction. The copy
-/// comes last, as it waits for a direction that runs.
+/// Advice for getting past rows that were logged before the table was fixed. Each of their transactions stops
+/// the direction. The copy comes last, because it needs a running direction.
 fn past_old_rows(table: &TableName) -> String {
     format!(
         "To continue, skip this change, and then copy the table again. If many such changes follow, \
@@ -84,7 +86,7 @@ fn past_old_rows(table: &TableName) -> String {
 }
 
 impl CannotPlan {
-    /// As the shard reports it.
+    /// The stop that the shard reports for this error.
     pub fn stop(&self) -> Stop {
         let (scn, code, tables) = match self {
             CannotPlan::AlteredMeanwhile(table)

@@ -1,6 +1,9 @@
-//! The careful plan: of each row the last state in the batch counts. Where such a state wants a unique value
-//! that another row of the target has, or gets, the greater version keeps it and the other row is evicted. What
-//! a row had only for a moment is in nobody's way: it was never committed, or is gone by now.
+//! Plans a batch with regard to unique keys. A two-way channel does this after the ordinary plan has failed
+//! with a duplicate key.
+//!
+//! Only the last state of each row in the batch counts. If that state needs a unique value that another row
+//! of the target has or gets, the row with the greater version keeps the value and the other one is evicted.
+//! Intermediate values cause no conflict, because they were never committed or are gone by now.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -22,32 +25,32 @@ use crate::sink::apply::plan::{Plan, Planner};
 use crate::sink::step::{Found, LockBy, LockRow, WriteOp};
 use crate::version::Version;
 
-/// What the careful plan is given, besides the changes and the ledger.
+/// The inputs of this plan, besides the changes and the ledger.
 #[derive(Debug)]
 pub(super) struct Given<'a> {
     pub there: KeyMap<bool>,
     pub holders: &'a Holders,
-    /// Versions that earlier parts gave to holders, and that no ledger has yet.
+    /// The versions that earlier parts of the transaction gave to holders. The ledger does not have them yet.
     pub written: &'a KeyMap<Version>,
     pub carrier: Carrier,
-    /// The rest of the transaction is still to come, and may give up the values that these rows want: rows that
-    /// meet others are postponed.
+    /// More parts of the transaction follow, and may release the values that these rows need. Rows that clash
+    /// with others are then postponed.
     pub more_comes: bool,
 }
 
-/// A holder of a unique value, as the target had it before the batch.
+/// A row of the target that had a unique value before the batch.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Holder {
     pub key: KeyHash,
-    /// Index of the unique key by whose value it was found.
+    /// The index of the unique key in which the row was found.
     pub unique: u16,
 }
 
-/// By index into the changes.
+/// The holders that were found for each change, in the order of the changes.
 pub(super) type Holders = Vec<Vec<Holder>>;
 
-/// Requests for the holders of the unique values that rows are left with, or had when another site evicted them; and
-/// for each request the index of its change and the number of its key.
+/// Returns lock requests for the holders of the unique values that the rows end up with, or had when another
+/// site evicted them. The second list has each request's change index and key number.
 pub(super) fn lock_holders(changes: &Changes) -> (Vec<LockRow>, Vec<(usize, u16)>) {
     let mut last: KeyMap<usize> = KeyMap::default();
     for (index, change) in changes.all.iter().enumerate() {
@@ -59,7 +62,7 @@ pub(super) fn lock_holders(changes: &Changes) -> (Vec<LockRow>, Vec<(usize, u16)
     holders_of(changes, is_last, |change| 0..contested_keys(change.table()))
 }
 
-/// The same for some `keys` of the changes that are chosen, given with their index.
+/// Like [`lock_holders`], but for some `keys` of the changes that `chooses` accepts.
 pub(super) fn holders_of(
     changes: &Changes,
     chooses: impl Fn(usize, &Change) -> bool,
@@ -73,7 +76,7 @@ pub(super) fn holders_of(
         .unzip()
 }
 
-/// Reads the answers to the requests of [`lock_holders`].
+/// Reads the results of the requests that [`lock_holders`] made.
 pub(super) fn holders(changes: &Changes, asked: &[(usize, u16)], found: &[Found]) -> Holders {
     let mut holders: Holders = vec![Vec::new(); changes.all.len()];
     for (&(change, unique), found) in asked.iter().zip(found) {
@@ -93,14 +96,14 @@ pub(super) fn holder_by(change: &Change, unique: u16) -> LockRow {
     }
 }
 
-/// What the batch leaves of a row.
+/// The state in which the batch leaves one row.
 struct LastState<'a> {
     /// The last change of the row.
     change: &'a Change,
-    /// The row was there at the source before the first one.
+    /// The row existed at the source before its first change in the batch.
     expected: bool,
     holders: &'a [Holder],
-    /// The change before it, where the last one tells that another site evicted the row.
+    /// If the last change is an eviction by another site, this is the change before it.
     evicted: Option<(&'a Change, &'a [Holder])>,
     fate: RowFate,
 }
@@ -116,7 +119,7 @@ struct Careful<'a, L: LedgerView + ?Sized> {
     planner: Planner<'a, L>,
     /// In the order of their last changes.
     states: Vec<LastState<'a>>,
-    /// Index into the states.
+    /// Maps a row's key to its index in `states`.
     of_key: KeyMap<usize>,
 }
 
@@ -149,7 +152,7 @@ pub(super) fn plan<L: LedgerView + ?Sized>(
         winners.iter().map(|index| &changes.all[*index]).filter(has_it).collect::<Vec<&Change>>()
     });
     careful.planner.postpone(&postponed);
-    // Only now: such a record may stand under the key of a row that waits.
+    // This must follow the postponing, which would drop a record that has the key of a postponed row.
     careful.record_evicted();
     careful.planner.record_evictions(changes);
     careful.planner.name(&standing)?;
@@ -188,13 +191,13 @@ fn last_states<'a>(
 }
 
 impl<L: LedgerView + ?Sized> Careful<'_, L> {
-    /// The states, then the rows of the target that hold a value which one of them wants and that the batch does
-    /// not touch; and which of all these want one value.
+    /// Returns the rows that claim unique values, and the pairs of them that need the same value. The rows
+    /// are the batch's states, followed by the target's other rows that hold such a value.
     fn rivals(&self, written: &KeyMap<Version>) -> (Vec<Claimant>, Vec<(usize, usize)>) {
         let mut claimants: Vec<Claimant> =
             self.states.iter().map(|state| (state.change.key, Some(state.change.version()))).collect();
         let (mut rivals, mut outside) = (Vec::new(), KeyMap::default());
-        // Merged rows are as no site had them: any number of them may want one value.
+        // Merged rows never existed at any site, so any number of them may need the same value.
         let mut wanted: KeyMap<Vec<usize>> = KeyMap::default();
         for (index, state) in self.states.iter().enumerate() {
             for value in state.change.unique_after() {
@@ -202,7 +205,7 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
                 rivals.extend(others.iter().map(|other| (*other, index)));
                 others.push(index);
             }
-            // What a row of the batch held before says nothing any more.
+            // The former values of a row that the batch changes no longer matter.
             for holder in state.holders.iter().filter(|holder| !self.of_key.contains_key(&holder.key)) {
                 let place = *outside.entry(holder.key).or_insert_with(|| {
                     let version = self.planner.version_of(holder.key).max(written.get(&holder.key).copied());
@@ -216,7 +219,8 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
         (claimants, rivals)
     }
 
-    /// States whose values only the server can compare want one value if it found the same holder for both.
+    /// Finds rivals among values that only the server can compare. Two states need the same value if the
+    /// server found the same holder for both.
     fn rivals_by_holder(&self) -> Vec<(usize, usize)> {
         let mut rivals = Vec::new();
         let mut wanted: HashMap<(KeyHash, IndexParts), Vec<usize>> = HashMap::new();
@@ -232,7 +236,8 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
         rivals
     }
 
-    /// Leaves out the rows that meet others, and those that wait for a value of one left out.
+    /// Postpones the rows that clash with others, and the rows that need a value which a postponed row still
+    /// holds.
     fn postpone(&mut self, rivals: &[(usize, usize)]) {
         let mut waiting: KeyMap<Vec<usize>> = KeyMap::default();
         for (index, state) in self.states.iter().enumerate() {
@@ -249,7 +254,7 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
         }
     }
 
-    /// The row goes, and everyone is told.
+    /// Deletes the losing row, records the conflict, and adds the eviction to the mark for the other sites.
     fn evict(&mut self, loser: Loser, claimants: &[Claimant]) -> Result<(), CannotPlan> {
         let (key, version) = (claimants[loser.row].0, loser.version);
         let events = if let Some(state) = self.states.get_mut(loser.row) {
@@ -261,7 +266,7 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
             self.planner.plan.skipped += change.counted();
             self.evict_incoming(change)?
         } else {
-            // Of two rivals one at least is of the batch.
+            // At least one of two rivals belongs to the batch.
             let change = self.states[loser.to].change;
             let holder = self.locate(loser.to, loser.row, claimants);
             let LockBy::UniqueKey(unique) = holder.by else { unreachable!("it is found by a value") };
@@ -273,10 +278,11 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
         Ok(())
     }
 
-    /// Rows that another site evicted while they were on their way here, for rows that are here too.
+    /// Records rows that another site evicted while they were in transit, if the target has the row that they
+    /// lost to.
     fn record_evicted(&mut self) {
         let came = |change: &Change| self.planner.there.get(&change.key) == Some(&false);
-        // None of them is postponed: a row that goes wants no value.
+        // None of these rows is postponed, because an evicted row needs no value.
         let evicted = self.states.iter().filter_map(|state| state.evicted).filter(|(change, _)| came(change));
         for (change, holders) in evicted.collect::<Vec<_>>() {
             if let Some(holder) = holders.iter().find(|holder| holder.key != change.key) {
@@ -287,7 +293,8 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
         }
     }
 
-    /// An older state of the row is deleted; where there is none, the mark brings its delete.
+    /// Deletes an older state of the row. If the target has none, this returns a delete event for the mark to
+    /// carry.
     fn evict_incoming(&mut self, change: &Change) -> Result<Vec<u8>, CannotPlan> {
         if self.planner.there.insert(change.key, false) == Some(true) {
             self.planner.push_write(change, WriteOp::Delete { before: change.image });
@@ -296,7 +303,7 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
         self.planner.carrier.events(change, RowsKind::Delete)
     }
 
-    /// How the other row is read for the conflict log.
+    /// The request that reads the other row for the conflict log.
     fn locate(&self, state: usize, other: usize, claimants: &[Claimant]) -> LockRow {
         let LastState { change, holders, .. } = &self.states[state];
         match holders.iter().find(|holder| holder.key == claimants[other].0) {
@@ -305,7 +312,7 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
         }
     }
 
-    /// Deletes first, then every row once the values that it takes are free.
+    /// Plans the deletes first, and then each other row once the unique values that it needs are free.
     fn write(&mut self) {
         for state in self.states.iter().filter(|state| state.fate == RowFate::Stands && !state.change.present)
         {
@@ -319,7 +326,8 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
             while let Some(&index) = stack.last() {
                 progress[index] = Progress::Begun;
                 match self.in_the_way(index, &progress) {
-                    // Rows that take each other's values: one goes, and comes again when the others are written.
+                    // These rows take each other's values. One is deleted, and inserted again after the
+                    // others.
                     Some(other) if progress[other] == Progress::Begun => {
                         let change = self.states[other].change;
                         self.planner.push_write(change, WriteOp::Delete { before: change.image });
@@ -337,7 +345,7 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
         }
     }
 
-    /// A row of the batch that is still as it was, and has a value that the row at `index` takes.
+    /// Finds a row of the batch that is not written yet and still has a value which the row at `index` needs.
     fn in_the_way(&self, index: usize, progress: &[Progress]) -> Option<usize> {
         let others = self.states[index].holders.iter().filter_map(|holder| self.of_key.get(&holder.key));
         others.copied().find(|&other| {
@@ -347,11 +355,11 @@ impl<L: LedgerView + ?Sized> Careful<'_, L> {
     }
 }
 
-/// How far the writing of a row is.
+/// How far a row has come in the ordering of the writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Progress {
     Waits,
-    /// Rows that have its values come first.
+    /// The row waits for the rows that hold its values.
     Begun,
     Done,
 }

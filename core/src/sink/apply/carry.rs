@@ -1,17 +1,19 @@
-//! What a mark carries: the events of changes that may leave none at the target.
+//! Puts row events into the mark for changes that the target's server may not log. This is needed where the
+//! target relays changes to further sites.
 //!
-//! A server logs no event for an update of a row to what it is already, nor for a delete of a row that
-//! is not there. Such a change still gives its key a version, and that decides against others: whoever
-//! gets the changes of the source by way of this target must hear of it too. So where the target passes
-//! rows on, the mark brings the events along; who reads the binlog takes them where the transaction has
-//! none of that key.
+//! A server logs nothing for an update that leaves a row as it is, or for a delete of a missing row. Such a
+//! change still gives its key a version, which decides conflicts, so the sites beyond the relay must get it
+//! too. The mark therefore *carries* its event. Capture uses a carried event if the transaction has no logged
+//! event for that key.
 //!
-//! Others read them by the history of this target's table. So where columns have other names here, the row is read once it
-//! is written, and carried as that. Not where a column was only dropped: sites on either side that still have it would
-//! [answer](crate::sink::answers) each other's rows without it for ever.
+//! Other sites decode the event with the schema history of the target's table. So if columns have other names
+//! at the target, the row is read back after the write and carried in that form. This is not done if a column
+//! was only dropped. The sites on both sides that still have the column would otherwise send each other
+//! [compensating writes](crate::sink::answers) for ever.
 //!
-//! What is carried must be true behind the writes, also of a row that did leave an event: capture reads a large transaction in
-//! chunks, and takes both where they are in two. So a merged row is read as well: it may have changed, or been evicted.
+//! A carried row must match the table after the writes, even if the row was logged too. Capture reads a large
+//! transaction in chunks, and uses both events if they are in different chunks. A merged row is therefore
+//! read back as well, because it may have been changed or evicted.
 
 use super::{Apply, Awaits, Then};
 use crate::binlog::format::Format;
@@ -30,14 +32,15 @@ use crate::time::{JUMP_MAX_US, Micros};
 use crate::transaction::Span;
 use crate::version::Version;
 
-/// Makes a canonical table map and rows event for one row: (delivery, index of its table, the row's
-/// image, whether it is written or deleted). Always [`row_events`], but where images are models of images.
+/// Builds the canonical table map and rows event for one row. The arguments are the delivery, the index of
+/// the table in it, the row image, and whether the row is written or deleted. This is always [`row_events`],
+/// except in tests that use model images.
 pub type RowEvents = fn(&Delivery, u16, Span, RowsKind) -> Result<Vec<u8>, Malformed>;
 
 /// The canonical events that write or delete the row with this image.
 ///
 /// # Errors
-/// The delivery's table map is none.
+/// The delivery's table map is malformed.
 pub fn row_events(
     delivery: &Delivery,
     table: u16,
@@ -53,20 +56,21 @@ pub fn flavour_of(format: &[u8]) -> Flavour {
     Format::parse(format).map_or(Flavour::MariaDb, |format| format.flavour)
 }
 
-/// Bytes of carried events in one mark, about: more go into further marks, as a server takes no
-/// statement of any size.
+/// The approximate limit for the events that one mark carries, in bytes. Further events go into further
+/// marks, because a server limits the size of a statement.
 pub(super) const MARK_EVENTS_BYTES: usize = 1 << 20;
 
-/// How events are carried.
+/// Decides which changes are carried, and builds their events.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Carrier {
-    /// The target passes rows on.
+    /// The target relays changes to further sites.
     pub passes_on: bool,
     /// Values of the batch's rows are converted at the target.
     pub converts: bool,
     /// The target's columns have [other names](Found::Renamed).
     pub is_renamed: bool,
-    /// Of either site's capture. A row may be another one than its version from before says.
+    /// When the last gap in either site's capture ended. A row with an earlier version may have been changed
+    /// since.
     pub gap_end: Option<Micros>,
     pub row_events: RowEvents,
 }
@@ -80,7 +84,7 @@ pub(super) struct Before {
     pub changed_again: bool,
 }
 
-/// A row that is carried as the target has it behind the writes, if it has it.
+/// A row that is read back after the writes, and carried if it exists.
 #[derive(Debug)]
 pub(super) struct RowToCarry {
     key: KeyHash,
@@ -96,13 +100,14 @@ impl RowToCarry {
 }
 
 impl Carrier {
-    /// The event of a change, which must be the batch's last one of its key, where it may leave none.
+    /// Returns the event to carry if the server may not log this change. It must be the batch's last change
+    /// of its key.
     ///
     /// # Errors
     /// See [`CannotPlan::Unreadable`].
     pub fn carry(&self, change: &Change, before: Before) -> Result<Option<Carried>, CannotPlan> {
         let kind = if change.present { RowsKind::Write } else { RowsKind::Delete };
-        // A merged row is carried by whoever merged it.
+        // The code that merges a row also decides whether to carry it.
         if !self.passes_on || change.delivery.merged || !may_be_silent(change, before, self) {
             return Ok(None);
         }
@@ -119,8 +124,8 @@ impl Carrier {
 }
 
 impl Apply {
-    /// The mark behind the rows, with the next of what is carried: there the rows are as it says, whatever
-    /// took and gave up unique values before.
+    /// Returns the next step for the carried events. Their marks follow the writes, because only then are the
+    /// rows as the events say, however unique values have moved in between.
     pub(super) fn carry(&mut self) -> Step {
         if !self.plan.to_carry.is_empty() {
             self.awaits = Awaits::CarriedRows;
@@ -151,7 +156,7 @@ impl Apply {
     }
 }
 
-/// Takes as many from the start as one mark has room for. There must be some.
+/// Removes as many events from the start as fit into one mark, and at least one. The list must not be empty.
 pub(super) fn for_one_mark(carried: &mut Vec<Carried>) -> Vec<Carried> {
     let mut bytes = 0;
     let fits = |one: &&Carried| {
@@ -162,16 +167,19 @@ pub(super) fn for_one_mark(carried: &mut Vec<Carried>) -> Vec<Carried> {
     carried.drain(..count).collect()
 }
 
-/// An insert leaves an event, and so does a delete of what is there. An update does where the target's
-/// row is what the source's was before it, and becomes what the source's did: a source logs no update that
-/// changes nothing. Else the row may happen to be what it becomes; so with an answer, whose source took the value away for a
-/// moment. But where it had the change's version before, that was passed on already.
+/// Whether the server may log no event for this change.
+///
+/// An insert is always logged, and so is the delete of an existing row. An update is logged if the target's
+/// row equals the source's before the change, because the source logs no update that changes nothing.
+/// Otherwise the row may already have its new values. That is also true for a compensating write, whose
+/// source replaced the value only for a moment. A change whose version the row already has was relayed
+/// before.
 fn may_be_silent(change: &Change, before: Before, carrier: &Carrier) -> bool {
     let Before { there, version, changed_again } = before;
     if version == Some(change.version()) {
         return false;
     }
-    // Clocks differ.
+    // Allow for differences between clocks.
     let holds = |version: Version| carrier.gap_end.is_none_or(|end| version.time > end.plus(JUMP_MAX_US));
     let known = version.is_some_and(holds) && version == change.base();
     let as_at_source = known && change.expected && !changed_again && !carrier.converts && !change.is_answer;

@@ -1,16 +1,18 @@
-//! Carries out the [cascades](crate::cascade) that the source did not log.
+//! Carries out the [foreign key cascades](crate::cascade) that the source did not log, as part of applying a
+//! batch.
 //!
-//! A batch with removals is cut into *stages*. Each stage is planned and written like a batch, and then its removals
-//! cascade. All stages are in one transaction, and start again from the first if a row is not as expected.
+//! A *removal* is a delete or key change of a parent row. A batch with removals is cut into *stages*. Each
+//! stage is planned and written like a batch, and then its removals cascade. All stages are in one
+//! transaction, and start again from the first if a row is not as expected.
 //!
-//! | file | what |
+//! | File | Contents |
 //! |---|---|
-//! | `stages` | which changes may be written before the cascades of earlier removals |
-//! | `walk` | goes from the removed rows to their descendants |
-//! | `two_way` | the further steps of a two-way channel |
-//! | `sift` | the changes of a stage that it does not write |
-//! | `review` | what the planned changes of a stage mean for other rows |
-//! | `correct` | goes to the descendants, and makes corrections of them |
+//! | `stages` | Which changes may be written before the cascades of earlier removals. |
+//! | `walk` | The search from removed rows to their descendants, in a one-way channel. |
+//! | `two_way` | The additional steps of a two-way channel. |
+//! | [`sift`] | Which changes of a stage must not be written. |
+//! | `review` | What the planned changes of a stage mean for other rows. |
+//! | `correct` | The search for descendants in a two-way channel, which makes corrections. |
 
 mod correct;
 mod review;
@@ -41,23 +43,25 @@ pub(super) struct Cascading {
     graph: Arc<CascadeGraph>,
     /// The channel has a mass-delete guard.
     is_guarded: bool,
-    /// Of the batch, or of this part of a large transaction. Empty: it has no removals, or two ways no rows of linked tables.
+    /// The stages of the batch, or of this part of a large transaction. There are none if it has no removals
+    /// or, in a two-way channel, no rows of linked tables.
     stages: Vec<BatchStage>,
     /// Index of the stage that is being applied.
     at: usize,
-    /// None: the stage's own rows are not written yet.
+    /// `None` until the stage's own rows are written.
     walk: Option<CascadeWalk>,
-    /// What was counted before the first stage.
+    /// The report as it was before the first stage.
     report_before: Report,
     /// Changes that earlier parts have postponed. They belong to the first stage.
     due: Vec<Change>,
-    /// Stays empty one way.
+    /// This stays empty in a one-way channel.
     two_way: Correcting,
 }
 
 impl Apply {
-    /// Has the engine carry out the actions of these keys, with which its units were [stamped](CascadeGraph::stamped). If
-    /// the channel `is_guarded`, the engine asks before a cascade deletes rows, and reports what its tables have lost.
+    /// Makes the batch carry out the actions of these foreign keys, with which its units were
+    /// [stamped](CascadeGraph::stamped). If `is_guarded`, it asks the mass-delete guard before a cascade
+    /// deletes rows, and reports how many rows each table has lost.
     pub fn cascading(mut self, graph: &Arc<CascadeGraph>, is_guarded: bool) -> Apply {
         let is_two_way = self.config.rule != ConflictRule::None;
         if is_two_way == graph.is_two_way() && !graph.is_empty() && !(is_two_way && is_chunk(&self.units)) {
@@ -70,7 +74,7 @@ impl Apply {
         self
     }
 
-    /// Looks for removals in new units.
+    /// Cuts newly given units into stages, if they have removals.
     pub(super) fn cut_stages(&mut self) {
         let Some(cascading) = &mut self.cascading else { return };
         for unit in self.units.iter().filter(|_| cascading.is_guarded) {
@@ -99,7 +103,7 @@ impl Apply {
         }
     }
 
-    /// The index of the stage that is being applied. None: there are no removals.
+    /// The index of the stage that is being applied, or `None` if the batch has no stages.
     pub(super) fn stage(&self) -> Option<usize> {
         self.cascading.as_ref().filter(|cascading| !cascading.stages.is_empty()).map(|cascading| cascading.at)
     }
@@ -110,7 +114,7 @@ impl Apply {
         stages.len() > 1 || stages.iter().any(|stage| !stage.removals.is_empty())
     }
 
-    /// Goes to the first stage, when nothing of these units is written.
+    /// Returns to the first stage. None of these units' writes may still be in effect.
     pub(super) fn rewind_stages(&mut self) {
         let Some(cascading) = self.cascading.as_ref().filter(|cascading| !cascading.stages.is_empty()) else {
             return;
@@ -165,7 +169,7 @@ impl Apply {
         }
     }
 
-    /// Takes the answer to a query for children.
+    /// Handles the result of a query for children.
     pub(super) fn children_locked(&mut self, rows: &Arc<CascadeRows>) -> Step {
         let Some(Cascading { graph, walk: Some(walk), .. }) = &mut self.cascading else {
             unreachable!("only a walk asks for children")

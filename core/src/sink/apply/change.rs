@@ -1,4 +1,5 @@
-//! The changes of a batch: what every row of it does to every key that it touches.
+//! Flattens the units of a batch into a list of changes, with one change for each row and primary key. All
+//! planning works on this list.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,27 +25,29 @@ use crate::transaction::note::RowNote;
 use crate::transaction::{RowKind, RowStamp, Span, UniqueStamp};
 use crate::version::Version;
 
-/// What a row change does to one key. An update that moves its row is two changes: the old key's row
-/// goes, the new key's row comes. Small, as a batch has many of them: what the row's stamp says is read there.
+/// The effect of a row event on one primary key. An update that changes the key is two changes: a delete of
+/// the old key and an insert of the new one.
+///
+/// A batch has many changes, so this struct stays small and reads the rest from the row's stamp.
 #[derive(Debug, Clone)]
 pub(super) struct Change {
     pub delivery: Arc<Delivery>,
     pub key: KeyHash,
-    /// Number of the table in the batch.
+    /// The number of the table within the batch.
     pub table_number: u32,
     /// Index into the transaction's rows.
     pub row: u32,
-    /// The row after the change if it is there then, else before it.
+    /// The after-image, or the before-image if the change deletes the row.
     pub image: Span,
     /// Index into the transaction's tables.
     pub table: u16,
-    /// The row is there after the change.
+    /// The row exists after the change.
     pub present: bool,
-    /// The row was there before it, at the source.
+    /// The row existed at the source before the change.
     pub expected: bool,
-    /// First half of a move, which is counted with the other.
+    /// This is the delete half of a key change. It is counted together with the insert half.
     pub half: bool,
-    /// See [`crate::sink::answers`].
+    /// It is a [compensating write](crate::sink::answers).
     pub is_answer: bool,
 }
 
@@ -71,12 +74,12 @@ impl Change {
         self.delivery.transaction.rows()?.note(self.stamp())
     }
 
-    /// Whether another site has made it as a [correction](crate::cascade).
+    /// Whether another site has made this change as a [correction](crate::cascade).
     pub fn is_correction(&self) -> bool {
         self.note().is_some_and(RowNote::is_correction)
     }
 
-    /// The version of its key that it overwrote; None: none was known.
+    /// The version that this change overwrote at its origin, if one was known.
     pub fn base(&self) -> Option<Version> {
         let stamp = self.stamp();
         match &stamp.moved {
@@ -85,13 +88,14 @@ impl Change {
         }
     }
 
-    /// The row that it was made upon, where the version of that is not known: it was older than the ledger of its site
-    /// reaches, or the change was read from the source again. It may well be the one that is here.
+    /// The before-image, if its version is not known. That happens if the row was older than the origin's
+    /// ledger, or if the change was read from the source again. The target may well have this very row.
     pub fn made_upon(&self) -> Option<Span> {
         (self.expected && self.base().is_none()).then(|| self.stamp().before)
     }
 
-    /// Whether the release that stamped it could not weigh the table's keys, which this one can.
+    /// Whether the release that captured the change could not compute collation keys for the table's keys,
+    /// although this release can.
     pub fn is_of_earlier_release(&self) -> bool {
         let before = value_of_all_rows_before(&self.delivery.tables[usize::from(self.table)]);
         let rows = self.delivery.transaction.rows().expect("a change is one of rows");
@@ -99,7 +103,7 @@ impl Change {
             && rows.unique.iter().any(|unique| unique.row == self.row && Some(unique.hash) == before)
     }
 
-    /// Another site has evicted the row.
+    /// Whether the change is an eviction that another site has decided.
     pub fn evicts(&self) -> bool {
         self.stamp().kind == RowKind::Evict
     }
@@ -110,7 +114,7 @@ impl Change {
         if self.expected { stamp.before } else { stamp.after }
     }
 
-    /// Asks for the change's row, by primary key.
+    /// A request to lock the change's row by its primary key.
     pub fn row_by_primary_key(&self) -> LockRow {
         LockRow {
             delivery: self.delivery.clone(),
@@ -135,7 +139,7 @@ impl Change {
         self.present && self.unique().any(|stamp| stamp.after)
     }
 
-    /// The stamps that another row has only if it has the same value.
+    /// The unique stamps that another row shares only if it really has the same value.
     fn own_unique(&self) -> impl Iterator<Item = &UniqueStamp> {
         let of_all_rows = value_of_all_rows(self.table());
         let keyed = self.table().unique_keys.iter().flat_map(UniqueKey::part_columns);
@@ -153,7 +157,7 @@ impl Change {
         })
     }
 
-    /// One for each column. None: the image cannot be read.
+    /// The value of each column, or `None` if the image cannot be read.
     pub fn values(&self, image: Span) -> Option<Vec<Value<'_>>> {
         Values::new(&self.table().columns, self.delivery.transaction.bytes(image))
             .collect::<Result<_, _>>()
@@ -166,14 +170,15 @@ impl Change {
         unique[first..].iter().take_while(|stamp| stamp.row == self.row)
     }
 
-    /// Rises, by and large, with the row's place in its table: the first column of the primary key. Rows written in that
-    /// order meet each page of the target's index once. Only a hint: 0 where it cannot be told.
+    /// A sort key that roughly follows the first column of the primary key. Rows that are written in this
+    /// order touch each page of the target's index once. It is only a hint, and is 0 if it cannot be
+    /// computed.
     pub fn place(&self) -> u64 {
         let table = &self.delivery.tables[usize::from(self.table)];
         let Some(first) = table.primary_key.first() else { return 0 };
         let image = self.delivery.transaction.bytes(self.image);
         match Values::new(&table.columns, image).nth(usize::from(*first)) {
-            // Negative ones first.
+            // Negative numbers sort first.
             Some(Ok(Value::Int(value))) => value.cast_unsigned() ^ (1 << 63),
             Some(Ok(Value::UInt(value))) => value,
             Some(Ok(Value::Bytes(value))) => {
@@ -192,7 +197,7 @@ impl Change {
         &self.delivery.tables[usize::from(self.table)]
     }
 
-    /// The columns of the row's primary key with their values, as a person looks for it.
+    /// The row's primary key columns and their values, for messages.
     fn key_named(&self) -> Option<String> {
         let table = Some(self.table()).filter(|table| !table.is_keyless())?;
         let values = self.values(self.image)?;
@@ -215,17 +220,18 @@ impl Change {
     }
 }
 
-/// Numbers tables from 0 in the order in which they come. One that was altered has several versions, and one number.
+/// Numbers tables from 0 in the order in which they appear. All versions of an altered table get the same
+/// number.
 #[derive(Default)]
 struct TableNumbers<'a> {
-    /// By where the version lies: deliveries of one connection share it, and the numbers of catalogs mean nothing
-    /// beyond one.
+    /// Keyed by the address of the version. The deliveries of one connection share it, whereas catalog ids
+    /// are valid only within one connection.
     of_version: HashMap<*const TableVersion, usize>,
     of_name: HashMap<&'a TableName, usize>,
 }
 
 impl<'a> TableNumbers<'a> {
-    /// The table's number; and whether this version of it is new here.
+    /// Returns the table's number, and whether this version of it is seen for the first time.
     fn of(&mut self, name: &'a TableName, version: &'a Arc<TableVersion>) -> (usize, bool) {
         let version = Arc::as_ptr(version);
         if let Some(number) = self.of_version.get(&version) {
@@ -237,31 +243,32 @@ impl<'a> TableNumbers<'a> {
         (number, true)
     }
 
-    /// How many tables came.
+    /// The number of distinct tables.
     fn len(&self) -> usize {
         self.of_name.len()
     }
 }
 
-/// The changes of some units, in the order of pulling.
+/// The changes of some units, in the order in which they were pulled.
 #[derive(Debug, Default)]
 pub(super) struct Changes {
-    /// Of the tables that have a key.
+    /// The changes of tables that have a primary key.
     pub all: Vec<Change>,
-    /// Of the others: see [`super::keyless`].
+    /// The changes of the other tables. See [`super::keyless`].
     pub keyless: Vec<Change>,
-    /// By table number: no unique key of the table changes hands in the batch and all its keys are
-    /// weighed, so that only the last state of each of its rows counts. A system-versioned table keeps every state.
+    /// By table number: whether the changes of each row can be *folded*, so that only its last state is
+    /// written. That requires that no unique value moves between rows in the batch, and that Weft can compute
+    /// collation keys for all keys. A system-versioned table needs every state.
     pub foldable: Vec<bool>,
-    /// By table number: a key of the table is not weighed exactly, or was not by the release that stamped a change, so
-    /// that two key hashes may be one row.
+    /// By table number: whether two key hashes may mean the same row. That is so if Weft, or the release that
+    /// captured a change, cannot compute exact collation keys for a key of the table.
     pub unweighed: Vec<bool>,
 }
 
 impl Changes {
     pub fn of(units: &[Unit]) -> Changes {
         let mut changes = Changes::default();
-        // An update that moves its row is two; there are few.
+        // An update that changes its key needs two entries, but those are rare.
         changes.all.reserve(units.iter().map(|unit| unit.rows.len()).sum());
         let mut tables = TableNumbers::default();
         let mut before: Vec<Option<KeyHash>> = Vec::new();
@@ -341,7 +348,8 @@ impl Changes {
         self.all.push(Change { expected: false, ..change });
     }
 
-    /// What comes to the target, for messages: the row where it is one, else its tables.
+    /// Describes the written rows for a message: the row itself if there is only one, and otherwise their
+    /// tables.
     pub fn named(&self) -> String {
         let comes: Vec<&Change> =
             self.all.iter().chain(&self.keyless).filter(|change| change.present).collect();
@@ -354,7 +362,7 @@ impl Changes {
         format!("a row of {}", tables.into_iter().collect::<Vec<_>>().join(", "))
     }
 
-    /// Takes out of the changes of earlier parts those of rows that these change as well.
+    /// Removes and returns the postponed changes of earlier parts whose rows these changes touch too.
     pub fn take_earlier(&self, earlier: &mut Vec<Change>) -> Vec<Change> {
         if earlier.is_empty() {
             return Vec::new();
@@ -363,7 +371,7 @@ impl Changes {
         earlier.extract_if(.., |change| changed.contains_key(&change.key)).collect()
     }
 
-    /// Puts changes of earlier parts before these. Says how many rows they are counted as.
+    /// Puts changes of earlier parts before these. Returns how many rows they count as.
     pub fn follow(&mut self, mut earlier: Vec<Change>) -> u64 {
         let table_number = self.foldable.len() as u32;
         earlier.iter_mut().for_each(|change| change.table_number = table_number);
@@ -374,7 +382,8 @@ impl Changes {
         counted
     }
 
-    /// Both keys of each move of which one has other changes too. Folded, nothing would tell which row went where.
+    /// Both keys of each key change, if either key has other changes too. Folding those would lose track of
+    /// which row moved where.
     pub fn keys_of_tangled_moves(&self) -> KeyMap<()> {
         let moves: Vec<[KeyHash; 2]> =
             self.all.iter().filter(|change| change.half).map(|old| [old.key, old.stamp().key]).collect();
@@ -396,7 +405,7 @@ impl Changes {
         tables.any(|table| is_known_by_bytes(table) || primary_with_prefix(table).is_some())
     }
 
-    /// A request for each key's row, once; and the keys, parallel to them.
+    /// Returns one lock request for each distinct key, and the keys in the same order.
     pub fn lock_rows(&self) -> (Vec<LockRow>, Vec<KeyHash>) {
         let mut seen: KeyMap<()> = KeyMap::default();
         self.all
@@ -406,8 +415,8 @@ impl Changes {
             .unzip()
     }
 
-    /// Whether the batch takes away a row that `there` does not have. Nothing holds the place of such
-    /// a row but a gap lock.
+    /// Whether the batch deletes a row that `there` shows as missing. Only a gap lock can protect the key of
+    /// such a row.
     pub fn deletes_missing(&self, there: &KeyMap<bool>) -> bool {
         let mut last: KeyMap<bool> = KeyMap::default();
         for change in &self.all {

@@ -1,5 +1,7 @@
-//! Which changes can be decided by version. A row needs one hash at all sites, and Weft must be able to find the rows that
-//! clash with it.
+//! Checks that conflicts can be decided by version for the changes of a batch.
+//!
+//! That requires each row to have the same key hash at all sites, and Weft must be able to find the rows that
+//! clash with it in a unique key.
 
 use super::cannot_plan::CannotPlan;
 use super::change::{Change, Changes};
@@ -30,8 +32,8 @@ fn obstacle(change: &Change) -> Option<CannotPlan> {
     Some(CannotPlan::TrailingSpace { scn, table: table.name.clone(), column: column.name.clone() })
 }
 
-/// Whether an earlier release hashed the bytes of a key that is weighed now. If the table has another key that is still not
-/// weighed, nothing but the hash itself shows that.
+/// Whether an earlier release hashed the raw bytes of a key for which Weft now computes a collation key. If
+/// the table has another key that is still unsupported, only the hash itself shows that.
 fn has_earlier_hash(change: &Change) -> bool {
     let table = change.table();
     let mut columns = table.primary_key.iter().filter_map(|at| table.columns.get(usize::from(*at)));

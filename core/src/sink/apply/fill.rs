@@ -1,6 +1,7 @@
-//! The plan of a chunk of a [copy](crate::copy): it inserts rows, and never overwrites, deletes or evicts one.
+//! Plans a chunk of a [copy](crate::copy). A chunk only inserts missing rows, and never overwrites, deletes
+//! or evicts one.
 //!
-//! | the target has the row | its key has a version | another row has its unique value | then it is |
+//! | The target has the row | Its key has a version | Another row has its unique value | The row is |
 //! |---|---|---|---|
 //! | yes | any | any | skipped |
 //! | no | no | no | inserted |
@@ -17,8 +18,8 @@ use crate::mark::Named;
 use crate::sink::step::{LockRow, Overwritten, RowWrite, WriteOp};
 use crate::version::Version;
 
-/// The rows worth looking for: those that changes have brought, and the first, which tells of a table that had some. Any
-/// other that is there meets its insert.
+/// The rows that are worth looking up first: those that the ledger knows, and the first one, which shows
+/// whether the table already had rows. If any other row exists, its insert fails with a duplicate key.
 pub(super) fn glance(changes: &Changes, ledger: &dyn LedgerView) -> (Vec<LockRow>, Vec<KeyHash>) {
     let likely = changes
         .all
@@ -28,7 +29,7 @@ pub(super) fn glance(changes: &Changes, ledger: &dyn LedgerView) -> (Vec<LockRow
     likely.map(|(_, change)| (change.row_by_primary_key(), change.key)).unzip()
 }
 
-/// Whether all rows were looked for, or nothing speaks against that the others are missing.
+/// Whether all rows were looked up, or nothing suggests that any of the others exists.
 pub(super) fn has_seen_enough(changes: &Changes, there: &KeyMap<bool>, ledger: &dyn LedgerView) -> bool {
     let is_as_thought = |change: &Change| match ledger.newest(&change.key) {
         Some(_) => there.contains_key(&change.key),
@@ -37,7 +38,7 @@ pub(super) fn has_seen_enough(changes: &Changes, there: &KeyMap<bool>, ledger: &
     changes.all.iter().all(|change| there.contains_key(&change.key)) || changes.all.iter().all(is_as_thought)
 }
 
-/// `holders` are asked for only once a write has met one.
+/// Plans the inserts. `holders` are looked up only after a write has failed with a duplicate key.
 pub(super) fn plan(
     config: &ApplyConfig,
     changes: &Changes,

@@ -19,8 +19,10 @@ use crate::scn::Scn;
 use crate::sink::step::{Overwritten, RowWrite, WriteOp};
 use crate::version::Version;
 
-/// For a channel that decides by version. The rows of a copy are not decided.
-/// The stop has no SCN, so that the shard takes a batch apart and applies the inserts before the change.
+/// Refuses updates and deletes, for a channel that decides by version. The rows of a copy are exempt.
+///
+/// The stop has no SCN, so the shard applies the batch's transactions one at a time, and the inserts before
+/// this change succeed.
 pub(super) fn require_inserts(changes: &[Change]) -> Result<(), CannotPlan> {
     match changes.iter().find(|change| change.expected && change.delivery.is_logged()) {
         Some(change) => Err(CannotPlan::KeylessChange(change.table().name.clone())),
@@ -28,7 +30,7 @@ pub(super) fn require_inserts(changes: &[Change]) -> Result<(), CannotPlan> {
     }
 }
 
-/// Adds the changes to a plan that has all others of the `units`.
+/// Adds the keyless changes to a plan that already has all other changes of the `units`.
 pub(super) fn add(plan: &mut Plan, changes: &[Change], units: &[Unit], config: &ApplyConfig) {
     let copied = Version::copied(config.source);
     let version = match units.first().and_then(Unit::task) {

@@ -1,4 +1,8 @@
-//! The steps that a batch makes for [`merging`](super::merging), between the ledger's fence and the plan.
+//! The additional steps of a batch under the conflict rule `merge`. They run after the wait for the ledger
+//! and before planning.
+//!
+//! They read the rows that have concurrent changes, [merge](super::merging) them, and retry if a merged row
+//! breaks a `CHECK` constraint.
 
 use super::change::{Change, Changes};
 use super::merging::{MergeFacts, Merged, as_computed, has_computed_key, may_be_contested};
@@ -12,17 +16,18 @@ use crate::stop::Stop;
 use crate::time::Micros;
 use crate::version::Version;
 
-/// How far the batch, or its present part, is with merging.
+/// The progress of merging for the batch, or for its current part.
 #[derive(Debug, Default)]
 pub(super) struct MergeStage {
     pub facts: MergeFacts,
-    /// None: it is yet to be done.
+    /// `None` until the rows are merged.
     merged: Option<Merged>,
-    /// The changes as they came, while merged ones stand in their place.
+    /// The original changes, while merged ones replace them.
     pub came: Option<Changes>,
-    /// Of the ledger that it was planned by.
+    /// The horizon of the ledger that the plan was based on.
     pub horizon: Micros,
-    /// Rows with unique values that earlier parts wrote. No row of their own site wants these values, but a merged one may.
+    /// Rows with unique values that earlier parts wrote. No row from the same site needs these values, but a
+    /// merged row may.
     pub written: KeyMap<Version>,
 }
 
@@ -37,7 +42,7 @@ impl Apply {
         matches!(self.config.merging, Merging::Here(..)) && !is_chunk(&self.units)
     }
 
-    /// Forgets what was read and merged: it is about to be looked at anew.
+    /// Forgets what was read and merged, because the rows are about to be locked again.
     pub(super) fn unmerge(&mut self) {
         if let Some(came) = self.merge.came.take() {
             self.changes = came;
@@ -47,7 +52,8 @@ impl Apply {
         self.merge.facts.credits.clear();
     }
 
-    /// Has rows read as they are locked, which spares looking for them twice. `rows` and `keys` are parallel.
+    /// Makes the lock requests also read the rows that probably need merging, which saves a second lookup.
+    /// `rows` and `keys` are parallel.
     pub(super) fn read_what_may_be_contested(
         &self,
         rows: &mut [LockRow],
@@ -87,7 +93,7 @@ impl Apply {
         self.decide(ledger)
     }
 
-    /// The next step towards merged changes; None: the batch can be planned.
+    /// Returns the next step that merging needs, or `None` if the batch can be planned.
     pub(super) fn merge_first(&mut self, ledger: &dyn LedgerView) -> Option<Step> {
         let Merging::Here(origin, sums) = &self.config.merging else { return None };
         if self.merge.merged.is_some() || is_chunk(&self.units) {
@@ -98,7 +104,7 @@ impl Apply {
             &WithUncommitted { ledger, uncommitted: &self.uncommitted, came_again: &self.came_again };
         let contested = facts.contested(changes, &self.there, ledger);
         let is_there = |key: &KeyHash| self.there.get(key) == Some(&true);
-        // One that came since it was looked for would be taken for deleted.
+        // A row that was inserted since the lookup would be mistaken for a deleted one.
         if self.isolation == Isolation::ReadCommitted && !contested.keys().all(is_there) {
             self.isolation = Isolation::RepeatableRead;
             return Some(self.roll_back(Then::BeginAgain));
@@ -122,7 +128,8 @@ impl Apply {
             (self.asked.keys, self.awaits) = (keys.clone(), Awaits::Credits);
             return Some(Step::ReadCredits(keys));
         }
-        // With care rows go and come again, and the first mark of a part stays if that is planned anew.
+        // The plan for unique keys may delete and reinsert rows, and the first mark of a part remains if the
+        // part is planned again.
         let is_singly =
             self.there.len() == changes.all.len() && self.care == Care::Usual && !self.is_in_parts();
         let (instead, merged) = match facts.merge(changes, &contested, (*origin, sums), ledger, is_singly) {
@@ -134,7 +141,8 @@ impl Apply {
         (self.care == Care::Careful).then(|| self.rehearse())
     }
 
-    /// Before anybody is evicted, asks what only the server knows of merged rows.
+    /// Tries the merged rows on the server before any row is evicted, to learn their generated values and
+    /// check their constraints.
     fn rehearse(&mut self) -> Step {
         let request = |change| rehearsal_of(change, self.is_in_parts());
         let rows: Vec<LockRow> = self.changes.all.iter().filter_map(request).collect();
@@ -155,7 +163,7 @@ impl Apply {
                 Err(cause) => return self.roll_back(Then::Stop(cause.stop())),
             }
         }
-        // Merged rows may want other unique values than those that came.
+        // Merged rows may need other unique values than the incoming ones.
         let (rows, keys) = self.changes.lock_rows();
         self.lock(rows, keys)
     }
@@ -170,7 +178,7 @@ impl Apply {
         }
     }
 
-    /// The batch, or this part or stage of it, is written.
+    /// Updates the state after the batch, or this part or stage of it, is written.
     pub(super) fn part_is_merged(&mut self) {
         self.merge.came = None;
         self.merge.facts.restraints.clear();
@@ -188,15 +196,18 @@ impl Apply {
         }
     }
 
-    /// The merged rows of these keys break a CHECK: leaves more of their changes out, and tries again.
+    /// Handles merged rows that break a `CHECK` constraint, by leaving out more of their changes and trying
+    /// again.
     pub(super) fn restrain(&mut self, awaited: &Awaits, keys: &[KeyHash], stop: Stop) -> Step {
         let has_written = *awaited != Awaits::Rehearsal;
-        // The rehearsal did not show it, as a trigger has a hand in it. The mark cannot be taken back.
+        // The rehearsal did not show the error, because a trigger is involved. The mark cannot be rolled
+        // back.
         if has_written && self.care == Care::Careful && self.is_in_parts() {
             return self.refused(stop);
         }
         let of_several = self.merge.merged.as_ref().map_or(&[][..], |merged| &merged.of_several);
-        // Only the transaction that breaks it is to lose something: the shard takes them one at a time.
+        // Only the transaction that breaks the constraint should lose anything, so the shard applies them one
+        // at a time.
         if keys.is_empty() || self.units.len() > 1 && keys.iter().any(|key| of_several.contains(key)) {
             return self.refused(stop);
         }
@@ -211,8 +222,9 @@ impl Apply {
     }
 }
 
-/// Rivals are found by the values that the server computes. And a part must break no CHECK once its mark names evictions:
-/// that stays when the rows are taken back.
+/// The request for rehearsing a merged row, if it needs one. Clashes in unique keys are found by the values
+/// that the server computes. Also, a part must not break a `CHECK` once its mark names evictions, because the
+/// mark remains when the rows are rolled back.
 fn rehearsal_of(change: &Change, is_in_parts: bool) -> Option<LockRow> {
     if !(change.delivery.merged && change.present) {
         return None;

@@ -1,5 +1,8 @@
-//! What a batch does at the site that [merges](crate::sink::merge), before it is planned: of each row whose changes met
-//! others, one change takes the place of all. That one is newer than the row, and is planned like any other.
+//! Replaces concurrent changes in a batch with merged ones, at the site that [merges](crate::sink::merge).
+//!
+//! A row is *contested* if one of its changes was not based on what the target has. Before the batch is
+//! planned, all changes of such a row are replaced by a single change. That change has a newer version than
+//! the row, and is planned like any other.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,42 +34,44 @@ use crate::stamp::{self, scan::push_unique};
 use crate::transaction::{Body, RowKind, RowStamp, Rows, Span, TableUse, Transaction, TransactionHeader};
 use crate::version::Version;
 
-/// What a transaction at the target knows for merging.
+/// What the transaction at the target has read or learnt for merging.
 #[derive(Debug, Default)]
 pub(super) struct MergeFacts {
-    /// Of the batch, or of this part.
+    /// The target's rows that were read for the batch, or for this part.
     pub held: KeyMap<HeldRow>,
     pub credits: KeyMap<Option<Credit>>,
     pub restraints: KeyMap<Restraint>,
-    /// Rows whose changes met others in earlier parts.
+    /// The rows that were contested in earlier parts.
     pub taken: KeyMap<RowProgress>,
 }
 
-/// The rows whose changes are not all made upon what they find, in the order of their keys; of each its changes, by index.
+/// The contested rows in the order of their keys, each with the indexes of its changes.
 pub(super) type Contested = BTreeMap<KeyHash, Vec<usize>>;
 
 /// What merging adds to the plan of a batch.
 #[derive(Debug, Default)]
 pub(super) struct Merged {
-    /// Versions of columns, in the order of their changes: those of one version follow each other.
+    /// The versions of columns, in the order of their changes. Entries with the same version are adjacent.
     named: Vec<(KeyHash, Version)>,
     carried: Vec<Carried>,
     to_carry: Vec<RowToCarry>,
     credits: Vec<(KeyHash, Option<Credit>)>,
-    /// With the version that the row had.
+    /// The conflicts to record, each with the version that the row had.
     conflicts: Vec<(Change, Verdict, Option<Version>, Option<MergeAccount>)>,
-    /// How the contested changes count; and how the plan counts those that stand for them.
+    /// How many contested changes were applied and skipped, and how many changes the plan counts in their
+    /// place.
     applied: u64,
     skipped: u64,
     planned: u64,
-    /// What the parts behind this one must know: entries for the ledger, and for [`MergeFacts::taken`].
+    /// What later parts must know: entries for the ledger, and for [`MergeFacts::taken`].
     pub versions: Vec<(KeyHash, Version)>,
     pub taken: Vec<(KeyHash, RowProgress)>,
     /// Rows that several changes were merged into.
     pub of_several: Vec<KeyHash>,
 }
 
-/// Whether the row will probably have to be read, as far as a ledger tells that may be late.
+/// Whether the row will probably have to be read. The ledger may still be behind, so this is only an
+/// estimate.
 pub(super) fn may_be_contested(change: &Change, ledger: Option<&dyn LedgerView>) -> bool {
     change.made_upon().is_some() || ledger.is_some_and(|ledger| ledger.newest(&change.key) > change.base())
 }
@@ -99,7 +104,7 @@ impl MergeFacts {
                 }
                 (Some(_), _) => false,
             };
-            // Its row was written whole by an earlier part, or is restated.
+            // An earlier part wrote the whole row, or the row is restated.
             let goes_on =
                 earlier.is_none() && change.base() == Some(change.version()) && version < change.base();
             if !(is_upon_it || goes_on) || !self.taken.is_empty() && self.taken.contains_key(&change.key) {
@@ -114,8 +119,10 @@ impl MergeFacts {
         contested
     }
 
-    /// Merges the contested rows, all of which that are there must be held. Gives the changes to be planned, where they
-    /// are others. `is_written_singly`: each change that is not contested leaves an event of its own kind.
+    /// Merges the contested rows. Those that exist at the target must have been read. Returns the changes to
+    /// plan if they differ from `changes`.
+    ///
+    /// `is_written_singly` means that each uncontested change is logged as an event of its own kind.
     pub fn merge(
         &self,
         changes: &Changes,
@@ -125,7 +132,7 @@ impl MergeFacts {
         is_written_singly: bool,
     ) -> Result<(Option<Changes>, Merged), CannotPlan> {
         let mut merged = Merged::default();
-        // Not what a repair restates: its row may be there.
+        // This excludes a row that a repair restates, because that row may exist already.
         let shows = |change: &&Change| {
             let inserts = !change.expected && change.base() != Some(change.version());
             inserts && is_written_singly && contested.is_empty()
@@ -176,7 +183,7 @@ impl MergeFacts {
         ))
     }
 
-    /// The change that stands for all of one row; None: it stays as it is.
+    /// Returns the single change that replaces all changes of one row, or `None` if the row stays as it is.
     fn merge_row<'a>(
         &'a self,
         table: &'a MergingTable<'a>,
@@ -237,7 +244,7 @@ impl MergeFacts {
     }
 }
 
-/// Whether a row that was read is as an image has it. Servers leave generated columns out of some images.
+/// Whether a row that was read equals an image. Servers leave generated columns out of some images.
 fn is_same_image(table: &TableVersion, held: &[u8], image: &[u8]) -> bool {
     let values = |image| Values::new(&table.columns, image);
     held == image
@@ -250,7 +257,8 @@ fn is_same_image(table: &TableVersion, held: &[u8], image: &[u8]) -> bool {
 
 fn incoming(change: &Change) -> IncomingChange<'_> {
     let bytes = |span| change.delivery.transaction.bytes(span);
-    // What an answer seems to change was only taken away, so that the server logs the row.
+    // A compensating write only appears to change a value, which was replaced for a moment so that the server
+    // logs the row.
     let before = if change.is_answer { change.image } else { change.find_by() };
     IncomingChange {
         version: change.version(),
@@ -262,7 +270,8 @@ fn incoming(change: &Change) -> IncomingChange<'_> {
     }
 }
 
-/// Whether a unique key has a generated column: in the image of a merged row that has the value of one side.
+/// Whether a unique key has a generated column. The image of a merged row has only one side's value for such
+/// a column.
 pub(super) fn has_computed_key(table: &TableVersion) -> bool {
     let keyed = table.unique_keys.iter().flat_map(|key| key.part_columns());
     keyed.map(|at| &table.columns[usize::from(at)]).any(|column| column.generated && !column.is_system())
@@ -279,8 +288,8 @@ pub(super) fn as_computed(merged: &Change, stored: &HeldRow) -> Result<Change, C
     of_merged(merged, Some(row), merged.expected, (merged.version(), merged.base())).map_err(unreadable)
 }
 
-/// A merged row as a change in the place of `last`. `row`: its image, and its layout if that is not the source's; None: it
-/// is deleted.
+/// Builds the change that replaces `last` with a merged row. `row` has the row's layout, if that differs from
+/// the source's, and its image. It is `None` if the row is deleted.
 fn of_merged(
     last: &Change,
     row: Option<(Option<TableVersion>, Vec<u8>)>,
@@ -341,7 +350,7 @@ fn of_merged(
 }
 
 impl Merged {
-    /// Leaves of each key its greatest version.
+    /// Keeps only the greatest version of each key.
     fn name_each_once(&mut self) {
         let mut greatest: KeyMap<Version> = KeyMap::default();
         greatest.reserve(self.named.len());
@@ -352,14 +361,14 @@ impl Merged {
             .retain(|(key, version)| greatest.get(key) == Some(version) && greatest.remove(key).is_some());
     }
 
-    /// Whether the changes of some row met others.
+    /// Whether any row was contested.
     pub fn has_contested(&self) -> bool {
         !self.taken.is_empty()
     }
 
-    /// Adds itself to the plan of the changes that it left.
+    /// Adds the results of merging to the plan of the remaining changes.
     pub fn complete(&mut self, plan: &mut Plan) {
-        // Fewer rows are named than are applied where some change several times.
+        // Fewer rows are named than applied if some row changes several times.
         let rows_named: usize = plan.named.iter().map(|named| named.keys.len()).sum();
         if self.has_contested() || (rows_named as u64) < plan.applied {
             self.name_each_once();

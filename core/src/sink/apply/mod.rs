@@ -1,36 +1,38 @@
 //! Applies one batch of units on one shard, as one transaction at the target.
 //!
-//! [`Apply`] is an engine: it is told what the target answered and says the next step; it does
-//! nothing itself. The way of a batch, for last-write-wins:
+//! [`Apply`] is a state machine that does no I/O. It is given the outcome of each step, and returns the next
+//! step. Under last-write-wins, the usual steps are:
 //!
 //! `Begin, Lock, ReadPosition, AwaitLedger, [ReadRows], WriteMark, Write, [RecordConflicts], Commit, Done`
 //!
-//! - The lock comes before the position, and the decision after the ledger has passed that position:
-//!   what the decision sees cannot change any more before the commit.
-//! - A row that is not there cannot be locked. If the batch deletes one, it begins again under
-//!   REPEATABLE READ, whose gap locks hold the place against inserts. An insert fails with a
-//!   duplicate key instead; and as the row may have come *and gone* since, or been deleted by another
-//!   channel without having been there, a batch that inserted asks the ledger once more after `Write`,
-//!   when its rows are locked.
-//! - After a duplicate key the batch begins again *with care*: with the holders of all its unique values
-//!   locked and known. If a row would have to go, it may ask for what comes behind it first.
-//!   Where only the server can compare the values, two rows of a batch may clash with each other unnoticed. Its
-//!   transactions are then applied one at a time: the rows that one transaction leaves fitted together at the source.
-//! - Without a rule (one way) nothing is locked nor waited for, until a row is not as expected: then
-//!   the batch begins again, looks at what is there, and writes what fits. Where a unique value is taken even so, see `stale`.
-//! - Where the target passes rows on, `WriteMark` comes once more behind `Write`, with the changes that may
-//!   have left no event.
-//! - The parts of a large transaction go through the same steps, each with its own mark, inside one
-//!   transaction at the target: `NeedPart` instead of `Commit` until the last. One that has to begin again goes
-//!   back to the savepoint behind its mark. What holds others up for a while holds them up too, and no more: they
-//!   would cost as much again, and meet the same again. See [`Apply::waits_on`]. Rows that meet others in a unique
-//!   value are postponed, as a later part may give the value up: to the next one that changes them, or else the last.
-//! - A batch that has removals is written in stages, each followed by its cascades: see `cascade`.
-//! - A chunk of a copy inserts what is missing: see `fill`.
-//! - The changes of tables without a key join the plan when it is complete: see `keyless`.
-//! - A row that may have been written without the ledger's knowledge is read before it is replaced: see `unseen`.
-//! - Where the target merges, rows whose changes met others are read, and their changes replaced by one, before the batch is
-//!   planned: see `merging`. With care, merged rows may be rehearsed first.
+//! - The rows are locked before the target's binlog position is read, and conflicts are decided once the
+//!   ledger has passed that position. Nothing that the decision depends on can then change before the commit.
+//! - A missing row cannot be locked. If the batch deletes one, it restarts under REPEATABLE READ, whose gap
+//!   locks keep inserts out. An insert relies on the duplicate key error instead. However, the row may have
+//!   been inserted *and deleted* in between, or another channel may have deleted it while it was missing. A
+//!   batch that inserted rows therefore checks the ledger again after `Write`, when those rows are locked.
+//! - After a duplicate key, the batch restarts and also locks the holders of all its unique values (see
+//!   [`careful`]). If it would have to evict a row, it may first ask for the changes that follow. If only the
+//!   server can compare the values, two rows of a batch may clash unnoticed. Its transactions are then
+//!   applied one at a time, because the rows of one transaction did not clash at the source.
+//! - A one-way channel has no conflict rule, and neither locks nor waits. If a row is not as expected, the
+//!   batch restarts, looks up which rows exist, and writes accordingly. If a unique value is taken even then,
+//!   see [`stale`].
+//! - If the target relays changes, another `WriteMark` follows `Write`, with the changes that the server may
+//!   not have logged.
+//! - The parts of a large transaction go through the same steps inside one transaction at the target, each
+//!   with its own mark. All but the last end with `NeedPart` instead of `Commit`. A part that has to restart
+//!   rolls back to the savepoint after its mark. A part waits out delays that would make another batch roll
+//!   back, because a retry would repeat all the work and meet the same delay (see [`Apply::waits_on`]). A row
+//!   that clashes in a unique key is postponed, because a later part may release the value. It joins the next
+//!   part that changes it, or else the last part.
+//! - A batch that removes parent rows is written in stages, each followed by its cascades. See [`cascade`].
+//! - A chunk of a copy inserts the missing rows. See [`fill`].
+//! - The changes of tables without a primary key are added to the finished plan. See [`keyless`].
+//! - A row that may have been written without the ledger's knowledge is read before it is replaced. See
+//!   [`unseen`].
+//! - If the target merges, rows with concurrent changes are read and merged before the batch is planned. See
+//!   [`merging`]. After a duplicate key, merged rows may be tried out on the server first.
 
 mod answered;
 mod batch;
@@ -76,111 +78,115 @@ use carry::Carrier;
 use change::{Change, Changes};
 use plan::Plan;
 
-/// Raw bytes of the parts that are kept for the rows postponed in them. Where they are more, values are contested
-/// within each part.
+/// The limit for the raw bytes of earlier parts that stay in memory for their postponed rows. Above it,
+/// clashes in unique keys are decided within each part.
 const POSTPONED_BYTES_MAX: usize = 64 << 20;
-/// So often a part of a large transaction waits in vain for locks of others before all parts are rolled back: one of
-/// those may wait for rows of ours in a way that no server sees, as a statement that alters a table does.
+/// How many lock wait timeouts a part of a large transaction accepts before all parts are rolled back. The
+/// other session may be waiting for our rows in a way that the server does not detect as a deadlock, as an
+/// `ALTER TABLE` does.
 const LOCK_WAITS_MAX: u32 = 12;
 
 /// What all batches of a channel have in common.
 #[derive(Debug, Clone)]
 pub struct ApplyConfig {
     pub rule: ConflictRule,
-    /// The target is itself a source: marks name the versions of what follows, even without a rule.
+    /// The target is itself a source, so marks name the versions of their rows even without a conflict rule.
     pub names_versions: bool,
     /// The instance that the channel reads from.
     pub source: InstanceId,
     pub target: InstanceId,
-    /// The target passes rows on to instances that have no channel with their origin: marks carry the
-    /// changes that may leave no event there.
+    /// The target relays changes to instances that have no channel with their origin. Marks then carry the
+    /// changes that the target's server may not log.
     pub passes_on: bool,
-    /// The sites began with different rows: an insert that replaces a row which nobody changed is a conflict.
+    /// The sites started with different rows, so an insert that replaces an unchanged row is a conflict.
     pub began_apart: bool,
-    /// The target has a [referee](crate::filter::referee) for the channel.
+    /// The target runs the [conflict resolver](crate::filter::referee) for the channel.
     pub decides: bool,
     pub merging: Merging,
     pub row_events: RowEvents,
 }
 
-/// Where a batch begins.
+/// The position from which a batch's mark is built.
 #[derive(Debug, Clone)]
 pub struct MarkBase {
-    /// The channel's watermark as it is now, and its source time.
+    /// The direction's current watermark, and its time at the source.
     pub watermark: Scn,
     pub watermark_time: Micros,
-    /// What the shard applied above it before this batch.
+    /// What the shard has applied above the watermark before this batch.
     pub runs: ShardRuns,
 }
 
-/// The engine of one batch. Start it with [`Apply::start`]; feed it with [`Apply::next`] (and
-/// [`Apply::part`]) until the step is `Done`, `Retry` or `Stop`. To retry, make a new one of the same
-/// units; a large transaction is retried from its first part.
+/// The state machine for one batch.
+///
+/// Call [`Apply::start`], and then [`Apply::next`] or [`Apply::part`] until the step is `Done`, `Retry` or
+/// `Stop`. To retry, create a new one from the same units. A large transaction is retried from its first
+/// part.
 #[derive(Debug)]
 pub struct Apply {
     config: ApplyConfig,
-    /// In the order of pulling.
+    /// In the order in which they were pulled.
     units: Arc<Vec<Unit>>,
     base: MarkBase,
     changes: Changes,
-    /// The plan that came with the batch, until it is used.
+    /// The plan that was prepared with the batch, until it is used.
     ahead: Option<Result<Plan, CannotPlan>>,
     isolation: Isolation,
     care: Care,
     awaits: Awaits,
-    /// Keys or changes that the requested locks stand for.
+    /// The keys and changes that the pending lock request is for.
     asked: Asked,
     there: KeyMap<bool>,
     carrier: Carrier,
     holders: careful::Holders,
     stale: StaleTables,
     plan: Plan,
-    /// Where the ledger was awaited before deciding.
+    /// The binlog position that the ledger had to pass before the decision.
     fence: Option<LogPosition>,
-    /// How often these units raced before.
+    /// How many times in a row these units have ended in `Retry(Raced)`.
     raced: u32,
-    /// What earlier parts of the large transaction evicted or merged: no ledger shows it yet, and nothing else
-    /// tells a later change of the same row that it has met another.
+    /// The versions of the rows that earlier parts of the large transaction evicted or merged. The ledger
+    /// does not have them yet, and a later change of the same row needs them to detect its conflict.
     uncommitted: KeyMap<Version>,
     /// See [`LedgerView::came_again`].
     came_again: KeyMap<Version>,
     merge: merge_steps::MergeStage,
-    /// None: the channel has no cascades to carry out.
+    /// `None` if the channel has no cascades to carry out.
     cascading: Option<cascade::Cascading>,
-    /// Changes of earlier parts whose rows met others in a unique value.
+    /// Changes of earlier parts whose rows clashed with others in a unique key.
     postponed: Vec<Change>,
-    /// Whether to ask for what comes behind the batch before a row is evicted.
+    /// Whether to ask for the changes after the batch before evicting a row.
     asks_for_more: bool,
-    /// A mark is written in the open transaction.
+    /// A mark has been written in the open transaction.
     marked: bool,
-    /// Parts before this one are written in the open transaction.
+    /// Earlier parts have been written in the open transaction.
     goes_on: bool,
-    /// How often this part waited for locks in vain.
+    /// How many lock wait timeouts this part has had.
     lock_waits: u32,
     report: Report,
 }
 
-/// How a batch looks before it writes.
+/// What a batch looks up before it writes. It moves to a more thorough mode after a write has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Care {
-    /// By primary key, as the rule has it.
+    /// Rows are locked by primary key, if the conflict rule needs that.
     Usual,
-    /// Without a rule: what is there is looked up after all.
+    /// There is no conflict rule, but the batch looks up which rows exist.
     Corrected,
-    /// The same, and so are the holders of unique values in stale tables.
+    /// Like `Corrected`, and the holders of unique values in stale tables are looked up too.
     Evicting,
-    /// Unfolded, with the holders of unique values.
+    /// The holders of all unique values are locked, and clashes are decided by version.
     Careful,
 }
 
-/// The rows of the last `Lock`, in its order: first the keys, then a change and a unique key for each holder.
+/// What the last `Lock` step requested, in its order: first the rows by key, and then the holders, each by
+/// its change and unique key.
 #[derive(Debug, Default)]
 struct Asked {
     keys: Vec<KeyHash>,
     holders_of: Vec<(usize, u16)>,
 }
 
-/// Which step's outcome comes next.
+/// The step whose outcome is expected next.
 #[derive(Debug, Clone, PartialEq)]
 enum Awaits {
     Start,
@@ -204,7 +210,8 @@ enum Awaits {
     Conflicts,
     Children,
     Cascade,
-    /// Two ways: the fence for the children that were locked, and the rows that returning updates are compared with.
+    /// This and the next two are for two-way cascades: the wait for the ledger after locking children, and
+    /// the comparison of rows with updates that the target's own removals caused.
     ChildrenPosition,
     ChildrenLedger,
     OwnUpdates,
@@ -226,8 +233,9 @@ enum Then {
 impl Apply {
     pub fn new(batch: Batch, base: MarkBase) -> Apply {
         let Batch { config, carrier, units, changes, plan } = batch;
-        // A large transaction cannot begin again for its gaps: its first parts are gone by then. Without a rule it needs
-        // none, and must see tables as they are now: MySQL answers for them from the transaction's snapshot.
+        // A large transaction cannot restart to get gap locks, because its first parts are gone by then.
+        // Without a conflict rule it needs none, and must see the current table definitions. Under REPEATABLE
+        // READ, MySQL would report those from the transaction's snapshot.
         let holds_gaps = is_in_parts(&units) && config.rule != ConflictRule::None;
         let mut apply = Apply {
             config,
@@ -262,21 +270,22 @@ impl Apply {
         apply
     }
 
-    /// Says how often in a row these units ended in `Retry(Raced)`. After too many the engine stops
-    /// instead: what is met then is no race.
+    /// Sets how many times in a row these units have ended in `Retry(Raced)`. After too many, the cause is
+    /// not a race, and the batch stops instead.
     pub fn after_races(mut self, raced: u32) -> Apply {
         self.raced = raced;
         self
     }
 
-    /// Has the engine end in `Retry(Contested)` where a row would have to go, as changes behind these units may give
-    /// up the value that it is about.
+    /// Makes the batch end in `Retry(Contested)` instead of evicting a row, because later changes may release
+    /// the unique value.
     pub fn asking_for_more(mut self) -> Apply {
         self.asks_for_more = true;
         self
     }
 
-    /// Without a rule, has rows of these tables give way where a change takes their unique value.
+    /// Lets a batch without a conflict rule evict rows of these tables when a change needs their unique
+    /// value.
     pub fn over_stale(mut self, stale: StaleTables) -> Apply {
         self.stale = stale;
         self
@@ -288,7 +297,7 @@ impl Apply {
         self.begin()
     }
 
-    /// The next part of the large transaction, after `NeedPart`.
+    /// Continues with the next part of the large transaction, after `NeedPart`.
     pub fn part(&mut self, unit: Unit) -> Step {
         assert_eq!(self.awaits, Awaits::Part, "parts are given when they are asked for");
         self.units = Arc::new(vec![unit]);
@@ -300,7 +309,7 @@ impl Apply {
             false => std::mem::take(&mut self.postponed),
         };
         if !due.is_empty() {
-            // They were counted in their parts, and are decided again.
+            // These changes were counted in their own parts, and are now decided again.
             self.report.rows_applied -= self.changes.follow(due.clone());
             self.care = Care::Careful;
         }
@@ -311,17 +320,17 @@ impl Apply {
         self.look()
     }
 
-    /// Whether the ledger is to be awaited for as long as it gets on, and not for a moment: to lock a part of a large
-    /// transaction again takes long, and to write those before it longer. Others wait for their rows meanwhile, as they
-    /// would then.
+    /// Whether to wait for the ledger as long as it makes progress, instead of only briefly. Locking and
+    /// writing the parts of a large transaction again takes long, and would block other sessions just as much
+    /// as the wait does.
     pub fn waits_on(&self) -> bool {
         self.is_in_parts()
     }
 
-    /// The step that follows the outcome of the last one.
+    /// Returns the step that follows the outcome of the last one.
     ///
     /// # Panics
-    /// If the outcome is none that the last step can have: the session is broken.
+    /// If the last step cannot have this outcome, which means that the session has a bug.
     pub fn next(&mut self, outcome: Outcome, ledger: &dyn LedgerView) -> Step {
         let awaited = std::mem::replace(&mut self.awaits, Awaits::Nothing);
         match outcome {
@@ -354,19 +363,20 @@ impl Apply {
     }
 
     fn refused(&mut self, mut stop: Stop) -> Step {
-        // One unit alone is known to be the one that does not fit.
+        // If the batch has only one unit, that must be the one which was refused.
         let single = (self.units.len() == 1).then(|| self.units[0].scn);
         stop.scn = stop.scn.or(single);
         self.roll_back(Then::Stop(stop))
     }
 
-    /// The shard's runs with this batch in them: the base of the next one, once this is done.
+    /// The shard's applied ranges including this batch. The next batch starts from them once this one is
+    /// done.
     pub fn runs(&self) -> &ShardRuns {
         &self.base.runs
     }
 
-    /// Has the marks from here on say that the units are applied. Only what is complete is claimed: the last
-    /// mark of a large transaction is the one that stays.
+    /// Adds the units to the applied ranges that the following marks report. A large transaction is added
+    /// only with its last part, whose mark is the one that remains.
     fn claim(&mut self) {
         if !self.is_partial() && !is_chunk(&self.units) {
             self.base.runs.extend(self.units.iter());
@@ -378,7 +388,7 @@ impl Apply {
         is_in_parts(&self.units)
     }
 
-    /// Whether the memory of the parts that postponed rows are in allows for more of them.
+    /// Whether the parts that are kept for postponed rows leave enough memory to postpone more.
     fn may_postpone(&self) -> bool {
         let mut parts = HashSet::new();
         let kept = self

@@ -1,5 +1,8 @@
-//! The plan: what of a batch is written, named, skipped and recorded. Pure: the changes, which
-//! rows are there, and the ledger go in.
+//! Builds the plan of a batch: which changes are written or skipped, which keys the mark names, and which
+//! conflicts are recorded.
+//!
+//! The plan is a pure function of the changes, the rows that exist at the target, and the ledger. This is the
+//! ordinary plan, which ignores unique keys other than the primary key.
 
 use std::collections::{HashMap, HashSet};
 
@@ -22,7 +25,8 @@ use crate::sink::step::{ConflictRecord, LockRow, Overwritten, ReadRow, RowWrite,
 use crate::transaction::note::RowNote;
 use crate::version::Version;
 
-/// Every row of a table with a key must have its values: rows without them are all alike to what folds, locks and decides.
+/// Checks that every row of a table with a primary key has its key values. Rows without them would all be
+/// folded, locked and decided as one row.
 pub(super) fn require_keys(changes: &Changes) -> Result<(), CannotPlan> {
     match changes.all.iter().find(|change| change.key == KeyHash::NONE) {
         Some(change) => {
@@ -33,7 +37,7 @@ pub(super) fn require_keys(changes: &Changes) -> Result<(), CannotPlan> {
     }
 }
 
-/// No transform of the deliveries may have failed.
+/// Checks that no transform of the deliveries has failed.
 pub(super) fn require_transformed(units: &[Unit]) -> Result<(), CannotPlan> {
     let refused = units.iter().find_map(|unit| Some((unit.scn, unit.delivery.refused.clone()?)));
     refused.map_or(Ok(()), |(scn, reason)| Err(CannotPlan::Refused(scn, reason)))
@@ -47,23 +51,23 @@ pub(super) struct Plan {
     pub named: Vec<Named>,
     pub evictions: Vec<Eviction>,
     pub carried: Vec<Carried>,
-    /// These join them once they are read.
+    /// Rows that are added to `carried` once they have been read back.
     pub to_carry: Vec<RowToCarry>,
     /// The notes of changes that are named, by key and version.
     pub notes: HashMap<(KeyHash, Version), RowNote>,
-    /// The same for those that are carried.
+    /// The notes of the changes that are carried, by key and version.
     pub carried_notes: HashMap<(KeyHash, Version), RowNote>,
     pub credits: Vec<(KeyHash, Option<Credit>)>,
     /// Their `local` is the index into `to_read` until the rows are read.
     pub conflicts: Vec<ConflictRecord>,
     pub to_read: Vec<ReadRow>,
-    /// Keys that were not there and get a row, with the ledger's versions of them.
+    /// The keys of missing rows that are inserted, each with its version in the ledger.
     pub inserted: Vec<(KeyHash, Option<Version>)>,
-    /// Changes of rows that the rest of their transaction decides about: neither written nor named.
+    /// Changes that are decided later in their transaction. They are neither written nor named now.
     pub postponed: Vec<Change>,
-    /// Keys of which the first change in a transaction was a repeat, with its version.
+    /// The keys whose first change in a transaction was a repeat, each with its version.
     pub came_again: KeyMap<Version>,
-    /// Key and version of a change, and what it was [made upon](made_upon).
+    /// The key, version and [base](made_upon) of changes.
     pub made_upon: Vec<(KeyHash, Version, Version)>,
     pub applied: u64,
     pub skipped: u64,
@@ -72,7 +76,7 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    /// Notes a conflict with the row that `local_row` finds.
+    /// Records a conflict with the row that `local_row` finds.
     pub fn record(&mut self, change: &Change, verdict: Verdict, local: Option<Version>, local_row: LockRow) {
         self.conflicts.push(ConflictRecord {
             delivery: change.delivery.clone(),
@@ -91,14 +95,14 @@ impl Plan {
         self.to_read.push(ReadRow { row: local_row, before: None, only_changed: false });
     }
 
-    /// Leaves on record only the rows that were evicted.
+    /// Drops all conflict records except those of evictions.
     pub fn keep_evictions_only(&mut self) {
         self.keep_on_record(|conflict| {
             matches!(conflict.verdict, Verdict::IncomingEvicted | Verdict::LocalEvicted)
         });
     }
 
-    /// Leaves only these conflicts on record, and reads no rows for the others.
+    /// Keeps only the conflict records that `stays` accepts, and reads no rows for the others.
     pub fn keep_on_record(&mut self, stays: impl Fn(&mut ConflictRecord) -> bool) {
         let asked = std::mem::take(&mut self.to_read);
         self.conflicts.retain_mut(stays);
@@ -108,10 +112,10 @@ impl Plan {
         }
     }
 
-    /// Nothing to write, to name or to record: the target need not hear of the batch.
+    /// Whether there is nothing to write, name or record, so that the target needs no transaction.
     ///
-    /// A change that counts is claimed by a mark even if it needs no write, as the delete of a row that is missing. It would
-    /// come again after a crash, and undo what another shard has applied and claimed behind it.
+    /// An applied change needs a mark even if it needs no write, like the delete of a missing row. Otherwise
+    /// it would be applied again after a crash, and undo a later change that another shard has committed.
     pub fn is_empty(&self) -> bool {
         self.applied == 0
             && self.writes.is_empty()
@@ -122,23 +126,23 @@ impl Plan {
     }
 }
 
-/// Grows a plan, change by change.
+/// Builds a plan, one change at a time.
 pub(super) struct Planner<'a, L: LedgerView + ?Sized> {
     pub rule: ConflictRule,
     pub ledger: &'a L,
-    /// Which rows are there, as the planned writes leave them. A key that is not in it is taken to be
-    /// as the source had it.
+    /// Which rows exist after the writes that are planned so far. A key that is not listed is assumed to be
+    /// as at the source.
     pub there: KeyMap<bool>,
     /// Versions that the planned changes give to keys.
     pub versions: KeyMap<Version>,
     pub carrier: Carrier,
-    /// Keys that had the version of a change before the batch.
+    /// The keys that already had the version of their change before the batch.
     repeated: KeyMap<()>,
-    /// Keys of which a change replaces a version that it was not made upon.
+    /// The keys for which a change replaces a version that it was not based on.
     unseen: KeyMap<()>,
-    /// Which rows were there, before any write was planned; empty where nothing is carried.
+    /// Which rows existed before any write was planned. This is empty if nothing is carried.
     was_there: KeyMap<bool>,
-    /// Evictions of rows that are here, with the versions that these have.
+    /// Incoming evictions of rows that exist at the target, with the versions of those rows.
     evictions: Vec<(Change, Option<Version>)>,
     pub plan: Plan,
 }
@@ -167,7 +171,7 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
         self.versions.get(&key).copied().or_else(|| self.ledger.newest(&key))
     }
 
-    /// Decides a change against its own key. True: it wins.
+    /// Decides a change against the version of its own key. Returns true if it wins.
     pub fn wins(&mut self, change: &Change) -> Result<bool, CannotPlan> {
         if self.rule == ConflictRule::None {
             self.plan.applied += change.counted();
@@ -194,7 +198,8 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
                 if before.is_none() && local == Some(change.version()) {
                     self.repeated.insert(change.key, ());
                 }
-                // Not only in a conflict: a change that goes on with its transaction does not show what that has met.
+                // This is checked even without a conflict, because a row's second change in a transaction
+                // does not show what the first one replaced.
                 if local.is_some() && local != change.base() && local != Some(change.version()) {
                     self.unseen.insert(change.key, ());
                 }
@@ -212,9 +217,12 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
         }
     }
 
-    /// Of a change whose key has its version already: whether its transaction has come before, where it would do harm to write
-    /// that again. The parts of a large one cannot be folded, and each state on the way to the last would leave an event that
-    /// others take for news. And the row may have been written since in a gap, which left it that version.
+    /// Whether a change whose version the key already has belongs to a transaction that was applied before,
+    /// and must not be written again.
+    ///
+    /// The parts of a large transaction cannot be folded, so each intermediate state would be logged, and
+    /// other sites would take it for a new change. After a gap in capture, the row may also have been written
+    /// again without getting a new version.
     fn comes_again(&mut self, change: &Change) -> bool {
         let is_large = change.delivery.transaction.rows().is_some_and(|rows| rows.part.is_some());
         if !is_large && self.ledger.gap_end().is_none() {
@@ -228,16 +236,17 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
         repeat == Some(change.version())
     }
 
-    /// Whether the change takes away a row that is not there, and its batch has not touched the key. With a
-    /// version that the key has already it says nothing; named once more, it would go on to others who
-    /// pass it back: evictions go to everyone.
+    /// Whether the change deletes a missing row whose key the batch has not touched. If the key has this
+    /// version already, naming it again would send it to the other sites. They would send it back, because
+    /// evictions go to every site.
     fn is_gone_already(&self, change: &Change) -> bool {
         let untouched = !self.versions.contains_key(&change.key);
         !change.present && untouched && self.there.get(&change.key) == Some(&false)
     }
 
-    /// Notes the rows that go because another site evicted them, each with the row of the batch that has its unique value
-    /// now, if that comes along. Where it came before, the row went then.
+    /// Records the rows that are deleted because another site evicted them. Each is recorded with the row of
+    /// the batch that now has its unique value, if there is one. If that row arrived earlier, the evicted row
+    /// was deleted then.
     pub fn record_evictions(&mut self, changes: &Changes) {
         let evictions = std::mem::take(&mut self.evictions);
         if evictions.is_empty() {
@@ -253,8 +262,8 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
         }
     }
 
-    /// Takes changes that won out of the plan: they are decided again later, and recorded then. Of a row all have to go, as only
-    /// the first shows what it has met.
+    /// Takes winning changes out of the plan, so that they are decided and recorded later. All changes of a
+    /// row must be postponed together, because only the first one shows its conflict.
     pub fn postpone(&mut self, changes: &[&Change]) {
         let postponed: HashSet<(KeyHash, Scn)> =
             changes.iter().map(|change| (change.key, change.scn())).collect();
@@ -263,14 +272,14 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
         self.plan.postponed.extend(changes.iter().copied().cloned());
     }
 
-    /// Plans the write that brings the row to where the change has it. `expected`: the row was there
-    /// at the source before what this write stands for.
+    /// Plans the write that gives the row the state after this change. `expected` says whether the row
+    /// existed at the source before the changes that this write covers.
     pub fn write(&mut self, change: &Change, expected: bool) {
         let there = self.there.insert(change.key, change.present).unwrap_or(expected);
         self.write_over(change, there, expected);
     }
 
-    /// The same of a row of which it is known whether it is `there`, and that no later write asks after.
+    /// Like [`Planner::write`], for a row whose presence is known and that no later write depends on.
     fn write_over(&mut self, change: &Change, there: bool, expected: bool) {
         if there != expected {
             self.plan.mended += 1;
@@ -342,9 +351,9 @@ impl<'a, L: LedgerView + ?Sized> Planner<'a, L> {
     }
 }
 
-/// Plans a batch without regard to unique keys: where one is in the way, the target says so, and the
-/// batch is planned again with care. `there` may leave out keys; their rows are then taken to be
-/// where the source had them.
+/// Plans a batch without regard to unique keys. If one is violated, the target reports a duplicate key, and
+/// the batch is [planned again](super::careful). Rows whose keys are not in `there` are assumed to be as at
+/// the source.
 pub(super) fn plan<L: LedgerView + ?Sized>(
     changes: &Changes,
     rule: ConflictRule,
@@ -364,10 +373,11 @@ pub(super) fn plan<L: LedgerView + ?Sized>(
     if names {
         planner.name(&winners)?;
     }
-    // Of what may have come before only the end counts: each state on the way there would leave an event, which others
-    // took for news and sent back, for ever.
+    // Changes that may be repeats are always folded. Each intermediate state would be logged, and other sites
+    // would take it for a new change and send it back, for ever.
     let repeated = std::mem::take(&mut planner.repeated);
-    // Without a rule the target takes its own values along with a row that moves.
+    // Without a conflict rule, the target moves the values of its own extra columns along with a row whose
+    // key changes.
     let tangled =
         if rule == ConflictRule::None { changes.keys_of_tangled_moves() } else { KeyMap::default() };
     let folds = |change: &&Change| {
@@ -382,17 +392,17 @@ pub(super) fn plan<L: LedgerView + ?Sized>(
 
 /// The changes of one key, folded.
 struct Folded {
-    /// The row was there at the source before the first of them.
+    /// The row existed at the source before the first of the changes.
     expected: bool,
-    /// Index of the last of them.
+    /// The index of the last change.
     last: usize,
-    /// Index of the last one that leaves a row.
+    /// The index of the last change after which the row exists.
     last_present: Option<usize>,
 }
 
-/// One for each key, in the order in which they come.
+/// Returns one entry for each key, in the order of their first changes.
 fn fold(changes: &[&Change]) -> Vec<Folded> {
-    // Without the keys themselves, which are at hand: a small table stays in the processor's cache.
+    // The table stores only indexes and not keys, so that it stays in the processor's cache.
     let mut places: HashTable<u32> = HashTable::with_capacity(changes.len());
     let mut keys: Vec<Folded> = Vec::with_capacity(changes.len());
     for (index, change) in changes.iter().enumerate() {
@@ -415,8 +425,8 @@ fn fold(changes: &[&Change]) -> Vec<Folded> {
     keys
 }
 
-/// Writes the last state of each key only, like next to like, so that many rows go in one statement; and in the order
-/// of the table, so that neighbours are found together.
+/// Writes only the last state of each key. Writes of one kind are grouped, so that many rows fit into one
+/// statement, and sorted by primary key, so that neighbouring rows are written together.
 fn write_folded<L: LedgerView + ?Sized>(planner: &mut Planner<'_, L>, folded: &[&Change]) {
     let keys = fold(folded);
     let mut order: Vec<(u32, u8, u64, usize)> = Vec::with_capacity(keys.len());
@@ -431,15 +441,15 @@ fn write_folded<L: LedgerView + ?Sized>(planner: &mut Planner<'_, L>, folded: &[
         };
         order.push((change.table_number, rank, change.place(), place));
     }
-    // Each transaction's rows mostly come in order: this kind of sort merges them.
+    // Each transaction's rows are mostly in order already, and the stable sort merges such runs quickly.
     order.sort();
     planner.plan.writes.reserve(order.len());
     for (.., place) in order {
         let Folded { expected, last, last_present } = keys[place];
         let change = folded[last];
         match planner.there.get(&change.key) {
-            // A row that came and went, and nobody looked whether one is there: only trying tells. If
-            // there is one, it has to go as well.
+            // The row was inserted and deleted in this batch, and the target was not asked whether it has
+            // one. If it does, that row must be deleted too. Trying the insert shows that.
             None if !change.present && !expected => {
                 last_present.into_iter().for_each(|present| planner.write(folded[present], expected));
                 planner.write(change, true);

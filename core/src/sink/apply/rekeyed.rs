@@ -1,4 +1,5 @@
-//! Exchanges the units of a batch for [rekeyed](crate::sink::rekey) ones.
+//! Lets the shard replace a batch's units with [rekeyed](crate::sink::rekey) ones, after their table got a
+//! new name or primary key.
 
 use std::sync::Arc;
 
@@ -8,12 +9,12 @@ use crate::delivery::Unit;
 use crate::sink::step::Report;
 
 impl Apply {
-    /// In the order of pulling.
+    /// The units, in the order in which they were pulled.
     pub fn units(&self) -> Arc<Vec<Unit>> {
         Arc::clone(&self.units)
     }
 
-    /// Applies these instead. They must have the same SCNs, in the same order.
+    /// Applies these units instead. They must have the same SCNs, in the same order.
     pub fn replace_units(&mut self, units: Vec<Unit>) {
         assert_eq!(self.awaits, Awaits::Start, "units are replaced before the batch starts");
         (self.changes, self.ahead) = (Changes::of(&units), None);

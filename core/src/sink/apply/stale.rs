@@ -1,9 +1,12 @@
-//! One way, a table that a copy has still to compare may hold rows that the source has deleted or changed since. Where
-//! such a row has a unique value that a change takes, it is evicted, on record: a direction that stopped at it would keep
-//! the comparison waiting that mends it. That brings the row again, if the source has it.
+//! Evicts outdated rows that block a change in a one-way channel.
 //!
-//! In any table whose rows are known by the bytes of their primary key, a row that has another spelling of an incoming key
-//! goes the same way. The source cannot have both.
+//! A table that a copy has yet to compare may have rows that the source has since deleted or changed. If such
+//! a row has a unique value that a change needs, it is deleted and recorded in the conflict log. Stopping the
+//! direction instead would block the very comparison that repairs the table. That comparison brings the row
+//! back if the source still has it.
+//!
+//! In any table whose rows Weft identifies by the raw bytes of their primary key, a row with another spelling
+//! of an incoming key is evicted in the same way. The source cannot have both.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,7 +25,7 @@ use crate::ledger::LedgerView;
 use crate::sink::step::{LockRow, Overwritten, RowWrite, WriteOp};
 use crate::tables::TableName;
 
-/// The tables that may hold such rows, by their names at the target.
+/// The tables that may have outdated rows, by their names at the target.
 #[derive(Debug, Clone, Default)]
 pub struct StaleTables(Arc<BTreeSet<TableName>>);
 
@@ -33,7 +36,7 @@ impl FromIterator<TableName> for StaleTables {
 }
 
 impl StaleTables {
-    /// Whether it was among them.
+    /// Removes the table, and returns whether it was listed.
     pub fn remove(&mut self, table: &TableName) -> bool {
         Arc::make_mut(&mut self.0).remove(table)
     }
@@ -46,7 +49,8 @@ impl StaleTables {
         change.present && (self.0.contains(&change.table().name) || is_known_by_bytes(change.table()))
     }
 
-    /// As [`lock_holders`](super::careful::lock_holders), for each state that a row has: all of them are written.
+    /// Like [`lock_holders`](super::careful::lock_holders), but for every state of a row, because all of them
+    /// are written.
     pub(super) fn lock_holders(&self, changes: &Changes) -> (Vec<LockRow>, Vec<(usize, u16)>) {
         let keys = |change: &Change| {
             let table = change.table();
@@ -65,7 +69,8 @@ pub(super) fn plan(
     holders: &Holders,
     ledger: &dyn LedgerView,
 ) -> Result<Plan, CannotPlan> {
-    // An update that left a unique value alone at the source may free one here, so that its place in the order counts.
+    // An update that left a unique value unchanged at the source may release one at the target, so its order
+    // matters.
     changes.foldable.fill(false);
     let (mut settled, mut evictions) = (KeyMap::default(), Vec::new());
     for (change, holders) in changes.all.iter().zip(holders) {

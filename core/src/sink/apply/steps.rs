@@ -1,4 +1,4 @@
-//! Which step follows which.
+//! The transitions of the [`Apply`] state machine: for each outcome, which step comes next.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ use crate::mark::{Mark, Noted};
 use crate::sink::step::{Found, Isolation, LockRow, Outcome, RetryCause, RowSeen, Step};
 use crate::stop::{Stop, StopCode, StopKind};
 
-/// After so many races in a row it is no race.
+/// After this many races in a row, the cause is assumed to be permanent.
 const RACED_MAX: u32 = 10;
 
 impl Apply {
@@ -39,7 +39,7 @@ impl Apply {
         Step::RollBack
     }
 
-    /// The first step of deciding, inside the transaction.
+    /// Returns the first step inside the transaction, which usually locks the rows.
     pub(super) fn look(&mut self) -> Step {
         self.look_knowing(None)
     }
@@ -61,7 +61,7 @@ impl Apply {
                 self.there = KeyMap::default();
                 return self.decide(&NoLedger);
             }
-            // That plan takes every row to be where the source had it.
+            // The prepared plan assumes that every row is as at the source.
             self.ahead = None;
         }
         let (mut rows, keys) = match ledger {
@@ -74,7 +74,7 @@ impl Apply {
         self.lock(rows, keys)
     }
 
-    /// Locks the rows of these keys; with care, the holders of unique values too.
+    /// Locks the rows of these keys. Depending on the mode, it also locks the holders of unique values.
     pub(super) fn lock(&mut self, mut rows: Vec<LockRow>, keys: Vec<KeyHash>) -> Step {
         let (holder_rows, holders_of) = match self.care {
             Care::Usual | Care::Corrected => Default::default(),
@@ -129,7 +129,7 @@ impl Apply {
             }
             (Awaits::Mark, Outcome::Ok) => {
                 self.marked = true;
-                // The one savepoint of a part with stages takes back all of them.
+                // A part with stages has one savepoint, which undoes all of them.
                 let may_fail = self.stage().map_or(!self.plan.writes.is_empty(), |stage| stage == 0);
                 if !may_fail || !self.is_in_parts() {
                     return self.write();
@@ -196,7 +196,7 @@ impl Apply {
         Step::ReadPosition
     }
 
-    /// Plans, now that all is known, and begins to write.
+    /// Plans the batch once everything is known, and returns the first step of writing it.
     pub(super) fn decide(&mut self, ledger: &dyn LedgerView) -> Step {
         if is_chunk(&self.units) && !fill::has_seen_enough(&self.changes, &self.there, ledger) {
             return self.look();
@@ -224,7 +224,8 @@ impl Apply {
                     holders: &self.holders,
                     written: &self.merge.written,
                     carrier: self.carrier,
-                    // What a later part merges into is read from the table.
+                    // A contested row is never postponed, because a later part reads it from the table in
+                    // order to merge into it.
                     more_comes: self.is_partial()
                         && !self.depends_on_order()
                         && self.may_postpone()
@@ -256,7 +257,8 @@ impl Apply {
             return self.roll_back(Then::Retry(RetryCause::Contested));
         }
         self.postponed.append(&mut self.plan.postponed);
-        // What is compared after the write is what the binlog says, without what this batch evicts.
+        // The check after the write compares with the versions from the binlog, which lack this batch's
+        // evictions.
         for (key, version) in &mut self.plan.inserted {
             *version = binlog.newest(key);
         }
@@ -277,8 +279,8 @@ impl Apply {
     }
 
     fn write_mark(&mut self) -> Step {
-        // A batch of which nothing counts writes nothing: or two channels would answer each other's
-        // marks for ever. But a transaction that is begun ends with a mark that claims it.
+        // A batch in which everything is skipped writes nothing, or two directions would exchange marks for
+        // ever. But a transaction that already has a mark ends with one that reports it as applied.
         let claims = self.marked;
         let is_idle = self.plan.is_empty() && self.task().is_none() && self.stage() != Some(0);
         if is_idle && (!claims || self.is_partial()) {
@@ -318,7 +320,7 @@ impl Apply {
         Step::Write(std::mem::take(&mut self.plan.writes))
     }
 
-    /// A row was not as planned.
+    /// Handles a write that met a duplicate key or a missing row.
     pub(super) fn write_failed(&mut self, duplicate: bool) -> Step {
         match (self.config.rule, self.care) {
             (_, Care::Usual) if is_chunk(&self.units) => {
@@ -353,7 +355,8 @@ impl Apply {
         }
     }
 
-    /// Takes back what was written. The parts before this one cannot be had again: they stay.
+    /// Rolls back the writes and starts again. Earlier parts of a large transaction are no longer in memory,
+    /// so they are not rolled back.
     pub(super) fn look_again(&mut self) -> Step {
         if !self.is_in_parts() {
             return self.roll_back(Then::BeginAgain);
@@ -362,8 +365,8 @@ impl Apply {
         Step::RollBackToSavepoint
     }
 
-    /// Whether to ask for the same locks once more, in the same transaction. What was decided with care is not written
-    /// twice: the first mark of it stays, and names evictions.
+    /// Whether to request the same locks again in the same transaction, after a timeout. A plan for unique
+    /// keys is not written twice, because its first mark remains and names evictions.
     pub(super) fn may_wait_for_locks(&self, awaited: &Awaits) -> bool {
         let can = match awaited {
             Awaits::Lock => true,
@@ -397,11 +400,12 @@ impl Apply {
         Stop { scn: single, reason, kind: StopKind::DoesNotFit }
     }
 
-    /// A row that was not there could not be locked. Someone may have inserted *and deleted* it since
-    /// the fence, so that the insert met no duplicate; only the ledger shows that. Gap locks do not
-    /// help: another channel may have locked the same gap, to delete or evict the same absent row, and
-    /// committed nothing but its mark. Now the inserted rows are locked, so looking once more is
-    /// enough.
+    /// Whether the ledger must be checked again, because the batch has inserted rows.
+    ///
+    /// A missing row could not be locked. Another session may have inserted *and deleted* it since the first
+    /// check, so that the insert met no duplicate. Only the ledger shows that. Gap locks do not help, because
+    /// another channel may have locked the same gap to delete or evict the same missing row, and committed
+    /// only its mark. The inserted rows are locked now, so one more check is enough.
     fn may_have_missed_a_row(&self) -> bool {
         self.config.rule == ConflictRule::LastWriteWins && !self.plan.inserted.is_empty()
     }
@@ -424,7 +428,7 @@ impl Apply {
         Step::RecordConflicts(std::mem::take(&mut self.plan.conflicts))
     }
 
-    /// The plan is carried out.
+    /// Counts the finished plan in the report, and continues with its cascades.
     fn recorded(&mut self) -> Step {
         let plan = std::mem::take(&mut self.plan);
         self.part_is_merged();
@@ -435,7 +439,7 @@ impl Apply {
         self.cascade()
     }
 
-    /// The batch, or this part of it, is all at the target.
+    /// Returns the step after the whole batch, or this part of it, is written.
     pub(super) fn all_written(&mut self) -> Step {
         if self.is_partial() {
             self.awaits = Awaits::Part;

@@ -1,10 +1,12 @@
-//! Rows that a change replaces though no version tells of them. They are read first, and kept in the conflict log unless
-//! they are as the change's own site had them.
+//! Detects conflicts with rows that the ledger has no version for.
 //!
-//! | the row | no ledger knows it, as |
+//! Such a row is read before a change replaces it. It is recorded in the conflict log unless it is as the
+//! change's origin had it.
+//!
+//! | The target's row | Why the ledger does not know it |
 //! |---|---|
-//! | was there when the channel began, and the change is an insert | its site took the key before the copy had brought it |
-//! | was written while capture had a gap | that binlog was lost before it was read |
+//! | It existed when the channel started, and the change is an insert. | The other site used the key before the copy had brought it the row. |
+//! | It was written during a gap in capture. | That binlog was lost before it was read. |
 
 use super::ApplyConfig;
 use super::change::{Change, Changes};
@@ -16,14 +18,14 @@ use crate::ledger::LedgerView;
 use crate::sink::merge::Merging;
 use crate::time::JUMP_MAX_US;
 
-/// The changes that may replace such a row: of each key the first that wins.
+/// The changes that may replace such a row. Only the first winning change of each key counts.
 pub(super) fn overwrites(
     config: &ApplyConfig,
     changes: &Changes,
     there: &KeyMap<bool>,
     ledger: &dyn LedgerView,
 ) -> Vec<Change> {
-    // Where the target merges, two inserts of one key are merged.
+    // If the target merges, two inserts of one key are merged instead.
     let began_apart = config.began_apart && matches!(config.merging, Merging::No);
     let gap_end = ledger.gap_end();
     if !began_apart && gap_end.is_none() {
@@ -33,7 +35,8 @@ pub(super) fn overwrites(
         let (version, local) = (change.version(), ledger.newest(&change.key));
         let meets_a_row = !change.expected && there.get(&change.key) == Some(&true);
         let is_before_copy = began_apart && meets_a_row && change.base().is_none() && local.is_none();
-        // Clocks differ. What is clearly later than the gap wins rightly, and is spared the read.
+        // Allow for differences between clocks. A change that is clearly later than the gap wins anyway, so
+        // its row is not read.
         let is_over_gap = gap_end.is_some_and(|end| {
             version.time < end.plus(JUMP_MAX_US) && local.is_none_or(|local| local.time < end)
         });
@@ -47,12 +50,12 @@ pub(super) fn overwrites(
     winners.filter(|change| seen.insert(change.key, ()).is_none()).filter(may_replace).cloned().collect()
 }
 
-/// Puts them on record, but for keys that are on it already or are decided later.
+/// Adds conflict records for these changes, except for keys that have one already or are postponed.
 pub(super) fn record(plan: &mut Plan, overwrites: &[Change]) {
     if overwrites.is_empty() {
         return;
     }
-    // The record of an eviction has the rival's row, and not the one that was here under this key.
+    // The record of an eviction has the rival's row, and not the row that the target had under this key.
     let has_row = |verdict| !matches!(verdict, Verdict::IncomingEvicted | Verdict::LocalEvicted);
     let recorded =
         plan.conflicts.iter().filter(|conflict| has_row(conflict.verdict)).map(|conflict| conflict.key);

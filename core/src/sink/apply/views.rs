@@ -1,11 +1,12 @@
-//! The ledger as a batch sees it.
+//! Two views of the ledger for planning a batch: an empty one, and one that includes the versions of the open
+//! transaction.
 
 use crate::key_hash::{KeyHash, KeyMap};
 use crate::ledger::LedgerView;
 use crate::time::Micros;
 use crate::version::Version;
 
-/// What the plan is given where there is no rule, and so no question to a ledger.
+/// An empty ledger, for channels that have no conflict rule.
 pub(super) struct NoLedger;
 
 impl LedgerView for NoLedger {

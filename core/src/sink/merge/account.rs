@@ -1,13 +1,14 @@
-//! What each side gave to a merged row, and what was lost. As JSON it is part of the conflict log.
+//! The record of one merge: what each side contributed to the row, and which values were lost. It is stored
+//! as JSON in the conflict log.
 
 use serde::{Deserialize, Serialize};
 
-/// Of the changes of one row that one transaction merged.
+/// The record for the changes of one row that one transaction merged.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MergeAccount {
-    /// How many came.
+    /// The number of incoming changes.
     pub changes: u32,
-    /// Those in which the sides differed.
+    /// The columns in which the two sides differed.
     pub columns: Vec<ColumnGiven>,
     pub lost: Vec<Loss>,
 }
@@ -16,10 +17,10 @@ pub struct MergeAccount {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ColumnGiven {
     pub column: String,
-    /// What it holds now, or the beginning of that; None: NULL.
+    /// The column's new value, or the beginning of a long one. `None` means NULL.
     pub value: Option<String>,
     pub from: MergeSide,
-    /// Of a sum: what the incoming changes added.
+    /// For a sum, the amount that the incoming changes added.
     pub added: Option<String>,
 }
 
@@ -31,11 +32,11 @@ pub enum MergeSide {
     Both,
 }
 
-/// A write that does not count.
+/// A written value that is not in the merged row.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Loss {
     pub column: String,
-    /// What was written, or of a sum what was to be added; None: NULL.
+    /// The value that was written or, for a sum, the amount that was not added. `None` means NULL.
     pub value: Option<String>,
     pub of: MergeSide,
     pub cause: LossCause,
@@ -53,7 +54,7 @@ pub enum LossCause {
 }
 
 impl MergeAccount {
-    /// Whether something is left out that no later write replaced.
+    /// Whether a value was left out for another reason than a later write.
     pub fn has_unfit(&self) -> bool {
         self.lost.iter().any(|loss| loss.cause != LossCause::LaterWrite)
     }

@@ -1,4 +1,5 @@
-//! The value of a sum, or a difference of two: exact for every integer and DECIMAL that a server has.
+//! Exact arithmetic for the columns that the rule `merge` adds up. It covers every integer and DECIMAL value
+//! that a server can store.
 
 use std::fmt;
 use std::ops::{Add, Sub};
@@ -10,15 +11,15 @@ use crate::binlog::image::{INT24, LONG, LONGLONG, NEWDECIMAL, SHORT, TINY};
 use crate::binlog::value::Value;
 use crate::catalog::Column;
 
-/// Most digits that a DECIMAL has behind its point.
+/// The maximum number of decimal places of a DECIMAL.
 const SCALE: usize = 38;
 
-/// In units of the last of [`SCALE`] digits.
+/// An exact number, multiplied by ten to the power of [`SCALE`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Amount(BigInt);
 
 impl Amount {
-    /// None: the value is NULL, or no exact number.
+    /// Returns `None` if the value is NULL or not an exact number.
     pub fn of(value: &Value<'_>) -> Option<Amount> {
         match *value {
             Value::Int(number) => Some(Amount(number * ten_to(SCALE))),
@@ -32,7 +33,7 @@ impl Amount {
         }
     }
 
-    /// Reads what it prints.
+    /// Parses the text that `Display` writes.
     pub fn parse(text: &str) -> Option<Amount> {
         let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
         (fraction.len() <= SCALE).then(|| format!("{whole}{fraction:0<SCALE$}").parse().ok().map(Amount))?
@@ -42,7 +43,8 @@ impl Amount {
         self.0.sign() == Sign::NoSign
     }
 
-    /// As far as the column holds it; None: it holds no exact numbers.
+    /// Clamps and truncates the amount to what the column can store. Returns `None` if the column is not of
+    /// an exact numeric type.
     pub fn within(&self, column: &Column) -> Option<Amount> {
         let integers = |bits: u32| {
             let count = BigInt::from(1) << bits;

@@ -1,5 +1,7 @@
-//! One value of a row, as an image has it. The cells of a merged row are from two sites, whose types may differ while a
-//! table is altered: each knows its own.
+//! One column's value in a row image, and the comparison of such values for merging.
+//!
+//! The cells of a merged row come from two sites, whose column types may differ while a table is being
+//! altered. Each cell therefore knows its own type.
 
 use std::borrow::Cow;
 
@@ -16,12 +18,12 @@ use crate::sink::printed::text;
 #[derive(Debug, Clone)]
 pub(in crate::sink) struct Cell<'a> {
     pub(super) column: &'a Column,
-    /// With their length in front, where the type has one; None: NULL.
+    /// The encoded value, including its length prefix if the type has one. `None` means NULL.
     bytes: Option<Cow<'a, [u8]>>,
 }
 
 impl<'a> Cell<'a> {
-    /// All of an image.
+    /// Splits an image into its cells.
     pub(super) fn all(columns: &'a [Column], image: &'a [u8]) -> Result<Vec<Cell<'a>>, Malformed> {
         let places = columns.iter().zip(Places::new(columns, image));
         places
@@ -29,7 +31,7 @@ impl<'a> Cell<'a> {
             .collect()
     }
 
-    /// As much of the amount as the column holds, and how much that is.
+    /// Returns a cell with as much of the amount as the column can store, and that amount.
     pub(super) fn holding(column: &'a Column, amount: &Amount) -> Option<(Cell<'a>, Amount)> {
         let held = amount.within(column)?;
         let printed = [Some(held.to_string().into_bytes())];
@@ -48,25 +50,25 @@ impl<'a> Cell<'a> {
         Amount::of(&self.value()?)
     }
 
-    /// As a server prints it; None: NULL.
+    /// The value as a server prints it, or `None` for NULL.
     pub(super) fn text(&self) -> Option<String> {
         text(&self.value()?, self.column)
     }
 
-    /// Whether two cells of one image's layout have other bytes: the server saw a write then.
+    /// Whether an update changed this cell. Both cells must be from images with the same layout.
     pub(super) fn was_written(&self, before: &Cell<'_>) -> bool {
         self.bytes != before.bytes
     }
 
-    /// Whether both are of one type, so that a server which holds the one sees whether it gets another.
+    /// Whether both cells have the same type, so that a server which stores one notices if the other differs.
     pub(super) fn is_typed_as(&self, other: &Cell<'_>) -> bool {
         is_typed_alike(self.column, other.column)
     }
 
-    /// Whether it is the same value. Where that cannot be told, it is not.
+    /// Whether both cells have the same value. Returns false if that cannot be determined.
     pub(super) fn is(&self, other: &Cell<'_>) -> bool {
         if self.is_typed_as(other) {
-            // Values of these have more than one form.
+            // These types can encode one value in several ways.
             let has_forms =
                 matches!(self.column.type_code, JSON | STRING | BLOB_COMPRESSED | VARCHAR_COMPRESSED);
             if self.bytes == other.bytes || !has_forms {
@@ -76,7 +78,7 @@ impl<'a> Cell<'a> {
         if let (Some(own), Some(other)) = (self.amount(), other.amount()) {
             return own == other;
         }
-        // A zoned one's literal is in UTC, and another's in the server's zone.
+        // The literal of a TIMESTAMP is in UTC, and that of other types is in the server's time zone.
         self.is_zoned() == other.is_zoned() && self.literal().is_some_and(|own| Some(own) == other.literal())
     }
 
@@ -84,8 +86,8 @@ impl<'a> Cell<'a> {
         matches!(self.value(), Some(Value::Timestamp { .. }))
     }
 
-    /// Whether it is the same value, or what an `ALTER` makes of it at one of these offsets from UTC. For the conflict log
-    /// alone: see [`readings`].
+    /// Whether both cells have the same value, or would have after an `ALTER` at one of these offsets from
+    /// UTC. This is only for the conflict log. See [`readings`].
     pub(super) fn reads_as(&self, other: &Cell<'_>, utc_offsets_s: [i32; 2]) -> bool {
         let share_one = |offset_s| {
             let [own, other] = [self.readings(offset_s), other.readings(offset_s)];
@@ -96,14 +98,14 @@ impl<'a> Cell<'a> {
 
     fn readings(&self, utc_offset_s: i32) -> Vec<String> {
         let Some(mut value) = self.value() else { return Vec::new() };
-        // Zero is no time, in any zone.
+        // The zero timestamp is not converted between time zones.
         if let Value::Timestamp { seconds: seconds @ 1.., .. } = &mut value {
             *seconds = seconds.saturating_add_signed(utc_offset_s);
         }
         readings(&value, self.column)
     }
 
-    /// Times have all six digits, however many their column has.
+    /// The literal for comparisons. Times get six fractional digits, whatever their column has.
     fn literal(&self) -> Option<String> {
         let (mut literal, mut value) = (String::new(), self.value()?);
         if let Value::Time { decimals, .. }
@@ -123,7 +125,8 @@ pub(super) fn is_typed_alike(a: &Column, b: &Column) -> bool {
         == (b.type_code, b.meta, b.unsigned, b.text_collation(), &b.labels)
 }
 
-/// The image of a row whose cells are parallel to the columns of `source`; and its layout, where that is another one.
+/// Builds the image of a row whose cells are parallel to the columns of `source`. It also returns the row's
+/// layout if that differs from the source's.
 pub(in crate::sink) fn compose(source: &TableVersion, cells: &[Cell<'_>]) -> (Option<TableVersion>, Vec<u8>) {
     let mut image = vec![0; cells.len().div_ceil(8)];
     let mut layout: Option<TableVersion> = None;
@@ -133,7 +136,8 @@ pub(in crate::sink) fn compose(source: &TableVersion, cells: &[Cell<'_>]) -> (Op
             None => image[at / 8] |= 1 << (at % 8),
         }
         if !is_typed_alike(cell.column, column) || cell.column.nullable != column.nullable {
-            // The default has the column's history, without which its name may be taken for another's.
+            // The default carries the column's history, without which the name might be matched to another
+            // column.
             layout.get_or_insert_with(|| source.clone()).columns[at] =
                 Column { name: column.name.clone(), default: column.default.clone(), ..cell.column.clone() };
         }
@@ -147,7 +151,7 @@ mod tests {
     use crate::binlog::image::{DATETIME2, TIME2, TIMESTAMP2};
     use crate::binlog::testing::column;
 
-    /// While one site had widened the column, rows that nobody else wrote were on record as merged.
+    /// While one site had widened the column, rows that no other site wrote were recorded as merged.
     #[test]
     fn a_time_is_the_same_with_more_digits_that_are_zero() {
         for (type_code, seconds) in [

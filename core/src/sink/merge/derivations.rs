@@ -1,18 +1,21 @@
-//! How the merging server makes values from others, which no table map says.
+//! What merging needs to know about the target's table beyond its table map: the expressions of generated
+//! columns, and the server's time zone.
 
 use crate::catalog::is_same_column;
 
-/// Of one table at that server.
+/// How the merging server derives values in one table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Derivations {
     /// Names of generated columns, and their expressions as the server prints them.
     pub expressions: Vec<(String, String)>,
-    /// How far its zone is ahead of UTC, in winter and in summer: an `ALTER` between TIMESTAMP and others goes by that.
+    /// How many seconds its time zone is ahead of UTC, in winter and in summer. An `ALTER` between TIMESTAMP
+    /// and other types converts by that offset.
     pub utc_offsets_s: [i32; 2],
 }
 
 impl Derivations {
-    /// Whether the expression of a generated column may name the other column. In doubt it does.
+    /// Whether the expression of a generated column may use the other column. Returns true if that is not
+    /// certain.
     pub(super) fn may_name(&self, generated: &str, other: &str) -> bool {
         let is_letter = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
         let known = self.expressions.iter().find(|(name, _)| is_same_column(name, generated));

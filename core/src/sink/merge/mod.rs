@@ -1,20 +1,21 @@
-//! `conflict = "merge"`: of two concurrent changes of one row both count. Each column keeps its latest write, and those
-//! that are named as sums add up.
+//! The conflict rule `merge`, under which both of two concurrent changes to a row take effect. Each column
+//! keeps its latest write, and the columns that are configured as sums add up.
 //!
-//! One site merges, in the transaction that applies. The merged row is a change of that site, with a version above all
-//! that it merged, and wins everywhere by last-write-wins: so all sites end equal, whatever a merge decides.
+//! One site merges, in the transaction that applies the incoming change. The merged row is a change of that
+//! site. Its version is above all that it merged, so it wins everywhere by last-write-wins. All sites
+//! therefore end up equal, whatever a merge decides.
 //!
-//! | file | what |
+//! | File | Contents |
 //! |---|---|
-//! | `row` | the rules: one row, and the changes that come for it one after the other |
-//! | `table` | which columns are sums, and which are one value |
-//! | `cell` | a column's value in an image |
-//! | `readings` | what a value reads as in a column of another type |
-//! | `derivations` | what the server makes values from: expressions, and its zone |
-//! | `amount` | exact numbers of any size |
-//! | `account` | what each side gave, for the conflict log |
+//! | `row` | The rules for one row and its incoming changes. |
+//! | `table` | Which columns are sums, and which must be merged together. |
+//! | `cell` | A column's value in a row image. |
+//! | [`readings`] | What a value becomes in a column of another type. |
+//! | `derivations` | The expressions of generated columns, and the server's time zone. |
+//! | `amount` | Exact numbers of any size. |
+//! | [`account`] | What each side contributed, for the conflict log. |
 //!
-//! When each column was written is in the [ledger](crate::ledger::columns).
+//! The [ledger](crate::ledger::columns) records when each column was written.
 
 mod account;
 mod amount;
@@ -38,45 +39,46 @@ use crate::flavour::Flavour;
 use crate::instance::InstanceId;
 use crate::version::Version;
 
-/// What a direction has to do with merging.
+/// A direction's role under the rule `merge`.
 #[derive(Debug, Clone, Default)]
 pub enum Merging {
     /// Its channel has another rule.
     #[default]
     No,
-    /// Another site merges. Rows that meet are not on record here: they lose nothing by it.
+    /// Another site merges. This target does not record concurrent changes, because none of them is lost.
     Elsewhere,
-    /// Its target merges: that instance.
+    /// The target merges. It is the given instance.
     Here(InstanceId, Arc<Sums>),
 }
 
-/// A row of the target, read whole.
+/// A whole row that was read from the target.
 #[derive(Debug, Clone, PartialEq)]
 pub struct HeldRow {
     pub table: Arc<HeldTable>,
     pub image: Vec<u8>,
 }
 
-/// The target's table, as its rows are read for those of one version of the source's.
+/// The layout of the target's rows, and how it maps to one version of the source's table.
 #[derive(Debug, Clone, PartialEq)]
 pub struct HeldTable {
     /// The layout of the images.
     pub version: TableVersion,
-    /// Its canonical table map event, and whose that is.
+    /// The canonical table map event, in the format of `flavour`.
     pub map: Vec<u8>,
     pub flavour: Flavour,
-    /// For each column of the source, its index here; None: the table does not have it.
+    /// For each column of the source, its index in the target's table, or `None` if the target lacks it.
     pub places: Vec<Option<usize>>,
     /// The source's images are not written as they are: see [`Found::Converted`](super::step::Found::Converted).
     pub converts: bool,
     pub derivations: Derivations,
 }
 
-/// What the sums of a row hold that its next insert brings once more. Kept at the target, with the row.
+/// Amounts that a row's sums already include, and that its next insert would add again. It is stored at the
+/// target for that row.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Credit {
-    /// Of the update that came before its insert, or of the delete that the row outlived.
+    /// The version of the update that arrived before its insert, or of the delete that the row survived.
     pub version: Version,
-    /// Names of columns, and numbers.
+    /// The amount for each column, by its name.
     pub sums: Vec<(String, String)>,
 }

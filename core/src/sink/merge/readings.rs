@@ -1,7 +1,7 @@
-//! The texts that a value may read as once an `ALTER` has given its column another type.
+//! The texts that a value may have after an `ALTER` has given its column another type.
 //!
-//! Two values that share one are most likely one value before and after it. That is enough to keep a row out of the conflict
-//! log, and never enough to leave out a write.
+//! Two values that share such a text are most likely the same value before and after the `ALTER`. That is
+//! enough to keep a row out of the conflict log, but never enough to skip a write.
 
 use crate::binlog::address;
 use crate::binlog::image::{BLOB_COMPRESSED, JSON, VARCHAR_COMPRESSED};
@@ -12,7 +12,7 @@ use crate::charset;
 use crate::sink::literal::unpack_column;
 use crate::sink::printed;
 
-/// A text has one at most, as `'1.0'` is not `'1'`.
+/// The possible texts of a value. A string's digits are never normalized, because `'1.0'` is not `'1'`.
 pub(super) fn readings(value: &Value<'_>, column: &Column) -> Vec<String> {
     if let Value::Bytes(bytes) = value {
         let may_be = |kind: &&str| column.may_be_address() || column.column_type.as_deref() == Some(kind);

@@ -1,19 +1,22 @@
-//! The rules of merging: one row at the deciding site, and the changes that come for it, one after the other.
+//! The rules of `merge` for one row at the deciding site. They are applied to the row's incoming changes one
+//! after the other.
 //!
-//! | the change | the row here | outcome |
+//! | The incoming change | The target's row | Outcome |
 //! |---|---|---|
-//! | evicts, is restated or a repeat | any | by last-write-wins |
-//! | was made upon the row's version | any | taken whole |
-//! | is older than the row's last delete | any | dropped |
-//! | deletes, or | is missing | whole, if no application wrote the row later |
-//! | updates or inserts | is there | counts as its difference |
+//! | is an eviction, a restated row or a repeat | any | Last-write-wins decides. |
+//! | is based on the row's version | any | It is applied whole. |
+//! | is older than the row's last delete | any | It is dropped. |
+//! | is a delete | any | It is applied unless an application wrote the row later. |
+//! | is an update or insert | missing | It is applied whole unless an application wrote the row later. |
+//! | is an update or insert | exists | Its difference is applied. |
 //!
-//! Changes are judged by what applications wrote, never by the row's version: a merge gave that, and would undo the
-//! delete that followed in the same second.
+//! A change is compared with what applications wrote, and never with the row's version. That version may come
+//! from a merge, and would undo a delete that followed in the same second.
 //!
-//! No row is zero, so an insert adds its value. With three sites a change may overtake the one that it was made upon. An
-//! update that comes before its insert is taken whole, on [`Credit`]: the insert then takes back what that update's writer
-//! had before. So does an insert that follows a delete which the row has outlived.
+//! A missing row counts as zero, so an insert adds its value to a sum. With three sites, a change may
+//! overtake the one that it is based on. An update that arrives before its insert is applied whole, and
+//! leaves a [`Credit`]. The insert then subtracts what the update's writer had before. So does an insert that
+//! follows a delete which the row has survived.
 
 mod difference;
 
@@ -31,7 +34,8 @@ use crate::ledger::{LedgerView, columns};
 use crate::time::Micros;
 use crate::version::Version;
 
-/// What a change does to one key. Images are of the source's table; None: there is no row.
+/// A change of one key. The images have the layout of the source's table, and are `None` if the row does not
+/// exist.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::sink) struct IncomingChange<'a> {
     pub version: Version,
@@ -39,39 +43,42 @@ pub(in crate::sink) struct IncomingChange<'a> {
     pub before: Option<&'a [u8]>,
     pub after: Option<&'a [u8]>,
     pub evicts: bool,
-    /// It is an [answer](crate::sink::answers).
+    /// It is a [compensating write](crate::sink::answers).
     pub answers: bool,
 }
 
-/// What became of a change.
+/// The outcome of one incoming change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::sink) struct ChangeFate {
-    /// Else nothing of it is in the row.
+    /// At least part of the change is in the row.
     pub counts: bool,
-    /// It met another change, and one of the two is lost whole.
+    /// Set if the change conflicted with another one, and one of the two is lost entirely.
     pub verdict: Option<Verdict>,
 }
 
-/// What the changes have made of the row.
+/// The state of the row after the changes so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::sink) enum RowStands {
     Untouched,
-    /// As the change with this number left it, counted from 0, and with its version.
+    /// The row and its version are those of the change with this number, counted from 0.
     AsChange(usize),
-    /// As no other site has it: it is to be sent, with this version.
+    /// No other site has the row in this state, so it must be replicated with this version.
     Merged(Version),
 }
 
-/// What the changes of a row so far tell the next, which may be in a later part of the transaction.
+/// What the next change of a row must know about the earlier ones. It may be in a later part of the
+/// transaction.
 #[derive(Debug, Clone, Copy, Default)]
 pub(in crate::sink) struct RowProgress {
-    /// The version of the last one.
+    /// The version of the last change.
     last_taken: Option<Version>,
-    /// What the row was merged to. No other site has seen it yet, so it serves for further changes below it.
+    /// The version of the merged row. No other site has seen it yet, so it is reused for further changes
+    /// below it.
     merged_as: Option<Version>,
 }
 
-/// What differences leave out, as the row would break a CHECK. They are tried in this order.
+/// Which parts of a difference are left out, because the row would break a `CHECK` constraint. They are tried
+/// in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::sink) enum Restraint {
     Values,
@@ -80,7 +87,7 @@ pub(in crate::sink) enum Restraint {
 }
 
 impl Restraint {
-    /// None: nothing more can be left out.
+    /// The next thing to try, or `None` if nothing more can be left out.
     pub fn after(before: Option<Restraint>) -> Option<Restraint> {
         match before {
             None => Some(Restraint::Values),
@@ -105,9 +112,9 @@ pub(in crate::sink) struct MergingRow<'a> {
     /// The instance that merges.
     origin: InstanceId,
     horizon: Micros,
-    /// No site has forgotten a version of this time.
+    /// All sites still remember the versions from this time on.
     floor: Micros,
-    /// As it was found, and as it is now; None: there is no row.
+    /// The row as it was found, and as it is now. `None` means that it does not exist.
     found: Option<Vec<Cell<'a>>>,
     pub cells: Option<Vec<Cell<'a>>>,
     version: Option<Version>,
@@ -119,16 +126,17 @@ pub(in crate::sink) struct MergingRow<'a> {
     pub restraint: Option<Restraint>,
     pub progress: RowProgress,
     count: usize,
-    /// For the mark.
+    /// The keys and versions for the mark.
     pub named: Vec<(KeyHash, Version)>,
     account: MergeAccount,
-    /// By column: what differences added to it; and whether one gave it its value.
+    /// For each column, the amount that differences have added to it, and whether one of them has set its
+    /// value.
     added: Vec<Amount>,
     given: Vec<bool>,
 }
 
 impl<'a> MergingRow<'a> {
-    /// `held`: the image of the row that is there, and any of the source's.
+    /// If the target has the row, `held` is its image, together with any image from the source.
     pub fn new(
         table: &'a MergingTable<'a>,
         (key, origin): (KeyHash, InstanceId),
@@ -164,13 +172,13 @@ impl<'a> MergingRow<'a> {
         })
     }
 
-    /// Takes the next change.
+    /// Merges the next change into the row.
     pub fn take(&mut self, change: &IncomingChange<'a>) -> Result<ChangeFate, MergeError> {
         let cells = |image: Option<&'a [u8]>| image.map(|image| Cell::all(&self.table.source.columns, image));
         let (before, after) = (cells(change.before).transpose()?, cells(change.after).transpose()?);
         let IncomingChange { version, base, .. } = *change;
         let goes_on = base == Some(version);
-        // What a repair restates is its own base too, with nothing before it.
+        // A row that a repair restates is its own base too, but no change of the same version precedes it.
         let is_restated = goes_on && self.progress.last_taken != Some(version);
         let is_repeat = !goes_on && self.version == Some(version);
         // Two rows whose versions are forgotten may differ.
@@ -189,7 +197,7 @@ impl<'a> MergingRow<'a> {
             }
             return Ok(ChangeFate { counts: action == Action::Apply, verdict: None });
         }
-        // A transaction goes on behind its own delete, unless an insert that followed it has come first.
+        // A transaction may continue after its own delete, unless a later insert has arrived first.
         let is_over = Some(version) == self.deleted && (!goes_on || self.is_written_after(version));
         if Some(version) < self.deleted || is_over {
             return Ok(ChangeFate { counts: false, verdict: after.map(|_| Verdict::LocalWon) });
@@ -203,7 +211,7 @@ impl<'a> MergingRow<'a> {
         })
     }
 
-    /// A row against none.
+    /// Handles a change where only one side has a row: a delete, or a write of a row that the target lacks.
     fn take_whole(
         &mut self,
         change: &IncomingChange<'a>,
@@ -252,7 +260,8 @@ impl<'a> MergingRow<'a> {
         ChangeFate { counts: true, verdict: is_loss.then_some(Verdict::IncomingWon) }
     }
 
-    /// The delete that an insert followed, if that has not arrived. What its own site did before has.
+    /// The delete that an insert was based on, if it has not arrived yet. Earlier changes of the insert's own
+    /// site have always arrived.
     fn overtaken_delete(&self, change: &IncomingChange<'_>) -> Option<Version> {
         let of_other = |base: &Version| change.before.is_none() && base.origin != change.version.origin;
         change.base.filter(|base| of_other(base) && self.is_yet_to_come(*base))
@@ -262,7 +271,8 @@ impl<'a> MergingRow<'a> {
         self.written.iter().any(|written| *written > Some(version))
     }
 
-    /// Whether a change that some other one was made upon is of another site, and newer than the row's last delete.
+    /// Whether the base of a change may still be in transit: it is from another site, and newer than the
+    /// row's last delete.
     fn is_yet_to_come(&self, base: Version) -> bool {
         base.origin != self.origin && Some(base) > self.deleted && base.time >= self.horizon
     }
@@ -271,8 +281,9 @@ impl<'a> MergingRow<'a> {
         (self.cells, self.version, self.stands) = (cells, Some(version), RowStands::AsChange(self.count - 1));
     }
 
-    /// With the least version above the change's and the row's. One step more may be above the next change of the source,
-    /// whose applications would see that undone, and write upon it.
+    /// Gives the merged row the smallest version above both the change's and the row's. A greater one might
+    /// beat the source's next change. The source's applications would see that change undone, and write on
+    /// top of the result.
     fn stand_merged(&mut self, version: Version, cells: Option<Vec<Cell<'a>>>) {
         let least = version.least_above(self.origin).max(Version::new(self.floor.plus(1), self.origin));
         let above = match self.version {
@@ -298,7 +309,7 @@ impl<'a> MergingRow<'a> {
         matches!(self.table.columns[at].role, ColumnRole::Value | ColumnRole::Sum)
     }
 
-    /// Whether the server may see no change in the row as it is now, and log none.
+    /// Whether the row may equal what was found, so that the server would log no event for it.
     pub fn may_be_as_found(&self) -> bool {
         let (Some(now), Some(found)) = (&self.cells, &self.found) else {
             return self.cells.is_none() && self.found.is_none();

@@ -1,4 +1,5 @@
-//! How each column of a table is merged.
+//! Decides how the rule `merge` treats each column of a table: as a sum, as a plain value, or together with
+//! the other columns of a unique key.
 
 use super::HeldTable;
 use super::cell::{Cell, is_typed_alike};
@@ -34,11 +35,11 @@ pub fn is_exact_number(column_type: &str) -> bool {
     )
 }
 
-/// One version of a source's table, and the target's.
+/// One version of a source's table, matched to the target's table.
 #[derive(Debug)]
 pub(in crate::sink) struct MergingTable<'a> {
     pub(super) source: &'a TableVersion,
-    /// None: no row of it was read.
+    /// `None` if no row of the target was read.
     held: Option<&'a HeldTable>,
     /// Parallel to the source's columns.
     pub(super) columns: Vec<MergingColumn<'a>>,
@@ -46,13 +47,13 @@ pub(in crate::sink) struct MergingTable<'a> {
 
 #[derive(Debug)]
 pub(super) struct MergingColumn<'a> {
-    /// At the target.
+    /// The column's name at the target.
     pub name: &'a str,
     pub role: ColumnRole,
-    /// Columns with one number are one value: those of a unique key. Merged apart they would make a pair that nobody
-    /// wrote, and evict an innocent row.
+    /// Columns with the same number belong to a unique key, and are merged as one value. Merging them
+    /// separately could produce a combination that nobody wrote, and evict an unrelated row.
     pub group: usize,
-    /// It says when the row was written, so that the earlier of two values is no loss.
+    /// The column records when the row was written, so losing the earlier of two values does not count.
     pub follows_clock: bool,
 }
 
@@ -62,7 +63,7 @@ pub(super) enum ColumnRole {
     Sum,
     /// The server computes it.
     Generated,
-    /// The target does not have it: what comes is handed on to the write, which knows what to do.
+    /// The target lacks the column. Its incoming value is passed on to the write, which handles that case.
     Absent,
 }
 
@@ -93,7 +94,7 @@ impl<'a> MergingTable<'a> {
         table
     }
 
-    /// These columns and all that they may be computed from, but for sums: those add up all the same.
+    /// These columns and all that they may be computed from, except sums, which still add up.
     fn with_inputs(&self, mut members: Vec<usize>) -> Vec<usize> {
         let mut open = members.clone();
         while let Some(at) = open.pop() {
@@ -121,13 +122,13 @@ impl<'a> MergingTable<'a> {
         }
     }
 
-    /// The columns that are one value with this one.
+    /// The columns that are merged together with this one.
     pub(super) fn group_of(&self, at: usize) -> impl Iterator<Item = usize> {
         (0..self.columns.len()).filter(move |other| self.columns[*other].group == self.columns[at].group)
     }
 
-    /// The cells of a row of the target, parallel to the source's columns. Those that it does not have are from `other`,
-    /// an image of the source.
+    /// The cells of a row of the target, parallel to the source's columns. Columns that the target lacks are
+    /// taken from `other`, which is an image from the source.
     pub(super) fn cells_held(&self, image: &'a [u8], other: &'a [u8]) -> Result<Vec<Cell<'a>>, Malformed> {
         let held = self.held.expect("a row is read with its table");
         let (own, other) =
@@ -147,7 +148,7 @@ impl<'a> MergingTable<'a> {
 }
 
 impl HeldTable {
-    /// Whether equal images of this and of the source's table are equal rows.
+    /// Whether both tables have the same layout, so that equal images mean equal rows.
     pub fn is_laid_out_as(&self, source: &TableVersion) -> bool {
         let columns = self.version.columns.iter().zip(&source.columns).zip(&self.places);
         self.version.columns.len() == source.columns.len()

@@ -1,4 +1,5 @@
-//! The target's recent statements that may have given rows other key hashes.
+//! Finds the target's recent DDL statements that may have renamed a table or changed its primary key. From
+//! them it derives the names and keys that a table used to have.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +24,7 @@ use crate::time::Micros;
 /// After every statement.
 const END: Scn = Scn { epoch: u32::MAX, ..Scn::ZERO };
 
-/// Those statements of the target that are within its conflict window.
+/// The target's DDL statements that are within its conflict window.
 #[derive(Debug)]
 pub struct KeyChanges {
     catalog: Vec<Arc<CatalogEntry>>,

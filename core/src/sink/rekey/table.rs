@@ -1,4 +1,5 @@
-//! What must be done to the rows of one version of a source's table.
+//! Works out how to rewrite the rows of one version of a source's table, so that they match the present name
+//! and primary key of the target's table.
 
 use std::sync::Arc;
 
@@ -54,7 +55,7 @@ pub(super) struct VersionRekey {
 }
 
 impl TableRekey {
-    /// For rows that a server of this flavour logged. None: they need nothing.
+    /// The rewriting for rows that a server of this flavour logged. Returns `None` if they need none.
     pub(super) fn of_version(&self, source: &Arc<TableVersion>, flavour: Flavour) -> Option<VersionRekey> {
         let names = TargetNames {
             table: &self.present,

@@ -1,3 +1,5 @@
+//! Tests of rows that are in transit while their table gets another name or primary key.
+
 use std::sync::Arc;
 
 use super::{KeyChanges, RekeyedUnits, TableRekeys, UnfitKey, rekey_units};

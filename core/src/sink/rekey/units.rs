@@ -1,4 +1,5 @@
-//! Rewrites the units of a batch, and collects the versions that their rows inherit.
+//! Rewrites the units of a batch for tables that have a new name or primary key. It also collects the
+//! versions that the ledger has under the rows' former key hashes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,8 @@
-//! Goes from some rows to their descendants, and makes [corrections](crate::cascade) of them.
+//! Finds the descendants of some rows in a two-way channel, and makes [corrections](crate::cascade) for them.
 //!
-//! Cascades come first. Keys without an action are looked at after them, because a row that restricts a removal on one path
-//! may be deleted by it on another. Rows are restated last, as the cascades have left them.
+//! Cascades run first. Foreign keys without an action are checked afterwards, because a row that restricts a
+//! removal on one path may be deleted on another. Last, rows are *restated* as the cascades have left them:
+//! they are logged unchanged with a new version, so that the other sites receive them.
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
@@ -30,7 +31,7 @@ const OVERTAKING_US: u64 = 3_000_000;
 /// The cause of restated rows whose ancestor is missing. All others have 0.
 const ORPHANED: u32 = 1;
 
-/// What a mark of the walk has, besides the position.
+/// The contents of a mark that the walk writes, besides the position.
 #[derive(Debug, Default)]
 pub(super) struct MarkContent {
     pub named: Vec<Named>,
@@ -52,17 +53,17 @@ enum CorrectingTask {
     Descend(Arc<CascadeRows>, Arc<CascadeKey>, usize),
 }
 
-/// In the order in which they are served.
+/// Why the walk looks for rows. Tasks run in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum WalkPurpose {
     Cascade,
     Probe,
-    /// Finds out which of the rows that another site asks about are here.
+    /// Finds out which of the rows that another site asks about exist at the target.
     Answer,
     Restate,
 }
 
-/// The application's removal for which a row is cascaded to.
+/// The application's removal that a cascade started from.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct WalkCause {
     pub removal: RemovalId,
@@ -89,13 +90,13 @@ pub(super) struct WalkRoots {
 pub(super) struct WalkSite<'a> {
     pub graph: &'a CascadeGraph,
     pub target: InstanceId,
-    /// It has passed the locks of the rows, and has the versions that the open transaction gave.
+    /// It has read past the locking of the rows, and includes the versions of the open transaction.
     pub ledger: &'a dyn LedgerView,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct CorrectingWalk {
-    /// By purpose. The last one comes next.
+    /// One stack of tasks for each purpose.
     tasks: [Vec<CorrectingTask>; 4],
     causes: Vec<WalkCause>,
     /// The last query.
@@ -103,7 +104,7 @@ pub(super) struct CorrectingWalk {
     restated: HashSet<KeyHash>,
     /// The causes of the last write.
     pub writing: BTreeSet<u32>,
-    /// The causes that a key without an action forbids.
+    /// The causes whose cascade is blocked by a foreign key without an action.
     pub blocked: BTreeSet<u32>,
 }
 
@@ -130,7 +131,7 @@ impl CorrectingWalk {
         walk
     }
 
-    /// Has these steps taken next, in this order.
+    /// Schedules these steps to run next, in this order.
     fn push(&mut self, purpose: WalkPurpose, steps: impl IntoIterator<Item = CorrectingStep>) {
         let steps = Vec::from_iter(steps);
         self.tasks[purpose as usize].extend(steps.into_iter().rev().map(CorrectingTask::Take));
@@ -148,7 +149,7 @@ impl CorrectingWalk {
         }
     }
 
-    /// None: the walk is complete, or has found all that is `blocked`.
+    /// Returns `None` once the walk is complete, or has found everything that is `blocked`.
     pub fn next(&mut self, graph: &CascadeGraph) -> Option<CorrectingStep> {
         loop {
             let purpose =
@@ -200,7 +201,8 @@ impl CorrectingWalk {
         Some(ChildQuery { key, change, parents, among, referenced })
     }
 
-    /// Takes the rows that the last query has found. If it was for a cascade, returns it with those that will be written.
+    /// Handles the rows that the last query has found. If the query was for a cascade, returns it with the
+    /// rows that will be written.
     pub fn found(
         &mut self,
         rows: &Arc<CascadeRows>,
@@ -255,7 +257,8 @@ impl CorrectingWalk {
             range,
         };
         let mut steps = Vec::new();
-        // The target's own cascade took every row that the target had seen.
+        // The target's own cascade has already deleted every row that the target had then, so these rows are
+        // lost writes.
         let is_lost = |row: CascadeRow<'_>| {
             row.after.is_none() && self.causes[row.cause as usize].removal.version.origin == site.target
         };
@@ -310,7 +313,8 @@ impl CorrectingWalk {
         }
     }
 
-    /// Restates the descendants of the rows that were asked about, of which those `found` are here.
+    /// Restates the descendants of the rows that another site has asked about. `found` are those that exist
+    /// at the target.
     fn answer(&mut self, query: &ChildQuery, found: &CascadeRows, graph: &CascadeGraph) {
         let here: HashSet<u32> = (0..found.len()).map(|index| found.get(index).cause).collect();
         let mut asked = CascadeRows::logged(Arc::clone(&query.parents.table), query.parents.time);
@@ -351,7 +355,8 @@ impl CorrectingWalk {
     }
 }
 
-/// Two marks. Capture takes a carried row only if no event of it follows the last mark that names rows.
+/// Two marks are needed, because capture uses a carried row only if no event of it follows the last mark that
+/// names rows.
 fn restating(carried: Vec<Carried>) -> [CorrectingStep; 2] {
     let versions: Vec<(KeyHash, Version)> = carried.iter().map(|one| (one.key, one.version)).collect();
     let notes = Noted::of(versions.iter().map(|(key, version)| (*key, *version, RowNote::Restated)));

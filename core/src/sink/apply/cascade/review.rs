@@ -1,5 +1,8 @@
-//! What the planned changes of a stage mean two ways: which removals cascade, whose descendants are restated or asked for, which
-//! rows may be orphans, and what the conflict log and further sites are told.
+//! Works out what the planned changes of a stage mean for related rows in a two-way channel with foreign
+//! keys.
+//!
+//! It decides which removals cascade, whose descendants are restated or requested from other sites, and which
+//! rows may be orphans. It also completes the conflict records and the mark.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -32,15 +35,15 @@ pub(super) type OrphanSuspects = BTreeMap<Arc<CascadeKey>, LoggedRows>;
 /// The changes that were taken out of a stage before it was planned.
 #[derive(Debug, Default)]
 pub(super) struct SetAside {
-    /// Updates of which only the version is taken.
+    /// Updates that are not written. Only their versions are recorded.
     pub passed: Vec<Change>,
-    /// Removals that a key forbids.
+    /// Removals that a foreign key forbids.
     pub refused: Vec<Change>,
 }
 
 pub(super) struct StageReview<'a> {
     pub facts: StageFacts<'a>,
-    /// As they came, without those that are set aside.
+    /// The changes as they arrived, without those that are set aside.
     pub changes: &'a [Change],
     pub aside: &'a SetAside,
     /// The removals whose cascades were blocked at an earlier try.
@@ -50,7 +53,7 @@ pub(super) struct StageReview<'a> {
 }
 
 impl StageReview<'_> {
-    /// Completes the plan, and returns where the walk starts that follows its writes.
+    /// Completes the plan, and returns the starting points of the walk that follows its writes.
     pub fn of(
         &self,
         stage: &BatchStage,
@@ -76,7 +79,7 @@ impl StageReview<'_> {
                 self.surprises(change, table, &mut roots)?;
                 self.record_unseen(change, &deletes, plan);
             }
-            // A row that was written without checks may wait for its parent for as long as it likes.
+            // A row that was written without foreign key checks may legitimately lack its parent.
             let is_checked = change.note().is_some() || is_first && self.is_repair(change);
             if is_checked && change.present && deletes.contains_key(&change.key) {
                 self.suspect(change, earlier, table, suspects);
@@ -135,7 +138,8 @@ impl StageReview<'_> {
         Ok(())
     }
 
-    /// Where the first change of a row does not find it as its writer had it, the row's descendants may differ too.
+    /// Handles a row that its first change does not find as the writer had it. The row's descendants may then
+    /// differ too.
     fn surprises(
         &self,
         change: &Change,
@@ -149,7 +153,8 @@ impl StageReview<'_> {
             return Ok(());
         }
         let (has_row, is_correction) = (self.facts.has(change.key), change.is_correction());
-        // Not for a repair, which has no note: the descendants here may be as wrong as the row was.
+        // This does not apply to a repair, which has no note. The target's descendants may be as wrong as the
+        // row was.
         if has_row && !change.expected && change.note() == Some(RowNote::Checked) {
             roots.surviving.push(
                 &change.delivery,
@@ -224,7 +229,8 @@ impl StageReview<'_> {
             && self.facts.ledger.newest(&change.key) != version
     }
 
-    /// The children of an evicted row must stay. The conflict log tells that, also where the row itself has never been.
+    /// Records the eviction of a parent row, even if the target never had that row, because its children
+    /// remain.
     fn record_eviction(&self, change: &Change, table: &LinkedTable, plan: &mut Plan) {
         if !change.evicts() || table.referring.is_empty() || self.facts.has(change.key) {
             return;
@@ -236,8 +242,9 @@ impl StageReview<'_> {
         }
     }
 
-    /// The target's own cascade took every row that it had seen. So a row is lost if the results of other sites still find it,
-    /// or if the target has only just deleted it for another site's removal.
+    /// Records a row that was lost to a removal made at the target. The target's own cascade deleted every
+    /// row that it had then. So a row is lost if another site's cascade still finds it, or if the target has
+    /// only just deleted it for another site's removal.
     fn record_unseen(&self, change: &Change, deletes: &KeyMap<bool>, plan: &mut Plan) {
         let target = self.facts.config.target;
         // A row that follows its parent's key is lost only if it loses under the new one.
@@ -261,7 +268,8 @@ impl StageReview<'_> {
         }
     }
 
-    /// A correction loses no write. Nor does a write that meets a correction which has left the row as its writer had it.
+    /// Drops conflicts in which no write is lost. That is true of a correction, and of a write that meets a
+    /// correction which has left the row as the writer had it.
     fn drop_false_conflicts(&self, plan: &mut Plan) {
         let is_of_child = |conflict: &ConflictRecord| {
             let table = self.facts.graph.table(&conflict.delivery.tables[usize::from(conflict.table)].name);
@@ -298,7 +306,7 @@ impl StageReview<'_> {
         }
     }
 
-    /// Adds what the ledger and the sites behind a relay must learn.
+    /// Adds the versions and notes that the ledger and the sites beyond a relay need.
     fn name(&self, stage: &BatchStage, plan: &mut Plan) -> Result<(), CannotPlan> {
         let passed = &self.aside.passed;
         plan.named.extend(by_version(passed.iter().map(|change| (change.key, change.version()))));

@@ -1,4 +1,7 @@
-//! Finds the changes of a stage that a two-way target must not write, or not yet.
+//! Screens the changes of a stage in a two-way channel with foreign keys, before the stage is planned.
+//!
+//! Some incoming changes are the results of cascades. The target must not write one that its own server has
+//! already made, and must wait if the removal that caused it has not arrived yet.
 
 use super::correct::WalkRoots;
 use super::stages::RemovedRow;
@@ -10,7 +13,8 @@ use crate::sink::apply::ApplyConfig;
 use crate::sink::apply::change::Change;
 use crate::transaction::note::{RemovalId, RowNote};
 
-/// For so long after their commit, the results of a cascade wait for the removal that caused them.
+/// The results of a cascade wait this long after their commit for the removal that caused them, in
+/// microseconds.
 const CAUSE_AWAITED_US: u64 = 60_000_000;
 
 /// The target as a stage finds it, with its rows locked.
@@ -67,15 +71,17 @@ impl StageFacts<'_> {
         (local == change.base() || is_twin) && self.decision(change).action == Action::Apply
     }
 
-    /// Whether the row of such an update may have arrived after the removal, because another site wrote it last. A later
-    /// removal of the same parent key may then have changed it here, and does not reach it where it has followed the first one.
+    /// Whether the row of an [own update](StageFacts::is_own_update) may have arrived after the removal,
+    /// because another site wrote it last. A later removal of the same parent key may then have changed it at
+    /// the target, but not at sites where it has followed the first one.
     pub fn may_have_come_late(&self, change: &Change) -> bool {
         let stamp = change.stamp();
         let base = stamp.moved.as_ref().map_or(stamp.base, |moved| moved.base);
         base.is_some_and(|base| base.origin != self.config.target)
     }
 
-    /// Whether such an update is written although its row is gone, because that row follows a key and may have come late.
+    /// Whether an own update is written although its row is gone, because that row follows a parent's key and
+    /// may have arrived late.
     pub fn must_return(&self, change: &Change) -> bool {
         let bytes = |image| change.delivery.transaction.bytes(image);
         let (before, after) = (bytes(change.stamp().before), bytes(change.image));
@@ -85,19 +91,19 @@ impl StageFacts<'_> {
         follows && !self.has(change.key) && self.may_have_come_late(change)
     }
 
-    /// The key under which such an update expects its row.
+    /// The key under which an own update expects its row.
     pub fn old_key(change: &Change) -> KeyHash {
         change.stamp().old_key().unwrap_or(change.key)
     }
 
-    /// The results of cascades that lose to a row which is here. Its descendants are restated before their own results are
-    /// decided, which follow in the same stage.
+    /// Finds the results of cascades that lose to a row of the target. The descendants of such a row are
+    /// restated before their own results are decided, which follow in the same stage.
     pub fn outlived_results(&self, removals: &[RemovedRow]) -> WalkRoots {
         let mut roots = WalkRoots::default();
         for removal in removals.iter().filter(|removal| removal.cause().is_some()) {
             let RemovalId { key, version } = removal.id();
             let local = self.ledger.newest(&key);
-            // The site of the removal has created the row anew, without the descendants that it had.
+            // The site of the removal has created the row again, without its former descendants.
             let is_new = local
                 .zip(removal.cause())
                 .is_some_and(|(local, cause)| local.origin == cause.version.origin && local >= cause.version);

@@ -1,10 +1,12 @@
-//! Cuts a batch into stages.
+//! Cuts a batch into stages, so that each foreign key cascade sees the rows as they were when its parent was
+//! removed.
 //!
-//! A cascade must see the rows as they were at its removal. Each cascade costs several round trips, however, so that those of
-//! many removals are carried out together, after every later change that cannot affect them or be affected by them.
+//! Each cascade costs several round trips. The cascades of many removals are therefore carried out together,
+//! after all later changes that cannot affect them or be affected by them.
 //!
-//! Two ways, what becomes of a removal or a correction depends on the row that it finds. So no other change of that row is in
-//! its stage. The results of another site's cascades have stages of their own.
+//! In a two-way channel, the effect of a removal or a correction depends on the row that it finds. Its stage
+//! therefore has no other change of that row. The results of another site's cascades have stages of their
+//! own.
 
 use std::collections::HashSet;
 use std::ops::Range;
@@ -31,7 +33,7 @@ pub(super) struct RemovedRow {
     pub delivery: Arc<Delivery>,
     /// Index into the transaction's rows.
     row: u32,
-    /// The same for the insert with which a relay has written the new key of this delete.
+    /// The index of the insert with which a relay has written the new key of this deleted row.
     successor: Option<u32>,
 }
 
@@ -44,7 +46,7 @@ impl RemovedRow {
         self.delivery.transaction.rows().expect("a removal is a change of rows")
     }
 
-    /// The change that leaves the row with other values. None: it is deleted.
+    /// The change that gives the row its new values, or `None` if the row is deleted.
     pub fn update(&self) -> Option<&RowStamp> {
         let own = Some(self.stamp()).filter(|stamp| stamp.kind == RowKind::Update);
         own.or_else(|| Some(&self.rows().rows[self.successor? as usize]))
@@ -59,7 +61,7 @@ impl RemovedRow {
         RemovalId { key: stamp.old_key().unwrap_or(stamp.key), version }
     }
 
-    /// The application's removal of which this is a result. None: it is one itself.
+    /// The application's removal that caused this one, or `None` if an application made this one.
     pub fn cause(&self) -> Option<RemovalId> {
         match self.rows().note(self.stamp()) {
             Some(RowNote::Cascaded { cause, .. }) => Some(cause),
@@ -106,13 +108,15 @@ enum RemovalGroup {
 #[derive(Default)]
 struct OpenStage<'a> {
     stage: BatchStage,
-    /// None: it has no removals yet.
+    /// `None` until the stage has a removal.
     group: Option<RemovalGroup>,
     /// The tables of its removals.
     parents: Vec<&'a LinkedTable>,
-    /// Two ways: the keys of its rows in linked tables, and whether each must stay the only change of its key.
+    /// In a two-way channel: the keys of its rows in linked tables, and whether each must stay the only
+    /// change of its key.
     keys: KeyMap<bool>,
-    /// Two ways: whether those rows are the results of cascades. None: there are none yet.
+    /// In a two-way channel: whether those rows are the results of cascades. `None` until there is such a
+    /// row.
     has_results: Option<bool>,
 }
 
@@ -135,7 +139,8 @@ impl<'a> OpenStage<'a> {
         }
     }
 
-    /// Two ways: whether the row may join the stage. If `stands_alone`, no other change of it may be there.
+    /// Whether the row may join the stage in a two-way channel. If `stands_alone`, the stage must have no
+    /// other change of it.
     fn has_room_for(&self, table: &LinkedTable, row: &RowStamp, stands_alone: bool, is_result: bool) -> bool {
         let is_free = |key: KeyHash| self.keys.get(&key).is_none_or(|other| !other && !stands_alone);
         // A site that merges compares the row with the one that was deleted, in which a key may have been set to NULL.
@@ -164,8 +169,8 @@ impl<'a> OpenStage<'a> {
     }
 }
 
-/// The stages of these units, in order. There are none if the units have no removal, or two ways no row of a linked table.
-/// If they are cut `singly`, no two updates cascade together.
+/// Returns the stages of these units, in order. There are none if the units have no removal or, in a two-way
+/// channel, no row of a linked table. With `singly`, no two updates cascade together.
 pub(super) fn cut(units: &[Unit], graph: &CascadeGraph, singly: bool) -> Vec<BatchStage> {
     let is_two_way = graph.is_two_way();
     if !units.iter().any(|unit| linked_rows(unit, graph).any(|(.., is_removal)| is_removal || is_two_way)) {
@@ -219,7 +224,7 @@ pub(super) fn cut(units: &[Unit], graph: &CascadeGraph, singly: bool) -> Vec<Bat
     stages
 }
 
-/// By key, the index of the first change that leaves a row there.
+/// Maps each key to the index of the first insert or update of it.
 fn written_rows(rows: &Rows) -> KeyMap<u32> {
     let written = rows
         .rows

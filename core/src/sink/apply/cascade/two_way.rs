@@ -1,8 +1,8 @@
-//! The further steps of a batch in a two-way channel with [cascading keys](crate::cascade).
+//! The additional steps of a batch in a two-way channel with [cascading foreign keys](crate::cascade).
 //!
-//! Each stage is sifted once its rows are locked, and reviewed once it is planned. A walk follows its writes. The children that
-//! the walk locks get a fence of their own, so that the ledger has their versions. If a cascade turns out to be blocked, all
-//! stages start again, and refuse that removal.
+//! Each stage is screened once its rows are locked, and reviewed once it is planned. After its writes, a walk
+//! finds the descendants. When the walk has locked children, it waits for the ledger again, so that their
+//! versions are known. If a cascade turns out to be blocked, all stages start again and refuse that removal.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -24,12 +24,13 @@ use crate::sink::step::{LockRow, ReadRow, RetryCause, RowSeen, Step};
 use crate::transaction::note::RemovalId;
 use crate::version::Version;
 
-/// Of a batch, or of one part of a large transaction.
+/// The state of the corrections for a batch, or for one part of a large transaction.
 #[derive(Debug, Default)]
 pub(super) struct Correcting {
     /// The removals whose cascades were blocked.
     blocked: HashSet<RemovalId>,
-    /// What the stages have overwritten in the transaction's own versions, and what it had merged before them.
+    /// The transaction's uncommitted versions as they were before the stages changed them, for undoing the
+    /// stages.
     overwritten: Vec<(KeyHash, Option<Version>)>,
     taken_before: KeyMap<RowProgress>,
     suspects: OrphanSuspects,
@@ -38,17 +39,17 @@ pub(super) struct Correcting {
 
 #[derive(Debug, Default)]
 struct CorrectingStage {
-    /// How the rows of the target's own updates were found: first compared with the images before those, then with the ones
-    /// after.
+    /// How the rows of updates that the target's own removals caused were found. They are compared first with
+    /// the before-images, and then with the after-images.
     own_updates: Vec<Vec<RowSeen>>,
-    /// Such updates whose rows are like neither image. The target restates these rows.
+    /// Those of the updates whose rows match neither image. The target restates these rows.
     gone_further: Vec<Change>,
     is_sifted: bool,
     aside: SetAside,
     walk: CorrectingWalk,
     /// The walk comes before the stage's writes.
     is_early: bool,
-    /// The children that wait for their fence.
+    /// The locked children, while the batch waits for the ledger.
     locked: Option<Arc<CascadeRows>>,
 }
 
@@ -62,7 +63,8 @@ impl Correcting {
     }
 }
 
-/// Those of the changes whose rows were not like the images that they were compared with. None: they were not read.
+/// The changes whose rows did not match the images that they were compared with. `seen` is `None` if no rows
+/// were read.
 fn unlike<'a>(changes: impl Iterator<Item = &'a Change>, seen: Option<&Vec<RowSeen>>) -> Vec<&'a Change> {
     let compared = changes.zip(seen.into_iter().flatten());
     compared.filter(|(_, seen)| **seen != RowSeen::AsBefore).map(|(change, _)| change).collect()
@@ -81,7 +83,7 @@ impl Apply {
         self.cascading.as_ref().is_some_and(|cascading| cascading.two_way.stage.is_early)
     }
 
-    /// Has the rest of the open transaction know this version, which no ledger shows yet.
+    /// Makes this version known to the rest of the open transaction. The ledger does not have it yet.
     pub(in crate::sink::apply) fn remember(&mut self, key: KeyHash, version: Version) {
         let before = self.uncommitted.get(&key).copied();
         self.uncommitted.insert(key, before.map_or(version, |before| before.max(version)));
@@ -96,7 +98,7 @@ impl Apply {
         }
     }
 
-    /// The writes of the stages have been taken back.
+    /// Forgets the effects of the stages, after their writes were rolled back.
     pub(super) fn forget_stages(&mut self) {
         let Some(Cascading { two_way, .. }) = &mut self.cascading else { return };
         for (key, before) in two_way.overwritten.drain(..).rev() {
@@ -109,7 +111,8 @@ impl Apply {
         two_way.suspects.clear();
     }
 
-    /// The next step before a stage can be planned. None: it can.
+    /// Returns the next step that is needed before the stage can be planned, or `None` if it can be planned
+    /// now.
     pub(in crate::sink::apply) fn sift(&mut self, ledger: &dyn LedgerView) -> Option<Step> {
         if !self.is_correcting() {
             return None;
@@ -174,7 +177,7 @@ impl Apply {
             self.changes.all.extract_if(.., |change| refused.contains_key(&change.key)).collect();
         stage.walk = CorrectingWalk::of(roots, graph);
         let is_early = stage.is_early;
-        // The row is restated above the removal.
+        // The restated row must get a version above that of the removal.
         refused.into_iter().for_each(|(key, version)| self.remember(key, version));
         Some(if is_early { self.correct() } else { self.look() })
     }

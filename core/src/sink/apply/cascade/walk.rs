@@ -1,7 +1,7 @@
-//! Goes from removed rows to their descendants, depth first, one table at a time.
+//! Finds the descendants of removed parent rows in a one-way channel, depth first and one table at a time.
 //!
-//! The rows that a query has found are written before their own children are looked for. So no row is found twice, and a
-//! cycle of rows ends.
+//! The rows that a query has found are written before their own children are looked for. So no row is found
+//! twice, and a cycle of rows cannot cause an endless loop.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -20,9 +20,10 @@ use crate::key::TableKeys;
 use crate::key_hash::KeyHash;
 use crate::tables::TableName;
 
-/// The parents of one query, at most.
+/// The maximum number of parents in one query.
 pub(super) const PARENTS_MAX: usize = 1_000;
-/// The rows of one write, at most. The mark that names their keys takes up to 64 bytes of a statement for each.
+/// The maximum number of rows in one write. The mark that names their keys needs up to 64 bytes of a
+/// statement for each.
 pub(super) const WRITE_ROWS_MAX: usize = 5_000;
 
 #[derive(Debug)]
@@ -42,7 +43,7 @@ enum WalkTask {
 
 #[derive(Debug)]
 pub(super) struct CascadeWalk {
-    /// The last one comes next.
+    /// A stack: the last task runs next.
     tasks: Vec<WalkTask>,
     /// The last query.
     asked: Option<ChildQuery>,
@@ -92,7 +93,8 @@ impl CascadeWalk {
         self.asked.as_ref().map(|query| &query.key.child)
     }
 
-    /// None: the cascades are complete. In tables for which it `makes_room`, orphans give way to rows that follow a key.
+    /// Returns `None` once the cascades are complete. In tables for which `makes_room` is true, orphans are
+    /// deleted if they are in the way of rows that follow a parent's key.
     pub fn next(
         &mut self,
         graph: &CascadeGraph,
@@ -144,7 +146,8 @@ impl CascadeWalk {
     }
 }
 
-/// What the key does to the children of rows that are deleted or updated. None: it restricts that.
+/// What the key does to the children of rows that are deleted or updated. Returns `None` if it restricts the
+/// change.
 pub(super) fn change_by(key: &CascadeKey, is_update: bool) -> Option<ChildChange> {
     Some(match if is_update { key.on_update? } else { key.on_delete? } {
         ReferentialAction::SetNull => ChildChange::SetNull,

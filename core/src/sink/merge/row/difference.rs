@@ -1,5 +1,7 @@
-//! A change that was made upon another row than the one that is here counts as its difference: a sum gets what it added,
-//! and another column that it wrote takes its value, unless that has a later write.
+//! Merges a change that was based on another state of the row than the target has.
+//!
+//! Only the change's difference is applied. A sum gets the amount that the change added. Any other column
+//! that it wrote gets its value, unless that column has a later write.
 
 use super::{IncomingChange, MergingRow, Restraint};
 use crate::catalog::is_same_column;
@@ -10,17 +12,17 @@ use crate::sink::merge::cell::Cell;
 use crate::sink::merge::table::ColumnRole;
 use crate::version::Version;
 
-/// Characters of a value that an account shows of what the row holds.
+/// How many characters of a column's value the merge record shows.
 const SHOWN_CHARACTERS: usize = 200;
 
-/// What the writer of a change is taken to have had before it.
+/// The row that the writer of a change is assumed to have started from.
 enum Started<'b, 'a> {
     From(&'b [Cell<'a>]),
-    /// It inserts: no row is zero.
+    /// The change is an insert, and a missing row counts as zero.
     Zero,
-    /// It inserts what the row has on credit.
+    /// The change is an insert whose amounts the row already includes.
     Owed(Credit),
-    /// It inserts after a delete that has not arrived: what is here goes.
+    /// The change is an insert after a delete that has not arrived, so it replaces the target's values.
     Anew,
 }
 
@@ -36,7 +38,7 @@ impl<'a> MergingRow<'a> {
         let started = before.map_or_else(|| self.start_of_insert(change), Started::From);
         let mut merged = row.clone();
         let mut values: Vec<usize> = Vec::new();
-        // For a column that is yet to come; only writing the row tells.
+        // The change may have to wait for a column that the target lacks. Only writing the row shows that.
         let mut may_wait = false;
         for (at, column) in self.table.columns.iter().enumerate() {
             let is_written = before.is_none_or(|before| after[at].was_written(&before[at]));
@@ -61,14 +63,15 @@ impl<'a> MergingRow<'a> {
         }
         self.note_whole(version, before, Some(&after));
         self.account.changes += 1;
-        // The first try of a row that broke a CHECK may be named by a mark that stays.
+        // If the row broke a `CHECK`, a mark that remains may name the version of the first try.
         let is_first_try = self.restraint.is_none();
         if is_first_try && Some(version) > self.version && self.is_same_row(&merged, &after) {
             self.stand_as_change(version, Some(after));
         } else if may_wait
             || !(is_first_try && Some(version) < self.version && self.is_same_row(&merged, &row))
         {
-            // Also if it stays as it is: others show the change, whose version is greater.
+            // This is needed even if the row is unchanged, because other sites have the incoming change,
+            // whose version is greater.
             self.stand_merged(version, Some(merged));
         }
     }
@@ -87,7 +90,8 @@ impl<'a> MergingRow<'a> {
         }
     }
 
-    /// Adds to a sum. False: a value is NULL or no exact number, so that the column is one like others.
+    /// Adds the change's difference to a sum. Returns false if a value is NULL or not an exact number. The
+    /// column is then merged like any other.
     fn add(
         &mut self,
         at: usize,
@@ -126,7 +130,7 @@ impl<'a> MergingRow<'a> {
         true
     }
 
-    /// Gives columns that are one value what the change wrote, unless one of them was written later.
+    /// Sets a group of columns to the values that the change wrote, unless one of them was written later.
     fn set(
         &mut self,
         group: &[usize],
@@ -136,7 +140,7 @@ impl<'a> MergingRow<'a> {
         merged: &mut [Cell<'a>],
     ) {
         let latest = group.iter().map(|at| self.written[*at]).max().flatten();
-        // Equal: the same transaction once more.
+        // An equal version means another change of the same transaction.
         let is_later = Some(version) >= latest;
         let is_left_out = matches!(self.restraint, Some(Restraint::Values | Restraint::All));
         for &at in group {
@@ -146,7 +150,7 @@ impl<'a> MergingRow<'a> {
                     (self.table.read_alike(&merged[at], &before[at]), after[at].was_written(&before[at]))
                 }
                 Started::Zero => (false, true),
-                // The two are changes of one history.
+                // One of the two changes followed the other, so nothing is lost.
                 Started::Owed(_) | Started::Anew => (true, false),
             };
             let is_own = self.written[at].is_some_and(|written| written.origin == version.origin);
@@ -171,8 +175,8 @@ impl<'a> MergingRow<'a> {
         self.account.lost.push(Loss { column: self.table.columns[at].name.to_owned(), value, of, cause });
     }
 
-    /// What the differences gave. `last` is the image that the last of them left at its site. None: there were none, or
-    /// the row is that and nothing was lost on the way.
+    /// The record of the merge for the conflict log. `last` is the image that the last change left at its
+    /// origin. Returns `None` if no difference was merged, or if the row equals `last` and nothing was lost.
     pub fn account(&mut self, last: &'a [u8]) -> Option<MergeAccount> {
         let mut account = std::mem::take(&mut self.account);
         let last = Cell::all(&self.table.source.columns, last).ok()?;
